@@ -11,13 +11,13 @@ build: ## install what is missing, build weftd, weft, weft-cni and pktbench
 	@.ci/run install build
 
 test: ## all checks and tests; the last line counts them
-	@.ci/run install format bpf build test vm sanitize fuzz bench
+	@.ci/run install format bpf compile test vm sanitize bench
 
 demo: ## two hosts with two containers each, on this machine
 	@.ci/run install demo
 
 soak: ## make test with full counts: 100 MB each way, 10 million hostile frames
-	@WEFT_SOAK=1 .ci/run install format bpf build test vm sanitize fuzz hostile bench
+	@WEFT_SOAK=1 .ci/run install format bpf compile test vm sanitize fuzz hostile bench
 
 clean: ## remove everything that was built
-	rm -rf .build .build-asan .build-bench .build-fuzz .build-soak .build-stamps .build-tsan
+	rm -rf .build .build-asan .build-fuzz .build-stamps .build-tsan

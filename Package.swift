@@ -19,13 +19,10 @@ let strict: [SwiftSetting] = [
 let stamps: [SwiftSetting] =
   Context.environment["WEFT_STAMPS"] == "1" ? [.define("WEFT_STAMPS")] : []
 
-/// `WEFT_PART` leaves out what takes long to build, for `.ci/run`; each part is built in a folder
-/// of its own.
+/// `WEFT_PART` chooses what is built with a sanitizer; each part has a build folder of its own.
 enum Part: String {
   /// Everything; without the variable.
   case whole
-  /// All below layer 4, with its tests.
-  case lower
   /// Below layer 4, the tests of modules with unsafe code, for the address sanitizer.
   case unsafe
   /// Below layer 4, the tests that start threads, for the thread sanitizer.
@@ -36,7 +33,7 @@ enum Part: String {
   /// The files that a target of tests is made of; all where it is nil, none where it is empty.
   func sources(of tests: String) -> [String]? {
     switch self {
-    case .whole, .lower, .fuzzing: nil
+    case .whole, .fuzzing: nil
     case .unsafe: Self.unsafeTests.contains(tests) ? nil : []
     case .threads: Self.threadTests[tests] ?? []
     }
@@ -63,30 +60,45 @@ let part =
     return part
   } ?? .whole
 
+/// One optimised build serves programs, tests and benchmarks, so tests see into its modules.
+///
+/// Other builds take a module at a time as well: file by file takes half as long again.
+let common: [SwiftSetting] =
+  strict + stamps + [
+    .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
+    .unsafeFlags(["-whole-module-optimization"], .when(configuration: .debug)),
+  ]
+
+/// For what is compiled for longer than it runs.
+let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone"])]
+
 /// For modules that tests keep busy for minutes unless they are optimised; their assertions stay.
-let quick: [SwiftSetting] = [
-  .unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))
-]
+let quick: [SwiftSetting] =
+  part == .threads
+  ? [] : [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+
+/// With `WEFT_HASTY=1` only what is `quick` is optimised: a change is built in a third of the time.
+let usual: [SwiftSetting] = Context.environment["WEFT_HASTY"] == "1" ? unoptimised : []
 
 /// Modules in the order of `docs/architecture.md`; a module imports only from layers below it, or
 /// from its own layer where the architecture allows it.
 func module(
-  _ name: String, _ dependencies: [Target.Dependency] = [], settings: [SwiftSetting] = []
+  _ name: String, _ dependencies: [Target.Dependency] = [], settings: [SwiftSetting] = usual
 ) -> Target {
-  .target(name: name, dependencies: dependencies, swiftSettings: strict + stamps + settings)
+  .target(name: name, dependencies: dependencies, swiftSettings: common + settings)
 }
 
 func program(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-  .executableTarget(name: name, dependencies: dependencies, swiftSettings: strict)
+  .executableTarget(name: name, dependencies: dependencies, swiftSettings: common + usual)
 }
 
 func tests(
   _ name: String, _ dependencies: [Target.Dependency], resources: [Resource] = [],
-  settings: [SwiftSetting] = []
+  settings: [SwiftSetting] = unoptimised
 ) -> Target {
   .testTarget(
     name: name, dependencies: dependencies + ["TestSupport"], sources: part.sources(of: name),
-    resources: resources, swiftSettings: strict + stamps + settings)
+    resources: resources, swiftSettings: common + settings)
 }
 
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
@@ -103,16 +115,10 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(
   name: "ArgumentParser", package: "swift-argument-parser")
 
-let swiftLog = Package.Dependency.package(
-  url: "https://github.com/apple/swift-log", from: "1.16.0")
-
-let swiftNIO = Package.Dependency.package(
-  url: "https://github.com/apple/swift-nio", from: "2.101.0")
-
 let libraries: [Package.Dependency] = [
   .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
-  swiftLog,
-  swiftNIO,
+  .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
+  .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
   .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
   // Only its core, and without its traits, which bring another library for configurations.
   .package(
@@ -163,7 +169,8 @@ let lowerLayers: [Target] = [
   module("DNS", ["Gob", "Inet"], settings: quick),
   module("Mesh", ["Gob", "Inet", "Sealing", "Wire"], settings: quick),
   module(
-    "XDP", ["CIntrinsics", "CLinux", "CPrograms", "CXDP", "Forwarding", "Inet", "Tables"]),
+    "XDP", ["CIntrinsics", "CLinux", "CPrograms", "CXDP", "Forwarding", "Inet", "Tables"],
+    settings: []),
 
   // Layer 3: what decides where frames go, and what moves them.
   module("Routing", ["Forwarding", "Inet", "Tables", "Wire"], settings: quick),
@@ -225,13 +232,13 @@ let upperLayers: [Target] = [
 let testSupport: [Target] = [
   .target(
     name: "TestSupport", dependencies: ["Inet", "Wire"], path: "Tests/TestSupport",
-    swiftSettings: strict + quick),
+    swiftSettings: common + quick),
   .target(
     name: "CaptureSupport", dependencies: ["Inet"], path: "Tests/CaptureSupport",
-    swiftSettings: strict),
+    swiftSettings: common + unoptimised),
   .target(
     name: "MeshTestSupport", dependencies: ["Inet", "Mesh"], path: "Tests/MeshTestSupport",
-    swiftSettings: strict + quick),
+    swiftSettings: common + quick),
   .target(name: "CAllocationCounter", path: "Tests/CAllocationCounter"),
   .target(
     name: "DataplaneTestSupport",
@@ -239,7 +246,7 @@ let testSupport: [Target] = [
       "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry",
       "TestSupport", "XDP",
     ],
-    path: "Tests/DataplaneTestSupport", swiftSettings: strict + quick),
+    path: "Tests/DataplaneTestSupport", swiftSettings: common + quick),
 ]
 
 let lowerTests: [Target] = [
@@ -273,7 +280,7 @@ let upperTests: [Target] = [
   .target(
     name: "ControlPlaneTestSupport",
     dependencies: ["ControlPlane", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing"],
-    path: "Tests/ControlPlaneTestSupport", swiftSettings: strict),
+    path: "Tests/ControlPlaneTestSupport", swiftSettings: common + unoptimised),
   tests(
     "SimulationTests",
     [
@@ -310,8 +317,8 @@ let upperTests: [Target] = [
       "Dataplane", "Forwarding", "HostNetwork", "Inet", "Node", "Sealing", "pktbench", arguments,
     ]),
   .testTarget(
-    name: "FuzzTests", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/FuzzTests",
-    swiftSettings: strict),
+    name: "FuzzTests", dependencies: ["FuzzTargets", "TestSupport"], path: "Tests/Fuzz/FuzzTests",
+    swiftSettings: common + unoptimised),
   tests("TidyTests", [], settings: quick),
   tests(
     "IntegrationTests", ["ControlAPI", "Inet", "Mesh", "Sealing"],
@@ -325,49 +332,60 @@ let fuzzTargets = Target.target(
     "CLinux", "ControlPlane", "Dataplane", "DataplaneTestSupport", "Forwarding", "Gob",
     "HostNetwork", "Inet", "Mesh", "Node", "Reports", "Sealing", "TestSupport", "Wire",
   ],
-  path: "Tests/Fuzz/FuzzTargets", swiftSettings: strict)
+  path: "Tests/Fuzz/FuzzTargets", swiftSettings: common + usual)
 
-/// The fuzzer, with all that it needs of the upper layers: of `Node` only the configuration.
-let fuzzer: [Target] = [
-  module("HostNetwork", ["CLinux", "Forwarding", "Inet", logging]),
-  module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
-  module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix]),
-  module("Reports", ["Inet"]),
-  module("Store", ["CSQLite", "Inet"]),
-  module("ControlPlane", partsOfControlPlane),
-  .target(
-    name: "Node",
-    dependencies: [
-      "ControlPlane", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Reports", "Sealing",
-      logging,
-    ],
-    path: "Sources/Node/Configuration",
-    swiftSettings: strict),
-  fuzzTargets,
+/// Of `Node` the fuzzer needs only the configuration, which does without a server of HTTP.
+let configuration = Target.target(
+  name: "Node",
+  dependencies: [
+    "ControlPlane", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Reports", "Sealing",
+    logging,
+  ],
+  path: "Sources/Node/Configuration", swiftSettings: common + usual)
+
+/// It has no `main`, so it links only with `--sanitize fuzzer`.
+let fuzzer = Target.executableTarget(
+  name: "Fuzzer", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Fuzzer", swiftSettings: strict)
+
+/// What `Benchmarks/check` counts the instructions of.
+let benchmarks: [Target] = [
+  .target(name: "CCounting", path: "Benchmarks/Sources/CCounting"),
   .executableTarget(
-    name: "Fuzzer", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Fuzzer",
-    swiftSettings: strict),
+    name: "microbenchmarks",
+    dependencies: [
+      "CCounting", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry",
+      "Wire", "XDP",
+    ],
+    path: "Benchmarks/Sources/microbenchmarks", swiftSettings: strict),
 ]
 
-let otherTargets =
+/// The wanted targets with all that they import, as a build of tests builds all that is declared.
+func needed(by wanted: [Target], of all: [Target]) -> [Target] {
+  var found = wanted
+  var index = 0
+  while index < found.count {
+    for case .byNameItem(let name, _) in found[index].dependencies
+    where !found.contains(where: { $0.name == name }) {
+      found += all.filter { $0.name == name }
+    }
+    index += 1
+  }
+  return found
+}
+
+let modules = lowerLayers + upperLayers + testSupport + [fuzzTargets]
+
+let targets =
   switch part {
-  case .whole: upperLayers + lowerTests + upperTests + [fuzzTargets]
-  case .fuzzing: fuzzer
-  case .lower, .unsafe, .threads: lowerTests.filter { $0.sources != [] }
+  case .whole: modules + lowerTests + upperTests + benchmarks
+  case .fuzzing: needed(by: [fuzzer, configuration], of: modules)
+  case .unsafe, .threads: needed(by: lowerTests.filter { $0.sources != [] }, of: modules)
   }
 
 let package = Package(
   name: "weft",
   platforms: [.macOS(.v15)],
-  products: (part == .whole ? programs : []) + [
-    // What Benchmarks/, a package of its own, measures.
-    .library(
-      name: "WeftDataplane",
-      targets: [
-        "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry", "Wire",
-        "XDP",
-      ])
-  ],
-  dependencies: part == .whole ? libraries : part == .fuzzing ? [swiftLog, swiftNIO] : [],
-  targets: lowerLayers + testSupport + otherTargets
+  products: part == .whole ? programs : [],
+  dependencies: part == .whole || part == .fuzzing ? libraries : [],
+  targets: targets
 )

@@ -2,6 +2,7 @@
 
 import Foundation
 import FuzzTargets
+import TestSupport
 import Testing
 
 /// Replays what the fuzzer and people found worth keeping.
@@ -17,6 +18,33 @@ import Testing
     for name in names.sorted() {
       let bytes = try Array(Data(contentsOf: folder.appending(path: name)))
       #expect(throws: Never.self, "\(target.rawValue)/\(name)") { try target.run(bytes) }
+    }
+  }
+
+  /// What the fuzzer does, without its guidance and without a build of its own.
+  @Test(arguments: FuzzTarget.allCases)
+  func changedInputsAreHandled(target: FuzzTarget) throws {
+    let folder = Self.corpora.appending(path: target.rawValue)
+    let inputs = try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted()
+      .map { try Array(Data(contentsOf: folder.appending(path: $0))) }.filter { !$0.isEmpty }
+    let seed = ProcessInfo.processInfo.environment["WEFT_SEED"].flatMap { UInt64($0) } ?? 1
+    var random = SeededGenerator(seed: seed)
+    for round in 0..<500 {
+      var bytes = inputs[random.number(below: inputs.count)]
+      let other = inputs[random.number(below: inputs.count)]
+      for _ in 0...random.number(below: 4) {
+        let place = random.number(below: bytes.count)
+        switch random.number(below: 4) {
+        case 0: bytes[place] ^= 1 << random.number(below: 8)
+        case 1: bytes[place] = [0, 1, 127, 128, 255][random.number(below: 5)]
+        case 2: bytes.removeLast(place)
+        default: bytes.insert(contentsOf: other.suffix(random.number(below: 32)), at: place)
+        }
+      }
+      #expect(
+        throws: Never.self,
+        "round \(round) of WEFT_SEED=\(seed) .ci/swift test --filter changedInputsAreHandled"
+      ) { try target.run(bytes) }
     }
   }
 
