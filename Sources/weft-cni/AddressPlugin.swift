@@ -10,45 +10,63 @@ struct AddressPlugin {
 
   init(_ invocation: Invocation) {
     self.invocation = invocation
-    client = ControlClient(
-      socketPath: invocation.configuration.socket ?? ControlClient.defaultSocketPath)
+    client = ControlClient(socketPath: invocation.socket)
   }
-
-  /// Addresses are kept by container and interface.
-  private var holder: String { "cni \(invocation.containerID) \(invocation.interface)" }
 
   /// Does what is asked; returns what is to be printed.
   func run() throws(PluginError) -> String? {
-    let (client, holder) = (client, holder)
     switch invocation.command {
-    case .add:
-      let subnet = try invocation.subnet()
-      let wanted = try invocation.wantedAddresses(client)
-      let found = try asking { () throws(ControlClientError) in
-        guard wanted.isEmpty else {
-          for prefix in wanted { try client.claim(prefix, for: holder) }
-          return wanted
-        }
-        return try client.allocate(subnet, for: holder)
-      }
-      var result = NetworkResult(cniVersion: invocation.version)
-      result.ips = NetworkResult.addresses(
-        found, gateway: try invocation.gateway(), interface: nil, for: invocation.version)
-      result.routes = invocation.configuration.ipam?.routes
-      result.dns = invocation.configuration.dns
-      return try result.written()
-    case .delete:
-      do { try client.release(holder) } catch {
-        // It had none, or never got as far.
-        if case .refused(status: 400, _) = error { return nil }
-        throw PluginError(error)
-      }
-    case .check, .status:
-      _ = try asking { () throws(ControlClientError) in
-        try client.defaultSubnet()
-      }
-    case .collect: break
+    case .add: return try add().written()
+    case .delete: try release(invocation.guest)
+    case .check: try check()
+    case .status: try client.checkService(withAddresses: true)
+    case .collect:
+      let known = try client.addressesByHolder().keys.compactMap(guest)
+      try invocation.validGuests().sweep(known, release)
     }
     return nil
+  }
+
+  /// By what addresses are kept; with the network, as `GC` is about one of them.
+  private func holder(_ guest: Guest) -> String { "cni \(guest) \(invocation.network)" }
+
+  private func guest(_ holder: String) -> Guest? {
+    let guest = Guest(words: holder.split(separator: " ").dropFirst().dropLast())
+    return guest.map(self.holder) == holder ? guest : nil
+  }
+
+  private func add() throws(PluginError) -> NetworkResult {
+    let (subnet, gateway) = (try invocation.subnet(), try invocation.gateway())
+    let holder = holder(invocation.guest)
+    var addresses = try invocation.wantedAddresses(client)
+    let isNew = try client.addressesByHolder()[holder] == nil
+    do throws(ControlClientError) {
+      for prefix in addresses { try client.claim(prefix, for: holder) }
+      if addresses.isEmpty { addresses = try client.allocate(subnet, for: holder) }
+    } catch {
+      if isNew { try? release(invocation.guest) }
+      throw PluginError(error)
+    }
+    var result = NetworkResult(cniVersion: invocation.version)
+    result.ips = NetworkResult.addresses(
+      addresses, gateway: gateway, interface: nil, for: invocation.version)
+    result.routes = invocation.configuration.ipam?.routes
+    result.dns = invocation.configuration.dns
+    return result
+  }
+
+  private func release(_ guest: Guest) throws(PluginError) {
+    do { try client.release(holder(guest)) } catch {
+      // It had none, or never got as far.
+      if case .refused(status: 400, _) = error { return }
+      throw PluginError(error)
+    }
+  }
+
+  private func check() throws(PluginError) {
+    guard let held = try client.addressesByHolder()[holder(invocation.guest)] else {
+      throw PluginError(.changed, "\(invocation.guest) has no address: start the container anew")
+    }
+    try invocation.checkEarlierAddresses(areAmong: held)
   }
 }

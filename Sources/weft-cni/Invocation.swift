@@ -13,6 +13,26 @@ struct Invocation {
     case check = "CHECK"
     case status = "STATUS"
     case collect = "GC"
+
+    init(_ environment: [String: String]) throws(PluginError) {
+      let word = environment["CNI_COMMAND"] ?? ""
+      guard let command = Command(rawValue: word) else {
+        throw PluginError(
+          .environment,
+          "CNI_COMMAND is '\(word)': this program is started by container runtimes, which set it to"
+            + " VERSION, \(Command.allCases.map(\.rawValue).joined(separator: ", "))")
+      }
+      self = command
+    }
+
+    /// The first of the supported versions that has it.
+    var since: String {
+      switch self {
+      case .add, .delete: "0.3.0"
+      case .check: "0.4.0"
+      case .status, .collect: "1.1.0"
+      }
+    }
   }
 
   /// The configuration on standard input, with what is read of it.
@@ -20,6 +40,11 @@ struct Invocation {
     struct Route: Codable, Equatable {
       var dst: String
       var gw: String?
+      var mtu: Int?
+      var advmss: Int?
+      var priority: Int?
+      var table: Int?
+      var scope: Int?
     }
 
     struct Addresses: Decodable {
@@ -35,7 +60,11 @@ struct Invocation {
       var aliases: [String: [String]]?
     }
 
-    struct Resolver: Codable {
+    struct Arguments: Decodable {
+      var cni: Runtime?
+    }
+
+    struct Resolver: Codable, Equatable {
       var nameservers: [String]?
       var domain: String?
       var search: [String]?
@@ -47,6 +76,7 @@ struct Invocation {
     var type: String?
     var ipam: Addresses?
     var runtimeConfig: Runtime?
+    var args: Arguments?
     var dns: Resolver?
     var prevResult: NetworkResult?
     /// The socket of `weftd`, if it is not the usual one.
@@ -65,16 +95,9 @@ struct Invocation {
   let arguments: [String: String]
   let environment: [String: String]
 
-  private static let ownTypes: Set = ["weft-cni", "weft-ipam"]
+  private static let ownTypes: Set<String> = ["weft-cni", "weft-ipam"]
 
-  init(_ environment: [String: String], _ input: Data) throws(PluginError) {
-    let word = environment["CNI_COMMAND"] ?? ""
-    guard let command = Command(rawValue: word) else {
-      throw PluginError(
-        .environment,
-        "CNI_COMMAND is '\(word)': this program is started by container runtimes, which set it to"
-          + " VERSION, \(Command.allCases.map(\.rawValue).joined(separator: ", "))")
-    }
+  init(_ command: Command, _ environment: [String: String], _ input: Data) throws(PluginError) {
     do {
       configuration = try JSONDecoder().decode(Configuration.self, from: input)
     } catch {
@@ -102,9 +125,39 @@ struct Invocation {
       if parts.count == 2 { arguments[String(parts[0])] = String(parts[1]) }
     }
     self.arguments = arguments
-    for name in Self.needed(for: command) where environment[name, default: ""].isEmpty {
-      throw PluginError(.environment, "\(name) is not set, which \(word) needs")
+    try check()
+  }
+
+  private func check() throws(PluginError) {
+    guard SupportedVersions.all.drop(while: { $0 != command.since }).contains(version) else {
+      throw PluginError(
+        .version, "\(version) has no \(command.rawValue): set cniVersion to \(command.since)")
     }
+    let needed = Self.needed(for: command)
+    for name in needed where environment[name, default: ""].isEmpty {
+      throw PluginError(.environment, "\(name) is not set, which \(command.rawValue) needs")
+    }
+    let accepted = "give up to 128 letters, digits and _ . - that begin with a letter or digit"
+    guard Self.isIdentifier(network) else {
+      throw PluginError(.configuration, "name is '\(network)': \(accepted)")
+    }
+    guard !needed.isEmpty else { return }
+    guard Self.isIdentifier(containerID) else {
+      throw PluginError(.environment, "CNI_CONTAINERID is '\(containerID)': \(accepted)")
+    }
+    guard interface.utf8.count <= 15,
+      interface.utf8.allSatisfy({ 0x21...0x7E ~= $0 && !"/:".utf8.contains($0) })
+    else {
+      throw PluginError(.environment, "CNI_IFNAME is '\(interface)': give a name like eth0")
+    }
+  }
+
+  /// Whether the specification allows it for a container or a network; files are named by both.
+  private static func isIdentifier(_ text: String) -> Bool {
+    1...128 ~= text.utf8.count
+      && text.enumerated().allSatisfy { index, sign in
+        sign.isASCII && (sign.isLetter || sign.isNumber || index > 0 && "_.-".contains(sign))
+      }
   }
 
   private static func needed(for command: Command) -> [String] {
@@ -126,6 +179,32 @@ struct Invocation {
     configuration.ipam?.type.flatMap { $0.isEmpty || Self.ownTypes.contains($0) ? nil : $0 }
   }
 
+  /// The name of the network.
+  var network: String { configuration.name ?? "" }
+  /// Whom it is about.
+  var guest: Guest { Guest(containerID: containerID, ifname: interface) }
+  /// The socket of `weftd`.
+  var socket: String { configuration.socket ?? ControlClient.defaultSocketPath }
+
+  /// Who is to stay after `GC`.
+  func validGuests() throws(PluginError) -> ValidGuests {
+    do { return try JSONDecoder().decode(ValidGuests.self, from: input) } catch {
+      throw PluginError(
+        .unreadable, "cni.dev/valid-attachments: give a list with containerID and ifname in each")
+    }
+  }
+
+  /// Throws if the interface had an address of IPv4 after `ADD` that is not among these.
+  func checkEarlierAddresses(areAmong present: [IPv4Prefix]) throws(PluginError) {
+    let own = configuration.prevResult?.interfaces?.firstIndex {
+      $0.name == interface && $0.sandbox == namespace
+    }
+    for ip in configuration.prevResult?.ips ?? [] where ip.interface == own {
+      guard let prefix = IPv4Prefix(ip.address), !present.contains(prefix) else { continue }
+      throw PluginError(.changed, "\(interface) has lost \(prefix): start the container anew")
+    }
+  }
+
   /// The version in which answers are written.
   var version: String { configuration.cniVersion ?? "0.3.0" }
 
@@ -139,24 +218,26 @@ struct Invocation {
   }
 
   /// The destination that stands for all others.
-  static let everywhere = "0.0.0.0/0"
+  static let everywhere: String = "0.0.0.0/0"
 
-  /// Whether the container is to reach what is elsewhere: unless the configuration lists routes
-  /// without one.
-  func hasDefaultRoute() throws(PluginError) -> Bool {
-    guard let routes = configuration.ipam?.routes else { return true }
+  /// Whether the container is to reach what is elsewhere by Weft: unless routes are listed without
+  /// that one, or an earlier plugin has made it.
+  func hasDefaultRoute(among listed: [Configuration.Route]?) throws(PluginError) -> Bool {
+    let routes = listed ?? [.init(dst: Self.everywhere)]
     if let other = routes.first(where: { $0.dst != Self.everywhere }) {
       throw PluginError(
         .configuration,
         "ipam.routes: there can be a route to \(Self.everywhere) and to nothing else, not to"
           + " '\(other.dst)'")
     }
-    return !routes.isEmpty
+    let earlier = configuration.prevResult?.routes ?? []
+    return !routes.isEmpty && !earlier.contains { $0.dst == Self.everywhere }
   }
 
   /// Addresses that whoever starts the container has named.
   func wantedAddresses(_ client: ControlClient) throws(PluginError) -> [IPv4Prefix] {
-    let wanted = configuration.runtimeConfig?.ips ?? arguments["IP"].map { [$0] } ?? []
+    let typed = arguments["IP"]?.split(separator: ",").map(String.init)
+    let wanted = configuration.runtimeConfig?.ips ?? configuration.args?.cni?.ips ?? typed ?? []
     guard !wanted.isEmpty else { return [] }
     let usual = try asking { () throws(ControlClientError) in try client.defaultSubnet() }
     let length = Int(try subnet()?.length ?? usual.length)

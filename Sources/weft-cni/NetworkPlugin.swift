@@ -8,49 +8,85 @@ import Reports
 struct NetworkPlugin {
   private let invocation: Invocation
   private let client: ControlClient
+  private let receipts: Receipts
 
   init(_ invocation: Invocation) {
     self.invocation = invocation
-    client = ControlClient(
-      socketPath: invocation.configuration.socket ?? ControlClient.defaultSocketPath)
+    client = ControlClient(socketPath: invocation.socket)
+    receipts = Receipts(invocation)
   }
 
   /// Does what is asked; returns what is to be printed.
   func run() throws(PluginError) -> String? {
-    let client = client
     switch invocation.command {
     case .add: return try add().written()
-    case .delete: try delete()
+    case .delete: try remove(invocation.guest)
     case .check: try check()
-    case .status:
-      do { _ = try client.defaultSubnet() } catch {
-        throw PluginError(.unavailable, "containers get no addresses now: \(error)")
-      }
-    // weftd notices by itself which containers are gone.
-    case .collect: break
+    case .status: try client.checkService(withAddresses: invocation.otherAddressPlugin == nil)
+    case .collect: try invocation.validGuests().sweep(receipts.guests, remove)
     }
+    // Last, so that no address is given back while an interface has it.
+    try otherPlugin()?.run(invocation.command)
     return nil
+  }
+
+  private func otherPlugin() throws(PluginError) -> OtherPlugin? {
+    guard let name = invocation.otherAddressPlugin else { return nil }
+    return try OtherPlugin(name, invocation)
   }
 
   // MARK: ADD
 
   private func add() throws(PluginError) -> NetworkResult {
-    let home = try home()
-    let request = AttachRequest(
-      netns: invocation.namespace, addresses: home.addresses, mac: try mac(),
-      interface: invocation.interface, names: names, gateway: home.gateway)
-    let client = client
-    let report = try asking { () throws(ControlClientError) in try client.attach(request) }
-    var result = NetworkResult(cniVersion: invocation.version)
-    result.interfaces = [
-      .init(name: report.hostInterface),
-      .init(name: report.interface, mac: "\(report.mac)", sandbox: invocation.namespace),
-    ]
-    result.ips = NetworkResult.addresses(
-      report.granted ?? report.addresses, gateway: home.gateway, interface: 1,
+    let (guest, other, mac) = (invocation.guest, try otherPlugin(), try mac())
+    var receipt = Receipts.Receipt(netns: invocation.namespace)
+    for known in [receipt, receipts.read(guest)] {
+      guard let report = try attachment(of: guest, known) else { continue }
+      throw PluginError(
+        .refused, "\(guest.ifname) of \(report.netns) is attached already: delete it first")
+    }
+    // Before anything is made, as this process may be killed at any moment.
+    try receipts.write(receipt, for: guest)
+    var mayBeAttached = false
+    do throws(PluginError) {
+      let home = if let other { try home(from: other.add()) } else { try home() }
+      let request = AttachRequest(
+        netns: invocation.namespace, addresses: home.addresses, mac: mac,
+        interface: invocation.interface, names: names, gateway: home.gateway)
+      mayBeAttached = true
+      let report = try asking { () throws(ControlClientError) in try client.attach(request) }
+      receipt.mac = report.mac
+      try receipts.write(receipt, for: guest)
+      return result(report, at: home)
+    } catch {
+      // If weftd cannot say whether the address is in use, it is left for DEL or GC.
+      if !mayBeAttached || (try? remove(guest)) != nil {
+        receipts.remove(guest)
+        _ = try? other?.run(.delete)
+      }
+      throw error
+    }
+  }
+
+  /// What earlier plugins have made, and after it what this one has.
+  private func result(_ report: AttachmentReport, at home: Home) -> NetworkResult {
+    var result = invocation.configuration.prevResult ?? NetworkResult()
+    result.cniVersion = invocation.version
+    var interfaces = result.interfaces ?? []
+    interfaces.append(.init(name: report.hostInterface))
+    interfaces.append(
+      .init(name: report.interface, mac: "\(report.mac)", sandbox: invocation.namespace))
+    result.interfaces = interfaces
+    let addresses = NetworkResult.addresses(
+      report.granted ?? report.addresses, gateway: home.gateway, interface: interfaces.count - 1,
       for: invocation.version)
-    result.routes = home.gateway.map { [.init(dst: Invocation.everywhere, gw: "\($0)")] }
-    result.dns = invocation.configuration.dns ?? resolver(at: home)
+    result.ips = (result.ips ?? []) + addresses
+    if let gateway = home.gateway {
+      result.routes = (result.routes ?? []) + [.init(dst: Invocation.everywhere, gw: "\(gateway)")]
+    }
+    // Plugins in Go write an empty one for none.
+    let resolvers = [invocation.configuration.dns, home.resolver, result.dns].compactMap(\.self)
+    result.dns = resolvers.first { $0 != .init() } ?? resolver(at: home)
     return result
   }
 
@@ -60,17 +96,33 @@ struct NetworkPlugin {
     /// Nil: it reaches nobody elsewhere.
     var gateway: IPv4Address?
     /// Whether the gateway is this host, which answers queries for names as well.
-    var isOurs = false
+    var isOurs: Bool = false
+    /// What another plugin says about names.
+    var resolver: Invocation.Configuration.Resolver?
   }
 
-  private func home() throws(PluginError) -> Home {
-    let hasDefaultRoute = try invocation.hasDefaultRoute()
-    if let other = invocation.otherAddressPlugin {
-      let given = try OtherPlugin(other, invocation).addresses()
-      return Home(
-        addresses: given.prefixes.map { .address($0) },
-        gateway: hasDefaultRoute ? given.gateway : nil)
+  /// By what another plugin gives.
+  private func home(from given: NetworkResult) throws(PluginError) -> Home {
+    let all = given.ips ?? []
+    let prefixes = all.compactMap { IPv4Prefix($0.address) }
+    guard !all.isEmpty, prefixes.count == all.count else {
+      throw PluginError(
+        .configuration,
+        "ipam.type: the plugin gives \(all.map(\.address)); have it give addresses of IPv4 only")
     }
+    var home = Home(addresses: prefixes.map { .address($0) }, resolver: given.dns)
+    let routes = given.routes ?? invocation.configuration.ipam?.routes
+    if try invocation.hasDefaultRoute(among: routes) {
+      let gateways = [routes?.first?.gw] + all.map(\.gateway)
+      home.gateway = gateways.compactMap { IPv4Address($0 ?? "") }.first
+    }
+    return home
+  }
+
+  /// With addresses of Weft's own.
+  private func home() throws(PluginError) -> Home {
+    let hasDefaultRoute = try invocation.hasDefaultRoute(
+      among: invocation.configuration.ipam?.routes)
     let (client, subnet) = (client, try invocation.subnet())
     var home = Home(addresses: subnet.map { [.subnet($0)] } ?? [])
     let wanted = try invocation.wantedAddresses(client)
@@ -79,8 +131,9 @@ struct NetworkPlugin {
     home.gateway = try invocation.gateway()
     if home.gateway == nil {
       // In the container's own subnet, or answers would not find back.
+      let own = wanted.first.map { IPv4Prefix($0.network, clamping: $0.length) } ?? subnet
       home.gateway = try asking { () throws(ControlClientError) in
-        try client.expose(ExposeRequest(addresses: subnet.map { [.subnet($0)] } ?? []))
+        try client.expose(ExposeRequest(addresses: own.map { [.subnet($0)] } ?? []))
           .addresses.first?.address
       }
       home.isOurs = true
@@ -97,10 +150,11 @@ struct NetworkPlugin {
   }
 
   private func mac() throws(PluginError) -> MACAddress? {
-    guard let text = invocation.configuration.runtimeConfig?.mac ?? invocation.arguments["MAC"]
-    else { return nil }
+    let configuration = invocation.configuration
+    let configured = configuration.runtimeConfig?.mac ?? configuration.args?.cni?.mac
+    guard let text = configured ?? invocation.arguments["MAC"], !text.isEmpty else { return nil }
     guard let mac = MACAddress(text) else {
-      throw PluginError(.configuration, "'\(text)' is no hardware address")
+      throw PluginError(.configuration, "'\(text)' is no hardware address like 02:00:00:00:00:0a")
     }
     return mac
   }
@@ -109,7 +163,7 @@ struct NetworkPlugin {
   private var names: [String] {
     guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, (try? client.names()) != nil
     else { return [] }
-    let aliases = invocation.configuration.runtimeConfig?.aliases?.values.flatMap(\.self) ?? []
+    let aliases = invocation.configuration.runtimeConfig?.aliases?[invocation.network] ?? []
     var seen: Set = [String(invocation.containerID.prefix(12))]
     let names = ([invocation.arguments["K8S_POD_NAME"]].compactMap(\.self) + aliases)
       .filter { name in
@@ -119,38 +173,52 @@ struct NetworkPlugin {
     return Array(names.prefix(AttachRequest.nameCountMax))
   }
 
-  // MARK: DEL and CHECK
+  // MARK: DEL, GC and CHECK
 
-  private func report() throws(PluginError) -> AttachmentReport? {
-    let client = client
+  /// What was written down at `ADD`, else what the runtime says; nil if neither knows a namespace.
+  private func receipt(of guest: Guest) -> Receipts.Receipt? {
+    if let receipt = receipts.read(guest) { return receipt }
+    guard guest == invocation.guest else { return nil }
+    let earlier = invocation.configuration.prevResult?.interfaces?.last {
+      $0.name == guest.ifname && $0.sandbox != nil
+    }
+    let netns = invocation.namespace.isEmpty ? earlier?.sandbox : invocation.namespace
+    // A DEL that is repeated must not hit the next container at the same path.
+    let isTaken = receipts.guests.contains {
+      $0.ifname == guest.ifname && receipts.read($0)?.netns == netns
+    }
+    guard let netns, !isTaken else { return nil }
+    return Receipts.Receipt(netns: netns, mac: earlier?.mac.flatMap { MACAddress($0) })
+  }
+
+  private func attachment(
+    of guest: Guest, _ receipt: Receipts.Receipt?
+  ) throws(PluginError) -> AttachmentReport? {
+    guard let receipt else { return nil }
     return try asking { () throws(ControlClientError) in try client.attachments() }.first {
-      $0.netns == invocation.namespace && $0.interface == invocation.interface
+      $0.netns == receipt.netns && $0.interface == guest.ifname && $0.mac == receipt.mac ?? $0.mac
     }
   }
 
   /// Nothing is to be done for what is not there: runtimes ask more than once.
-  private func delete() throws(PluginError) {
-    if let other = invocation.otherAddressPlugin { try OtherPlugin(other, invocation).run() }
-    guard !invocation.namespace.isEmpty, let report = try report() else { return }
-    let request = DetachRequest(netns: report.netns, interface: report.interface)
-    do { _ = try client.detach(request) } catch {
-      if case .refused(status: 404, _) = error { return }
-      throw PluginError(error)
+  private func remove(_ guest: Guest) throws(PluginError) {
+    if let report = try attachment(of: guest, receipt(of: guest)) {
+      let request = DetachRequest(netns: report.netns, interface: report.interface)
+      do { _ = try client.detach(request) } catch {
+        guard case .refused(status: 404, _) = error else { throw PluginError(error) }
+      }
     }
+    receipts.remove(guest)
   }
 
   private func check() throws(PluginError) {
-    guard let report = try report(), report.state == .attached else {
-      throw PluginError(
-        .changed, "\(invocation.interface) of \(invocation.namespace) is not attached")
+    let (guest, place) = (invocation.guest, "\(invocation.interface) of \(invocation.namespace)")
+    guard let report = try attachment(of: guest, receipt(of: guest)) else {
+      throw PluginError(.changed, "\(place) is not attached: start the container anew")
     }
-    let known = Set(report.addresses.map(\.description))
-    let own = invocation.configuration.prevResult?.interfaces?.firstIndex {
-      $0.name == invocation.interface && $0.sandbox == invocation.namespace
+    guard report.state == .attached else {
+      throw PluginError(.changed, "\(place) passes no frames: \(report.detail)")
     }
-    for ip in invocation.configuration.prevResult?.ips ?? []
-    where ip.interface == own && !known.contains(ip.address) {
-      throw PluginError(.changed, "\(invocation.interface) has lost \(ip.address)")
-    }
+    try invocation.checkEarlierAddresses(areAmong: report.addresses)
   }
 }

@@ -10,6 +10,10 @@ struct NetworkResult: Codable {
     var name: String
     var mac: String?
     var sandbox: String?
+    // What other plugins say of theirs is handed on.
+    var mtu: Int?
+    var socketPath: String?
+    var pciID: String?
   }
 
   struct Address: Codable {

@@ -2,12 +2,11 @@
 
 import FoundationEssentials
 import Glibc
-import Inet
 
 /// Another program that gives out addresses, which is asked as we were.
 ///
 /// Sound: texts and descriptors are handed to the kernel for the length of a call, and each
-/// descriptor is closed once.
+/// descriptor is closed once. There is one thread, so the environment can be changed.
 struct OtherPlugin {
   private let path: String
   private let invocation: Invocation
@@ -25,22 +24,18 @@ struct OtherPlugin {
     self.invocation = invocation
   }
 
-  /// The addresses that it gives, and where everything else is to be sent.
-  func addresses() throws(PluginError) -> (prefixes: [IPv4Prefix], gateway: IPv4Address?) {
-    let output = try run()
-    let result = try? JSONDecoder().decode(NetworkResult.self, from: output)
-    let addresses = (result?.ips ?? []).compactMap { IPv4Prefix($0.address) }
-    guard !addresses.isEmpty else {
-      throw PluginError(.configuration, "\(path) gives no address of IPv4")
+  /// What it gives to the container.
+  func add() throws(PluginError) -> NetworkResult {
+    let output = try run(.add)
+    do { return try JSONDecoder().decode(NetworkResult.self, from: output) } catch {
+      throw PluginError(.unreadable, "ipam.type: \(path) answers with no result of CNI")
     }
-    return (
-      addresses, result?.ips?.lazy.compactMap { $0.gateway.flatMap { IPv4Address($0) } }.first
-    )
   }
 
   /// Runs it with our own input and environment; returns what it prints.
   @discardableResult
-  func run() throws(PluginError) -> Data {
+  func run(_ command: Invocation.Command) throws(PluginError) -> Data {
+    unsafe setenv("CNI_COMMAND", command.rawValue, 1)
     let (input, output) = (try pipe(), try pipe())
     var actions = unsafe posix_spawn_file_actions_t()
     unsafe posix_spawn_file_actions_init(&actions)
@@ -62,14 +57,23 @@ struct OtherPlugin {
       throw PluginError(.configuration, "\(path) cannot be started (error \(failure))")
     }
     send(to: input.writing)
-    let answer = receive(from: output.reading)
-    var status: Int32 = 0
-    unsafe waitpid(process, &status, 0)
-    guard status == 0 else {
-      let reason = String(decoding: answer.prefix(1000), as: UTF8.self)
-      throw PluginError(.refused, "\(path) gives no address: \(reason)")
+    let answer = Result { () throws(PluginError) in
+      try BoundedInput.read(output.reading, "the answer of \(path)")
     }
-    return answer
+    close(output.reading)
+    var status: Int32 = 0
+    while unsafe waitpid(process, &status, 0) < 0, errno == EINTR {}
+    guard status == 0 else { throw refusal(try answer.get()) }
+    return try answer.get()
+  }
+
+  /// Its error with its own code, by which the runtime decides whether to try again.
+  private func refusal(_ answer: Data) -> PluginError {
+    var error =
+      (try? JSONDecoder().decode(PluginError.self, from: answer))
+      ?? PluginError(.refused, String(decoding: answer.prefix(1000), as: UTF8.self))
+    error.msg = "\(path) has failed: \(error.msg)"
+    return error
   }
 
   private func pipe() throws(PluginError) -> (reading: Int32, writing: Int32) {
@@ -89,17 +93,5 @@ struct OtherPlugin {
       rest = rest.dropFirst(count)
     }
     close(descriptor)
-  }
-
-  private func receive(from descriptor: Int32) -> Data {
-    var answer = Data()
-    var piece = [UInt8](repeating: 0, count: 4096)
-    while answer.count < 1 << 20 {
-      let count = unsafe read(descriptor, &piece, piece.count)
-      guard count > 0 else { break }
-      answer += piece[..<count]
-    }
-    close(descriptor)
-    return answer
   }
 }

@@ -5,47 +5,56 @@ import FoundationEssentials
 import Reports
 
 /// Why something cannot be done, as whoever asked reads it.
-struct PluginError: Error {
+struct PluginError: Error, Decodable {
   /// What went wrong, by the numbers of the specification.
   enum Code: Int {
     case version = 1
     case environment = 4
+    case system = 5
     case unreadable = 6
     case configuration = 7
     case later = 11
     case unavailable = 50
+    /// Unavailable, and containers that are there reach nobody.
+    case cutOff = 51
     /// Weft's own: `weftd` refused.
     case refused = 100
     /// Weft's own: the container is not as it was left.
     case changed = 101
   }
 
-  let code: Code
-  let message: String
+  /// A `Code`, or that of another plugin.
+  let code: Int
+  var msg: String
+  var details: String?
 
   init(_ code: Code, _ message: String) {
-    self.code = code
-    self.message = message
+    self.code = code.rawValue
+    msg = message
   }
 
   /// What `weftd` says, or that it does not.
   init(_ error: ControlClientError) {
     switch error {
-    case .notRunning, .timedOut: self.init(.later, "\(error)")
+    case .notRunning(let path):
+      self.init(.later, "weftd does not answer on \(path): start it, or set the key \"socket\"")
+    case .timedOut, .broken, .refused(status: 503, _): self.init(.later, "\(error)")
+    case .unusablePath: self.init(.configuration, "socket: \(error)")
     default: self.init(.refused, "\(error)")
     }
   }
 
   private struct Answer: Encodable {
-    let cniVersion = "1.0.0"
+    let cniVersion: String
     let code: Int
     let msg: String
+    let details: String?
   }
 
   /// The error on standard output.
-  var answer: String {
-    let answer = try? JSONForm.compact(Answer(code: code.rawValue, msg: message))
-    return String(decoding: answer ?? Data(), as: UTF8.self)
+  func answer(in version: String) -> String {
+    let answer = Answer(cniVersion: version, code: code, msg: msg, details: details)
+    return String(decoding: (try? JSONForm.compact(answer)) ?? Data(), as: UTF8.self)
   }
 }
 

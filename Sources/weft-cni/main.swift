@@ -6,8 +6,10 @@
 // It is started for each container, with what is wanted in the environment and a configuration on
 // standard input, and answers on standard output. `Invocation` is what it was asked,
 // `NetworkPlugin` and `AddressPlugin` the two roles in which it can be asked, `NetworkResult` and
-// `PluginError` the two answers. `OtherPlugin` asks another program for addresses.
+// `PluginError` the two answers. `OtherPlugin` asks another program for addresses. `Receipts` say
+// which attachment was made for which `Guest`.
 
+import FoundationEssentials
 import Glibc
 
 let environment = RuntimeEnvironment.read()
@@ -16,13 +18,17 @@ if environment["CNI_COMMAND"] == "VERSION" {
   print(SupportedVersions.answer)
   exit(0)
 }
+var input = Data()
 do throws(PluginError) {
-  let invocation = try Invocation(environment, StandardInput.read())
+  // First, so that somebody who starts it by hand is told and not waited for.
+  let command = try Invocation.Command(environment)
+  input = try BoundedInput.read(STDIN_FILENO, "the configuration")
+  let invocation = try Invocation(command, environment, input)
   let answer =
     invocation.isForAddresses
     ? try AddressPlugin(invocation).run() : try NetworkPlugin(invocation).run()
   if let answer { print(answer) }
 } catch {
-  print(error.answer)
+  print(error.answer(in: SupportedVersions.spoken(in: input)))
   exit(1)
 }

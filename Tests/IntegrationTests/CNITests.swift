@@ -9,8 +9,8 @@ extension RealHosts {
     /// Runs the plugin as a runtime does.
     private func call(
       _ command: String, _ container: TestContainer?, at host: TestHost,
-      _ more: String = "", type: String = "weft-cni", version: String = "1.0.0",
-      arguments: String = ""
+      _ more: String = "", type: String = "weft-cni", version: String = "1.1.0",
+      arguments: String = "", environment: [String: String] = [:]
     ) throws -> Outcome {
       let configuration =
         #"{"cniVersion":"\#(version)","name":"net","type":"\#(type)","#
@@ -22,7 +22,7 @@ extension RealHosts {
           "CNI_COMMAND": command, "CNI_CONTAINERID": container?.namespace.name ?? "",
           "CNI_NETNS": container?.namespace.path ?? "", "CNI_IFNAME": "eth0",
           "CNI_ARGS": arguments, "CNI_PATH": host.folder.path,
-        ])
+        ].merging(environment) { $1 })
     }
 
     @Test(.timeLimit(.minutes(5))) func containersAreAddedAndDeleted() throws {
@@ -73,11 +73,44 @@ extension RealHosts {
       }
     }
 
+    @Test(.timeLimit(.minutes(5))) func nothingIsLeftBehind() throws {
+      try MeshBed.run { bed in
+        let host = try bed.addHost(1)
+        try host.start()
+        let (one, other) = (try TestContainer(1), try TestContainer(2))
+        defer { for container in [one, other] { container.namespace.delete() } }
+        // After a plugin that has made an interface and the default route.
+        let earlier = #","prevResult":{"interfaces":[{"name":"x"}],"routes":[{"dst":"0.0.0.0/0"}]}"#
+        #expect(try call("ADD", one, at: host, earlier).output.contains(#""interface":2"#))
+        #expect(try !one.namespace.run("ip route").contains("default"))
+        #expect(try call("ADD", one, at: host).output.contains("attached already"))
+        #expect(try call("ADD", other, at: host).status == 0)
+        let valid = #"[{"containerID":"\#(one.namespace.name)","ifname":"eth0"}]"#
+        #expect(
+          try call("GC", nil, at: host, #","cni.dev/valid-attachments":\#(valid)"#).status == 0)
+        // A late DEL of an earlier container at the same path.
+        #expect(try call("DEL", one, at: host, environment: ["CNI_CONTAINERID": "old"]).status == 0)
+        #expect(try host.attachments().map(\.netns) == [one.namespace.path])
+        #expect(try call("DEL", one, at: host, environment: ["CNI_NETNS": ""]).status == 0)
+        #expect(try host.attachments().isEmpty)
+        // Another plugin that fails is told to take back, and its code is handed on.
+        let file = host.folder.appendingPathComponent("busy")
+        let script = #"echo $CNI_COMMAND >>"$0.log"; echo '{"code":11,"msg":"no"}'; exit 1"#
+        try Data("#!/bin/sh\n\(script)\n".utf8).write(to: file)
+        try FileManager.default.setAttributes([.posixPermissions: 0o755], ofItemAtPath: file.path)
+        let failed = try call("ADD", one, at: host, #","ipam":{"type":"busy"}"#)
+        #expect(failed.output.contains(#""code":11"#), "\(failed)")
+        #expect(try String(contentsOfFile: file.path + ".log", encoding: .utf8) == "ADD\nDEL\n")
+      }
+    }
+
     @Test func whoAsksWronglyIsTold() throws {
       let host = try TestHost(.a)
       for (command, more, version, reason) in [
         ("NEW", "", "1.0.0", "CNI_COMMAND"), ("ADD", "", "1.0.0", "CNI_CONTAINERID"),
-        ("STATUS", "{", "1.0.0", "cannot be read"), ("STATUS", "", "1.0.0", "does not answer"),
+        ("STATUS", "{", "1.0.0", "cannot be read"), ("STATUS", "", "1.1.0", "does not answer"),
+        ("GC", "", "0.4.0", #""cniVersion":"0.4.0","code":1,"#),
+        ("STATUS", String(repeating: " ", count: 1 << 20), "1.1.0", "is longer than"),
         ("STATUS", "", "9", "is not known here"),
       ] {
         let outcome = try call(command, nil, at: host, more, version: version)
