@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+/// The little that is kept of a node of Kubernetes.
+struct ClusterNode: Equatable {
+  var name: String
+  /// Where it is dialled: its internal address of IPv4, else its external one.
+  var address: IPv4Address?
+  /// Whether it is of the system and architecture that the DaemonSet selects.
+  var canRunWeft: Bool = true
+  /// Whether its condition `NetworkUnavailable` is there, and false.
+  var hasNetwork: Bool = false
+}
+
+extension ClusterNode: Decodable {
+  private struct Object: Decodable {
+    struct Metadata: Decodable {
+      let name: String
+      let labels: [String: String]?
+    }
+
+    struct Entry: Decodable {
+      let type: String?
+      let address: String?
+      let status: String?
+    }
+
+    struct Status: Decodable {
+      let addresses: [Entry]?
+      let conditions: [Entry]?
+    }
+
+    let metadata: Metadata
+    let status: Status?
+  }
+
+  init(from decoder: any Decoder) throws {
+    let object = try Object(from: decoder)
+    let (labels, all) = (object.metadata.labels ?? [:], object.status?.addresses ?? [])
+    let usable = all.filter { $0.type == "InternalIP" } + all.filter { $0.type == "ExternalIP" }
+    name = object.metadata.name
+    address = usable.compactMap { IPv4Address($0.address ?? "") }.first(where: \.isUnicast)
+    canRunWeft = labels["kubernetes.io/os"] == "linux" && labels["kubernetes.io/arch"] == "amd64"
+    let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
+    hasNetwork = condition?.status == "False"
+  }
+}

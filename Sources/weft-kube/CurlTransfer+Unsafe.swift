@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CCurl
+import FoundationEssentials
+
+/// A request by libcurl, with the pod's service account.
+///
+/// Sound: the handle is this object's alone, and closed once. What a call points to is copied
+/// before the next one.
+@safe final class CurlTransfer: Transfer {
+  private let handle: OpaquePointer
+  private let origin: String
+
+  /// Begins a request; token and certificate are read anew for each, as the kubelet renews them.
+  init(_ request: APIServer.Request, origin: String, account: String) throws(KubeError) {
+    let words = try Host.read("\(account)/token").split { !(0x21...0x7E).contains($0) }
+    guard words.count == 1, let token = words.first else {
+      throw KubeError("\(account)/token holds no token: give the pod its service account")
+    }
+    guard
+      let handle = unsafe ccurl_open(
+        origin + request.path, "\(account)/ca.crt", String(decoding: token, as: UTF8.self),
+        request.patch, request.seconds)
+    else { throw KubeError("libcurl cannot make the request: take 7.85 or newer, with OpenSSL") }
+    unsafe self.handle = handle
+    self.origin = origin
+  }
+
+  deinit { unsafe ccurl_close(handle) }
+
+  func next() throws(KubeError) -> AnswerPiece {
+    let progress = unsafe ccurl_advance(handle, 1000)
+    if let failure = unsafe progress.failure {
+      let reason = unsafe String(cString: failure)
+      throw KubeError(
+        "the API server at \(origin) cannot be asked: \(reason); if it lasts, check kube-proxy and"
+          + " KUBERNETES_SERVICE_HOST")
+    }
+    return unsafe AnswerPiece(
+      status: progress.status,
+      bytes: Array(UnsafeBufferPointer(start: progress.bytes, count: progress.length)),
+      isLast: progress.is_over)
+  }
+}

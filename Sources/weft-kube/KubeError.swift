@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Why something cannot be done, and what to do about it.
+struct KubeError: Error, Equatable, CustomStringConvertible {
+  let description: String
+  /// The status of HTTP, if the API server has refused.
+  let status: Int?
+
+  init(_ description: String, status: Int? = nil) {
+    self.description = description
+    self.status = status
+  }
+
+  /// What the API server says, with advice.
+  init(refusal status: Int, _ message: String?) {
+    let advice =
+      switch status {
+      case 401: "; it does not take the token: delete this pod to get a new one"
+      case 403: "; apply the roles of configs/kubernetes/weft.yaml"
+      default: ""
+      }
+    let reason = message.map { ": \($0.prefix(500))" } ?? ""
+    self.init("the API server answers with \(status)\(reason)\(advice)", status: status)
+  }
+}

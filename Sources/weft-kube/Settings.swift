@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import Inet
+import Reports
+
+/// What the environment says; an empty variable is as good as none.
+struct Settings {
+  private let environment: [String: String]
+
+  init(_ environment: [String: String]) {
+    self.environment = environment.filter { !$0.value.isEmpty }
+  }
+
+  /// A variable as it is.
+  subscript(name: String) -> String? { environment[name] }
+
+  /// The socket of weftd.
+  var socket: String { self["WEFT_SOCKET"] ?? ControlClient.defaultSocketPath }
+  /// Where the file of weftd is written.
+  var daemonFile: String { self["WEFT_CONFIG"] ?? "/etc/weft/weft.toml" }
+  /// Where the secret with the passwords is mounted.
+  var secretFolder: String { self["WEFT_SECRET_DIR"] ?? "/etc/weft-secret" }
+  /// Where the pod's token and the cluster's certificate are.
+  var accountFolder: String {
+    self["WEFT_ACCOUNT_DIR"] ?? "/var/run/secrets/kubernetes.io/serviceaccount"
+  }
+
+  /// The node that this pod runs on.
+  func nodeName() throws(KubeError) -> String {
+    guard let name = self["WEFT_NODE_NAME"] else {
+      throw KubeError("WEFT_NODE_NAME is not set: set it from the pod's spec.nodeName")
+    }
+    return name
+  }
+
+  /// Where the API server is, as the beginning of a URL.
+  func origin() throws(KubeError) -> String {
+    guard let host = self["KUBERNETES_SERVICE_HOST"],
+      host.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-:".contains($0)) })
+    else {
+      throw KubeError(
+        "KUBERNETES_SERVICE_HOST names no host: run this in a pod, or give the API server's address"
+      )
+    }
+    let port = try number("KUBERNETES_SERVICE_PORT", in: 1...65535) ?? 443
+    return host.contains(":") ? "https://[\(host)]:\(port)" : "https://\(host):\(port)"
+  }
+
+  /// Hosts outside of the cluster that are dialled, too.
+  func otherPeers() throws(KubeError) -> [String] {
+    try list("WEFT_PEERS", of: "hosts like 192.0.2.1") { PeerTarget($0) == nil ? nil : $0 }
+  }
+
+  /// A variable that is a whole number.
+  func number(_ name: String, in range: ClosedRange<Int>) throws(KubeError) -> Int? {
+    try value(name, "a whole number from \(range.lowerBound) to \(range.upperBound)") { text in
+      Int(text).flatMap { range.contains($0) ? $0 : nil }
+    }
+  }
+
+  /// A variable that is one of some words.
+  func word(_ name: String, of words: [String]) throws(KubeError) -> String? {
+    try value(name, "one of \(words.joined(separator: ", "))") { words.contains($0) ? $0 : nil }
+  }
+
+  /// A variable with commas or blanks between its values.
+  func list<Value>(
+    _ name: String, of accepted: String, _ read: (String) -> Value?
+  ) throws(KubeError) -> [Value] {
+    try value(name, "\(accepted), with commas between them") { text -> [Value]? in
+      let words = text.split { $0 == "," || $0.isWhitespace }
+      let values = words.compactMap { read(String($0)) }
+      return values.count == words.count ? values : nil
+    } ?? []
+  }
+
+  /// A variable that `read` has to make sense of.
+  func value<Value>(
+    _ name: String, _ accepted: String, _ read: (String) -> Value?
+  ) throws(KubeError) -> Value? {
+    guard let text = self[name] else { return nil }
+    guard let value = read(text) else { throw KubeError("\(name) is '\(text)': give \(accepted)") }
+    return value
+  }
+
+  /// The text if it is a network of at least four addresses.
+  static func network(_ text: String) -> String? {
+    IPv4Prefix(text).flatMap { $0.address == $0.network && $0.length <= 30 ? text : nil }
+  }
+}

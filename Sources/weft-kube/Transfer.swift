@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+
+/// What has arrived of an answer.
+struct AnswerPiece {
+  /// The status of HTTP; 0 until it is known.
+  var status: Int
+  var bytes: [UInt8]
+  var isLast: Bool
+}
+
+/// A request that is under way.
+protocol Transfer: AnyObject {
+  /// Waits for more of the answer, a second at most.
+  func next() throws(KubeError) -> AnswerPiece
+}
+
+/// What the API server says instead of an answer.
+struct Refusal: Decodable {
+  let code: Int?
+  let message: String?
+}
+
+extension Transfer {
+  /// The whole body, from the first piece on; throws if it is a refusal.
+  func body(from first: AnswerPiece) throws(KubeError) -> Data {
+    var (piece, body) = (first, Data(first.bytes))
+    while !piece.isLast {
+      piece = try next()
+      body.append(contentsOf: piece.bytes)
+      guard body.count <= APIServer.answerLengthMax else { throw APIServer.tooLong }
+    }
+    guard piece.status == 200 else {
+      let refusal = try? JSONDecoder().decode(Refusal.self, from: body)
+      throw KubeError(refusal: piece.status, refusal?.message)
+    }
+    return body
+  }
+}

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Ties the weftd of a node to its cluster of Kubernetes, so that weftd itself needs no TLS.
+//
+// `Command` is what it can be asked, `Settings` what the pod's environment says. `APIServer` makes
+// requests, each a `Transfer`, and `NodeWatch` keeps the list of `ClusterNode`s current by them.
+// `Cluster` says which peer of the mesh a node is. Before weftd starts, `DaemonFile` is written and
+// `Installation` puts the plugin on the host. Then `Follower` tells weftd whom to dial, and whose
+// addresses to take over, which `Departures` decides. There is one thread, and calls block.
+
+import Glibc
+
+exit(Command.run(Array(CommandLine.arguments.dropFirst())))

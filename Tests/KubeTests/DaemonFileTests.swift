@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Testing
+
+@testable import weft_kube
+
+@Suite struct DaemonFileTests {
+  private func nodes(_ count: Int) -> [String: ClusterNode] {
+    let all = (1...count).map { ClusterNode(name: "n\($0)", address: IPv4Address("192.0.2.\($0)")) }
+    return Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })
+  }
+
+  private func lines(_ environment: [String: String]) throws -> Set<Substring> {
+    var file = try DaemonFile(Settings(environment))
+    var nodes = nodes(3)
+    nodes["n3"]?.canRunWeft = false
+    file.place(ClusterNode(name: "n1"), among: nodes, of: Cluster(identity: ""), interface: "eth0")
+    return Set(file.text.split(separator: "\n"))
+  }
+
+  @Test func clusterSaysWhatTheEnvironmentDoesNot() throws {
+    let usual: [Substring] = ["host_count = 2", #"interface = "eth0""#, #"peers = ["192.0.2.2"]"#]
+    #expect(try lines(["WEFT_MTU": ""]).isSuperset(of: usual))
+    let chosen = try lines(["WEFT_HOST_COUNT": "5", "WEFT_INTERFACE": "a\"\n"])
+    #expect(chosen.isSuperset(of: ["host_count = 5", #"interface = "a\"\u000a""#]))
+  }
+
+  @Test(arguments: [
+    ("WEFT_RANGE", "10.32.0.1/12"), ("WEFT_MTU", "100"), ("WEFT_CORES", "1,x"),
+    ("WEFT_PEERS", "a:b"), ("WEFT_UNDERLAY_MODE", "fast"),
+  ])
+  func mistakeNamesItsVariable(_ name: String, _ value: String) {
+    let error = #expect(throws: KubeError.self) { try lines([name: value]) }
+    #expect(error?.description.hasPrefix("\(name) is '\(value)': give ") == true)
+  }
+
+  @Test func eachNodeDialsFewAndEachIsDialled() {
+    let nodes = nodes(50)
+    let targets = nodes.keys.map { Cluster.targets(of: $0, among: nodes, and: []) }
+    #expect(targets.allSatisfy { $0.count == Cluster.targetCountMax })
+    #expect(Set(targets.joined()).count == nodes.count)
+  }
+}
