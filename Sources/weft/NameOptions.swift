@@ -28,6 +28,11 @@ struct NameOptions: ParsableArguments {
   /// Refuses what stands where no argument can.
   func validate() throws {
     let request = request
+    if let word = request.container, word.contains("::") || word.count(where: { $0 == "." }) == 3,
+      word.allSatisfy({ $0.isHexDigit || ".:/".contains($0) })
+    {
+      throw ValidationError("'\(word)' is no address of IPv4: give one like 192.0.2.7")
+    }
     guard places.count <= request.addresses.count + 1 else {
       throw ValidationError(
         "'\(places[request.addresses.count + 1])' stands behind the container: give addresses first"

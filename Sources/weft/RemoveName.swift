@@ -19,7 +19,7 @@ struct RemoveName: ParsableCommand {
         weft dns-remove 192.0.2.7 -h printer
 
       EXIT CODES
-        0     there is no such name any more
+        0     this host gives no such name any more
         1     weftd refused or failed
         64    the command line is wrong
         69    weftd does not answer
@@ -31,8 +31,10 @@ struct RemoveName: ParsableCommand {
   @OptionGroup var daemon: SocketOptions
 
   func run() throws {
-    _ = try daemon.ask { client throws(ControlClientError) in
+    let report = try daemon.ask { client throws(ControlClientError) in
       try client.removeNames(names.request)
     }
+    guard report.removed == 0 else { return }
+    StandardError.write("weft: this host gave no such name; 'weft status dns' says which one did")
   }
 }

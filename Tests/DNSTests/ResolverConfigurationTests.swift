@@ -31,6 +31,7 @@ import Testing
     ("tabs", { Array($0.replacing(" ", with: "\t ").utf8) }),
     ("blanks around", { Array($0.replacing("\n", with: "  \n  ").utf8) }),
     ("empty lines", { Array(($0.replacing("\n", with: "\n\n") + "\n\n").utf8) }),
+    ("a comma", { Array($0.replacing("1\nnameserver", with: "1,").utf8) }),
     ("capitals", { Array($0.replacing("nameserver", with: "NameServer").utf8) }),
     ("comments behind", { Array($0.replacing("2.2\n", with: "2.2 ; old #1\n").utf8) }),
   ]
@@ -42,10 +43,11 @@ import Testing
   }
 
   @Test func linesThatCannotBeUsedAreNamed() {
-    let text = "nameserver fd00::1\nnameserver\nnameserver 192.0.2.1\nserver 192.0.2.2\n"
+    let text = "nameserver fd00::1\n\nnameserver\nnameserver 192.0.2.1\nserver 192.0.2.2\n"
     let configuration = ResolverConfiguration(Array(text.utf8))
     #expect(configuration.servers == [address("192.0.2.1")])
-    #expect(configuration.problems.map { $0.prefix(6) } == ["line 1", "line 2", "line 4"])
+    #expect(configuration.problems.map { $0.prefix(6) } == ["line 3", "line 5"])
+    #expect(ResolverConfiguration(Array("nameserver fd00::1".utf8)).problems.count == 1)
   }
 
   @Test func hostDoesNotAskItself() {

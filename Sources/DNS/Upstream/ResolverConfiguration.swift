@@ -19,11 +19,15 @@ public struct ResolverConfiguration: Sendable, Equatable {
   /// Servers that are used; libraries stop at 3.
   static let serversMax = 8
   private static let problemsMax = 20
+  private static let otherFamily: String = "servers of IPv6 are not asked; add one of IPv4"
 
   /// Reads a file's bytes.
   public init(_ file: [UInt8]) {
-    let lines = ResolverConfiguration.text(file).split(whereSeparator: \.isNewline)
+    let lines = ResolverConfiguration.text(file)
+      .split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
     for (index, line) in lines.enumerated() { read(line, number: index + 1) }
+    // Many hosts have servers of both families, and one will do.
+    if !servers.isEmpty { problems.removeAll { $0.hasSuffix(Self.otherFamily) } }
   }
 
   /// The servers without the host's own, which would ask themselves; the usual one if the file has
@@ -49,7 +53,7 @@ public struct ResolverConfiguration: Sendable, Equatable {
 
   private mutating func read(_ line: Substring, number: Int) {
     let content = line.prefix { $0 != "#" && $0 != ";" }
-    let words = content.split(whereSeparator: \.isWhitespace)
+    let words = content.split { $0.isWhitespace || $0 == "," }
     guard let keyword = words.first?.lowercased() else { return }
     let values = words.dropFirst()
     switch keyword {
@@ -64,7 +68,8 @@ public struct ResolverConfiguration: Sendable, Equatable {
     if values.isEmpty { note(number, "a server without an address") }
     for value in values {
       guard let address = IPv4Address(String(value)), address.bits != 0, !address.isMulticast else {
-        note(number, "'\(value)' is no IPv4 address of a server; others are not asked")
+        let isIPv6 = value.count { $0 == ":" } >= 2
+        note(number, isIPv6 ? Self.otherFamily : "'\(value)' is no address of a server")
         continue
       }
       guard !servers.contains(address) else { continue }

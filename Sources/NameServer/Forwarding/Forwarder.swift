@@ -209,9 +209,8 @@ final class Forwarder {
     case .nothing: return
     case .missing(let problem): note(.resolverFile(problem))
     case .change:
-      for problem in file.configuration?.problems ?? [] {
-        note(.resolverFile("\(options.resolverFile): \(problem)"))
-      }
+      // Also if they are the same: that ends what was said of the file before.
+      toldServers = nil
       chooseServers()
     }
   }
@@ -223,6 +222,9 @@ final class Forwarder {
     if servers != toldServers {
       toldServers = servers
       note(.servers(servers))
+      for problem in configuration.problems {
+        note(.resolverFile("\(options.resolverFile): \(problem)"))
+      }
     }
   }
 

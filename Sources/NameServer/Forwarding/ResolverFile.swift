@@ -46,8 +46,8 @@ struct ResolverFile {
           "\(path) cannot be read, which names the servers to ask about names that are not ours; "
             + "write it, or name another file")
     }
+    let former = isMissing ? nil : configuration
     (state, isMissing) = (current, false)
-    let former = configuration
     configuration = ResolverConfiguration(bytes)
     return configuration == former ? .nothing : .change
   }
