@@ -60,17 +60,23 @@ let part =
     return part
   } ?? .whole
 
+/// The package manager looks for tests in an index, which needs nothing of the system's modules.
+let smallIndex: [String] = ["-index-ignore-system-modules"]
+
 /// One optimised build serves programs, tests and benchmarks, so tests see into its modules.
 ///
 /// Other builds take a module at a time as well: file by file takes half as long again.
 let common: [SwiftSetting] =
   strict + stamps + [
     .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
-    .unsafeFlags(["-whole-module-optimization"], .when(configuration: .debug)),
+    .unsafeFlags(
+      ["-whole-module-optimization", "-num-threads", "1", "-no-emit-module-separately-wmo"]
+        + smallIndex,
+      .when(configuration: .debug)),
   ]
 
 /// For what is compiled for longer than it runs.
-let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone"])]
+let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])]
 
 /// For modules that tests keep busy for minutes unless they are optimised; their assertions stay.
 let quick: [SwiftSetting] =
@@ -88,9 +94,19 @@ func module(
   .target(name: name, dependencies: dependencies, swiftSettings: common + settings)
 }
 
-func program(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-  .executableTarget(name: name, dependencies: dependencies, swiftSettings: common + usual)
+func program(
+  _ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []
+) -> Target {
+  .executableTarget(
+    name: name, dependencies: dependencies, swiftSettings: common + usual, linkerSettings: linking)
 }
+
+/// For a program that is copied to hosts of any kind, which have none of its libraries.
+let standalone: [LinkerSetting] =
+  [.unsafeFlags(["-static-executable"])]
+  + ["_FoundationCShims", "_FoundationCollections", "swiftSynchronization"].map {
+    .linkedLibrary($0)
+  }
 
 func tests(
   _ name: String, _ dependencies: [Target.Dependency], resources: [Resource] = [],
@@ -98,7 +114,7 @@ func tests(
 ) -> Target {
   .testTarget(
     name: name, dependencies: dependencies + ["TestSupport"], sources: part.sources(of: name),
-    resources: resources, swiftSettings: common + settings)
+    resources: resources, swiftSettings: common + settings + [.unsafeFlags(smallIndex)])
 }
 
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
@@ -130,6 +146,7 @@ let programs: [Product] = [
   .executable(name: "weftd", targets: ["weftd"]),
   .executable(name: "weft", targets: ["weft"]),
   .executable(name: "weft-cni", targets: ["weft-cni"]),
+  .executable(name: "weft-kube", targets: ["weft-kube"]),
   .executable(name: "pktbench", targets: ["pktbench"]),
 ]
 
@@ -146,6 +163,8 @@ let lowerLayers: [Target] = [
     name: "CXDP", linkerSettings: [.linkedLibrary("xdp"), .linkedLibrary("bpf")]),
   .target(name: "CLinux", linkerSettings: [.linkedLibrary("mnl")]),
   .target(name: "CPrograms"),
+  .target(name: "CCurl", linkerSettings: [.linkedLibrary("curl")]),
+  .target(name: "CNetfilter", linkerSettings: [.linkedLibrary("nftables")]),
   .target(name: "CIntrinsics"),
   .target(name: "CSodium", linkerSettings: [.linkedLibrary("sodium")]),
   .systemLibrary(name: "CSQLite"),
@@ -189,7 +208,7 @@ let partsOfControlPlane: [Target.Dependency] = [
 
 let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
-  module("HostNetwork", ["CLinux", "Forwarding", "Inet", logging]),
+  module("HostNetwork", ["CLinux", "CNetfilter", "Forwarding", "Inet", logging]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("Reports", ["Inet"]),
@@ -220,7 +239,8 @@ let upperLayers: [Target] = [
   .target(name: "CLaboratory"),
   program("weftd", ["HostNetwork", "Node", arguments, logging]),
   program("weft", ["ControlClient", "Inet", "Reports", arguments]),
-  program("weft-cni", ["ControlClient", "Inet", "Reports"]),
+  program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
+  program("weft-kube", ["CCurl", "ControlClient", "Inet", "Reports"]),
   program(
     "pktbench",
     [
@@ -301,6 +321,7 @@ let upperTests: [Target] = [
       "Mesh", "Reports", "Routing", "Store", "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
+  tests("KubeTests", ["Inet", "Reports", "weft-kube"]),
   tests("ControlClientTests", ["ControlClient", "Reports"]),
   tests(
     "ControlAPITests",
@@ -318,7 +339,7 @@ let upperTests: [Target] = [
     ]),
   .testTarget(
     name: "FuzzTests", dependencies: ["FuzzTargets", "TestSupport"], path: "Tests/Fuzz/FuzzTests",
-    swiftSettings: common + unoptimised),
+    swiftSettings: common + unoptimised + [.unsafeFlags(smallIndex)]),
   tests("TidyTests", [], settings: quick),
   tests(
     "IntegrationTests", ["ControlAPI", "Inet", "Mesh", "Sealing"],

@@ -6,7 +6,7 @@
 // fake; `ServiceError` is how it refuses. `ControlServer` puts a service on a socket: `SocketFile`
 // takes care of the file, `ControlRoutes` of methods and paths, which `PathPattern` knows, and
 // `RequestDecoder` of bodies. What is asked and answered are the values of `Reports`;
-// `ControlClient` is the other end.
+// `ControlClient` is the other end. `PortServer` has the same paths at a port of TCP.
 //
 // `RouterReport` is the mesh in Weave's words, from which come the JSON of its report, as
 // `OrderedJSON`, and the texts of `WeaveText`. `MetricsText` has the numbers for Prometheus, and
@@ -31,7 +31,7 @@
 // | GET /status/connections |                    | `[ConnectionReport]` | a line per connection   |
 // | GET /status/peers       |                    | `[MeshPeerReport]`   | lines per peer          |
 // | GET /status/targets     |                    | `[String]`           | a line per target       |
-// | GET /report             | format, for text   | Weave's report       | refused: no templates   |
+// | GET /report             | format, for text   | Weave's report       | by `ReportTemplate`     |
 // | POST /connect           | peer..., replace   | nothing              | nothing                 |
 // | POST /forget            | peer...            | nothing              | nothing                 |
 //

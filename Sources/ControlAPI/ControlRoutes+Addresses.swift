@@ -107,8 +107,7 @@ extension ControlRoutes {
   private func held(
     by id: String, in subnet: IPv4Prefix, _ request: Request
   ) async throws -> Response {
-    let holder = Self.holder(id)
-    let addresses = await service.holders().first { $0.holder == holder }?.addresses ?? []
+    let addresses = await service.addresses(of: Self.holder(id))
     return try Self.answer(
       addresses.filter { prefix in
         let address = prefix.address
@@ -189,15 +188,16 @@ extension ControlRoutes {
     } catch {
       throw error.asWeaves("unable to parse ip addr: ")
     }
-    // What it says of address translation holds once there is any.
     let form = try await Self.form(of: request, knowing: ["skipNAT"])
-    if let flag = form.values(of: "skipNAT").last, !Self.flags.contains(flag) {
+    let flag = form.values(of: "skipNAT").last ?? ""
+    guard let skips = Self.flags[flag] else {
       throw ServiceError(.invalidRequest, "unable to parse skipNAT option: \(flag)")
     }
-    try Self.check(ExposeRequest(addresses: [.address(address)]).check)
+    let order = ExposeRequest(addresses: [.address(address)], masquerade: !skips)
+    try Self.check(order.check)
     return try await Self.waiting(request) {
       do throws(ServiceError) {
-        _ = try await service.expose([.address(address)], hostname: nil)
+        _ = try await service.expose(order)
       } catch {
         throw ServiceError(error.kind, "unable to expose: \(error.message)")
       }
@@ -206,8 +206,9 @@ extension ControlRoutes {
   }
 
   /// What Go reads as a truth value, and nothing at all.
-  private static let flags: Set = [
-    "", "1", "t", "T", "true", "TRUE", "True", "0", "f", "F", "false", "FALSE", "False",
+  private static let flags: [String: Bool] = [
+    "1": true, "t": true, "T": true, "true": true, "TRUE": true, "True": true,
+    "0": false, "f": false, "F": false, "false": false, "FALSE": false, "False": false, "": false,
   ]
 
   // MARK: Values

@@ -46,16 +46,16 @@ extension ControlRoutes {
       },
       Route(.put, one) { request, parts in try await add(parts, request) },
       Route(.delete, one) { request, parts in
-        try await remove(of: parts[0], Self.address(parts[1]), request)
+        try await remove(of: parts[0], parts[1] == "*" ? nil : Self.address(parts[1]), request)
       },
       Route(.delete, container) { request, parts in
         try await remove(of: parts[0], nil, request)
       },
       Route(.delete, "/name") { request in try await remove(of: nil, nil, request) },
-      Route(.get, "/domain") { _ in Self.text(try await names().domain) },
-      Route(.get, "/dns-address") { _ in Self.text(try await names().weavesAddress) },
+      Route(.get, "/domain") { _ in Self.text(try await overview().domain) },
+      Route(.get, "/dns-address") { _ in Self.text(try await overview().weavesAddress) },
       Route(.get, "/dns-address-port") { _ in
-        let report = try await names()
+        let report = try await overview()
         return Self.text("\(report.weavesAddress):\(report.port)")
       },
     ]
@@ -68,6 +68,11 @@ extension ControlRoutes {
     return report
   }
 
+  /// Without the names, of which there may be very many.
+  private func overview() async throws(ServiceError) -> NamesReport {
+    if let report = await service.namesOverview() { report } else { try await names() }
+  }
+
   private static func address(_ text: String) throws(ServiceError) -> IPv4Address {
     guard let address = IPv4Address(text) else {
       throw ServiceError(.invalidRequest, "invalid IP address: \(text)")
@@ -78,7 +83,7 @@ extension ControlRoutes {
   /// With Weave, a name outside of the domain is no error: nobody is told of it.
   private func add(_ parts: [String], _ request: Request) async throws -> Response {
     let form = try await Self.form(of: request, knowing: ["fqdn", "check-alive"])
-    let report = try await names()
+    let report = try await overview()
     let address = try Self.address(parts[1])
     let hostname = form.values(of: "fqdn").last ?? ""
     let full = hostname.hasSuffix(".") ? hostname : "\(hostname)."
@@ -96,15 +101,15 @@ extension ControlRoutes {
     of container: String?, _ address: IPv4Address?, _ request: Request
   ) async throws -> Response {
     let form = try await Self.form(of: request, knowing: ["fqdn"])
-    let report = try await names()
-    var hostname = form.values(of: "fqdn").last.flatMap { $0.isEmpty ? nil : $0 }
+    let report = try await overview()
+    var hostname = form.values(of: "fqdn").last.flatMap { ["", "*"].contains($0) ? nil : $0 }
     if let name = hostname, !name.hasSuffix(".") { hostname = "\(name)." }
     if let name = hostname, !name.lowercased().hasSuffix(".\(report.domain.lowercased())") {
       return Response(status: .noContent)
     }
     _ = try await service.removeNames(
       NameRequest(
-        hostname: hostname, container: container.map(Self.holder),
+        hostname: hostname, container: container == "*" ? nil : container.map(Self.holder),
         addresses: address.map { [$0] } ?? []))
     return Response(status: .noContent)
   }

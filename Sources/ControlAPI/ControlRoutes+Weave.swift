@@ -60,18 +60,17 @@ extension ControlRoutes {
   }
 
   private func report(for request: Request) async throws -> Response {
-    guard Self.wantsJSON(request) else {
-      let format = Self.parameters(of: request)?.values(of: "format") ?? []
-      throw ServiceError(
-        .invalidRequest,
-        format.count == 1
-          ? "error: templates are not known here; ask with the header 'Accept: application/json'"
-          : "error: must supply one format parameter")
+    let formats = Self.parameters(of: request)?.values(of: "format") ?? []
+    guard formats.count == 1 || Self.wantsJSON(request) else {
+      throw ServiceError(.invalidRequest, "error: must supply one format parameter")
     }
     let mesh = try await mesh()
     let report = RouterReport(
       mesh, status: await service.status(), macs: await service.macs(),
       names: await service.names(withRemoved: true), now: now())
+    if let format = formats.first {
+      return Self.text(try ReportTemplate(format).text(of: report.weaveReport) + "\n")
+    }
     return Response(
       status: .ok, headers: [.contentType: "application/json"],
       body: .init(byteBuffer: ByteBuffer(string: report.weaveReport.written + "\n")))

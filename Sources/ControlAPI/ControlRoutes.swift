@@ -39,20 +39,57 @@ struct ControlRoutes: Sendable {
   /// The time of day.
   let now: @Sendable () -> Date
 
-  /// Serves `service`.
-  init(_ service: any ControlService, now: @escaping @Sendable () -> Date = { Date() }) {
+  /// Every method of every path, in the order in which they are listed to somebody who got lost.
+  private var routes: [Route] = []
+
+  /// Serves `service`; if it `isReadOnly`, only with its status, report and metrics.
+  init(
+    _ service: any ControlService, isReadOnly: Bool = false,
+    now: @escaping @Sendable () -> Date = { Date() }
+  ) {
     self.service = service
     self.now = now
+    var weaves = weaveRoutes + addressRoutes + nameRoutes
+    for index in weaves.indices { weaves[index].isWeaves = true }
+    let own = ownRoutes + ownNameRoutes + dockerRoutes + serviceRoutes
+    routes = (own + weaves).filter { route in
+      !isReadOnly
+        || route.method == .get
+          && ["/status", "/report", "/metrics"].contains(where: route.path.description.hasPrefix)
+    }
   }
 
-  /// Every method of every path, in the order in which they are listed to somebody who got lost.
-  private var routes: [Route] {
-    ownRoutes + ownNameRoutes
-      + (weaveRoutes + addressRoutes + nameRoutes).map { route in
-        var route = route
-        route.isWeaves = true
-        return route
-      }
+  private var dockerRoutes: [Route] {
+    [
+      Route(.post, "/docker/attachments") { request in
+        let order = try await Self.body(of: request, as: DockerAttachRequest.self)
+        try Self.check(order.check)
+        return try await Self.answer(service.attach(docker: order))
+      },
+      Route(.delete, "/docker/attachments") { request in
+        let order = try await Self.body(of: request, as: DockerAttachRequest.self)
+        try Self.check(order.check)
+        return try await Self.answer(service.detach(docker: order))
+      },
+    ]
+  }
+
+  private var serviceRoutes: [Route] {
+    [
+      Route(.get, "/services") { _ in try await Self.answer(service.services()) },
+      Route(.post, "/services") { request in
+        let order = try await Self.body(of: request, as: ServiceRequest.self)
+        try Self.check(order.check)
+        return try await Self.waiting(request) { try await Self.answer(service.add(order)) }
+      },
+      Route(.put, "/services/{name}") { request, parts in
+        let order = try await Self.body(of: request, as: BindRequest.self)
+        return try await Self.answer(service.bind(parts[0], to: order.target))
+      },
+      Route(.delete, "/services/{name}") { _, parts in
+        try await Self.answer(service.removeService(parts[0]))
+      },
+    ]
   }
 
   private var ownRoutes: [Route] {
@@ -78,7 +115,7 @@ struct ControlRoutes: Sendable {
         let order = try await Self.body(of: request, as: ExposeRequest.self)
         try Self.check(order.check)
         return try await Self.waiting(request) {
-          let addresses = try await service.expose(order.addresses, hostname: order.hostname)
+          let addresses = try await service.expose(order)
           return try Self.answer(HolderReport(holder: HolderReport.host, addresses: addresses))
         }
       },

@@ -43,14 +43,14 @@ package struct ControlServer: Service {
 
   /// A server of another API, whose bodies are short JSON.
   package init(
-    socketPath: String, logger: Logger,
+    socketPath: String, logger: Logger, onRunning: @escaping @Sendable () async -> Void,
     answering answer: @escaping @Sendable (PlainRequest) async -> PlainAnswer
   ) {
     let responder = PlainResponder(answer: answer)
     respond = { try await responder.response(to: $0) }
     self.socket = SocketFile(path: socketPath)
     self.logger = logger
-    onRunning = {}
+    self.onRunning = onRunning
   }
 
   /// Checks the path without serving: throws if another daemon answers there or it is unusable.
@@ -69,7 +69,9 @@ package struct ControlServer: Service {
       if case .success(let identity)? = outcome.withLock({ $0 }) { socket.remove(identity) }
       socket.removeHiddenPlace(hidden)
     }
-    let server = try server(boundTo: hidden) { channel in
+    let server = try Self.server(
+      at: .unixDomainSocket(path: hidden), idleTimeout: idleTimeout, logger: logger, respond
+    ) { channel in
       let result = Result { () throws(ControlServerError) in try socket.publish(from: hidden) }
       outcome.withLock { $0 = result }
       guard case .success = result else { return channel.close(promise: nil) }
@@ -84,8 +86,11 @@ package struct ControlServer: Service {
     }
   }
 
-  private func server(
-    boundTo path: String, onRunning: @escaping @Sendable (any Channel) async -> Void
+  /// A server of HTTP/1.1 with the limits above.
+  static func server(
+    at address: BindAddress, idleTimeout: TimeAmount, logger: Logger,
+    _ respond: @escaping @Sendable (Request) async throws -> Response,
+    onRunning: @escaping @Sendable (any Channel) async -> Void
   ) throws -> any Service {
     // Below warnings, Hummingbird would announce the hidden path and log per connection.
     var quiet = logger
@@ -98,10 +103,10 @@ package struct ControlServer: Service {
       configuration: .init(idleTimeout: idleTimeout, httpDecoderConfiguration: decoder)
     ).buildServer(
       configuration: ServerConfiguration(
-        address: .unixDomainSocket(path: path),
+        address: address,
         availableConnectionsDelegate: MaximumAvailableConnections(Self.connectionCountMax)),
       eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: quiet
-    ) { [respond] request, writer, _ in
+    ) { request, writer, _ in
       let response = try await respond(request)
       do {
         try await writer.write(response: response.head, body: response.body)
@@ -114,7 +119,8 @@ package struct ControlServer: Service {
     }
   }
 
-  private static func response(
+  /// What the routes answer, also if they fail.
+  static func response(
     of routes: ControlRoutes, to request: Request
   ) async throws -> Response {
     var response: Response

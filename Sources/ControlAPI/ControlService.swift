@@ -16,6 +16,14 @@ package protocol ControlService: Sendable {
   /// Returns one report per attachment that changed, with the addresses that were taken away.
   func detach(_ request: DetachRequest) async throws(ServiceError) -> [AttachmentReport]
 
+  /// Attaches a container of Docker, now and after each of its starts.
+  ///
+  /// The request has passed `check()`; `notFound` if this host does not work with Docker.
+  func attach(docker request: DockerAttachRequest) async throws(ServiceError) -> AttachmentReport
+
+  /// Takes addresses from a container of Docker for good, or all of them.
+  func detach(docker request: DockerAttachRequest) async throws(ServiceError) -> [AttachmentReport]
+
   /// All containers on the overlay.
   func attachments() async -> [AttachmentReport]
 
@@ -57,6 +65,9 @@ package protocol ControlService: Sendable {
   /// Who has which addresses on this host, in the order of holders.
   func holders() async -> [HolderReport]
 
+  /// What one holder has.
+  func addresses(of holder: String) async -> [IPv4Prefix]
+
   /// Gives a holder an address of a subnet, of the default one if that is nil; the one that it has
   /// there, if it has one.
   ///
@@ -85,16 +96,31 @@ package protocol ControlService: Sendable {
 
   /// Gives the host itself addresses on the overlay, and a name for them if there is one; returns
   /// them, also those that it had.
-  func expose(
-    _ addresses: [AddressArgument], hostname: String?
-  ) async throws(ServiceError) -> [IPv4Prefix]
+  func expose(_ request: ExposeRequest) async throws(ServiceError) -> [IPv4Prefix]
 
   /// Takes addresses from the host itself, all if none is named; returns which.
   func hide(_ addresses: [IPv4Prefix]) async throws(ServiceError) -> [IPv4Prefix]
 
+  // MARK: Services
+
+  /// The ports of this host that lead elsewhere, by name.
+  func services() async -> [ServiceReport]
+
+  /// Has a port lead to a target; the request has passed `check()`.
+  func add(_ request: ServiceRequest) async throws(ServiceError) -> ServiceReport
+
+  /// Has new connections of a service go to another target.
+  func bind(_ name: String, to target: ServiceTarget) async throws(ServiceError) -> ServiceReport
+
+  /// Closes a service's port; returns what it was.
+  func removeService(_ name: String) async throws(ServiceError) -> ServiceReport
+
   // MARK: Names
 
   // Each of these is refused as `notFound` if this host keeps no names.
+
+  /// How names are served, without the names themselves; nil if none are kept.
+  func namesOverview() async -> NamesReport?
 
   /// All names, and if `withRemoved` those that were removed lately; nil if none are kept.
   func names(withRemoved: Bool) async -> NamesReport?

@@ -24,5 +24,21 @@ extension MetricsText {
         Sample(UInt64(claims), [("for", "one")]),
         Sample(UInt64(allocation.waiting.count - claims), [("for", "any")]),
       ])
+    gauge(
+      "weave_ips", "Addresses of the range that are in use on this host.",
+      [Sample(UInt64(clamping: allocation.activeCount), [("state", "local-used")])])
+    gauge("weave_max_ips", "Addresses of the range.", [Sample(allocation.rangeCount)])
+    gauge(
+      "weave_ipam_unreachable_count", "Hosts that have addresses and are not there.",
+      [Sample(UInt64(allocation.shares.count { !$0.isReachable }))])
+    gauge(
+      "weave_ipam_unreachable_percentage", "Their share of the range.",
+      [Sample(100 * Double(allocation.unreachableCount) / Double(allocation.rangeCount))])
+    gauge(
+      "weave_ipam_pending_allocates", "Requests that wait for any address.",
+      [Sample(UInt64(allocation.waiting.count - claims))])
+    gauge(
+      "weave_ipam_pending_claims", "Requests that wait for a certain address.",
+      [Sample(UInt64(claims))])
   }
 }

@@ -54,6 +54,20 @@ package struct ControlClient: Sendable {
     try send("DELETE", "/attachments", request)
   }
 
+  /// Attaches a container of Docker, now and after each of its starts.
+  package func attach(
+    docker request: DockerAttachRequest
+  ) throws(ControlClientError) -> AttachmentReport {
+    try send("POST", "/docker/attachments", request)
+  }
+
+  /// Detaches a container of Docker, or some of its addresses; returns what was taken away.
+  package func detach(
+    docker request: DockerAttachRequest
+  ) throws(ControlClientError) -> [AttachmentReport] {
+    try send("DELETE", "/docker/attachments", request)
+  }
+
   /// Lists the attached containers.
   package func attachments() throws(ControlClientError) -> [AttachmentReport] {
     try send("GET", "/attachments")
@@ -84,9 +98,10 @@ package struct ControlClient: Sendable {
     try send("GET", "/status/targets")
   }
 
-  /// Asks for Weave's report, which is JSON.
-  package func report() throws(ControlClientError) -> String {
-    String(decoding: try fetch("GET", "/report"), as: UTF8.self)
+  /// Asks for Weave's report, which is JSON, or for what a Go template makes of it.
+  package func report(format: String? = nil) throws(ControlClientError) -> String {
+    let query = format.map { "?" + FormParameters([("format", $0)]).encoded } ?? ""
+    return String(decoding: try fetch("GET", "/report" + query), as: UTF8.self)
   }
 
   /// Has the daemon be connected with peers.

@@ -46,6 +46,16 @@ struct HTTPAnswerReader {
     return nil
   }
 
+  /// The status code; nil until the head is complete.
+  var status: UInt? { promise?.status }
+
+  /// Takes the lines out of the body that are complete.
+  mutating func takeLines() -> [[UInt8]] {
+    guard let end = body.lastIndex(of: UInt8(ascii: "\n")) else { return [] }
+    defer { body.removeSubrange(...end) }
+    return body[..<end].split(separator: UInt8(ascii: "\n")).map(Array.init)
+  }
+
   /// Reads up to the empty line after the fields; returns what is behind it.
   private mutating func readHead(
     _ bytes: ArraySlice<UInt8>

@@ -51,6 +51,29 @@ package struct HTTPExchange: Sendable {
     }
   }
 
+  /// Asks for a body that has no end, and hands its lines to `take` until that returns false.
+  ///
+  /// `take` is first called when the other end has agreed, and without lines whenever it has been
+  /// silent for `timeout`. `answerLengthMax` holds for each line.
+  package func follow(_ path: String, _ take: ([[UInt8]]) -> Bool) throws(Failure) {
+    let connection = try UnixConnection(to: socketPath, until: .now + timeout)
+    var rest = Self.bytes("GET", path, [], nil)[...]
+    var reader = HTTPAnswerReader(bodyLengthMax: answerLengthMax)
+    while true {
+      do throws(Failure) {
+        let ready = try connection.wait(isSending: !rest.isEmpty, until: .now + timeout)
+        if ready.canSend { rest = rest.dropFirst(try connection.send(rest)) }
+        guard ready.canReceive, let bytes = try connection.receive() else { continue }
+        guard try reader.read(bytes) == nil else { throw .closedEarly }
+      } catch {
+        guard error == .timedOut, reader.status != nil else { throw error }
+      }
+      guard let status = reader.status else { continue }
+      guard status == 200 else { throw .malformed }
+      guard take(reader.takeLines()) else { return }
+    }
+  }
+
   /// The request as it is sent.
   ///
   /// In the words of HTTP/1.0, as whoever answers those sends its body in one piece (RFC 9112, 6.1)

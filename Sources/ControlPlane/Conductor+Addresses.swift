@@ -154,8 +154,7 @@ extension Conductor {
         throw .alreadyAttached("\(prefix.address) is in use: \(holder.place) has it")
       }
     }
-    let question = ask(wanted.map(\.address))
-    try checkAnswers(to: question, except: nil)
+    if !wanted.isEmpty { try checkAnswers(to: ask(wanted.map(\.address)), except: nil) }
     defer { pass(.hostAddresses(hostPort.exposedAddresses)) }
     // Those that it has already are kept for it from now on.
     try hostPort.expose(prefixes)

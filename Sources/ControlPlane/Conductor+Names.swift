@@ -65,7 +65,10 @@ extension Conductor {
       let hostname = try names.hostnames([typed])[0]
       let addresses =
         request.addresses.isEmpty ? names.addresses(of: container) : request.addresses
-      guard !addresses.isEmpty else { throw .notAttached(request.container ?? "nobody") }
+      guard !addresses.isEmpty else {
+        throw request.container.map { .notAttached($0) }
+          ?? .request(RequestError("the name is for nobody", accepted: "addresses or a container"))
+      }
       return try names.add(hostname, addresses, for: container, &outbox)
     }
     return added.map { report($0) }

@@ -22,7 +22,7 @@ extension Conductor {
       uptimeSeconds: UInt64(start.duration(to: now).components.seconds),
       problems: underlayProblems + [hostPort.report].compactMap(\.self) + addressProblems
         + (peers?.problems(at: now) ?? []) + (allocationReport()?.problems ?? [])
-        + (names?.report.problems ?? []),
+        + (names?.report.problems ?? []) + firewallProblems,
       underlay: underlayReport, overlayMTU: UInt32(clamping: underlay.overlayMTU),
       workers: workers.enumerated().map { index, worker in
         WorkerReport(index, worker, loadPercent: loads.percent(of: index))
@@ -102,6 +102,8 @@ extension Conductor {
     }
     return names.endpoints[location.endpoint].map { "on host \($0.address)" } ?? "on another host"
   }
+
+  private var firewallProblems: [String] { firewall?.problems ?? [] }
 
   private var addressProblems: [String] {
     containers.rivals.map { address, holder, mac in

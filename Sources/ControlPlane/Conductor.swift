@@ -27,12 +27,24 @@ struct Conductor: ~Copyable {
     case save([StoreChange], isAwaited: Bool)
     /// Tell who asked for an address, by the request's number.
     case grant(UInt64, Result<Addresses.Grant, ControlPlaneError>)
+    /// Have the packet filter hold these rules; what comes of it is `Event.enforced`.
+    case enforce(FirewallRules)
+  }
+
+  /// What belongs to no part.
+  private struct Own {
+    var options: ControlPlane.Options
+    var loads: WorkerLoads = WorkerLoads()
+    var errands: [Errand] = []
   }
 
   var surroundings: Surroundings
-  var options: ControlPlane.Options
-  var loads = WorkerLoads()
-  private var errands: [Errand] = []
+  private var own: Own
+
+  /// What the configuration said at the start.
+  var options: ControlPlane.Options { own.options }
+  /// How busy the workers were in the last second.
+  var loads: WorkerLoads { own.loads }
 
   // The parts, in the order in which they hear of things. Tables come last: they publish.
   var underlay: Underlay
@@ -45,6 +57,8 @@ struct Conductor: ~Copyable {
   var addresses: Addresses?
   /// Nil if containers have no names.
   var names: Names?
+  /// Nil if the packet filter is left alone.
+  var firewall: Firewall?
   var tables: Tables
 
   /// Parts that have touched nothing yet; `start` does.
@@ -52,7 +66,7 @@ struct Conductor: ~Copyable {
     _ options: ControlPlane.Options, model: consuming ForwardingModel, saved: ControlPlane.Saved,
     random: any RandomNumberGenerator & Sendable, _ surroundings: Surroundings
   ) {
-    self.options = options
+    own = Own(options: options)
     self.surroundings = surroundings
     underlay = Underlay(options, surroundings)
     hostPort = HostPort(options, random: random, surroundings)
@@ -73,6 +87,7 @@ struct Conductor: ~Copyable {
           || !saved.addresses.rows.isEmpty, saved: saved.names,
         random: random, surroundings)
     }
+    if options.hasFirewall { firewall = Firewall(saved: saved.firewall, surroundings) }
     tables = Tables(model, surroundings)
   }
 
@@ -84,6 +99,7 @@ struct Conductor: ~Copyable {
     peers?.hear(event, at: now, &outbox)
     addresses?.hear(event, at: now, &outbox)
     names?.hear(event, at: now, &outbox)
+    firewall?.hear(event, at: now, &outbox)
     tables.hear(event, at: now, &outbox)
   }
 
@@ -113,11 +129,12 @@ struct Conductor: ~Copyable {
     repeat {
       while let event = outbox.next() {
         switch event {
-        case .lookUp(let names): errands.append(.lookUp(names))
-        case .udpPorts(let ports): errands.append(.hearRouters(ports))
-        case .save(let changes): errands.append(.save(changes, isAwaited: true))
-        case .note(let changes): errands.append(.save(changes, isAwaited: false))
-        case .granted(let number, let result): errands.append(.grant(number, result))
+        case .lookUp(let names): own.errands.append(.lookUp(names))
+        case .udpPorts(let ports): own.errands.append(.hearRouters(ports))
+        case .save(let changes): own.errands.append(.save(changes, isAwaited: true))
+        case .note(let changes): own.errands.append(.save(changes, isAwaited: false))
+        case .granted(let number, let result): own.errands.append(.grant(number, result))
+        case .enforce(let rules): own.errands.append(.enforce(rules))
         default: hear(event, at: now, &outbox)
         }
       }
@@ -127,9 +144,12 @@ struct Conductor: ~Copyable {
 
   /// What is to be done since the last call.
   mutating func takeErrands() -> [Errand] {
-    defer { errands = [] }
-    return errands
+    defer { own.errands = [] }
+    return own.errands
   }
+
+  /// Notes how busy the workers were since the last call.
+  mutating func measureLoads() { own.loads.measure(surroundings.engine.workers()) }
 
   // MARK: Start and stop
 
@@ -146,6 +166,7 @@ struct Conductor: ~Copyable {
     var outbox = Outbox()
     let found = try underlay.find()
     try hostPort.open(overlayMTU: underlay.overlayMTU, &outbox)
+    if hostPort.wasReused { firewall?.takeOver() }
     try underlay.begin(on: found, at: now, &outbox)
     pass(&outbox)
     containers.takeOver(at: now, &outbox)
@@ -189,7 +210,7 @@ struct Conductor: ~Copyable {
   ///
   /// Endpoints that stay as they are lose no frame; all changes are in one snapshot.
   mutating func reload(_ wanted: ControlPlane.Options) {
-    options.keepsAttachments = wanted.keepsAttachments
+    own.options.keepsAttachments = wanted.keepsAttachments
     var outbox = Outbox()
     outbox.tell(.faults(wanted.faults))
     outbox.tell(.configured(wanted))

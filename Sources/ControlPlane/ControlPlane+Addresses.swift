@@ -164,9 +164,8 @@ extension ControlPlane {
 
   /// Gives the host itself addresses on the overlay, and a name for them if there is one; returns
   /// them, also those that it had.
-  package func expose(
-    _ arguments: [AddressArgument], hostname: String? = nil
-  ) async throws(ControlPlaneError) -> [IPv4Prefix] {
+  package func expose(_ request: ExposeRequest) async throws(ControlPlaneError) -> [IPv4Prefix] {
+    let (arguments, hostname) = (request.addresses, request.hostname)
     let wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
     do { wanted = try AddressList.sorted(arguments) } catch { throw .request(error) }
     if let hostname { try conductor.checkNames([hostname]) }
@@ -178,6 +177,13 @@ extension ControlPlane {
       try self.conductor.expose(addresses)
       return AddressList.arranged(wanted.addresses, found, as: arguments)
     }
+    if let isOn = request.masquerade, conductor.firewall != nil {
+      try await changeFirewall { firewall, outbox in
+        firewall.setMasquerade(isOn, of: exposed, &outbox)
+      }
+    }
+    await awaitPacketFilter()
+    try await nameImports()
     guard let hostname else { return exposed }
     _ = try await addNames(
       NameRequest(
@@ -212,9 +218,11 @@ extension ControlPlane {
   }
 
   /// Takes addresses from the host itself, all if none is named; returns which.
-  package func hide(_ addresses: [IPv4Prefix]) throws(ControlPlaneError) -> [IPv4Prefix] {
-    defer { settle() }
-    return try conductor.hide(addresses)
+  package func hide(_ addresses: [IPv4Prefix]) async throws(ControlPlaneError) -> [IPv4Prefix] {
+    let hidden = Result { () throws(ControlPlaneError) in try conductor.hide(addresses) }
+    settle()
+    await awaitPacketFilter()
+    return try hidden.get()
   }
 
   // MARK: Others
@@ -295,6 +303,11 @@ extension ControlPlane {
 
   /// How addresses are given out; nil without a mesh, or if the configuration wants none.
   package func allocationReport() -> AllocationReport? { conductor.allocationReport() }
+
+  /// What one holder has.
+  package func addresses(of holder: String) -> [IPv4Prefix] {
+    conductor.addresses?.addresses(of: holder) ?? []
+  }
 
   /// Who has which addresses on this host.
   package func holderReports() -> [HolderReport] { conductor.addresses?.holders ?? [] }

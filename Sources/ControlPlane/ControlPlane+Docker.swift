@@ -1,21 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import DNS
+internal import HostNetwork
+package import Inet
 package import Reports
 
 // What Docker asks of a network.
 extension ControlPlane {
-  /// Makes the interface of an endpoint, for Docker to move it into its container; gives its name.
+  /// Makes the interface of an endpoint, for Docker to move it into its container.
   ///
   /// The request's namespace is where that will be.
   package func join(
     _ endpoint: DockerEndpoint, _ request: AttachRequest
-  ) throws(ControlPlaneError) -> String {
+  ) throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     defer { settle() }
     let valid: AttachRequest.Validated
     do { valid = try request.validated() } catch { throw .request(error) }
     try conductor.join(endpoint, valid)
-    return endpoint.containerEnd
+  }
+
+  /// The host's own addresses on the overlay, and the domain of names; nil if none are kept.
+  package func nameService() -> (addresses: [IPv4Prefix], domain: String)? {
+    conductor.options.names.map { (conductor.hostPort.exposedAddresses, "\($0.zone.domain)") }
+  }
+
+  /// Throws for the first name that no container can have.
+  package func checkNames(_ hostnames: [String]) throws(ControlPlaneError) {
+    try conductor.checkNames(hostnames)
+  }
+
+  /// Whether one of the host's interfaces has an address whose subnet reaches into this one.
+  package func hasRoute(into subnet: IPv4Prefix) -> Bool {
+    let own = (try? surroundings.host.addresses(of: nil)) ?? []
+    return own.contains { $0.contains(subnet.network) || subnet.contains($0.network) }
   }
 
   /// Deletes the interface of an endpoint.

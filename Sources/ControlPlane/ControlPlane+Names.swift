@@ -40,6 +40,9 @@ extension ControlPlane {
     return names.lookUp(text)
   }
 
+  /// How names are served, without the names themselves; nil if none are kept.
+  package func namesOverview() -> NamesReport? { conductor.names?.report }
+
   /// All names, and if `withRemoved` those that were removed lately; nil if none are kept.
   package func namesReport(withRemoved: Bool) -> NamesReport? {
     conductor.namesReport(withRemoved: withRemoved)

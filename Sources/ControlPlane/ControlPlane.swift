@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Reports
+internal import Reports
 internal import Dispatch
 internal import Forwarding
 package import HostNetwork
@@ -18,7 +18,7 @@ package import Transport
 // workers, the kernel's news and the mesh's messages arrive there one after the other. Each becomes
 // an `Event`, which the parts of the control plane hear in one fixed order (`Conductor`). Each part
 // is a value with private state in a folder of its own: `Underlay/`, `Containers/`, `Peers/`,
-// `Addresses/`, `Names/`, and `Tables/`, which alone writes the forwarding model and publishes it.
+// `Addresses/`, `Names/`, `Firewall/`, and `Tables/`, which alone writes the forwarding model.
 // The host's network is asked through `Host`, the data plane through `ForwardingEngine`; who makes
 // the control plane hands both in. What the API says about all of it is in the module `Reports`.
 
@@ -30,14 +30,21 @@ package actor ControlPlane {
   private let store: StoreWriter?
   private let beginning: Beginning
   private var monitors: HostMonitors
-  private var sources: [any DispatchSourceProtocol] = []
-  private var timer: DeadlineTimer?
-  /// Hears what routers say of packets that are too long; nil if it may not, or without a mesh.
-  private var watcher: PathMTUWatcher?
+  private var listening: Listening = Listening()
+  /// Nil if it is left alone.
+  let packetFilter: (any PacketFilter)?
   private(set) var isStopping = false
-  private var isTracing = false
+  var isTracing = false
   /// Who waits for an address.
   var waiting: Waiting = [:]
+
+  /// What wakes the actor between its start and its end.
+  private struct Listening {
+    var sources: [any DispatchSourceProtocol] = []
+    var timer: DeadlineTimer?
+    /// Hears what routers say of packets that are too long; nil if it may not, or without a mesh.
+    var watcher: PathMTUWatcher?
+  }
 
   /// What the start needs.
   private struct Beginning {
@@ -47,6 +54,9 @@ package actor ControlPlane {
     /// Whom the mesh was to be connected with when weftd stopped.
     let targets: StoredTargets
   }
+
+  /// When it was made.
+  var startedAt: MeshInstant { beginning.time }
 
   /// Stations the forwarding tables hold at most.
   package static let stationCountMax = Tables.stationCountMax
@@ -58,7 +68,7 @@ package actor ControlPlane {
   package init(
     options: Options, host: any Host, engine: any ForwardingEngine,
     model: consuming ForwardingModel, store: StoreWriter? = nil,
-    saved: Saved = Saved(), logger: Logger,
+    saved: Saved = Saved(), packetFilter: (any PacketFilter)? = nil, logger: Logger,
     random: any RandomNumberGenerator & Sendable, openTransport: @escaping TransportOpening,
     clock: @escaping @Sendable () -> MeshInstant, wallClock: @escaping @Sendable () -> Int
   ) throws(ControlPlaneError) {
@@ -66,6 +76,9 @@ package actor ControlPlane {
     executor = SerialQueueExecutor(label: "weft.control")
     surroundings = Surroundings(
       host: host, engine: engine, logger: logger, clock: clock, wallClock: wallClock)
+    var options = options
+    options.hasFirewall = packetFilter != nil
+    self.packetFilter = packetFilter
     conductor = Conductor(options, model: model, saved: saved, random: random, surroundings)
     self.store = store
     beginning = Beginning(
@@ -125,13 +138,18 @@ package actor ControlPlane {
   private func end(keepsAttachments: Bool, keepsHostPair: Bool) async {
     guard !isStopping else { return }
     isStopping = true
-    for source in sources { source.cancel() }
-    sources = []
-    timer?.cancel()
-    watcher?.stop()
+    for source in listening.sources { source.cancel() }
+    listening.sources = []
+    listening.timer?.cancel()
+    listening.watcher?.stop()
     for continuation in waiting.values { continuation.resume(returning: .failure(.stopping)) }
     waiting = [:]
     conductor.stop(keepsAttachments: keepsAttachments, keepsHostPair: keepsHostPair)
+    if !keepsHostPair, conductor.firewall?.hasRules == true, let packetFilter {
+      await withCheckedContinuation { continuation in
+        packetFilter.enforce(FirewallRules()) { _ in continuation.resume() }
+      }
+    }
     guard let store else { return }
     // Elsewhere, as what is still written is told on this actor's queue.
     await withCheckedContinuation { continuation in
@@ -157,7 +175,7 @@ package actor ControlPlane {
     let timer = DeadlineTimer(on: queue) { [weak self] in
       self?.assumeIsolated { $0.pass(.due) }
     }
-    self.timer = timer
+    listening.timer = timer
     let hints = DispatchSource.makeReadSource(
       fileDescriptor: surroundings.engine.hintEvent, queue: queue)
     hints.setEventHandler {
@@ -177,8 +195,8 @@ package actor ControlPlane {
     let minute = DispatchSource.makeTimerSource(queue: queue)
     minute.schedule(deadline: .now() + 60, repeating: 60, leeway: .seconds(1))
     minute.setEventHandler { self.assumeIsolated { $0.pass(.minute) } }
-    sources = [hints, news, containerNews, second, minute]
-    for source in sources { source.activate() }
+    listening.sources = [hints, news, containerNews, second, minute]
+    for source in listening.sources { source.activate() }
   }
 
   private func takeHostNews() {
@@ -192,7 +210,7 @@ package actor ControlPlane {
   }
 
   private func tick() {
-    conductor.loads.measure(surroundings.engine.workers())
+    conductor.measureLoads()
     pass(.second)
   }
 
@@ -206,7 +224,7 @@ package actor ControlPlane {
   /// Does what is left to do after events: errands, and a timer for the parts' next deadline.
   func settle() {
     for errand in conductor.takeErrands() { run(errand) }
-    timer?.set(conductor.deadline, now: surroundings.clock())
+    listening.timer?.set(conductor.deadline, now: surroundings.clock())
   }
 
   private func run(_ errand: Conductor.Errand) {
@@ -214,6 +232,11 @@ package actor ControlPlane {
     case .lookUp(let names): lookUp(names)
     case .hearRouters(let ports): hearRouters(ports)
     case .save(let changes, let isAwaited): save(changes, isAwaited: isAwaited)
+    case .enforce(let rules):
+      guard !isStopping else { return }
+      packetFilter?.enforce(rules) { [weak self] findings in
+        self?.enqueue { $0.pass(.enforced(findings)) }
+      }
     case .grant(let number, let result):
       waiting.removeValue(forKey: number)?.resume(returning: result)
     }
@@ -235,9 +258,10 @@ package actor ControlPlane {
     for errand in conductor.takeErrands() {
       if case .save(let more, isAwaited: false) = errand { changes += more } else { run(errand) }
     }
-    timer?.set(conductor.deadline, now: surroundings.clock())
+    listening.timer?.set(conductor.deadline, now: surroundings.clock())
     guard let store else {
-      guard changes.isEmpty else {
+      // Without a mesh there is no store, and nothing is promised to last.
+      guard changes.isEmpty || conductor.options.mesh == nil else {
         throw .notSaved("the store could not be opened; the log of weftd says why")
       }
       return value
@@ -290,9 +314,9 @@ package actor ControlPlane {
   /// Listens to routers; without the privilege to do so, paths are found out by tests alone.
   private func hearRouters(_ ports: Set<UInt16>) {
     guard conductor.options.mesh != nil else { return }
-    if let watcher { return watcher.setPorts(ports) }
+    if let watcher = listening.watcher { return watcher.setPorts(ports) }
     do throws(TransportError) {
-      watcher = try PathMTUWatcher(ports: ports) { [weak self] complaint in
+      listening.watcher = try PathMTUWatcher(ports: ports) { [weak self] complaint in
         let input = MeshInput.datagramTooLong(
           destination: complaint.destination, pathMTU: complaint.pathMTU)
         self?.enqueue { $0.pass(.mesh(input)) }
@@ -300,133 +324,6 @@ package actor ControlPlane {
     } catch {
       surroundings.logger.warning("routers are not heard", metadata: ["problem": "\(error)"])
     }
-  }
-}
-
-// MARK: - Requests
-
-extension ControlPlane {
-  /// How often an address may be answered for before that counts, but for the last time.
-  private static let answerTrialCount = 3
-
-  /// Attaches a container with addresses that are its own by now (`Conductor.attach`).
-  func attach(
-    _ request: AttachRequest.Validated, allocated: [IPv4Prefix]
-  ) async throws(ControlPlaneError) -> AttachmentReport {
-    for trial in 0... {
-      if isStopping { throw .stopping }
-      defer { settle() }
-      do throws(ControlPlaneError) {
-        return try conductor.attach(request, allocated: allocated, isRetry: trial > 0)
-      } catch {
-        switch error {
-        case .addressTaken(let claim, _)
-        where trial < ControlPlane.answerTrialCount
-          && !allocated.contains { $0.address == claim.address }:
-          // Whoever answered may be a container that is just being removed, here or elsewhere.
-          try? await Task.sleep(for: .milliseconds(250))
-          continue
-        case .alreadyAttached, .addressTaken:
-          surroundings.logger.warning("not attached", metadata: ["problem": "\(error)"])
-        default: break
-        }
-        throw error
-      }
-    }
-    throw .stopping
-  }
-
-  /// Takes addresses from a container, and its interface with the last of them; returns what was
-  /// taken.
-  package func detach(_ request: DetachRequest) throws(ControlPlaneError) -> [AttachmentReport] {
-    defer { settle() }
-    let taken = try conductor.detach(request)
-    for report in taken {
-      surroundings.logger.info("detached", metadata: ["interface": "\(report.hostInterface)"])
-    }
-    return taken
-  }
-
-  /// Is connected to these peers from now on, as well as to those before or, with `isReplacing`,
-  /// instead of them; each is one that `PeerTarget` reads.
-  package func connect(_ targets: [String], isReplacing: Bool) throws(ControlPlaneError) {
-    if isStopping { throw .stopping }
-    try conductor.connect(targets, isReplacing: isReplacing)
-    settle()
-  }
-
-  /// Dials these peers no more; what is connected stays so.
-  package func forget(_ targets: [String]) throws(ControlPlaneError) {
-    if isStopping { throw .stopping }
-    try conductor.forget(targets)
-    settle()
-  }
-
-  /// Everything there is to know at once.
-  package func statusReport() -> StatusReport { conductor.statusReport(startedAt: beginning.time) }
-
-  /// Every attachment, by host interface in order of attaching.
-  package func attachmentReports() -> [AttachmentReport] { conductor.attachmentReports() }
-
-  /// Where every known station is.
-  package func macReports() -> [MACReport] { conductor.macReports() }
-
-  /// What people see of the mesh; nil if there is none.
-  package func meshReport() -> MeshReport? { conductor.meshReport() }
-
-  /// How frames of each peer are encrypted with whom encrypted ones are exchanged.
-  package func securityReports() -> [PeerName: SecurityReport] {
-    conductor.peers?.securityReports(at: surroundings.clock()) ?? [:]
-  }
-
-  /// Follows the next frames; returns when there are enough of them or the time is over.
-  ///
-  /// A task that is cancelled gets what there is by then. Whatever the end, no worker records any
-  /// more.
-  package func trace(_ request: TraceRequest) async throws(ControlPlaneError) -> TraceReport {
-    guard !isStopping else { throw .stopping }
-    let order: TraceRequest.Validated
-    do { order = try request.validated() } catch { throw .request(error) }
-    guard !isTracing else { throw .tracing }
-    let port: PortIndex?
-    do {
-      port = try order.port.map { (name) throws(RequestError) in
-        try conductor.traceNames.port(named: name)
-      }
-    } catch {
-      throw .request(error)
-    }
-    isTracing = true
-    defer { isTracing = false }
-    let engine = surroundings.engine
-    let clock = ContinuousClock()
-    var recording = TraceRecording(
-      count: order.count, ticks: engine.ticks, lostBefore: engine.traceLostCount)
-    let began = clock.now
-    do {
-      try engine.startTrace(TraceFilter(port: port, mac: order.mac), count: order.count)
-    } catch {
-      throw .engine(error)
-    }
-    surroundings.logger.info(
-      "trace", metadata: ["frames": "\(order.count)", "seconds": "\(order.seconds)"])
-    let end = began + .seconds(order.seconds)
-    while !recording.isComplete, clock.now < end {
-      guard (try? await clock.sleep(for: .milliseconds(20))) != nil else { break }
-      // Somebody may have stopped the engine while we slept; then it takes no commands.
-      guard !isStopping else { throw .stopping }
-      takeTrace(into: &recording)
-    }
-    engine.stopTrace()
-    takeTrace(into: &recording)
-    return recording.report(
-      ticks: engine.ticks, after: clock.now - began, lost: engine.traceLostCount)
-  }
-
-  private func takeTrace(into recording: inout TraceRecording) {
-    // Names are looked up now: in the end a port may be gone.
-    let names = conductor.traceNames
-    surroundings.engine.takeTrace { recording.add($0, names: names) }
   }
 }
 

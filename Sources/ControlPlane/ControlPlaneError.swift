@@ -28,6 +28,12 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   case name(NameError)
   /// This host keeps no names.
   case noNames
+  /// There is no service of this name.
+  case noService(String)
+  /// Somebody has a service's name or port.
+  case serviceInTheWay(String)
+  /// The packet filter does nothing for us, for this reason.
+  case noFirewall(String)
   /// It is done, but would not survive a crash, for this reason.
   case notSaved(String)
   /// The host's network refused.
@@ -61,6 +67,8 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
     case .noNames:
       "this weftd keeps no names; they need a [mesh] section in its configuration, and a domain"
         + " under [dns]"
+    case .noService(let name): "there is no service \(name); `weft service ls` lists them"
+    case .serviceInTheWay(let what), .noFirewall(let what): what
     case .notSaved(let problem):
       "it is done, but would be forgotten if weftd ended now: \(problem)"
     case .host(let error): error.description

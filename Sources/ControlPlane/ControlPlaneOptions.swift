@@ -37,6 +37,8 @@ extension ControlPlane {
     package var allocation: AllocationOptions?
     /// The names of containers; nil: they have none.
     package var names: NameOptions?
+    /// Whether the host's packet filter gets rules of ours.
+    package var hasFirewall: Bool = false
 
     package init(
       hostName: String, underlay: String?, underlayMode: UnderlayMode = .automatic,

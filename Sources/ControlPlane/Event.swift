@@ -38,6 +38,8 @@ enum Event {
   case nameServer(NameServerNote)
   /// What `save` asked for is on the disk; or it is not, because of this problem.
   case saved(problem: String?)
+  /// What came of `enforce`.
+  case enforced(FirewallFindings)
 
   // MARK: From the underlay
 
@@ -110,6 +112,15 @@ enum Event {
   case hostAddresses([IPv4Prefix])
   /// The host itself is to have these addresses on the overlay, as it had when weftd stopped.
   case exposed([IPv4Prefix])
+
+  // MARK: From the firewall, and from names
+
+  /// The packet filter is to have these rules of ours and no others.
+  case enforce(FirewallRules)
+  /// Somebody wants to know what names on the overlay stand for.
+  case namesWanted(Set<String>)
+  /// What they stand for, each in the order of addresses.
+  case namesKnown([String: [IPv4Address]])
 
   // MARK: From the mesh, for owners of channels, and from them (`GossipChannel`)
 

@@ -1,38 +1,56 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ControlAPI
 import Inet
 
 /// What Docker calls a pool: a subnet, of which containers perhaps get only a part.
 struct AddressPool: Hashable, Sendable {
+  /// Who asks for its addresses.
+  enum Asker: String {
+    /// A Docker on its own, for each container.
+    case engine
+    /// A swarm's manager, for the containers of all nodes.
+    case manager
+    /// A swarm's node, once more for what its manager was given.
+    case node
+  }
+
   /// The network.
   let subnet: IPv4Prefix
   /// Where containers' addresses are from.
   let range: IPv4Prefix
-
-  /// Pairs a subnet with a part of it; nil: all of it.
-  init(_ subnet: IPv4Prefix, range: IPv4Prefix? = nil) {
-    self.subnet = subnet
-    self.range = range ?? subnet
-  }
+  let asker: Asker
 
   /// What Docker calls it from then on.
-  var identifier: String { "\(subnet) \(range)" }
-
-  /// Reads an identifier; nil if it is none of ours.
-  init?(identifier: String) {
-    let parts = identifier.split(separator: " ").compactMap { IPv4Prefix(String($0)) }
-    guard parts.count == 2 else { return nil }
-    self.init(parts[0], range: parts[1])
-  }
+  var identifier: String { "\(subnet) \(range) \(asker.rawValue)" }
 
   /// An address with the length of the subnet's prefix.
-  func prefix(of address: IPv4Address) -> IPv4Prefix? {
-    IPv4Prefix(address, length: Int(subnet.length))
+  func prefix(of address: IPv4Address) -> IPv4Prefix {
+    IPv4Prefix(address, clamping: subnet.length)
   }
+}
 
-  /// Whether two networks have some addresses in common and are not the same.
-  func isAtOddsWith(_ other: AddressPool) -> Bool {
-    subnet != other.subnet
-      && (subnet.contains(other.subnet.network) || other.subnet.contains(subnet.network))
+extension AddressPool {
+  /// Reads an identifier; throws if it is none of ours.
+  init(identifier: String) throws(ServiceError) {
+    let words = identifier.split(separator: " ").map(String.init)
+    guard words.count == 3, let subnet = IPv4Prefix(words[0]), let range = IPv4Prefix(words[1]),
+      let asker = Asker(rawValue: words[2])
+    else { throw ServiceError(.invalidRequest, "there is no pool '\(identifier.prefix(64))'") }
+    self.init(subnet: subnet, range: range, asker: asker)
+  }
+}
+
+extension IPv4Prefix {
+  /// Whether all addresses of another subnet are in this one.
+  func covers(_ other: IPv4Prefix) -> Bool { contains(other.network) && length <= other.length }
+
+  /// Throws if this subnet has addresses in common with one of these and is not the same.
+  func checkApart(from networks: [IPv4Prefix]) throws(ServiceError) {
+    guard let other = networks.first(where: { covers($0) != $0.covers(self) }) else { return }
+    throw ServiceError(
+      .conflict,
+      "\(self) has addresses of \(other), which is another network: take one of the two, or a"
+        + " subnet beside it")
   }
 }

@@ -1,83 +1,111 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ControlAPI
 import ControlClient
 import Dispatch
 import FoundationEssentials
 import Inet
 import Reports
+import Synchronization
 
-/// Asks Docker's own API what a container is called.
+/// Docker's own API.
 struct DockerEngine: Sendable {
-  /// What a container is called.
-  struct Container: Equatable {
-    let identifier: String
-    /// Its name, its host name if it was given one, and what it is called on the network.
-    let names: [String]
+  /// What is heard of it.
+  enum News: Sendable {
+    /// From now on all changes are heard; earlier ones may have been missed.
+    case connected
+    /// Something happened to the container of this identifier.
+    case changed(String)
   }
 
   /// The socket of its API.
   let socketPath: String
 
-  private struct Listed: Decodable {
-    let Id: String
+  private struct Listed: Decodable { let Id: String }
+
+  private struct Event: Decodable {
+    struct Subject: Decodable {
+      let ID: String
+      let Attributes: [String: String]?
+    }
+
+    let Action: String
+    let Actor: Subject
+
+    /// Those that connect and disconnect are events of a network.
+    var container: String? {
+      Action.hasSuffix("connect") ? Actor.Attributes?["container"] : Actor.ID
+    }
   }
 
-  private struct Inspected: Decodable {
-    struct Config: Decodable {
-      let Hostname: String?
-      let Domainname: String?
-    }
+  private static let filters: String =
+    #"{"type":["container","network"],"event":["start","destroy","rename","connect"]}"#
 
-    struct Settings: Decodable {
-      let Networks: [String: Network]?
-    }
-
-    struct Network: Decodable {
-      let EndpointID: String?
-      let Aliases: [String]?
-    }
-
-    let Id: String
-    let Name: String
-    let Config: Config?
-    let NetworkSettings: Settings?
-  }
-
-  /// The container of an endpoint; nil if there is none, or Docker does not answer.
+  /// A container by its name or identifier; nil if there is none.
   ///
-  /// Docker tells of an endpoint only once its container has started.
-  func container(of endpoint: String) async -> Container? {
-    let known: [Listed] = await get("/containers/json") ?? []
-    for listed in known {
-      guard let found: Inspected = await get("/containers/\(listed.Id)/json") else { continue }
-      let network = found.NetworkSettings?.Networks?.values.first { $0.EndpointID == endpoint }
-      if let network { return Self.container(found, on: network) }
-    }
-    return nil
+  /// Docker answers for one that is being started only when that is over.
+  func container(_ name: String) async throws(ServiceError) -> DockerContainer? {
+    try await get("/containers/\(FormParameters.encoded(name))/json")
   }
 
-  private static func container(_ found: Inspected, on network: Inspected.Network) -> Container {
-    let short = String(found.Id.prefix(12))
-    var names = [found.Name.hasPrefix("/") ? String(found.Name.dropFirst()) : found.Name]
-    if let hostname = found.Config?.Hostname, hostname != short {
-      let domain = found.Config?.Domainname ?? ""
-      names.append(domain.isEmpty ? hostname : "\(hostname).\(domain)")
-    }
-    names += network.Aliases ?? []
-    var seen: Set = ["", short]
-    return Container(identifier: found.Id, names: names.filter { seen.insert($0).inserted })
+  /// The identifiers of the containers that run.
+  func running() async throws(ServiceError) -> [String] {
+    let listed: [Listed]? = try await get("/containers/json")
+    return listed?.map(\.Id) ?? []
   }
 
-  private func get<Value: Decodable & Sendable>(_ path: String) async -> Value? {
+  /// Whether there is a network.
+  func hasNetwork(_ identifier: String) async throws(ServiceError) -> Bool {
+    let listed: Listed? = try await get("/networks/\(FormParameters.encoded(identifier))")
+    return listed != nil
+  }
+
+  /// The subnets of all networks; throws unless it is a manager of a swarm that works.
+  func subnetsOfManager() async throws(ServiceError) -> [IPv4Prefix] {
+    let _: JSONValue? = try await get("/nodes")
+    let networks: [JSONValue] = try await get("/networks") ?? []
+    return networks.flatMap { $0["IPAM"]["Config"].elements }
+      .compactMap { IPv4Prefix($0["Subnet"].string ?? "") }
+  }
+
+  /// What happens from now on; it ends when Docker does, or if news are not taken in time.
+  func news() -> AsyncStream<News> {
     let exchange = HTTPExchange(
-      socketPath: socketPath, timeout: .seconds(5), answerLengthMax: 16 << 20)
-    return await withCheckedContinuation { continuation in
-      DispatchQueue.global().async {
-        let answer = try? exchange.send("GET", path)
-        let body = answer?.status == 200 ? answer?.body : nil
-        let value = body.flatMap { try? JSONDecoder().decode(Value.self, from: Data($0)) }
-        continuation.resume(returning: value)
+      socketPath: socketPath, timeout: .seconds(2), answerLengthMax: 4 << 20)
+    return AsyncStream(bufferingPolicy: .bufferingOldest(4096)) { continuation in
+      let isOver = Atomic(false)
+      continuation.onTermination = { _ in isOver.store(true, ordering: .relaxed) }
+      DispatchQueue(label: "weft.docker").async {
+        var news: [News] = [.connected]
+        try? exchange.follow("/events?filters=\(FormParameters.encoded(Self.filters))") { lines in
+          news += lines.compactMap { try? JSONForm.decode(Event.self, from: Data($0)).container }
+            .filter { DockerName.isIdentifier($0) }.map { .changed($0) }
+          for one in news { guard case .enqueued = continuation.yield(one) else { return false } }
+          news = []
+          return !isOver.load(ordering: .relaxed)
+        }
+        continuation.finish()
       }
     }
+  }
+
+  private func get<Value: Decodable>(_ path: String) async throws(ServiceError) -> Value? {
+    let exchange = HTTPExchange(
+      socketPath: socketPath, timeout: .seconds(10), answerLengthMax: 16 << 20)
+    let answer = await withCheckedContinuation { continuation in
+      // A queue of its own gets a thread, however many others wait.
+      DispatchQueue(label: "weft.docker").async {
+        continuation.resume(returning: try? exchange.send("GET", path))
+      }
+    }
+    guard answer?.status != 404 else { return nil }
+    guard let answer, answer.status == 200,
+      let value = try? JSONForm.decode(Value.self, from: Data(answer.body))
+    else {
+      throw ServiceError(
+        .unavailable,
+        "Docker does not answer as expected on \(socketPath); start it, or set docker.engine")
+    }
+    return value
   }
 }

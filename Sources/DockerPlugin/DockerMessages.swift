@@ -6,11 +6,13 @@ import Inet
 enum DockerRequest {
   /// `IpamDriver.RequestPool`.
   struct Pool: Decodable {
+    let addressSpace: String?
     let pool: String?
     let subPool: String?
     let isIPv6: Bool?
 
     private enum CodingKeys: String, CodingKey {
+      case addressSpace = "AddressSpace"
       case pool = "Pool"
       case subPool = "SubPool"
       case isIPv6 = "V6"
@@ -21,11 +23,9 @@ enum DockerRequest {
   struct Address: Decodable {
     struct Options: Decodable {
       let mac: String?
-      let kind: String?
 
       private enum CodingKeys: String, CodingKey {
         case mac = "com.docker.network.endpoint.macaddress"
-        case kind = "RequestAddressType"
       }
     }
 
@@ -40,21 +40,33 @@ enum DockerRequest {
     }
   }
 
-  /// `NetworkDriver.CreateNetwork`.
+  /// `NetworkDriver.CreateNetwork` and `DeleteNetwork`.
   struct Network: Decodable {
     struct Family: Decodable {
-      let addressSpace: String?
-
-      private enum CodingKeys: String, CodingKey { case addressSpace = "AddressSpace" }
+      let AddressSpace: String?
+      let Pool: String
     }
 
-    let ipv4: [Family]?
-    let ipv6: [Family]?
+    struct Choices: Decodable {
+      let isInternal: Bool?
+      /// What stood behind `-o`.
+      let given: [String: String]?
 
-    private enum CodingKeys: String, CodingKey {
-      case ipv4 = "IPv4Data"
-      case ipv6 = "IPv6Data"
+      private enum CodingKeys: String, CodingKey {
+        case isInternal = "com.docker.network.internal"
+        case given = "com.docker.network.generic"
+      }
     }
+
+    let NetworkID: String
+    let Options: Choices?
+    let IPv4Data: [Family]?
+    let IPv6Data: [Family]?
+  }
+
+  /// `NetworkDriver.AllocateNetwork`.
+  struct SwarmNetwork: Decodable {
+    let Options: [String: String]?
   }
 
   /// `NetworkDriver.CreateEndpoint`, `Join`, `Leave` and `DeleteEndpoint`.
@@ -69,11 +81,13 @@ enum DockerRequest {
       }
     }
 
+    let networkID: String?
     let endpointID: String
     let sandboxKey: String?
     let interface: Interface?
 
     private enum CodingKeys: String, CodingKey {
+      case networkID = "NetworkID"
       case endpointID = "EndpointID"
       case sandboxKey = "SandboxKey"
       case interface = "Interface"
@@ -91,9 +105,9 @@ enum DockerAnswer {
     let Implements = ["NetworkDriver", "IpamDriver"]
   }
 
-  /// `NetworkDriver.GetCapabilities`: each Docker knows its own networks, and they reach others.
+  /// `NetworkDriver.GetCapabilities`: whoever knows a network, it reaches other hosts.
   struct NetworkCapabilities: Encodable {
-    let Scope = "local"
+    let Scope: String
     let ConnectivityScope = "global"
   }
 
@@ -107,9 +121,11 @@ enum DockerAnswer {
   struct AddressSpaces: Encodable {
     /// By it a network is known whose addresses are ours.
     static let local = "weftlocal"
+    /// In it a swarm's manager asks.
+    static let global: String = "weftglobal"
 
     let LocalDefaultAddressSpace = local
-    let GlobalDefaultAddressSpace = "weftglobal"
+    let GlobalDefaultAddressSpace = global
   }
 
   /// `IpamDriver.RequestPool`.
@@ -127,7 +143,7 @@ enum DockerAnswer {
 
   /// `NetworkDriver.AllocateNetwork`.
   struct Options: Encodable {
-    let Options: [String: String] = [:]
+    let Options: [String: String]
   }
 
   /// `NetworkDriver.EndpointOperInfo`.
@@ -148,22 +164,19 @@ enum DockerAnswer {
   struct Join: Encodable {
     struct Names: Encodable {
       let SrcName: String
-      let DstPrefix = "ethwe"
+      let DstPrefix: String
+    }
+
+    struct Route: Encodable {
+      let Destination: String
+      /// By the interface itself, without a gateway.
+      let RouteType: Int = 1
     }
 
     let InterfaceName: Names
+    let StaticRoutes: [Route]
     /// What is elsewhere goes by Docker's own bridge.
     let Gateway = ""
     let DisableGatewayService = false
-  }
-
-  /// Why a network driver refuses.
-  struct NetworkError: Encodable {
-    let Err: String
-  }
-
-  /// Why an address driver refuses: Docker reads another field there.
-  struct AddressError: Encodable {
-    let Error: String
   }
 }

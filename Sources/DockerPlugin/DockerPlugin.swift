@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Weft as a network driver and an address driver of Docker, by the protocol of its plugins: Docker
-// asks by HTTP at a unix socket.
+// Weft for Docker: a network driver and an address driver by the protocol of its plugins, and a
+// watch over its containers.
 //
-// `DockerDriver` answers each request; what it has to do it asks of the daemon, as the API does.
-// `DockerMessages` are the bodies, `AddressPool` what Docker calls a pool: a subnet, and perhaps a
-// part of it. Docker tells a driver nothing of containers' names: `DockerEngine` asks for them.
+// Docker asks by HTTP at a unix socket. `DockerDriver` hands each request to the `NetworkDriver` or
+// the `AddressDriver`; `DockerMessages` are the bodies, `AddressPool` is what Docker calls a pool.
+// What they have to do they ask of the daemon, a `DockerService`.
 //
-// Next to nothing is kept here. Docker does not tell again of its networks when one of the two is
-// restarted, so that all follows from the identifiers that it gives: a pool's is its subnet, and an
-// endpoint's is the name of its interface.
+// Docker tells a driver nothing of containers. `DockerWatch` hears of them from the `DockerEngine`,
+// gives each `DockerContainer` its names, and attaches those that are on no network of ours.
+// By `NamespaceLinks` these are the same to the daemon after each start.
+//
+// Docker does not tell again of anything when one of the two is restarted. So a pool's identifier
+// is its subnet, an endpoint's is in the name of its interface, and the rest is in `DockerRecords`.

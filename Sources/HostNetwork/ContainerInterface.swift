@@ -165,8 +165,6 @@ package struct ContainerInterface: Hashable, Sendable {
         for (setting, value) in PreparedInterface.settings(of: name) {
           try KernelSetting(setting).set(value)
         }
-        var netlink = try NetlinkSocket()
-        try netlink.addMulticastRoute(through: netlink.existingLink(named: name).index)
       }
     }
     let record = AttachmentRecord(

@@ -8,10 +8,15 @@ internal import IPAM
 internal import Inet
 internal import Mesh
 internal import Reports
+internal import Store
 
 /// The control plane as the API knows it: the same calls, with errors as HTTP says them.
 struct ControlPlaneService: DockerService {
   let control: ControlPlane
+  /// Who follows Docker, and the file of its settings; nil if nobody does.
+  var docker: (watch: DockerWatch, settings: String)?
+  /// Why servers beside the API do not serve.
+  let outages: Outages = Outages()
 
   func attach(_ request: AttachRequest) async throws(ServiceError) -> AttachmentReport {
     do {
@@ -29,9 +34,17 @@ struct ControlPlaneService: DockerService {
     }
   }
 
-  func attachments() async -> [AttachmentReport] { await control.attachmentReports() }
+  func attachments() async -> [AttachmentReport] {
+    let reports = await control.attachmentReports()
+    return await docker?.watch.identified(reports) ?? reports
+  }
 
-  func status() async -> StatusReport { await control.statusReport() }
+  func status() async -> StatusReport {
+    var report = await control.statusReport()
+    report.problems += outages.problems
+    if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
+    return report
+  }
 
   func macs() async -> [MACReport] { await control.macReports() }
 
@@ -69,6 +82,8 @@ struct ControlPlaneService: DockerService {
 
   func holders() async -> [HolderReport] { await control.holderReports() }
 
+  func addresses(of holder: String) async -> [IPv4Prefix] { await control.addresses(of: holder) }
+
   func allocate(
     _ subnet: IPv4Prefix?, for holder: String
   ) async throws(ServiceError) -> IPv4Prefix {
@@ -101,29 +116,46 @@ struct ControlPlaneService: DockerService {
     do { return try await control.leaveRing() } catch { throw serviceError(error) }
   }
 
-  func expose(
-    _ addresses: [AddressArgument], hostname: String?
-  ) async throws(ServiceError) -> [IPv4Prefix] {
-    do { return try await control.expose(addresses, hostname: hostname) } catch {
-      throw serviceError(error)
-    }
+  func expose(_ request: ExposeRequest) async throws(ServiceError) -> [IPv4Prefix] {
+    do { return try await control.expose(request) } catch { throw serviceError(error) }
   }
 
   func hide(_ addresses: [IPv4Prefix]) async throws(ServiceError) -> [IPv4Prefix] {
     do { return try await control.hide(addresses) } catch { throw serviceError(error) }
   }
 
+  // MARK: Services
+
+  func services() async -> [ServiceReport] { await control.serviceReports() }
+
+  func add(_ request: ServiceRequest) async throws(ServiceError) -> ServiceReport {
+    do { return try await control.add(request) } catch { throw serviceError(error) }
+  }
+
+  func bind(_ name: String, to target: ServiceTarget) async throws(ServiceError) -> ServiceReport {
+    do { return try await control.bind(name, to: target) } catch { throw serviceError(error) }
+  }
+
+  func removeService(_ name: String) async throws(ServiceError) -> ServiceReport {
+    do { return try await control.removeService(name) } catch { throw serviceError(error) }
+  }
+
   // MARK: Names
+
+  func namesOverview() async -> NamesReport? { await control.namesOverview() }
 
   func names(withRemoved: Bool) async -> NamesReport? {
     await control.namesReport(withRemoved: withRemoved)
   }
 
   func addNames(_ request: NameRequest) async throws(ServiceError) -> [NameReport] {
-    do { return try await control.addNames(request) } catch { throw serviceError(error) }
+    var resolved = await docker?.watch.resolved(request) ?? request
+    if resolved != request { resolved.hostname = request.hostname ?? request.container }
+    do { return try await control.addNames(resolved) } catch { throw serviceError(error) }
   }
 
   func removeNames(_ request: NameRequest) async throws(ServiceError) -> Int {
+    let request = await docker?.watch.resolved(request) ?? request
     do { return try await control.removeNames(request) } catch { throw serviceError(error) }
   }
 
@@ -137,18 +169,60 @@ struct ControlPlaneService: DockerService {
 
   // MARK: Docker
 
-  private func endpoint(_ identifier: String) throws(ServiceError) -> DockerEndpoint {
-    guard let endpoint = DockerEndpoint(identifier) else {
+  private func watch() throws(ServiceError) -> DockerWatch {
+    guard let docker else {
+      throw ServiceError(
+        .notFound,
+        "this weftd does not work with Docker; add a [docker] section to its configuration and"
+          + " restart it, or name the container by --netns or --pid")
+    }
+    return docker.watch
+  }
+
+  func attach(docker request: DockerAttachRequest) async throws(ServiceError) -> AttachmentReport {
+    try await watch().attach(request)
+  }
+
+  func detach(docker request: DockerAttachRequest) async throws(ServiceError) -> [AttachmentReport]
+  {
+    try await watch().detach(request)
+  }
+
+  func nameService() async -> (addresses: [IPv4Prefix], domain: String)? {
+    await control.nameService()
+  }
+
+  func hasRoute(into subnet: IPv4Prefix) async -> Bool { await control.hasRoute(into: subnet) }
+
+  func checkNames(_ hostnames: [String]) async throws(ServiceError) {
+    do { try await control.checkNames(hostnames) } catch { throw serviceError(error) }
+  }
+
+  func keep(network: DockerRecords.Network?, as identifier: String) async throws(ServiceError) {
+    let change = StoreChange(.dockerNetwork, identifier, network)
+    do { try await control.keep(record: change) } catch { throw serviceError(error) }
+  }
+
+  func keep(container: DockerRecords.Container?, as identifier: String) async throws(ServiceError) {
+    let change = StoreChange(.dockerContainer, identifier, container)
+    do { try await control.keep(record: change) } catch { throw serviceError(error) }
+  }
+
+  private func endpoint(
+    _ identifier: String, isSwarms: Bool = false
+  ) throws(ServiceError) -> DockerEndpoint {
+    guard let endpoint = DockerEndpoint(identifier, isSwarms: isSwarms) else {
       throw ServiceError(.invalidRequest, "'\(identifier.prefix(64))' is no endpoint")
     }
     return endpoint
   }
 
   func join(
-    _ identifier: String, _ request: AttachRequest
-  ) async throws(ServiceError) -> String {
-    let endpoint = try endpoint(identifier)
-    do { return try await control.join(endpoint, request) } catch { throw serviceError(error) }
+    _ identifier: String, _ request: AttachRequest, isSwarms: Bool
+  ) async throws(ServiceError) -> (name: String, prefix: String) {
+    let endpoint = try endpoint(identifier, isSwarms: isSwarms)
+    do { try await control.join(endpoint, request) } catch { throw serviceError(error) }
+    return (endpoint.containerEnd, endpoint.interfacePrefix)
   }
 
   func leave(_ identifier: String) async throws(ServiceError) {
@@ -161,15 +235,15 @@ struct ControlPlaneService: DockerService {
     case .request(let request): ServiceError(request)
     case .notAttached: ServiceError(.notFound, error.description)
     case .noMesh: ServiceError(.notFound, error.description)
-    case .tracing: ServiceError(.conflict, error.description)
+    case .tracing, .serviceInTheWay: ServiceError(.conflict, error.description)
     case .alreadyAttached, .addressTaken: ServiceError(.conflict, error.description)
     case .host(.interfaceExists): ServiceError(.conflict, error.description)
     case .host(.namespaceMissing): ServiceError(.notFound, error.description)
     case .host(.notANetworkNamespace), .host(.hostNamespace):
       ServiceError(.invalidRequest, error.description)
     case .name: ServiceError(.invalidRequest, error.description, field: "hostname")
-    case .noNames: ServiceError(.notFound, error.description)
-    case .notSaved: ServiceError(.unavailable, error.description)
+    case .noNames, .noService: ServiceError(.notFound, error.description)
+    case .notSaved, .noFirewall: ServiceError(.unavailable, error.description)
     case .noAllocation: ServiceError(.notFound, error.description)
     case .address(let address): ServiceError(kind(of: address), error.description)
     case .addressAwaited: ServiceError(.unavailable, error.description)

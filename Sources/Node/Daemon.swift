@@ -4,6 +4,7 @@ internal import ControlAPI
 internal import ControlPlane
 internal import Dataplane
 internal import Dispatch
+internal import DockerPlugin
 internal import Forwarding
 internal import Glibc
 package import HostNetwork
@@ -85,16 +86,17 @@ package struct Daemon: Sendable {
     if let shortage { throw DaemonError(.unavailable, shortage) }
     let claim = try claimHost()
     defer { withExtendedLifetime(claim) {} }
-    let control = try await startControlPlane()
+    let (control, records) = try await startControlPlane()
     logger.notice("workers", metadata: ["count": "\(cores.count)", "cores": "\(coreList)"])
-    let service = ControlPlaneService(control: control)
+    let side = SideServers(configuration, control, records: records, logger: logger)
     let server = ControlServer(
-      service, socketPath: configuration.api.socket, logger: logger
+      side.service, socketPath: configuration.api.socket, logger: logger
     ) { [logger, configuration] in
       logger.notice("ready", metadata: ["socket": "\(configuration.api.socket)"])
+      ServiceManager.notify("READY=1")
     }
     var group = ServiceGroupConfiguration(
-      services: [server, reloader(control)] + docker(service),
+      services: [server, reloader(control)] + side.all,
       gracefulShutdownSignals: [.sigterm, .sigint],
       logger: quiet)
     group.maximumGracefulShutdownDuration = .seconds(12)
@@ -117,10 +119,6 @@ package struct Daemon: Sendable {
     guard limit < needed else { return nil }
     return "only \(limit) files may be open at once, and this host needs \(needed) before the first"
       + " container; raise the limit (LimitNOFILE= in its unit, ulimit -n)"
-  }
-
-  private func docker(_ service: ControlPlaneService) -> [any Service] {
-    configuration.docker.map { [DockerSocket($0, service, logger: logger)] } ?? []
   }
 
   private func reloader(_ control: ControlPlane) -> Reloader {
@@ -164,8 +162,9 @@ package struct Daemon: Sendable {
     }
   }
 
-  private func startControlPlane() async throws(DaemonError) -> ControlPlane {
+  private func startControlPlane() async throws(DaemonError) -> (ControlPlane, DockerRecords) {
     let started: ControlPlane
+    var records = DockerRecords()
     do {
       let memory = try SnapshotMemory(
         pageCount: 65_536, entryCountMax: ControlPlane.stationCountMax)
@@ -175,11 +174,12 @@ package struct Daemon: Sendable {
         memory: memory, seed: UInt64.random(in: .min ... .max), options: limits)
       let engine = try Engine(options: engineOptions, snapshot: memory)
       var options = controlOptions(configuration)
-      let kept = openStore(for: &options)
+      let kept = openStore(for: &options, &records)
       started = try ControlPlane(
         options: options, host: try KernelHost(), engine: engine, model: model,
         store: kept?.writer,
-        saved: kept?.contents ?? ControlPlane.Saved(isKnown: options.mesh == nil), logger: logger,
+        saved: kept?.contents ?? ControlPlane.Saved(isKnown: options.mesh == nil),
+        packetFilter: configuration.hasFirewall ? KernelPacketFilter() : nil, logger: logger,
         random: SystemRandomNumberGenerator(),
         openTransport: Daemon.transport(
           logger, connectionCountMax: configuration.mesh.connectionCountMax)
@@ -196,18 +196,21 @@ package struct Daemon: Sendable {
     } catch {
       throw DaemonError(.unavailable, error.description)
     }
-    return started
+    return (started, records)
   }
 
   /// Opens what survived the last run; if that is not possible no addresses are given out, and the
   /// options say why.
   private func openStore(
-    for options: inout ControlPlane.Options
+    for options: inout ControlPlane.Options, _ records: inout DockerRecords
   ) -> (writer: StoreWriter, contents: ControlPlane.Saved)? {
     guard options.mesh != nil else { return nil }
     do throws(StoreError) {
       let file = try StoreFile(path: configuration.storePath)
-      let contents = try ControlPlane.Saved(file.contents(), from: configuration.storePath)
+      let stored = try file.contents()
+      let contents = try ControlPlane.Saved(stored, from: file.path)
+      records.networks = try stored.records(.dockerNetwork, from: file.path)
+      records.containers = try stored.records(.dockerContainer, from: file.path)
       return (StoreWriter(file), contents)
     } catch {
       logger.error("nothing is kept", metadata: ["problem": "\(error)"])

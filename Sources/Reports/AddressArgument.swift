@@ -16,6 +16,16 @@ package enum AddressArgument: Hashable, Sendable {
     "an address with its subnet's prefix length like 10.32.0.5/12 or ip:10.32.0.5/12, a subnet like"
     + " net:10.40.0.0/24, or net:default"
 
+  /// Whether an address that somebody has is what this stands for.
+  package func means(_ held: IPv4Prefix, defaultSubnet: IPv4Prefix?) -> Bool {
+    let own = IPv4Prefix(held.network, clamping: held.length)
+    return switch self {
+    case .address(let prefix): prefix.address == held.address
+    case .subnet(let subnet): subnet == own
+    case .defaultSubnet: defaultSubnet == own
+    }
+  }
+
   /// Why no address of a subnet can be given out; nil if some can.
   package static func problem(ofSubnet subnet: IPv4Prefix) -> String? {
     if subnet.length > 30 {

@@ -28,6 +28,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var detail: String
   /// In the answer to an attach, the addresses that it was about; nil elsewhere.
   package var granted: [IPv4Prefix]?
+  /// The short identifier that Docker has for the container; nil if it is none of Docker's.
+  package var container: String?
 
   /// Describes one attachment.
   package init(
@@ -46,6 +48,6 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case hostInterface = "host_interface"
-    case interface, netns, mac, addresses, state, detail, granted
+    case interface, netns, mac, addresses, state, detail, granted, container
   }
 }

@@ -8,21 +8,27 @@ package struct ExposeRequest: StrictRequest {
   package var addresses: [AddressArgument]
   /// A name for them, with or without the domain; nil: none.
   package var hostname: String?
+  /// Whether what this host forwards into and out of their subnets seems to come from the host;
+  /// nil: as it was, and at first it does.
+  package var masquerade: Bool?
 
   /// A request as the user gave it; nothing is checked yet.
-  package init(addresses: [AddressArgument] = [], hostname: String? = nil) {
+  package init(addresses: [AddressArgument] = [], hostname: String? = nil, masquerade: Bool? = nil)
+  {
     self.addresses = addresses
     self.hostname = hostname
+    self.masquerade = masquerade
   }
 
   /// Every JSON key and what it accepts.
   package static let fields = [
     (name: "addresses", accepted: AttachRequest.accepted("addresses")),
     (name: "hostname", accepted: NameRequest.accepted("hostname")),
+    (name: "masquerade", accepted: "true or false"),
   ]
 
   private enum CodingKeys: String, CodingKey {
-    case addresses, hostname
+    case addresses, hostname, masquerade
   }
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
@@ -31,6 +37,7 @@ package struct ExposeRequest: StrictRequest {
     let container = try decoder.container(keyedBy: CodingKeys.self)
     addresses = try container.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
     hostname = try container.decodeIfPresent(String.self, forKey: .hostname)
+    masquerade = try container.decodeIfPresent(Bool.self, forKey: .masquerade)
   }
 
   /// Refuses what can never succeed.
@@ -75,7 +82,7 @@ package struct HideRequest: StrictRequest {
 
 extension AddressList {
   /// Throws if a request names more addresses than one may.
-  fileprivate static func checkCount<Request: StrictRequest>(
+  static func checkCount<Request: StrictRequest>(
     _ count: Int, of request: Request.Type
   ) throws(RequestError) {
     guard count > AttachRequest.addressCountMax else { return }

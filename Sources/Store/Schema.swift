@@ -19,7 +19,7 @@ struct Schema: Sendable {
   static let application = 0x5765_6674
 
   /// What this version of Weft uses.
-  static let current = Schema(steps: [first, second])
+  static let current = Schema(steps: [first, second, third])
 
   /// The tables for the ring, for addresses, which are numbers as in `IPv4Address.bits`, and for
   /// targets of the mesh.
@@ -69,6 +69,18 @@ struct Schema: Sendable {
       PRIMARY KEY (hostname, address)
     ) STRICT
     """,
+  ]
+
+  /// The table for what is read only at the start, and then all of it (`RecordKey`).
+  private static let third: [String] = [
+    """
+    CREATE TABLE record (
+      kind TEXT NOT NULL CHECK (kind <> ''),
+      name TEXT NOT NULL CHECK (name <> ''),
+      json TEXT NOT NULL CHECK (json <> ''),
+      PRIMARY KEY (kind, name)
+    ) STRICT
+    """
   ]
 
   /// Takes the steps that a database lacks, all in one transaction.

@@ -21,6 +21,22 @@ public enum StoreChange: Equatable, Sendable {
   case rule(StoredRule)
   /// Nothing is said of that any more.
   case noRule(hostname: String, address: IPv4Address?)
+  /// A record as its owner writes it; nil: there is no such record any more.
+  case record(RecordKey, json: String?)
+}
+
+/// By what a record is kept: a short text in JSON that only its owner understands.
+public struct RecordKey: Hashable, Sendable {
+  /// What it is about, such as `service`.
+  public let kind: String
+  /// Tells it from others of its kind.
+  public let name: String
+
+  /// Names a record.
+  public init(kind: String, name: String) {
+    self.kind = kind
+    self.name = name
+  }
 }
 
 /// Whom the mesh is to be connected with.
@@ -49,6 +65,8 @@ public struct StoredState: Equatable, Sendable {
   public var names: [StoredName] = []
   /// How names are balanced, in their order.
   public var rules: [StoredRule] = []
+  /// The JSON of all records.
+  public var records: [RecordKey: String] = [:]
 
   /// What a new store holds: nothing.
   public init() {}
@@ -100,6 +118,10 @@ extension StoreChange {
       try Self.check(name.container, "a container's identifier")
     case .rule(let rule): try Self.check(rule.hostname, "a name")
     case .noRule(let hostname, _): try Self.check(hostname, "a name")
+    case .record(let key, let json):
+      try Self.check(key.kind, "the kind of a record")
+      try Self.check(key.name, "the name of a \(key.kind)")
+      if let json { try Self.check(json, "the record of a \(key.kind)") }
     }
   }
 
@@ -122,6 +144,7 @@ extension StoreChange {
       64 + name.hostname.utf8.count + name.container.utf8.count
     case .rule(let rule): 64 + rule.hostname.utf8.count
     case .noRule(let hostname, _): 64 + hostname.utf8.count
+    case .record(let key, let json): 64 + key.name.utf8.count + (json?.utf8.count ?? 0)
     }
   }
 }

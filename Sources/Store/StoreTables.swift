@@ -43,6 +43,12 @@ extension Connection {
           .integer(Int64(index + 1)), .integer(Int64(row.1)), .text(row.0))
       }
     case .named, .unnamed, .rule, .noRule: try applyToNames(change)
+    case .record(let key, let json?):
+      try run(
+        "INSERT OR REPLACE INTO record (kind, name, json) VALUES (?, ?, ?)", .text(key.kind),
+        .text(key.name), .text(json))
+    case .record(let key, nil):
+      try run("DELETE FROM record WHERE kind = ? AND name = ?", .text(key.kind), .text(key.name))
     }
   }
 
@@ -99,6 +105,12 @@ extension Connection {
     }
     state.targets = StoredTargets(configured: targets[1] ?? [], wanted: targets[0] ?? [])
     try readNames(into: &state)
+    try rows(of: "SELECT kind, name, json FROM record") { row throws(SQLiteFailure) in
+      guard case .text(let kind) = row[0], case .text(let name) = row[1],
+        case .text(let json) = row[2]
+      else { throw .damage("a record that is none") }
+      state.records[RecordKey(kind: kind, name: name)] = json
+    }
     return state
   }
 

@@ -13,6 +13,7 @@ struct Attach: ParsableCommand {
       weft attach (--netns <path> | --pid <n>) [--mac <mac>] [--interface <name>]
         [--name <name> ... | --without-dns] [--resolver] [--wait <seconds>] [--socket <path>] \
         [--json] [<address> ...]
+      weft attach [--name <name> ... | --without-dns] [--json] [<address> ...] <container>
       """,
     discussion: """
       Makes a veth pair with one end in the container's network namespace and prints the \
@@ -29,9 +30,12 @@ struct Attach: ParsableCommand {
       Containers of all hosts find it by its name, which is that of its network namespace unless \
       --name says another one. With --resolver programs in it ask weftd for names.
 
+      A container of Docker has its own names, and the same addresses again after each start.
+
       Other hosts may have to agree first; 'weft status ipam' says whom weftd waits for.
 
       EXAMPLES
+        weft attach net:10.40.0.0/24 web
         weft attach --netns c1
         weft attach --netns c1 --name db --resolver
         weft attach --netns c1 10.32.0.1/12
@@ -86,27 +90,42 @@ struct Attach: ParsableCommand {
   @Argument(
     help: ArgumentHelp(
       "Up to eight addresses, or subnets to get one of; none for the default subnet.",
-      valueName: "address"), transform: Reading.address)
-  var addresses: [AddressArgument] = []
+      valueName: "address"))
+  var words: [String] = []
 
   @OptionGroup var connection: ConnectionOptions
 
-  private var request: AttachRequest {
-    AttachRequest(
+  private var chosenNames: [String]? { withoutDns ? [] : names.isEmpty ? nil : names }
+
+  /// What is asked for a namespace, and what instead if it is a container of Docker.
+  private func requests() throws -> (plain: AttachRequest, docker: DockerAttachRequest?) {
+    let (addresses, container) = try namespace.read(words, by: Reading.address)
+    let plain = AttachRequest(
       netns: namespace.netns, pid: namespace.pid, addresses: addresses, mac: mac,
-      interface: interface, waitSeconds: wait,
-      names: withoutDns ? [] : names.isEmpty ? nil : names)
+      interface: interface, waitSeconds: wait, names: chosenNames)
+    let docker = container.map {
+      DockerAttachRequest(container: $0, addresses: addresses, names: chosenNames)
+    }
+    return (plain, docker)
   }
 
   func validate() throws {
     guard names.isEmpty || !withoutDns else {
       throw ValidationError("a container without a name is given one: give --name or --without-dns")
     }
+    let (request, docker) = try requests()
+    if let docker {
+      guard mac == nil, interface == nil, wait == nil, !resolver else {
+        throw ValidationError("--mac, --interface, --wait and --resolver need --netns or --pid")
+      }
+      return try Reading.check(docker.check)
+    }
     try Reading.check(request.validated)
     if resolver { try ContainerResolver.check(namespace) }
   }
 
   func run() throws {
+    let (request, docker) = try requests()
     var server: NamesReport?
     if resolver {
       let names = try connection.daemon.ask { client throws(ControlClientError) in
@@ -117,7 +136,9 @@ struct Attach: ParsableCommand {
     }
     // What was asked for is what is printed: the report lists earlier addresses too.
     try connection.show(
-      { client throws(ControlClientError) in try client.attach(request) },
+      { client throws(ControlClientError) in
+        if let docker { try client.attach(docker: docker) } else { try client.attach(request) }
+      },
       as: { TextReport.line(of: $0.granted ?? $0.addresses) })
     if let server { try ContainerResolver.write(server, for: namespace) }
   }

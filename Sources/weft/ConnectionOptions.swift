@@ -24,7 +24,8 @@ struct SocketOptions: ParsableArguments {
     }
   }
 
-  private var client: ControlClient {
+  /// Talks to weftd there.
+  var client: ControlClient {
     let environment = ProcessInfo.processInfo.environment["WEFT_SOCKET"] ?? ""
     let usual = environment.isEmpty ? ControlClient.defaultSocketPath : environment
     return ControlClient(socketPath: socket ?? usual)

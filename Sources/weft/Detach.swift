@@ -11,12 +11,14 @@ struct Detach: ParsableCommand {
     abstract: "Take addresses, or the whole interface, from a container.",
     usage: """
       weft detach (--netns <path> | --pid <n>) [--socket <path>] [--json] [<address/len> ...]
+      weft detach [--socket <path>] [--json] [<address> ...] <container>
       """,
     discussion: """
       Without addresses all are taken. The interface goes with the last one. Prints what was \
       taken away, separated by spaces and without prefix lengths. Others can have it then.
 
       EXAMPLES
+        weft detach net:10.40.0.0/24 web
         weft detach --netns c1
         weft detach --pid 4242 192.168.7.2/24
 
@@ -33,20 +35,34 @@ struct Detach: ParsableCommand {
   @Argument(
     help: ArgumentHelp(
       "The addresses to take away, each with its prefix length; none for all.",
-      valueName: "address/len"), transform: Reading.held)
-  var addresses: [IPv4Prefix] = []
+      valueName: "address/len"))
+  var words: [String] = []
 
   @OptionGroup var connection: ConnectionOptions
 
-  private var request: DetachRequest {
-    DetachRequest(netns: namespace.netns, pid: namespace.pid, addresses: addresses)
+  /// What is asked if it is a container of Docker.
+  private func dockerRequest() throws -> DockerAttachRequest? {
+    let (addresses, container) = try namespace.read(words, by: Reading.heldOrSubnet)
+    return container.map { DockerAttachRequest(container: $0, addresses: addresses) }
+  }
+
+  private func request() throws -> DetachRequest {
+    DetachRequest(
+      netns: namespace.netns, pid: namespace.pid, addresses: try words.map(Reading.held))
   }
 
   func validate() throws {
-    try Reading.check(request.validated)
+    if let docker = try dockerRequest() { return try Reading.check(docker.check) }
+    try Reading.check(request().validated)
   }
 
   func run() throws {
+    if let docker = try dockerRequest() {
+      return try connection.show(
+        { client throws(ControlClientError) in try client.detach(docker: docker) },
+        as: TextReport.addresses)
+    }
+    let request = try request()
     try connection.show(
       { client throws(ControlClientError) in try client.detach(request) },
       as: TextReport.addresses)

@@ -8,7 +8,7 @@ import Reports
 struct Expose: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Give this host itself addresses in the overlay.",
-    usage: "weft expose [--socket <path>] [--json] [-h <name>] [<address> ...]",
+    usage: "weft expose [<options>] [-h <name>] [<address> ...]",
     discussion: """
       Then this host and its containers reach each other. Prints the addresses, separated by \
       spaces and without their prefix length. What the host has already stays, and is printed \
@@ -16,6 +16,9 @@ struct Expose: ParsableCommand {
       default subnet.
 
       Containers can ask this host for names then; 'weft dns-args' prints how.
+
+      The host also forwards between their subnets and the rest of the world, with its own \
+      address as the sender (masquerade).
 
       EXAMPLES
         weft expose
@@ -43,9 +46,14 @@ struct Expose: ParsableCommand {
     help: ArgumentHelp("A name for the addresses, with or without the domain.", valueName: "name"))
   var hostname: String?
 
+  @Flag(help: "Let forwarded packets keep their sender; both sides need routes through this host.")
+  var withoutMasquerade: Bool = false
+
   @OptionGroup var connection: ConnectionOptions
 
-  private var request: ExposeRequest { ExposeRequest(addresses: addresses, hostname: hostname) }
+  private var request: ExposeRequest {
+    ExposeRequest(addresses: addresses, hostname: hostname, masquerade: !withoutMasquerade)
+  }
 
   func validate() throws {
     try Reading.check(request.check)

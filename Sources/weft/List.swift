@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import Inet
 import Reports
 
 /// `weft ps`.
@@ -10,7 +11,8 @@ struct List: ParsableCommand {
     commandName: "ps",
     abstract: "List the containers on the overlay.",
     discussion: """
-      One line per container: its network namespace, its MAC address and its addresses. A \
+      One line per container: its identifier in Docker or its network namespace, its MAC \
+      address and its addresses. A \
       namespace in /run/netns is shown by its name. A line ends in 'down' and the reason if no \
       frame passes. Containers whose interface is gone are not listed.
 
@@ -27,11 +29,22 @@ struct List: ParsableCommand {
         77    no permission to open weftd's socket
       """)
 
+  @Argument(
+    help: ArgumentHelp("Only these, each by what is listed or by a name.", valueName: "container"))
+  var containers: [String] = []
+
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws {
     try connection.show(
-      { client throws(ControlClientError) in try client.attachments() },
+      { client throws(ControlClientError) in
+        let named = containers.flatMap { (try? client.lookUp($0)) ?? [] }
+        return try client.attachments().filter { one in
+          let label = one.container ?? ContainerNamespace.label(one.netns)
+          return containers.isEmpty || one.addresses.contains { named.contains("\($0.address)") }
+            || containers.contains { $0 == label || one.container != nil && $0.hasPrefix(label) }
+        }
+      },
       as: { TextReport.text($0) })
   }
 }

@@ -20,6 +20,16 @@ struct NamespaceOptions: ParsableArguments {
   @Option(help: ArgumentHelp("A process in the container's network namespace.", valueName: "n"))
   var pid: Int32?
 
+  /// Reads arguments: addresses and, unless an option says which container it is, one of Docker.
+  func read(
+    _ words: [String], by address: (String) throws -> AddressArgument
+  ) throws -> (addresses: [AddressArgument], container: String?) {
+    var words = words
+    let place = words.lastIndex { DockerName.isName($0) && IPv4Address($0) == nil }
+    let container = netns == nil && pid == nil ? place.map { words.remove(at: $0) } : nil
+    return (try words.map(address), container)
+  }
+
   private static func absolute(_ path: String) -> String {
     if path.hasPrefix("/") || path.isEmpty { return path }
     if !path.contains("/") { return "/run/netns/\(path)" }
@@ -40,6 +50,11 @@ enum Reading {
   static func held(_ text: String) throws -> IPv4Prefix {
     let address = text.hasPrefix("ip:") ? String(text.dropFirst(3)) : text
     return try IPv4Address(address).map { IPv4Prefix($0, clamping: 32) } ?? prefix(text)
+  }
+
+  /// The same, or the subnet of such an address.
+  static func heldOrSubnet(_ text: String) throws -> AddressArgument {
+    text.hasPrefix("net:") ? try address(text) : .address(try held(text))
   }
 
   /// An address, or a subnet to get one of.

@@ -8,12 +8,16 @@ struct Report: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Print the state of the mesh as JSON, with the fields of Weave's report.",
     discussion: """
-      For programs that read the report of Weave Net's router: the same fields, of which the part \
-      'Router' is filled. Go templates are not known; take jq. 'weft status' tells people more.
+      For programs that read the report of Weave Net's router: the same fields. \
+      'weft status' tells people more.
+
+      A template is one of Go: fields, pipes, range, if, with, else, and the functions len, json, \
+      index, eq, ne, not, println and printf.
 
       EXAMPLES
         weft report
-        weft report | jq -r .Router.Name
+        weft report -f '{{.Router.Name}}'
+        weft report -f '{{range .Router.Peers}}{{println .NickName}}{{end}}'
         weft report | jq '.Router.Peers | length'
 
       EXIT CODES
@@ -24,13 +28,20 @@ struct Report: ParsableCommand {
         77    no permission to open weftd's socket
       """)
 
-  @Flag(help: "Print JSON; there is no other form.")
+  @Option(
+    name: .shortAndLong,
+    help: ArgumentHelp("Print what a template makes of it.", valueName: "template"))
+  var format: String?
+
+  @Flag(help: "Print JSON, as without a template.")
   var json = false
 
   @OptionGroup var daemon: SocketOptions
 
   func run() throws {
-    let report = try daemon.ask { client throws(ControlClientError) in try client.report() }
+    let report = try daemon.ask { client throws(ControlClientError) in
+      try client.report(format: format)
+    }
     print(report, terminator: "")
   }
 }

@@ -2,11 +2,9 @@
 
 // The command-line tool: each command is one request to weftd and one answer printed.
 //
-// `Weft` lists the commands; `Attach`, `Detach`, `List`, `Expose`, `Hide`, `Connect`, `Forget`,
-// `Prime`, `RemovePeer`, `Reset`, `AddName`, `RemoveName`, `LookUpName`, `ResolverArguments`,
-// `Balance`, `Status`, `Report`, `Trace` and `ShowVersion` are one file each, `ConnectionOptions`,
-// `NamespaceOptions` and `NameOptions` what they share. `Failure` is the one place that turns
-// errors into a sentence and an exit code.
+// `Weft` lists the commands, each of which has a file. `ConnectionOptions`, `NamespaceOptions` and
+// `NameOptions` are what they share. `Failure` is the one place that turns errors into a sentence
+// and an exit code. `Docker/` has what Docker starts for each container, `Launch/` what starts weftd.
 //
 // It is started for a moment, so it is made of little: `TidyTests` knows of what.
 
@@ -32,6 +30,7 @@ struct Weft: ParsableCommand {
         weft status ipam
         weft dns-lookup c1
         weft status
+        weft top
         weft trace --port c1
         weft detach --netns c1
 
@@ -54,6 +53,17 @@ struct Weft: ParsableCommand {
       Attach.self, Detach.self, List.self, Expose.self, Hide.self, Connect.self, Forget.self,
       Prime.self, RemovePeer.self, Reset.self, AddName.self, RemoveName.self, LookUpName.self,
       ResolverArguments.self, Balance.self, Status.self, Report.self, Trace.self,
-      ShowVersion.self,
+      Top.self, Service.self, Environment.self, ShowVersion.self,
     ])
+
+  static func main() {
+    let words = CommandLine.arguments.dropFirst()
+    // Before the parser is set up, as Docker waits for these several times in each start.
+    switch words.first {
+    case ContainerRuntime.command: ContainerRuntime.run(Array(words.dropFirst()))
+    case ContainerRuntime.hookCommand: ContainerRuntime.runHook(Array(words.dropFirst()))
+    default: FormerCommand.answer(words.first ?? "")
+    }
+    main(nil)
+  }
 }

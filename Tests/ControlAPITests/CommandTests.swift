@@ -203,7 +203,9 @@ import Testing
     ["attach", "--netns", "c1", "--mac", "x", "10.32.0.1/12"],
     ["attach", "--netns", "c1", "--interface", "a/b", "10.32.0.1/12"],
     ["attach", "--netns", "", "10.32.0.1/12"], ["attach", "--pid", "0", "10.32.0.1/12"],
-    ["detach"], ["detach", "--pid", "x"], ["status", "names"], ["launch"], ["ps", "c1"],
+    ["detach"], ["detach", "--pid", "x"], ["status", "names"], ["lunch"], ["attach", "c1", "c2"],
+    ["top", "-n", "0"], ["service", "export", "a", "b"], ["service", "export", "A b", "c:1"],
+    ["service", "import", "a", "127.0.0.1:1"], ["service", "export", "a", "b;flush:1"],
     ["trace", "-n", "0"], ["trace", "-n", "1001"], ["trace", "-n", "x"], ["trace", "--port", ""],
     ["trace", "--mac", "ff:ff:ff:ff:ff:ff"], ["trace", "--seconds", "61"], ["trace", "c1"],
     ["connect"], ["connect", ":bad"], ["connect", "--replace"], ["connect", "a:0"], ["forget"],
@@ -278,7 +280,7 @@ import Testing
       ["trace", "-h"], ["connect", "-h"], ["forget", "-h"], ["report", "-h"],
       ["expose", "--help"], ["dns-add", "--help"], ["dns-remove", "--help"], ["dns-args", "-h"],
       ["dns-lookup", "-h"], ["dns-balance", "-h"], ["hide", "-h"], ["prime", "-h"],
-      ["rmpeer", "-h"], ["reset", "-h"],
+      ["rmpeer", "-h"], ["reset", "-h"], ["env", "-h"], ["service", "-h"], ["top", "-h"],
     ] {
       let outcome = try await Self.run(arguments)
       #expect(outcome.code == 0)

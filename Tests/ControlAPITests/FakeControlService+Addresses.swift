@@ -8,6 +8,8 @@ import Reports
 extension FakeControlService {
   func allocation() async -> AllocationReport? { allocationReport }
 
+  func addresses(of holder: String) -> [IPv4Prefix] { addresses[holder] ?? [] }
+
   func holders() async -> [HolderReport] {
     addresses.sorted { $0.key < $1.key }.map { HolderReport(holder: $0.key, addresses: $0.value) }
   }
@@ -62,10 +64,9 @@ extension FakeControlService {
     try await wait().shares.dropFirst().first { $0.isReachable }?.owner
   }
 
-  func expose(
-    _ addresses: [AddressArgument], hostname: String?
-  ) async throws(ServiceError) -> [IPv4Prefix] {
-    if let hostname {
+  func expose(_ request: ExposeRequest) async throws(ServiceError) -> [IPv4Prefix] {
+    let addresses = request.addresses
+    if let hostname = request.hostname {
       nameRequests.append(NameRequest(hostname: hostname, container: HolderReport.host))
     }
     for argument in addresses.isEmpty ? [.defaultSubnet] : addresses {

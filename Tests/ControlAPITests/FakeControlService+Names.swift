@@ -12,6 +12,8 @@ extension FakeControlService {
     return namesReport
   }
 
+  func namesOverview() -> NamesReport? { namesReport }
+
   func names(withRemoved: Bool) async -> NamesReport? {
     var report = namesReport
     report?.entries?.removeAll { !withRemoved && $0.removedAt > 0 }

@@ -135,3 +135,21 @@ actor FakeControlService: ControlService {
     return name
   }
 }
+
+/// Docker and services are tried on real hosts only.
+extension FakeControlService {
+  private var absent: ServiceError { ServiceError(.notFound, "a fake has none") }
+
+  func attach(docker request: DockerAttachRequest) throws(ServiceError) -> AttachmentReport {
+    throw absent
+  }
+  func detach(docker request: DockerAttachRequest) throws(ServiceError) -> [AttachmentReport] {
+    throw absent
+  }
+  func services() -> [ServiceReport] { [] }
+  func add(_ request: ServiceRequest) throws(ServiceError) -> ServiceReport { throw absent }
+  func bind(_ name: String, to target: ServiceTarget) throws(ServiceError) -> ServiceReport {
+    throw absent
+  }
+  func removeService(_ name: String) throws(ServiceError) -> ServiceReport { throw absent }
+}

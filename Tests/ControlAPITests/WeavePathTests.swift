@@ -94,10 +94,10 @@ import Testing
       ("/report?format=a&format=b", "400 error: must supply one format parameter\n"),
       (
         "/report?format=%7B%7B.Router.Name%7D%7D",
-        "400 error: templates are not known here; ask with the header 'Accept: application/json'\n"
+        "200 02:00:00:00:00:0a\n"
       ),
     ])
-  func aReportIsJSONOrRefused(path: String, expected: String) async throws {
+  func aReportThatIsNoJSONNeedsOneTemplate(path: String, expected: String) async throws {
     try await serve { server async throws in
       #expect(try await ask(server, "GET", path) == expected)
     }

@@ -53,7 +53,7 @@ extension RealHosts {
       let environment = ProcessInfo.processInfo.environment
       let count =
         environment["WEFT_CRASH_COUNT"].flatMap { Int($0) }
-        ?? (environment["WEFT_SOAK"] == "1" ? 1000 : 10)
+        ?? (environment["WEFT_SOAK"] == "1" ? 1000 : 50)
       try MeshBed.run { bed in
         let host = try bed.addHost(1)
         var held: [String: String] = [:]

@@ -14,7 +14,13 @@ import Testing
 
   /// What is in the stored files, by the version that could hold it first.
   static let stored: [[StoreChange]] = [
-    first, second,
+    first, second, third,
+  ]
+
+  private static let third: [StoreChange] = [
+    .record(RecordKey(kind: "service", name: "web"), json: #"{"port":80}"#),
+    .record(RecordKey(kind: "service", name: "old"), json: "{}"),
+    .record(RecordKey(kind: "service", name: "old"), json: nil),
   ]
 
   private static let machine: IPv4Address = read("10.32.0.1")
@@ -54,6 +60,7 @@ import Testing
     try fresh.write(Array(Self.stored[..<version].joined()))
     let expected = try fresh.contents()
     #expect(expected.held.count == 3 && expected.names.count == (version > 1 ? 2 : 0))
+    #expect(expected.records.count == (version > 2 ? 1 : 0))
     #expect(try StoreFile(path: folder()).contents() == expected)
   }
 

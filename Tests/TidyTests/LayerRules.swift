@@ -20,8 +20,7 @@ enum LayerRules {
         0, .shared,
         [
           "CXDP", "CSQLite", "CSodium", "CCiphers", "CLinux", "CPrograms", "CIntrinsics",
-          "CLaboratory",
-          "CProbe",
+          "CLaboratory", "CProbe", "CCurl", "CNetfilter",
         ]
       ),
       (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing"]),
@@ -35,7 +34,7 @@ enum LayerRules {
       ),
       (5, .control, ["ControlAPI", "ControlClient", "DockerPlugin"]),
       (5, .shared, ["Node"]),
-      (6, .shared, ["weftd", "weft", "weft-cni", "pktbench"]),
+      (6, .shared, ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]),
     ]
     var places: [String: Place] = [:]
     for (layer, side, modules) in rows {

@@ -6,7 +6,7 @@ enum SafetyRules {
     "XDP", "weft-cni", "Dataplane", "Tables", "Telemetry", "Forwarding", "Sealing", "HostNetwork",
     "NameServer",
     "Transport",
-    "ControlClient", "Store", "weft",
+    "ControlClient", "Store", "weft", "weft-kube",
   ]
 
   /// The one other file: a serial executor cannot be written without the word

@@ -91,7 +91,7 @@ struct Addresses: Part {
       }
     case .peersFound(let peers): allocator.peersFound(peers)
     case .peersForgotten(let peers): allocator.peersForgotten(peers, at: now.time)
-    case .attached(let report):
+    case .attached(let report) where !DockerEndpoint.isSwarms(report):
       follow(
         Tenants.Tenant(holder: tenants.holder(of: report), addresses: report.addresses),
         behind: report.hostInterface, at: now)
@@ -99,8 +99,7 @@ struct Addresses: Part {
       let holder = tenants.holder(of: report)
       // Docker gives back what it asked for, a moment later.
       let gone = tenants.noteEnd(
-        behind: report.hostInterface, isWanted: isWanted && !DockerEndpoint.isBehind(report),
-        at: now)
+        behind: report.hostInterface, isWanted: isWanted && !report.isDockers, at: now)
       for address in gone { release(address, of: holder, at: now) }
     case .hostAddresses(let prefixes):
       follow(
@@ -243,6 +242,7 @@ struct Addresses: Part {
     _ address: IPv4Address, of holder: String, at now: MeshInstant
   ) {
     refusals[address] = nil
+    tenants.forget(address, of: holder)
     for (number, order) in orders
     where order.isPresent && order.claimed == address && order.holder == holder {
       orders[number] = nil

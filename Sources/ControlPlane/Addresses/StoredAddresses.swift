@@ -32,6 +32,8 @@ extension ControlPlane {
     var targets = StoredTargets(configured: [], wanted: [])
     /// The names of containers.
     var names = SavedNames()
+    /// Services, and which addresses of the host do not masquerade.
+    var firewall: SavedFirewall = SavedFirewall()
 
     /// Nothing, as on a new host; or as nothing can be read.
     package init(isKnown: Bool = true) { names.isKnown = isKnown }
@@ -41,6 +43,9 @@ extension ControlPlane {
       addresses = try SavedAddresses(stored, from: path)
       targets = stored.targets
       names = SavedNames(names: stored.names, rules: stored.rules)
+      firewall = SavedFirewall(
+        services: try stored.records(.service, from: path),
+        masquerades: try stored.records(.masquerade, from: path))
     }
   }
 }

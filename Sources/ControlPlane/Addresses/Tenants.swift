@@ -39,9 +39,20 @@ struct Tenants {
     where address.holder.hasPrefix("/") || Self.isStranger(address.holder)
       || HolderReport.isDockers(address.holder)
     {
-      farewells[address.prefix.address] = Farewell(
-        holder: address.holder, end: now.advanced(by: Self.grace))
+      farewells[address.prefix.address] = Self.farewell(of: address.holder, at: now)
     }
+  }
+
+  /// A container of Docker that weftd attaches keeps its addresses until Docker removes it.
+  private static func farewell(of holder: String, at now: MeshInstant) -> Farewell {
+    let isLinked = DockerName.container(linkedBy: holder) != nil
+    return Farewell(
+      holder: holder, end: isLinked ? MeshInstant(nanoseconds: .max) : now.advanced(by: grace))
+  }
+
+  /// An address was given back, so that nobody is waited for.
+  mutating func forget(_ address: IPv4Address, of holder: String) {
+    if isGone(holder, from: address) { farewells[address] = nil }
   }
 
   /// By what the addresses of a container's interface are kept: where its namespace is, with the
@@ -82,8 +93,7 @@ struct Tenants {
     guard let tenant = present.removeValue(forKey: interface) else { return [] }
     guard !isWanted else { return tenant.addresses.map(\.address) }
     for prefix in tenant.addresses {
-      farewells[prefix.address] = Farewell(
-        holder: tenant.holder, end: now.advanced(by: Self.grace))
+      farewells[prefix.address] = Self.farewell(of: tenant.holder, at: now)
     }
     return []
   }
@@ -92,7 +102,7 @@ struct Tenants {
   mutating func expect(_ holder: String, at now: MeshInstant) {
     let wait = Duration.seconds(AttachRequest.waitSecondsMax) + Self.grace
     for (address, farewell) in farewells where farewell.holder == holder {
-      farewells[address]?.end = now.advanced(by: wait)
+      farewells[address]?.end = max(farewell.end, now.advanced(by: wait))
     }
   }
 

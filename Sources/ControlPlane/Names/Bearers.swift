@@ -33,11 +33,6 @@ struct Bearers {
   /// Whether an identifier is that of an attachment, whose names go with it.
   static func isAttachment(_ container: String) -> Bool { container.hasPrefix("/") }
 
-  /// Whether an identifier is one that Docker gave.
-  static func isDockers(_ container: String) -> Bool {
-    container.utf8.count == 64 && container.utf8.allSatisfy { 48...57 ~= $0 || 97...102 ~= $0 }
-  }
-
   /// Whether somebody is there with an address.
   func hasAddress(_ address: IPv4Address) -> Bool {
     present.values.contains { $0.addresses.contains(address) }

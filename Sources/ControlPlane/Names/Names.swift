@@ -119,6 +119,9 @@ struct Names: Part {
     case .overlayAddresses(let addresses):
       overlayAddresses = addresses
       listen()
+    case .namesWanted(let names):
+      let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }
+      return outbox.tell(.namesKnown(Dictionary(uniqueKeysWithValues: known)))
     case .configured: removeThoseGone()
     case .nameServer(let note): condition.note(note, surroundings.logger)
     case .minute:
@@ -178,17 +181,15 @@ struct Names: Part {
   /// Takes the names of a container that has ended; another one may be in its place already.
   private mutating func forget(_ report: AttachmentReport) {
     if let container = bearers.noteEnd(behind: report.hostInterface) {
-      guard bearers.isPresent(container) else {
-        registry.remove(container: container, wallClock: wallClock)
-        return
-      }
-      for prefix in report.addresses {
-        registry.remove(container: container, address: prefix.address, wallClock: wallClock)
+      let gone: [IPv4Address?] =
+        bearers.isPresent(container) ? report.addresses.map(\.address) : [nil]
+      for address in gone {
+        registry.remove(container: container, address: address, wallClock: wallClock)
       }
     }
     // Docker's have the identifiers that Docker gave them.
-    guard DockerEndpoint.isBehind(report) else { return }
-    for prefix in report.addresses {
+    guard report.isDockers else { return }
+    for prefix in report.addresses where !bearers.hasAddress(prefix.address) {
       registry.remove(address: prefix.address, wallClock: wallClock)
     }
   }
@@ -207,7 +208,7 @@ struct Names: Part {
       let isGone =
         Bearers.isAttachment(container)
         ? !bearers.isPresent(container)
-        : Bearers.isDockers(container)
+        : DockerName.isIdentifier(container)
           && !registry.addresses(ofContainer: container).contains(where: bearers.hasAddress)
       if isGone { registry.remove(container: container, wallClock: wallClock) }
     }
@@ -293,7 +294,7 @@ struct Names: Part {
   ) throws(ControlPlaneError) -> [NameEntry] {
     defer { settle(&outbox) }
     // Docker tells of a container a moment after its start, and it may have ended by then.
-    guard !Bearers.isDockers(container) || addresses.allSatisfy(bearers.hasAddress) else {
+    guard !DockerName.isIdentifier(container) || addresses.allSatisfy(bearers.hasAddress) else {
       throw .notAttached(String(container.prefix(12)))
     }
     do throws(NameError) {
@@ -355,8 +356,12 @@ extension Names {
     if let address = IPv4Address(text) {
       return registry.table.name(of: address).map { ["\($0)"] } ?? []
     }
+    return addresses(ofName: text).map(\.description)
+  }
+
+  private func addresses(ofName text: String) -> [IPv4Address] {
     guard let name = (try? hostnames([text]))?.first.flatMap({ DomainName($0) }) else { return [] }
-    return (registry.table.addresses(of: name) ?? []).map(\.description)
+    return registry.table.addresses(of: name) ?? []
   }
 
   /// What people see, without the names themselves.

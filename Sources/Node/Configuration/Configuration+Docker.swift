@@ -7,6 +7,8 @@ extension Configuration {
     package var plugin: String
     /// The socket of Docker's own API.
     package var engine: String
+    /// The file of Docker's settings.
+    package var settings: String
   }
 }
 
@@ -15,7 +17,9 @@ extension ConfigurationReader {
   mutating func docker(of section: Section) -> Configuration.Docker? {
     let plugin = value(ConfigurationSettings.pluginSocket, in: section) ?? ""
     let engine = value(ConfigurationSettings.engineSocket, in: section) ?? ""
-    return section.line == nil ? nil : Configuration.Docker(plugin: plugin, engine: engine)
+    let settings = value(ConfigurationSettings.dockerSettings, in: section) ?? ""
+    guard section.line != nil else { return nil }
+    return Configuration.Docker(plugin: plugin, engine: engine, settings: settings)
   }
 }
 
@@ -27,9 +31,14 @@ extension ConfigurationSettings {
     rule: socketProblem)
 
   static let engineSocket = ConfigurationSetting<String>.text(
-    docker("engine", "The unix socket of Docker's own API, which tells the names of containers."),
+    docker("engine", "The unix socket of Docker's own API, which tells of its containers."),
     default: "/run/docker.sock", accepted: "an absolute path of at most 90 bytes",
     rule: socketProblem)
+
+  static let dockerSettings: ConfigurationSetting<String> = .text(
+    docker("settings", "Docker's own file, which is read to see whether it asks weftd for names."),
+    default: "/etc/docker/daemon.json", accepted: "the absolute path of a file"
+  ) { filePath($0).complaints.first?.message }
 
   private static func docker(_ name: String, _ meaning: String) -> ConfigurationKeyName {
     ConfigurationKeyName(table: "docker", name: name, takesEffect: .restart, meaning: meaning)

@@ -33,6 +33,10 @@ package struct Configuration: Sendable {
   package var names: Names
   /// How Docker finds this host's network; nil: it does not.
   package var docker: Docker?
+  /// Whether the host's packet filter gets rules of ours.
+  package var hasFirewall: Bool
+  /// Where status and metrics are served by TCP; nil: nowhere.
+  package var metrics: SocketAddress?
   /// The file that keeps what must survive a crash; nil: the usual one.
   package var store: String?
   /// Tunnel endpoints that know nothing of Weft.
@@ -77,6 +81,8 @@ package struct Configuration: Sendable {
   package struct API: Equatable, Sendable {
     /// The absolute path of the unix socket.
     package var socket: String
+    /// Where on loopback the same is served by TCP; nil: nowhere.
+    package var address: SocketAddress?
   }
 
   /// What happens to the containers' interfaces.
@@ -114,8 +120,8 @@ extension Configuration: Equatable {
       && left.api == right.api && left.attachments == right.attachments
       && left.hasMesh == right.hasMesh && left.mesh == right.mesh
       && left.addresses == right.addresses && left.names == right.names
-      && left.docker == right.docker
-      && left.store == right.store
+      && left.docker == right.docker && left.hasFirewall == right.hasFirewall
+      && left.metrics == right.metrics && left.store == right.store
       && left.vteps == right.vteps && left.faults == right.faults
   }
 }

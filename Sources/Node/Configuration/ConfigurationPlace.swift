@@ -31,6 +31,7 @@ struct ConfigurationPlace: Sendable {
     key(ConfigurationSettings.frames, at: \.workers.frames),
     key(ConfigurationSettings.mtu, at: \.overlay.mtu),
     key(ConfigurationSettings.socket, at: \.api.socket),
+    key(ConfigurationSettings.apiAddress, at: \.api.address),
     key(ConfigurationSettings.onStop, at: \.attachments.onStop),
     key(ConfigurationSettings.attachmentsXDP, at: \.attachments.xdp),
     key(ConfigurationSettings.storePath, at: \.store),
@@ -67,6 +68,12 @@ struct ConfigurationPlace: Sendable {
       copy: { $1.docker = $0.docker }),
     dockerKey(ConfigurationSettings.pluginSocket, at: \.plugin),
     dockerKey(ConfigurationSettings.engineSocket, at: \.engine),
+    dockerKey(ConfigurationSettings.dockerSettings, at: \.settings),
+    key(ConfigurationSettings.hasFirewall, at: \.hasFirewall),
+    ConfigurationPlace(
+      name: "metrics", takesEffect: .restart,
+      isSame: { ($0.metrics == nil) == ($1.metrics == nil) }, copy: { $1.metrics = $0.metrics }),
+    key(ConfigurationSettings.metricsAddress, at: \.metrics),
     sections("vtep", changedBy: .reload, at: \.vteps),
     sections("fault", changedBy: .reload, at: \.faults),
   ]

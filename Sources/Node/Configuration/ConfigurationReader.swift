@@ -52,7 +52,9 @@ struct ConfigurationReader {
         idle: value(ConfigurationSettings.idle, in: workers) ?? .adaptive,
         frames: value(ConfigurationSettings.frames, in: workers) ?? 0),
       overlay: .init(mtu: value(ConfigurationSettings.mtu, in: overlay) ?? nil),
-      api: .init(socket: value(ConfigurationSettings.socket, in: api) ?? ""),
+      api: .init(
+        socket: value(ConfigurationSettings.socket, in: api) ?? "",
+        address: value(ConfigurationSettings.apiAddress, in: api) ?? nil),
       attachments: .init(
         onStop: value(ConfigurationSettings.onStop, in: attachments) ?? .remove,
         xdp: value(ConfigurationSettings.attachmentsXDP, in: attachments) ?? .automatic),
@@ -60,6 +62,9 @@ struct ConfigurationReader {
       addresses: addresses(of: section("ipam", of: root)),
       names: names(of: section("dns", of: root)),
       docker: docker(of: section("docker", of: root)),
+      hasFirewall: value(ConfigurationSettings.hasFirewall, in: section("firewall", of: root))
+        ?? true,
+      metrics: metrics(of: section("metrics", of: root)),
       store: value(ConfigurationSettings.storePath, in: section("store", of: root)) ?? nil,
       vteps: vteps(of: root), faults: faults(of: root, underlay), origin: origin)
   }

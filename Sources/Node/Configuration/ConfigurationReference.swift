@@ -53,7 +53,7 @@ package enum ConfigurationReference {
 
     Only a syntax error stands alone, as what follows it cannot be trusted. Files are text in UTF-8
     of at most 1 MiB. A key that is absent has its default; a section without keys may be left out,
-    except for `[mesh]`, which by being there says that there is a mesh.
+    except for `[mesh]`, `[docker]` and `[metrics]`, which say something by being there.
 
     The file is read again when `weftd` gets SIGHUP, and with it the files with passwords. Keys that
     are changed by a reload then have their new values, without a frame lost on the way; the others

@@ -144,7 +144,7 @@ extension ConfigurationTable {
       keys: [ConfigurationSettings.mtu.key]),
     ConfigurationTable(
       name: "api", isRepeated: false, meaning: "How `weft` reaches this daemon.",
-      keys: [ConfigurationSettings.socket.key]),
+      keys: [ConfigurationSettings.socket.key, ConfigurationSettings.apiAddress.key]),
     ConfigurationTable(
       name: "attachments", isRepeated: false, meaning: "What happens to containers' interfaces.",
       keys: [ConfigurationSettings.onStop.key, ConfigurationSettings.attachmentsXDP.key]),
@@ -183,10 +183,18 @@ extension ConfigurationTable {
     ConfigurationTable(
       name: "docker", isRepeated: false, isSwitch: true,
       meaning: "With this section, even an empty one, Docker has the network driver `weft` and the "
-        + "address driver `weft`.",
+        + "address driver `weft`, and its containers have names and can be attached.",
       keys: [
         ConfigurationSettings.pluginSocket.key, ConfigurationSettings.engineSocket.key,
+        ConfigurationSettings.dockerSettings.key,
       ]),
+    ConfigurationTable(
+      name: "firewall", isRepeated: false, meaning: "The host's packet filter.",
+      keys: [ConfigurationSettings.hasFirewall.key]),
+    ConfigurationTable(
+      name: "metrics", isRepeated: false, isSwitch: true,
+      meaning: "With this section, even an empty one, metrics and status can be read by TCP.",
+      keys: [ConfigurationSettings.metricsAddress.key]),
     ConfigurationTable(
       name: "vtep", isRepeated: true,
       meaning: "A VXLAN endpoint (RFC 7348) to exchange frames with; one section for each.",

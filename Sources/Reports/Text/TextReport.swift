@@ -25,7 +25,10 @@ package enum TextReport {
       if attachment.state == .down {
         last.append(attachment.detail.isEmpty ? "down" : "down: \(attachment.detail)")
       }
-      let cells = [ContainerNamespace.label(attachment.netns), attachment.mac.description]
+      let cells = [
+        attachment.container ?? ContainerNamespace.label(attachment.netns),
+        attachment.mac.description,
+      ]
       table.append(cells + [last.joined(separator: " ")])
     }
     return lines(table.lines())

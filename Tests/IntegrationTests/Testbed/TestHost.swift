@@ -22,8 +22,6 @@ final class TestHost {
   let place: Place
   /// The folder of its config file and socket.
   let folder: URL
-  /// Whether its weftd sees what others mount later, as a service does; `ip netns exec` hides it.
-  var seesMounts = false
   /// Its weftd; nil while there is none.
   private(set) var weftd: RunningProcess?
 
@@ -85,8 +83,7 @@ final class TestHost {
 
   /// The words that run weftd on this host.
   func weftdCommand(_ arguments: String...) throws -> [String] {
-    let words = [try Programs.weftd] + arguments
-    return seesMounts ? ["nsenter", "--net=\(namespace.path)"] + words : namespace.command(words)
+    namespace.command([try Programs.weftd] + arguments)
   }
 
   /// Starts weftd and waits until it serves; its endpoint need not be reachable yet.

@@ -77,12 +77,13 @@ import Testing
     #expect(
       changes.waiting == [
         "underlay.interface", "underlay.mode", "underlay.vxlan_port", "underlay.xdp",
-        "workers.cores", "workers.idle", "workers.frames", "api.socket", "attachments.xdp",
+        "workers.cores", "workers.idle", "workers.frames", "api.socket", "api.address",
+        "attachments.xdp",
         "store.path", "mesh.name", "mesh.nickname", "mesh.port", "mesh.listen", "mesh.cipher",
         "mesh.discovery", "mesh.connection_limit", "mesh.trusted_subnets", "ipam.range",
         "ipam.default_subnet", "ipam.host_count", "ipam.seed", "ipam.observer",
         "dns.domain", "dns.addresses", "dns.port", "dns.ttl_seconds", "dns.resolv_conf",
-        "docker.plugin", "docker.engine",
+        "docker.plugin", "docker.engine", "docker.settings", "firewall.enabled", "metrics.address",
       ])
     #expect(running.logLevel == file.logLevel && running.overlay == file.overlay)
     #expect(running.attachments.onStop == file.attachments.onStop && running.vteps == file.vteps)
@@ -142,6 +143,10 @@ private let changedFiles = [
   ("dns.resolv_conf", "/etc/weft/resolv.conf", "/etc/weft/servers"),
   ("docker.plugin", "/run/plugin.sock", "/run/weft.sock"),
   ("docker.engine", "/run/engine.sock", "/run/docker.sock"),
+  ("docker.settings", "/d.json", "/e.json"),
+  ("api.address", ":6790", ":6791"),
+  ("firewall.enabled", "enabled = false", "enabled = true"),
+  ("metrics.address", "0.0.0.0:6782", "0.0.0.0:6781"),
   ("store.path", "/var/lib/other.db", "/var/lib/else.db"),
   ("vtep", "port = 99", "port = 100"),
   ("fault", "loss = 10", "loss = 11"),

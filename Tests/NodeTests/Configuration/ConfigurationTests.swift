@@ -35,7 +35,9 @@ import Testing
         == .init(interface: "wan", mode: .socket, vxlanPort: 8472, xdp: .generic))
     #expect(configuration.workers == .init(cores: [3, 1], idle: .spin, frames: 4096))
     #expect(configuration.overlay == .init(mtu: 1376))
-    #expect(configuration.api == .init(socket: "/run/other.sock"))
+    #expect(
+      configuration.api
+        == .init(socket: "/run/other.sock", address: SocketAddress("127.0.0.1:6790")))
     #expect(configuration.attachments == .init(onStop: .keep, xdp: .native))
     #expect(configuration.hasMesh)
     #expect(
@@ -92,6 +94,9 @@ import Testing
         workers.idle = "spin"
         workers.frames = 4_096
         api.socket = "/run/other.sock"
+        api.address = "127.0.0.1:6790"
+        firewall.enabled = false
+        metrics = { address = "0.0.0.0:6782" }
         overlay.mtu = +1376
         vtep = [ { address = "192.0.2.2", vni = 42 },
           { address = "192.0.2.3", vni = 0b101011, port = 99 } ]
@@ -106,7 +111,7 @@ import Testing
         seed = [ "2::b" ], observer = true, takeover_hours = 4_8 }
         dns = { domain = "rc\\u002elocal", addresses = [ '127.0.0.1' ], port = 5_353, \
         ttl_seconds = 0x5, resolv_conf = "/etc/weft/resolv.conf" }
-        docker = { plugin = "/run/plugin.sock", engine = '/run/engine.sock' }
+        docker = { plugin = "/run/plugin.sock", engine = '/run/engine.sock', settings = '/d.json' }
         store.path = "/var/lib/other.db"
         [[fault]]
         interface = "weft0"
@@ -196,6 +201,7 @@ let completeFile = """
 
   [api]
   socket = "/run/other.sock"
+  address = "127.0.0.1:6790"
 
   [attachments]
   on_stop = "keep"
@@ -236,6 +242,13 @@ let completeFile = """
   [docker]
   plugin = "/run/plugin.sock"
   engine = "/run/engine.sock"
+  settings = "/d.json"
+
+  [firewall]
+  enabled = false
+
+  [metrics]
+  address = "0.0.0.0:6782"
 
   [[vtep]]
   address = "192.0.2.2"

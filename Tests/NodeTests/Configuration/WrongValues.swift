@@ -159,6 +159,13 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   ],
   "docker.plugin": text + [.init("\"weft.sock\"", "\"weft.sock\" is not an absolute path")],
   "docker.engine": text + [.init("\"/run/\"", "\"/run/\" names a folder")],
+  "docker.settings": text + [.init("\"daemon.json\"", "is not an absolute path")],
+  "firewall.enabled": [.init("\"no\"", "\"no\" is text, not a truth value")],
+  "api.address": text + [
+    .init("\"0.0.0.0:6784\"", "is not on loopback"), .init("\"192.0.2.1:1\"", "is not on loopback"),
+    .init("\"127.0.0.1\"", "is not an address with a port"),
+  ],
+  "metrics.address": text + [.init("\"127.0.0.1:0\"", "is not an address with a port")],
   "store.path": text + [
     .init("\"\"", "\"\" is not an absolute path"), .init("\"weft.db\"", "is not an absolute path"),
     .init("\"/var/lib/\"", "\"/var/lib/\" names a folder"),

@@ -38,7 +38,7 @@ struct PlayedDisk {
       case .targets(let targets): self.targets = targets
       case .named(let name): names.insert(name)
       case .unnamed(let name): names.remove(name)
-      case .rule, .noRule: break
+      case .rule, .noRule, .record: break
       }
     }
   }
@@ -70,7 +70,7 @@ extension HostWorld {
   /// Does what a control plane wants done beside it.
   func run(_ errand: Conductor.Errand, on machine: Machine, of daemon: Daemon) {
     switch errand {
-    case .lookUp, .hearRouters: break
+    case .lookUp, .hearRouters, .enforce: break
     case .save(let changes, let isAwaited):
       after(.microseconds(random.number(below: 3000))) { world in
         // Whoever dies in the middle of a transaction cannot know whether it came to the disk.
@@ -79,6 +79,7 @@ extension HostWorld {
         if machine.daemon === daemon, isAwaited { world.tell(.saved(problem: nil), to: machine) }
       }
     case .grant(let number, .success(let grant)):
+      daemon.callers.removeValue(forKey: number)?(grant.address.address)
       guard let container = daemon.orders.removeValue(forKey: number) else { return }
       containers[container].isExpected = false
       containers[container].address = grant.address.address

@@ -27,6 +27,10 @@ final class HostWorld {
     var incarnation = 0
     /// Whether nothing answers there at all.
     var isDark = false
+    /// It has sessions only with hosts on the same side.
+    var side = 0
+    /// Seconds by which its time of day is wrong.
+    var skew = 0
     /// What its disk keeps, whatever happens to the daemon.
     var disk = PlayedDisk()
     /// What the daemon is started with.
@@ -51,6 +55,8 @@ final class HostWorld {
     var isBreathDue = false
     /// Containers that wait for an address, by the request's number.
     var orders: [UInt64: Int] = [:]
+    /// Others who do.
+    var callers: [UInt64: (IPv4Address) -> Void] = [:]
     /// What its workers had to tell when the control plane last heard of them.
     var newsCount: UInt64 = 0
 
@@ -161,7 +167,7 @@ final class HostWorld {
       let surroundings = Surroundings(
         host: machine.network, engine: engine, logger: Logger(label: "played") { _ in handler },
         clock: { [clock] in clock.now },
-        wallClock: { [clock] in 1_700_000_000 + Int(clock.seconds) })
+        wallClock: { [clock, skew = machine.skew] in 1_700_000_000 + skew + Int(clock.seconds) })
       let daemon = Daemon(
         engine,
         Conductor(

@@ -65,7 +65,9 @@ extension HostWorld {
   /// What becomes of a dial when it reaches the other host, or nobody.
   private func answer(_ remote: SocketAddress, _ end: DaemonEnd) {
     guard isAlive(end), sessions.dialling.contains(end) else { return }
-    guard let other = machines.first(where: { $0.address == remote.address }), !other.isDark else {
+    guard let other = machines.first(where: { $0.address == remote.address }), !other.isDark,
+      other.side == machines[end.machine].side
+    else {
       return failDial(end, "timed out", after: .seconds(10))
     }
     guard other.daemon != nil, remote.port == Self.meshPort else {
@@ -123,6 +125,22 @@ extension HostWorld {
   private func forget(_ end: DaemonEnd) {
     sessions.others[end] = nil
     sessions.lastArrivals[end] = nil
+  }
+
+  /// Ends sessions between hosts on different sides; what is under way is lost, and each end notices
+  /// in its own time.
+  func cutSides() {
+    let ends = sessions.others.filter { machines[$0.machine].side != machines[$1.machine].side }
+      .keys
+    for end in ends.sorted(by: { ($0.machine, $0.session.number) < ($1.machine, $1.session.number) }
+    ) {
+      forget(end)
+      after(milliseconds(below: 5000)) { world in
+        guard world.isAlive(end) else { return }
+        world.tell(
+          .mesh(.closed(end.session, reason: "timed out")), to: world.machines[end.machine])
+      }
+    }
   }
 
   /// A daemon is gone; its kernel says so to the other ends, unless that is gone as well.

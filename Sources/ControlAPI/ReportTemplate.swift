@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// What people write behind `weave report -f`: the common part of Go's `text/template`.
+///
+/// Known are fields (`.A.B`, `$.A`), texts, whole numbers, parentheses, pipes, `range`, `if`,
+/// `with`, `else`, the marks that trim blanks, and the functions of `TemplateRun`.
+struct ReportTemplate {
+  /// A word of an action.
+  indirect enum Term {
+    /// Fields one within the other, of the whole report if it `isFromTop`, else of the dot.
+    case fields([String], isFromTop: Bool)
+    case constant(OrderedJSON)
+    case function(String)
+    case group(Pipeline)
+  }
+
+  /// Commands, each of which gets the value of the one before as its last argument.
+  typealias Pipeline = [[Term]]
+
+  /// A part of a template.
+  enum Node {
+    case text(String)
+    case value(Pipeline)
+    /// `range`, `if` or `with`.
+    case block(keyword: String, Pipeline, body: [Node], otherwise: [Node])
+  }
+
+  /// Bytes of the longest template.
+  static let lengthMax: Int = 4096
+  /// Blocks and parentheses within each other at most.
+  private static let depthMax: Int = 16
+
+  private var rest: Substring
+  private var nodes: [Node] = []
+
+  /// Reads a template; throws `invalidRequest` with what is wrong.
+  init(_ text: String) throws(ServiceError) {
+    rest = text[...]
+    guard text.utf8.count <= Self.lengthMax else {
+      throw Self.mistake("it is longer than \(Self.lengthMax) bytes")
+    }
+    let read = try readNodes(depth: 0)
+    if let end = read.end { throw Self.mistake("{{\(end)}} belongs to nothing") }
+    nodes = read.nodes
+  }
+
+  /// What it makes of a report.
+  func text(of report: OrderedJSON) throws(ServiceError) -> String {
+    var run = TemplateRun(report)
+    try run.write(nodes, dot: report)
+    return run.text
+  }
+
+  /// A refusal that begins as Weave's does.
+  static func mistake(_ text: String) -> ServiceError {
+    ServiceError(.invalidRequest, "error: template: \(text)", field: "format")
+  }
+
+  /// Reads up to `else` or `end`, or to the end of the text.
+  private mutating func readNodes(depth: Int) throws(ServiceError) -> (nodes: [Node], end: String?)
+  {
+    var nodes: [Node] = []
+    while let opening = rest.firstRange(of: "{{") {
+      var text = rest[..<opening.lowerBound]
+      rest = rest[opening.upperBound...]
+      if skip("- ") { while text.last?.isWhitespace == true { text.removeLast() } }
+      nodes.append(.text(String(text)))
+      var pipeline = try readPipeline(until: "}}", depth: depth)
+      guard case .function(let word)? = pipeline[0].first,
+        ["range", "if", "with", "else", "end"].contains(word)
+      else {
+        nodes.append(.value(pipeline))
+        continue
+      }
+      pipeline[0].removeFirst()
+      if word == "else" || word == "end" {
+        guard pipeline.joined().isEmpty else { throw Self.mistake("{{\(word)}} takes nothing") }
+        return (nodes, word)
+      }
+      let body = try readNodes(depth: depth + 1)
+      let other = body.end == "else" ? try readNodes(depth: depth + 1) : (nodes: [], end: body.end)
+      guard other.end == "end" else { throw Self.mistake("{{\(word)}} has no {{end}}") }
+      nodes.append(.block(keyword: word, pipeline, body: body.nodes, otherwise: other.nodes))
+    }
+    return (nodes + [.text(String(rest))], nil)
+  }
+
+  private mutating func readPipeline(until end: String, depth: Int) throws(ServiceError) -> Pipeline
+  {
+    guard depth <= Self.depthMax else {
+      throw Self.mistake("it is nested deeper than \(Self.depthMax)")
+    }
+    var (pipeline, command): (Pipeline, [Term]) = ([], [])
+    while true {
+      rest = rest.drop(while: \.isWhitespace)
+      if end == "}}", skip("-}}") {
+        rest = rest.drop(while: \.isWhitespace)
+        return pipeline + [command]
+      }
+      if skip(end) { return pipeline + [command] }
+      if skip("|") {
+        pipeline.append(command)
+        command = []
+      } else if skip("(") {
+        command.append(.group(try readPipeline(until: ")", depth: depth + 1)))
+      } else {
+        command.append(skip("\"") ? try readText() : try readWord(before: end))
+      }
+    }
+  }
+
+  private mutating func readWord(before end: String) throws(ServiceError) -> Term {
+    let word = rest.prefix { $0.isLetter || $0.isNumber || "._$".contains($0) }
+    rest = rest[word.endIndex...]
+    guard let first = word.first else { throw Self.mistake("\(end) is missing") }
+    if let number = Int(word) { return .constant(.integer(number)) }
+    if let flag = Bool(String(word)) { return .constant(.boolean(flag)) }
+    guard first == "." || first == "$" else { return .function(String(word)) }
+    guard first == "." || word == "$" || word.hasPrefix("$.") else {
+      throw Self.mistake("variables like \(word) are not known; give the JSON to jq instead")
+    }
+    return .fields(word.dropFirst().split(separator: ".").map(String.init), isFromTop: first == "$")
+  }
+
+  private mutating func readText() throws(ServiceError) -> Term {
+    var text = ""
+    while let character = rest.popFirst() {
+      if character == "\"" { return .constant(.text(text)) }
+      let escaped = character == "\\" ? rest.popFirst() : nil
+      text.append(escaped.map { ["n": "\n", "t": "\t"][$0] ?? $0 } ?? character)
+    }
+    throw Self.mistake("a text has no closing quote")
+  }
+
+  private mutating func skip(_ text: String) -> Bool {
+    guard rest.starts(with: text) else { return false }
+    rest = rest.dropFirst(text.count)
+    return true
+  }
+}

@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import HostNetwork
+internal import Inet
+internal import Logging
+internal import Mesh
+internal import Reports
+internal import Store
+
+/// What was wanted of the packet filter when weftd stopped.
+struct SavedFirewall {
+  /// By name.
+  var services: [String: ServiceRequest] = [:]
+  /// By the text of an address of the host; one that is not here masquerades.
+  var masquerades: [String: Bool] = [:]
+}
+
+/// What the host forwards between the overlay and the rest of the world.
+///
+/// Owns the services. The rules follow from them and from the host's addresses on the overlay. It
+/// has the packet filter compared with them at each change and every few seconds, as other programs
+/// flush it.
+struct Firewall: Part {
+  /// Seconds from one look at the packet filter to the next.
+  private static let lookSeconds: Int = 5
+
+  private let logger: Logger
+  private var wanted: SavedFirewall
+  private var exposed: [IPv4Prefix] = []
+  /// What the names of services' targets stand for.
+  private var targets: [String: [IPv4Address]] = [:]
+  /// What the packet filter was told last; nil while a predecessor's rules may be there.
+  private var told: FirewallRules? = FirewallRules()
+  /// Looks that have not ended.
+  private var openCount: Int = 0
+  private var secondsToLook: Int = Firewall.lookSeconds
+  private var findings: FirewallFindings = FirewallFindings()
+
+  init(saved: SavedFirewall, _ surroundings: Surroundings) {
+    logger = surroundings.logger
+    wanted = saved
+  }
+
+  /// A predecessor's rules may be there: they stay until the first look, by when the host has its
+  /// addresses again and has heard the names of others.
+  mutating func takeOver() { told = nil }
+
+  // MARK: Events
+
+  mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch event {
+    case .hostAddresses(let prefixes):
+      setMasquerade(true, of: exposed.filter { !prefixes.contains($0) }, &outbox)
+      exposed = prefixes
+    case .namesKnown(let known): targets = known
+    case .second:
+      askForTargets(&outbox)
+      secondsToLook -= 1
+      if secondsToLook <= 0, openCount == 0, hasRules { look(&outbox) }
+      return
+    case .enforced(let found): return note(found)
+    default: return
+    }
+    if let told, told != rules { look(&outbox) }
+  }
+
+  /// Has the packet filter compared with the rules, and mended.
+  mutating func look(_ outbox: inout Outbox) {
+    let rules = rules
+    told = rules
+    openCount += 1
+    secondsToLook = Self.lookSeconds
+    outbox.tell(.enforce(rules))
+  }
+
+  private func askForTargets(_ outbox: inout Outbox) {
+    let names = Set(wanted.services.values.map(\.target.host)).filter { IPv4Address($0) == nil }
+    if !names.isEmpty { outbox.tell(.namesWanted(names)) }
+  }
+
+  private mutating func note(_ found: FirewallFindings) {
+    openCount -= 1
+    let known = problems
+    findings = found
+    if found.wasChanged { logger.warning("somebody changed the table ip weft; it is mended") }
+    for problem in problems where !known.contains(problem) {
+      logger.warning("firewall", metadata: ["problem": "\(problem)"])
+    }
+  }
+
+  private var rules: FirewallRules {
+    var rules = FirewallRules()
+    guard !exposed.isEmpty else { return rules }
+    rules.exposures = exposed.map {
+      FirewallRules.Exposure($0, masquerades: wanted.masquerades["\($0.address)"] ?? true)
+    }
+    rules.redirections = services.map { report in
+      FirewallRules.Redirection(
+        port: report.service.port, isUDP: report.service.transport == .udp,
+        isForOverlay: report.service.direction == .import, targets: report.addresses,
+        targetPort: report.service.target.port)
+    }
+    return rules
+  }
+
+  // MARK: Requests
+
+  /// Chooses whether addresses of the host masquerade, from the next look on.
+  mutating func setMasquerade(_ isOn: Bool, of prefixes: [IPv4Prefix], _ outbox: inout Outbox) {
+    let value: Bool? = isOn ? nil : false
+    for name in prefixes.map({ "\($0.address)" }) where wanted.masquerades[name] != value {
+      wanted.masquerades[name] = value
+      outbox.tell(.note([StoreChange(.masquerade, name, value)]))
+    }
+  }
+
+  /// Throws if a service is in another one's way; the same one may be asked for again.
+  func check(_ service: ServiceRequest) throws(ControlPlaneError) {
+    guard wanted.services[service.name] != service else { return }
+    guard wanted.services[service.name] == nil else {
+      throw .serviceInTheWay(
+        "there is a service \(service.name); `weft service bind` gives it another target, and"
+          + " `weft service rm` removes it")
+    }
+    let rival = wanted.services.values.first {
+      $0.port == service.port && $0.transport == service.transport
+    }
+    if let rival {
+      throw .serviceInTheWay("the service \(rival.name) has port \(service.port); give another one")
+    }
+    guard wanted.services.count < ServiceRequest.countMax else {
+      throw .serviceInTheWay("this host has \(ServiceRequest.countMax) services; remove one first")
+    }
+  }
+
+  /// Has a service be so from the next look on, or with nil be gone.
+  mutating func set(_ service: ServiceRequest?, called name: String, _ outbox: inout Outbox) {
+    wanted.services[name] = service
+    outbox.tell(.note([StoreChange(.service, name, service)]))
+    askForTargets(&outbox)
+  }
+}
+
+// MARK: - Reports
+
+extension Firewall {
+  /// Whether the packet filter may have something of ours.
+  var hasRules: Bool { told?.isEmpty != true }
+
+  /// Whether the packet filter has been told all that is wanted.
+  var isTold: Bool { told == rules }
+
+  /// Whether a look has not ended.
+  var isLooking: Bool { openCount > 0 }
+
+  /// Why the rules do not hold; nil if they do.
+  var failure: String? {
+    findings.failure.map {
+      "the host forwards nothing for containers: \($0); it needs a kernel with nftables and NAT,"
+        + " or set firewall.enabled = false"
+    }
+  }
+
+  /// All services, by name.
+  var services: [ServiceReport] {
+    wanted.services.values.sorted { $0.name < $1.name }.map { service in
+      let host = service.target.host
+      return ServiceReport(
+        service, addresses: IPv4Address(host).map { [$0] } ?? targets[host] ?? [])
+    }
+  }
+
+  /// What is wrong, and what to do.
+  var problems: [String] {
+    let unreached = services.compactMap { report -> String? in
+      let service = report.service
+      guard told != nil else { return nil }
+      if exposed.isEmpty {
+        return "the service \(service.name) needs this host on the overlay; run `weft expose`"
+      }
+      let far = report.addresses.first { address in !exposed.contains { $0.contains(address) } }
+      guard service.direction == .export, let far else { return nil }
+      return "the service \(service.name) leads to \(far), and this host has no address in its"
+        + " subnet; run `weft expose net:SUBNET`"
+    }
+    return [failure].compactMap(\.self) + findings.obstacles + unreached
+  }
+}

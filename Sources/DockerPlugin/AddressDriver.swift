@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlAPI
+import Inet
+import Reports
+
+/// Docker's IPAM driver: gives out addresses that nobody else in the cluster has.
+struct AddressDriver: Sendable {
+  private let service: any DockerService
+  private let random: @Sendable () -> UInt64
+
+  /// How long Docker waits for an address that other hosts have to agree to, less some.
+  private static let patience: Duration = .seconds(20)
+
+  init(_ service: any DockerService, random: @escaping @Sendable () -> UInt64) {
+    self.service = service
+    self.random = random
+  }
+
+  /// Agrees to a subnet that is in no way of the `networks` that there are.
+  func pool(
+    _ request: DockerRequest.Pool, in scope: DockerDriver.Scope, beside networks: [IPv4Prefix]
+  ) async throws -> DockerAnswer.Pool {
+    guard request.isIPv6 != true else {
+      throw ServiceError(.invalidRequest, "Weft gives out no addresses of IPv6")
+    }
+    guard let allocation = await service.allocation(), allocation.phase != .off else {
+      throw ServiceError(
+        .notFound, "this weftd gives out no addresses; `weft status ipam` says why")
+    }
+    let isManager = request.addressSpace == DockerAnswer.AddressSpaces.global
+    let named = try Self.subnet(request.pool)
+    let subnet = named ?? allocation.defaultSubnet
+    if named == nil, !isManager { try await checkNoRoute(to: subnet) }
+    guard allocation.range.covers(subnet) else {
+      throw ServiceError(
+        .invalidRequest,
+        "\(subnet) is not within \(allocation.range), of which Weft gives out addresses")
+    }
+    let range = try Self.subnet(request.subPool) ?? subnet
+    guard subnet.covers(range) else {
+      throw ServiceError(.invalidRequest, "\(range) is not within \(subnet)")
+    }
+    try subnet.checkApart(from: networks)
+    let pool = AddressPool(
+      subnet: subnet, range: range, asker: scope == .local ? .engine : isManager ? .manager : .node)
+    // Docker would have a gateway of its own; containers need none here.
+    return DockerAnswer.Pool(
+      PoolID: pool.identifier, Pool: "\(subnet)",
+      Data: ["com.docker.network.gateway": "\(subnet)"])
+  }
+
+  /// Docker does not take a subnet unasked to which the host has a route. It asks for others at
+  /// once and without end, and there is no other.
+  private func checkNoRoute(to subnet: IPv4Prefix) async throws(ServiceError) {
+    guard await service.hasRoute(into: subnet) else { return }
+    throw ServiceError(
+      .conflict,
+      "this host has a route to \(subnet), as it has after `weft expose`, so that Docker does not"
+        + " take it by itself: name it, --subnet \(subnet)")
+  }
+
+  /// Nil for an empty text.
+  private static func subnet(_ text: String?) throws -> IPv4Prefix? {
+    guard let text, !text.isEmpty else { return nil }
+    guard let prefix = IPv4Prefix(text) else {
+      throw ServiceError(.invalidRequest, "'\(text)' is no network of IPv4")
+    }
+    if let problem = AddressArgument.problem(ofSubnet: prefix) {
+      throw ServiceError(.invalidRequest, "\(prefix) \(problem)")
+    }
+    return prefix
+  }
+
+  /// Gives the address that is named, or any of the pool.
+  func address(_ request: DockerRequest.Address) async throws -> DockerAnswer.Address {
+    let pool = try AddressPool(identifier: request.poolID)
+    let holder = request.options?.mac.flatMap { MACAddress($0) }.map(HolderReport.docker)
+    guard let text = request.address, !text.isEmpty else {
+      guard let holder = pool.asker == .manager ? keeper(pool) : holder else {
+        throw ServiceError(.invalidRequest, "an address is wanted for nobody")
+      }
+      let found = try await patiently { try await service.allocate(pool.range, for: holder) }
+      return DockerAnswer.Address(Address: "\(pool.prefix(of: found.address))")
+    }
+    guard let address = IPv4Address(text), pool.subnet.contains(address) else {
+      throw ServiceError(.invalidRequest, "'\(text)' is no address within \(pool.subnet)")
+    }
+    let wanted = pool.prefix(of: address)
+    if pool.asker == .engine, let holder {
+      try await patiently { try await service.claim(wanted, for: holder) }
+    } else if pool.asker != .node, address != pool.subnet.network {
+      // Each host asks for the same gateway and for the same addresses that a network leaves out,
+      // and a new manager for all that the last one has. The first keeps them free.
+      try? await patiently { try await service.claim(wanted, for: keeper(pool)) }
+    }
+    return DockerAnswer.Address(Address: "\(wanted)")
+  }
+
+  /// Who holds an address that was asked for without a container's hardware address.
+  private func keeper(_ pool: AddressPool) -> String {
+    pool.asker == .manager
+      ? SwarmAddresses.holder(in: pool.subnet, number: random()) : "docker \(pool.subnet)"
+  }
+
+  /// Takes an address back; Docker may release what it has released already.
+  func release(_ request: DockerRequest.Address) async throws {
+    let pool = try AddressPool(identifier: request.poolID)
+    guard pool.asker != .node, let address = request.address.flatMap({ IPv4Address($0) })
+    else { return }
+    let holder = await service.holders().first { $0.addresses.contains { $0.address == address } }
+    guard let holder = holder?.holder else { return }
+    if pool.asker == .manager {
+      guard SwarmAddresses.subnet(of: holder) == pool.subnet else { return }
+    } else if holder != keeper(pool) {
+      let used = await service.attachments().flatMap(\.addresses).map(\.address)
+      guard HolderReport.isDockers(holder), !used.contains(address) else { return }
+    }
+    _ = try await patiently { try await service.release(address, of: holder) }
+  }
+
+  /// Ends something that takes longer than Docker waits.
+  private func patiently<Value: Sendable>(
+    _ body: @escaping @Sendable () async throws -> Value
+  ) async throws -> Value {
+    try await withThrowingTaskGroup(of: Value?.self) { group in
+      group.addTask { try await body() }
+      group.addTask {
+        try? await Task.sleep(for: Self.patience)
+        return nil
+      }
+      defer { group.cancelAll() }
+      guard let first = try await group.next(), let value = first else {
+        throw ServiceError(
+          .unavailable, "there is no address yet; `weft status ipam` says what is waited for")
+      }
+      return value
+    }
+  }
+}

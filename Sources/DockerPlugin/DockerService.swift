@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlAPI
+package import Inet
+package import Reports
+
+/// What the daemon does for Docker beside what it does for others.
+package protocol DockerService: ControlService {
+  /// Makes the interface of an endpoint, for Docker to move it into its container; gives its name,
+  /// and what Docker is to call it there.
+  ///
+  /// If it `isSwarms`, a swarm's manager holds its address.
+  func join(
+    _ endpoint: String, _ request: AttachRequest, isSwarms: Bool
+  ) async throws(ServiceError) -> (name: String, prefix: String)
+
+  /// Deletes the interface of an endpoint, if it is there.
+  func leave(_ endpoint: String) async throws(ServiceError)
+
+  /// Whether one of the host's interfaces has an address whose subnet reaches into this one.
+  func hasRoute(into subnet: IPv4Prefix) async -> Bool
+
+  /// The host's own addresses on the overlay, and the domain of names; nil if none are kept.
+  func nameService() async -> (addresses: [IPv4Prefix], domain: String)?
+
+  /// Throws for the first name that no container can have.
+  func checkNames(_ hostnames: [String]) async throws(ServiceError)
+
+  /// Makes the record of a network durable, or with nil removes it.
+  func keep(network: DockerRecords.Network?, as identifier: String) async throws(ServiceError)
+
+  /// The same for a container.
+  func keep(container: DockerRecords.Container?, as identifier: String) async throws(ServiceError)
+}
+
+/// What is in the store for Docker; the names of fields are stored.
+package struct DockerRecords: Sendable {
+  /// A network of one of our drivers.
+  package struct Network: Codable, Equatable, Sendable {
+    /// Its addresses.
+    let subnet: IPv4Prefix
+    /// Whether its containers have no way to the rest of the world.
+    let isInternal: Bool
+    /// Whether its containers send multicast there.
+    let hasMulticast: Bool
+    /// Whether a swarm's manager has its addresses from Weft.
+    let isSwarms: Bool
+  }
+
+  /// What somebody has chosen for a container by `weft attach` and `weft detach`.
+  package struct Container: Codable, Equatable, Sendable {
+    /// What it gets at each start; none: it stays detached, whatever its environment says.
+    var addresses: [IPv4Prefix]
+    /// Its names; nil: those that Docker has for it.
+    var names: [String]?
+  }
+
+  /// By identifier.
+  package var networks: [String: Network] = [:]
+  /// By short identifier.
+  package var containers: [String: Container] = [:]
+
+  /// Nothing, as on a new host.
+  package init() {}
+}

@@ -1,0 +1,352 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlAPI
+import FoundationEssentials
+import Inet
+package import Logging
+package import Reports
+
+/// Follows Docker's containers: gives them names, attaches those that want it by `WEAVE_CIDR` or
+/// were attached by hand, and takes back what removed ones had.
+///
+/// It has no answer to each kind of event. Whatever is heard of a container, what Docker says of it
+/// now is compared with what it has, and what is missing is done.
+package actor DockerWatch {
+  private struct Name: Hashable {
+    let hostname: String
+    let address: IPv4Address
+  }
+
+  /// What a container had at the last look.
+  private struct Known {
+    let identifier: String
+    let sandbox: String?
+    let names: Set<Name>
+  }
+
+  private let service: any DockerService
+  private let engine: DockerEngine
+  private let networks: NetworkDriver
+  private let links: NamespaceLinks
+  private let logger: Logger
+  // All by short identifier.
+  private var records: [String: DockerRecords.Container]
+  private var known: [String: Known] = [:]
+  /// Why a container is not as it wants to be; it is looked at again.
+  private var troubles: [String: String] = [:]
+  /// Containers that are being changed, with who waits for a turn.
+  private var turns: [String: [CheckedContinuation<Void, Never>]] = [:]
+
+  /// Containers that are looked at at a time.
+  private static let lookCountMax: Int = 16
+
+  /// Works for the Docker whose API is at `engineSocket`; `folder` is that of our own socket.
+  package init(
+    _ service: any DockerService, _ driver: DockerDriver, records: DockerRecords,
+    engineSocket: String, folder: String, logger: Logger
+  ) {
+    self.service = service
+    self.records = records.containers
+    self.logger = logger
+    networks = driver.networks
+    engine = DockerEngine(socketPath: engineSocket)
+    links = NamespaceLinks(folder: "\(folder)/\(DockerName.linkFolder)")
+  }
+
+  // MARK: Following
+
+  /// Follows Docker, also through its restarts, until the task is cancelled.
+  package func run() async {
+    async let retries: Void = lookAround()
+    repeat {
+      await withTaskGroup(of: Void.self) { group in
+        var count = 0
+        for await news in engine.news() {
+          guard let identifiers = try? await containers(concernedBy: news) else { break }
+          for identifier in identifiers {
+            if count < Self.lookCountMax { count += 1 } else { await group.next() }
+            group.addTask { await self.look(at: identifier) }
+          }
+        }
+      }
+    } while (try? await Task.sleep(for: .milliseconds(500))) != nil
+    await retries
+  }
+
+  /// Does every few seconds what no event asks for.
+  private func lookAround() async {
+    var swarm = SwarmAddresses()
+    while (try? await Task.sleep(for: .seconds(5))) != nil {
+      for identifier in troubles.keys { await look(at: identifier) }
+      await swarm.look(service, engine)
+    }
+  }
+
+  private func containers(
+    concernedBy news: DockerEngine.News
+  ) async throws(ServiceError) -> Set<String> {
+    if case .changed(let identifier) = news { return [Self.short(identifier)] }
+    // Docker removes a network also if its driver does not answer.
+    for network in await networks.identifiers where try await !engine.hasNetwork(network) {
+      try? await networks.forget(network)
+    }
+    let holding = await service.holders().compactMap { DockerName.container(linkedBy: $0.holder) }
+    return Set(try await engine.running().map(Self.short) + holding)
+      .union(records.keys).union(known.keys)
+  }
+
+  private func look(at short: String) async {
+    guard !Task.isCancelled else { return }
+    do throws(ServiceError) {
+      // Not within its turn: a container's start waits for one, and this for that start.
+      let container = try await engine.container(short)
+      try await inTurn(of: short) { () throws(ServiceError) in
+        guard let container else { return try await forget(short) }
+        guard container.hasNamespace, NamespaceLinks.lives(container.State.Pid) else { return }
+        if !(await isAttached(short, process: container.State.Pid)),
+          let wanted = try wishes(of: short, Self.wishes(in: container))
+        {
+          _ = try await attach(short, process: container.State.Pid, wanted)
+        }
+        try await name(container)
+      }
+      troubles[short] = nil
+    } catch {
+      guard troubles.updateValue(error.message, forKey: short) != error.message else { return }
+      logger.warning(
+        "container", metadata: ["container": "\(short)", "problem": "\(error.message)"])
+    }
+  }
+
+  /// What a container is to have at a start: what was chosen for it goes before its environment.
+  private func wishes(of short: String, _ own: [AddressArgument]?) -> [AddressArgument]? {
+    guard let record = records[short] else { return own }
+    return record.addresses.isEmpty ? nil : record.addresses.map { .address($0) }
+  }
+
+  private static func wishes(
+    in container: DockerContainer
+  ) throws(ServiceError) -> [AddressArgument]? {
+    do { return try DockerAttachRequest.addresses(in: container.Config.Env ?? []) } catch {
+      throw ServiceError(.invalidRequest, error.description)
+    }
+  }
+
+  private func isAttached(_ short: String, process: Int32) async -> Bool {
+    guard links.leads(short, to: process) else { return false }
+    return await !addresses(in: links.path(short)).isEmpty
+  }
+
+  private func addresses(in namespace: String?) async -> [IPv4Prefix] {
+    await service.attachments().filter { $0.netns == namespace }.flatMap(\.addresses)
+  }
+
+  private func attach(
+    _ short: String, process: Int32, _ addresses: [AddressArgument]
+  ) async throws(ServiceError) -> AttachmentReport {
+    if !links.leads(short, to: process) {
+      // The interface of its last run may outlive that for a moment, with the same addresses.
+      links.remove(short)
+      _ = try? await service.detach(DetachRequest(netns: links.path(short)))
+      try links.make(short, to: process)
+    }
+    return try await service.attach(
+      AttachRequest(
+        netns: links.path(short), addresses: addresses, interface: NamespaceLinks.interface,
+        names: []))
+  }
+
+  /// Gives a container the names that it is to have, and takes those that it had from us before.
+  private func name(_ container: DockerContainer) async throws(ServiceError) {
+    let (short, sandbox) = (container.shortIdentifier, container.NetworkSettings.SandboxKey)
+    var names: Set<Name> = []
+    if let domain = await service.nameService()?.domain {
+      for (namespace, chosen) in [(sandbox, nil), (links.path(short), records[short]?.names)] {
+        for address in await addresses(in: namespace).map(\.address) {
+          let hostnames = chosen ?? container.names(at: address, in: domain)
+          names.formUnion(hostnames.map { Name(hostname: $0, address: address) })
+        }
+      }
+    }
+    let gone = known[short]?.names.subtracting(names) ?? []
+    known[short] = Known(identifier: container.Id, sandbox: sandbox, names: names)
+    for name in Array(gone) + Array(names) {
+      let request = NameRequest(
+        hostname: name.hostname, container: container.Id, addresses: [name.address])
+      do throws(ServiceError) {
+        _ =
+          gone.contains(name)
+          ? try await service.removeNames(request) : try await service.addNames(request).count
+      } catch {
+        // Docker takes names that DNS does not, and the container may have ended.
+        guard [.invalidRequest, .notFound].contains(error.kind) else { throw error }
+        logger.info("no name", metadata: ["container": "\(short)", "reason": "\(error.message)"])
+      }
+    }
+  }
+
+  /// Takes back what a container had that Docker has removed.
+  private func forget(_ short: String) async throws(ServiceError) {
+    links.remove(short)
+    _ = try? await service.detach(DetachRequest(netns: links.path(short)))
+    // Programs that know Weave Net ask for addresses by a container's identifier.
+    for holder in [links.path(short), known[short]?.identifier].compactMap(\.self) {
+      try await release(nil, of: holder)
+    }
+    try await record(nil, of: short)
+    known[short] = nil
+  }
+
+  private func release(_ address: IPv4Address?, of holder: String) async throws(ServiceError) {
+    do { _ = try await service.release(address, of: holder) } catch {
+      // A host that gives out no addresses has none to take back.
+      guard error.kind == .notFound else { throw error }
+    }
+  }
+
+  private func record(
+    _ record: DockerRecords.Container?, of short: String
+  ) async throws(ServiceError) {
+    guard records[short] != record else { return }
+    try await service.keep(container: record, as: short)
+    records[short] = record
+  }
+
+  /// Runs a change of a container when all earlier ones have ended.
+  private func inTurn<Value: Sendable>(
+    of short: String, _ body: () async throws(ServiceError) -> Value
+  ) async throws(ServiceError) -> Value {
+    if turns[short] == nil {
+      turns[short] = []
+    } else {
+      await withCheckedContinuation { turns[short]?.append($0) }
+    }
+    defer {
+      if turns[short]?.isEmpty == false {
+        turns[short]?.removeFirst().resume()
+      } else {
+        turns[short] = nil
+      }
+    }
+    return try await body()
+  }
+
+  private static func short(_ identifier: String) -> String {
+    String(identifier.prefix(DockerName.shortLength))
+  }
+}
+
+// MARK: - Requests
+
+extension DockerWatch {
+  /// Attaches a container, now and after each of its starts.
+  package func attach(_ request: DockerAttachRequest) async throws(ServiceError) -> AttachmentReport
+  {
+    if let process = request.pid {
+      let short = Self.short(request.container)
+      return try await inTurn(of: short) { () throws(ServiceError) in
+        // One that was detached by hand has what its environment says again.
+        if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
+        return try await attach(short, process: process, wishes(of: short, request.addresses) ?? [])
+      }
+    }
+    let container = try await running(request.container)
+    let short = container.shortIdentifier
+    try await service.checkNames(request.names ?? [])
+    return try await inTurn(of: short) { () throws(ServiceError) in
+      let report = try await attach(short, process: container.State.Pid, request.addresses)
+      try await record(
+        .init(addresses: report.addresses, names: request.names ?? records[short]?.names), of: short
+      )
+      try await name(container)
+      return report
+    }
+  }
+
+  /// Takes addresses from a container for good, or all of them; returns what was taken.
+  package func detach(
+    _ request: DockerAttachRequest
+  ) async throws(ServiceError) -> [AttachmentReport] {
+    let container = try await running(request.container)
+    let (short, path) = (container.shortIdentifier, links.path(container.shortIdentifier))
+    let usual = await service.allocation()?.defaultSubnet
+    return try await inTurn(of: short) { () throws(ServiceError) in
+      let held = await addresses(in: path)
+      let meant = held.filter { prefix in
+        request.addresses.isEmpty
+          || request.addresses.contains { $0.means(prefix, defaultSubnet: usual) }
+      }
+      guard !meant.isEmpty else {
+        throw ServiceError(
+          .notFound,
+          "\(request.container) has no such address from `weft attach` or WEAVE_CIDR; `weft ps`"
+            + " lists what it has, and `docker network disconnect` takes it off a network")
+      }
+      let left = held.filter { !meant.contains($0) }
+      try await record(
+        .init(addresses: left, names: left.isEmpty ? nil : records[short]?.names), of: short)
+      let taken = try await service.detach(
+        DetachRequest(netns: path, addresses: meant, interface: NamespaceLinks.interface))
+      for prefix in meant {
+        _ = try? await service.removeNames(
+          NameRequest(container: container.Id, addresses: [prefix.address]))
+        try await release(prefix.address, of: path)
+      }
+      return taken
+    }
+  }
+
+  private func running(_ name: String) async throws(ServiceError) -> DockerContainer {
+    guard let container = try await engine.container(name) else {
+      throw ServiceError(
+        .notFound,
+        "Docker has no container \(name); `docker ps` lists them, and --netns names a namespace")
+    }
+    guard container.hasNamespace else {
+      throw ServiceError(
+        .conflict,
+        "\(name) does not run, or has no network of its own; start it without --network host")
+    }
+    return container
+  }
+
+  /// The same request with identifier and addresses, if it names an attached container of Docker.
+  package func resolved(_ request: NameRequest) async -> NameRequest {
+    guard let name = request.container, DockerName.isName(name),
+      let container = try? await engine.container(name)
+    else { return request }
+    var held = await addresses(in: container.NetworkSettings.SandboxKey)
+    held += await addresses(in: links.path(container.shortIdentifier))
+    guard !held.isEmpty else { return request }
+    return NameRequest(
+      hostname: request.hostname, container: container.Id,
+      addresses: request.addresses.isEmpty ? held.map(\.address) : request.addresses)
+  }
+
+  /// The same attachments, with the identifiers of those that are Docker's.
+  package func identified(_ attachments: [AttachmentReport]) -> [AttachmentReport] {
+    let containers = Dictionary(known.map { ($1.sandbox, $0) }) { first, _ in first }
+    return attachments.map { attachment in
+      var attachment = attachment
+      attachment.container =
+        DockerName.container(linkedBy: attachment.netns) ?? containers[attachment.netns]
+      return attachment
+    }
+  }
+
+  /// What is wrong with containers, and with the file of Docker's settings at a path.
+  package func problems(settings path: String) async -> [String] {
+    let own = troubles.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
+    let isUsed = await !networks.subnets.isEmpty || known.values.contains { !$0.names.isEmpty }
+    guard isUsed, let addresses = await service.nameService()?.addresses.map(\.address)
+    else { return own }
+    let servers: [JSONValue]
+    do { servers = try JSONValue(file: path)["dns"].elements } catch { return own + ["\(error)"] }
+    guard !addresses.contains(where: { servers.contains(.text("\($0)")) }) else { return own }
+    let line = addresses.first.map { ", or add \"dns\": [\"\($0)\"] to \(path)" } ?? ""
+    return own + [
+      "Docker does not ask weftd for the names of other hosts' containers; run"
+        + " `weft env --install`\(line), and restart Docker"
+    ]
+  }
+}

@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlAPI
+import Inet
+import Reports
+
+/// Docker's network driver: keeps its networks, and has an interface made for each endpoint.
+actor NetworkDriver {
+  /// What an endpoint is to have once it joins a container.
+  private struct Interface {
+    let address: IPv4Prefix
+    let mac: MACAddress
+  }
+
+  private let service: any DockerService
+  private var networks: [String: DockerRecords.Network]
+  private var interfaces: [String: Interface] = [:]
+
+  /// Endpoints at most, and networks.
+  private static let countMax: Int = 4096
+  /// Ours, and the one of Weave Net.
+  private static let multicastOptions: [String] = ["multicast", "works.weave.multicast"]
+
+  init(_ service: any DockerService, networks: [String: DockerRecords.Network]) {
+    self.service = service
+    self.networks = networks
+  }
+
+  /// The subnets of all networks.
+  var subnets: [IPv4Prefix] { networks.values.map(\.subnet) }
+
+  // MARK: Networks
+
+  /// A swarm has a new network; its nodes get the options that are given back.
+  func allocate(_ request: DockerRequest.SwarmNetwork) throws -> DockerAnswer.Options {
+    _ = try Self.hasMulticast(request.Options ?? [:])
+    return DockerAnswer.Options(Options: request.Options ?? [:])
+  }
+
+  func create(_ request: DockerRequest.Network, in scope: DockerDriver.Scope) async throws {
+    guard request.IPv6Data?.isEmpty ?? true else {
+      throw ServiceError(.invalidRequest, "networks of Weft have no addresses of IPv6")
+    }
+    guard let pools = request.IPv4Data, pools.count == 1, let subnet = IPv4Prefix(pools[0].Pool)
+    else { throw ServiceError(.invalidRequest, "a network of Weft has one subnet of IPv4") }
+    let hasOurAddresses = pools[0].AddressSpace == DockerAnswer.AddressSpaces.local
+    guard hasOurAddresses || scope == .global else {
+      throw ServiceError(
+        .invalidRequest,
+        "Docker itself would give the same addresses on each host: have Weft give them,"
+          + " --ipam-driver with the name that -d has")
+    }
+    guard networks.count < Self.countMax else {
+      throw ServiceError(.unavailable, "there are \(Self.countMax) networks; remove one first")
+    }
+    try subnet.checkApart(from: subnets)
+    let network = DockerRecords.Network(
+      subnet: subnet, isInternal: request.Options?.isInternal ?? false,
+      hasMulticast: try Self.hasMulticast(request.Options?.given ?? [:]),
+      isSwarms: hasOurAddresses && scope == .global)
+    try await service.keep(network: network, as: request.NetworkID)
+    networks[request.NetworkID] = network
+  }
+
+  /// Throws for an option that would be without effect, other than Docker's own.
+  private static func hasMulticast(_ options: [String: String]) throws(ServiceError) -> Bool {
+    var hasMulticast = true
+    for (key, value) in options where !key.hasPrefix("com.docker.") {
+      guard multicastOptions.contains(key), let flag = value.isEmpty ? true : Bool(value) else {
+        throw ServiceError(
+          .invalidRequest,
+          "there is no option \(key)=\(value); give multicast=true or multicast=false")
+      }
+      hasMulticast = flag
+    }
+    return hasMulticast
+  }
+
+  func delete(network request: DockerRequest.Network) async throws {
+    try await forget(request.NetworkID)
+  }
+
+  /// The identifiers of all networks.
+  var identifiers: [String] { Array(networks.keys) }
+
+  /// A network is gone.
+  func forget(_ identifier: String) async throws(ServiceError) {
+    guard networks.removeValue(forKey: identifier) != nil else { return }
+    try await service.keep(network: nil, as: identifier)
+  }
+
+  // MARK: Endpoints
+
+  func create(endpoint request: DockerRequest.Endpoint) throws -> DockerAnswer.Endpoint {
+    guard let text = request.interface?.address, let address = IPv4Prefix(text) else {
+      throw ServiceError(.invalidRequest, "the endpoint has no address of IPv4")
+    }
+    guard interfaces.count < Self.countMax else {
+      throw ServiceError(
+        .unavailable, "there are \(Self.countMax) endpoints; end a container first")
+    }
+    let given = request.interface?.mac.flatMap { MACAddress($0) }
+    // As Docker makes them.
+    let mac = given ?? MACAddress(bits: 0x0242_0000_0000 | UInt64(address.address.bits))
+    interfaces[request.endpointID] = Interface(address: address, mac: mac)
+    return DockerAnswer.Endpoint(Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
+  }
+
+  func join(_ request: DockerRequest.Endpoint) async throws -> DockerAnswer.Join {
+    guard let interface = interfaces[request.endpointID] else {
+      throw ServiceError(
+        .notFound,
+        "weftd does not know this endpoint, as it was restarted: start the container again")
+    }
+    // Without its record, as with a new store, a network is a plain one.
+    let network = request.networkID.flatMap { networks[$0] }
+    var routes = try await routes(of: network)
+    // A route that the container has already, by another network, would end its start.
+    for other in await service.attachments()
+    where other.netns == request.sandboxKey && other.mac != interface.mac {
+      let its = networks.values.first { other.addresses.contains(where: $0.subnet.covers) }
+      let taken = try await self.routes(of: its)
+      routes.removeAll(where: taken.contains)
+    }
+    let made = try await service.join(
+      request.endpointID,
+      AttachRequest(
+        netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac),
+      isSwarms: network?.isSwarms ?? false)
+    return DockerAnswer.Join(
+      InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
+      StaticRoutes: routes.map { .init(Destination: $0) })
+  }
+
+  /// Where a network's containers send by its interface, beside its subnet.
+  ///
+  /// Those of an internal one have no other way to this host, which answers queries for names.
+  private func routes(of network: DockerRecords.Network?) async throws(ServiceError) -> [String] {
+    let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4"] : []
+    guard let network, network.isInternal, let own = await service.nameService()?.addresses,
+      !own.isEmpty
+    else { return multicast }
+    if !own.contains(where: { $0.covers(network.subnet) }),
+      await service.allocation()?.range.covers(network.subnet) == true
+    {
+      // The host needs a way back.
+      _ = try await service.expose(ExposeRequest(addresses: [.subnet(network.subnet)]))
+    }
+    return multicast
+      + own.filter { !network.subnet.contains($0.address) }.map { "\($0.address)/32" }
+  }
+
+  func delete(endpoint request: DockerRequest.Endpoint) async throws {
+    interfaces[request.endpointID] = nil
+    try await service.leave(request.endpointID)
+  }
+}

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// What the host's packet filter is to do for the overlay.
+package struct FirewallRules: Equatable, Sendable {
+  /// An address of the host on the overlay.
+  package struct Exposure: Equatable, Sendable {
+    /// The address, with its subnet.
+    package let prefix: IPv4Prefix
+    /// Whether what enters or leaves the subnet through this host seems to come from the host.
+    package let masquerades: Bool
+
+    /// Describes an address.
+    package init(_ prefix: IPv4Prefix, masquerades: Bool) {
+      self.prefix = prefix
+      self.masquerades = masquerades
+    }
+  }
+
+  /// A port of the host that leads elsewhere (destination NAT).
+  package struct Redirection: Equatable, Sendable {
+    /// Where clients connect.
+    package let port: UInt16
+    /// Whether it is one of UDP, and not of TCP.
+    package let isUDP: Bool
+    /// Whether it is there at the host's addresses on the overlay only, and not at all.
+    package let isForOverlay: Bool
+    /// Who gets the connections, in turn.
+    package let targets: [IPv4Address]
+    /// Where they listen.
+    package let targetPort: UInt16
+
+    /// Describes a port.
+    package init(
+      port: UInt16, isUDP: Bool, isForOverlay: Bool, targets: [IPv4Address], targetPort: UInt16
+    ) {
+      self.port = port
+      self.isUDP = isUDP
+      self.isForOverlay = isForOverlay
+      self.targets = targets
+      self.targetPort = targetPort
+    }
+  }
+
+  /// The host's addresses on the overlay; without one there are no rules at all.
+  package var exposures: [Exposure] = []
+  /// Ports that lead elsewhere.
+  package var redirections: [Redirection] = []
+
+  /// No rules.
+  package init() {}
+
+  /// Whether the packet filter is to have nothing of ours.
+  package var isEmpty: Bool { exposures.isEmpty }
+}
+
+// MARK: - In the words of nft(8)
+
+extension FirewallRules {
+  /// The host's interface on the overlay.
+  static let interface: String = "weft0"
+  /// Our table, with its family.
+  static let table: String = "ip weft"
+
+  private static let entering: String = "oifname \"\(interface)\""
+  private static let leaving: String = "iifname \"\(interface)\""
+
+  /// Replaces our table in one transaction, whether it is there or not.
+  var commands: String {
+    let removal = "add table \(Self.table)\ndelete table \(Self.table)\n"
+    guard !isEmpty else { return removal }
+    let chains: [(name: String, hook: String, rules: [String])] = [
+      ("arriving", "nat hook prerouting priority -101", destinations(from: Self.leaving)),
+      ("own", "nat hook output priority -101", destinations(from: "")),
+      ("sources", "nat hook postrouting priority 99", sources),
+      ("forwarded", "filter hook forward priority 0", Self.forwarded),
+      // Who followed one would pass the translation by. The kernel's setting is one for all
+      // interfaces together.
+      ("redirects", "filter hook output priority 0", ["\(Self.entering) icmp type redirect drop"]),
+    ]
+    let text = chains.map { name, hook, rules in
+      "chain \(name) {\ntype \(hook);\n\(rules.joined(separator: "\n"))\n}\n"
+    }
+    return "\(removal)table \(Self.table) {\n\(text.joined())}\n"
+  }
+
+  /// Containers on Docker's bridges, as those of other networks are, reach services and no more.
+  private static let forwarded: [String] =
+    ["ct state established,related accept", "ct status dnat accept"]
+    + ["docker0", "docker_gwbridge", "br-*"].map { "iifname \"\($0)\" \(entering) drop" }
+
+  private func destinations(from overlay: String) -> [String] {
+    let own = Self.set(exposures.map(\.prefix.address))
+    return redirections.filter { !$0.targets.isEmpty }.map { one in
+      let place =
+        one.isForOverlay
+        ? "\(overlay) ip daddr \(own)" : "ip daddr != 127.0.0.0/8 fib daddr type local"
+      let turns = one.targets.enumerated().map { "\($0) : \($1)" }.joined(separator: ", ")
+      return "\(place) \(one.transport) dport \(one.port) dnat to numgen inc mod"
+        + " \(one.targets.count) map { \(turns) } : \(one.targetPort)"
+    }
+  }
+
+  /// Answers have to come back through this host, which alone can undo a translation.
+  private var sources: [String] {
+    let redirected = redirections.filter { !$0.targets.isEmpty }.map { one in
+      "ct status dnat ip daddr \(Self.set(one.targets)) \(one.transport) dport \(one.targetPort)"
+    }
+    // The narrowest first: a container knows the host only by an address of its own subnet, and
+    // `masquerade` takes the first that fits.
+    let ordered = exposures.sorted { $0.prefix.length > $1.prefix.length }
+    var rules = ["ip daddr 224.0.0.0/4 return"]
+    for one in ordered {
+      let inwards = "\(Self.entering) ip daddr \(one.subnet)"
+      let strangers = one.masquerades ? ["ip saddr != \(one.subnet)"] : []
+      rules += ([Self.leaving] + redirected + strangers).map {
+        "\(inwards) \($0) snat to \(one.prefix.address)"
+      }
+      rules.append("\(inwards) return")
+    }
+    rules += (["\(Self.leaving) \(Self.entering)"] + redirected).map { "\($0) masquerade" }
+    return rules
+      + ordered.map {
+        "\(Self.leaving) ip saddr \($0.subnet) \($0.masquerades ? "masquerade" : "return")"
+      }
+  }
+
+  private static func set(_ addresses: [IPv4Address]) -> String {
+    "{ \(addresses.map(\.description).joined(separator: ", ")) }"
+  }
+}
+
+extension FirewallRules.Exposure {
+  fileprivate var subnet: String { "\(prefix.network)/\(prefix.length)" }
+}
+
+extension FirewallRules.Redirection {
+  fileprivate var transport: String { isUDP ? "udp" : "tcp" }
+}

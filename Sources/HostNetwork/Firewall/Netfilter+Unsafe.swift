@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CNetfilter
+internal import Glibc
+
+/// The kernel's packet filter, in the calling thread's network namespace.
+///
+/// Sound: texts are handed over for the length of a call, and the one that comes back is copied and
+/// then freed once.
+enum Netfilter {
+  /// Runs commands of nft(8), all or none; returns what they list, in libnftables-json(5).
+  @discardableResult
+  static func run(_ commands: String) throws(HostNetworkError) -> String {
+    var pointer: UnsafeMutablePointer<CChar>?
+    let result = unsafe cnetfilter_run(commands, &pointer)
+    defer { unsafe free(pointer) }
+    let text = unsafe pointer.map { unsafe String(cString: $0) } ?? ""
+    guard result < 0 else { return text }
+    throw .system(
+      SystemError(
+        call: "nftables", errno: -result, subject: "the host's packet filter",
+        detail: text.split(separator: "\n").first.map(String.init)))
+  }
+
+  /// Whether legacy iptables forwards nothing that comes from an interface.
+  static func legacyDrops(from interface: String) -> Bool {
+    let file = "/proc/thread-self/net/ip_tables_names"
+    let tables = (try? FileDescriptor.open(file, flags: O_RDONLY).read(limit: 4096, subject: file))
+    guard tables?.split(separator: "\n").contains("filter") == true else { return false }
+    return unsafe cnetfilter_legacy_drops(interface)
+  }
+
+  /// Whether a program of the host receives at a port, at any of its addresses.
+  static func isTaken(port: UInt16, isUDP: Bool) -> Bool {
+    let kind = isUDP ? SOCK_DGRAM : SOCK_STREAM
+    let descriptor = socket(AF_INET, Int32(kind.rawValue | SOCK_CLOEXEC.rawValue), 0)
+    guard descriptor >= 0 else { return false }
+    defer { close(descriptor) }
+    // Connections of TCP that have ended are in nobody's way.
+    var reuses: Int32 = isUDP ? 0 : 1
+    _ = unsafe setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &reuses, 4)
+    var address = sockaddr_in()
+    address.sin_family = sa_family_t(AF_INET)
+    address.sin_port = port.bigEndian
+    return unsafe withUnsafeBytes(of: address) { bytes in
+      let place = unsafe bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self)
+      return unsafe bind(descriptor, place, socklen_t(bytes.count)) != 0 && errno == EADDRINUSE
+    }
+  }
+}

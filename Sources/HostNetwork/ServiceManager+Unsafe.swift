@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+
+/// Whoever started this process and wants to know how it is, such as systemd (sd_notify(3)).
+///
+/// Sound: the path is copied only if it fits, and no pointer outlives the call that it is made for.
+package enum ServiceManager {
+  /// Says a state such as `READY=1`; nothing happens if nobody listens.
+  package static func notify(_ state: String) {
+    guard let variable = unsafe getenv("NOTIFY_SOCKET") else { return }
+    var path = Array(unsafe String(cString: variable).utf8)
+    var address = sockaddr_un()
+    guard 1...MemoryLayout.size(ofValue: address.sun_path) ~= path.count else { return }
+    // It stands for the abstract namespace.
+    if path[0] == UInt8(ascii: "@") { path[0] = 0 }
+    address.sun_family = sa_family_t(AF_UNIX)
+    unsafe withUnsafeMutableBytes(of: &address.sun_path) { unsafe $0.copyBytes(from: path) }
+    let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+    guard descriptor >= 0 else { return }
+    defer { close(descriptor) }
+    let length = socklen_t(MemoryLayout<sa_family_t>.size + path.count)
+    unsafe withUnsafeBytes(of: address) { bytes in
+      let place = unsafe bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self)
+      _ = unsafe sendto(descriptor, state, state.utf8.count, Int32(MSG_NOSIGNAL), place, length)
+    }
+  }
+}

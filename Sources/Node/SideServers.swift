@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlAPI
+internal import ControlPlane
+internal import DockerPlugin
+internal import Inet
+internal import Logging
+internal import ServiceLifecycle
+internal import Synchronization
+
+/// What the daemon serves beside the API's socket: Docker, and ports of TCP.
+struct SideServers {
+  /// The daemon for whoever asks it.
+  let service: ControlPlaneService
+  /// What is to run for as long as the daemon does.
+  private(set) var all: [any Service] = []
+
+  init(
+    _ configuration: Configuration, _ control: ControlPlane, records: DockerRecords, logger: Logger
+  ) {
+    var service = ControlPlaneService(control: control)
+    var servers: [(key: String, run: SideServer.Run)] = []
+    if let docker = configuration.docker {
+      let folder = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }
+        .joined()
+      let driver = DockerDriver(service, records: records, logger: logger) {
+        UInt64.random(in: .min ... .max)
+      }
+      let watch = DockerWatch(
+        service, driver, records: records, engineSocket: docker.engine, folder: folder,
+        logger: logger)
+      service.docker = (watch, docker.settings)
+      servers.append(
+        ("docker.engine", { _ in await cancelWhenGracefulShutdown { await watch.run() } }))
+      let sockets: [(String, String, DockerDriver.Scope)] = [
+        ("docker.plugin", docker.plugin, .local), ("api.socket", "\(folder)/swarm.sock", .global),
+      ]
+      for (key, path, scope) in sockets {
+        let run: SideServer.Run = { onRunning in
+          try await ControlServer(socketPath: path, logger: logger, onRunning: onRunning) {
+            await driver.answer($0, in: scope)
+          }.run()
+        }
+        servers.append((key, run))
+      }
+    }
+    for case (let key, let address?, let isReadOnly) in [
+      ("api.address", configuration.api.address, false),
+      ("metrics.address", configuration.metrics, true),
+    ] {
+      let server = PortServer(service, at: address, isReadOnly: isReadOnly, logger: logger)
+      servers.append((key, { try await server.run(onRunning: $0) }))
+    }
+    self.service = service
+    all = servers.map { SideServer(key: $0, outages: service.outages, logger: logger, serve: $1) }
+  }
+}
+
+/// A server that is tried again while it cannot serve, which is no reason for the daemon to end.
+private struct SideServer: Service {
+  /// Serves until it is stopped, and says when clients can connect.
+  typealias Run = @Sendable (_ onRunning: @escaping @Sendable () -> Void) async throws -> Void
+
+  /// The key of the configuration that says where it listens.
+  let key: String
+  let outages: Outages
+  let logger: Logger
+  let serve: Run
+
+  func run() async {
+    while !Task.isShuttingDownGracefully, !Task.isCancelled {
+      do { try await serve { outages.note(nil, of: key) } } catch {
+        let problem = "nothing is served at \(key): \(error); end who has it, or give another one"
+        if outages.note(problem, of: key) {
+          logger.error("not served", metadata: ["problem": "\(problem)"])
+        }
+      }
+      try? await cancelWhenGracefulShutdown { try await Task.sleep(for: .seconds(2)) }
+    }
+  }
+}
+
+/// Why servers beside the API do not serve.
+final class Outages: Sendable {
+  private let reasons: Mutex<[String: String]> = Mutex([:])
+
+  /// A sentence for each.
+  var problems: [String] { reasons.withLock { $0.values.sorted() } }
+
+  /// A server has a problem, or with nil none any more; returns whether that is news.
+  @discardableResult
+  fileprivate func note(_ problem: String?, of key: String) -> Bool {
+    reasons.withLock { reasons in
+      defer { reasons[key] = problem }
+      return reasons[key] != problem
+    }
+  }
+}

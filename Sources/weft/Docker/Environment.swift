@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import FoundationEssentials
+import Inet
+import Reports
+
+/// `weft env`.
+struct Environment: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "env",
+    abstract: "Say how plain 'docker run' joins the overlay, or set Docker up for it.",
+    discussion: """
+      Without options it prints comments only, so that 'eval $(weft env)' does no harm.
+
+      --install exposes this host and changes Docker's settings: containers ask weftd for names, \
+      and are started through this program. All other settings stay, and the file as it was \
+      is kept beside it with the ending .before-weft. Restart Docker afterwards.
+
+      EXAMPLES
+        weft env --install && systemctl restart docker
+        docker run -e WEAVE_CIDR=net:default busybox ip address
+
+      EXIT CODES
+        0     done
+        1     weftd refused or failed, or the file cannot be read or written
+        64    the command line is wrong
+        69    weftd does not answer
+        77    no permission to open weftd's socket
+      """)
+
+  /// What is done with Docker's settings.
+  enum Change: String, EnumerableFlag {
+    case install, uninstall, restore
+
+    static func help(for value: Change) -> ArgumentHelp? {
+      switch value {
+      case .install: "Enter Weft into Docker's settings."
+      case .uninstall: "Take it out of them."
+      case .restore: "Do nothing; Weave Net changed DOCKER_HOST, and Weft does not."
+      }
+    }
+  }
+
+  @Flag var change: Change?
+
+  @Option(help: ArgumentHelp("Docker's settings.", valueName: "file"))
+  var settings: String = "/etc/docker/daemon.json"
+
+  @OptionGroup var daemon: SocketOptions
+
+  /// What Docker calls the runtime.
+  private static let name: String = "weft"
+  private static let explanation: String = """
+    # Weft has no proxy for Docker, so DOCKER_HOST stays as it is.
+    # A container joins the overlay if it has WEAVE_CIDR:
+    #     docker run -e WEAVE_CIDR=net:default IMAGE
+    # It has its address before its first process runs, and finds others by name, after:
+    #     weft env --install && systemctl restart docker
+    """
+
+  private var backup: String { settings + ".before-weft" }
+
+  func run() throws {
+    guard let change else { return print(Self.explanation) }
+    guard change != .restore else { return }
+    do {
+      let before = try JSONValue(file: settings)
+      let after = change == .install ? try installed(before) : try uninstalled(before)
+      guard after != before else { return print("\(settings) needs no change") }
+      if before["default-runtime"] != .text(Self.name) { try write(before, to: backup) }
+      try write(after, to: settings)
+    } catch let error as RequestError {
+      StandardError.write("weft: \(error)")
+      throw ExitCode.failure
+    }
+    print("\(settings) is changed; restart Docker: systemctl restart docker")
+  }
+
+  private func installed(_ before: JSONValue) throws -> JSONValue {
+    var after = before
+    let own = try daemon.ask { client throws(ControlClientError) -> IPv4Address? in
+      guard try client.status().names?.port == 53 else { return nil }
+      return try client.expose(ExposeRequest()).addresses.first?.address
+    }
+    if let server = own.map({ JSONValue.text("\($0)") }) {
+      after["dns"] = .list([server] + before["dns"].elements.filter { $0 != server })
+    }
+    let start: [JSONValue] = [.text(ContainerRuntime.command), .text(daemon.client.socketPath)]
+    after["runtimes"][Self.name] = .object([
+      "path": .text(ContainerRuntime.program),
+      "runtimeArgs": .list(start + (try runtime(of: before))),
+    ])
+    after["default-runtime"] = .text(Self.name)
+    return after
+  }
+
+  /// Containers that were made meanwhile name our runtime, so the name stays, for the real one.
+  private func uninstalled(_ before: JSONValue) throws -> JSONValue {
+    guard before["default-runtime"] == .text(Self.name) else { return before }
+    let (first, real) = (try JSONValue(file: backup), try runtime(of: before))
+    var after = before
+    after["dns"] = first["dns"]
+    after["default-runtime"] = first["default-runtime"]
+    after["runtimes"][Self.name] = .object([
+      "path": real.first ?? .text("runc"), "runtimeArgs": .list(Array(real.dropFirst())),
+    ])
+    return after
+  }
+
+  /// The command that really starts containers.
+  private func runtime(of file: JSONValue) throws(RequestError) -> [JSONValue] {
+    let name = file["default-runtime"].string ?? "runc"
+    let entry = file["runtimes"][name]
+    if name == "runc" { return [.text(name)] }
+    if name == Self.name { return Array(entry["runtimeArgs"].elements.dropFirst(2)) }
+    guard entry["path"].string != nil else {
+      throw RequestError(
+        "Docker's default runtime \(name) is no program like runc",
+        accepted: "one with a path in \(settings), or use `docker network create -d weft`")
+    }
+    return [entry["path"]] + entry["runtimeArgs"].elements
+  }
+
+  private func write(_ value: JSONValue, to path: String) throws(RequestError) {
+    let (files, file) = (FileManager.default, URL(filePath: path).resolvingSymlinksInPath())
+    do {
+      try files.createDirectory(
+        at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
+      // Settings may hold the password of a proxy; a file that is replaced keeps its mode.
+      if path == backup {
+        _ = files.createFile(atPath: path, contents: nil, attributes: [.posixPermissions: 0o600])
+      }
+      try Data((JSONForm.pretty(value) + "\n").utf8).write(to: file, options: .atomic)
+    } catch {
+      throw RequestError("\(path) cannot be written", accepted: "this command root's rights")
+    }
+  }
+}

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import IPAM
+import Inet
+import Reports
+import TestSupport
+import Testing
+
+@testable import ControlPlane
+
+/// Whole hosts give out a small range while everything goes wrong.
+///
+/// `WEFT_WORLD_STEPS` is how much happens in all, with `WEFT_SOAK=1` a million times.
+@Suite struct AddressWorldTests {
+  private static let environment = ProcessInfo.processInfo.environment
+  private static let stepCount =
+    environment["WEFT_WORLD_STEPS"].flatMap { Int($0) }
+    ?? (environment["WEFT_SOAK"] == "1" ? 1_000_000 : 10_000)
+  private static let episodeLength = 1000
+
+  @Test func noAddressIsGivenTwiceAndNoneIsLost() {
+    let one = Self.environment["WEFT_WORLD_SEED"].flatMap { UInt64($0) }
+    for seed in one.map({ $0...$0 }) ?? 1...UInt64(max(1, Self.stepCount / Self.episodeLength)) {
+      let story = AddressStory(seed: seed)
+      story.play(steps: Self.episodeLength)
+      story.heal()
+      #expect(
+        story.world.problem == nil, "WEFT_WORLD_SEED=\(seed) .ci/swift test --filter AddressWorld")
+      if one != nil { print(story.world.log.text) }
+    }
+  }
+}
+
+private final class AddressStory {
+  let world: HostWorld
+  /// What was acknowledged and not given back.
+  private var given: [IPv4Address: (host: Int, holder: String)] = [:]
+  /// Names of hosts that are gone for good.
+  private var gone: [PeerName] = []
+  private var holderCount = 0
+  /// Of `HostWorld.allocation`.
+  private static let addressCount = 126
+
+  init(seed: UInt64) {
+    world = HostWorld(seed: seed)
+    world.join(3 + Int(seed % 3), isAllocating: true)
+  }
+
+  private func chance(_ count: Int) -> Int { world.random.number(below: count) }
+
+  func play(steps: Int) {
+    for _ in 0..<steps where world.problem == nil {
+      step(world.machines[chance(world.machines.count)])
+      world.pass(world.milliseconds(below: chance(4) == 0 ? 400 : 4))
+    }
+  }
+
+  private func step(_ machine: HostWorld.Machine) {
+    guard let daemon = machine.daemon else {
+      if chance(10) == 0 { restart(machine) }
+      return
+    }
+    switch chance(400) {
+    case 0..<4: world.kill(machine, isDark: chance(2) == 0)
+    case 4..<6:
+      for one in world.machines { one.side = chance(2) }
+      world.cutSides()
+    case 6..<10: for one in world.machines { one.side = 0 }
+    case 10: replace(machine)
+    case 11..<15: for one in world.living where chance(2) == 0 { removeGone(on: one) }
+    case 15..<260 where daemon.callers.count < 4: ask(machine)
+    default:
+      let own = given.filter { $0.value.host == machine.number }.keys.sorted()
+      guard let address = own.randomElement(using: &world.random) else { return }
+      _ = try? daemon.conductor.release(
+        address, of: given.removeValue(forKey: address)?.holder ?? "")
+      world.settle(machine)
+    }
+  }
+
+  private func ask(_ machine: HostWorld.Machine) {
+    guard let daemon = machine.daemon, let number = try? daemon.conductor.numberForAddress() else {
+      return world.fail("host \(machine.number) gives out no addresses")
+    }
+    holderCount += 1
+    let owner = (host: machine.number, holder: "h\(holderCount)")
+    daemon.callers[number] = { [unowned self] address in
+      guard let other = given.updateValue(owner, forKey: address) else { return }
+      world.fail("\(address) is given to \(owner), and \(other) has it")
+    }
+    try? daemon.conductor.order(number, .defaultSubnet, for: owner.holder)
+    world.settle(machine)
+  }
+
+  private func restart(_ machine: HostWorld.Machine) {
+    machine.skew = chance(20_000) - 10_000
+    world.start(machine)
+    for (address, owner) in given where owner.host == machine.number {
+      let held = machine.daemon?.conductor.addresses?.addresses(of: owner.holder).map(\.address)
+      if held != [address] { world.fail("\(owner) has lost \(address)") }
+    }
+  }
+
+  /// A host burns, and another with an empty disk and a new name takes its place.
+  private func replace(_ machine: HostWorld.Machine) {
+    guard world.machines.allSatisfy({ $0.daemon?.conductor.addresses?.hasRing == true }),
+      let name = machine.options.mesh?.name
+    else { return }
+    world.kill(machine, isDark: true)
+    // Until its last transaction has come to the disk, or has not.
+    world.pass(.milliseconds(10))
+    gone.append(name)
+    given = given.filter { $0.value.host != machine.number }
+    machine.disk = PlayedDisk()
+    machine.options.mesh?.name = PeerName(bits: name.bits + 256)
+    machine.options.allocation?.settings.start = .observer
+  }
+
+  /// It is refused while the host has not noticed that they are gone.
+  private func removeGone(on machine: HostWorld.Machine) {
+    for name in gone { _ = try? machine.daemon?.conductor.takeOver("\(name)") }
+    world.settle(machine)
+  }
+
+  /// A minute after the last trouble any one host can give out all that nobody holds.
+  func heal() {
+    for machine in world.machines {
+      machine.side = 0
+      if machine.daemon == nil { restart(machine) }
+    }
+    world.pass(.seconds(50))
+    for machine in world.machines { removeGone(on: machine) }
+    world.pass(.seconds(10))
+    let reports = world.machines.compactMap { $0.daemon?.conductor.allocationReport() }
+    if let wrong = reports.first(where: { $0.unreachableCount > 0 || !$0.problems.isEmpty }) {
+      return world.fail("\(wrong.unreachableCount) are unreachable: \(wrong.problems)")
+    }
+    for _ in min(held.count, Self.addressCount)..<Self.addressCount { ask(world.machines[0]) }
+    for _ in 0..<60 where held.count < Self.addressCount { world.pass(.seconds(1)) }
+    if held.count != Self.addressCount || Set(held).count != held.count {
+      world.fail("\(held.count) addresses are held, \(Set(held).count) different ones")
+    }
+  }
+
+  /// Also by those whose answer, or whose release, a crash has cut off.
+  private var held: [IPv4Prefix] {
+    world.machines.flatMap { $0.daemon?.conductor.addresses?.holders.flatMap(\.addresses) ?? [] }
+  }
+}
