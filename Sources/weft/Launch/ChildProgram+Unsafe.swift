@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Glibc
+
+/// Another program, which gets neither our open files nor the password.
+///
+/// Sound: the copies of texts and the values for `posix_spawn` live until it returns, and are freed
+/// once. Our own arguments are overwritten within their lengths.
+struct ChildProgram {
+  /// POSIX_SPAWN_SETSID, which Glibc hides.
+  private static let ownSession: Int32 = 0x80
+
+  private let path: String
+
+  /// Looks in `folders`, in PATH, and in the system's folders; nil if it is nowhere.
+  init?(_ name: String, preferring folders: [String] = []) {
+    let usual = "\(LaunchOptions.variable("PATH") ?? ""):/usr/local/sbin:/usr/sbin:/usr/bin"
+    let all = folders + usual.split(separator: ":").map(String.init).filter { $0.hasPrefix("/") }
+    guard let folder = all.first(where: { unsafe access("\($0)/\(name)", X_OK) == 0 }) else {
+      return nil
+    }
+    path = "\(folder)/\(name)"
+  }
+
+  /// Takes the value of one of our own options out of the list of processes.
+  static func hideOwnArgument(of option: String) {
+    let words = CommandLine.arguments
+    for index in words.indices.dropFirst() {
+      let isJoined = words[index].hasPrefix("\(option)=")
+      guard isJoined || words[index - 1] == option, let word = unsafe CommandLine.unsafeArgv[index]
+      else { continue }
+      let value = unsafe word + (isJoined ? option.utf8.count + 1 : 0)
+      unsafe memset(value, 0, strlen(value))
+    }
+  }
+
+  /// Runs it to its end; the output has its errors, too.
+  func run(_ arguments: [String]) throws -> (isSuccess: Bool, output: String) {
+    var ends: [Int32] = [-1, -1]
+    guard unsafe pipe(&ends) == 0 else { throw WholeFile.failure("start", path) }
+    defer { close(ends[0]) }
+    let id = try spawn(arguments, closing: ends[1], flags: 0)
+    let output = try WholeFile.rest(of: ends[0], named: "the output of \(path)")
+    var status: Int32 = -1
+    unsafe waitpid(id, &status, 0)
+    return (status == 0, String(decoding: output, as: UTF8.self))
+  }
+
+  /// Starts it to outlast us and our terminal; the log of the start before is kept, too.
+  func detach(_ arguments: [String], log: String) throws -> pid_t {
+    unsafe rename(log, "\(log).1")
+    let file = unsafe open(log, O_WRONLY | O_CREAT | O_APPEND, 0o600)
+    guard file >= 0 else { throw WholeFile.failure("write", log) }
+    // It must not keep a file system busy.
+    _ = unsafe chdir("/")
+    return try spawn(arguments, closing: file, flags: Self.ownSession)
+  }
+
+  private func spawn(_ arguments: [String], closing output: Int32, flags: Int32) throws -> pid_t {
+    defer { close(output) }
+    // What we have said comes before the wait for it, and before its errors.
+    fflush(nil)
+    let open = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
+    for file in open.compactMap({ Int32($0) }) where file > STDERR_FILENO {
+      _ = fcntl(file, F_SETFD, FD_CLOEXEC)
+    }
+    var actions = unsafe posix_spawn_file_actions_t()
+    unsafe posix_spawn_file_actions_init(&actions)
+    defer { unsafe posix_spawn_file_actions_destroy(&actions) }
+    unsafe posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)
+    unsafe posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO)
+    unsafe posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
+    var attributes = posix_spawnattr_t()
+    unsafe posix_spawnattr_init(&attributes)
+    defer { unsafe posix_spawnattr_destroy(&attributes) }
+    unsafe posix_spawnattr_setflags(&attributes, Int16(flags))
+
+    let environment = ProcessInfo.processInfo.environment
+      .filter { !["WEFT_PASSWORD", "WEAVE_PASSWORD", "NOTIFY_SOCKET"].contains($0.key) }
+    let words = unsafe Self.copies(of: [path] + arguments)
+    let variables = unsafe Self.copies(of: environment.map { "\($0.key)=\($0.value)" })
+    let all = unsafe words + variables
+    defer { for index in unsafe all.indices { unsafe free(all[index]) } }
+    var id: pid_t = 0
+    let code = unsafe posix_spawn(&id, path, &actions, &attributes, words, variables)
+    guard code == 0 else { throw WholeFile.failure("start", path, code: code) }
+    return id
+  }
+
+  private static func copies(of texts: [String]) -> [UnsafeMutablePointer<CChar>?] {
+    unsafe texts.map { unsafe strdup($0) } + [nil]
+  }
+}

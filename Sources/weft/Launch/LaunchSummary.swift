@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import Inet
+import Reports
+
+/// What is said once weftd answers: how it is, and what to do next.
+struct LaunchSummary {
+  let file: LaunchFile
+  let service: DaemonService
+
+  /// Flags that the next host needs as well, by their keys.
+  private static let shared: KeyValuePairs<String, String> = [
+    "mesh.port": "--port ", "mesh.trusted_subnets": "--trusted-subnets ", "overlay.mtu": "--mtu ",
+    "ipam.range": "--ipalloc-range ", "ipam.default_subnet": "--ipalloc-default-subnet ",
+    "ipam.host_count": "--ipalloc-init consensus=", "ipam.seed": "--ipalloc-init seed=",
+    "dns.domain": "--dns-domain ",
+  ]
+
+  private var isSealed: Bool { !file.texts(of: "mesh.password_file").isEmpty }
+
+  /// Asks weftd, and prints it.
+  func show() throws {
+    let status: StatusReport
+    do { status = try service.client.status() } catch { throw Failure.exit(error) }
+    let way = status.underlay.interface.map { "on \($0)" } ?? "through the kernel's sockets"
+    print("Weft \(status.version) runs \(way), \(isSealed ? "encrypted" : "not encrypted").")
+    print("Its log: \(service.logPlace)")
+    for problem in status.problems { print("Problem: \(TextTable.printable(problem))") }
+    if file.socketPath != LaunchOptions.variable("WEFT_SOCKET") ?? ControlClient.defaultSocketPath {
+      print("Other commands find it with WEFT_SOCKET=\(file.socketPath).")
+    }
+    guard status.mesh != nil else { return }
+    if !file.peers.isEmpty { showConnections() }
+    print("\nTo join from the next host\(isSealed ? ", with the same password in FILE" : ""):")
+    print("    \(joining(status))")
+  }
+
+  /// Gives the first connection a moment, so that a wrong password or address shows at once.
+  private func showConnections() {
+    var connections: [ConnectionReport] = []
+    _ = DaemonService.wait(seconds: 3) {
+      connections = (try? service.client.connections()) ?? []
+      return connections.contains { $0.state == .established }
+        || (!connections.isEmpty && connections.allSatisfy { !$0.problem.isEmpty })
+    }
+    let names = connections.filter { $0.state == .established }.compactMap { $0.peer?.nickname }
+    guard names.isEmpty else {
+      return print("Connected with \(TextTable.printable(names.joined(separator: ", "))).")
+    }
+    print("No peer is connected yet. weftd keeps trying; see 'weft status connections'.")
+    for connection in connections where !connection.problem.isEmpty {
+      print("  " + TextTable.printable("\(connection.address ?? "a peer"): \(connection.problem)"))
+    }
+  }
+
+  private func joining(_ status: StatusReport) -> String {
+    var words = ["weft launch"] + (isSealed ? ["--password-file FILE"] : [])
+    for (key, flag) in Self.shared where !file.texts(of: key).isEmpty {
+      let value = file.texts(of: key).joined(separator: ",")
+      words.append(flag + (value.isEmpty ? "''" : value))
+    }
+    let own = file.texts(of: "mesh.listen") + status.underlay.addresses.map { "\($0.address)" }
+    words.append(own.first { $0 != "0.0.0.0" } ?? status.hostName)
+    return words.joined(separator: " ")
+  }
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Reports
+
+/// Flags and variables of `weave launch` whose subject is gone, with the sentence that they get.
+struct RetiredFlags {
+  /// Flags, with `=` behind those that take a value, and variables, parted by blanks.
+  let names: String
+  /// What there is instead.
+  let reason: String
+  /// Whether going on without it would leave the host open or alone.
+  var isRefused: Bool = false
+
+  private static let all: [RetiredFlags] = [
+    RetiredFlags(
+      names: "--no-fastdp --no-bridged-fastdp WEAVE_NO_FASTDP WEAVE_NO_BRIDGED_FASTDP",
+      reason: "Weft needs no Open vSwitch, and takes sleeve where VXLAN does not get through"),
+    RetiredFlags(
+      names: "--weave-bridge= --docker-bridge= --datapath= --bufsz= --no-masq-local DOCKER_BRIDGE",
+      reason: "weftd moves frames itself, without a bridge"),
+    RetiredFlags(
+      names: """
+        --proxy -H= --hostname-from-label= --hostname-match= --hostname-replacement= \
+        --rewrite-inspect --no-rewrite-hosts --no-default-ipalloc --without-dns \
+        --no-multicast-route --tls --tlsverify --tlscacert= --tlscert= --tlskey= --no-detect-tls
+        """,
+      reason: "there is no proxy for Docker's API; see 'weft env --help'"),
+    RetiredFlags(
+      names: "--plugin --plugin-v2 --plugin-v2-multicast --plugin-socket= --plugin-mesh-socket=",
+      reason: "Docker gets the driver 'weft' wherever it is installed"),
+    RetiredFlags(
+      names: """
+        --host-root= --proc-path= --log-driver= --log-opt= WEAVE_DOCKER_ARGS WEAVE_CONTAINER_NAME
+        """,
+      reason: "weftd runs on the host, not in a container"),
+    RetiredFlags(names: "--db-prefix=", reason: "data is kept where store.path of the file says"),
+    RetiredFlags(names: "--pkt-debug --profile=", reason: "'weft trace' follows frames"),
+    RetiredFlags(names: "--min-protocol-version=", reason: "the protocol's version is no setting"),
+    RetiredFlags(names: "--dns-fallback-timeout=", reason: "weftd has a time limit of its own"),
+    RetiredFlags(
+      names: "--token= --peer-discovery-url= --advertise-address=",
+      reason: "Weave Cloud is gone; name a peer instead", isRefused: true),
+    RetiredFlags(
+      names: "--awsvpc AWSVPC", reason: "Weft writes no routes of AWS; leave it out on all hosts",
+      isRefused: true),
+    RetiredFlags(
+      names: "--expect-npc", reason: "weave-npc does not see Weft's frames; leave it out",
+      isRefused: true),
+    RetiredFlags(
+      names: "--print-peer-name", reason: "'weft status' shows the name", isRefused: true),
+  ]
+
+  /// The peers among the words that no option has taken; all else is told of, or thrown.
+  static func peers(among words: [String], options: inout LaunchOptions) throws -> [PeerTarget] {
+    var peers: [PeerTarget] = []
+    var rest = words[...]
+    while let word = rest.popFirst() {
+      let name = String(word.prefix { $0 != "=" })
+      let value = name == word ? nil : String(word.dropFirst(name.count + 1))
+      if !word.hasPrefix("-") {
+        guard let peer = PeerTarget(word) else {
+          throw ValidationError("'\(word)' is no peer: give \(PeerTarget.accepted)")
+        }
+        if !peers.contains(peer) { peers.append(peer) }
+      } else if word == "--plugin=false" {
+        options.dockerApi = ""
+      } else if name == "--iprange", let range = value ?? rest.popFirst() {
+        options.ipallocRange = range
+      } else if let flags = all.first(where: { $0.has(name) || $0.has(name + "=") }) {
+        if value == nil, flags.has(name + "=") { rest = rest.dropFirst() }
+        if value != "false" { try flags.tell(of: name) }
+      } else if word != "--" {
+        throw ValidationError("there is no option \(name): 'weft launch --help' lists them")
+      }
+    }
+    for flags in all {
+      for name in flags.list where LaunchOptions.variable(name) != nil { try flags.tell(of: name) }
+    }
+    return peers
+  }
+
+  private var list: [String] { names.split(separator: " ").map(String.init) }
+
+  private func has(_ name: String) -> Bool { list.contains(name) }
+
+  private func tell(of name: String) throws {
+    guard !isRefused else { throw ValidationError("\(name) is not possible: \(reason)") }
+    StandardError.write("weft: \(name) is ignored: \(reason)")
+  }
+}

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import FoundationEssentials
+
+/// `weft stop`.
+struct Stop: ParsableCommand {
+  static let configuration: CommandConfiguration = CommandConfiguration(
+    abstract: "Stop Weft on this host, until the next 'weft launch'.",
+    usage: "weft stop [--socket <path>]",
+    discussion: """
+      Ends weftd and waits until it is gone. It is not started at boot any more. With the file \
+      that 'weft launch' writes, containers keep their interfaces and addresses; their frames are \
+      dropped until weftd is back. To leave the cluster for good, run 'weft reset' first.
+
+      EXAMPLES
+        weft stop
+        weft stop && weft launch
+
+      EXIT CODES
+        0     weftd has ended, or did not run
+        1     weftd cannot be ended from here
+        64    the command line is wrong
+        69    weftd did not end in time
+        77    no permission: run it as root
+      """)
+
+  @OptionGroup var daemon: SocketOptions
+
+  func run() throws {
+    try LaunchFailure.told {
+      try DaemonService.takeTurn()
+      let own = (try LaunchFile.read() ?? LaunchFile([])).socketPath
+      let path = daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? own
+      let service = DaemonService(socketPath: path, mayBeUnit: path == own)
+      let didRun = try service.stop()
+      try service.setStartAtBoot(false)
+      print(didRun ? "Weft has stopped; 'weft launch' starts it again." : "Weft does not run.")
+    }
+  }
+}

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+/// Which interface leads to the other hosts.
+enum UnderlayChoice {
+  /// How names begin of interfaces that lead to this host's own containers and machines.
+  private static let inner: [String] = ["weft", "weave", "docker", "br-", "cni", "podman", "virbr"]
+
+  /// That of the route to one of `hosts`, else that of the default route, else the only one.
+  ///
+  /// Nil, which is told, where it would be a guess.
+  static func interface(towards hosts: [String]) -> String? {
+    let own = SocketQuestions.addresses().filter { !["lo", "weft0"].contains($0.interface) }
+    for host in hosts {
+      let source = SocketQuestions.source(towards: host)
+      if let found = own.first(where: { $0.address == source }) { return found.interface }
+    }
+    if let name = ofDefaultRoute() { return name }
+    let names = Set(own.map(\.interface)).filter { name in !inner.contains { name.hasPrefix($0) } }
+    if names.count == 1 { return names.first }
+    StandardError.write(
+      "weft: no route says which interface leads to other hosts, so frames take the kernel's"
+        + " sockets; --interface names one, which is faster")
+    return nil
+  }
+
+  private static func ofDefaultRoute() -> String? {
+    var best: (name: String, metric: Int)?
+    for line in WholeFile.text("/proc/net/route").split(separator: "\n") {
+      let fields: [Substring] = line.split(separator: "\t")
+      guard fields.count > 7, let metric = Int(fields[6]) else { continue }
+      let (name, mask) = (String(fields[0]), String(fields[7]))
+      guard mask == "00000000", name != "*" else { continue }
+      if metric < best?.metric ?? .max { best = (name, metric) }
+    }
+    return best?.name
+  }
+}
