@@ -2,22 +2,39 @@
 #
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
-.PHONY: help build test demo soak clean
+.PHONY: help build test demo soak install uninstall deb image plugin clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z]+):.*## (.*)/  make \1\t\2/p' Makefile
 
-build: ## install what is missing, build weftd, weft, weft-cni and pktbench
+build: ## install what is missing, build the programs
 	@.ci/run install build
 
 test: ## all checks and tests; the last line counts them
-	@.ci/run install format bpf compile test vm sanitize bench
+	@.ci/run install format bpf compile test clients vm sanitize bench
 
 demo: ## two hosts with two containers each, on this machine
 	@.ci/run install demo
 
-soak: ## make test with full counts: 100 MB each way, 10 million hostile frames
-	@WEFT_SOAK=1 .ci/run install format bpf compile test vm sanitize fuzz hostile bench
+soak: ## make test with full counts, the fuzzer, all real clients and the package
+	@WEFT_SOAK=1 .ci/run install format bpf compile test clients vm sanitize fuzz hostile bench
+
+install: ## build and install below PREFIX (/usr/local), or into DESTDIR
+	@test -n "$$WEFT_BIN_DIR" || .ci/run install
+	@packaging/install
+
+uninstall: ## remove what make install has installed
+	@packaging/install --remove
+
+deb: ## Debian packages, in .build-package
+	@test -n "$$WEFT_BIN_DIR" || .ci/run install
+	@packaging/deb
+
+image: build ## the image for Kubernetes
+	@packaging/image
+
+plugin: ## the managed plugin for Docker's swarm, in .build/docker-plugin
+	@packaging/docker-plugin .build/docker-plugin
 
 clean: ## remove everything that was built
-	rm -rf .build .build-asan .build-fuzz .build-stamps .build-tsan
+	rm -rf .build .build-asan .build-fuzz .build-package .build-stamps .build-tsan

@@ -83,6 +83,14 @@ let quick: [SwiftSetting] =
   part == .threads
   ? [] : [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
+/// For the hot path.
+///
+/// Where tests can see into a class, the compiler no longer proves that accesses
+/// to it never overlap, and checks each one as it happens. Builds with sanitizers still do.
+let noAccessChecks: [SwiftSetting] = [
+  .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
+]
+
 /// With `WEFT_HASTY=1` only what is `quick` is optimised: a change is built in a third of the time.
 let usual: [SwiftSetting] = Context.environment["WEFT_HASTY"] == "1" ? unoptimised : []
 
@@ -198,7 +206,7 @@ let lowerLayers: [Target] = [
     [
       "CIntrinsics", "CLinux", "CXDP", "Forwarding", "Inet", "Sealing", "Tables", "Telemetry",
       "Wire", "XDP",
-    ], settings: quick),
+    ], settings: quick + noAccessChecks),
 ]
 
 let partsOfControlPlane: [Target.Dependency] = [

@@ -6,6 +6,18 @@ internal import Glibc
 ///
 /// Sound: the path is copied only if it fits, and no pointer outlives the call that it is made for.
 package enum ServiceManager {
+  /// Writes to standard error; what nobody takes is lost.
+  ///
+  /// Foundation's way there would bring 40 MB of tables for languages into the program.
+  package static func log(_ text: String) {
+    var rest = Array(text.utf8)[...]
+    while !rest.isEmpty {
+      let count = unsafe rest.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }
+      guard count > 0 || count < 0 && errno == EINTR else { return }
+      rest = rest.dropFirst(max(count, 0))
+    }
+  }
+
   /// Says a state such as `READY=1`; nothing happens if nobody listens.
   package static func notify(_ state: String) {
     guard let variable = unsafe getenv("NOTIFY_SOCKET") else { return }

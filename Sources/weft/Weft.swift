@@ -4,7 +4,7 @@
 //
 // `Weft` lists the commands, each of which has a file. `ConnectionOptions`, `NamespaceOptions` and
 // `NameOptions` are what they share. `Failure` is the one place that turns errors into a sentence
-// and an exit code. `Docker/` has what Docker starts for each container, `Launch/` what starts weftd.
+// and an exit code. `Docker/` has what Docker starts for each container, `Launch/` starts weftd.
 //
 // It is started for a moment, so it is made of little: `TidyTests` knows of what.
 
@@ -21,6 +21,7 @@ struct Weft: ParsableCommand {
       need root, since the socket is weftd's own.
 
       EXAMPLES
+        weft launch host-a
         ip netns add c1
         weft attach --netns c1
         weft ps
@@ -50,6 +51,7 @@ struct Weft: ParsableCommand {
       """,
     version: "weft \(Version.text)",
     subcommands: [
+      Launch.self, Stop.self,
       Attach.self, Detach.self, List.self, Expose.self, Hide.self, Connect.self, Forget.self,
       Prime.self, RemovePeer.self, Reset.self, AddName.self, RemoveName.self, LookUpName.self,
       ResolverArguments.self, Balance.self, Status.self, Report.self, Trace.self,

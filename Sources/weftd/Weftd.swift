@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import Dispatch
-import Foundation
 import HostNetwork
 import Logging
 import Node
@@ -87,7 +86,7 @@ struct Weftd: ParsableCommand {
   }
 
   private func complain(_ lines: [String]) {
-    FileHandle.standardError.write(Data(lines.map { "weftd: \($0)\n" }.joined().utf8))
+    ServiceManager.log(lines.map { "weftd: \($0)\n" }.joined())
   }
 
   private func load(
@@ -109,7 +108,7 @@ struct Weftd: ParsableCommand {
     }
     let threshold = LogThreshold(configuration.logLevel)
     let logger = Logger(label: "weftd") { _ in
-      LineLogHandler(threshold: threshold) { FileHandle.standardError.write(Data($0.utf8)) }
+      LineLogHandler(threshold: threshold) { ServiceManager.log($0) }
     }
     let daemon = Daemon(
       configuration: configuration, file: file, machine: machine, logger: logger,

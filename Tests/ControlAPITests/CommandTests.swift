@@ -209,7 +209,7 @@ import Testing
     ["trace", "-n", "0"], ["trace", "-n", "1001"], ["trace", "-n", "x"], ["trace", "--port", ""],
     ["trace", "--mac", "ff:ff:ff:ff:ff:ff"], ["trace", "--seconds", "61"], ["trace", "c1"],
     ["connect"], ["connect", ":bad"], ["connect", "--replace"], ["connect", "a:0"], ["forget"],
-    ["forget", "a b"], ["forget", "--replace", "a"], ["report", "x"], ["report", "-f", "x"],
+    ["forget", "a b"], ["forget", "--replace", "a"], ["report", "x"], ["report", "-f"],
     ["ps", "--nonsense"], ["ps", "--socket", String(repeating: "a", count: 108)],
   ])
   func wrongCommandLinesExitWith64(arguments: [String]) async throws {
@@ -280,7 +280,7 @@ import Testing
       ["trace", "-h"], ["connect", "-h"], ["forget", "-h"], ["report", "-h"],
       ["expose", "--help"], ["dns-add", "--help"], ["dns-remove", "--help"], ["dns-args", "-h"],
       ["dns-lookup", "-h"], ["dns-balance", "-h"], ["hide", "-h"], ["prime", "-h"],
-      ["rmpeer", "-h"], ["reset", "-h"], ["env", "-h"], ["service", "-h"], ["top", "-h"],
+      ["rmpeer", "-h"], ["reset", "-h"], ["env", "-h"], ["service", "-h"], ["top", "-h"], ["launch", "-h"], ["stop", "-h"],
     ] {
       let outcome = try await Self.run(arguments)
       #expect(outcome.code == 0)

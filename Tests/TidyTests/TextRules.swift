@@ -20,7 +20,7 @@ enum TextRules {
   }
 
   static let noTrailingBlanksOrTabulators: Rule = { file in
-    let mayIndentWithTabulators = file.name == "Makefile"
+    let mayIndentWithTabulators = file.name == "Makefile" || file.suffix == "go"
     return lineFindings(file) { line in
       if line.hasSuffix(" ") || line.hasSuffix("\t") || line.hasSuffix("\r") {
         return "remove the blanks at the end of the line"

@@ -79,7 +79,7 @@ import Testing
     for key in keys {
       #expect(completeFile.contains("\(key.name) = "), "\(key.dottedName)")
     }
-    #expect(keys.count == 48)
+    #expect(keys.count == 52)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {

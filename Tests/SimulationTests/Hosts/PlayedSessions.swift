@@ -127,8 +127,8 @@ extension HostWorld {
     sessions.lastArrivals[end] = nil
   }
 
-  /// Ends sessions between hosts on different sides; what is under way is lost, and each end notices
-  /// in its own time.
+  /// Ends sessions between hosts on different sides; what is under way is lost, and each end
+  /// notices in its own time.
   func cutSides() {
     let ends = sessions.others.filter { machines[$0.machine].side != machines[$1.machine].side }
       .keys
