@@ -85,7 +85,7 @@ enum MeshPassword {
     case .typeDirectory?: return "is a folder"
     default: return "is not a regular file"
     }
-    guard let mode = attributes[.posixPermissions] as? Int, let length = attributes[.size] as? Int
+    guard let mode = attributes.number(.posixPermissions), let length = attributes.number(.size)
     else { return "cannot be examined" }
     if mode & 0o077 != 0 {
       let octal = String(mode & 0o7777, radix: 8)

@@ -44,7 +44,7 @@ package enum TOMLFile {
       case .typeDirectory?: throw refusal("is a folder", "the path of a file")
       default: throw refusal("is not a regular file", "the path of a regular file")
       }
-      if let length = attributes[.size] as? Int, length > lengthMax {
+      if let length = attributes.number(.size), length > lengthMax {
         throw refusal("is \(length) bytes long", tooLarge)
       }
       contents = try Data(contentsOf: URL(filePath: target))
