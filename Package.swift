@@ -171,6 +171,7 @@ let lowerLayers: [Target] = [
     name: "CXDP", linkerSettings: [.linkedLibrary("xdp"), .linkedLibrary("bpf")]),
   .target(name: "CLinux", linkerSettings: [.linkedLibrary("mnl")]),
   .target(name: "CPrograms"),
+  .target(name: "CTraffic", linkerSettings: [.linkedLibrary("bpf")]),
   .target(name: "CCurl", linkerSettings: [.linkedLibrary("curl")]),
   .target(name: "CNetfilter", linkerSettings: [.linkedLibrary("nftables")]),
   .target(name: "CIntrinsics"),
@@ -224,6 +225,12 @@ let upperLayers: [Target] = [
   module("ControlPlane", partsOfControlPlane),
 
   // Layer 5: both ends of the API, and composition.
+  module(
+    "FastPath",
+    [
+      "CPrograms", "CTraffic", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Reports",
+      "Routing", "Sealing", "Wire",
+    ]),
   module("ControlClient", ["Reports"]),
   module(
     "ControlAPI",
@@ -236,8 +243,8 @@ let upperLayers: [Target] = [
   module(
     "Node",
     [
-      "CLinux", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin", "Forwarding",
-      "HostNetwork",
+      "CLinux", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin", "FastPath",
+      "Forwarding", "HostNetwork",
       "IPAM", "Inet", "Mesh", "Reports", "Routing", "Sealing", "Store", "Telemetry", "Transport",
       "XDP",
       lifecycle, logging, signals,

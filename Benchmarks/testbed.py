@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What Benchmarks/names and Benchmarks/addresses share: lone hosts, their API, and verdicts."""
+"""What the benchmarks of whole daemons share: lone hosts, their API, and verdicts."""
 
 import contextlib
 import os

@@ -13,6 +13,10 @@ _Alignas(8) static const unsigned char port[] = {
 #embed "objects/port.o"
 };
 
+_Alignas(8) static const unsigned char fastpath[] = {
+#embed "objects/fastpath.o"
+};
+
 _Static_assert(sizeof(underlay) > 64 && sizeof(port) > 64, "an object is longer than its header");
 
 struct cprograms_object cprograms_underlay(void) {
@@ -21,4 +25,8 @@ struct cprograms_object cprograms_underlay(void) {
 
 struct cprograms_object cprograms_port(void) {
   return (struct cprograms_object){.bytes = port, .size = sizeof(port)};
+}
+
+struct cprograms_object cprograms_fastpath(void) {
+  return (struct cprograms_object){.bytes = fastpath, .size = sizeof(fastpath)};
 }

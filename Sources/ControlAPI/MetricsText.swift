@@ -21,6 +21,9 @@ struct MetricsText {
     metrics.writeSecurity(of: connections)
     if let allocation = status.allocation { metrics.write(allocation) }
     if let names = status.names { metrics.write(names) }
+    metrics.counter(
+      "weft_frames_carried_total", "Frames that the kernel carried on the fast path.",
+      status.fastPath.map { [Sample($0.carried)] } ?? [])
     return metrics.output.text
   }
 

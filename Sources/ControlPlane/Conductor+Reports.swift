@@ -17,7 +17,7 @@ extension Conductor {
     let sum = account.dropFirst().reduce(account.first ?? .none) { $0 + $1 }
     let (underlayReport, underlayProblems) = underlay.report(longestMTU: containers.longestMTU)
     let lossCounts = containers.lossCounts
-    return StatusReport(
+    var report = StatusReport(
       version: Version.text, hostName: options.hostName,
       uptimeSeconds: UInt64(start.duration(to: now).components.seconds),
       problems: underlayProblems + [hostPort.report].compactMap(\.self) + addressProblems
@@ -38,6 +38,10 @@ extension Conductor {
       drops: DropReason.allCases.map {
         DropReport(reason: $0.identifier, sentence: $0.sentence, frames: sum.dropped($0))
       })
+    report.fastPath = surroundings.engine.kernelTable?.report
+    report.frames.received += report.fastPath?.carried ?? 0
+    report.frames.sent += report.fastPath?.carried ?? 0
+    return report
   }
 
   /// Every attachment, by host interface in order of attaching.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Reports
-internal import Forwarding
+package import Forwarding
 internal import HostNetwork
 internal import Inet
 internal import Mesh
@@ -196,9 +196,9 @@ extension Part where Self: ~Copyable {
 
 extension PortIndex {
   /// The host's own port, on the other end of weft0.
-  static let host = PortIndex(0)
+  package static let host = PortIndex(0)
   /// The interface to the other hosts, through AF_XDP.
-  static let underlay = PortIndex(1)
+  package static let underlay = PortIndex(1)
   /// The kernel's UDP sockets.
   static let sockets = PortIndex(2000)
   /// Ports that containers may have; those above 2000 are nobody's.

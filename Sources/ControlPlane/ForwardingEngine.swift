@@ -16,6 +16,8 @@ package protocol ForwardingEngine: Sendable {
   var frameLengthMax: Int { get }
   /// The longest frame that comes in from the outer network by the fastest way there is.
   var underlayFrameLengthMax: Int { get }
+  /// By what the kernel carries frames past the workers; nil if it carries none.
+  var kernelTable: (any KernelTable)? { get }
 
   func clearHintEvent()
   func takeHints(_ body: (Hint) -> Void)
@@ -64,4 +66,5 @@ package protocol ForwardingEngine: Sendable {
 
 extension ForwardingEngine {
   package var underlayFrameLengthMax: Int { frameLengthMax }
+  package var kernelTable: (any KernelTable)? { nil }
 }

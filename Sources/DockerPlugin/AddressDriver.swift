@@ -50,8 +50,9 @@ struct AddressDriver: Sendable {
       Data: ["com.docker.network.gateway": "\(subnet)"])
   }
 
-  /// Docker does not take a subnet unasked to which the host has a route. It asks for others at
-  /// once and without end, and there is no other.
+  /// Docker does not take a subnet unasked to which the host has a route.
+  ///
+  /// It asks for others at once and without end, and there is no other.
   private func checkNoRoute(to subnet: IPv4Prefix) async throws(ServiceError) {
     guard await service.hasRoute(into: subnet) else { return }
     throw ServiceError(

@@ -26,6 +26,8 @@ package struct AttachSpecification: Hashable, Sendable {
   /// Whether somebody else moves the interface into the namespace, and configures it there; until
   /// then it is down, and in this one.
   package var isAwaited = false
+  /// Whether it may leave checksums and segments to whoever takes its frames (`Offloads`).
+  package var keepsOffloads: Bool = false
 
   /// Describes an interface of a container.
   package init(

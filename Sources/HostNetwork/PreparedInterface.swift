@@ -13,6 +13,7 @@ package struct PreparedInterface: ~Copyable {
   private let record: AttachmentRecord
   private let namespace: NetworkNamespace
   private let gateway: IPv4Address?
+  private let keepsOffloads: Bool
 
   /// Makes the pair; if that fails, nothing is left behind.
   package init(
@@ -36,6 +37,7 @@ package struct PreparedInterface: ~Copyable {
     self.record = record
     self.namespace = namespace
     gateway = specification.gateway
+    keepsOffloads = specification.keepsOffloads
   }
 
   /// The name of the container's end.
@@ -73,16 +75,13 @@ package struct PreparedInterface: ~Copyable {
   /// Inside, the multicast route comes last, since containers that wait for their network take it
   /// as the sign that all is done.
   package consuming func finish() throws(HostNetworkError) -> ContainerInterface {
-    let (hostEnd, record, gateway) = (hostEnd, record, gateway)
+    let (hostEnd, record, gateway, keepsOffloads) = (hostEnd, record, gateway, keepsOffloads)
     var netlink = try NetlinkSocket()
     do throws(HostNetworkError) {
       try netlink.change(hostEnd.index, .up)
       try namespace.run { () throws(HostNetworkError) in
-        if record.isAwaited {
-          try Offloads().finishFrames(of: record.containerInterface)
-        } else {
-          try Self.configureInside(record, gateway)
-        }
+        if !keepsOffloads { try Offloads().finishFrames(of: record.containerInterface) }
+        if !record.isAwaited { try Self.configureInside(record, gateway) }
       }
       try netlink.write(record, to: hostEnd.index)
     } catch {
@@ -108,7 +107,6 @@ package struct PreparedInterface: ~Copyable {
     for (setting, value) in settings(of: name) {
       try KernelSetting(setting).set(value)
     }
-    try Offloads().finishFrames(of: name)
     for prefix in record.addresses {
       try netlink.addAddress(prefix, to: link.index)
     }

@@ -12,7 +12,9 @@ package enum ServiceManager {
   package static func log(_ text: String) {
     var rest = Array(text.utf8)[...]
     while !rest.isEmpty {
-      let count = unsafe rest.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }
+      let count = unsafe rest.withUnsafeBytes {
+        unsafe write(STDERR_FILENO, $0.baseAddress, $0.count)
+      }
       guard count > 0 || count < 0 && errno == EINTR else { return }
       rest = rest.dropFirst(max(count, 0))
     }

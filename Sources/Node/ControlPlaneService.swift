@@ -13,6 +13,8 @@ internal import Store
 /// The control plane as the API knows it: the same calls, with errors as HTTP says them.
 struct ControlPlaneService: DockerService {
   let control: ControlPlane
+  /// Why there is no fast path although one is wanted.
+  let fastPathObstacle: String?
   /// Who follows Docker, and the file of its settings; nil if nobody does.
   var docker: (watch: DockerWatch, settings: String)?
   /// Why servers beside the API do not serve.
@@ -41,6 +43,7 @@ struct ControlPlaneService: DockerService {
 
   func status() async -> StatusReport {
     var report = await control.statusReport()
+    if let fastPathObstacle { report.fastPath = FastPathReport(reason: fastPathObstacle) }
     report.problems += outages.problems
     if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
     return report

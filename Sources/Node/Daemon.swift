@@ -5,6 +5,7 @@ internal import ControlPlane
 internal import Dataplane
 internal import Dispatch
 internal import DockerPlugin
+internal import FastPath
 internal import Forwarding
 internal import Glibc
 package import HostNetwork
@@ -86,9 +87,10 @@ package struct Daemon: Sendable {
     if let shortage { throw DaemonError(.unavailable, shortage) }
     let claim = try claimHost()
     defer { withExtendedLifetime(claim) {} }
-    let (control, records) = try await startControlPlane()
+    var found = Findings()
+    let control = try await startControlPlane(&found)
     logger.notice("workers", metadata: ["count": "\(cores.count)", "cores": "\(coreList)"])
-    let side = SideServers(configuration, control, records: records, logger: logger)
+    let side = SideServers(configuration, control, found, logger: logger)
     let server = ControlServer(
       side.service, socketPath: configuration.api.socket, logger: logger
     ) { [logger, configuration] in
@@ -162,9 +164,34 @@ package struct Daemon: Sendable {
     }
   }
 
-  private func startControlPlane() async throws(DaemonError) -> (ControlPlane, DockerRecords) {
+  /// What the start finds for others than the control plane.
+  struct Findings {
+    var records: DockerRecords = DockerRecords()
+    /// Why there is no fast path although one is wanted.
+    var fastPathObstacle: String?
+  }
+
+  /// The engine, with the kernel beside it if that is wanted and can be.
+  private func datapath(_ engine: Engine, _ found: inout Findings) -> any ForwardingEngine {
+    var fastPath: FastPath?
+    if configuration.datapath == .automatic {
+      if configuration.hasMesh, configuration.mesh.password != nil {
+        found.fastPathObstacle = "with a password the engine carries all frames"
+      } else {
+        do { fastPath = try FastPath(beside: engine) } catch {
+          found.fastPathObstacle = "this kernel cannot carry frames: \(error)"
+          logger.warning("no fast path", metadata: ["problem": "\(error)"])
+        }
+      }
+    }
+    FastPath.removeLeftovers(
+      underlay: configuration.underlay.interface, areDetoursNeeded: fastPath != nil)
+    return fastPath ?? engine
+  }
+
+  private func startControlPlane(_ found: inout Findings) async throws(DaemonError) -> ControlPlane
+  {
     let started: ControlPlane
-    var records = DockerRecords()
     do {
       let memory = try SnapshotMemory(
         pageCount: 65_536, entryCountMax: ControlPlane.stationCountMax)
@@ -172,9 +199,9 @@ package struct Daemon: Sendable {
       limits.stationCountMax = ControlPlane.stationCountMax
       let model = try ForwardingModel(
         memory: memory, seed: UInt64.random(in: .min ... .max), options: limits)
-      let engine = try Engine(options: engineOptions, snapshot: memory)
+      let engine = datapath(try Engine(options: engineOptions, snapshot: memory), &found)
       var options = controlOptions(configuration)
-      let kept = openStore(for: &options, &records)
+      let kept = openStore(for: &options, &found.records)
       started = try ControlPlane(
         options: options, host: try KernelHost(), engine: engine, model: model,
         store: kept?.writer,
@@ -196,7 +223,7 @@ package struct Daemon: Sendable {
     } catch {
       throw DaemonError(.unavailable, error.description)
     }
-    return (started, records)
+    return started
   }
 
   /// Opens what survived the last run; if that is not possible no addresses are given out, and the

@@ -16,18 +16,19 @@ struct SideServers {
   private(set) var all: [any Service] = []
 
   init(
-    _ configuration: Configuration, _ control: ControlPlane, records: DockerRecords, logger: Logger
+    _ configuration: Configuration, _ control: ControlPlane, _ found: Daemon.Findings,
+    logger: Logger
   ) {
-    var service = ControlPlaneService(control: control)
+    var service = ControlPlaneService(control: control, fastPathObstacle: found.fastPathObstacle)
     var servers: [(key: String, run: SideServer.Run)] = []
     if let docker = configuration.docker {
       let folder = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }
         .joined()
-      let driver = DockerDriver(service, records: records, logger: logger) {
+      let driver = DockerDriver(service, records: found.records, logger: logger) {
         UInt64.random(in: .min ... .max)
       }
       let watch = DockerWatch(
-        service, driver, records: records, engineSocket: docker.engine, folder: folder,
+        service, driver, records: found.records, engineSocket: docker.engine, folder: folder,
         logger: logger)
       service.docker = (watch, docker.settings)
       servers.append(

@@ -72,7 +72,9 @@ package enum DockerName {
   /// The digits of an identifier that `docker ps` shows.
   package static let shortLength: Int = 12
   /// The folder beside the API's socket with a link to the namespace of each container that weftd
-  /// attaches itself. So a container has the same path after each start.
+  /// attaches itself.
+  ///
+  /// So a container has the same path after each start.
   package static let linkFolder: String = "containers"
 
   /// Whether a text is so many hexadecimal digits.

@@ -30,6 +30,8 @@ package struct StatusReport: Codable, Sendable, Equatable {
   package var allocation: AllocationReport?
   /// The names of containers, without the names themselves; nil if none are kept.
   package var names: NamesReport?
+  /// What the kernel carries; nil if the configuration wants the engine alone.
+  package var fastPath: FastPathReport?
   /// What was taken from the daemon by others.
   package var losses: LossReport
   /// What became of all frames.
@@ -69,6 +71,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh
     case allocation, names, losses, frames, drops
+    case fastPath = "fast_path"
     case hostName = "host_name"
     case uptimeSeconds = "uptime_seconds"
     case overlayMTU = "overlay_mtu"

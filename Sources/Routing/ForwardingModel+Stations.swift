@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Forwarding
-internal import Inet
+public import Inet
 
 extension ForwardingModel {
   /// Stations that are known.
@@ -14,6 +14,14 @@ extension ForwardingModel {
         mac: mac, location: entry.location,
         ageSeconds: StationBook.age(entry, nowSeconds: nowSeconds))
     }
+  }
+
+  /// Stations that came, moved or went since the last call, each with where it is now; the first
+  /// call gives all.
+  public mutating func takeChangedStations() -> [(mac: MACAddress, location: Location?)] {
+    let changed = book.changed ?? Set(book.entries.keys)
+    book.changed = []
+    return changed.map { ($0, book.entries[$0]?.location) }
   }
 
   /// Takes a worker's word for where a station is: learns it, moves it, or notes that it was seen.

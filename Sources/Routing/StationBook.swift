@@ -21,6 +21,8 @@ struct StationBook {
   private(set) var entries: [MACAddress: Entry] = [:]
   /// Entry numbers of stations that are forgotten but still in the snapshot.
   private(set) var leftovers: [MACAddress: UInt32] = [:]
+  /// Stations that came, moved or went since somebody emptied this; nil while nobody follows.
+  var changed: Set<MACAddress>?
   /// Stations at each location that exists.
   private var countsByLocation: [Location: Int] = [:]
 
@@ -78,6 +80,7 @@ struct StationBook {
   mutating func store(_ mac: MACAddress, _ entry: Entry) {
     if let old = entries.updateValue(entry, forKey: mac) { count(old.location, by: -1) }
     count(entry.location, by: 1)
+    changed?.insert(mac)
   }
 
   /// The station was seen where it is.
@@ -90,6 +93,7 @@ struct StationBook {
   mutating func remove(_ mac: MACAddress) -> UInt32? {
     guard let entry = entries.removeValue(forKey: mac) else { return nil }
     count(entry.location, by: -1)
+    changed?.insert(mac)
     return entry.number
   }
 

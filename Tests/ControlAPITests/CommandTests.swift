@@ -280,7 +280,8 @@ import Testing
       ["trace", "-h"], ["connect", "-h"], ["forget", "-h"], ["report", "-h"],
       ["expose", "--help"], ["dns-add", "--help"], ["dns-remove", "--help"], ["dns-args", "-h"],
       ["dns-lookup", "-h"], ["dns-balance", "-h"], ["hide", "-h"], ["prime", "-h"],
-      ["rmpeer", "-h"], ["reset", "-h"], ["env", "-h"], ["service", "-h"], ["top", "-h"], ["launch", "-h"], ["stop", "-h"],
+      ["rmpeer", "-h"], ["reset", "-h"], ["env", "-h"], ["service", "-h"], ["top", "-h"],
+      ["launch", "-h"], ["stop", "-h"],
     ] {
       let outcome = try await Self.run(arguments)
       #expect(outcome.code == 0)

@@ -20,7 +20,7 @@ enum LayerRules {
         0, .shared,
         [
           "CXDP", "CSQLite", "CSodium", "CCiphers", "CLinux", "CPrograms", "CIntrinsics",
-          "CLaboratory", "CProbe", "CCurl", "CNetfilter",
+          "CLaboratory", "CProbe", "CCurl", "CNetfilter", "CTraffic",
         ]
       ),
       (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing"]),
@@ -32,7 +32,7 @@ enum LayerRules {
         4, .control,
         ["ControlPlane", "Reports", "Transport", "HostNetwork", "NameServer", "Store"]
       ),
-      (5, .control, ["ControlAPI", "ControlClient", "DockerPlugin"]),
+      (5, .control, ["ControlAPI", "ControlClient", "DockerPlugin", "FastPath"]),
       (5, .shared, ["Node"]),
       (6, .shared, ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]),
     ]

@@ -4,8 +4,7 @@ enum SafetyRules {
   /// Modules that may hold unsafe code, in files named for it.
   static let unsafeModules: Set = [
     "XDP", "weft-cni", "Dataplane", "Tables", "Telemetry", "Forwarding", "Sealing", "HostNetwork",
-    "NameServer",
-    "Transport",
+    "NameServer", "Transport", "FastPath",
     "ControlClient", "Store", "weft", "weft-kube",
   ]
 

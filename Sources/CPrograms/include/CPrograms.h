@@ -17,3 +17,6 @@ struct cprograms_object cprograms_underlay(void);
 
 /// The object with the program `weft_port` and the maps `sockets` and `missed`.
 struct cprograms_object cprograms_port(void);
+
+/// The object with the four tc programs of the fast path and their maps.
+struct cprograms_object cprograms_fastpath(void);

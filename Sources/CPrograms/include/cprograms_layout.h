@@ -47,3 +47,77 @@ _Static_assert(sizeof(struct cprograms_security_association) == 8, "the key has 
 _Static_assert(__builtin_offsetof(struct cprograms_overlay_address, port) == 4,
                "the port follows the address");
 _Static_assert(sizeof(CPROGRAMS_NAME_PREFIX) <= 16, "the kernel cuts names at 15 characters");
+
+// The fast path (bpf/fastpath.bpf.c). A location is `Location.bits`: a port's number, or with bit
+// 31 an endpoint's.
+
+/// Entries of `ports` and `counts`, by the number of a port.
+#define CPROGRAMS_PORT_COUNT 2048
+
+/// Bytes before an inner frame: Ethernet, IPv4, UDP and VXLAN.
+#define CPROGRAMS_OUTER_LENGTH 50
+
+/// A value of `ports`; all zero while the port is closed.
+struct cprograms_port {
+  /// The port's own interface.
+  __u32 interface;
+  /// The interface behind which the engine reads and writes the port's frames.
+  __u32 detour;
+  /// The longest frame that it carries, in bytes; 0 has all its frames go to the engine.
+  __u32 length_max;
+};
+
+/// A value of `stations`, whose keys are `MACAddress.bits`.
+struct cprograms_station {
+  __u32 location;
+  /// Set when a frame of it is carried.
+  __u32 is_seen;
+};
+
+/// A value of `ways`, whose keys are locations.
+struct cprograms_way {
+  /// With the lengths and the checksum of an inner frame without bytes.
+  __u8 outer[CPROGRAMS_OUTER_LENGTH];
+  /// The longest inner frame, in bytes.
+  __u16 length_max;
+};
+
+/// A key of `sources`, in network byte order as in the packet.
+struct cprograms_source_key {
+  __be32 address;
+  /// The second word of VXLAN's header.
+  __be32 network;
+  /// Our UDP port.
+  __be16 port;
+  __u16 zero;
+};
+
+/// A value of `sources`.
+struct cprograms_source {
+  __u32 location;
+  /// The interface behind which the kernel takes the outer headers off.
+  __u32 opener;
+  /// Until then its packets go to the engine, in nanoseconds of CLOCK_MONOTONIC.
+  __u64 pause_end;
+};
+
+/// The one value of `lease`.
+struct cprograms_lease {
+  /// From then on nothing is carried or taken from the host, in nanoseconds of CLOCK_MONOTONIC.
+  __u64 end;
+  /// The number of the underlay's port.
+  __u32 underlay;
+  /// Whether all frames go to the engine for now.
+  __u32 is_paused;
+};
+
+/// A value of `counts`, for each processor; a large segment counts as the frames that it stands
+/// for.
+struct cprograms_counts {
+  __u64 received_frames;
+  __u64 received_bytes;
+  __u64 sent_frames;
+  __u64 sent_bytes;
+  /// Lost between the port and anybody who would have counted them as received.
+  __u64 missed;
+};

@@ -40,6 +40,7 @@ struct ContainerMaker {
       hostEnd: AttachmentListing.hostEndName(UInt32.random(in: .min ... .max, using: &random)))
     specification.mac = mac
     specification.gateway = request.gateway
+    specification.keepsOffloads = surroundings.engine.kernelTable != nil
     if let interface = request.interface { specification.interfaceName = interface }
     if let endpoint {
       specification.isAwaited = true

@@ -75,7 +75,6 @@ struct Containers: Part {
     }
   }
 
-  /// Ports whose containers an event may concern.
   private func applyFaults(to port: PortIndex) {
     faults.apply(
       to: port, configuredAs: PortFault.containers, interface: interfaceName(of: port))
@@ -123,7 +122,10 @@ struct Containers: Part {
       warn(of: attachment, error)
     }
     look(at: attachment.port, at: now, &outbox)
-    guard var followed = attachments[attachment.port], followed.isOpen else { return }
+    // A port without an XDP program on the pair is on the fast path, which takes offloads.
+    guard var followed = attachments[attachment.port], followed.isOpen,
+      surroundings.engine.status(of: followed.port)?.programIdentifier != 0
+    else { return }
     do {
       try surroundings.host.change(&followed.interface, .finishFrames)
     } catch {
@@ -244,7 +246,7 @@ struct Containers: Part {
           "container's MTU changed",
           metadata: attachment.metadata.merging(["mtu": "\(attachment.mtu)"]) { $1 })
       }
-      guard hostEnd.program?.identifier != program || hasOtherMTU else { return nil }
+      guard hostEnd.program?.identifier ?? 0 != program || hasOtherMTU else { return nil }
       attachment.isOpen = false
       attachment.departure = .reopen
       outbox.tell(.portLeft(port))

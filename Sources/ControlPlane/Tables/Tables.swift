@@ -22,6 +22,8 @@ struct Tables: Part, ~Copyable {
   private var links: [MeshPicture.Link.Name: EndpointIndex] = [:]
   /// What there was no room for; tried again each second.
   private var leftOver = LeftOver()
+  /// Nil without a fast path.
+  private var kernel: KernelTableWriter?
 
   /// What was to be so when there was no room for it.
   private struct LeftOver {
@@ -32,12 +34,16 @@ struct Tables: Part, ~Copyable {
   init(_ model: consuming ForwardingModel, _ surroundings: Surroundings) {
     self.model = model
     self.surroundings = surroundings
+    kernel = surroundings.engine.kernelTable.map { KernelTableWriter($0) }
   }
 
   /// Publishes what changed.
   mutating func publish() {
+    kernel?.withdraw(model.takeChangedStations())
     isPublished = model.commit()
-    if !isPublished {
+    if isPublished {
+      kernel?.enter()
+    } else {
       surroundings.logger.error(
         "tables", metadata: ["problem": "no page left for the next snapshot"])
     }
@@ -54,10 +60,12 @@ struct Tables: Part, ~Copyable {
     case .workersReported: learn(at: now)
     case .endpoints(let routes): follow(routes, at: now)
     case .picture(let picture): follow(picture, at: now)
+    case .configured(let options): kernel?.vxlanPort = options.vxlanPort
     case .second:
+      surroundings.engine.kernelTable?.renew()
       if let routes = leftOver.endpoints { follow(routes, at: now) }
       if let picture = leftOver.picture { follow(picture, at: now) }
-    case .minute: model.sweep(nowSeconds: now.seconds)
+    case .minute: sweep(at: now)
     case .claimed(let claim, let holder):
       // It may have been heard for the first time just now.
       learn(at: now)
@@ -75,6 +83,17 @@ struct Tables: Part, ~Copyable {
     var hints: [Hint] = []
     surroundings.engine.takeHints { hints.append($0) }
     for hint in hints { model.learn(hint, nowSeconds: now.seconds) }
+  }
+
+  /// Forgets stations that neither the workers nor the kernel have seen for long.
+  private mutating func sweep(at now: MeshInstant) {
+    if let table = surroundings.engine.kernelTable {
+      for station in stations(at: now) where table.takeMark(of: station.mac) {
+        model.learn(
+          Hint(mac: station.mac.bits, location: station.location), nowSeconds: now.seconds)
+      }
+    }
+    model.sweep(nowSeconds: now.seconds)
   }
 
   /// Makes the indices of endpoints that were removed long enough ago available again.
@@ -112,6 +131,7 @@ struct Tables: Part, ~Copyable {
       model.setEndpoint(index, reached: route.path)
     }
     leftOver.endpoints = isShort ? routes : nil
+    kernel?.follow(routes, at: endpoints)
   }
 
   private func noteRefusal(of name: EndpointRoute.Name) {
@@ -144,6 +164,7 @@ struct Tables: Part, ~Copyable {
     }
     leftOver.picture = hasRoom ? nil : picture
     describe(picture)
+    kernel?.follow(picture, at: peers)
   }
 
   /// Adds peers that frames can come from, neighbours first, as who is far away may be invented;

@@ -13,6 +13,8 @@ package import Logging
 package struct Configuration: Sendable {
   /// How much is logged.
   package var logLevel: Logger.Level
+  /// Who carries frames.
+  package var datapath: Datapath
   /// The outer network.
   package var underlay: Underlay
   /// The threads that move frames.
@@ -48,6 +50,14 @@ package struct Configuration: Sendable {
   let origin: ConfigurationOrigin
   /// What whoever loaded it should know, although nothing is wrong with it.
   package var remarks: [ConfigurationIssue] = []
+
+  /// Who carries frames.
+  package enum Datapath: String, CaseIterable, Sendable {
+    /// The workers carry all of them.
+    case engine
+    /// The kernel carries those that need nothing of the workers, where it can.
+    case automatic
+  }
 
   /// The outer network: how encapsulated frames travel between hosts.
   package struct Underlay: Equatable, Sendable {
@@ -115,7 +125,8 @@ package struct Configuration: Sendable {
 extension Configuration: Equatable {
   /// Compares what is configured; where it was written does not count.
   package static func == (left: Configuration, right: Configuration) -> Bool {
-    left.logLevel == right.logLevel && left.underlay == right.underlay
+    left.logLevel == right.logLevel && left.datapath == right.datapath
+      && left.underlay == right.underlay
       && left.workers == right.workers && left.overlay == right.overlay
       && left.api == right.api && left.attachments == right.attachments
       && left.hasMesh == right.hasMesh && left.mesh == right.mesh

@@ -22,6 +22,7 @@ struct ConfigurationPlace: Sendable {
   /// All places, in the order of the reference.
   static let all = [
     key(ConfigurationSettings.logLevel, at: \.logLevel),
+    key(ConfigurationSettings.datapath, at: \.datapath),
     key(ConfigurationSettings.interface, at: \.underlay.interface),
     key(ConfigurationSettings.underlayMode, at: \.underlay.mode),
     key(ConfigurationSettings.vxlanPort, at: \.underlay.vxlanPort),

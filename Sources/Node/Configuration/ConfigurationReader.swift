@@ -42,6 +42,7 @@ struct ConfigurationReader {
     let mesh = section("mesh", of: root)
     return Configuration(
       logLevel: value(ConfigurationSettings.logLevel, in: top) ?? .info,
+      datapath: value(ConfigurationSettings.datapath, in: top) ?? .engine,
       underlay: .init(
         interface: value(ConfigurationSettings.interface, in: underlay) ?? nil,
         mode: underlayMode(underlay),

@@ -13,6 +13,14 @@ enum ConfigurationSettings {
       meaning: "The least important messages still written."),
     default: .info, of: Logger.Level.allCases.map { ($0.rawValue, $0) })
 
+  static let datapath: ConfigurationSetting<Configuration.Datapath> = .choice(
+    .init(
+      table: "", name: "datapath", takesEffect: .restart,
+      meaning: "Whether the workers carry all frames (engine), or the kernel carries those between "
+        + "known containers with all offloads, which makes TCP several times as fast (automatic); "
+        + "with a password it is always the engine."),
+    default: .engine, of: Configuration.Datapath.allCases.map { ($0.rawValue, $0) })
+
   static let interface = ConfigurationSetting<String?>.optionalText(
     .init(
       table: "underlay", name: "interface", takesEffect: .restart,
@@ -125,7 +133,7 @@ extension ConfigurationTable {
   package static let all = [
     ConfigurationTable(
       name: "", isRepeated: false, meaning: "Keys that stand before the first section.",
-      keys: [ConfigurationSettings.logLevel.key]),
+      keys: [ConfigurationSettings.logLevel.key, ConfigurationSettings.datapath.key]),
     ConfigurationTable(
       name: "underlay", isRepeated: false,
       meaning: "The outer network: how frames travel between hosts.",

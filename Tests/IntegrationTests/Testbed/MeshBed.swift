@@ -50,9 +50,10 @@ final class MeshBed {
   @discardableResult
   func addHost(
     _ number: Int, peers: [Int] = [], password: String? = nil, overlayMTU: Int? = nil,
-    mesh: String = ""
+    mesh: String = "", datapath: String? = nil
   ) throws -> TestHost {
     let host = try TestHost(Self.place(number))
+    host.datapath = datapath ?? host.datapath
     hosts.append(host)
     try plug(host.namespace, number)
     let secret = try password.map { "password_file = \"\(try host.writePassword($0))\"\n" } ?? ""

@@ -138,7 +138,8 @@ enum Peer {
 
     def receive(address, port):
         # Takes one connection's bytes and prints their number and SHA-256.
-        server = socket.create_server((address, int(port)))
+        family = socket.AF_INET6 if ':' in address else socket.AF_INET
+        server = socket.create_server((address, int(port)), family=family)
         print('ready')
         connection, _ = server.accept()
         total, digest = 0, hashlib.sha256()

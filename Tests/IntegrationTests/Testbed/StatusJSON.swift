@@ -65,7 +65,14 @@ struct StatusJSON: Decodable {
     let refusals: [String: UInt64]
   }
 
+  struct FastPath: Decodable {
+    let carried: UInt64
+    let hosts: [String]
+    let reason: String
+  }
+
   let problems: [String]
+  let fast_path: FastPath?
   let underlay: Underlay
   let overlay_mtu: Int
   let workers: [Worker]

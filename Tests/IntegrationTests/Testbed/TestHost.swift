@@ -22,6 +22,8 @@ final class TestHost {
   let place: Place
   /// The folder of its config file and socket.
   let folder: URL
+  /// What its file says of `datapath`; `WEFT_DATAPATH` says it for all tests.
+  var datapath = ProcessInfo.processInfo.environment["WEFT_DATAPATH"]
   /// Its weftd; nil while there is none.
   private(set) var weftd: RunningProcess?
 
@@ -53,7 +55,7 @@ final class TestHost {
     let keep = onStop.map { "[attachments]\non_stop = \"\($0)\"\n" } ?? ""
     let vteps = (peers ?? [place.peer]).map { "[[vtep]]\naddress = \"\($0)\"\nvni = 42\n" }
     return """
-      \(top)
+      \(datapath.map { "datapath = \"\($0)\"\n" } ?? "")\(top)
       [underlay]
       mode = "\(mode)"
       \(named)
@@ -71,6 +73,12 @@ final class TestHost {
     let file = folder.appendingPathComponent(name)
     try Data((text ?? config()).utf8).write(to: file)
     return file.path
+  }
+
+  /// Writes the usual config file with a `datapath`.
+  func choose(datapath: String) throws {
+    self.datapath = datapath
+    try writeConfig()
   }
 
   /// Writes a file with a password that only we can read; returns its path.

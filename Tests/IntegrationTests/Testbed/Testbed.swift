@@ -52,12 +52,13 @@ final class Testbed {
   ///
   /// The kernel finishes its frames, or it leaves to `eth0` what a card would do.
   static func runWithKernel(
-    finishesFrames: Bool = true,
+    finishesFrames: Bool = true, datapath: String? = nil,
     _ test: (_ host: TestHost, _ kernel: KernelHost, _ pair: (TestContainer, TestContainer)) throws
       -> Void
   ) throws {
     try requireRoot()
     let host = try TestHost(.a)
+    if let datapath { try host.choose(datapath: datapath) }
     let kernel = try KernelHost(.b)
     try connect((host.namespace, .a), (kernel.namespace, .b), finishesFrames: finishesFrames)
     let pair = (try TestContainer(1), try TestContainer(2))

@@ -81,9 +81,9 @@ let mistakeTable: [(String, [String])] = [
   (
     good("[worker]\nidle = \"spin\""),
     [
-      "3: worker: is not a known key; did you mean workers?; accepted: log_level, underlay, "
-        + "workers, overlay, api, attachments, store, mesh, ipam, dns, docker, firewall, metrics, "
-        + "vtep and fault"
+      "3: worker: is not a known key; did you mean workers?; accepted: log_level, datapath, "
+        + "underlay, workers, overlay, api, attachments, store, mesh, ipam, dns, docker, firewall, "
+        + "metrics, vtep and fault"
     ]
   ),
   (

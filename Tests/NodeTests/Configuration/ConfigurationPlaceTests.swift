@@ -76,7 +76,7 @@ import Testing
       ])
     #expect(
       changes.waiting == [
-        "underlay.interface", "underlay.mode", "underlay.vxlan_port", "underlay.xdp",
+        "datapath", "underlay.interface", "underlay.mode", "underlay.vxlan_port", "underlay.xdp",
         "workers.cores", "workers.idle", "workers.frames", "api.socket", "api.address",
         "attachments.xdp",
         "store.path", "mesh.name", "mesh.nickname", "mesh.port", "mesh.listen", "mesh.cipher",
@@ -106,6 +106,7 @@ import Testing
 
 /// For each place a line of the complete file, and another that changes only it.
 private let changedFiles = [
+  ("datapath", "datapath = \"automatic\"", "datapath = \"engine\""),
   ("log_level", "log_level = \"trace\"", "log_level = \"error\""),
   ("underlay.interface", "interface = \"wan\"", "interface = \"lan\""),
   ("underlay.mode", "mode = \"socket\"\n", ""),

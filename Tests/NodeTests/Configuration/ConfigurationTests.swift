@@ -79,7 +79,7 @@ import Testing
     for key in keys {
       #expect(completeFile.contains("\(key.name) = "), "\(key.dottedName)")
     }
-    #expect(keys.count == 52)
+    #expect(keys.count == 53)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -88,6 +88,7 @@ import Testing
         underlay = { 'interface' = 'wan', mode = "socket", "vxlan\\u005fport" = 0x2118, \
         xdp = "generic" }
         log_level = '''trace'''
+        datapath = 'automatic'
         workers.cores = [ # the slow ones stay free
           3,
           1, ]
@@ -184,6 +185,7 @@ import Testing
 /// A good file with every key, none at its default, one vtep with and one without a port.
 let completeFile = """
   log_level = "trace"
+  datapath = "automatic"
 
   [underlay]
   interface = "wan"

@@ -18,6 +18,7 @@ struct WrongValue {
 ///
 /// Below and above the range, empty, with a unit or in quotes, nearly right, and wrong inside.
 let wrongValuesByKey: [String: [WrongValue]] = [
+  "datapath": words("engine"),
   "log_level": words("info") + [
     .init("\"warn\"", "\"warn\" is not one of its words"),
     .init("\"infos\"", "did you mean \"info\"?"), .init("\"7\"", "\"7\" is not one of its words"),

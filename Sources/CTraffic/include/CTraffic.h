@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// libbpf for programs of traffic control (tc): its calls that take options made by a macro.
+// Whatever can fail returns a negative errno.
+
+#pragma once
+
+#include <bpf/bpf.h>
+#include <bpf/libbpf.h>
+
+/// Makes a program our filter at the ingress of an interface, in the place of an earlier one.
+int ctraffic_attach(int interface, int program);
+
+/// Whether an interface has our filter, 1 or 0.
+int ctraffic_is_attached(int interface);
+
+/// Takes our filter off an interface, if it has one; the qdisc and others' filters stay.
+int ctraffic_detach(int interface);
+
+/// Keeps libbpf from printing what the kernel refuses, until CXDP begins to collect that.
+void ctraffic_silence(void);

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Forwarding
+package import Inet
+package import Reports
+package import Routing
+
+/// The table by which the kernel carries frames past the engine: the forwarding model's second
+/// reader.
+///
+/// What cannot be entered is left out, and so stays with the engine.
+package protocol KernelTable: Sendable {
+  /// Has a station be at a location, or with nil be unknown.
+  func setStation(_ mac: MACAddress, at location: Location?)
+  /// Has these ways to other hosts, and no others.
+  func setWays(_ ways: [Location: KernelWay])
+  /// Whether a frame of a station was carried since the last call.
+  func takeMark(of mac: MACAddress) -> Bool
+  /// Has the table hold for some more seconds, and mends what others took away; due each second.
+  func renew()
+  /// What people see.
+  var report: FastPathReport { get }
+}
+
+/// How frames are exchanged with another host in plain VXLAN, directly over the underlay.
+package struct KernelWay: Equatable, Sendable {
+  /// The way there, with the network identifier of what is sent.
+  package let path: EndpointPath
+  /// The network identifier of what comes from there.
+  package let arrivingNetwork: VirtualNetwork
+  /// Our UDP port at which that arrives.
+  package let arrivingPort: UInt16
+
+  /// Nil if the path needs the engine.
+  fileprivate init?(_ path: EndpointPath?, arriving network: VirtualNetwork, at port: UInt16) {
+    guard let path, path.underlayPort == .underlay, path.sealing == nil, path.sleeve == nil else {
+      return nil
+    }
+    self.path = path
+    arrivingNetwork = network
+    arrivingPort = port
+  }
+}
+
+/// Keeps a `KernelTable` from ever saying what the published snapshot does not.
+struct KernelTableWriter {
+  /// The UDP port at which packets of configured endpoints arrive.
+  var vxlanPort: UInt16 = 0
+
+  private let table: any KernelTable
+  private var toEndpoints: [Location: KernelWay] = [:]
+  private var toPeers: [Location: KernelWay] = [:]
+  /// What the table has.
+  private var written: [Location: KernelWay] = [:]
+  private var areWaysPending: Bool = false
+  /// Stations that are out of the table until the snapshot has them.
+  private var pending: [MACAddress: Location] = [:]
+
+  init(_ table: any KernelTable) { self.table = table }
+
+  /// These are the configured endpoints.
+  mutating func follow(_ routes: [EndpointRoute], at indices: [EndpointRoute.Name: EndpointIndex]) {
+    toEndpoints = [:]
+    areWaysPending = true
+    for route in routes {
+      guard let index = indices[route.name] else { continue }
+      toEndpoints[Location(index)] = KernelWay(
+        route.path, arriving: route.name.network, at: vxlanPort)
+    }
+  }
+
+  /// This is the mesh; what is relayed stays with the engine.
+  mutating func follow(_ picture: MeshPicture, at indices: [PeerName: EndpointIndex]) {
+    toPeers = [:]
+    areWaysPending = true
+    guard let own = picture.shortID else { return }
+    let owners = Dictionary(grouping: picture.peers, by: \.shortID)
+    for peer in picture.peers where peer.isNeighbour {
+      guard let index = indices[peer.name], let number = peer.shortID, number != own,
+        owners[number]?.count == 1, var path = peer.path, picture.sources[path.destination] == false
+      else { continue }
+      path.network = VirtualNetwork(from: own, to: number)
+      let isAtOtherPort = picture.otherPorts.contains(path.destinationPort)
+      toPeers[Location(peer: index)] = KernelWay(
+        path, arriving: VirtualNetwork(from: number, to: own),
+        at: isAtOtherPort ? path.destinationPort : picture.vxlanPort)
+    }
+  }
+
+  private var wanted: [Location: KernelWay] { toEndpoints.merging(toPeers) { $1 } }
+
+  /// Takes out whatever has changed; before a snapshot is published.
+  mutating func withdraw(_ stations: [(mac: MACAddress, location: Location?)]) {
+    for (mac, location) in stations {
+      table.setStation(mac, at: nil)
+      pending[mac] = location
+    }
+    if areWaysPending { write(wanted.filter { written[$0.key] == $0.value }) }
+  }
+
+  /// Enters it as it is now; when a snapshot has all of it.
+  mutating func enter() {
+    if areWaysPending { write(wanted) }
+    areWaysPending = false
+    for (mac, location) in pending { table.setStation(mac, at: location) }
+    pending = [:]
+  }
+
+  private mutating func write(_ ways: [Location: KernelWay]) {
+    guard ways != written else { return }
+    written = ways
+    table.setWays(ways)
+  }
+}

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CPrograms
+import CTraffic
+import Glibc
+import HostNetwork
+
+/// The programs of `bpf/fastpath.bpf.c`, loaded, with their maps.
+///
+/// Sound: the object is only read after `init`, and closed once, with this value. A `KernelMap` is
+/// made only where the kernel's sizes of keys and values are those of its types.
+@safe
+final class TrafficPrograms: @unchecked Sendable {
+  /// A program, by its name.
+  enum Program: String {
+    case station = "weft_station"
+    case detour = "weft_detour"
+    case outer = "weft_outer"
+    case opened = "weft_opened"
+  }
+
+  private let object: OpaquePointer
+
+  var interfaces: KernelMap<UInt32, UInt32> { map("interfaces") }
+  var ports: KernelMap<UInt32, cprograms_port> { map("ports") }
+  var stations: KernelMap<UInt64, cprograms_station> { map("stations") }
+  var ways: KernelMap<UInt32, cprograms_way> { map("ways") }
+  var sources: KernelMap<cprograms_source_key, cprograms_source> { map("sources") }
+  var addresses: KernelMap<cprograms_overlay_address, UInt32> { map("addresses") }
+  var lease: KernelMap<UInt32, cprograms_lease> { map("lease") }
+
+  private static let silence: Void = ctraffic_silence()
+
+  /// Has the kernel check and load them.
+  init() throws(HostNetworkError) {
+    _ = Self.silence
+    let file = unsafe cprograms_fastpath()
+    let opened = unsafe bpf_object__open_mem(file.bytes, Int(file.size), nil)
+    let result = unsafe opened.map { unsafe bpf_object__load($0) } ?? -errno
+    guard let loaded = unsafe opened, result == 0 else {
+      unsafe bpf_object__close(opened)
+      throw .system(SystemError(call: "bpf", errno: -result, subject: "programs of tc"))
+    }
+    unsafe object = loaded
+  }
+
+  deinit { unsafe bpf_object__close(object) }
+
+  private func map<Key, Value>(_ name: String) -> KernelMap<Key, Value> {
+    let found = unsafe bpf_object__find_map_by_name(object, name)
+    precondition(
+      unsafe found != nil && bpf_map__key_size(found) == MemoryLayout<Key>.size
+        && bpf_map__value_size(found) == MemoryLayout<Value>.size, "a map as bpf/ declares it")
+    return KernelMap(descriptor: unsafe bpf_map__fd(found))
+  }
+
+  /// What was counted for a port by each processor; nothing if it cannot be read.
+  func counts(of port: UInt32) -> [cprograms_counts] {
+    let map: KernelMap<UInt32, cprograms_counts> = map("counts")
+    let count = Int(libbpf_num_possible_cpus())
+    guard count > 0 else { return [] }
+    var (key, values) = (port, [cprograms_counts](repeating: cprograms_counts(), count: count))
+    return unsafe bpf_map_lookup_elem(map.descriptor, &key, &values) == 0 ? values : []
+  }
+
+  /// Has a program judge all that arrives at an interface, also after this process has ended.
+  func attach(_ program: Program, to index: Int32, named name: String) throws(HostNetworkError) {
+    let descriptor = unsafe bpf_program__fd(
+      bpf_object__find_program_by_name(object, program.rawValue))
+    let result = ctraffic_attach(index, descriptor)
+    guard result < 0 else { return }
+    throw .system(
+      SystemError(
+        call: "tc filter", errno: -result, subject: name,
+        detail: "it needs sch_ingress and cls_bpf, and priority 7 at its ingress"))
+  }
+
+  /// Whether an interface has one of our programs.
+  static func isAttached(to index: Int32) -> Bool { ctraffic_is_attached(index) == 1 }
+
+  /// Takes it off; one that stays lets all pass once its lease has ended.
+  static func detach(from index: Int32) {
+    _ = silence
+    ctraffic_detach(index)
+  }
+}
+
+/// A map that programs read; valid as long as its `TrafficPrograms` live.
+struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
+  fileprivate let descriptor: Int32
+
+  /// An entry; one that cannot be written is removed, so that no old value holds in its place.
+  subscript(key: Key) -> Value? {
+    get {
+      unsafe withUnsafeTemporaryAllocation(of: Value.self, capacity: 1) { value in
+        unsafe bpf_map_lookup_elem(descriptor, [key], value.baseAddress) == 0 ? value[0] : nil
+      }
+    }
+    nonmutating set {
+      if let newValue, unsafe bpf_map_update_elem(descriptor, [key], [newValue], 0) == 0 { return }
+      unsafe bpf_map_delete_elem(descriptor, [key])
+    }
+  }
+}
+
+extension cprograms_way {
+  /// Takes the outer headers' bytes, as far as they fit.
+  init(outer bytes: [UInt8], lengthMax: Int) {
+    self.init()
+    length_max = UInt16(clamping: lengthMax)
+    unsafe withUnsafeMutableBytes(of: &outer) { unsafe $0.copyBytes(from: bytes.prefix($0.count)) }
+  }
+}

@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Testing
+
+extension RealHosts {
+  /// `datapath = "automatic"`: the kernel carries what the engine has found.
+  @Suite struct FastPathTests {
+    @Test(.timeLimit(.minutes(5))) func everyCarriedFrameIsCountedOnBothHosts() throws {
+      try Self.run(containers: 2) { bed in
+        let (one, near, far) = (bed.containersOfA[0], bed.containersOfA[1], bed.containersOfB[0])
+        try Self.waitUntilCarried(one, far, by: bed.a, bed.b)
+        try Self.waitUntilCarried(one, near, by: bed.a)
+        let before = (try bed.a.carried(), try bed.b.carried())
+        try one.ping(far, count: 50)
+        try one.ping(near, count: 20)
+        #expect(try bed.a.carried() - before.0 == 140)
+        #expect(try bed.b.carried() - before.1 == 100)
+        #expect(try bed.a.statusText().contains("carried by the kernel; with 192.0.2.2"))
+      }
+    }
+
+    /// A wire that cuts large segments, as a card does, and one that hands them on.
+    @Test(.timeLimit(.minutes(5)), arguments: ["off", "on"])
+    func streamsArriveUnchangedInLargeSegments(offloads: String) throws {
+      try Self.run(containers: 2) { bed in
+        for host in [bed.a, bed.b] {
+          try host.namespace.run("ethtool -K eth0 tx \(offloads) tso \(offloads) gso \(offloads)")
+        }
+        let (one, near, far) = (bed.containersOfA[0], bed.containersOfA[1], bed.containersOfB[0])
+        let shown = try one.namespace.run("ethtool -k \(try #require(one.interface))")
+        #expect(shown.contains("tcp-segmentation-offload: on"))
+        for other in [near, far] { try Self.expectCarriedStream(one, other, by: bed.a) }
+        for (number, container) in [one, near, far].enumerated() {
+          container.address = "fd00::\(number + 1)"
+          try container.namespace.ip(
+            "address add \(container.address)/64 dev \(try #require(container.interface)) nodad")
+        }
+        for other in [near, far] { try Self.expectCarriedStream(other, one, by: bed.a) }
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5)), arguments: [true, false])
+    func streamsAreCarriedFromAndToTheKernelsVXLAN(finishesFrames: Bool) throws {
+      try Testbed.runWithKernel(finishesFrames: finishesFrames, datapath: "automatic") {
+        host, _, pair in
+        try Self.expectCarriedStream(pair.0, pair.1, by: host)
+        try Self.expectCarriedStream(pair.1, pair.0, by: host)
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func containersWithTooLargeAnMTUSendSegmentsThatFit() throws {
+      try Self.run(containers: 1) { bed in
+        for one in bed.containers {
+          try one.namespace.ip("link set \(try #require(one.interface)) mtu 1500")
+        }
+        try Self.expectCarriedStream(bed.containersOfA[0], bed.containersOfB[0], by: bed.b)
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func nothingGoesToWhereAStationIsNoMore() throws {
+      try Self.run(containers: 1) { bed in
+        let (one, mac) = (bed.containersOfA[0], "02:00:00:00:00:50")
+        let (before, after, heir) = try (TestContainer(50), TestContainer(50), TestContainer(51))
+        try bed.a.attach(before, mac: mac)
+        try Self.waitUntilCarried(one, before, by: bed.a)
+        try bed.a.detach(before)
+        try bed.a.attach(heir)
+        let carried = try bed.a.carried()
+        _ = try attempt(one.namespace.command(words("ping -c 5 -i 0.01 -W 0.2 10.32.0.50")))
+        #expect(try bed.a.carried() == carried)
+        try bed.b.attach(after, mac: mac)
+        try Self.waitUntilCarried(one, after, by: bed.a, bed.b)
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func eachDatapathTakesOverWhatAKilledDaemonHasLeft() throws {
+      try Self.run(containers: 1) { bed in
+        let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
+        for datapath in ["automatic", "engine", "automatic"] {
+          bed.a.kill()
+          try bed.a.namespace.run("ping -n -q -c 3 -i 0.01 -W 10 192.0.2.2")
+          try bed.a.choose(datapath: datapath)
+          try bed.a.start()
+          try one.pingEventually(far)
+          try Self.expectCarriedStream(one, far, by: bed.b)
+          try Self.expectCarriedStream(far, one, by: bed.b)
+          if datapath == "engine" {
+            #expect(try !bed.a.namespace.interfaces().contains { $0.hasPrefix("weft-near") })
+            #expect(try bed.a.namespace.run("tc filter show dev eth0 ingress") == "")
+          }
+          try Testbed.expectBalance(bed.a)
+        }
+        #expect(bed.a.stop() == 0)
+        #expect(try bed.a.namespace.interfaces() == ["eth0"])
+        #expect(try bed.a.namespace.run("tc filter show dev eth0 ingress") == "")
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func whatSomebodyTakesAwayComesBack() throws {
+      try Self.run(containers: 1) { bed in
+        let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
+        let port = try #require(try bed.a.attachments().first).host_interface
+        let detours = try bed.a.namespace.interfaces().filter { $0.hasPrefix("weft-near") }
+        #expect(detours.count == 2)
+        for damage in ["eth0", port].map({ "tc qdisc del dev \($0) clsact" })
+          + (["weft-gate", "weft-vx4789"] + detours).map({ "ip link del \($0)" })
+        {
+          try bed.a.namespace.run(damage)
+          // A new question for the neighbour needs the engine as well.
+          try one.namespace.ip("neigh flush all")
+          try Self.waitUntilCarried(one, far, by: bed.a, after: damage)
+        }
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func traceSeesFramesThatWereCarried() throws {
+      try Self.run(containers: 1) { bed in
+        let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
+        try Self.waitUntilCarried(one, far, by: bed.a)
+        let trace = try bed.a.startTrace("-n", "20")
+        try bed.a.waitUntilTraced()
+        try one.ping(far, count: 20)
+        #expect(try trace.answer().count { $0.length == 98 } >= 5)
+        try Self.waitUntilCarried(one, far, by: bed.a)
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func meshIsCarriedUntilItsPortIsBlocked() throws {
+      try MeshBed.run { bed in
+        let (one, far) = try Self.join(bed, password: nil)
+        try Self.expectCarriedStream(one, far, by: bed.hosts[1])
+        try bed.dropOnWire(udpPort: 6784)
+        try eventually("sleeve takes over", within: .seconds(60)) {
+          try bed.hosts.allSatisfy { try $0.status().fast_path?.hosts == [] }
+        }
+        try one.pingEventually(far)
+        let stream = try one.transfer(transferLength, to: far, port: 5001)
+        #expect(stream.sent == stream.received)
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func withAPasswordNothingPassesByTheEngine() throws {
+      try MeshBed.run { bed in
+        let (one, far) = try Self.join(bed, password: "a secret of many")
+        try one.ping(far, count: 20)
+        let report = try #require(try bed.hosts[0].status().fast_path)
+        #expect(report.carried == 0 && report.reason.contains("password"))
+      }
+    }
+
+    private static func run(containers: Int, _ test: (Testbed) throws -> Void) throws {
+      try Testbed.run(
+        containers: containers,
+        configure: { for host in [$0.a, $0.b] { try host.choose(datapath: "automatic") } }, test)
+    }
+
+    /// Two hosts of a mesh, with a container each.
+    private static func join(
+      _ bed: MeshBed, password: String?
+    ) throws -> (TestContainer, TestContainer) {
+      for number in [1, 2] {
+        try bed.addHost(
+          number, peers: [3 - number], password: password, datapath: "automatic")
+      }
+      for host in bed.hosts { try host.start() }
+      let pair = (try bed.attach(1, to: bed.hosts[0]), try bed.attach(2, to: bed.hosts[1]))
+      try pair.0.pingEventually(pair.1)
+      return pair
+    }
+
+    /// Until a ping and its answer are both carried on each of these hosts.
+    private static func waitUntilCarried(
+      _ one: TestContainer, _ other: TestContainer, by hosts: TestHost..., after: String = "start"
+    ) throws {
+      try eventually("a ping is carried after \(after)", within: .seconds(30)) {
+        let before = try hosts.map { try $0.carried() }
+        let ping = try attempt(one.namespace.command(words("ping -n -c 1 -W 0.5 \(other.address)")))
+        return try ping.status == 0 && zip(hosts, before).allSatisfy { try $0.carried() >= $1 + 2 }
+      }
+    }
+
+    private static func expectCarriedStream(
+      _ one: TestContainer, _ other: TestContainer, by host: TestHost,
+      sourceLocation: SourceLocation = #_sourceLocation
+    ) throws {
+      try waitUntilCarried(one, other, by: host)
+      let before = try host.carried()
+      let stream = try one.transfer(transferLength, to: other, port: 5001)
+      #expect(stream.sent == stream.received, sourceLocation: sourceLocation)
+      #expect(try host.carried() - before > transferLength / 1500, sourceLocation: sourceLocation)
+    }
+  }
+}
+
+extension TestHost {
+  fileprivate func carried() throws -> UInt64 { try #require(try status().fast_path).carried }
+}

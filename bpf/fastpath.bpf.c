@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
+//
+// The fast path: frames between stations that the engine has found are carried by the kernel, with
+// all their offloads (docs/fast-path.md).
+//
+// Each frame has one judge, the program at the ingress of its port. What that does not carry it
+// sends on the port's detour, a veth pair without offloads whose other end the engine reads. So
+// whatever is in doubt is the engine's, which learns, floods, answers and counts drops.
+
+#include <linux/if_packet.h>
+#include <linux/pkt_cls.h>
+
+#include "segments.h"
+
+#define MAP(name, kind, flags, count, Key, Value)                                                  \
+  struct {                                                                                         \
+    __uint(type, kind);                                                                            \
+    __uint(map_flags, flags);                                                                      \
+    __uint(max_entries, count);                                                                    \
+    __type(key, Key);                                                                              \
+    __type(value, Value);                                                                          \
+  } name SEC(".maps")
+#define HASH(name, ...) MAP(name, BPF_MAP_TYPE_HASH, BPF_F_NO_PREALLOC, __VA_ARGS__)
+
+/// The port of each interface that has one of these programs.
+HASH(interfaces, 2 * CPROGRAMS_PORT_COUNT, __u32, __u32);
+HASH(stations, 131072, __u64, struct cprograms_station);
+HASH(ways, 8192, __u32, struct cprograms_way);
+HASH(sources, 8192, struct cprograms_source_key, struct cprograms_source);
+/// Where outer packets for us arrive; the values mean nothing.
+HASH(addresses, CPROGRAMS_OVERLAY_ADDRESS_COUNT, struct cprograms_overlay_address, __u32);
+MAP(ports, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_port);
+MAP(counts, BPF_MAP_TYPE_PERCPU_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_counts);
+MAP(lease, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_lease);
+
+/// The headers before an inner frame, with IPv4's at a multiple of four.
+struct outer {
+  __u16 unused;
+  __u16 ethernet[7];
+  union {
+    struct iphdr ip;
+    __u16 ip_words[10];
+  };
+  struct udphdr udp;
+  __be32 flags;
+  __be32 network;
+};
+
+enum {
+  /// Of a location.
+  IS_ENDPOINT = 1u << 31,
+  /// Bytes of the longest frame that one packet of IPv4 can hold.
+  INNER_LENGTH_MAX = 65499,
+  /// How long a source stays with the engine after a train, so that its frames keep their order.
+  TRAIN_PAUSE_NANOSECONDS = 1000000000,
+  /// No verdict: the frame is as it was, and is the engine's.
+  NOT_CARRIED = TC_ACT_UNSPEC,
+};
+
+static __always_inline void* find(void* map, __u32 key) { return bpf_map_lookup_elem(map, &key); }
+
+/// The lease, as long as a daemon renews it.
+static __always_inline struct cprograms_lease* valid_lease(void) {
+  struct cprograms_lease* found = find(&lease, 0);
+  return found && bpf_ktime_get_coarse_ns() < found->end ? found : 0;
+}
+
+/// Whether a station is where its frame came from; then it is seen.
+static __always_inline int is_at(__u64 address, __u32 location) {
+  struct cprograms_station* station = bpf_map_lookup_elem(&stations, &address);
+  if (!station || station->location != location)
+    return 0;
+  // Other processors keep the line in their caches as long as nobody writes.
+  if (!station->is_seen)
+    station->is_seen = 1;
+  return 1;
+}
+
+/// Where a station is; nowhere that any map knows if it is not known.
+static __always_inline __u32 location_of(__u64 address) {
+  struct cprograms_station* station = bpf_map_lookup_elem(&stations, &address);
+  return station ? station->location : ~0u;
+}
+
+/// The interface of a port that takes frames of a length; 0 if there is none.
+static __always_inline __u32 interface_for(__u32 number, __u32 length) {
+  struct cprograms_port* port = find(&ports, number);
+  return port && length <= port->length_max ? port->interface : 0;
+}
+
+/// Counts frames at the port they came from and the one they leave by, each with its outer bytes.
+static __always_inline void count(const struct segments* frames, __u32 from, __u32 outer_in,
+                                  __u32 to, __u32 outer_out) {
+  struct cprograms_counts *in = find(&counts, from), *out = find(&counts, to);
+  if (!in || !out)
+    return;
+  in->received_frames += frames->count;
+  in->received_bytes += frames->bytes + frames->count * outer_in;
+  out->sent_frames += frames->count;
+  out->sent_bytes += frames->bytes + frames->count * outer_out;
+}
+
+static __always_inline int miss(struct __sk_buff* buffer, __u32 port) {
+  struct cprograms_counts* of_port = find(&counts, port);
+  if (of_port)
+    of_port->missed += buffer->gso_segs ?: 1;
+  return TC_ACT_SHOT;
+}
+
+/// The sum of an IPv4 header (RFC 1071): 0xffff if its checksum is right.
+static __always_inline __u16 sum_of(const struct outer* outer) {
+  __u32 sum = 0;
+  for (int index = 0; index < 10; index++)
+    sum += outer->ip_words[index];
+  sum = (sum & 0xffff) + (sum >> 16);
+  return sum + (sum >> 16);
+}
+
+/// Hands a frame to the container behind an interface, without a queue in between.
+static __always_inline int deliver(struct __sk_buff* buffer, __u32 interface) {
+  // The interface that it came by took it for somebody else's.
+  bpf_skb_change_type(buffer, PACKET_HOST);
+  buffer->mark = 0;
+  return bpf_redirect_peer(interface, 0);
+}
+
+/// Sends a frame to another host in VXLAN (RFC 7348), as `EncapsulateStage` does.
+static __always_inline int encapsulate(struct __sk_buff* buffer, const struct segments* frames,
+                                       __u32 from, __u32 location, __u32 underlay) {
+  struct cprograms_way* way = find(&ways, location);
+  __u32 interface = interface_for(underlay, frames->longest + CPROGRAMS_OUTER_LENGTH);
+  __u32 length = buffer->len;
+  // The engine has a SYN ask for segments that fit.
+  if (!way || !interface || frames->is_syn || frames->longest > way->length_max ||
+      length > INNER_LENGTH_MAX)
+    return NOT_CARRIED;
+  struct {
+    struct outer outer;
+    __u8 inner[ETH_HLEN];
+  } head;
+  __builtin_memcpy(head.outer.ethernet, way->outer, CPROGRAMS_OUTER_LENGTH);
+  head.outer.ip.tot_len = bpf_htons(bpf_ntohs(head.outer.ip.tot_len) + length);
+  head.outer.ip.check = 0;
+  head.outer.ip.check = ~sum_of(&head.outer);
+  head.outer.udp.len = bpf_htons(bpf_ntohs(head.outer.udp.len) + length);
+  head.outer.udp.source = bpf_htons(0xc000 | bpf_get_hash_recalc(buffer) >> 18);
+  // So the kernel, or the card, knows where to cut a large segment.
+  __u64 tunnel = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
+                 BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH |
+                 BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN);
+  if (bpf_skb_load_bytes(buffer, 0, head.inner, ETH_HLEN) ||
+      bpf_skb_adjust_room(buffer, CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, tunnel))
+    return NOT_CARRIED;
+  if (bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, CPROGRAMS_OUTER_LENGTH + ETH_HLEN, 0))
+    return miss(buffer, from);
+  count(frames, from, 0, underlay, CPROGRAMS_OUTER_LENGTH);
+  return bpf_redirect(interface, 0);
+}
+
+static __always_inline int carry(struct __sk_buff* buffer, __u32 from, __u32 length_max) {
+  struct cprograms_lease* terms = valid_lease();
+  struct segments frames;
+  if (!terms || terms->is_paused || buffer->vlan_present ||
+      measure(buffer, 0, &frames) != SHAPE_KNOWN || frames.longest > length_max ||
+      !is_at(frames.source, from))
+    return NOT_CARRIED;
+  __u32 to = location_of(frames.destination);
+  if (to & IS_ENDPOINT)
+    return encapsulate(buffer, &frames, from, to, terms->underlay);
+  __u32 interface = interface_for(to, frames.longest);
+  if (!interface || to == from)
+    return NOT_CARRIED;
+  count(&frames, from, 0, to, 0);
+  return deliver(buffer, interface);
+}
+
+/// On the host's end of a container's pair: takes everything, also while no daemon runs.
+SEC("tc")
+int weft_station(struct __sk_buff* buffer) {
+  __u32* number = find(&interfaces, buffer->ifindex);
+  struct cprograms_port* port = number ? find(&ports, *number) : 0;
+  if (!number || !port)
+    return TC_ACT_SHOT;
+  int verdict = carry(buffer, *number, port->length_max);
+  return verdict == NOT_CARRIED ? bpf_redirect(port->detour, 0) : verdict;
+}
+
+/// On a detour: what the engine sends leaves by the port's own interface.
+SEC("tc")
+int weft_detour(struct __sk_buff* buffer) {
+  __u32* number = find(&interfaces, buffer->ifindex);
+  struct cprograms_port* port = number ? find(&ports, *number) : 0;
+  return port ? bpf_redirect(port->interface, 0) : TC_ACT_SHOT;
+}
+
+/// Where a packet is opened that `OpenStage` would take and that is for a container; else 0.
+static __always_inline __u32 opener_of(struct __sk_buff* buffer, const struct outer* outer) {
+  struct cprograms_source_key key = {outer->ip.saddr, outer->network, outer->udp.dest, 0};
+  struct cprograms_source* source = bpf_map_lookup_elem(&sources, &key);
+  __u32 length = buffer->len - ETH_HLEN;
+  if (!source || outer->flags != bpf_htonl(0x08000000) || sum_of(outer) != 0xffff ||
+      bpf_ntohs(outer->ip.tot_len) != length)
+    return 0;
+  struct segments frames;
+  enum shape shape = measure(buffer, CPROGRAMS_OUTER_LENGTH, &frames);
+  __u64 now = bpf_ktime_get_coarse_ns();
+  if (shape == SHAPE_TRAIN)
+    source->pause_end = now + TRAIN_PAUSE_NANOSECONDS;
+  if (shape != SHAPE_KNOWN || now < source->pause_end || frames.is_syn ||
+      bpf_ntohs(outer->udp.len) != length - sizeof outer->ip ||
+      !is_at(frames.source, source->location) ||
+      !interface_for(location_of(frames.destination), frames.longest))
+    return 0;
+  return source->opener;
+}
+
+/// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
+///
+/// Packets with options, fragments and the like reach the engine's UDP sockets through the host.
+SEC("tc")
+int weft_outer(struct __sk_buff* buffer) {
+  struct outer outer;
+  if (buffer->protocol != bpf_htons(ETH_P_IP) || buffer->pkt_type != PACKET_HOST ||
+      buffer->vlan_present ||
+      bpf_skb_load_bytes(buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH) ||
+      outer.ip.protocol != IPPROTO_UDP || outer.ip.version != 4 || outer.ip.ihl != 5 ||
+      outer.ip.frag_off & bpf_htons(0x3fff))
+    return TC_ACT_UNSPEC;
+  struct cprograms_overlay_address address = {outer.ip.daddr, outer.udp.dest, 0};
+  struct cprograms_lease* terms = valid_lease();
+  struct cprograms_port* port = terms ? find(&ports, terms->underlay) : 0;
+  if (!terms || !port || port->interface != buffer->ifindex ||
+      !bpf_map_lookup_elem(&addresses, &address))
+    return TC_ACT_UNSPEC;
+  __u32 opener = terms->is_paused || !port->length_max ? 0 : opener_of(buffer, &outer);
+  return opener ? bpf_redirect_peer(opener, 0) : bpf_redirect(port->detour, 0);
+}
+
+/// On the kernel's VXLAN devices, which get only what `weft_outer` has judged.
+SEC("tc")
+int weft_opened(struct __sk_buff* buffer) {
+  struct cprograms_lease* terms = find(&lease, 0);
+  struct segments frames;
+  if (!terms)
+    return TC_ACT_SHOT;
+  if (measure(buffer, 0, &frames) != SHAPE_KNOWN)
+    return miss(buffer, terms->underlay);
+  __u32 to = location_of(frames.destination), interface = interface_for(to, 0);
+  if (!interface)
+    return miss(buffer, terms->underlay);
+  count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
+  return deliver(buffer, interface);
+}
+
+char program_license[] SEC("license") = "Dual BSD/GPL";

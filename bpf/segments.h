@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
+//
+// What a tc program has to know of a frame that may stand for many (GSO, GRO): who sends to whom,
+// and how many frames of which length it becomes. Bytes are copied out, as cards leave headers in
+// pages that a program cannot point into.
+#pragma once
+
+#include "parsing.h"
+
+/// A frame with a packet of IPv4 or IPv6.
+struct segments {
+  /// The stations, as `MACAddress.bits`.
+  __u64 source;
+  __u64 destination;
+  /// Frames that it stands for, all their bytes, and the bytes of the longest.
+  __u32 count;
+  __u32 bytes;
+  __u32 longest;
+  /// Whether it opens a connection of TCP.
+  __u32 is_syn;
+};
+
+/// What `measure` makes of a frame.
+enum shape {
+  /// All of `struct segments` is known.
+  SHAPE_KNOWN,
+  /// Another protocol, or headers that are not followed here.
+  SHAPE_OTHER,
+  /// Several datagrams in one, each with a frame of its own (UDP_SEGMENT, UDP_GRO).
+  SHAPE_TRAIN,
+};
+
+static __always_inline __u64 station_at(const __u16* words) {
+  return (__u64)bpf_ntohs(words[0]) << 32 | (__u64)bpf_ntohs(words[1]) << 16 | bpf_ntohs(words[2]);
+}
+
+/// Reads the frame that begins at `start` and ends with the buffer.
+static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
+                                          struct segments* found) {
+  // Ethernet, and IP up to where both versions name their payload.
+  __u16 words[12];
+  if (bpf_skb_load_bytes(buffer, start, words, sizeof words))
+    return SHAPE_OTHER;
+  const __u8* ip = (const __u8*)&words[7];
+  __u32 length = buffer->len - start, headers, stated, protocol;
+  if (words[6] == bpf_htons(ETH_P_IP)) {
+    headers = ETH_HLEN + (ip[0] & 15) * 4;
+    stated = ETH_HLEN + bpf_ntohs(words[8]);
+    // Only the first fragment has the next header.
+    protocol = words[10] & bpf_htons(0x1fff) ? 0 : ip[9];
+  } else if (words[6] == bpf_htons(ETH_P_IPV6)) {
+    headers = ETH_HLEN + 40;
+    stated = headers + bpf_ntohs(words[9]);
+    protocol = ip[6];
+  } else {
+    return SHAPE_OTHER;
+  }
+  *found = (struct segments){station_at(&words[3]), station_at(words), 1, length, length, 0};
+  __u32 size = buffer->gso_size;
+  if (size && stated != length)
+    return SHAPE_TRAIN;
+  if (protocol == IPPROTO_TCP) {
+    // The data offset and the flags (RFC 9293, section 3.1).
+    __u8 tcp[2];
+    if (bpf_skb_load_bytes(buffer, start + headers + 12, tcp, sizeof tcp))
+      return SHAPE_OTHER;
+    headers += (tcp[0] >> 4) * 4;
+    found->is_syn = tcp[1] & 2;
+  } else if (size) {
+    // What is large and not TCP may be a container's own tunnel, with headers that nobody tells.
+    return SHAPE_OTHER;
+  }
+  if (size && length > headers + size) {
+    found->count = (length - headers + size - 1) / size;
+    found->bytes = length + (found->count - 1) * headers;
+    found->longest = headers + size;
+  }
+  return SHAPE_KNOWN;
+}
