@@ -23,10 +23,16 @@ package final class FastPath: ForwardingEngine {
   /// Whether all frames go through the engine for now, as somebody traces them.
   let isPaused: Atomic<Bool> = Atomic(false)
 
-  /// Loads the programs and tries all that is needed of the kernel; no port is touched yet.
+  /// Loads the programs and tries all that is needed of the kernel.
   package init(beside engine: any ForwardingEngine) throws(HostNetworkError) {
     let programs = try TrafficPrograms()
     let opener = try Opener(programs)
+    // A killed predecessor's filters lead to detours by its numbers of ports, which are given anew.
+    // Ours drops until its port is open.
+    for pair in try AttachmentListing.read().attachments
+    where TrafficPrograms.isAttached(to: pair.hostEndIndex.rawValue) {
+      try? programs.attach(.station, to: pair.hostEndIndex.rawValue, named: "a container's pair")
+    }
     self.engine = engine
     self.programs = programs
     ports = Mutex(CarriedPorts(programs))
@@ -37,7 +43,7 @@ package final class FastPath: ForwardingEngine {
   /// Takes a killed predecessor's filter off the underlay's interface, and its detours away unless
   /// they are `needed` again.
   ///
-  /// Containers' filters stay: they drop what they get, and an XDP program comes before them.
+  /// Containers' filters stay: they let nothing into the host, and XDP comes before them.
   package static func removeLeftovers(underlay: String?, areDetoursNeeded needed: Bool) {
     if let underlay, var netlink = try? NetlinkSocket(),
       let link = try? netlink.link(named: underlay)

@@ -20,6 +20,16 @@ struct Attachment {
     case moved
   }
 
+  /// What is known of the offloads of the container's end.
+  enum OffloadState {
+    /// They suit its port.
+    case fitting
+    /// They are as an earlier daemon has left them.
+    case unknown
+    /// They could not be switched off, and the log says so.
+    case unreachable
+  }
+
   /// Seconds for which a port is not opened again when its MTU changes once more.
   private static let mtuPauseSeconds: UInt64 = 10
 
@@ -27,6 +37,7 @@ struct Attachment {
   let port: PortIndex
   /// Whether the data plane serves it.
   var isOpen = false
+  var offloads: OffloadState = .fitting
   /// Why no frame passes; nil if they do.
   var trouble: String?
   /// Nil as long as it stays.
@@ -52,6 +63,23 @@ struct Attachment {
     guard mtu != servedMTU, seconds >= mtuPauseEnd else { return false }
     mtuPauseEnd = seconds + Attachment.mtuPauseSeconds
     return true
+  }
+
+  /// Switches offloads off that a predecessor may have left, as soon as the engine reads the pair
+  /// itself; a port without an XDP program is on the fast path, which takes them.
+  mutating func finishFrames(_ surroundings: Surroundings) {
+    guard offloads != .fitting, isOpen, surroundings.engine.status(of: port)?.programIdentifier != 0
+    else { return }
+    do {
+      try surroundings.host.change(&interface, .finishFrames)
+      offloads = .fitting
+    } catch {
+      guard offloads == .unknown else { return }
+      offloads = .unreachable
+      let advice = "if only ping works, run `ethtool -K INTERFACE tx off` in the container"
+      surroundings.logger.warning(
+        "container", metadata: metadata.merging(["problem": "\(error); \(advice)"]) { $1 })
+    }
   }
 
   /// Keeps the record true; says what of it cannot be recorded.

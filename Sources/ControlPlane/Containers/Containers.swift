@@ -121,16 +121,8 @@ struct Containers: Part {
     } catch {
       warn(of: attachment, error)
     }
+    attachments[attachment.port]?.offloads = .unknown
     look(at: attachment.port, at: now, &outbox)
-    // A port without an XDP program on the pair is on the fast path, which takes offloads.
-    guard var followed = attachments[attachment.port], followed.isOpen,
-      surroundings.engine.status(of: followed.port)?.programIdentifier != 0
-    else { return }
-    do {
-      try surroundings.host.change(&followed.interface, .finishFrames)
-    } catch {
-      warn(of: followed, error)
-    }
   }
 
   // MARK: Following
@@ -221,6 +213,7 @@ struct Containers: Part {
     attachment.mtu = findings.mtu
     let trouble =
       serve(&attachment, on: presence.hostEnd, at: now, &outbox) ?? findings.trouble ?? unrecorded
+    attachment.finishFrames(surroundings)
     if trouble != attachment.trouble {
       attachment.trouble = trouble
       surroundings.logger.notice(
