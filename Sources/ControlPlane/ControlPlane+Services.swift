@@ -63,7 +63,9 @@ extension ControlPlane {
   }
 
   private func working(_ name: String) throws(ControlPlaneError) -> ServiceReport {
-    if let failure = conductor.firewall?.failure { throw .noFirewall(failure) }
+    if let failure = conductor.firewall?.failure {
+      throw .noFirewall("\(failure). The service is kept until `weft service rm \(name)`")
+    }
     return try service(called: name)
   }
 

@@ -93,7 +93,9 @@ struct AddressDriver: Sendable {
     } else if pool.asker != .node, address != pool.subnet.network {
       // Each host asks for the same gateway and for the same addresses that a network leaves out,
       // and a new manager for all that the last one has. The first keeps them free.
-      try? await patiently { try await service.claim(wanted, for: keeper(pool)) }
+      do {
+        try await patiently { try await service.claim(wanted, for: keeper(pool)) }
+      } catch let error as ServiceError where error.kind == .conflict || pool.asker == .manager {}
     }
     return DockerAnswer.Address(Address: "\(wanted)")
   }
@@ -101,8 +103,11 @@ struct AddressDriver: Sendable {
   /// Who holds an address that was asked for without a container's hardware address.
   private func keeper(_ pool: AddressPool) -> String {
     pool.asker == .manager
-      ? SwarmAddresses.holder(in: pool.subnet, number: random()) : "docker \(pool.subnet)"
+      ? SwarmAddresses.holder(in: pool.subnet, number: random()) : Self.keeper(of: pool.subnet)
   }
+
+  /// Who holds the gateway of a network, and the addresses that it leaves out.
+  static func keeper(of subnet: IPv4Prefix) -> String { "docker \(subnet)" }
 
   /// Takes an address back; Docker may release what it has released already.
   func release(_ request: DockerRequest.Address) async throws {

@@ -190,7 +190,10 @@ package actor DockerWatch {
     links.remove(short)
     _ = try? await service.detach(DetachRequest(netns: links.path(short)))
     // Programs that know Weave Net ask for addresses by a container's identifier.
-    for holder in [links.path(short), known[short]?.identifier].compactMap(\.self) {
+    let named = await service.holders().map(\.holder).filter {
+      $0.hasPrefix(short) && $0.count == 64
+    }
+    for holder in [links.path(short)] + named {
       try await release(nil, of: holder)
     }
     try await record(nil, of: short)

@@ -85,7 +85,11 @@ actor NetworkDriver {
 
   /// A network is gone.
   func forget(_ identifier: String) async throws(ServiceError) {
-    guard networks.removeValue(forKey: identifier) != nil else { return }
+    guard let gone = networks.removeValue(forKey: identifier) else { return }
+    // Docker gives them back only to a weftd that runs at that moment.
+    if !networks.values.contains(where: { $0.subnet == gone.subnet }) {
+      _ = try? await service.release(nil, of: AddressDriver.keeper(of: gone.subnet))
+    }
     try await service.keep(network: nil, as: identifier)
   }
 

@@ -53,6 +53,19 @@ import Testing
     #expect(removed["runtimes"]["weft"]["path"] == .text("g"))
   }
 
+  @Test func whatWasChangedSinceTheInstallationStays() async throws {
+    let path = try file(
+      "daemon.json",
+      #"{"dns":["10.32.0.1","192.0.2.53"],"default-runtime":"gpu","#
+        + #""runtimes":{"weft":{"path":"w","runtimeArgs":["runtime","/s","runc"]}}}"#)
+    _ = try file("daemon.json.by-weft", #"{"dns":"10.32.0.1"}"#)
+    _ = try await CommandTests.run(["env", "--uninstall", "--settings", path])
+    let removed = try JSONValue(file: path)
+    #expect(removed["dns"] == .list([.text("192.0.2.53")]))
+    #expect(removed["default-runtime"] == .text("gpu"))
+    #expect(removed["runtimes"]["weft"]["path"] == .text("runc"))
+  }
+
   @Test func settingsThatCannotBeReadAreLeftAlone() async throws {
     let path = try file("daemon.json", "{“mtu”: 1}")
     let outcome = try await CommandTests.run(["env", "--uninstall", "--settings", path])

@@ -47,6 +47,8 @@ package struct FirewallRules: Equatable, Sendable {
   package var exposures: [Exposure] = []
   /// Ports that lead elsewhere.
   package var redirections: [Redirection] = []
+  /// The bridges of Docker's networks that there are, `br-` and twelve hexadecimal digits.
+  var dockerBridges: [String] = []
 
   /// No rules.
   package init() {}
@@ -74,7 +76,7 @@ extension FirewallRules {
       ("arriving", "nat hook prerouting priority -101", destinations(from: Self.leaving)),
       ("own", "nat hook output priority -101", destinations(from: "")),
       ("sources", "nat hook postrouting priority 99", sources),
-      ("forwarded", "filter hook forward priority 0", Self.forwarded),
+      ("forwarded", "filter hook forward priority 0", forwarded),
       // Who followed one would pass the translation by. The kernel's setting is one for all
       // interfaces together.
       ("redirects", "filter hook output priority 0", ["\(Self.entering) icmp type redirect drop"]),
@@ -86,9 +88,15 @@ extension FirewallRules {
   }
 
   /// Containers on Docker's bridges, as those of other networks are, reach services and no more.
-  private static let forwarded: [String] =
-    ["ct state established,related accept", "ct status dnat accept"]
-    + ["docker0", "docker_gwbridge", "br-*"].map { "iifname \"\($0)\" \(entering) drop" }
+  ///
+  /// The overlay reaches their published ports only. That way bridges are named one by one, as
+  /// the host's uplink may be `br-ex`; libnftables 1.0.6 cannot list a set of patterns.
+  private var forwarded: [String] {
+    let usual = ["docker0", "docker_gwbridge"]
+    let inwards = (usual + ["br-*"]).map { "iifname \"\($0)\" \(Self.entering) drop" }
+    let outwards = (usual + dockerBridges).map { "\(Self.leaving) oifname \"\($0)\" drop" }
+    return ["ct state established,related accept", "ct status dnat accept"] + inwards + outwards
+  }
 
   private func destinations(from overlay: String) -> [String] {
     let own = Self.set(exposures.map(\.prefix.address))

@@ -45,6 +45,8 @@ package final class KernelPacketFilter: PacketFilter {
     queue.async {
       var findings = FirewallFindings()
       do throws(HostNetworkError) {
+        var rules = rules
+        if !rules.isEmpty { rules.dockerBridges = try Self.dockerBridges() }
         findings.wasChanged = try self.write(rules)
         findings.obstacles = try OtherFirewalls().admitOverlay(!rules.isEmpty)
         if !rules.isEmpty { try Self.forward() }
@@ -74,6 +76,13 @@ package final class KernelPacketFilter: PacketFilter {
     // A table that was flushed just now is no pattern for later looks.
     if listing.contains("\"rule\"") { written.withLock { $0 = (rules, listing) } }
     return before?.rules == rules
+  }
+
+  private static func dockerBridges() throws(HostNetworkError) -> [String] {
+    var netlink = try NetlinkSocket()
+    return try netlink.links().map(\.name).sorted().filter {
+      $0.hasPrefix("br-") && $0.dropFirst(3).count(where: \.isHexDigit) == 12
+    }
   }
 
   /// It stays on when the rules go, as others may have come to rely on it.

@@ -9,7 +9,7 @@ import Reports
 ///
 /// Docker has no place for hooks. So it is told to start `weft runtime SOCKET RUNTIME …` in the
 /// place of runc, which adds a `createRuntime` hook to such a container's bundle (OCI runtime
-/// specification 1.0.2) and becomes the real runtime. Other containers never depend on weftd.
+/// specification 1.0.2) and becomes the real runtime. Other containers start without weftd.
 enum ContainerRuntime {
   /// The first argument by which this program is the runtime.
   static let command: String = "runtime"

@@ -61,6 +61,8 @@ struct Environment: ParsableCommand {
     """
 
   private var backup: String { settings + ".before-weft" }
+  /// The file that says which name server is ours; Docker refuses keys that it does not know.
+  private var receipt: String { settings + ".by-weft" }
 
   func run() throws {
     guard let change else { return print(Self.explanation) }
@@ -69,13 +71,25 @@ struct Environment: ParsableCommand {
       let before = try JSONValue(file: settings)
       let after = change == .install ? try installed(before) : try uninstalled(before)
       guard after != before else { return print("\(settings) needs no change") }
-      if before["default-runtime"] != .text(Self.name) { try write(before, to: backup) }
+      if !Self.isInstalled(in: before) { try write(before, to: backup) }
       try write(after, to: settings)
     } catch let error as RequestError {
       StandardError.write("weft: \(error)")
       throw ExitCode.failure
     }
     print("\(settings) is changed; restart Docker: systemctl restart docker")
+    guard change == .install else { return }
+    print("All its containers need weftd for names then, until: weft env --uninstall")
+  }
+
+  private static func isInstalled(in file: JSONValue) -> Bool {
+    file["runtimes"][name]["runtimeArgs"].elements.first == .text(ContainerRuntime.command)
+  }
+
+  /// The name servers without the one that we have added.
+  private func otherServers(in file: JSONValue) throws(RequestError) -> [JSONValue] {
+    let ours = try JSONValue(file: receipt)["dns"]
+    return file["dns"].elements.filter { $0 != ours }
   }
 
   private func installed(_ before: JSONValue) throws -> JSONValue {
@@ -85,7 +99,8 @@ struct Environment: ParsableCommand {
       return try client.expose(ExposeRequest()).addresses.first?.address
     }
     if let server = own.map({ JSONValue.text("\($0)") }) {
-      after["dns"] = .list([server] + before["dns"].elements.filter { $0 != server })
+      after["dns"] = .list([server] + (try otherServers(in: before)).filter { $0 != server })
+      try write(.object(["dns": server]), to: receipt)
     }
     let start: [JSONValue] = [.text(ContainerRuntime.command), .text(daemon.client.socketPath)]
     after["runtimes"][Self.name] = .object([
@@ -98,11 +113,16 @@ struct Environment: ParsableCommand {
 
   /// Containers that were made meanwhile name our runtime, so the name stays, for the real one.
   private func uninstalled(_ before: JSONValue) throws -> JSONValue {
-    guard before["default-runtime"] == .text(Self.name) else { return before }
-    let (first, real) = (try JSONValue(file: backup), try runtime(of: before))
+    guard Self.isInstalled(in: before) else { return before }
+    let real = before["runtimes"][Self.name]["runtimeArgs"].elements.dropFirst(2)
+    let (servers, first) = (try otherServers(in: before), try JSONValue(file: backup))
     var after = before
-    after["dns"] = first["dns"]
-    after["default-runtime"] = first["default-runtime"]
+    after["dns"] = servers.isEmpty ? .null : .list(servers)
+    // Without the backup the default keeps our name, which leads to the same program as at first.
+    if before["default-runtime"] == .text(Self.name), FileManager.default.fileExists(atPath: backup)
+    {
+      after["default-runtime"] = first["default-runtime"]
+    }
     after["runtimes"][Self.name] = .object([
       "path": real.first ?? .text("runc"), "runtimeArgs": .list(Array(real.dropFirst())),
     ])
@@ -114,7 +134,9 @@ struct Environment: ParsableCommand {
     let name = file["default-runtime"].string ?? "runc"
     let entry = file["runtimes"][name]
     if name == "runc" { return [.text(name)] }
-    if name == Self.name { return Array(entry["runtimeArgs"].elements.dropFirst(2)) }
+    if name == Self.name, Self.isInstalled(in: file) {
+      return Array(entry["runtimeArgs"].elements.dropFirst(2))
+    }
     guard entry["path"].string != nil else {
       throw RequestError(
         "Docker's default runtime \(name) is no program like runc",
