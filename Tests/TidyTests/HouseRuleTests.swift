@@ -20,9 +20,10 @@ import Testing
   }
 
   @Test func linesFitInOneHundredColumns() {
+    // A query in a string of JSON cannot be broken.
+    let files = Repository.ownText.filter { $0.path != "configs/grafana.json" }
     expectTidy(
-      Repository.ownText.filter { $0.suffix != "md" && !$0.folders.contains("Fixtures") },
-      SizeRules.columns)
+      files.filter { $0.suffix != "md" && !$0.folders.contains("Fixtures") }, SizeRules.columns)
   }
 
   @Test func unsafeCodeIsInFilesNamedForIt() {
