@@ -75,6 +75,8 @@ extension HostWorld {
       after(.microseconds(random.number(below: 3000))) { world in
         // Whoever dies in the middle of a transaction cannot know whether it came to the disk.
         guard machine.daemon === daemon || world.random.number(below: 2) == 0 else { return }
+        // But it is decided by the time that a successor has the store's lock.
+        guard machine.daemon === daemon || machine.daemon == nil else { return }
         machine.disk.write(changes)
         if machine.daemon === daemon, isAwaited { world.tell(.saved(problem: nil), to: machine) }
       }
