@@ -79,6 +79,19 @@ import Testing
     #expect(settle(&conductor)[number] == "10.32.0.1/12")
   }
 
+  @Test func nobodyHearsOfAVersionBeforeItIsWrittenDown() throws {
+    var conductor = try conductor(try options())
+    for holder in ["one", "other"] { _ = try obtain(for: holder, &conductor) }
+    func says(upon event: Event) -> Bool {
+      var outbox = Outbox()
+      conductor.addresses?.hear(event, at: MeshInstant(nanoseconds: 1), &outbox)
+      while let told = outbox.next() { if case .say = told { return true } }
+      return false
+    }
+    #expect(!says(upon: .stateWanted(Addresses.channel, by: .everybody)))
+    #expect(says(upon: .saved(problem: nil)))
+  }
+
   @Test func containerThatEndedKeepsItsAddressForAWhile() throws {
     var conductor = try conductor(try options())
     #expect(try obtain(for: path, &conductor) == "10.32.0.1/12")

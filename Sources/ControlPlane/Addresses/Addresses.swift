@@ -135,8 +135,9 @@ struct Addresses: Part {
   private mutating func tellState(to audience: GossipAudience, at now: MeshInstant) {
     // It is wanted again soon; what waits for a store that fails is not to grow without end.
     guard ledger.problem == nil else { return }
-    collect()
     let state = allocator.state(at: now.time, wallClock: surroundings.wallClock())
+    // Making the state moves versions on, and nobody may hear of one that a crash could take back.
+    collect()
     ledger.add(.say(state, to: audience))
   }
 
