@@ -14,7 +14,7 @@ public struct TCPSegmentation: Sendable {
 
   /// The frame's own headers, with a tag and all options at most 138 bytes.
   private let header: [138 of UInt8]
-  private let packet: InnerPacket
+  private let layout: SegmentLayout
   private let dataLength: Int
   /// Bytes of data in every piece but the last.
   private let stride: Int
@@ -27,15 +27,16 @@ public struct TCPSegmentation: Sendable {
     guard let open = UnfinishedChecksum(frame, frameLength: frameLength), !open.isUDP else {
       return nil
     }
-    packet = InnerPacket(frame, frameLength: frameLength ?? frame.count)
+    let packet = InnerPacket(frame, frameLength: frameLength ?? frame.count)
     let start = open.covered.lowerBound
     headerLength = start &+ Int(frame[start &+ TCPLayout.dataOffset] >> 4) &* 4
     dataLength = open.covered.upperBound &- headerLength
     stride = packet.room(at: mtu) &- (headerLength &- packet.offset)
     let special = TCPLayout.synchronize | TCPLayout.reset | TCPLayout.urgent
-    guard headerLength >= start &+ TCPLayout.length, headerLength <= frame.count,
+    guard let layout = SegmentLayout(frame, transport: start, isUDP: false),
       frame[start &+ TCPLayout.flags] & special == 0, stride > 0, dataLength > stride
     else { return nil }
+    self.layout = layout
     count = (dataLength &+ stride &- 1) / stride
     var header = [138 of UInt8](repeating: 0)
     for index in 0..<min(headerLength, header.count) { header[index] = frame[index] }
@@ -58,45 +59,8 @@ public struct TCPSegmentation: Sendable {
     precondition(bytes.count >= headerLength, "a segment's headers have room")
     copy(header.span.extracting(first: headerLength), to: &bytes, at: 0)
     let data = payload(of: piece)
-    let start = packet.offset &+ packet.headerLength
-    let segmentLength = headerLength &- start &+ data.count
-    writeLength(segmentLength, of: piece, into: &bytes)
-    let number = bytes.span.loadUInt32(at: start &+ TCPLayout.sequence)
-    bytes.store(
-      number &+ UInt32(truncatingIfNeeded: data.lowerBound &- headerLength),
-      at: start &+ TCPLayout.sequence)
-    var flags = bytes.span[start &+ TCPLayout.flags]
-    if piece > 0 { flags &= ~TCPLayout.windowReduced }
-    if piece < count &- 1 { flags &= ~(TCPLayout.finish | TCPLayout.push) }
-    bytes.store(flags, at: start &+ TCPLayout.flags)
-    let addresses = UnfinishedChecksum.addresses(of: packet)
-    let sum =
-      InternetChecksum.sum(bytes.span.extracting(addresses)) &+ UInt64(IPProtocol.tcp)
-      &+ UInt64(segmentLength)
-    bytes.store(InternetChecksum.fold(sum), at: start &+ TCPLayout.checksum)
-  }
-
-  /// Makes IP's header one of a packet with `segmentLength` bytes.
-  @_lifetime(bytes: copy bytes)
-  private func writeLength(
-    _ segmentLength: Int, of piece: Int, into bytes: inout MutableSpan<UInt8>
-  ) {
-    let offset = packet.offset
-    guard packet.kind != .ipv6 else {
-      bytes.store(
-        UInt16(truncatingIfNeeded: packet.headerLength &- IPv6Layout.length &+ segmentLength),
-        at: offset &+ IPv6Layout.payloadLength)
-      return
-    }
-    bytes.store(
-      UInt16(truncatingIfNeeded: packet.headerLength &+ segmentLength),
-      at: offset &+ IPv4Layout.totalLength)
-    let identification = bytes.span.loadUInt16(at: offset &+ IPv4Layout.identification)
-    bytes.store(
-      identification &+ UInt16(truncatingIfNeeded: piece), at: offset &+ IPv4Layout.identification)
-    bytes.store(UInt16(0), at: offset &+ IPv4Layout.headerChecksum)
-    let header = offset..<(offset &+ packet.headerLength)
-    let sum = InternetChecksum.sum(bytes.span.extracting(header))
-    bytes.store(~InternetChecksum.fold(sum), at: offset &+ IPv4Layout.headerChecksum)
+    layout.cut(
+      &bytes, piece: piece,
+      data: (data.lowerBound &- headerLength)..<(data.upperBound &- headerLength), of: dataLength)
   }
 }

@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Where the headers of a frame with TCP or UDP are, to cut it into segments or to join some.
+///
+/// Offsets are bytes from the frame's start.
+public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
+  /// Where IP's header begins.
+  let network: Int
+  /// Where the header of TCP or UDP begins, and with it what the checksum covers.
+  public let transport: Int
+  /// Where the data begin.
+  public let headerLength: Int
+  /// Whether it is IPv6, and not IPv4.
+  public let isIPv6: Bool
+  /// Whether it is UDP, and not TCP.
+  public let isUDP: Bool
+
+  /// Bytes of all headers at most; they fit the first chunk of any frame.
+  public static var headerLengthMax: Int { 1024 }
+
+  /// Reads a frame of which the kernel says where TCP or UDP begins; nil if that cannot be.
+  public init?(_ frame: Span<UInt8>, transport: Int, isUDP: Bool) {
+    let least = isUDP ? UDPLayout.headerLength : TCPLayout.length
+    guard transport >= 34, transport <= frame.count &- least else { return nil }
+    var network = EthernetHeader.length
+    var type = frame.loadUInt16(at: network &- 2)
+    // Tags of IEEE 802.1Q and 802.1ad.
+    while type == 0x8100 || type == 0x88A8, network &+ 4 < transport {
+      network &+= 4
+      type = frame.loadUInt16(at: network &- 2)
+    }
+    let between = transport &- network
+    let own = isUDP ? least : Int(frame[transport &+ TCPLayout.dataOffset] >> 4) &* 4
+    let isIPv4 =
+      type == 0x0800 && between >= IPv4Layout.minimumLength
+      && between == Int(frame[network] & 15) &* 4
+    guard isIPv4 || type == 0x86DD && between >= IPv6Layout.length, own >= least,
+      transport &+ own <= min(frame.count, Self.headerLengthMax)
+    else { return nil }
+    self.network = network
+    self.transport = transport
+    self.isUDP = isUDP
+    headerLength = transport &+ own
+    isIPv6 = !isIPv4
+  }
+
+  /// Reads a whole frame without tag, options of IP and padding; nil for any other, and if its
+  /// lengths or the checksum of IPv4 are wrong.
+  public init?(plain frame: Span<UInt8>) {
+    let network = EthernetHeader.length
+    guard frame.count > network &+ IPv6Layout.length else { return nil }
+    let (transport, number): (Int, UInt8)
+    switch frame.loadUInt16(at: network &- 2) {
+    case 0x0800:
+      transport = network &+ IPv4Layout.minimumLength
+      number = frame[network &+ IPv4Layout.protocolNumber]
+      guard Int(frame.loadUInt16(at: network &+ IPv4Layout.totalLength)) == frame.count &- network,
+        frame.loadUInt16(at: network &+ IPv4Layout.flagsAndOffset) & ~IPv4Layout.dontFragment == 0,
+        InternetChecksum.fold(InternetChecksum.sum(frame.extracting(network..<transport))) == .max
+      else { return nil }
+    case 0x86DD:
+      transport = network &+ IPv6Layout.length
+      number = frame[network &+ IPv6Layout.nextHeader]
+      let stated = Int(frame.loadUInt16(at: network &+ IPv6Layout.payloadLength))
+      guard stated == frame.count &- transport else { return nil }
+    default: return nil
+    }
+    guard number == IPProtocol.tcp || number == IPProtocol.udp else { return nil }
+    self.init(frame, transport: transport, isUDP: number == IPProtocol.udp)
+    if isUDP, Int(frame.loadUInt16(at: transport &+ UDPLayout.length)) != frame.count &- transport {
+      return nil
+    }
+  }
+
+  /// Where the checksum of TCP or UDP is.
+  public var checksumPlace: Int { transport &+ (isUDP ? UDPLayout.checksum : TCPLayout.checksum) }
+
+  /// The sum of the pseudo-header for so many bytes of data (RFC 9293, section 3.1), not folded.
+  public func pseudoSum(_ frame: Span<UInt8>, dataLength: Int) -> UInt64 {
+    let length = UInt64(headerLength &- transport &+ dataLength)
+    let end = network &+ (isIPv6 ? IPv6Layout.length : IPv4Layout.minimumLength)
+    if isIPv6, transport > end {
+      // A routing header may name the final destination; the sender's unfinished sum has it.
+      let former = frame.loadUInt16(at: network &+ IPv6Layout.payloadLength)
+      return UInt64(frame.loadUInt16(at: checksumPlace))
+        &+ UInt64(~(former &- UInt16(truncatingIfNeeded: transport &- end))) &+ length
+    }
+    let start = network &+ (isIPv6 ? IPv6Layout.source : IPv4Layout.source)
+    return InternetChecksum.sum(frame.extracting(start..<end))
+      &+ UInt64(isUDP ? IPProtocol.udp : IPProtocol.tcp) &+ length
+  }
+
+  /// Makes a copy of a large segment's headers those of its piece number `piece`, which has the
+  /// bytes `data` of `dataLength`; the checksum is left unfinished.
+  @_lifetime(bytes: copy bytes)
+  public func cut(
+    _ bytes: inout MutableSpan<UInt8>, piece: Int, data: Range<Int>, of dataLength: Int
+  ) {
+    if !isIPv6 {
+      let place = network &+ IPv4Layout.identification
+      let identification = bytes.span.loadUInt16(at: place)
+      bytes.store(identification &+ UInt16(truncatingIfNeeded: piece), at: place)
+    }
+    resize(&bytes, dataLength: data.count)
+    guard !isUDP else { return }
+    let number = bytes.span.loadUInt32(at: transport &+ TCPLayout.sequence)
+    bytes.store(
+      number &+ UInt32(truncatingIfNeeded: data.lowerBound), at: transport &+ TCPLayout.sequence)
+    var flags = bytes.span[transport &+ TCPLayout.flags]
+    if piece > 0 { flags &= ~TCPLayout.windowReduced }
+    if data.upperBound < dataLength { flags &= ~(TCPLayout.finish | TCPLayout.push) }
+    bytes.store(flags, at: transport &+ TCPLayout.flags)
+  }
+
+  /// Makes the headers those of so many bytes of data; the checksum is left unfinished.
+  @_lifetime(bytes: copy bytes)
+  func resize(_ bytes: inout MutableSpan<UInt8>, dataLength: Int) {
+    let pseudo = pseudoSum(bytes.span, dataLength: dataLength)
+    bytes.store(InternetChecksum.fold(pseudo), at: checksumPlace)
+    let end = headerLength &+ dataLength
+    if isUDP {
+      bytes.store(UInt16(truncatingIfNeeded: end &- transport), at: transport &+ UDPLayout.length)
+    }
+    guard !isIPv6 else {
+      let length = UInt16(truncatingIfNeeded: end &- network &- IPv6Layout.length)
+      return bytes.store(length, at: network &+ IPv6Layout.payloadLength)
+    }
+    bytes.store(UInt16(truncatingIfNeeded: end &- network), at: network &+ IPv4Layout.totalLength)
+    bytes.store(UInt16(0), at: network &+ IPv4Layout.headerChecksum)
+    let sum = InternetChecksum.sum(bytes.span.extracting(network..<transport))
+    bytes.store(~InternetChecksum.fold(sum), at: network &+ IPv4Layout.headerChecksum)
+  }
+}
