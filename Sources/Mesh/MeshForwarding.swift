@@ -62,6 +62,8 @@ public struct MeshForwarding: Sendable, Equatable {
     public var sleeve: Link?
     /// What carries frames now; nil: the connection is not established.
     public var chosen: OverlayKind?
+    /// Whether it is a host of Weft whose ports take no large segments.
+    public var isFrameByFrame: Bool
 
     /// Whether frames can be sent to it.
     public var isEstablished: Bool { chosen != nil }
@@ -69,7 +71,7 @@ public struct MeshForwarding: Sendable, Equatable {
     /// Describes a neighbour.
     public init(
       name: PeerName, connectionUID: UInt64, local: SocketAddress, isSealed: Bool,
-      fastdp: Link?, sleeve: Link?, chosen: OverlayKind?
+      fastdp: Link?, sleeve: Link?, chosen: OverlayKind?, isFrameByFrame: Bool = false
     ) {
       self.name = name
       self.connectionUID = connectionUID
@@ -78,6 +80,7 @@ public struct MeshForwarding: Sendable, Equatable {
       self.fastdp = fastdp
       self.sleeve = sleeve
       self.chosen = chosen
+      self.isFrameByFrame = isFrameByFrame
     }
   }
 

@@ -59,6 +59,7 @@ extension MeshMachine {
       shortID: topology.own.shortID, isTrusting: isTrusting,
       overlays: OverlayKind.allCases.filter(options.overlays.contains).map(\.rawValue),
       extensions: options.isLively ? [FeatureWord.lively] : [])
+    if options.hasSegments { features.extensions.append(FeatureWord.segments) }
     if options.passwords != nil {
       features.suites = options.suites.isEmpty ? nil : options.suites.map(\.name)
       features.canReauthenticate = true

@@ -82,10 +82,12 @@ extension MeshMachine {
         return nil
       }
       let overlay = peering.overlay
+      let words = peering.features.extensions
       return MeshForwarding.Neighbour(
         name: name, connectionUID: peering.uid, local: connection.local,
         isSealed: overlay.key != nil, fastdp: overlay.fastdpLink,
-        sleeve: overlay.sleeveLink, chosen: overlay.chosen)
+        sleeve: overlay.sleeveLink, chosen: overlay.chosen,
+        isFrameByFrame: !words.isEmpty && !words.contains(FeatureWord.segments))
     }
   }
 
