@@ -4,13 +4,13 @@
 // all their offloads (docs/fast-path.md).
 //
 // Each frame has one judge, the program at the ingress of its port. What that does not carry it
-// sends on the port's detour, a veth pair without offloads whose other end the engine reads. So
+// sends on the detour, an interface that the engine reads, marked with the port's number. So
 // whatever is in doubt is the engine's, which learns, floods, answers and counts drops.
 
 #include <linux/if_packet.h>
 #include <linux/pkt_cls.h>
 
-#include "segments.h"
+#include "isolation.h"
 
 #define MAP(name, kind, flags, count, Key, Value)                                                  \
   struct {                                                                                         \
@@ -23,12 +23,16 @@
 #define HASH(name, ...) MAP(name, BPF_MAP_TYPE_HASH, BPF_F_NO_PREALLOC, __VA_ARGS__)
 
 /// The port of each interface that has one of these programs.
-HASH(interfaces, 2 * CPROGRAMS_PORT_COUNT, __u32, __u32);
+HASH(interfaces, CPROGRAMS_PORT_COUNT, __u32, __u32);
 HASH(stations, 131072, __u64, struct cprograms_station);
 HASH(ways, 8192, __u32, struct cprograms_way);
 HASH(sources, 8192, struct cprograms_source_key, struct cprograms_source);
 /// Where outer packets for us arrive; the values mean nothing.
 HASH(addresses, CPROGRAMS_OVERLAY_ADDRESS_COUNT, struct cprograms_overlay_address, __u32);
+HASH(associations, CPROGRAMS_SECURITY_ASSOCIATION_COUNT, struct cprograms_security_association,
+     __u32);
+MAP(guards, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_guard);
+MAP(guard_terms, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_guard_terms);
 MAP(ports, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_port);
 MAP(counts, BPF_MAP_TYPE_PERCPU_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_counts);
 MAP(lease, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_lease);
@@ -41,7 +45,11 @@ struct outer {
     struct iphdr ip;
     __u16 ip_words[10];
   };
-  struct udphdr udp;
+  union {
+    struct udphdr udp;
+    /// The SPI of ESP.
+    __be32 security;
+  };
   __be32 flags;
   __be32 network;
 };
@@ -51,8 +59,8 @@ enum {
   IS_ENDPOINT = 1u << 31,
   /// Bytes of the longest frame that one packet of IPv4 can hold.
   INNER_LENGTH_MAX = 65499,
-  /// How long a source stays with the engine after a train, so that its frames keep their order.
-  TRAIN_PAUSE_NANOSECONDS = 1000000000,
+  /// How long a source stays on a way that one packet needed, so that its frames keep their order.
+  ORDER_NANOSECONDS = 1000000000,
   /// No verdict: the frame is as it was, and is the engine's.
   NOT_CARRIED = TC_ACT_UNSPEC,
 };
@@ -60,9 +68,9 @@ enum {
 static __always_inline void* find(void* map, __u32 key) { return bpf_map_lookup_elem(map, &key); }
 
 /// The lease, as long as a daemon renews it.
-static __always_inline struct cprograms_lease* valid_lease(void) {
+static __always_inline struct cprograms_lease* valid_lease(__u64 now) {
   struct cprograms_lease* found = find(&lease, 0);
-  return found && bpf_ktime_get_coarse_ns() < found->end ? found : 0;
+  return found && now < found->end ? found : 0;
 }
 
 /// Whether a station is where its frame came from; then it is seen.
@@ -86,6 +94,20 @@ static __always_inline __u32 location_of(__u64 address) {
 static __always_inline __u32 interface_for(__u32 number, __u32 length) {
   struct cprograms_port* port = find(&ports, number);
   return port && length <= port->length_max ? port->interface : 0;
+}
+
+/// The same for a container, which also has to be allowed these frames.
+static __always_inline __u32 container_for(__u32 number, const struct segments* frames) {
+  return may_receive(find(&guards, number), find(&guard_terms, 0), frames)
+             ? interface_for(number, frames->longest)
+             : 0;
+}
+
+/// Hands a frame of a port to the engine; the mark is `PortIndex.mark`.
+static __always_inline int take_detour(struct __sk_buff* buffer, __u32 port) {
+  struct cprograms_lease* terms = find(&lease, 0);
+  buffer->mark = port + 1;
+  return terms ? bpf_redirect(terms->detour, 0) : TC_ACT_SHOT;
 }
 
 /// Counts frames at the port they came from and the one they leave by, each with its outer bytes.
@@ -158,16 +180,16 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
 }
 
 static __always_inline int carry(struct __sk_buff* buffer, __u32 from, __u32 length_max) {
-  struct cprograms_lease* terms = valid_lease();
+  struct cprograms_lease* terms = valid_lease(bpf_ktime_get_coarse_ns());
   struct segments frames;
   if (!terms || terms->is_paused || buffer->vlan_present ||
       measure(buffer, 0, &frames) != SHAPE_KNOWN || frames.longest > length_max ||
-      !is_at(frames.source, from))
+      !may_send(find(&guards, from), find(&guard_terms, 0), &frames) || !is_at(frames.source, from))
     return NOT_CARRIED;
   __u32 to = location_of(frames.destination);
   if (to & IS_ENDPOINT)
     return encapsulate(buffer, &frames, from, to, terms->underlay);
-  __u32 interface = interface_for(to, frames.longest);
+  __u32 interface = container_for(to, &frames);
   if (!interface || to == from)
     return NOT_CARRIED;
   count(&frames, from, 0, to, 0);
@@ -182,36 +204,52 @@ int weft_station(struct __sk_buff* buffer) {
   if (!number || !port)
     return TC_ACT_SHOT;
   int verdict = carry(buffer, *number, port->length_max);
-  return verdict == NOT_CARRIED ? bpf_redirect(port->detour, 0) : verdict;
+  return verdict == NOT_CARRIED ? take_detour(buffer, *number) : verdict;
 }
 
-/// On a detour: what the engine sends leaves by the port's own interface.
+/// At the end of the detour, when the engine has seen a frame.
 SEC("tc")
-int weft_detour(struct __sk_buff* buffer) {
-  __u32* number = find(&interfaces, buffer->ifindex);
-  struct cprograms_port* port = number ? find(&ports, *number) : 0;
-  return port ? bpf_redirect(port->interface, 0) : TC_ACT_SHOT;
+int weft_detour(struct __sk_buff* buffer) { return TC_ACT_STOLEN; }
+
+/// Takes the outer headers off a segment of TCP, and has it joined with those that follow.
+static __always_inline int join(struct __sk_buff* buffer, const struct cprograms_lease* terms) {
+  __u8 inner[ETH_HLEN];
+  if (bpf_skb_load_bytes(buffer, CPROGRAMS_OUTER_LENGTH, inner, ETH_HLEN) ||
+      bpf_skb_adjust_room(buffer, -CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, 0) ||
+      bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0))
+    return miss(buffer, terms->underlay);
+  // Or the engine would take it as well.
+  buffer->mark = 0;
+  return bpf_redirect(terms->joiner, 0);
 }
 
-/// Where a packet is opened that `OpenStage` would take and that is for a container; else 0.
-static __always_inline __u32 opener_of(struct __sk_buff* buffer, const struct outer* outer) {
+/// Carries a packet that `OpenStage` would take and that is for a container.
+static __always_inline int open_outer(struct __sk_buff* buffer, const struct outer* outer,
+                                      const struct cprograms_lease* terms, __u64 now) {
   struct cprograms_source_key key = {outer->ip.saddr, outer->network, outer->udp.dest, 0};
   struct cprograms_source* source = bpf_map_lookup_elem(&sources, &key);
   __u32 length = buffer->len - ETH_HLEN;
   if (!source || outer->flags != bpf_htonl(0x08000000) || sum_of(outer) != 0xffff ||
       bpf_ntohs(outer->ip.tot_len) != length)
-    return 0;
+    return NOT_CARRIED;
   struct segments frames;
   enum shape shape = measure(buffer, CPROGRAMS_OUTER_LENGTH, &frames);
-  __u64 now = bpf_ktime_get_coarse_ns();
   if (shape == SHAPE_TRAIN)
-    source->pause_end = now + TRAIN_PAUSE_NANOSECONDS;
+    source->pause_end = now + ORDER_NANOSECONDS;
   if (shape != SHAPE_KNOWN || now < source->pause_end || frames.is_syn ||
       bpf_ntohs(outer->udp.len) != length - sizeof outer->ip ||
       !is_at(frames.source, source->location) ||
-      !interface_for(location_of(frames.destination), frames.longest))
-    return 0;
-  return source->opener;
+      !container_for(location_of(frames.destination), &frames))
+    return NOT_CARRIED;
+  struct cprograms_counts* of_underlay = find(&counts, terms->underlay);
+  if (of_underlay)
+    of_underlay->gated += frames.count;
+  // Only the kernel's VXLAN opens a large segment, and nothing of its stream is to overtake it.
+  if (buffer->gso_size)
+    source->large_end = now + ORDER_NANOSECONDS;
+  if (frames.protocol == IPPROTO_TCP && now >= source->large_end)
+    return join(buffer, terms);
+  return bpf_redirect_peer(source->opener, 0);
 }
 
 /// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
@@ -223,20 +261,29 @@ int weft_outer(struct __sk_buff* buffer) {
   if (buffer->protocol != bpf_htons(ETH_P_IP) || buffer->pkt_type != PACKET_HOST ||
       buffer->vlan_present ||
       bpf_skb_load_bytes(buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH) ||
-      outer.ip.protocol != IPPROTO_UDP || outer.ip.version != 4 || outer.ip.ihl != 5 ||
-      outer.ip.frag_off & bpf_htons(0x3fff))
+      (outer.ip.protocol != IPPROTO_UDP && outer.ip.protocol != IPPROTO_ESP) ||
+      outer.ip.version != 4 || outer.ip.ihl != 5 || outer.ip.frag_off & bpf_htons(0x3fff))
     return TC_ACT_UNSPEC;
   struct cprograms_overlay_address address = {outer.ip.daddr, outer.udp.dest, 0};
-  struct cprograms_lease* terms = valid_lease();
+  __u64 now = bpf_ktime_get_coarse_ns();
+  struct cprograms_lease* terms = valid_lease(now);
   struct cprograms_port* port = terms ? find(&ports, terms->underlay) : 0;
-  if (!terms || !port || port->interface != buffer->ifindex ||
-      !bpf_map_lookup_elem(&addresses, &address))
+  if (!terms || !port || port->interface != buffer->ifindex)
     return TC_ACT_UNSPEC;
-  __u32 opener = terms->is_paused || !port->length_max ? 0 : opener_of(buffer, &outer);
-  return opener ? bpf_redirect_peer(opener, 0) : bpf_redirect(port->detour, 0);
+  if (outer.ip.protocol == IPPROTO_ESP) {
+    struct cprograms_security_association association = {outer.ip.daddr, outer.security};
+    return bpf_map_lookup_elem(&associations, &association) ? take_detour(buffer, terms->underlay)
+                                                            : TC_ACT_UNSPEC;
+  }
+  if (!bpf_map_lookup_elem(&addresses, &address))
+    return TC_ACT_UNSPEC;
+  int verdict =
+      terms->is_paused || !port->length_max ? NOT_CARRIED : open_outer(buffer, &outer, terms, now);
+  return verdict == NOT_CARRIED ? take_detour(buffer, terms->underlay) : verdict;
 }
 
-/// On the kernel's VXLAN devices, which get only what `weft_outer` has judged.
+/// On the kernel's VXLAN devices and behind the joiner, which get only what `weft_outer` has
+/// judged.
 SEC("tc")
 int weft_opened(struct __sk_buff* buffer) {
   struct cprograms_lease* terms = find(&lease, 0);
@@ -245,7 +292,7 @@ int weft_opened(struct __sk_buff* buffer) {
     return TC_ACT_SHOT;
   if (measure(buffer, 0, &frames) != SHAPE_KNOWN)
     return miss(buffer, terms->underlay);
-  __u32 to = location_of(frames.destination), interface = interface_for(to, 0);
+  __u32 to = location_of(frames.destination), interface = container_for(to, &frames);
   if (!interface)
     return miss(buffer, terms->underlay);
   count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);

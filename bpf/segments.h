@@ -18,6 +18,11 @@ struct segments {
   __u32 longest;
   /// Whether it opens a connection of TCP.
   __u32 is_syn;
+  /// Whether it is IPv6, and what follows IP's header.
+  __u16 is_ipv6;
+  __u16 protocol;
+  /// The source address, of IPv6 its first half, in the machine's byte order.
+  __u64 sender;
 };
 
 /// What `measure` makes of a frame.
@@ -37,8 +42,8 @@ static __always_inline __u64 station_at(const __u16* words) {
 /// Reads the frame that begins at `start` and ends with the buffer.
 static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
                                           struct segments* found) {
-  // Ethernet, and IP up to where both versions name their payload.
-  __u16 words[12];
+  // Ethernet, and IP up to the source address of one version and half that of the other.
+  __u16 words[15];
   if (bpf_skb_load_bytes(buffer, start, words, sizeof words))
     return SHAPE_OTHER;
   const __u8* ip = (const __u8*)&words[7];
@@ -56,6 +61,11 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
     return SHAPE_OTHER;
   }
   *found = (struct segments){station_at(&words[3]), station_at(words), 1, length, length, 0};
+  found->is_ipv6 = words[6] == bpf_htons(ETH_P_IPV6);
+  found->protocol = protocol;
+  found->sender = station_at(&words[11]) << 16 | bpf_ntohs(words[14]);
+  if (!found->is_ipv6)
+    found->sender &= 0xffffffff;
   __u32 size = buffer->gso_size;
   if (size && stated != length)
     return SHAPE_TRAIN;

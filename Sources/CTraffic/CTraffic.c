@@ -3,6 +3,10 @@
 #include "CTraffic.h"
 
 #include <errno.h>
+#include <linux/pkt_sched.h>
+#include <linux/rtnetlink.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 // Our place among the filters: the handle says "weft". Early, and yet not where others put theirs.
 #define PLACE .handle = 0x77656674, .priority = 7
@@ -15,7 +19,7 @@ int ctraffic_attach(int interface, int program) {
   if (error && error != -EEXIST)
     return error;
   LIBBPF_OPTS(bpf_tc_opts, filter, PLACE, .prog_fd = program, .flags = BPF_TC_F_REPLACE);
-  return bpf_tc_attach(&hook, &filter);
+  return bpf_tc_attach(&hook, &filter) ?: !error;
 }
 
 int ctraffic_is_attached(int interface) {
@@ -28,6 +32,30 @@ int ctraffic_detach(int interface) {
   HOOK(hook, interface);
   LIBBPF_OPTS(bpf_tc_opts, filter, PLACE);
   return ctraffic_is_attached(interface) ? bpf_tc_detach(&hook, &filter) : 0;
+}
+
+/// Whether one side of a hook is known to have no filter: the list of them ends at once.
+static bool is_idle(int interface, __u32 side) {
+  struct {
+    struct nlmsghdr header;
+    struct tcmsg filter;
+  } message = {{sizeof message, RTM_GETTFILTER, NLM_F_REQUEST | NLM_F_DUMP},
+               {.tcm_ifindex = interface, .tcm_parent = TC_H_MAKE(TC_H_CLSACT, side)}};
+  int descriptor = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
+  if (descriptor < 0)
+    return false;
+  if (send(descriptor, &message, sizeof message, 0) > 0)
+    recv(descriptor, &message, sizeof message, MSG_DONTWAIT);
+  close(descriptor);
+  return message.header.nlmsg_type == NLMSG_DONE;
+}
+
+int ctraffic_remove_idle_hook(int interface) {
+  HOOK(hook, interface);
+  hook.attach_point |= BPF_TC_EGRESS;
+  return is_idle(interface, TC_H_MIN_INGRESS) && is_idle(interface, TC_H_MIN_EGRESS)
+             ? bpf_tc_hook_destroy(&hook)
+             : 0;
 }
 
 void ctraffic_silence(void) { libbpf_set_print(NULL); }

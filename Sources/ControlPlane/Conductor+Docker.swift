@@ -18,9 +18,7 @@ extension Conductor {
       throw .alreadyAttached("\(own.address) is in use: this host has it itself, on weft0")
     }
     let preparation = try containers.prepare(request, for: endpoint)
-    var outbox = Outbox()
-    _ = try containers.finish(preparation, &outbox)
-    pass(&outbox)
+    _ = try finish(preparation, for: request)
   }
 
   /// Deletes the interface of an endpoint, wherever it is; nothing happens if it is gone.

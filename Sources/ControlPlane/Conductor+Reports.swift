@@ -46,7 +46,14 @@ extension Conductor {
 
   /// Every attachment, by host interface in order of attaching.
   func attachmentReports() -> [AttachmentReport] {
-    containers.ports.compactMap(containers.report(of:))
+    containers.ports.compactMap { attachmentReport(of: $0) }
+  }
+
+  /// The attachment at a port; nil if there is none.
+  func attachmentReport(of port: PortIndex) -> AttachmentReport? {
+    var report = containers.report(of: port)
+    report?.isolated = isolation.isIsolated(port)
+    return report
   }
 
   /// Where every known station is.
@@ -70,7 +77,20 @@ extension Conductor {
 
   /// What people see of the mesh; nil if there is none.
   func meshReport() -> MeshReport? {
-    peers?.report(at: surroundings.clock(), isKnown: { tables.knows($0) })
+    guard var report = peers?.report(at: surroundings.clock(), isKnown: { tables.knows($0) }) else {
+      return nil
+    }
+    guard surroundings.engine.status(of: .underlay)?.mode == .segments else { return report }
+    let obstacle = surroundings.engine.kernelTable?.obstacle
+    for (place, connection) in report.connections.enumerated() where connection.underlay == "xdp" {
+      let hasWay = connection.peer.map { tables.hasKernelWay(to: $0) } ?? false
+      let reason =
+        obstacle
+        ?? (hasWay ? nil : "the kernel carries only VXLAN in clear, of hosts with a fast path")
+      report.connections[place].underlay = reason == nil ? "kernel" : "segments"
+      report.connections[place].underlayReason = reason ?? ""
+    }
+    return report
   }
 
   /// The names of what records of a trace know by number.

@@ -29,6 +29,13 @@ extension Conductor {
     try checkAllocated(allocated, for: valid, in: namespace)
     try containers.all.check(valid, in: namespace)
     let known = containers.all.port(in: namespace, interface: valid.interface)
+    if let known, let wanted = valid.isIsolated,
+      wanted != containers.all[known]?.interface.record.isIsolated,
+      wanted != isolation.isIsolated(known)
+    {
+      throw .alreadyAttached("the container is attached with another isolation; detach it first")
+    }
+    if !allocated.isEmpty { valid.isIsolated = valid.isIsolated ?? true }
     let present = known.flatMap { containers.report(of: $0)?.addresses } ?? []
     valid.addresses.removeAll { allocated.contains($0) && present.contains($0) }
     if let known, valid.addresses.isEmpty { return try attached(known) }
@@ -43,6 +50,8 @@ extension Conductor {
       try checkAnswers(to: ask(addresses), except: containers.report(of: port)?.mac)
       try containers.add(valid.addresses, at: port, &outbox)
       pass(&outbox)
+      // Only now may it speak for them; who is not told asks in time.
+      try? containers.announce(port)
       return try attached(port)
     }
     let question = ask(addresses)
@@ -55,8 +64,7 @@ extension Conductor {
       containers.discard(preparation)
       throw error
     }
-    let port = try containers.finish(preparation, &outbox)
-    pass(&outbox)
+    let port = try finish(preparation, for: valid)
     do throws(ControlPlaneError) {
       try containers.announce(port)
     } catch {
@@ -65,6 +73,21 @@ extension Conductor {
       throw error
     }
     return try attached(port)
+  }
+
+  /// Brings a prepared container onto the switch; what it may send is published before.
+  mutating func finish(
+    _ preparation: ContainerMaker.Preparation, for request: AttachRequest.Validated
+  ) throws(ControlPlaneError) -> PortIndex {
+    let occupant = Isolation.Occupant(
+      mac: preparation.mac, addresses: request.addresses, isIsolated: request.isIsolated)
+    pass(.occupant(preparation.port, occupant))
+    var outbox = Outbox()
+    defer { pass(&outbox) }
+    do throws(ControlPlaneError) { return try containers.finish(preparation, &outbox) } catch {
+      outbox.tell(.occupant(preparation.port, nil))
+      throw error
+    }
   }
 
   /// Throws if an address was found for a container that this host itself uses: another one will
@@ -84,7 +107,7 @@ extension Conductor {
   }
 
   private func attached(_ port: PortIndex) throws(ControlPlaneError) -> AttachmentReport {
-    guard let report = containers.report(of: port) else {
+    guard let report = attachmentReport(of: port) else {
       throw .notAttached("the container, which went away meanwhile,")
     }
     return report

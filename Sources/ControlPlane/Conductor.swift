@@ -50,6 +50,7 @@ struct Conductor: ~Copyable {
   var underlay: Underlay
   var hostPort: HostPort
   var containers: Containers
+  var isolation: Isolation
   var endpoints: Endpoints
   /// Nil without a mesh in the configuration.
   var peers: Peers?
@@ -71,6 +72,7 @@ struct Conductor: ~Copyable {
     underlay = Underlay(options, surroundings)
     hostPort = HostPort(options, random: random, surroundings)
     containers = Containers(options, random: random, surroundings)
+    isolation = Isolation(options)
     endpoints = Endpoints(surroundings)
     if let allocation = options.allocation, allocation.obstacle == nil, let mesh = options.mesh,
       let name = mesh.name
@@ -95,6 +97,7 @@ struct Conductor: ~Copyable {
     underlay.hear(event, at: now, &outbox)
     hostPort.hear(event, at: now, &outbox)
     containers.hear(event, at: now, &outbox)
+    isolation.hear(event, at: now, &outbox)
     endpoints.hear(event, at: now, &outbox)
     peers?.hear(event, at: now, &outbox)
     addresses?.hear(event, at: now, &outbox)
@@ -169,7 +172,7 @@ struct Conductor: ~Copyable {
     if hostPort.wasReused { firewall?.takeOver() }
     try underlay.begin(on: found, at: now, &outbox)
     pass(&outbox)
-    containers.takeOver(at: now, &outbox)
+    containers.takeOver(&outbox)
     outbox.tell(.configured(options))
     pass(&outbox)
     guard !tables.isShortOfEndpoints else { throw .tablesFull }

@@ -18,7 +18,7 @@ package import Transport
 // workers, the kernel's news and the mesh's messages arrive there one after the other. Each becomes
 // an `Event`, which the parts of the control plane hear in one fixed order (`Conductor`). Each part
 // is a value with private state in a folder of its own: `Underlay/`, `Containers/`, `Peers/`,
-// `Addresses/`, `Names/`, `Firewall/`, and `Tables/`, which alone writes the forwarding model.
+// `Isolation/`, `Addresses/`, `Names/`, `Firewall/`, and `Tables/`, which alone writes the model.
 // The host's network is asked through `Host`, the data plane through `ForwardingEngine`; who makes
 // the control plane hands both in. What the API says about all of it is in the module `Reports`.
 

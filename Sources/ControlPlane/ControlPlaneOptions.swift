@@ -39,6 +39,10 @@ extension ControlPlane {
     package var names: NameOptions?
     /// Whether the host's packet filter gets rules of ours.
     package var hasFirewall: Bool = false
+    /// Whether the kernel carries what it can, if the engine has a table for it.
+    package var isKernelCarrying: Bool = true
+    /// Which containers are isolated, and how.
+    package var isolation: IsolationOptions = IsolationOptions()
 
     package init(
       hostName: String, underlay: String?, underlayMode: UnderlayMode = .automatic,

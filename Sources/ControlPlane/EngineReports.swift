@@ -12,6 +12,7 @@ extension ProgramMode {
       case .native: .native
       case .generic: .generic
       case .sockets: .sockets
+      case .segments: .segments
       }
   }
 }

@@ -83,6 +83,15 @@ enum Event {
   /// The segment is to be asked who has these addresses.
   case askFor([IPv4Address])
 
+  // MARK: For isolation, and from it
+
+  /// Who is behind a port, or with nil nobody; told before a frame of theirs can pass.
+  case occupant(PortIndex, Isolation.Occupant?)
+  /// All that changes the rules at present has been heard.
+  case isolationDue
+  /// These ports are isolated, and no others.
+  case isolation(IsolationRules)
+
   // MARK: From endpoints and peers
 
   /// These are all the hosts that somebody wants to reach.

@@ -145,14 +145,19 @@ extension Engine {
     }
     start(slot, of: host, request, socket, sends: queue < request.sendingQueueCount)
     let open = OpenPort.Queue(number: queue, worker: worker, slot: slot, socket: .packet(socket))
+    return try start(open)
+  }
+
+  /// Has a queue's worker serve its slot, which is filled.
+  func start(_ queue: OpenPort.Queue) throws(EngineFailure) -> OpenPort.Queue {
     do {
-      try host.command(WorkerCommand(.startQueue, slot: slot))
+      try hosts[queue.worker].command(WorkerCommand(.startQueue, slot: queue.slot))
     } catch {
       // The worker may still come to the command.
-      abandoned.withLock { $0.append(open) }
+      abandoned.withLock { $0.append(queue) }
       throw error
     }
-    return open
+    return queue
   }
 
   /// Opens the socket of one queue: without copying where the underlay's driver can, otherwise as
@@ -219,8 +224,7 @@ extension Engine {
       fillTarget: UInt32(firstFill(request, of: host)))
     options.isMultiPiece = socket.isMultiPiece
     options.sends = sends
-    let counters = host.ends.portCounters(slot: slot)
-    for counter in PortCounter.allCases { counters.set(0, at: counter.rawValue) }
+    let counters = host.freshCounters(of: slot)
     host.ends.ports.fill(
       slot, with: PortQueue(options, rings: socket.socketHalf(), counters: counters))
   }
@@ -251,18 +255,15 @@ extension Engine {
 
   /// Chunks that the worker with the most queues has on fill rings for long frames.
   var longFrameFill: Int {
-    ports.withLock { ports in
-      ports.values.reduce(0) {
-        $0 + longFrameFill($1.request) * perWorker($1.request)
-      }
-    }
+    portsWithChunks.reduce(0) { $0 + longFrameFill($1.request) * perWorker($1.request) }
   }
+
+  /// The ports that keep chunks on fill rings.
+  var portsWithChunks: [OpenPort] { ports.withLock { $0.values.filter { $0.mode != .segments } } }
 
   /// Throws if a worker would have too few chunks left with one more port.
   func requireChunks(for request: PortRequest) throws(EngineFailure) {
-    var all = ports.withLock { ports in
-      ports.values.map { (kind: $0.request.kind, queueCount: $0.queues.count) }
-    }
+    var all = portsWithChunks.map { (kind: $0.request.kind, queueCount: $0.queues.count) }
     all.append((kind: request.kind, queueCount: request.queues.receive))
     let budget = Budget(
       options: options, ports: all, snapshotBytes: 0,

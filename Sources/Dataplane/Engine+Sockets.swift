@@ -93,8 +93,7 @@ extension Engine {
       host.giveSlot(slot)
       throw error
     }
-    let counters = host.ends.portCounters(slot: slot)
-    for counter in PortCounter.allCases { counters.set(0, at: counter.rawValue) }
+    let counters = host.freshCounters(of: slot)
     host.ends.ports.fill(
       slot,
       with: socket.queue(
@@ -102,14 +101,7 @@ extension Engine {
         counters: counters))
     let open = OpenPort.Queue(
       number: UInt32(host.index), worker: host.index, slot: slot, socket: .datagrams(socket))
-    do {
-      try host.command(WorkerCommand(.startQueue, slot: slot))
-    } catch {
-      // The worker may still come to the command.
-      abandoned.withLock { $0.append(open) }
-      throw error
-    }
-    return open
+    return try start(open)
   }
 
   /// A worker's part of a port, with all its sockets.

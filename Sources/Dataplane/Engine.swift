@@ -50,6 +50,7 @@ public final class Engine: Sendable {
   /// Signalled by workers after new hints; poll it for reading, then `clearHintEvent()`.
   public let hintEvent: CInt
   let ports = Mutex<[PortIndex: OpenPort]>([:])
+  let detour: Mutex<OpenDetour> = Mutex(OpenDetour())
   /// What the first self test found the cheaper mode; nil before.
   let cheaperMode = Mutex<AttachMode?>(nil)
   /// Queues whose worker did not answer when they were to be closed; it may still use their rings.

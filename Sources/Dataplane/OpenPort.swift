@@ -15,7 +15,7 @@ final class OpenPort: Sendable {
   }
 
   let request: PortRequest
-  /// Its XDP program; nil if it is a port of UDP sockets.
+  /// Its XDP program; nil if it is a port of UDP sockets or of segments.
   let program: PortProgram?
   let queues: [Queue]
   let faults = Mutex<FaultSettings?>(nil)
@@ -31,6 +31,7 @@ final class OpenPort: Sendable {
 
   /// How its frames come to us.
   var mode: PortMode {
+    if case .segments? = queues.first?.socket { return .segments }
     guard let program else { return .sockets }
     return program.mode == .native ? .native : .generic
   }
@@ -38,6 +39,7 @@ final class OpenPort: Sendable {
   /// Why so, in a sentence.
   var reason: String {
     if let program { return program.reason }
+    if mode == .segments { return "" }
     let udpPorts = sockets.first?.udpPorts ?? []
     let list = udpPorts.map(String.init).joined(separator: ", ")
     let address = sockets.first.map { $0.options.address.description } ?? ""
@@ -56,6 +58,7 @@ final class OpenPort: Sendable {
 enum QueueSocket: Sendable {
   case packet(PacketSocket)
   case datagrams(SocketPort)
+  case segments(SegmentQueue)
 
   /// Whether the driver reads and writes the frames in place.
   var isZeroCopy: Bool {
@@ -67,6 +70,7 @@ enum QueueSocket: Sendable {
     switch self {
     case .packet(let socket): socket.kernelDrops()
     case .datagrams(let socket): socket.kernelDrops()
+    case .segments: KernelDrops()
     }
   }
 
@@ -74,6 +78,7 @@ enum QueueSocket: Sendable {
     switch self {
     case .packet(let socket): socket.close()
     case .datagrams(let socket): socket.close()
+    case .segments: break
     }
   }
 }

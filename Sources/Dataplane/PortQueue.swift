@@ -13,6 +13,8 @@ public enum PortBacking: BitwiseCopyable, Sendable {
   case socket(CInt)
   /// UDP sockets, read and written in the breath.
   case datagrams(SocketBacking)
+  /// A packet socket that is written in the breath; frames come by the detour.
+  case segments(SegmentBacking)
   /// Memory; somebody in this process holds the other halves.
   case memory
 }
@@ -354,7 +356,7 @@ public struct PortQueue: ~Copyable {
     guard unpublished > 0 || owesWakeup else { return 0 }
     unpublished = 0
     rings.transmit.publish()
-    guard case .socket(let descriptor) = backing else { return sendThroughSockets() }
+    guard case .socket(let descriptor) = backing else { return sendThroughSockets(&memory) }
     owesWakeup = true
     for attempt in 1...PortQueue.wakeupsMax {
       let error = cxdp_wakeup(descriptor)
@@ -389,7 +391,13 @@ extension PortQueue {
 
   /// Has the sockets send what is on the TX ring; returns the number of system calls.
   @inline(never)
-  mutating func sendThroughSockets() -> Int {
+  mutating func sendThroughSockets(_ memory: inout FrameMemory) -> Int {
+    if case .segments(let socket) = backing {
+      let (calls, lost) = socket.send(memory: &memory)
+      counters.add(lost, to: PortCounter.droppedFrames.rawValue)
+      inFlight = 0
+      return calls
+    }
     guard case .datagrams(let sockets) = backing else { return 0 }
     let calls = sockets.transmit()
     owesWakeup = sockets.isOwing
@@ -403,7 +411,7 @@ extension PortBacking {
     switch self {
     case .socket(let descriptor): descriptor
     case .datagrams(let sockets): sockets.descriptor
-    case .memory: nil
+    case .memory, .segments: nil
     }
   }
 }

@@ -3,6 +3,7 @@
 internal import CLinux
 internal import Forwarding
 internal import Glibc
+internal import Telemetry
 
 /// The queues a worker serves, in slots that never move.
 ///
@@ -46,6 +47,8 @@ public final class PortTable: @unchecked Sendable {
   /// Becomes readable when a watched slot has something; or negative, and everything is polled.
   let poller: CInt
   private let ready: UnsafeMutablePointer<UInt32>
+  /// Written by the engine before the command `startDetour`, and read by the worker in it.
+  var detour: DetourReader?
   /// By port: the slot to send through, or who carries its frames.
   private let transmit: UnsafeMutablePointer<UInt16>
   // By slot, untouched in those without faults; see Faults/.
@@ -117,7 +120,7 @@ public final class PortTable: @unchecked Sendable {
     let queue = unsafe queues + Int(slot)
     unsafe served[servedCount] = slot
     servedCount += 1
-    poll(slot)
+    if case .segments = unsafe queue.pointee.backing {} else { poll(slot) }
     markPending(slot)
     let port = Int(unsafe queue.pointee.port.number)
     guard unsafe queue.pointee.sends && transmit[port] >= PortTable.capacity else { return }
@@ -184,6 +187,8 @@ public final class PortTable: @unchecked Sendable {
     let count = unsafe clinux_poller_ready(poller, ready, CInt(PortTable.readyCountMax))
     for index in 0..<max(Int(count), 0) {
       let slot = UInt16(truncatingIfNeeded: unsafe ready[index])
+      // The detour only wakes the worker, which reads it in every breath.
+      guard slot != PortTable.none else { continue }
       unwatch(slot)
       poll(slot)
     }
@@ -250,6 +255,16 @@ extension PortTable {
     guard unsafe queues[Int(slot)].receive(into: &batch, memory: &memory) else { return }
     unsafe queues[Int(slot)].wasBusy = true
     markPending(slot)
+  }
+
+  /// Counts what came by the detour for a slot that is served.
+  func noteReceived(_ slot: UInt16, frames: UInt64, bytes: UInt64) {
+    unsafe queues[Int(slot)].counters.add(frames, to: PortCounter.receivedFrames.rawValue)
+    unsafe queues[Int(slot)].counters.add(bytes, to: PortCounter.receivedBytes.rawValue)
+    // A frame that a fault keeps goes on in a breath that looks at its port.
+    guard hasFaults(slot), unsafe !queues[Int(slot)].isPolled else { return }
+    unwatch(slot)
+    poll(slot)
   }
 
   /// Puts a frame on the TX ring of a slot that is served; false if it is full.

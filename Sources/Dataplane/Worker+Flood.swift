@@ -13,12 +13,20 @@ extension Worker {
   /// The last receiver gets the frame itself, those before it copies. Each copy counts as `copied`
   /// and then has an end of its own, also one that could not be made.
   mutating func flood(_ frame: Frame, row: Int, snapshot: ForwardingSnapshot) {
+    // No bridge forwards to 01:80:C2:00:00:0x (IEEE 802.1Q, table 8-1).
+    guard MACAddress(bits: batch.destinationKeys[row]).bits & ~15 != 0x0180_C200_0000 else {
+      return drop(frame, .linkLocal)
+    }
     let origin = Location(bits: batch.origins[row])
+    let hasGuards = snapshot.hasGuards
     var waiting: Location?
     let floodPorts = snapshot.floodPorts
     for index in 0..<floodPorts.count {
       let next = Location(PortIndex(floodPorts[index]))
       guard next != origin else { continue }
+      if hasGuards, !IsolateStage.reaches(next.port, frame, from: origin, memory, snapshot) {
+        continue
+      }
       if let receiver = waiting { sendCopy(of: frame, to: receiver, row: row, snapshot: snapshot) }
       waiting = next
     }

@@ -28,6 +28,8 @@ public struct Worker: ~Copyable {
   /// Ways to the other workers and back (HandOver/).
   var desk: HandOverDesk
 
+  /// Where frames of all ports of segments come from; nil if there can be none (Segments/).
+  private var detour: DetourReader?
   /// Reports to the control plane.
   var controlFrames: ProducerRing<ControlFrame>
   /// Reports appended since they were last published.
@@ -101,6 +103,7 @@ public struct Worker: ~Copyable {
     for place in 0..<ports.polledCount {
       drawn &+= serve(ports.polledSlot(place), snapshot: snapshot)
     }
+    if let detour { drawn &+= serve(detour, snapshot: snapshot) }
     if desk.peerCount > 0 { drawn &+= takeOver() }
     let isOwing = exhale()
     if breathNumber & Worker.settleMask == 0 { settle() }
@@ -156,8 +159,12 @@ public struct Worker: ~Copyable {
   @inline(__always)
   mutating func decideOpened(isFromUnderlay: Bool, snapshot: ForwardingSnapshot) {
     ParseStage.process(&batch, memory: memory, snapshot: snapshot)
+    if snapshot.hasGuards, !isFromUnderlay {
+      IsolateStage.admit(&batch, memory: memory, snapshot: snapshot)
+    }
     LearnStage.process(&batch, snapshot: snapshot, reader: reader, hints: &hints)
     LookUpStage.process(&batch, snapshot: snapshot)
+    if snapshot.hasGuards { IsolateStage.confine(&batch, memory: memory, snapshot: snapshot) }
     if isFromUnderlay { mendArrivals() }
     EncapsulateStage.process(&batch, memory: &memory, snapshot: snapshot)
     if batch.relayCount > 0 {
@@ -227,6 +234,7 @@ public struct Worker: ~Copyable {
       case .stopHandingOver: ports.setCarrier(nil, of: command.port)
       case .reclaimQueue: _ = memory.reclaim(from: command.slot)
       case .setFaults: ports.applyFaults(command.slot)
+      case .startDetour: detour = ports.detour
       case .startTrace: tracer.arm()
       case .stopTrace: tracer.disarm()
       case .stop: isStopping = true

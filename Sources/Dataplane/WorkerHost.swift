@@ -95,6 +95,13 @@ final class WorkerHost: Sendable {
 
   func giveSlot(_ slot: UInt16) { state.withLock { $0.freeSlots.append(slot) } }
 
+  /// The counters of a slot that nobody serves, all 0.
+  func freshCounters(of slot: UInt16) -> CounterBlock {
+    let counters = ends.portCounters(slot: slot)
+    for counter in PortCounter.allCases { counters.set(0, at: counter.rawValue) }
+    return counters
+  }
+
   /// Gives the worker a command and waits until it is carried out.
   func command(_ command: WorkerCommand) throws(EngineFailure) {
     let wanted: UInt64? = state.withLock { state in

@@ -45,6 +45,8 @@ package struct DockerRecords: Sendable {
     let hasMulticast: Bool
     /// Whether a swarm's manager has its addresses from Weft.
     let isSwarms: Bool
+    /// Whether its containers are isolated; nil in records from before there was a choice.
+    var isIsolated: Bool?
   }
 
   /// What somebody has chosen for a container by `weft attach` and `weft detach`.
@@ -53,6 +55,10 @@ package struct DockerRecords: Sendable {
     var addresses: [IPv4Prefix]
     /// Its names; nil: those that Docker has for it.
     var names: [String]?
+    /// As in `AttachRequest`.
+    var isolated: Bool?
+    /// As in `AttachRequest`.
+    var multicastRoute: Bool?
   }
 
   /// By identifier.

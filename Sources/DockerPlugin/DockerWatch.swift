@@ -142,7 +142,8 @@ package actor DockerWatch {
   }
 
   private func attach(
-    _ short: String, process: Int32, _ addresses: [AddressArgument]
+    _ short: String, process: Int32, _ addresses: [AddressArgument],
+    as request: DockerAttachRequest? = nil
   ) async throws(ServiceError) -> AttachmentReport {
     if !links.leads(short, to: process) {
       // The interface of its last run may outlive that for a moment, with the same addresses.
@@ -153,7 +154,8 @@ package actor DockerWatch {
     return try await service.attach(
       AttachRequest(
         netns: links.path(short), addresses: addresses, interface: NamespaceLinks.interface,
-        names: []))
+        names: [], isolated: request?.isolated ?? records[short]?.isolated,
+        multicastRoute: request?.multicastRoute ?? records[short]?.multicastRoute))
   }
 
   /// Gives a container the names that it is to have, and takes those that it had from us before.
@@ -257,10 +259,16 @@ extension DockerWatch {
     let short = container.shortIdentifier
     try await service.checkNames(request.names ?? [])
     return try await inTurn(of: short) { () throws(ServiceError) in
-      let report = try await attach(short, process: container.State.Pid, request.addresses)
-      try await record(
-        .init(addresses: report.addresses, names: request.names ?? records[short]?.names), of: short
-      )
+      var report = try await attach(
+        short, process: container.State.Pid, request.addresses, as: request)
+      report.pid = container.State.Pid
+      var chosen = records[short] ?? .init(addresses: [])
+      chosen.addresses = report.addresses
+      chosen.names = request.names ?? chosen.names
+      // At its next start the addresses are as good as typed.
+      chosen.isolated = request.isolated ?? (report.isolated == true ? true : chosen.isolated)
+      chosen.multicastRoute = request.multicastRoute ?? chosen.multicastRoute
+      try await record(chosen, of: short)
       try await name(container)
       return report
     }
@@ -286,8 +294,15 @@ extension DockerWatch {
             + " lists what it has, and `docker network disconnect` takes it off a network")
       }
       let left = held.filter { !meant.contains($0) }
-      try await record(
-        .init(addresses: left, names: left.isEmpty ? nil : records[short]?.names), of: short)
+      var chosen = DockerRecords.Container(addresses: left)
+      if !left.isEmpty {
+        let isIsolated = await service.attachments().contains {
+          $0.netns == path && $0.isolated == true
+        }
+        chosen = records[short] ?? .init(addresses: left, isolated: isIsolated ? true : nil)
+        chosen.addresses = left
+      }
+      try await record(chosen, of: short)
       let taken = try await service.detach(
         DetachRequest(netns: path, addresses: meant, interface: NamespaceLinks.interface))
       for prefix in meant {

@@ -33,7 +33,7 @@ actor NetworkDriver {
 
   /// A swarm has a new network; its nodes get the options that are given back.
   func allocate(_ request: DockerRequest.SwarmNetwork) throws -> DockerAnswer.Options {
-    _ = try Self.hasMulticast(request.Options ?? [:])
+    _ = try Self.choices(request.Options ?? [:])
     return DockerAnswer.Options(Options: request.Options ?? [:])
   }
 
@@ -54,26 +54,31 @@ actor NetworkDriver {
       throw ServiceError(.unavailable, "there are \(Self.countMax) networks; remove one first")
     }
     try subnet.checkApart(from: subnets)
+    let choices = try Self.choices(request.Options?.given ?? [:])
     let network = DockerRecords.Network(
       subnet: subnet, isInternal: request.Options?.isInternal ?? false,
-      hasMulticast: try Self.hasMulticast(request.Options?.given ?? [:]),
-      isSwarms: hasOurAddresses && scope == .global)
+      hasMulticast: choices.hasMulticast,
+      isSwarms: hasOurAddresses && scope == .global, isIsolated: choices.isIsolated)
     try await service.keep(network: network, as: request.NetworkID)
     networks[request.NetworkID] = network
   }
 
   /// Throws for an option that would be without effect, other than Docker's own.
-  private static func hasMulticast(_ options: [String: String]) throws(ServiceError) -> Bool {
-    var hasMulticast = true
+  private static func choices(
+    _ options: [String: String]
+  ) throws(ServiceError) -> (hasMulticast: Bool, isIsolated: Bool) {
+    var (hasMulticast, isIsolated) = (true, true)
     for (key, value) in options where !key.hasPrefix("com.docker.") {
-      guard multicastOptions.contains(key), let flag = value.isEmpty ? true : Bool(value) else {
+      guard multicastOptions.contains(key) || key == "isolated",
+        let flag = value.isEmpty ? true : Bool(value)
+      else {
         throw ServiceError(
           .invalidRequest,
-          "there is no option \(key)=\(value); give multicast=true or multicast=false")
+          "there is no option \(key)=\(value); give multicast=false or isolated=false")
       }
-      hasMulticast = flag
+      if key == "isolated" { isIsolated = flag } else { hasMulticast = flag }
     }
-    return hasMulticast
+    return (hasMulticast, isIsolated)
   }
 
   func delete(network request: DockerRequest.Network) async throws {
@@ -129,7 +134,8 @@ actor NetworkDriver {
     let made = try await service.join(
       request.endpointID,
       AttachRequest(
-        netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac),
+        netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac,
+        isolated: network?.isIsolated ?? true),
       isSwarms: network?.isSwarms ?? false)
     return DockerAnswer.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),

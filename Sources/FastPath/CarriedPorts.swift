@@ -4,17 +4,17 @@ import CPrograms
 import Forwarding
 import HostNetwork
 
-/// The ports that have a detour, and what the kernel has carried for them.
+/// The ports of segments, and what the kernel has carried for them.
 struct CarriedPorts {
   private struct Port {
     let request: PortRequest
-    let detour: Detour
     /// What earlier ports of its number had counted.
     let before: Counts
     var isCarried: Bool = true
+    /// Whether its interface had no place for filters before.
+    var hasOwnHook: Bool = false
 
     var interface: Int32 { Int32(request.interfaceIndex) }
-    var interfaces: [UInt32] { [request.interfaceIndex, UInt32(detour.near.index.rawValue)] }
   }
 
   /// The kernel's counters of a port's number.
@@ -37,35 +37,29 @@ struct CarriedPorts {
   private var ports: [PortIndex: Port] = [:]
   /// All that were ever open.
   private var used: Set<PortIndex> = []
-  /// Seconds until detours are deleted that no port has; nil if there are none.
-  private var secondsToRemoval: Int? = CarriedPorts.idleSeconds
-
-  /// A detour that is there saves the next container the time to make one.
-  private static let idleSeconds: Int = 3
-  private static let removalsPerSecond: Int = 8
 
   init(_ programs: TrafficPrograms) { self.programs = programs }
 
-  /// Has a port's frames judged; the engine serves its detour already.
-  mutating func open(_ request: PortRequest, _ detour: Detour) throws(HostNetworkError) {
-    let port = Port(request: request, detour: detour, before: Counts(of: request.port, programs))
+  /// Has a port's frames judged; the engine serves it already.
+  mutating func open(_ request: PortRequest) throws(HostNetworkError) {
+    let port = Port(request: request, before: Counts(of: request.port, programs))
     ports[request.port] = port
     used.insert(request.port)
     setCarried(true, port: request.port)
-    for interface in port.interfaces {
-      programs.interfaces[interface] = UInt32(request.port.number)
-    }
-    try programs.attach(
+    programs.interfaces[request.interfaceIndex] = UInt32(request.port.number)
+    ports[request.port]?.hasOwnHook = try programs.attach(
       request.kind == .underlay ? .outer : .station, to: port.interface, named: request.interface)
   }
 
   /// From now on a station's frames are dropped, and the underlay's are the host's; returns whether
-  /// the port had a detour.
+  /// the port was one of these.
+  @discardableResult
   mutating func close(_ index: PortIndex) -> Bool {
-    secondsToRemoval = secondsToRemoval ?? Self.idleSeconds
     guard let port = ports.removeValue(forKey: index) else { return false }
-    if port.request.kind == .underlay { TrafficPrograms.detach(from: port.interface) }
-    for interface in port.interfaces { programs.interfaces[interface] = nil }
+    if port.request.kind == .underlay {
+      TrafficPrograms.detach(from: port.interface, withHook: port.hasOwnHook)
+    }
+    programs.interfaces[port.request.interfaceIndex] = nil
     programs.ports[UInt32(index.number)] = cprograms_port()
     return true
   }
@@ -78,16 +72,8 @@ struct CarriedPorts {
     guard let port = ports[index] else { return }
     ports[index]?.isCarried = isCarried
     programs.ports[UInt32(index.number)] = cprograms_port(
-      interface: port.interfaces[0], detour: port.interfaces[1],
+      interface: port.request.interfaceIndex,
       length_max: isCarried ? UInt32(port.request.frameLengthMax) : 0)
-  }
-
-  /// Due each second.
-  mutating func removeIdleDetours() {
-    guard let seconds = secondsToRemoval else { return }
-    let isLeft =
-      seconds > 0 || Detour.remove(except: Set(ports.keys), atMost: Self.removalsPerSecond)
-    secondsToRemoval = isLeft ? max(seconds - 1, 0) : nil
   }
 
   /// Whether the kernel carries frames of a port.
@@ -98,23 +84,20 @@ struct CarriedPorts {
     used.reduce(0) { $0 + Counts(of: $1, programs).counters[.receivedFrames, default: 0] }
   }
 
-  /// What the engine says of a detour, as the status of the port's own interface.
-  func status(_ ofDetour: PortStatus, of index: PortIndex) -> PortStatus {
-    guard let port = ports[index] else { return ofDetour }
-    var status = ofDetour
+  /// What the engine says of a port, with what the kernel has carried.
+  func status(_ ofEngine: PortStatus, of index: PortIndex) -> PortStatus {
+    guard let port = ports[index] else { return ofEngine }
+    var status = ofEngine
     let now = Counts(of: index, programs)
     for (counter, value) in now.counters {
       status.counters[counter.rawValue] += value - port.before.counters[counter, default: 0]
     }
     status.kernelDrops.missed += now.missed - min(port.before.missed, now.missed)
-    status.reason = "\(port.isCarried ? "fast path, the rest" : "all") by \(port.detour.far.name)"
-    // The interface has no XDP program, and its queues are of no concern. A number that it does not
-    // have has the control plane open the port again.
-    let isIntact =
-      TrafficPrograms.isAttached(to: port.interface)
-      && port.detour.isIntact(program: ofDetour.programIdentifier)
-    status.programIdentifier = isIntact ? 0 : ofDetour.programIdentifier
-    status.transmitQueueCount = nil
+    status.reason =
+      port.isCarried ? "the kernel carries what it can" : "workers carry all, for its faults"
+    // The interface has no XDP program. A number that it does not have has the control plane open
+    // the port again.
+    status.programIdentifier = TrafficPrograms.isAttached(to: port.interface) ? 0 : .max
     return status
   }
 }

@@ -14,15 +14,19 @@ struct CarriedWays {
   private(set) var trouble: String?
 
   private let programs: TrafficPrograms
-  /// Nil while there is `trouble`.
+  /// Nil until there is a way, and while there is `trouble`.
   private var opener: Opener?
   private var ways: [Location: KernelWay] = [:]
   private var addresses: [SocketAddress] = []
+  private var associations: Set<SecurityAssociation> = []
+  /// Seconds until an opener is tried again.
+  private var pauseSeconds: Int = 0
+  /// At the last look: frames that were sent through the gate, and those that came out behind it.
+  private var passage: (gated: UInt64, opened: UInt64) = (0, 0)
+  /// Frames that went into the gate and never came out.
+  private(set) var lostCount: UInt64 = 0
 
-  init(_ programs: TrafficPrograms, _ opener: Opener) {
-    self.programs = programs
-    self.opener = opener
-  }
+  init(_ programs: TrafficPrograms) { self.programs = programs }
 
   /// Their addresses, in order.
   var hosts: [IPv4Address] { Set(ways.values.map(\.path.destination)).sorted() }
@@ -34,6 +38,16 @@ struct CarriedWays {
     furnish()
     for one in gone { programs.addresses[Self.key(one)] = nil }
     for one in wanted { programs.addresses[Self.key(one)] = 1 }
+  }
+
+  /// These packets of ESP are for the engine, and no others; new ones come before old ones go.
+  mutating func setAssociations(_ wanted: Set<SecurityAssociation>) {
+    func key(_ one: SecurityAssociation) -> cprograms_security_association {
+      .init(address: one.address.bits.bigEndian, identifier: one.identifier.bigEndian)
+    }
+    for one in wanted.subtracting(associations) { programs.associations[key(one)] = 1 }
+    for one in associations.subtracting(wanted) { programs.associations[key(one)] = nil }
+    associations = wanted
   }
 
   /// Has these ways, and no others.
@@ -48,14 +62,33 @@ struct CarriedWays {
     enter(new)
   }
 
-  /// Makes another opener if somebody has broken this one; due each second.
+  /// Makes an opener if there is none that works; due each second.
   mutating func mend() {
-    guard opener?.isIntact != true else { return }
-    end()
+    let isDelivering = isDelivering()
+    if opener?.isIntact == true {
+      guard !isDelivering else { return }
+      end()
+      return note(
+        "the kernel does not deliver what it opens; look for filters on weft-near and weft-vx…")
+    }
+    if opener != nil { end() }
+    pauseSeconds = max(pauseSeconds - 1, 0)
+    guard !ways.isEmpty, pauseSeconds == 0 else { return }
     do { opener = try Opener(programs) } catch { return note(error) }
     trouble = nil
     furnish()
     enter(ways)
+  }
+
+  /// False if frames went into the gate since the last call, and none came out.
+  private mutating func isDelivering() -> Bool {
+    let port = UInt32(PortIndex.underlay.number)
+    let before = passage
+    // In this order, so that a frame that is under way is rather found than missed.
+    passage.gated = programs.counts(of: port).reduce(0) { $0 + $1.gated }
+    passage.opened = programs.counts(of: port).reduce(0) { $0 + $1.received_frames + $1.missed }
+    lostCount = max(lostCount, before.gated - min(before.gated, passage.opened))
+    return passage.gated <= before.gated + 1 || passage.opened > before.opened
   }
 
   /// Has all that arrives go to the engine.
@@ -74,7 +107,8 @@ struct CarriedWays {
     }
   }
 
-  private mutating func note(_ error: HostNetworkError) {
+  private mutating func note(_ error: some CustomStringConvertible) {
+    pauseSeconds = 60
     trouble = "frames from other hosts pass the engine: \(error)"
   }
 
@@ -89,7 +123,8 @@ struct CarriedWays {
       ).write(into: &span, innerLength: 0, sourcePort: 0)
       programs.ways[location.bits] = cprograms_way(outer: bytes, lengthMax: path.innerLengthMax)
       programs.sources[Self.key(way)] = opener.map {
-        cprograms_source(location: location.bits, opener: UInt32($0.gate.rawValue), pause_end: 0)
+        cprograms_source(
+          location: location.bits, opener: UInt32($0.gate.rawValue), pause_end: 0, large_end: 0)
       }
     }
   }

@@ -1,75 +1,76 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Forwarding
+package import ControlPlane
+package import Forwarding
+import Glibc
 import HostNetwork
 
-/// A veth pair between a port's own interface and the engine.
+/// An engine that has ports of segments.
+package protocol SegmentEngine: ForwardingEngine {
+  /// Has the workers read what is sent out of an interface with the mark of a port; returns whether
+  /// that may be large segments of UDP.
+  func openDetour(at interface: Int32, underlay: PortIndex) throws(EngineFailure) -> Bool
+  /// Opens a port whose frames come that way.
+  func openSegments(_ request: PortRequest) throws(EngineFailure)
+  /// Frames and large segments for which the detour had no room.
+  func detourDrops(of kind: PortKind) -> UInt64
+}
+
+/// The veth pair by which frames of all ports come to the engine, which sees them leave its near end.
 ///
-/// An XDP program on the interface itself would end its offloads. The near end has none, so the
-/// kernel cuts large segments and writes checksums for just those frames that the engine gets.
-struct Detour {
-  /// Where frames for the engine are sent, and where those of the engine arrive.
-  let near: Link
-  /// Where the engine's sockets are.
-  let far: Link
+/// That end has just those offloads that the engine finishes, so the kernel finishes all others.
+/// In the other direction the pair joins segments that the kernel carries.
+struct Detour: Sendable {
+  /// Where frames for the engine are sent.
+  let near: InterfaceIndex
+  /// Where segments are sent that are to be joined.
+  let far: InterfaceIndex
 
-  /// Before the number of the port, in the names of the two ends.
-  private static let prefixes: (near: String, far: String) = ("weft-near", "weft-far")
+  private static let names: (near: String, far: String) = ("weft-near", "weft-far")
+  private static let offloads: Set<String> = [
+    "tx-checksum-ip-generic", "tx-tcp-segmentation", "tx-tcp6-segmentation",
+    "tx-tcp-ecn-segmentation",
+  ]
 
-  /// Makes a port's pair, or takes the one that is there if it fits.
-  init(
-    of port: PortIndex, mtu: Int, queueCount: Int, _ programs: TrafficPrograms
-  ) throws(HostNetworkError) {
-    var netlink = try NetlinkSocket()
-    var options = VethOptions(
-      name: "\(Self.prefixes.near)\(port.number)", peerName: "\(Self.prefixes.far)\(port.number)")
-    (options.mtu, options.queueCount) = (mtu, queueCount)
-    var found = try netlink.link(named: options.name)
-    if let old = found, old.mtu != mtu || old.receiveQueueCount != queueCount {
-      _ = try netlink.deleteLink(old.index)
-      found = nil
-    }
-    near = if let found { found } else { try netlink.createVethPair(options) }
-    far = try netlink.existingLink(named: options.peerName)
-    try Offloads().finishFrames(of: near.name)
-    try programs.attach(.detour, to: near.index.rawValue, named: near.name)
-    for end in [near, far] where !end.isUp {
-      try netlink.silence(end)
-      try netlink.change(end.index, .up)
+  /// Makes a new pair: a killed predecessor's filters lead to the old one, with its numbers of ports.
+  init(_ programs: TrafficPrograms, _ engine: any SegmentEngine) throws(EngineFailure) {
+    Self.remove()
+    do {
+      var netlink = try NetlinkSocket()
+      var options = VethOptions(name: Self.names.near, peerName: Self.names.far)
+      options.mtu = Int(UInt16.max)
+      // One core at a time joins what a queue has.
+      options.queueCount = min(max(sysconf(Int32(_SC_NPROCESSORS_ONLN)), 1), 64)
+      let ends = try [netlink.createVethPair(options), netlink.existingLink(named: Self.names.far)]
+      (near, far) = (ends[0].index, ends[1].index)
+      try programs.attach(.detour, to: far.rawValue, named: Self.names.far)
+      try programs.attach(.opened, to: near.rawValue, named: Self.names.near)
+      try Offloads().joinSegments(from: Self.names.far, at: Self.names.near)
+      for end in ends {
+        try netlink.silence(end)
+        try netlink.change(end.index, .up)
+      }
+      let takesUDP = try engine.openDetour(at: near.rawValue, underlay: .underlay)
+      try Offloads().finishFrames(
+        of: Self.names.near, except: Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : []))
+    } catch {
+      Self.remove()
+      throw EngineFailure("\(error)")
     }
   }
 
-  /// What the engine is asked to open for a port.
-  func request(insteadOf wanted: PortRequest) -> PortRequest {
-    var request = wanted
-    request.interface = far.name
-    request.interfaceIndex = UInt32(far.index.rawValue)
-    request.queues = QueueCounts(receive: far.receiveQueueCount, transmit: far.transmitQueueCount)
-    request.recount = { nil }
-    request.modeSource = wanted.kind == .station ? .present : .driver
-    request.needsNative = false
-    return request
+  /// Whether it is as it was left.
+  var isIntact: Bool {
+    guard var netlink = try? NetlinkSocket() else { return true }
+    return (try? netlink.link(at: near))?.hasCarrier == true
+      && [near, far].allSatisfy { TrafficPrograms.isAttached(to: $0.rawValue) }
   }
 
-  /// Whether it is as it was left, with the engine's XDP program of this number.
-  func isIntact(program: UInt32) -> Bool {
-    guard var netlink = try? NetlinkSocket(), let end = try? netlink.link(at: far.index) else {
-      return false
+  /// Deletes the pair, if there is one.
+  static func remove() {
+    guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: names.near) else {
+      return
     }
-    return end.hasCarrier && end.program?.identifier == program
-      && TrafficPrograms.isAttached(to: near.index.rawValue)
-  }
-
-  /// Deletes pairs of other ports than these, each of which takes the kernel some 20 ms; returns
-  /// whether some are left.
-  @discardableResult
-  static func remove(except ports: Set<PortIndex>, atMost count: Int) -> Bool {
-    guard var netlink = try? NetlinkSocket(), let links = try? netlink.links() else { return true }
-    let idle = links.filter { link in
-      link.kind == "veth" && link.name.hasPrefix(prefixes.near)
-        && UInt16(link.name.dropFirst(prefixes.near.count)).map { !ports.contains(PortIndex($0)) }
-          == true
-    }
-    return idle.prefix(count).count { (try? netlink.deleteLink($0.index)) != nil } < idle.count
+    _ = try? netlink.deleteLink(link.index)
   }
 }

@@ -2,7 +2,7 @@
 
 package import ControlPlane
 package import Forwarding
-package import HostNetwork
+import HostNetwork
 package import Inet
 package import Sealing
 import Synchronization
@@ -10,47 +10,55 @@ import Synchronization
 // Has the kernel carry frames between stations that the engine has found (docs/fast-path.md).
 //
 // `FastPath` stands where the engine would, and hands on to it all that is not about ports. A port
-// is opened on a `Detour` instead of on its own interface, which gets one of the `TrafficPrograms`.
+// gets one of the `TrafficPrograms`, which sends what it does not carry on the `Detour`.
 // `CarriedPorts` and `CarriedWays` keep those programs' maps, and the `Opener` takes outer headers
 // off. `FastPath+Table` is the side that the control plane's tables see.
 
 /// The engine, with the kernel beside it.
 package final class FastPath: ForwardingEngine {
-  private let engine: any ForwardingEngine
+  /// What the programs' lease says.
+  struct Terms {
+    var detour: Detour
+    /// Why there is no detour any more; nil if there is one.
+    var trouble: String?
+    /// Whether the configuration has the workers carry all frames.
+    var isOff: Bool = false
+    /// Whether they do for now, as somebody traces them.
+    var isTraced: Bool = false
+  }
+
+  let engine: any SegmentEngine
   let programs: TrafficPrograms
   let ports: Mutex<CarriedPorts>
   let ways: Mutex<CarriedWays>
-  /// Whether all frames go through the engine for now, as somebody traces them.
-  let isPaused: Atomic<Bool> = Atomic(false)
+  let terms: Mutex<Terms>
+  /// Whether the underlay is read by AF_XDP all the same.
+  private let isUnderlayOnXDP: Bool
 
-  /// Loads the programs and tries all that is needed of the kernel.
-  package init(beside engine: any ForwardingEngine) throws(HostNetworkError) {
-    let programs = try TrafficPrograms()
-    let opener = try Opener(programs)
-    // A killed predecessor's filters lead to detours by its numbers of ports, which are given anew.
-    // Ours drops until its port is open.
-    for pair in try AttachmentListing.read().attachments
-    where TrafficPrograms.isAttached(to: pair.hostEndIndex.rawValue) {
-      try? programs.attach(.station, to: pair.hostEndIndex.rawValue, named: "a container's pair")
-    }
+  /// Loads the programs and tries all that ports of segments need of the kernel.
+  package init(beside engine: any SegmentEngine, isUnderlayOnXDP: Bool) throws(EngineFailure) {
+    let programs: TrafficPrograms
+    do { programs = try TrafficPrograms() } catch { throw EngineFailure("\(error)") }
+    let detour = try Detour(programs, engine)
     self.engine = engine
     self.programs = programs
+    self.isUnderlayOnXDP = isUnderlayOnXDP
     ports = Mutex(CarriedPorts(programs))
-    ways = Mutex(CarriedWays(programs, opener))
+    ways = Mutex(CarriedWays(programs))
+    terms = Mutex(Terms(detour: detour))
     writeLease()
   }
 
-  /// Takes a killed predecessor's filter off the underlay's interface, and its detours away unless
-  /// they are `needed` again.
+  /// Takes a predecessor's filter off the underlay's interface, and its detour away.
   ///
   /// Containers' filters stay: they let nothing into the host, and XDP comes before them.
-  package static func removeLeftovers(underlay: String?, areDetoursNeeded needed: Bool) {
+  package static func removeLeftovers(underlay: String?) {
     if let underlay, var netlink = try? NetlinkSocket(),
       let link = try? netlink.link(named: underlay)
     {
       TrafficPrograms.detach(from: link.index.rawValue)
     }
-    if !needed { Detour.remove(except: [], atMost: .max) }
+    Detour.remove()
   }
 
   package var kernelTable: (any KernelTable)? { self }
@@ -58,48 +66,42 @@ package final class FastPath: ForwardingEngine {
   // MARK: Ports
 
   package func openPort(_ request: PortRequest) throws(EngineFailure) {
-    guard
-      let detour = try Self.explaining({ () throws(HostNetworkError) in try detour(for: request) })
-    else { return try engine.openPort(request) }
-    try engine.openPort(detour.request(insteadOf: request))
-    do throws(EngineFailure) {
-      if request.kind == .underlay { ways.withLock { $0.setAddresses(request.overlayAddresses) } }
-      try Self.explaining { () throws(HostNetworkError) in
-        try ports.withLock { (ports) throws(HostNetworkError) in try ports.open(request, detour) }
+    guard hasSegments(request) else { return try engine.openPort(request) }
+    try engine.openSegments(request)
+    if request.kind == .underlay {
+      ways.withLock {
+        $0.setAddresses(request.overlayAddresses)
+        $0.setAssociations(request.securityAssociations)
       }
+    }
+    do throws(HostNetworkError) {
+      try ports.withLock { (ports) throws(HostNetworkError) in try ports.open(request) }
     } catch {
       _ = closePort(request.port, keepsProgram: true)
-      throw error
-    }
-  }
-
-  /// Nil for a port that stays the engine's alone.
-  ///
-  /// Those are the host's own, where the kernel gains nothing by a way into another namespace, and
-  /// one with an XDP program, which would take all frames first. Before Linux 6.6 it is also one
-  /// with frames that a veth pair hands to no socket.
-  private func detour(for request: PortRequest) throws(HostNetworkError) -> Detour? {
-    guard request.port != .host else { return nil }
-    var netlink = try NetlinkSocket()
-    let link = try netlink.existingLink(named: request.interface)
-    guard link.program == nil,
-      request.kind == .station || request.frameLengthMax <= engine.underlayFrameLengthMax
-    else { return nil }
-    return try Detour(of: request.port, mtu: link.mtu, queueCount: engine.workerCount, programs)
-  }
-
-  private static func explaining<Value>(
-    _ body: () throws(HostNetworkError) -> Value
-  ) throws(EngineFailure) -> Value {
-    do { return try body() } catch {
       throw EngineFailure("the fast path: \(error); datapath = \"engine\" does without it")
     }
   }
 
+  /// False of a port that is read by AF_XDP: the host's own, and one with an XDP program, which would
+  /// take all frames first.
+  private func hasSegments(_ request: PortRequest) -> Bool {
+    guard request.port != .host, request.kind == .station || !isUnderlayOnXDP else { return false }
+    guard var netlink = try? NetlinkSocket() else { return true }
+    return (try? netlink.link(named: request.interface))?.program == nil
+  }
+
   package func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure] {
-    let hadDetour = ports.withLock { $0.close(port) }
-    // A station's detour goes on dropping, and serves the next port of that number.
-    return engine.closePort(port, keepsProgram: keepsProgram || hadDetour)
+    ports.withLock { _ = $0.close(port) }
+    return engine.closePort(port, keepsProgram: keepsProgram)
+  }
+
+  package func setSecurityAssociations(
+    _ associations: Set<SecurityAssociation>, port: PortIndex
+  ) throws(EngineFailure) {
+    guard engine.status(of: port)?.mode == .segments else {
+      return try engine.setSecurityAssociations(associations, port: port)
+    }
+    ways.withLock { $0.setAssociations(associations) }
   }
 
   package func setOverlayAddresses(
@@ -115,26 +117,35 @@ package final class FastPath: ForwardingEngine {
   }
 
   package func status(of port: PortIndex) -> PortStatus? {
-    engine.status(of: port).map { status in ports.withLock { $0.status(status, of: port) } }
+    guard let own = engine.status(of: port) else { return nil }
+    var status = ports.withLock { $0.status(own, of: port) }
+    guard status.mode == .segments else { return status }
+    if terms.withLock({ $0.isOff }) { status.reason = Self.offReason }
+    if port == .underlay {
+      status.kernelDrops.receiveDropped +=
+        engine.detourDrops(of: .underlay) + ways.withLock { $0.lostCount }
+    }
+    return status
   }
 
   package func startTrace(_ filter: TraceFilter, count: Int) throws(EngineFailure) {
     try engine.startTrace(filter, count: count)
-    isPaused.store(true, ordering: .relaxed)
-    writeLease()
+    writeLease { $0.isTraced = true }
   }
 
   package func stopTrace() {
     engine.stopTrace()
-    isPaused.store(false, ordering: .relaxed)
-    writeLease()
+    writeLease { $0.isTraced = false }
   }
 
   package func stop(keepsPrograms: Bool) -> [EngineFailure] {
     let kept = ports.withLock { $0.closeAll() }.filter { keepsPrograms && $0 != .underlay }
-    ways.withLock { $0.end() }
     let failures = engine.stop(keepsPrograms: keepsPrograms)
-    Detour.remove(except: Set(kept), atMost: .max)
+    // Containers that are kept wait for a successor, and each interface takes a while to delete.
+    if kept.isEmpty {
+      ways.withLock { $0.end() }
+      Detour.remove()
+    }
     return failures
   }
 }
@@ -170,11 +181,5 @@ extension FastPath {
 
   package func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
     try engine.removeUDPPort(udpPort, port: port)
-  }
-
-  package func setSecurityAssociations(
-    _ associations: Set<SecurityAssociation>, port: PortIndex
-  ) throws(EngineFailure) {
-    try engine.setSecurityAssociations(associations, port: port)
   }
 }

@@ -26,8 +26,6 @@ struct Opener: Sendable {
 
   private static let gateName: String = "weft-gate"
   private static let devicePrefix: String = "weft-vx"
-  /// With it the kernel is tried, as it is what a mesh usually has.
-  private static let usualPort: UInt16 = 6784
 
   /// Throws if this kernel lacks something.
   init(_ programs: TrafficPrograms) throws(HostNetworkError) {
@@ -50,7 +48,6 @@ struct Opener: Sendable {
       try netlink.silence(inner)
       try netlink.change(inner.index, .up)
     }
-    try receive(at: [], [Self.usualPort])
   }
 
   /// Opens what comes to these addresses and UDP ports, beside earlier ones.

@@ -27,6 +27,9 @@ final class TrafficPrograms: @unchecked Sendable {
   var ways: KernelMap<UInt32, cprograms_way> { map("ways") }
   var sources: KernelMap<cprograms_source_key, cprograms_source> { map("sources") }
   var addresses: KernelMap<cprograms_overlay_address, UInt32> { map("addresses") }
+  var associations: KernelMap<cprograms_security_association, UInt32> { map("associations") }
+  var guards: KernelMap<UInt32, cprograms_guard> { map("guards") }
+  var guardTerms: KernelMap<UInt32, cprograms_guard_terms> { map("guard_terms") }
   var lease: KernelMap<UInt32, cprograms_lease> { map("lease") }
 
   private static let silence: Void = ctraffic_silence()
@@ -63,12 +66,16 @@ final class TrafficPrograms: @unchecked Sendable {
     return unsafe bpf_map_lookup_elem(map.descriptor, &key, &values) == 0 ? values : []
   }
 
-  /// Has a program judge all that arrives at an interface, also after this process has ended.
-  func attach(_ program: Program, to index: Int32, named name: String) throws(HostNetworkError) {
+  /// Has a program judge all that arrives at an interface, also after this process has ended;
+  /// returns whether a place for filters, a hook, had to be made.
+  @discardableResult
+  func attach(
+    _ program: Program, to index: Int32, named name: String
+  ) throws(HostNetworkError) -> Bool {
     let descriptor = unsafe bpf_program__fd(
       bpf_object__find_program_by_name(object, program.rawValue))
     let result = ctraffic_attach(index, descriptor)
-    guard result < 0 else { return }
+    guard result < 0 else { return result == 1 }
     throw .system(
       SystemError(
         call: "tc filter", errno: -result, subject: name,
@@ -79,9 +86,12 @@ final class TrafficPrograms: @unchecked Sendable {
   static func isAttached(to index: Int32) -> Bool { ctraffic_is_attached(index) == 1 }
 
   /// Takes it off; one that stays lets all pass once its lease has ended.
-  static func detach(from index: Int32) {
+  ///
+  /// The hook goes only if no other filter has come to it.
+  static func detach(from index: Int32, withHook: Bool = false) {
     _ = silence
     ctraffic_detach(index)
+    if withHook { ctraffic_remove_idle_hook(index) }
   }
 }
 
@@ -109,5 +119,17 @@ extension cprograms_way {
     self.init()
     length_max = UInt16(clamping: lengthMax)
     unsafe withUnsafeMutableBytes(of: &outer) { unsafe $0.copyBytes(from: bytes.prefix($0.count)) }
+  }
+}
+
+extension cprograms_patterns {
+  /// Takes as many as fit.
+  init(_ all: [cprograms_pattern]) {
+    self.init()
+    let taken = all.prefix(Int(CPROGRAMS_PATTERN_COUNT))
+    count = UInt64(taken.count)
+    unsafe withUnsafeMutableBytes(of: &at) { target in
+      unsafe taken.withUnsafeBytes { unsafe target.copyMemory(from: $0) }
+    }
   }
 }

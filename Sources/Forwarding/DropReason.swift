@@ -68,6 +68,16 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case handOverRingFull
   /// The port it came from loses frames on purpose.
   case faultInjected
+  /// It is for the link itself, as spanning tree and LLDP are.
+  case linkLocal
+  /// An isolated container sent it with another MAC address than its own.
+  case macSpoofed
+  /// An isolated container sent IPv4, ARP or IPv6 for an address that it was not given.
+  case addressSpoofed
+  /// An isolated container sent a protocol that the configuration does not pass.
+  case etherTypeRefused
+  /// It goes to an isolated container that shares no subnet with its sender.
+  case otherSubnet
 
   /// What happened, for a person.
   public var sentence: String {
@@ -103,6 +113,11 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .noFrameForCopy: "no free frame was left for a copy"
     case .handOverRingFull: "the ring to the worker that serves the port it goes to is full"
     case .faultInjected: "lost on purpose, as the port it came from has faults"
+    case .linkLocal: "it is for the link itself, as spanning tree and LLDP are"
+    case .macSpoofed: "an isolated container sent it with a MAC address that is not its own"
+    case .addressSpoofed: "an isolated container sent it for an IP address that it was not given"
+    case .etherTypeRefused: "an isolated container sent a protocol that [isolation] does not pass"
+    case .otherSubnet: "it goes to an isolated container that shares no subnet with its sender"
     }
   }
 

@@ -36,6 +36,12 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
   public var name: UInt64
   /// Up to four more UDP ports at which the mesh's packets arrive, 16 bits each; 0 for none.
   public var otherMeshPorts: UInt64
+  /// `PortGuard`s by port, up to the last one that is isolated.
+  public var guards: PagedArrayHeader
+  /// The `BitPattern`s that guards and their terms name.
+  public var patterns: PagedArrayHeader
+  /// What holds for all isolated ports.
+  public var guardTerms: GuardTerms
 
   /// Where the fields lie, in bytes; a test holds it against the compiler's layout.
   ///
@@ -55,6 +61,10 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
     public static let peers = 1716
     /// Of `relays`.
     public static let relays = 2232
+    /// Of `guards`.
+    public static let guards = 2776
+    /// Of `patterns`.
+    public static let patterns = 3292
   }
 }
 
@@ -114,6 +124,29 @@ public struct ForwardingSnapshot: BitwiseCopyable {
     unsafe PagedArrayReader(
       base: base, header: field(SnapshotRoot.Offset.floodPorts), witness: witness)
   }
+
+  // MARK: Isolation
+
+  /// Whether any port is isolated.
+  @inlinable
+  public var hasGuards: Bool { guards.count > 0 }
+
+  /// What ports may send and receive, by their numbers.
+  @inlinable
+  public var guards: PagedArrayReader<PortGuard> {
+    unsafe PagedArrayReader(base: base, header: field(SnapshotRoot.Offset.guards), witness: witness)
+  }
+
+  /// What `PatternList`s name.
+  @inlinable
+  public var patterns: PagedArrayReader<BitPattern> {
+    unsafe PagedArrayReader(
+      base: base, header: field(SnapshotRoot.Offset.patterns), witness: witness)
+  }
+
+  /// What holds for all isolated ports.
+  @inlinable
+  public var guardTerms: GuardTerms { unsafe root.pointee.guardTerms }
 
   // MARK: Mesh
 

@@ -8,6 +8,14 @@ public struct PortIndex: Hashable, Sendable, BitwiseCopyable {
   /// Wraps a slot's number.
   @inlinable
   public init(_ number: UInt16) { self.number = number }
+
+  /// What its frames are marked with on the detour (`bpf/fastpath.bpf.c`); never 0.
+  @inlinable
+  public var mark: UInt32 { UInt32(number) &+ 1 }
+
+  /// The port of a mark; one that is never open if that is none.
+  @inlinable
+  public init(mark: UInt32) { number = UInt16(clamping: mark &- 1) }
 }
 
 /// A record in the snapshot's endpoint array.

@@ -129,6 +129,8 @@ public struct WorkerCommand: BitwiseCopyable, Sendable, Equatable {
     case stopHandingOver
     /// The slot's fault settings were written: put them into force.
     case setFaults
+    /// The port table has a detour: read it from now on.
+    case startDetour
     /// A trace was ordered: record the frames it asks for.
     case startTrace
     /// Record none any more.

@@ -20,6 +20,8 @@ public enum PortMode: String, Sendable {
   case generic
   /// Through the kernel's UDP sockets, without a program.
   case sockets
+  /// Through a program of tc and packet sockets, as large segments where there are some.
+  case segments
 }
 
 /// What decides in which mode a port's program runs, unless the configuration does.

@@ -21,6 +21,7 @@ public struct SnapshotWriter: ~Copyable {
   private var floodEndpoints = PagedArrayWriter<UInt16>()
   private var floodPorts = PagedArrayWriter<UInt16>()
   private let mesh = Mesh()
+  private let isolation: Isolation = Isolation()
   private var root: PageIndex
 
   /// What is written of the mesh, apart: the compiler now and then moves the writer as a whole.
@@ -32,6 +33,13 @@ public struct SnapshotWriter: ~Copyable {
     var sleevePort: UInt16 = 0
     var name: UInt64 = 0
     var otherPorts: UInt64 = 0
+  }
+
+  /// What is written of isolated ports, apart as well.
+  private final class Isolation {
+    var guards: PagedArrayWriter<PortGuard> = PagedArrayWriter()
+    var patterns: PagedArrayWriter<BitPattern> = PagedArrayWriter()
+    var terms: GuardTerms = GuardTerms()
   }
 
   /// Makes an empty snapshot in `memory` and publishes it as generation 1.
@@ -102,6 +110,17 @@ public struct SnapshotWriter: ~Copyable {
   public mutating func setFlood(ports: [PortIndex], endpoints: [EndpointIndex]) -> Bool {
     SnapshotWriter.replace(&floodPorts, with: ports.map(\.number), arena: &arena)
       && SnapshotWriter.replace(&floodEndpoints, with: endpoints.map(\.number), arena: &arena)
+  }
+
+  /// Replaces all that is said of isolated ports.
+  public mutating func setGuards(
+    _ entries: [PortGuard], patterns all: [BitPattern], terms: GuardTerms
+  ) -> Bool {
+    var (guards, patterns) = (isolation.guards, isolation.patterns)
+    let arePatternsDone = SnapshotWriter.replace(&patterns, with: all, arena: &arena)
+    let areGuardsDone = SnapshotWriter.replace(&guards, with: entries, arena: &arena)
+    (isolation.guards, isolation.patterns, isolation.terms) = (guards, patterns, terms)
+    return arePatternsDone && areGuardsDone
   }
 
   // MARK: Mesh
@@ -200,6 +219,12 @@ public struct SnapshotWriter: ~Copyable {
     unsafe root.pointee.sleevePort = mesh.sleevePort
     unsafe root.pointee.name = mesh.name
     unsafe root.pointee.otherMeshPorts = mesh.otherPorts
+    // A new page is all zero, which says that nothing is isolated.
+    if isolation.guards.count > 0 {
+      unsafe root.pointee.guards = isolation.guards.header
+      unsafe root.pointee.patterns = isolation.patterns.header
+      unsafe root.pointee.guardTerms = isolation.terms
+    }
     unsafe cintrinsics_store_release_64(memory.publication, UInt64(page.number))
     arena.advance()
   }

@@ -13,6 +13,8 @@ package import Inet
 /// may be none; in the name and the path, control characters, spaces, '%' and what is not ASCII
 /// are written as `%` and two hexadecimal digits. An alias has one spelling: what would be written
 /// otherwise is not read.
+///
+/// Where isolation was chosen it is version 2, `weft2`, and ends with `iso=1` or `iso=0`.
 package struct AttachmentRecord: Hashable, Sendable {
   /// Why an alias is not a record.
   package enum DecodingError: Error, Hashable, Sendable {
@@ -28,7 +30,8 @@ package struct AttachmentRecord: Hashable, Sendable {
   package static let lengthMax = Int(CLINUX_ALIAS_LENGTH_MAX)
 
   private static let family = "weft"
-  private static let version = "1"
+  /// The number of words in each version.
+  private static let wordCounts: [Substring: Int] = ["1": 6, "2": 7]
 
   /// The interface's name inside of the container.
   package internal(set) var containerInterface: String
@@ -41,12 +44,15 @@ package struct AttachmentRecord: Hashable, Sendable {
   package let namespaceInode: UInt64
   /// The path the namespace was opened by.
   package let namespacePath: String
+  /// Whether it is to be isolated; nil leaves that to the configuration.
+  package let isIsolated: Bool?
 
   /// Describes an attachment.
   package init(
     containerInterface: String, mac: MACAddress, addresses: [IPv4Prefix], namespaceInode: UInt64,
-    namespacePath: String
+    namespacePath: String, isIsolated: Bool? = nil
   ) {
+    self.isIsolated = isIsolated
     self.containerInterface = containerInterface
     self.mac = mac
     self.addresses = addresses
@@ -73,20 +79,22 @@ package struct AttachmentRecord: Hashable, Sendable {
     let words = alias.split(separator: " ", omittingEmptySubsequences: false)
     let version = words[0].dropFirst(Self.family.count)
     guard let first = version.utf8.first, 48...57 ~= first else { throw .foreign }
-    guard version == Self.version else { throw .unknownVersion(String(version)) }
-    guard words.count == 6 else { throw .damaged(reason: "\(words.count) fields") }
+    guard let wordCount = Self.wordCounts[version] else { throw .unknownVersion(String(version)) }
+    guard words.count == wordCount else { throw .damaged(reason: "\(words.count) fields") }
     containerInterface = try unescaped(try field(words[1], "if"), "if")
     mac = try value(words[2], "mac") { MACAddress($0) }
     namespaceInode = try value(words[3], "ns") { UInt64($0) }
     addresses = try Self.addresses(try field(words[4], "ip"))
     namespacePath = try unescaped(try field(words[5], "path"), "path")
+    isIsolated = wordCount > 6 ? words[6] == "iso=1" : nil
     try check(against: alias)
   }
 
   private var spelling: String {
+    let choice = isIsolated.map { " iso=\($0 ? 1 : 0)" } ?? ""
     let addresses = addresses.map(\.description).joined(separator: ",")
-    return "\(Self.family)\(Self.version) if=\(escaped(containerInterface)) mac=\(mac) "
-      + "ns=\(namespaceInode) ip=\(addresses) path=\(escaped(namespacePath))"
+    return "\(Self.family)\(choice.isEmpty ? 1 : 2) if=\(escaped(containerInterface)) mac=\(mac) "
+      + "ns=\(namespaceInode) ip=\(addresses) path=\(escaped(namespacePath))\(choice)"
   }
 
   private func check(against alias: String) throws(DecodingError) {

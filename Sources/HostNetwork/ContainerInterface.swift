@@ -28,6 +28,10 @@ package struct AttachSpecification: Hashable, Sendable {
   package var isAwaited = false
   /// Whether it may leave checksums and segments to whoever takes its frames (`Offloads`).
   package var keepsOffloads: Bool = false
+  /// As in `AttachmentRecord`.
+  package var isIsolated: Bool?
+  /// Whether the container sends multicast by it, unless it has another interface for that.
+  package var hasMulticastRoute: Bool = true
 
   /// Describes an interface of a container.
   package init(
@@ -171,7 +175,8 @@ package struct ContainerInterface: Hashable, Sendable {
     }
     let record = AttachmentRecord(
       containerInterface: name, mac: presence.containerEnd.mac ?? record.mac,
-      addresses: presence.addresses, namespaceInode: inode, namespacePath: record.namespacePath)
+      addresses: presence.addresses, namespaceInode: inode, namespacePath: record.namespacePath,
+      isIsolated: record.isIsolated)
     try netlink.write(record, to: hostEndIndex)
     return ContainerInterface(hostEnd: presence.hostEnd, record: record)
   }

@@ -39,11 +39,14 @@ package struct Offloads: ~Copyable {
   /// Has the stack finish every frame before the interface gets it, and checks that it does.
   ///
   /// The stack's own late segmentation (GSO) stays on: it happens before the driver is called and
-  /// makes frames of the MTU.
-  package borrowing func finishFrames(of interface: String) throws(HostNetworkError) {
+  /// makes frames of the MTU. So do the features that are `kept`, by the kernel's names.
+  package borrowing func finishFrames(
+    of interface: String, except kept: Set<String> = []
+  ) throws(HostNetworkError) {
     let names = try featureNames(interface)
     var wanted = [UInt32](repeating: 0, count: Int(CLINUX_FEATURE_WORDS_MAX))
-    for (number, name) in names.enumerated() where Offloads.isBesideFrame(name) {
+    for (number, name) in names.enumerated()
+    where Offloads.isBesideFrame(name) && !kept.contains(name) {
       wanted[number / 32] |= 1 << UInt32(number % 32)
     }
     try checkInterfaceName(interface)
@@ -53,6 +56,22 @@ package struct Offloads: ~Copyable {
     }
     let left = names.indices.first { wanted[$0 / 32] >> UInt32($0 % 32) & 1 == 1 }
     if let left { throw .offloadStays(interface: interface, offload: names[left]) }
+  }
+
+  /// Has one end of a veth pair join the segments that the other one sends (GRO), which it does only
+  /// if that one has no large segments itself.
+  package borrowing func joinSegments(
+    from sender: String, at receiver: String
+  ) throws(HostNetworkError) {
+    let descriptor = descriptor.rawValue
+    // ETHTOOL_STSO and ETHTOOL_SGRO.
+    let changes: [(String, UInt32, UInt32)] = [(sender, 0x1F, 0), (receiver, 0x2C, 1)]
+    for (interface, command, value) in changes {
+      try checkInterfaceName(interface)
+      try shimCall("ethtool", subject: interface) {
+        unsafe clinux_ethtool_set(descriptor, interface, command, value)
+      }
+    }
   }
 
   /// Whether a feature, by the kernel's name for it, has a driver finish frames with what it is

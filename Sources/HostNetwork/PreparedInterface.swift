@@ -12,8 +12,7 @@ package struct PreparedInterface: ~Copyable {
   package let hostEnd: Link
   private let record: AttachmentRecord
   private let namespace: NetworkNamespace
-  private let gateway: IPv4Address?
-  private let keepsOffloads: Bool
+  private let specification: AttachSpecification
 
   /// Makes the pair; if that fails, nothing is left behind.
   package init(
@@ -30,14 +29,13 @@ package struct PreparedInterface: ~Copyable {
       containerInterface: specification.interfaceName, mac: mac,
       addresses: specification.addresses,
       namespaceInode: isAwaited ? 0 : namespace.identity.inode,
-      namespacePath: specification.namespacePath)
+      namespacePath: specification.namespacePath, isIsolated: specification.isIsolated)
     // Before anything is made: it may be too long.
     _ = try record.encoded()
     hostEnd = try Self.makePair(specification, mac, namespace)
     self.record = record
     self.namespace = namespace
-    gateway = specification.gateway
-    keepsOffloads = specification.keepsOffloads
+    self.specification = specification
   }
 
   /// The name of the container's end.
@@ -75,13 +73,15 @@ package struct PreparedInterface: ~Copyable {
   /// Inside, the multicast route comes last, since containers that wait for their network take it
   /// as the sign that all is done.
   package consuming func finish() throws(HostNetworkError) -> ContainerInterface {
-    let (hostEnd, record, gateway, keepsOffloads) = (hostEnd, record, gateway, keepsOffloads)
+    let (hostEnd, record, specification) = (hostEnd, record, specification)
     var netlink = try NetlinkSocket()
     do throws(HostNetworkError) {
       try netlink.change(hostEnd.index, .up)
       try namespace.run { () throws(HostNetworkError) in
-        if !keepsOffloads { try Offloads().finishFrames(of: record.containerInterface) }
-        if !record.isAwaited { try Self.configureInside(record, gateway) }
+        if !specification.keepsOffloads {
+          try Offloads().finishFrames(of: record.containerInterface)
+        }
+        if !record.isAwaited { try Self.configureInside(record, specification) }
       }
       try netlink.write(record, to: hostEnd.index)
     } catch {
@@ -99,7 +99,7 @@ package struct PreparedInterface: ~Copyable {
 
   /// Runs in the container's namespace.
   private static func configureInside(
-    _ record: AttachmentRecord, _ gateway: IPv4Address?
+    _ record: AttachmentRecord, _ specification: AttachSpecification
   ) throws(HostNetworkError) {
     let name = record.containerInterface
     var netlink = try NetlinkSocket()
@@ -111,13 +111,13 @@ package struct PreparedInterface: ~Copyable {
       try netlink.addAddress(prefix, to: link.index)
     }
     try netlink.change(link.index, .up)
-    if let gateway, let all = IPv4Prefix(IPv4Address(bits: 0), length: 0) {
+    if let gateway = specification.gateway, let all = IPv4Prefix(IPv4Address(bits: 0), length: 0) {
       // It may be in another subnet than the container.
       let isNear = record.addresses.contains { $0.contains(gateway) }
       if !isNear { try netlink.addRoute(IPv4Prefix(gateway, clamping: 32), through: link.index) }
       try netlink.addRoute(all, through: link.index, gateway: gateway)
     }
-    try netlink.addMulticastRoute(through: link.index)
+    if specification.hasMulticastRoute { try netlink.addMulticastRoute(through: link.index) }
   }
 
   /// Settings of the container's end: addresses move between hosts, so a neighbour that is gone

@@ -173,20 +173,15 @@ package struct Daemon: Sendable {
 
   /// The engine, with the kernel beside it if that is wanted and can be.
   private func datapath(_ engine: Engine, _ found: inout Findings) -> any ForwardingEngine {
-    var fastPath: FastPath?
-    if configuration.datapath == .automatic {
-      if configuration.hasMesh, configuration.mesh.password != nil {
-        found.fastPathObstacle = "with a password the engine carries all frames"
-      } else {
-        do { fastPath = try FastPath(beside: engine) } catch {
-          found.fastPathObstacle = "this kernel cannot carry frames: \(error)"
-          logger.warning("no fast path", metadata: ["problem": "\(error)"])
-        }
-      }
+    FastPath.removeLeftovers(underlay: configuration.underlay.interface)
+    guard configuration.datapath != .engine else { return engine }
+    do {
+      return try FastPath(beside: engine, isUnderlayOnXDP: configuration.underlay.mode == .xdp)
+    } catch {
+      found.fastPathObstacle = "this kernel cannot carry frames: \(error)"
+      logger.warning("no fast path", metadata: ["problem": "\(error)"])
+      return engine
     }
-    FastPath.removeLeftovers(
-      underlay: configuration.underlay.interface, areDetoursNeeded: fastPath != nil)
-    return fastPath ?? engine
   }
 
   private func startControlPlane(_ found: inout Findings) async throws(DaemonError) -> ControlPlane
@@ -255,7 +250,7 @@ package struct Daemon: Sendable {
   }
 
   private func controlOptions(_ configuration: Configuration) -> ControlPlane.Options {
-    ControlPlane.Options(
+    var options = ControlPlane.Options(
       hostName: Machine.hostName, underlay: configuration.underlay.interface,
       underlayMode: configuration.underlay.mode, vxlanPort: configuration.underlay.vxlanPort,
       overlayMTU: configuration.overlay.mtu,
@@ -266,6 +261,9 @@ package struct Daemon: Sendable {
       keepsAttachments: configuration.attachments.onStop == .keep,
       mesh: Daemon.meshOptions(of: configuration),
       allocation: configuration.allocationOptions(on: facts), names: configuration.nameOptions)
+    options.isKernelCarrying = configuration.datapath == .automatic
+    options.isolation = configuration.isolation
+    return options
   }
 }
 
@@ -276,4 +274,4 @@ private final class ClaimHolder: Sendable {
   init(_ claim: consuming HostClaim) { self.claim = claim }
 }
 
-extension Engine: ForwardingEngine {}
+extension Engine: SegmentEngine {}

@@ -22,6 +22,11 @@ package struct AttachRequest: StrictRequest {
   package var names: [String]?
   /// Where the container sends what is for elsewhere; nil: it gets no such route.
   package var gateway: IPv4Address?
+  /// Whether it is kept to its own addresses and subnets; nil: if one is found for it, and else as
+  /// the configuration says.
+  package var isolated: Bool?
+  /// Whether it sends multicast by the overlay; nil: it does.
+  package var multicastRoute: Bool?
 
   /// Seconds to wait unless something else is asked for: less than `weft` waits for an answer.
   package static let usualWaitSeconds: Int32 = 20
@@ -38,7 +43,8 @@ package struct AttachRequest: StrictRequest {
   package init(
     netns: String? = nil, pid: Int32? = nil, addresses: [AddressArgument] = [],
     mac: MACAddress? = nil, interface: String? = nil, waitSeconds: Int32? = nil,
-    names: [String]? = nil, gateway: IPv4Address? = nil
+    names: [String]? = nil, gateway: IPv4Address? = nil, isolated: Bool? = nil,
+    multicastRoute: Bool? = nil
   ) {
     self.netns = netns
     self.pid = pid
@@ -48,6 +54,8 @@ package struct AttachRequest: StrictRequest {
     self.waitSeconds = waitSeconds
     self.names = names
     self.gateway = gateway
+    self.isolated = isolated
+    self.multicastRoute = multicastRoute
   }
 
   /// Every JSON key and what it accepts.
@@ -70,10 +78,13 @@ package struct AttachRequest: StrictRequest {
       accepted: "up to \(nameCountMax) names like c1 or c1.weave.local, an empty list for none"
     ),
     (name: "gateway", accepted: "the address of a router on the overlay like 10.32.0.1"),
+    (name: "isolated", accepted: "true or false"),
+    (name: "multicast_route", accepted: "true or false"),
   ]
 
   private enum CodingKeys: String, CodingKey {
-    case netns, pid, addresses, mac, interface, names, gateway
+    case netns, pid, addresses, mac, interface, names, gateway, isolated
+    case multicastRoute = "multicast_route"
     case waitSeconds = "wait_seconds"
   }
 
@@ -89,6 +100,8 @@ package struct AttachRequest: StrictRequest {
     waitSeconds = try container.decodeNumber(Int32.self, forKey: .waitSeconds, of: Self.self)
     names = try container.decodeIfPresent([String].self, forKey: .names)
     gateway = try container.decodeIfPresent(IPv4Address.self, forKey: .gateway)
+    isolated = try container.decodeIfPresent(Bool.self, forKey: .isolated)
+    multicastRoute = try container.decodeIfPresent(Bool.self, forKey: .multicastRoute)
   }
 }
 
@@ -111,6 +124,10 @@ extension AttachRequest {
     package let names: [String]?
     /// Where it sends what is for elsewhere; nil: nowhere.
     package let gateway: IPv4Address?
+    /// Whether it is to be isolated; nil if nobody has said.
+    package var isIsolated: Bool?
+    /// Whether it sends multicast by the overlay.
+    package var hasMulticastRoute: Bool = true
   }
 
   /// Checks everything that can be known from the request alone.
@@ -149,7 +166,8 @@ extension AttachRequest {
     }
     return Validated(
       namespace: namespace, addresses: typed, subnets: subnets, mac: mac, interface: interface,
-      patience: .seconds(wait), names: names, gateway: gateway)
+      patience: .seconds(wait), names: names, gateway: gateway, isIsolated: isolated,
+      hasMulticastRoute: multicastRoute ?? true)
   }
 }
 

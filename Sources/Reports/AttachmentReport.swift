@@ -30,6 +30,10 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var granted: [IPv4Prefix]?
   /// The short identifier that Docker has for the container; nil if it is none of Docker's.
   package var container: String?
+  /// Whether it is kept to its own addresses and subnets; nil in the answer to a detach.
+  package var isolated: Bool?
+  /// In the answer to the attach of a container of Docker, its first process; nil elsewhere.
+  package var pid: Int32?
 
   /// Describes one attachment.
   package init(
@@ -48,6 +52,6 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case hostInterface = "host_interface"
-    case interface, netns, mac, addresses, state, detail, granted, container
+    case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
   }
 }

@@ -12,6 +12,10 @@ package struct DockerAttachRequest: StrictRequest {
   /// Its first process, while it is being started and Docker tells nothing of it; `container` is
   /// then the whole identifier.
   package var pid: Int32?
+  /// As in `AttachRequest`.
+  package var isolated: Bool?
+  /// As in `AttachRequest`.
+  package var multicastRoute: Bool?
 
   /// A request as the user gave it; nothing is checked yet.
   package init(
@@ -26,7 +30,14 @@ package struct DockerAttachRequest: StrictRequest {
   /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] =
     [(name: "container", accepted: "a name or an identifier that `docker ps` shows")]
-    + ["addresses", "names", "pid"].map { (name: $0, accepted: AttachRequest.accepted($0)) }
+    + ["addresses", "names", "pid", "isolated", "multicast_route"].map {
+      (name: $0, accepted: AttachRequest.accepted($0))
+    }
+
+  private enum CodingKeys: String, CodingKey {
+    case container, addresses, names, pid, isolated
+    case multicastRoute = "multicast_route"
+  }
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
@@ -36,6 +47,8 @@ package struct DockerAttachRequest: StrictRequest {
     addresses = try values.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
     names = try values.decodeIfPresent([String].self, forKey: .names)
     pid = try values.decodeNumber(Int32.self, forKey: .pid, of: Self.self)
+    isolated = try values.decodeIfPresent(Bool.self, forKey: .isolated)
+    multicastRoute = try values.decodeIfPresent(Bool.self, forKey: .multicastRoute)
   }
 
   /// Refuses what can never succeed.

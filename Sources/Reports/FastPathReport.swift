@@ -6,14 +6,19 @@ package import Inet
 package struct FastPathReport: Codable, Sendable, Equatable {
   /// Frames that it has carried; they are among those that were received, and those sent.
   package var carried: UInt64
+  /// Frames and large segments of containers that found no room on their way to the workers.
+  package var lost: UInt64
   /// The hosts to which and from which it carries frames now.
   package var hosts: [IPv4Address]
   /// Why it carries less than it could, or nothing; empty if it does not.
   package var reason: String
 
   /// Describes it.
-  package init(carried: UInt64 = 0, hosts: [IPv4Address] = [], reason: String = "") {
+  package init(
+    carried: UInt64 = 0, lost: UInt64 = 0, hosts: [IPv4Address] = [], reason: String = ""
+  ) {
     self.carried = carried
+    self.lost = lost
     self.hosts = hosts
     self.reason = reason
   }
@@ -28,5 +33,6 @@ extension TextReport {
     let hosts = report.hosts.isEmpty ? "no other host" : shown + more
     return [("Fast path", "\(report.carried) frames carried by the kernel; with \(hosts)")]
       + (report.reason.isEmpty ? [] : [("", report.reason)])
+      + (report.lost == 0 ? [] : [("", "\(report.lost) lost, as workers did not keep up")])
   }
 }

@@ -9,6 +9,8 @@ package enum ProgramMode: String, Codable, Sendable {
   case generic
   /// No program: through the kernel's UDP sockets.
   case sockets
+  /// No XDP program: through a program of tc and packet sockets, with large segments.
+  case segments
 }
 
 /// One port of the switch.

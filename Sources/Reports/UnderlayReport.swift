@@ -22,6 +22,8 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
     case xdp
     /// Through UDP sockets of the kernel's.
     case socket
+    /// Through a program of tc and packet sockets.
+    case segments
   }
 
   /// The interface's name; nil if none is configured.

@@ -74,6 +74,8 @@ public struct ForwardingModel: ~Copyable {
   /// Sources of removed endpoints that are still in the snapshot.
   var leftoverSources: [EndpointSource] = []
   var mesh = Mesh()
+  /// What the snapshot is still to say of isolated ports.
+  var pendingGuards: GuardRecords?
 
   /// Publishes an empty snapshot in `memory`.
   ///
@@ -143,6 +145,7 @@ public struct ForwardingModel: ~Copyable {
   /// snapshot: what is pending is tried again by the next commit.
   public mutating func commit() -> Bool {
     writer.reclaim()
+    writeGuards()
     writeFlood()
     writeEndpoints()
     writeMesh()
@@ -156,7 +159,7 @@ public struct ForwardingModel: ~Copyable {
     }
     let isComplete =
       !isChanged && !isFloodPending && pendingEndpoints.isEmpty && leftoverSources.isEmpty
-      && book.leftovers.isEmpty && mesh.isWritten
+      && book.leftovers.isEmpty && mesh.isWritten && pendingGuards == nil
     if isComplete { noteRemovals() }
     return isComplete
   }

@@ -81,6 +81,8 @@ struct Invocation {
     var prevResult: NetworkResult?
     /// The socket of `weftd`, if it is not the usual one.
     var socket: String?
+    /// Whether containers are kept to their own addresses and subnets; they are without it.
+    var isolated: Bool?
   }
 
   let command: Command

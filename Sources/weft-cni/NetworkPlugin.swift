@@ -52,7 +52,8 @@ struct NetworkPlugin {
       let home = if let other { try home(from: other.add()) } else { try home() }
       let request = AttachRequest(
         netns: invocation.namespace, addresses: home.addresses, mac: mac,
-        interface: invocation.interface, names: names, gateway: home.gateway)
+        interface: invocation.interface, names: names, gateway: home.gateway,
+        isolated: invocation.configuration.isolated ?? true)
       mayBeAttached = true
       let report = try asking { () throws(ControlClientError) in try client.attach(request) }
       receipt.mac = report.mac

@@ -39,6 +39,8 @@ struct Attach: ParsableCommand {
         weft attach --netns c1
         weft attach --netns c1 --name db --resolver
         weft attach --netns c1 10.32.0.1/12
+        weft attach --netns router --no-isolation
+        weft attach --rewrite-hosts --add-host db:10.32.0.9 web
         weft attach --netns c1 net:default net:10.40.0.0/24
         weft attach --pid 4242 10.32.0.2/12 192.168.7.2/24
         weft attach --netns c2 --interface eth1 10.32.0.3/12
@@ -87,6 +89,24 @@ struct Attach: ParsableCommand {
         """))
   var resolver = false
 
+  @Flag(
+    inversion: .prefixedNo,
+    help: "Keep it to its own addresses and subnets; else it is if an address is found for it.")
+  var isolation: Bool?
+
+  @Flag(help: "Give it no route for multicast.")
+  var noMulticastRoute: Bool = false
+
+  @Flag(help: "Have its /etc/hosts give its addresses on the overlay for its own name.")
+  var rewriteHosts: Bool = false
+
+  @Option(
+    name: .customLong("add-host"),
+    help: ArgumentHelp(
+      "One more line for that file; implies --rewrite-hosts.", valueName: "name:ip"),
+    transform: HostsFile.entry)
+  var addedHosts: [String] = []
+
   @Argument(
     help: ArgumentHelp(
       "Up to eight addresses, or subnets to get one of; none for the default subnet.",
@@ -95,6 +115,7 @@ struct Attach: ParsableCommand {
 
   @OptionGroup var connection: ConnectionOptions
 
+  private var writesHosts: Bool { rewriteHosts || !addedHosts.isEmpty }
   private var chosenNames: [String]? { withoutDns ? [] : names.isEmpty ? nil : names }
 
   /// What is asked for a namespace, and what instead if it is a container of Docker.
@@ -102,10 +123,13 @@ struct Attach: ParsableCommand {
     let (addresses, container) = try namespace.read(words, by: Reading.address)
     let plain = AttachRequest(
       netns: namespace.netns, pid: namespace.pid, addresses: addresses, mac: mac,
-      interface: interface, waitSeconds: wait, names: chosenNames)
-    let docker = container.map {
+      interface: interface, waitSeconds: wait, names: chosenNames, isolated: isolation,
+      multicastRoute: noMulticastRoute ? false : nil)
+    var docker = container.map {
       DockerAttachRequest(container: $0, addresses: addresses, names: chosenNames)
     }
+    docker?.isolated = plain.isolated
+    docker?.multicastRoute = plain.multicastRoute
     return (plain, docker)
   }
 
@@ -121,7 +145,7 @@ struct Attach: ParsableCommand {
       return try Reading.check(docker.check)
     }
     try Reading.check(request.validated)
-    if resolver { try ContainerResolver.check(namespace) }
+    if resolver || writesHosts { try ContainerFiles.check(namespace) }
   }
 
   func run() throws {
@@ -134,12 +158,18 @@ struct Attach: ParsableCommand {
       guard names.hasContainersServer else { throw Failure.exit(withoutServer: names) }
       server = names
     }
+    let report = try connection.daemon.ask { client throws(ControlClientError) in
+      if let docker { try client.attach(docker: docker) } else { try client.attach(request) }
+    }
     // What was asked for is what is printed: the report lists earlier addresses too.
-    try connection.show(
-      { client throws(ControlClientError) in
-        if let docker { try client.attach(docker: docker) } else { try client.attach(request) }
-      },
-      as: { TextReport.line(of: $0.granted ?? $0.addresses) })
-    if let server { try ContainerResolver.write(server, for: namespace) }
+    try connection.show({ _ in report }, as: { TextReport.line(of: $0.granted ?? $0.addresses) })
+    let files = ContainerFiles(pid: report.pid ?? namespace.pid, netns: namespace.netns)
+    if let server {
+      let servers = server.addresses.filter(\.isContainersServer).map { "nameserver \($0)\n" }
+      try files.write("search \(server.domain)\n\(servers.joined())", to: "resolv.conf")
+    }
+    guard writesHosts else { return }
+    let text = HostsFile.text(report.addresses, names: files.hostNames + names, more: addedHosts)
+    try files.write(text, to: "hosts")
   }
 }

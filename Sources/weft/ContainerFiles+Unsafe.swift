@@ -1,63 +1,94 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import Reports
 
-/// The file by which programs in a container know whom to ask for names (resolv.conf(5)).
+/// The files in a container's `/etc`.
+///
+/// Those of a named network namespace are the ones that `ip netns exec` puts in the place of the
+/// host's; those of a process are in its own file system.
 ///
 /// Sound: the kernel's calls get texts and arrays that live for the call, and each descriptor is
 /// closed once.
-enum ContainerResolver {
-  /// Has a container ask weftd; `names` says where it answers.
-  ///
-  /// That of a named network namespace is the one that `ip netns exec` puts in the place of the
-  /// host's; that of a process is in its own file system.
-  static func write(_ names: NamesReport, for namespace: NamespaceOptions) throws {
-    let servers = names.addresses.filter(\.isContainersServer).map { "nameserver \($0)\n" }.joined()
-    let text = "search \(names.domain)\n\(servers)"
-    if let pid = namespace.pid { return try write(text, below: "/proc/\(pid)/root", ["etc"]) }
-    try write(text, below: "/etc", ["netns", ContainerNamespace.label(namespace.netns ?? "")])
+struct ContainerFiles {
+  private let root: String
+  private let folders: [String]
+  /// The name of the namespace; nil if a process says where the files are.
+  private let label: String?
+
+  init(pid: Int32?, netns: String?) {
+    label = pid == nil ? ContainerNamespace.label(netns ?? "") : nil
+    root = pid.map { "/proc/\($0)/root" } ?? "/etc"
+    folders = label.map { ["netns", $0] } ?? ["etc"]
   }
 
   /// Throws if nobody can say where the container's files are.
   static func check(_ namespace: NamespaceOptions) throws {
     guard let path = namespace.netns, ContainerNamespace.label(path) == path else { return }
     throw ValidationError(
-      "\(path) does not say where the container's files are: give --pid with --resolver")
+      "\(path) does not say where the container's files are: give --pid with --resolver"
+        + " or --rewrite-hosts")
   }
 
-  /// Writes the file into a folder that is made if need be.
+  /// What the container calls itself; nothing if it does not say.
+  var hostNames: [String] {
+    if let label { return [label] }
+    let file = open("hostname", O_RDONLY)
+    guard file >= 0 else { return [] }
+    defer { close(file) }
+    var bytes = [UInt8](repeating: 0, count: 256)
+    let count = unsafe read(file, &bytes, 256)
+    let text = String(decoding: bytes.prefix(max(count, 0)), as: UTF8.self)
+    return text.split(whereSeparator: \.isWhitespace).prefix(1).map(String.init).filter(
+      DockerName.isName)
+  }
+
+  /// Writes a file, in a folder that is made if need be; an error has been printed when this throws.
+  func write(_ text: String, to name: String) throws {
+    let file = open(name, O_WRONLY | O_CREAT)
+    guard file >= 0 else { throw failure(name, unsafe String(cString: strerror(errno))) }
+    defer { close(file) }
+    var (own, hosts) = (stat(), stat())
+    guard unsafe fstat(file, &own) == 0, own.st_mode & S_IFMT == S_IFREG else {
+      throw failure(name, "it is no plain file")
+    }
+    if unsafe stat("/etc/\(name)", &hosts) == 0, hosts.st_dev == own.st_dev,
+      hosts.st_ino == own.st_ino
+    {
+      throw failure(name, "it is this host's own")
+    }
+    let bytes = Array(text.utf8)
+    guard ftruncate(file, 0) == 0, unsafe Glibc.write(file, bytes, bytes.count) == bytes.count
+    else {
+      throw failure(name, unsafe String(cString: strerror(errno)))
+    }
+  }
+
+  /// A descriptor, or -1 with `errno`.
   ///
   /// No link is followed below `root`: a container could have it lead to a file of the host.
-  private static func write(_ text: String, below root: String, _ folders: [String]) throws {
-    var folder = unsafe open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    var path = root
+  private func open(_ name: String, _ access: Int32) -> Int32 {
+    var folder = unsafe Glibc.open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    guard folder >= 0 else { return -1 }
     defer { close(folder) }
-    for name in folders {
-      path += "/\(name)"
-      _ = unsafe mkdirat(folder, name, 0o755)
-      let next = unsafe openat(folder, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC, 0)
-      guard next >= 0 else { throw failure(path) }
+    for part in folders {
+      _ = unsafe mkdirat(folder, part, 0o755)
+      let next = unsafe openat(folder, part, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC, 0)
+      guard next >= 0 else { return -1 }
       close(folder)
       folder = next
     }
-    path += "/resolv.conf"
-    let file = unsafe openat(
-      folder, "resolv.conf", O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0o644)
-    guard file >= 0 else { throw failure(path) }
-    defer { close(file) }
-    let bytes = Array(text.utf8)
-    let count = unsafe bytes.withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) }
-    guard count == bytes.count else { throw failure(path) }
+    return unsafe openat(folder, name, access | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0o644)
   }
 
-  private static func failure(_ path: String) -> ExitCode {
-    let reason = unsafe String(cString: strerror(errno))
+  private func failure(_ name: String, _ reason: String) -> ExitCode {
+    let path = ([root] + folders + [name]).joined(separator: "/")
+    let advice =
+      name == "hosts"
+      ? "enter its names by hand" : "have it ask weftd by hand, 'weft dns-args' prints where"
     StandardError.write(
-      "weft: the container is attached, but \(path) cannot be written: \(reason); have it ask"
-        + " weftd by hand, 'weft dns-args' prints where")
+      "weft: the container is attached, but \(path) cannot be written: \(reason); \(advice)")
     return .failure
   }
 }

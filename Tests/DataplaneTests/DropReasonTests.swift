@@ -44,6 +44,8 @@ struct DropReasonTests {
       .piecesMissing, .keyMissing:
       try unpacked(reason)
     case .notSealed, .securityUnknown: try unsealed(reason)
+    case .linkLocal, .macSpoofed, .addressSpoofed, .etherTypeRefused, .otherSubnet:
+      (try IsolateTests.provoked(reason), 1)
     }
   }
 

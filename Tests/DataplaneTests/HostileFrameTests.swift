@@ -33,7 +33,8 @@ import Testing
       .portGone, .nextHopUnresolved, .nobodyToFloodTo, .faultInjected, .handOverRingFull,
       .piecesMissing, .controlRingFull, .keyMissing,
     ]
-    for reason in DropReason.allCases where !absent.contains(reason) {
+    for reason in DropReason.allCases
+    where !absent.contains(reason) && !IsolateTests.reasons.contains(reason) {
       #expect(account.dropped(reason) > 0, "\(flood): no frame met \(reason)")
     }
   }

@@ -18,6 +18,17 @@ import Testing
       namespacePath: path)
   }
 
+  @Test(arguments: [false, true]) func version2SaysWhetherItIsIsolated(isIsolated: Bool) throws {
+    let plain = Self.text.replacing("weft1", with: "weft2")
+    let alias = "\(plain) iso=\(isIsolated ? 1 : 0)"
+    let record = try AttachmentRecord(decoding: alias)
+    #expect(try record.isIsolated == isIsolated && record.encoded() == alias)
+    #expect(try AttachmentRecord(decoding: Self.text).isIsolated == nil)
+    for wrong in [plain, "\(plain) iso=2", "\(Self.text) iso=1"] {
+      #expect((try? AttachmentRecord(decoding: wrong)) == nil)
+    }
+  }
+
   @Test func recordIsWrittenAsDocumented() throws {
     #expect(try record().encoded() == Self.text)
     #expect(try AttachmentRecord(decoding: Self.text) == record())
@@ -50,8 +61,8 @@ import Testing
   }
 
   @Test func laterVersionIsNamed() {
-    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("2")) {
-      _ = try AttachmentRecord(decoding: "weft2 whatever")
+    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("3")) {
+      _ = try AttachmentRecord(decoding: "weft3 whatever")
     }
   }
 

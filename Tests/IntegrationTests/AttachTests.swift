@@ -6,6 +6,23 @@ import Testing
 extension RealHosts {
   /// `weft attach`, `detach` and `ps` with real namespaces.
   @Suite struct AttachTests {
+    @Test(.timeLimit(.minutes(5))) func attachWritesHostsAndLeavesMulticastAloneIfAsked() throws {
+      try Testbed.run(containers: 0) { bed in
+        let container = try TestContainer(1)
+        let name = container.namespace.name
+        try bed.a.askMesh(
+          "attach", "--netns", name, "--no-multicast-route", "--rewrite-hosts", "--add-host",
+          "db:10.32.0.9", container.prefix)
+        for (host, address) in [(name, "10.32.0.1 "), ("db", "10.32.0.9 ")] {
+          #expect(try container.namespace.run("getent -s files hosts \(host)").hasPrefix(address))
+        }
+        #expect(try !container.namespace.ip("route").contains("224."))
+        #expect(try bed.a.ask(words("attach --netns \(name) --add-host db")).status == 64)
+        let other = try bed.a.ask(words("attach --netns \(name) --isolation 10.32.0.2/24"))
+        #expect(other.errors.contains("detach it first"))
+      }
+    }
+
     @Test(.timeLimit(.minutes(5))) func containersGetAddressesAndTheOverlaysMTU() throws {
       try Testbed.run(containers: 1) { bed in
         let container = bed.containersOfA[0]

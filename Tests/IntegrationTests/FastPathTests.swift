@@ -101,10 +101,9 @@ extension RealHosts {
       try Self.run(containers: 1) { bed in
         let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
         let port = try #require(try bed.a.attachments().first).host_interface
-        let detours = try bed.a.namespace.interfaces().filter { $0.hasPrefix("weft-near") }
-        #expect(detours.count == 2)
+        try Self.waitUntilCarried(one, far, by: bed.a)
         for damage in ["eth0", port].map({ "tc qdisc del dev \($0) clsact" })
-          + (["weft-gate", "weft-vx4789"] + detours).map({ "ip link del \($0)" })
+          + ["weft-gate", "weft-vx4789", "weft-near"].map({ "ip link del \($0)" })
         {
           try bed.a.namespace.run(damage)
           // A new question for the neighbour needs the engine as well.
@@ -128,7 +127,7 @@ extension RealHosts {
 
     @Test(.timeLimit(.minutes(5))) func meshIsCarriedUntilItsPortIsBlocked() throws {
       try MeshBed.run { bed in
-        let (one, far) = try Self.join(bed, password: nil)
+        let (one, far) = try Self.join(bed)
         try Self.expectCarriedStream(one, far, by: bed.hosts[1])
         try bed.dropOnWire(udpPort: 6784)
         try eventually("sleeve takes over", within: .seconds(60)) {
@@ -140,12 +139,69 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func withAPasswordNothingPassesByTheEngine() throws {
+    /// A filter of somebody else loses what the kernel has opened; a firewall of the host does not.
+    @Test(.timeLimit(.minutes(5))) func aWayThatDoesNotDeliverIsLeft() throws {
+      try Self.run(containers: 1) { bed in
+        let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
+        for chain in ["INPUT", "OUTPUT"] {
+          try bed.a.namespace.run("iptables -A \(chain) -p udp --dport 4789 -j DROP")
+        }
+        try Self.waitUntilCarried(one, far, by: bed.a, bed.b)
+        let filter = words("tc filter add dev weft-vx4789 ingress prio 1 bpf da bytecode")
+        try bed.a.namespace.run(filter + ["1,6 0 0 2"])
+        try one.pingEventually(far)
+        #expect(try bed.a.statusText().contains("does not deliver what it opens"))
+        try eventually("what was lost is counted") {
+          try bed.a.status().port("eth0")?.kernel_drops.rx_dropped ?? 0 > 0
+        }
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func changesBetweenKernelAndWorkersLoseNothing() throws {
+      try Self.run(containers: 1) { bed in
+        let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
+        try Self.waitUntilCarried(one, far, by: bed.a, bed.b)
+        let pings = try one.startPings(far, every: "0.002")
+        for _ in 0..<3 {
+          try bed.a.reload { $0.replacing("datapath = \"automatic", with: "datapath = \"segments") }
+          let carried = try bed.a.carried()
+          try one.ping(far)
+          #expect(try bed.a.carried() == carried)
+          try bed.a.reload { $0.replacing("datapath = \"segments", with: "datapath = \"automatic") }
+          try Self.waitUntilCarried(one, far, by: bed.a)
+        }
+        TestContainer.expectNothingLost(pings, atLeast: 10)
+      }
+    }
+
+    /// One stream outlives all of it, and who comes after a container gets nothing of that one's.
+    @Test(.timeLimit(.minutes(8))) func streamsGoOnWhereTheirEndsLive() throws {
       try MeshBed.run { bed in
-        let (one, far) = try Self.join(bed, password: "a secret of many")
-        try one.ping(far, count: 20)
-        let report = try #require(try bed.hosts[0].status().fast_path)
-        #expect(report.carried == 0 && report.reason.contains("password"))
+        let (one, far) = try Self.join(bed)
+        let third = try bed.addHost(3, peers: [1], datapath: "automatic")
+        try third.start()
+        let (moving, doomed) = (try bed.attach(3, to: bed.hosts[0]), try bed.attach(4, to: third))
+        let leaving = try bed.attach(5, to: bed.hosts[1])
+        let ends = [far, moving, doomed, leaving]
+        for end in ends { try Self.waitUntilCarried(one, end, by: bed.hosts[0]) }
+        let streams = try ends.map { try LastingStream(from: one, to: $0) }
+        let mac = try bed.hosts[0].attachments().last?.mac
+        try bed.hosts[0].detach(moving)
+        let heirs = [try bed.attach(6, to: bed.hosts[0])]
+        try bed.hosts[1].attach(moving, mac: mac)
+        for stream in streams { try stream.expectProgress() }
+        try bed.hosts[1].askMesh("attach", "--netns", leaving.namespace.path, "10.32.0.55/24")
+        try bed.hosts[1].askMesh("detach", "--netns", leaving.namespace.path, leaving.prefix)
+        try bed.hosts[1].detach(leaving)
+        let later = try bed.attach(7, to: bed.hosts[1])
+        try third.namespace.ip("link set eth0 down")
+        third.kill()
+        for stream in streams[..<2] { try stream.expectProgress() }
+        bed.hosts[0].kill()
+        try bed.hosts[0].start()
+        for stream in streams[..<2] { try stream.expectProgress() }
+        // Who is not known is flooded to, as by any switch; the kernel delivers as "for this host".
+        for heir in heirs + [later] { #expect(try heir.count(of: "IpInReceives") == 0) }
       }
     }
 
@@ -157,11 +213,11 @@ extension RealHosts {
 
     /// Two hosts of a mesh, with a container each.
     private static func join(
-      _ bed: MeshBed, password: String?
+      _ bed: MeshBed
     ) throws -> (TestContainer, TestContainer) {
       for number in [1, 2] {
         try bed.addHost(
-          number, peers: [3 - number], password: password, datapath: "automatic")
+          number, peers: [3 - number], datapath: "automatic")
       }
       for host in bed.hosts { try host.start() }
       let pair = (try bed.attach(1, to: bed.hosts[0]), try bed.attach(2, to: bed.hosts[1]))

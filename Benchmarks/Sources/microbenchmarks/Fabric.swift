@@ -50,6 +50,21 @@ struct Fabric: ~Copyable {
     self.model = model
   }
 
+  /// Isolates the first sender and the first receiver at the two station ports, in one subnet.
+  mutating func isolate() throws {
+    let addresses = [0x0A20_0001, 0x0A20_0002].map {
+      IPv4Prefix(IPv4Address(bits: $0), clamping: 12)
+    }
+    var rules = IsolationRules()
+    rules.subnets = [addresses[0]]
+    rules.ports = [
+      Fabric.firstPort: .init(mac: FrameBytes.sender(0), addresses: [addresses[0]]),
+      Fabric.secondPort: .init(mac: FrameBytes.receiver(0), addresses: [addresses[1]]),
+    ]
+    model.setIsolation(rules)
+    guard model.commit() else { throw Refused() }
+  }
+
   /// The path to the endpoint; with `keys` what takes it is sealed in ESP, with a new key in them.
   private static func path(sealsWith keys: FrameKeys?) throws -> EndpointPath {
     guard let keys else { return FrameBytes.pathToEndpoint }

@@ -20,6 +20,10 @@ enum WorkerBenchmarks {
       Benchmark("Dataplane.frameMemory.64-frames", items: 64) { try ChunkTaking() },
       breath("encapsulate", Breath.Options(frames: 64, stations: 16)),
       breath("encapsulate", Breath.Options(frames: 64, stations: 65_536)),
+      breath("switch", Breath.Options(frames: 64, stations: 2, to: secondPort)),
+      breath(
+        "switch-isolated", Breath.Options(frames: 64, stations: 2, to: secondPort, isIsolated: true)
+      ),
       flood(length: 64), flood(length: 1350),
       sealed(length: 64), sealed(length: 1350),
       Benchmark("Dataplane.breathe.idle", items: 1) { try Breath(Breath.Options(frames: 0)) },
@@ -63,6 +67,8 @@ private struct Breath: ~Copyable, Workload {
     var receiversPerFrame: UInt64 = 1
     /// Whether what is for the endpoint is sealed.
     var isSealed = false
+    /// Whether both station ports are isolated, each with one station.
+    var isIsolated: Bool = false
   }
 
   private let fabric: Fabric
@@ -76,9 +82,10 @@ private struct Breath: ~Copyable, Workload {
 
   init(_ options: Options) throws {
     let keys = FrameKeys()
-    let fabric = try Fabric(
+    var fabric = try Fabric(
       stations: options.stations, senders: options.from, receivers: options.to,
       sealsWith: options.isSealed ? keys : nil)
+    if options.isIsolated { try fabric.isolate() }
     let ends = try WorkerEnds(frameCount: 2048)
     let indices = [Fabric.firstPort, Fabric.secondPort, Fabric.underlay]
     ports = try indices.map { try MemoryPort(port: $0, frames: ends.frames) }

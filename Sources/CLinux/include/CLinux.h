@@ -9,4 +9,5 @@
 #include "clinux_frames.h"
 #include "clinux_mounts.h"
 #include "clinux_netlink.h"
+#include "clinux_segments.h"
 #include "clinux_threads.h"

@@ -61,10 +61,39 @@ _Static_assert(sizeof(CPROGRAMS_NAME_PREFIX) <= 16, "the kernel cuts names at 15
 struct cprograms_port {
   /// The port's own interface.
   __u32 interface;
-  /// The interface behind which the engine reads and writes the port's frames.
-  __u32 detour;
   /// The longest frame that it carries, in bytes; 0 has all its frames go to the engine.
   __u32 length_max;
+};
+
+/// Subnets in a list that programs go through; the engine knows them all.
+#define CPROGRAMS_PATTERN_COUNT 8
+
+/// As `BitPattern`, in the machine's byte order.
+struct cprograms_pattern {
+  __u64 value;
+  __u64 mask;
+};
+
+/// A list of them.
+struct cprograms_patterns {
+  __u64 count;
+  struct cprograms_pattern at[CPROGRAMS_PATTERN_COUNT];
+};
+
+/// A value of `guards`, by the number of a port.
+struct cprograms_guard {
+  /// Its container's `MACAddress.bits`; 0 if it is not isolated.
+  __u64 station;
+  /// Some or all of its addresses, each with the mask of its subnet.
+  struct cprograms_patterns addresses;
+};
+
+/// The one value of `guard_terms`, as `GuardTerms`.
+struct cprograms_guard_terms {
+  /// These or more are the subnets.
+  struct cprograms_patterns subnets;
+  /// Some or all of the prefixes.
+  struct cprograms_patterns ipv6_prefixes;
 };
 
 /// A value of `stations`, whose keys are `MACAddress.bits`.
@@ -99,6 +128,8 @@ struct cprograms_source {
   __u32 opener;
   /// Until then its packets go to the engine, in nanoseconds of CLOCK_MONOTONIC.
   __u64 pause_end;
+  /// Until then all its packets go to the opener, as it has sent large segments; the same clock.
+  __u64 large_end;
 };
 
 /// The one value of `lease`.
@@ -109,6 +140,10 @@ struct cprograms_lease {
   __u32 underlay;
   /// Whether all frames go to the engine for now.
   __u32 is_paused;
+  /// The interface at which the engine reads what is not carried.
+  __u32 detour;
+  /// The interface behind which segments of TCP are joined (GRO).
+  __u32 joiner;
 };
 
 /// A value of `counts`, for each processor; a large segment counts as the frames that it stands
@@ -120,4 +155,6 @@ struct cprograms_counts {
   __u64 sent_bytes;
   /// Lost between the port and anybody who would have counted them as received.
   __u64 missed;
+  /// Of the underlay: sent to the opener or the joiner, to be received or missed there.
+  __u64 gated;
 };

@@ -9,6 +9,8 @@
 #include <bpf/libbpf.h>
 
 /// Makes a program our filter at the ingress of an interface, in the place of an earlier one.
+///
+/// Returns 1 if the interface had no hook for filters (clsact) before.
 int ctraffic_attach(int interface, int program);
 
 /// Whether an interface has our filter, 1 or 0.
@@ -19,3 +21,6 @@ int ctraffic_detach(int interface);
 
 /// Keeps libbpf from printing what the kernel refuses, until CXDP begins to collect that.
 void ctraffic_silence(void);
+
+/// Removes the hook of an interface, unless it has filters.
+int ctraffic_remove_idle_hook(int interface);

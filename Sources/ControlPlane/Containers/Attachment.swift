@@ -108,6 +108,15 @@ struct Attachment {
     return trouble
   }
 
+  /// Tells that it is there, or has other addresses.
+  func tell(_ outbox: inout Outbox) {
+    let record = interface.record
+    let occupant = Isolation.Occupant(
+      mac: record.mac, addresses: record.addresses, isIsolated: record.isIsolated)
+    outbox.tell(.occupant(port, occupant))
+    outbox.tell(.attached(report))
+  }
+
   /// Whether it is in a namespace, by an interface of a name, if one is given.
   func matches(_ inode: UInt64, _ name: String? = nil) -> Bool {
     interface.record.namespaceInode == inode

@@ -17,7 +17,7 @@ struct ContainerMaker {
 
   /// A container's pair that has an open port and is still down.
   struct Preparation {
-    fileprivate let port: PortIndex
+    let port: PortIndex
     fileprivate let container: any PreparedContainer
     fileprivate let mtu: Int
     /// Its hardware address.
@@ -40,6 +40,8 @@ struct ContainerMaker {
       hostEnd: AttachmentListing.hostEndName(UInt32.random(in: .min ... .max, using: &random)))
     specification.mac = mac
     specification.gateway = request.gateway
+    specification.isIsolated = request.isIsolated
+    specification.hasMulticastRoute = request.hasMulticastRoute
     specification.keepsOffloads = surroundings.engine.kernelTable != nil
     if let interface = request.interface { specification.interfaceName = interface }
     if let endpoint {

@@ -84,7 +84,7 @@ struct Containers: Part {
 
   /// Serves again what a predecessor that died, or was told to keep its attachments, left behind,
   /// and removes what it left half made.
-  mutating func takeOver(at now: MeshInstant, _ outbox: inout Outbox) {
+  mutating func takeOver(_ outbox: inout Outbox) {
     let logger = surroundings.logger
     let listing: AttachmentListing
     do {
@@ -101,8 +101,8 @@ struct Containers: Part {
       let attachment = Attachment(interface, at: port)
       attachments[port] = attachment
       logger.notice("attachment taken over", metadata: attachment.metadata)
-      outbox.tell(.attached(attachment.report))
-      takeOver(attachment, at: now, &outbox)
+      attachment.tell(&outbox)
+      takeOver(attachment, &outbox)
     }
     for ignored in listing.ignored {
       logger.warning(
@@ -111,9 +111,7 @@ struct Containers: Part {
     }
   }
 
-  private mutating func takeOver(
-    _ attachment: Attachment, at now: MeshInstant, _ outbox: inout Outbox
-  ) {
+  private mutating func takeOver(_ attachment: Attachment, _ outbox: inout Outbox) {
     do {
       if try surroundings.host.wasMoved(attachment.interface) {
         return leave(attachment.port, .moved, &outbox)
@@ -122,7 +120,8 @@ struct Containers: Part {
       warn(of: attachment, error)
     }
     attachments[attachment.port]?.offloads = .unknown
-    look(at: attachment.port, at: now, &outbox)
+    // Its port opens when a snapshot says what it may send.
+    outbox.tellOncePublished(.look([attachment.port]))
   }
 
   // MARK: Following
@@ -193,7 +192,7 @@ struct Containers: Part {
     attachment.trouble = nil
     attachments[attachment.port] = attachment
     surroundings.logger.info("attached", metadata: attachment.metadata)
-    outbox.tell(.attached(attachment.report))
+    attachment.tell(&outbox)
     // Who cannot be told, as the namespace's path is hidden from us, asks in time.
     try? surroundings.host.announce(attachment.interface, nil)
     follow(attachment, presence, at: now, &outbox)
@@ -221,7 +220,7 @@ struct Containers: Part {
         metadata: attachment.metadata.merging(["problem": "\(trouble ?? "none any more")"]) { $1 })
     }
     attachments[attachment.port] = attachment
-    if attachment.lostCount > lostBefore { outbox.tell(.attached(attachment.report)) }
+    if attachment.lostCount > lostBefore { attachment.tell(&outbox) }
   }
 
   /// Makes sure that the port is open, has our program and takes frames as long as both ends carry;
@@ -302,6 +301,7 @@ struct Containers: Part {
     }
     attachments[port] = nil
     conflicts.noteEnd(of: attachment.interface.record.mac, now: now.seconds)
+    outbox.tell(.occupant(port, nil))
     outbox.tell(.detached(attachment.report, isWanted: departure == .detach))
   }
 
@@ -349,7 +349,6 @@ struct Containers: Part {
         try surroundings.host.change(&attachment.interface, .add(address))
         added.append(address)
       }
-      try surroundings.host.announce(attachment.interface, addresses)
     } catch {
       for address in added {
         try? surroundings.host.change(&attachment.interface, .remove(address))
@@ -357,7 +356,7 @@ struct Containers: Part {
       throw .host(error)
     }
     attachments[port] = attachment
-    outbox.tell(.attached(attachment.report))
+    attachment.tell(&outbox)
   }
 
   /// Makes a container's pair and opens its port while both ends are down.
@@ -379,7 +378,7 @@ struct Containers: Part {
     let port = attachment.port
     attachments[port] = attachment
     outbox.tell(.portOpened(port, receivesFloods: true))
-    outbox.tell(.attached(attachment.report))
+    attachment.tell(&outbox)
     return port
   }
 
@@ -417,7 +416,7 @@ struct Containers: Part {
       throw .host(error)
     }
     attachments[port] = attachment
-    outbox.tell(.attached(attachment.report))
+    attachment.tell(&outbox)
     return report
   }
 

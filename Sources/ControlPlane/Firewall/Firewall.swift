@@ -5,6 +5,7 @@ internal import Inet
 internal import Logging
 internal import Mesh
 internal import Reports
+internal import Routing
 internal import Store
 
 /// What was wanted of the packet filter when weftd stopped.
@@ -27,6 +28,8 @@ struct Firewall: Part {
   private let logger: Logger
   private var wanted: SavedFirewall
   private var exposed: [IPv4Prefix] = []
+  /// The subnets of isolated containers.
+  private var isolated: [IPv4Prefix] = []
   /// What the names of services' targets stand for.
   private var targets: [String: [IPv4Address]] = [:]
   /// What the packet filter was told last; nil while a predecessor's rules may be there.
@@ -52,6 +55,8 @@ struct Firewall: Part {
     case .hostAddresses(let prefixes):
       setMasquerade(true, of: exposed.filter { !prefixes.contains($0) }, &outbox)
       exposed = prefixes
+    case .isolation(let rules):
+      isolated = IPv4Prefix.subnets(of: rules.ports.values.flatMap(\.addresses))
     case .namesKnown(let known): targets = known
     case .second:
       askForTargets(&outbox)
@@ -94,6 +99,7 @@ struct Firewall: Part {
     rules.exposures = exposed.map {
       FirewallRules.Exposure($0, masquerades: wanted.masquerades["\($0.address)"] ?? true)
     }
+    rules.unrouted = isolated.filter { subnet in !exposed.contains { subnet.contains($0.address) } }
     rules.redirections = services.map { report in
       FirewallRules.Redirection(
         port: report.service.port, isUDP: report.service.transport == .udp,

@@ -64,11 +64,13 @@ extension ControlPlane.MeshOptions {
 
   /// What the machine is made with.
   func machineOptions(
-    name: PeerName, uid: UInt64, facts: UnderlayFacts, channels: Set<GossipChannel>
+    name: PeerName, uid: UInt64, facts: UnderlayFacts, channels: Set<GossipChannel>,
+    hasSegments: Bool = false
   ) -> MeshMachine.Options {
     var machine = MeshMachine.Options(name: name, uid: uid, nickname: nickname)
     machine.port = port
     machine.channels = channels
+    machine.hasSegments = hasSegments
     machine.passwords = passwords
     if let ciphers { machine.suites = ciphers }
     machine.rekeyInterval = .seconds(rekeySeconds)

@@ -15,6 +15,8 @@ struct NeighbourPaths {
   let places: [FrameKey: UInt16]
   /// The UDP port of sleeve.
   let sleevePort: UInt16
+  /// Whether many datagrams of sleeve can leave as one large segment, which packets of ESP cannot.
+  let hasSegments: Bool
 
   /// How an overlay's packets reach a neighbour, those of the two ends themselves if `isForProbes`;
   /// nil if they do not.
@@ -56,10 +58,19 @@ struct NeighbourPaths {
     of neighbour: MeshForwarding.Neighbour, isNumbered: Bool = true
   ) -> OverlayKind? {
     guard let chosen = neighbour.chosen else { return nil }
-    guard chosen != .sleeve, !isNumbered || path(to: neighbour, by: chosen) == nil,
+    guard chosen != .sleeve,
+      !isNumbered || isFasterBySleeve(neighbour) || path(to: neighbour, by: chosen) == nil,
       neighbour.sleeve?.isWorking == true, path(to: neighbour, by: .sleeve) != nil
     else { return chosen }
     return .sleeve
+  }
+
+  /// Whether sleeve seals as fast as ESP, and then sends faster.
+  func isFasterBySleeve(_ neighbour: MeshForwarding.Neighbour) -> Bool {
+    guard hasSegments, let sleeve = neighbour.sleeve else { return false }
+    // Its path is searched for a moment after the start; until then it carries less.
+    return sleeve.security?.sealing?.suite == .aes256gcm
+      && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0
   }
 
   /// All that the forwarding tables are to say of the mesh.
@@ -87,7 +98,8 @@ struct NeighbourPaths {
       }
       return MeshPicture.Peer(
         name: peer.name, shortID: peer.shortID, path: path, broadcast: reachable(peer.broadcast),
-        hasRoute: peer.nextHop != nil, isNeighbour: peer.nextHop == peer.name)
+        hasRoute: peer.nextHop != nil, isNeighbour: peer.nextHop == peer.name,
+        isFrameByFrame: neighbours[peer.name]?.isFrameByFrame ?? false)
     }
     return MeshPicture(
       name: name, shortID: forwarding.shortID, vxlanPort: MeshPorts.vxlan(sleevePort),

@@ -53,7 +53,9 @@ struct Peers: Part {
     var random = random
     let uid = UInt64.random(in: 1 ... .max, using: &random)
     machine = MeshMachine(
-      options.machineOptions(name: name, uid: uid, facts: facts, channels: channels), random: random
+      options.machineOptions(
+        name: name, uid: uid, facts: facts, channels: channels,
+        hasSegments: surroundings.engine.kernelTable != nil), random: random
     )
   }
 
@@ -299,7 +301,9 @@ struct Peers: Part {
   }
 
   private var paths: NeighbourPaths {
-    NeighbourPaths(ways: ways, places: keys.numbers, sleevePort: options.port)
+    NeighbourPaths(
+      ways: ways, places: keys.numbers, sleevePort: options.port,
+      hasSegments: surroundings.engine.kernelTable != nil)
   }
 
   /// Ports where frames of peers arrive besides: one above that of peers which we dialled.
@@ -381,7 +385,10 @@ extension Peers {
     let carrier = paths.carrier(of: neighbour)
     if let carrier, carrier != neighbour.chosen {
       connection.overlay = carrier.rawValue
-      connection.overlayReason = "fastdp has no way at present: sealed, it needs AF_XDP"
+      connection.overlayReason =
+        paths.isFasterBySleeve(neighbour)
+        ? "sealed, it is faster than fastdp"
+        : "fastdp has no way at present: sealed, it needs AF_XDP"
     }
     switch carrier.flatMap({ neighbour.link(by: $0) })?.remote.flatMap({ ways[$0.address] }) {
     case .direct?: connection.underlay = "xdp"

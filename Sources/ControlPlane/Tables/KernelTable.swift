@@ -14,6 +14,12 @@ package protocol KernelTable: Sendable {
   func setStation(_ mac: MACAddress, at location: Location?)
   /// Has these ways to other hosts, and no others.
   func setWays(_ ways: [Location: KernelWay])
+  /// Has it carry only what these rules pass; `before` are those that it has.
+  func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules)
+  /// Has it carry what it can, or leave all frames to the workers.
+  func setCarrying(_ isCarrying: Bool)
+  /// Why it carries no frames of other hosts; nil if it does where it has a way.
+  var obstacle: String? { get }
   /// Whether a frame of a station was carried since the last call.
   func takeMark(of mac: MACAddress) -> Bool
   /// Has the table hold for some more seconds, and mends what others took away; due each second.
@@ -55,6 +61,7 @@ struct KernelTableWriter {
   private var areWaysPending: Bool = false
   /// Stations that are out of the table until the snapshot has them.
   private var pending: [MACAddress: Location] = [:]
+  private var isolation: IsolationRules = IsolationRules()
 
   init(_ table: any KernelTable) { self.table = table }
 
@@ -70,12 +77,14 @@ struct KernelTableWriter {
   }
 
   /// This is the mesh; what is relayed stays with the engine.
+  ///
+  /// So do hosts that send frame by frame: workers join those, and so answer far fewer.
   mutating func follow(_ picture: MeshPicture, at indices: [PeerName: EndpointIndex]) {
     toPeers = [:]
     areWaysPending = true
     guard let own = picture.shortID else { return }
     let owners = Dictionary(grouping: picture.peers, by: \.shortID)
-    for peer in picture.peers where peer.isNeighbour {
+    for peer in picture.peers where peer.isNeighbour && !peer.isFrameByFrame {
       guard let index = indices[peer.name], let number = peer.shortID, number != own,
         owners[number]?.count == 1, var path = peer.path, picture.sources[path.destination] == false
       else { continue }
@@ -86,6 +95,15 @@ struct KernelTableWriter {
         at: isAtOtherPort ? path.destinationPort : picture.vxlanPort)
     }
   }
+
+  /// These ports are isolated; at once, as what the kernel does not carry is the engine's.
+  mutating func follow(_ rules: IsolationRules) {
+    table.setIsolation(rules, insteadOf: isolation)
+    isolation = rules
+  }
+
+  /// Whether the table has a way there.
+  func leads(to location: Location) -> Bool { written[location] != nil }
 
   private var wanted: [Location: KernelWay] { toEndpoints.merging(toPeers) { $1 } }
 

@@ -35,6 +35,8 @@ struct MeshPicture {
     /// Whether there is a route to it, and whether that is a connection of ours.
     var hasRoute: Bool
     var isNeighbour: Bool
+    /// As in `MeshForwarding.Neighbour`.
+    var isFrameByFrame: Bool = false
   }
 
   /// Our name.

@@ -60,7 +60,12 @@ struct Tables: Part, ~Copyable {
     case .workersReported: learn(at: now)
     case .endpoints(let routes): follow(routes, at: now)
     case .picture(let picture): follow(picture, at: now)
-    case .configured(let options): kernel?.vxlanPort = options.vxlanPort
+    case .isolation(let rules):
+      kernel?.follow(rules)
+      model.setIsolation(rules)
+    case .configured(let options):
+      kernel?.vxlanPort = options.vxlanPort
+      surroundings.engine.kernelTable?.setCarrying(options.isKernelCarrying)
     case .second:
       surroundings.engine.kernelTable?.renew()
       if let routes = leftOver.endpoints { follow(routes, at: now) }
@@ -236,6 +241,11 @@ extension Tables {
 
   /// Whether frames of a peer can be taken and sent.
   func knows(_ peer: PeerName) -> Bool { peers[peer] != nil }
+
+  /// Whether the kernel's table has a way to a peer.
+  func hasKernelWay(to peer: PeerName) -> Bool {
+    peers[peer].flatMap { kernel?.leads(to: Location(peer: $0)) } ?? false
+  }
 
   /// Every station that is known.
   func stations(at now: MeshInstant) -> [ForwardingModel.StationSummary] {

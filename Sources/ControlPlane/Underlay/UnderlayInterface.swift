@@ -353,8 +353,9 @@ extension UnderlayInterface {
       } else {
         settings.interface == nil ? .up : .missing
       }
+    let direct: UnderlayReport.Method = status?.mode == .segments ? .segments : .xdp
     let report = UnderlayReport(
-      interface: settings.interface, method: refusal.socketReason == nil ? .xdp : .socket,
+      interface: settings.interface, method: refusal.socketReason == nil ? direct : .socket,
       methodReason: refusal.socketReason ?? "", mode: status.map { ProgramMode($0.mode) },
       reason: status?.reason ?? "", zeroCopy: status?.zeroCopy ?? false,
       mtu: UInt32(clamping: found?.mtu ?? 0), addresses: addresses.prefixes,

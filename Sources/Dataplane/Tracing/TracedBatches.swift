@@ -66,11 +66,15 @@ extension Worker {
   mutating func traceOpened(isFromUnderlay: Bool, snapshot: ForwardingSnapshot) {
     tracer.noteOpen(batch, memory: memory)
     ParseStage.process(&batch, memory: memory, snapshot: snapshot)
+    if snapshot.hasGuards, !isFromUnderlay {
+      IsolateStage.admit(&batch, memory: memory, snapshot: snapshot)
+    }
     tracer.noteDrops(batch, in: .parse)
     tracer.noteStations(batch, snapshot: snapshot)
     LearnStage.process(&batch, snapshot: snapshot, reader: reader, hints: &hints)
     tracer.noteDrops(batch, in: .learn)
     LookUpStage.process(&batch, snapshot: snapshot)
+    if snapshot.hasGuards { IsolateStage.confine(&batch, memory: memory, snapshot: snapshot) }
     tracer.noteLookUp(batch)
     if isFromUnderlay { mendArrivals() }
     EncapsulateStage.process(&batch, memory: &memory, snapshot: snapshot)

@@ -231,7 +231,7 @@ struct Tracer: ~Copyable {
 struct TraceTally {
   let sent: Int
   /// By reason, with room for more; a test holds the number of reasons against it.
-  let drops: [32 of UInt64]
+  let drops: [40 of UInt64]
 
   /// Reads a worker's own counters.
   ///
@@ -244,7 +244,7 @@ struct TraceTally {
       &+ counters.value(at: WorkerCounter.merged.rawValue)
       &- counters.value(at: WorkerCounter.generated.rawValue)
     sent = Int(truncatingIfNeeded: left) &+ heldCount
-    var drops = [32 of UInt64](repeating: 0)
+    var drops = [40 of UInt64](repeating: 0)
     for number in 0..<drops.count {
       guard let reason = DropReason(rawValue: UInt8(number)) else { break }
       drops[number] = counters.value(at: WorkerCounter.index(of: reason))

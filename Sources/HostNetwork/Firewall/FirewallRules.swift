@@ -47,6 +47,8 @@ package struct FirewallRules: Equatable, Sendable {
   package var exposures: [Exposure] = []
   /// Ports that lead elsewhere.
   package var redirections: [Redirection] = []
+  /// Subnets between which and the rest of the overlay the host is no router.
+  package var unrouted: [IPv4Prefix] = []
   /// The bridges of Docker's networks that there are, `br-` and twelve hexadecimal digits.
   var dockerBridges: [String] = []
 
@@ -95,7 +97,11 @@ extension FirewallRules {
     let usual = ["docker0", "docker_gwbridge"]
     let inwards = (usual + ["br-*"]).map { "iifname \"\($0)\" \(Self.entering) drop" }
     let outwards = (usual + dockerBridges).map { "\(Self.leaving) oifname \"\($0)\" drop" }
+    let apart = unrouted.flatMap { subnet in
+      ["saddr", "daddr"].map { "\(Self.leaving) \(Self.entering) ip \($0) \(subnet) drop" }
+    }
     return ["ct state established,related accept", "ct status dnat accept"] + inwards + outwards
+      + apart
   }
 
   private func destinations(from overlay: String) -> [String] {

@@ -37,6 +37,8 @@ package struct Configuration: Sendable {
   package var docker: Docker?
   /// Whether the host's packet filter gets rules of ours.
   package var hasFirewall: Bool
+  /// Which containers are isolated, and how.
+  package var isolation: IsolationOptions
   /// Where status and metrics are served by TCP; nil: nowhere.
   package var metrics: SocketAddress?
   /// The file that keeps what must survive a crash; nil: the usual one.
@@ -53,8 +55,10 @@ package struct Configuration: Sendable {
 
   /// Who carries frames.
   package enum Datapath: String, CaseIterable, Sendable {
-    /// The workers carry all of them.
+    /// The workers carry all of them, by AF_XDP.
     case engine
+    /// The workers carry all of them, with large segments.
+    case segments
     /// The kernel carries those that need nothing of the workers, where it can.
     case automatic
   }
@@ -132,6 +136,7 @@ extension Configuration: Equatable {
       && left.hasMesh == right.hasMesh && left.mesh == right.mesh
       && left.addresses == right.addresses && left.names == right.names
       && left.docker == right.docker && left.hasFirewall == right.hasFirewall
+      && left.isolation == right.isolation
       && left.metrics == right.metrics && left.store == right.store
       && left.vteps == right.vteps && left.faults == right.faults
   }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ControlPlane
+
 /// Where a key's value is in a `Configuration`, to compare and to copy it.
 ///
 /// A section that may be repeated has one place for all of its keys; one that says something by
@@ -22,7 +24,10 @@ struct ConfigurationPlace: Sendable {
   /// All places, in the order of the reference.
   static let all = [
     key(ConfigurationSettings.logLevel, at: \.logLevel),
-    key(ConfigurationSettings.datapath, at: \.datapath),
+    ConfigurationPlace(
+      name: "datapath", takesEffect: .reload, isSame: { $0.datapath == $1.datapath },
+      copy: { $1.datapath = $0.datapath },
+      needsRestart: { $0.datapath == .engine || $1.datapath == .engine }),
     key(ConfigurationSettings.interface, at: \.underlay.interface),
     key(ConfigurationSettings.underlayMode, at: \.underlay.mode),
     key(ConfigurationSettings.vxlanPort, at: \.underlay.vxlanPort),
@@ -71,6 +76,11 @@ struct ConfigurationPlace: Sendable {
     dockerKey(ConfigurationSettings.engineSocket, at: \.engine),
     dockerKey(ConfigurationSettings.dockerSettings, at: \.settings),
     key(ConfigurationSettings.hasFirewall, at: \.hasFirewall),
+    key(ConfigurationSettings.isolationScope, at: \.isolation.scope),
+    key(ConfigurationSettings.isolatedSubnets, at: \.isolation.subnets),
+    key(ConfigurationSettings.ipv6Prefixes, at: \.isolation.ipv6Prefixes),
+    key(ConfigurationSettings.otherEtherTypes, at: \.isolation.otherEtherTypes),
+    key(ConfigurationSettings.etherTypes, at: \.isolation.etherTypes),
     ConfigurationPlace(
       name: "metrics", takesEffect: .restart,
       isSame: { ($0.metrics == nil) == ($1.metrics == nil) }, copy: { $1.metrics = $0.metrics }),

@@ -40,9 +40,9 @@ struct ConfigurationReader {
       underlay.members[ConfigurationSettings.vxlanPort.key.name]?.line ?? underlay.line
     origin.coreLines = coreLines(workers)
     let mesh = section("mesh", of: root)
-    return Configuration(
+    var read = Configuration(
       logLevel: value(ConfigurationSettings.logLevel, in: top) ?? .info,
-      datapath: value(ConfigurationSettings.datapath, in: top) ?? .engine,
+      datapath: value(ConfigurationSettings.datapath, in: top) ?? .automatic,
       underlay: .init(
         interface: value(ConfigurationSettings.interface, in: underlay) ?? nil,
         mode: underlayMode(underlay),
@@ -65,9 +65,15 @@ struct ConfigurationReader {
       docker: docker(of: section("docker", of: root)),
       hasFirewall: value(ConfigurationSettings.hasFirewall, in: section("firewall", of: root))
         ?? true,
+      isolation: isolation(of: section("isolation", of: root)),
       metrics: metrics(of: section("metrics", of: root)),
       store: value(ConfigurationSettings.storePath, in: section("store", of: root)) ?? nil,
       vteps: vteps(of: root), faults: faults(of: root, underlay), origin: origin)
+    let asksForXDP =
+      read.underlay.mode == .xdp || read.underlay.xdp != .automatic
+      || read.attachments.xdp != .automatic
+    if asksForXDP, root[ConfigurationSettings.datapath.key.name] == nil { read.datapath = .engine }
+    return read
   }
 
   private mutating func underlayMode(_ underlay: Section) -> UnderlayMode {

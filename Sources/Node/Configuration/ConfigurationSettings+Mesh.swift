@@ -124,8 +124,11 @@ extension ConfigurationSettings {
     name(
       "trusted_subnets",
       "Networks in which frames between two peers need no encryption; both ends must list them."),
-    accepted: "a list of IPv4 networks like [\"10.0.0.0/8\", \"192.0.2.0/24\"]"
-  ) { text in
+    accepted: "a list of IPv4 networks like [\"10.0.0.0/8\", \"192.0.2.0/24\"]",
+    parse: listedNetwork)
+
+  /// Reads one of a list of networks.
+  static func listedNetwork(_ text: String) -> ConfigurationReading<IPv4Prefix> {
     guard let prefix = IPv4Prefix(text) else {
       return .bad("is not an IPv4 network with its prefix length")
     }

@@ -15,11 +15,12 @@ enum ConfigurationSettings {
 
   static let datapath: ConfigurationSetting<Configuration.Datapath> = .choice(
     .init(
-      table: "", name: "datapath", takesEffect: .restart,
-      meaning: "Whether the workers carry all frames (engine), or the kernel carries those between "
-        + "known containers with all offloads, which makes TCP several times as fast (automatic); "
-        + "with a password it is always the engine."),
-    default: .engine, of: Configuration.Datapath.allCases.map { ($0.rawValue, $0) })
+      table: "", name: "datapath", takesEffect: .reload,
+      meaning: "Who carries frames: the kernel what it can and the workers the rest, with large "
+        + "segments (automatic); the workers all, with large segments (segments); or the workers "
+        + "all, by AF_XDP (engine). A file that asks for XDP by another key means engine. A change "
+        + "from or to engine needs a restart."),
+    default: .automatic, of: Configuration.Datapath.allCases.map { ($0.rawValue, $0) })
 
   static let interface = ConfigurationSetting<String?>.optionalText(
     .init(
@@ -199,6 +200,14 @@ extension ConfigurationTable {
     ConfigurationTable(
       name: "firewall", isRepeated: false, meaning: "The host's packet filter.",
       keys: [ConfigurationSettings.hasFirewall.key]),
+    ConfigurationTable(
+      name: "isolation", isRepeated: false,
+      meaning: "Containers that are kept to their own addresses and subnets.",
+      keys: [
+        ConfigurationSettings.isolationScope.key, ConfigurationSettings.isolatedSubnets.key,
+        ConfigurationSettings.ipv6Prefixes.key, ConfigurationSettings.otherEtherTypes.key,
+        ConfigurationSettings.etherTypes.key,
+      ]),
     ConfigurationTable(
       name: "metrics", isRepeated: false, isSwitch: true,
       meaning: "With this section, even an empty one, metrics and status can be read by TCP.",

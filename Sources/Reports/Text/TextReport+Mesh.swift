@@ -49,8 +49,10 @@ extension TextReport {
     if let via = connection.via { parts.append("via \(label(via))") }
     if !connection.problem.isEmpty { parts.append(connection.problem) }
     if !connection.overlayReason.isEmpty { parts.append(connection.overlayReason) }
+    if connection.underlay == "kernel" { parts.append("carried by the kernel") }
     if !connection.underlayReason.isEmpty {
-      parts.append("by the kernel's sockets: \(connection.underlayReason)")
+      let way = connection.underlay == "segments" ? "the workers" : "the kernel's sockets"
+      parts.append("by \(way): \(connection.underlayReason)")
     }
     if let seconds = connection.retrySeconds { parts.append("retry in \(duration(seconds))") }
     return parts.joined(separator: "; ")

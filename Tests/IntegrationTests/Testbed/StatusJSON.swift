@@ -122,4 +122,5 @@ struct AttachmentJSON: Decodable {
   let addresses: [String]
   let state: String
   let detail: String
+  let isolated: Bool?
 }

@@ -75,6 +75,12 @@ final class TestContainer {
     return try attempt(namespace.command(words(line))).status == 0
   }
 
+  /// One of its kernel's counters, as `nstat` calls it.
+  func count(of name: String) throws -> Int {
+    let shown = try namespace.run("nstat -asz \(name)").split(whereSeparator: \.isWhitespace)
+    return try #require(shown.compactMap { Int($0) }.first)
+  }
+
   /// Starts one of the roles of `Peer`.
   func start(_ role: String, _ arguments: String...) throws -> RunningProcess {
     try namespace.start(Peer.command(role, arguments))

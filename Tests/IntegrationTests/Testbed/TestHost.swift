@@ -125,6 +125,16 @@ final class TestHost {
     }
   }
 
+  /// Has weftd take over a change of its file.
+  func reload(_ change: (String) -> String) throws {
+    try writeConfig(change(String(contentsOfFile: configFile, encoding: .utf8)))
+    let before = weftd?.errors.ranges(of: "notice reloaded").count
+    weftd?.send(SIGHUP)
+    try eventually("weftd has reloaded") {
+      weftd?.errors.ranges(of: "notice reloaded").count != before
+    }
+  }
+
   /// Ends weftd as systemd does; returns its exit code.
   @discardableResult
   func stop() -> Int32? {

@@ -43,6 +43,14 @@ import Testing
     #expect(again.taken.isEmpty && again.waiting == changes.waiting)
   }
 
+  @Test func aFileThatAsksForXDPMeansTheEngineWhichWaitsForARestart() throws {
+    var running = try Configuration.parse(text: completeFile, file: "x.toml")
+    let text = completeFile.replacing("datapath = \"segments\"", with: "")
+    let file = try Configuration.parse(text: text, file: "x.toml")
+    #expect(file.datapath == .engine)
+    #expect(running.adopt(file) == ConfigurationChanges(waiting: ["datapath"]))
+  }
+
   @Test func changedFilesChangeEveryPlace() {
     let sections = ConfigurationTable.all.filter(\.isSwitch).map(\.name)
     let names = Set(ConfigurationPlace.all.map(\.name)).subtracting(sections)
@@ -70,13 +78,16 @@ import Testing
     let changes = running.adopt(file)
     #expect(
       changes.taken == [
-        "log_level", "overlay.mtu", "attachments.on_stop", "mesh.peers", "mesh.password_file",
-        "mesh.accepted_password_files", "mesh.rekey_seconds", "ipam.takeover_hours", "vtep",
+        "log_level", "datapath", "overlay.mtu", "attachments.on_stop", "mesh.peers",
+        "mesh.password_file",
+        "mesh.accepted_password_files", "mesh.rekey_seconds", "ipam.takeover_hours",
+        "isolation.attachments", "isolation.subnets", "isolation.ipv6_prefixes",
+        "isolation.other_ether_types", "isolation.ether_types", "vtep",
         "fault",
       ])
     #expect(
       changes.waiting == [
-        "datapath", "underlay.interface", "underlay.mode", "underlay.vxlan_port", "underlay.xdp",
+        "underlay.interface", "underlay.mode", "underlay.vxlan_port", "underlay.xdp",
         "workers.cores", "workers.idle", "workers.frames", "api.socket", "api.address",
         "attachments.xdp",
         "store.path", "mesh.name", "mesh.nickname", "mesh.port", "mesh.listen", "mesh.cipher",
@@ -106,7 +117,7 @@ import Testing
 
 /// For each place a line of the complete file, and another that changes only it.
 private let changedFiles = [
-  ("datapath", "datapath = \"automatic\"", "datapath = \"engine\""),
+  ("datapath", "datapath = \"segments\"", "datapath = \"automatic\""),
   ("log_level", "log_level = \"trace\"", "log_level = \"error\""),
   ("underlay.interface", "interface = \"wan\"", "interface = \"lan\""),
   ("underlay.mode", "mode = \"socket\"\n", ""),
@@ -147,6 +158,11 @@ private let changedFiles = [
   ("docker.settings", "/d.json", "/e.json"),
   ("api.address", ":6790", ":6791"),
   ("firewall.enabled", "enabled = false", "enabled = true"),
+  ("isolation.attachments", "\"all\"", "\"off\""),
+  ("isolation.subnets", "172.20.", "172.21."),
+  ("isolation.ipv6_prefixes", "fd00:1::", "fd00:2::"),
+  ("isolation.other_ether_types", "\"drop\"", "\"pass\""),
+  ("isolation.ether_types", "0x88f7", "0x88f8"),
   ("metrics.address", "0.0.0.0:6782", "0.0.0.0:6781"),
   ("store.path", "/var/lib/other.db", "/var/lib/else.db"),
   ("vtep", "port = 99", "port = 100"),

@@ -79,7 +79,7 @@ import Testing
     for key in keys {
       #expect(completeFile.contains("\(key.name) = "), "\(key.dottedName)")
     }
-    #expect(keys.count == 53)
+    #expect(keys.count == 58)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -88,7 +88,7 @@ import Testing
         underlay = { 'interface' = 'wan', mode = "socket", "vxlan\\u005fport" = 0x2118, \
         xdp = "generic" }
         log_level = '''trace'''
-        datapath = 'automatic'
+        datapath = 'segments'
         workers.cores = [ # the slow ones stay free
           3,
           1, ]
@@ -97,6 +97,8 @@ import Testing
         api.socket = "/run/other.sock"
         api.address = "127.0.0.1:6790"
         firewall.enabled = false
+        isolation = { attachments = 'all', subnets = ['172.20.0.0/16'], other_ether_types = 'drop',\
+         ipv6_prefixes = ['FD00:0001:0::/64'], ether_types = ['0x88F7'] }
         metrics = { address = "0.0.0.0:6782" }
         overlay.mtu = +1376
         vtep = [ { address = "192.0.2.2", vni = 42 },
@@ -185,7 +187,7 @@ import Testing
 /// A good file with every key, none at its default, one vtep with and one without a port.
 let completeFile = """
   log_level = "trace"
-  datapath = "automatic"
+  datapath = "segments"
 
   [underlay]
   interface = "wan"
@@ -248,6 +250,13 @@ let completeFile = """
 
   [firewall]
   enabled = false
+
+  [isolation]
+  attachments = "all"
+  subnets = ["172.20.0.0/16"]
+  ipv6_prefixes = ["fd00:1::/64"]
+  ether_types = ["0x88f7"]
+  other_ether_types = "drop"
 
   [metrics]
   address = "0.0.0.0:6782"

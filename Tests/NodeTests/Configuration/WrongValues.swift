@@ -162,6 +162,16 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "docker.engine": text + [.init("\"/run/\"", "\"/run/\" names a folder")],
   "docker.settings": text + [.init("\"daemon.json\"", "is not an absolute path")],
   "firewall.enabled": [.init("\"no\"", "\"no\" is text, not a truth value")],
+  "isolation.attachments": words("allocated"),
+  "isolation.subnets": texts("10.0.0.0/8", "is not an IPv4 network"),
+  "isolation.ipv6_prefixes": texts("fd00::/8", "is not such a prefix")
+    + ["fd00::/65", "fd00:1::/16", "fd00::1/64", "1:2:3:4:5::/64", "+d00::/16", ":::/0"].map {
+      .init("[\"\($0)\"]", "is not such a prefix")
+    },
+  "isolation.other_ether_types": words("pass"),
+  "isolation.ether_types": texts("0x8100", "is not an EtherType") + [
+    .init("[\"0x05dc\"]", "is not")
+  ],
   "api.address": text + [
     .init("\"0.0.0.0:6784\"", "is not on loopback"), .init("\"192.0.2.1:1\"", "is not on loopback"),
     .init("\"127.0.0.1\"", "is not an address with a port"),

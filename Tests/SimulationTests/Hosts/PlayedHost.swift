@@ -105,7 +105,8 @@ final class PlayedHost: IdleHost, @unchecked Sendable {
     lastIndex += 1
     let record = AttachmentRecord(
       containerInterface: specification.interfaceName, mac: mac,
-      addresses: specification.addresses, namespaceInode: inode, namespacePath: path)
+      addresses: specification.addresses, namespaceInode: inode, namespacePath: path,
+      isIsolated: specification.isIsolated)
     let namespace = Int32(container)
     let hostEnd = PlayedInterface(
       index: lastIndex, name: specification.hostEnd, kind: "veth",

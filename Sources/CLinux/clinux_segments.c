@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#define _GNU_SOURCE
+
+#include "clinux_segments.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/if_ether.h>
+#include <linux/if_packet.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/// Bytes that may wait in each direction; the kernel doubles it.
+enum { WAITING_LENGTH = 8 << 20 };
+
+static int set(int descriptor, int level, int option, int value) {
+  return setsockopt(descriptor, level, option, &value, sizeof value);
+}
+
+static int set_filter(int descriptor, uint32_t mark, bool is_inverse) {
+  struct sock_filter code[] = {
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_MARK),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 2, 0),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, mark, is_inverse, !is_inverse),
+      BPF_STMT(BPF_RET | BPF_K, UINT32_MAX),
+      BPF_STMT(BPF_RET | BPF_K, 0),
+  };
+  struct sock_fprog filter = {sizeof code / sizeof *code, code};
+  return setsockopt(descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter);
+}
+
+static int join(int descriptor, int* group) {
+  int wanted = *group < 0 ? (PACKET_FANOUT_HASH | PACKET_FANOUT_FLAG_UNIQUEID) << 16
+                          : PACKET_FANOUT_HASH << 16 | (*group & 0xffff);
+  socklen_t length = sizeof *group;
+  return set(descriptor, SOL_PACKET, PACKET_FANOUT, wanted) ||
+         getsockopt(descriptor, SOL_PACKET, PACKET_FANOUT, group, &length);
+}
+
+int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, int* group) {
+  // Without a protocol it receives nothing until it is bound.
+  int descriptor = socket(AF_PACKET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (descriptor < 0)
+    return -errno;
+  struct sockaddr_ll place = {AF_PACKET, htons(ETH_P_ALL), interface_index};
+  if (set(descriptor, SOL_PACKET, PACKET_VNET_HDR, 1) ||
+      set(descriptor, SOL_SOCKET, SO_RCVMARK, 1) ||
+      set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, WAITING_LENGTH) ||
+      set(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, WAITING_LENGTH) ||
+      set_filter(descriptor, mark, is_inverse) ||
+      bind(descriptor, (struct sockaddr*)&place, sizeof place) ||
+      (group && join(descriptor, group))) {
+    int error = errno;
+    close(descriptor);
+    return -error;
+  }
+  return descriptor;
+}
+
+int clinux_replace_socket(int descriptor, int other) {
+  int result = dup3(other, descriptor, O_CLOEXEC) < 0 ? -errno : 0;
+  close(other);
+  return result;
+}
+
+bool clinux_takes_udp_segments(int descriptor, int interface_index) {
+  // Ethernet, IPv4 and UDP, with twice 16 bytes.
+  uint8_t frame[74] = {[12] = 8, [14] = 0x45, [17] = 60, [22] = 1, [23] = IPPROTO_UDP, [39] = 40};
+  struct iovec vectors[2] = {{0}, {frame, sizeof frame}};
+  struct clinux_sent_segment segment = {{1, CLINUX_SEGMENTS_UDP, 42, 16, 34, 6}, 0, 2, 2};
+  return !clinux_send_segments(descriptor, interface_index, vectors, &segment, 1) ||
+         errno != EINVAL;
+}
+
+int clinux_receive_segments(int descriptor, void* buffers, size_t stride,
+                            struct clinux_received_segment* received, uint32_t count) {
+  struct mmsghdr messages[CLINUX_SEGMENTS_MAX];
+  struct iovec vectors[CLINUX_SEGMENTS_MAX][2];
+  _Alignas(struct cmsghdr) char notes[CLINUX_SEGMENTS_MAX][CMSG_SPACE(sizeof(uint32_t))];
+  if (count > CLINUX_SEGMENTS_MAX)
+    return -EMSGSIZE;
+  for (uint32_t index = 0; index < count; index++) {
+    vectors[index][0] = (struct iovec){&received[index].offloads, sizeof received->offloads};
+    vectors[index][1] = (struct iovec){(char*)buffers + index * stride, stride};
+    messages[index].msg_hdr = (struct msghdr){
+        .msg_iov = vectors[index],
+        .msg_iovlen = 2,
+        .msg_control = notes[index],
+        .msg_controllen = sizeof notes[index],
+    };
+  }
+  int result = recvmmsg(descriptor, messages, count, 0, NULL);
+  if (result < 0)
+    return errno == EAGAIN ? 0 : -errno;
+  for (int index = 0; index < result; index++) {
+    struct mmsghdr* message = &messages[index];
+    struct cmsghdr* note = CMSG_FIRSTHDR(&message->msg_hdr);
+    bool is_whole =
+        !(message->msg_hdr.msg_flags & MSG_TRUNC) && message->msg_len >= sizeof received->offloads;
+    received[index].length = is_whole ? message->msg_len - sizeof received->offloads : 0;
+    received[index].mark = 0;
+    if (note && note->cmsg_type == SO_MARK)
+      memcpy(&received[index].mark, CMSG_DATA(note), sizeof received->mark);
+  }
+  return result;
+}
+
+uint32_t clinux_send_segments(int descriptor, int interface_index, struct iovec* vectors,
+                              struct clinux_sent_segment* segments, uint32_t count) {
+  struct mmsghdr messages[CLINUX_SEGMENTS_MAX];
+  // The kernel reads the protocol from each frame.
+  struct sockaddr_ll place = {AF_PACKET, 0, interface_index};
+  for (uint32_t index = 0; index < count; index++) {
+    struct iovec* own = vectors + segments[index].first_vector;
+    *own = (struct iovec){&segments[index].offloads, sizeof segments->offloads};
+    messages[index].msg_hdr =
+        (struct msghdr){&place, sizeof place, own, segments[index].vector_count};
+  }
+  uint32_t lost = 0;
+  for (uint32_t done = 0; done < count;) {
+    int sent = sendmmsg(descriptor, messages + done, count - done, 0);
+    done += sent > 0 ? sent : 0;
+    // The call ends at the first that fails.
+    if (done < count)
+      lost += segments[done++].frame_count;
+  }
+  return lost;
+}

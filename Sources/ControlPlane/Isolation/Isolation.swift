@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import IPAM
+internal import Inet
+internal import Mesh
+internal import Routing
+
+/// Which containers are kept to their own addresses and subnets.
+///
+/// Owns the rules for that. They follow from who is behind each port and from the configuration.
+struct Isolation: Part {
+  /// A container at a port.
+  struct Occupant: Equatable {
+    let identity: IsolationRules.Identity
+    /// What was chosen when it was attached; nil if nothing was.
+    let isIsolated: Bool?
+
+    init(mac: MACAddress, addresses: [IPv4Prefix], isIsolated: Bool?) {
+      identity = IsolationRules.Identity(mac: mac, addresses: addresses)
+      self.isIsolated = isIsolated
+    }
+  }
+
+  /// Subnets that a worker goes through for a frame at most; with more every sender counts as being
+  /// in one.
+  private static let subnetCountMax: Int = 1024
+
+  private var options: IsolationOptions
+  /// What hosts give out; nil if this one does not, as the range may be somebody else's network.
+  private let range: IPv4Prefix?
+  private var occupants: [PortIndex: Occupant] = [:]
+  private var told: IsolationRules = IsolationRules()
+  /// Whether `Event.isolationDue` is on its way: a start takes hundreds over at once.
+  private var isDue: Bool = false
+
+  init(_ options: ControlPlane.Options) {
+    self.options = options.isolation
+    range = options.allocation.flatMap { $0.obstacle == nil ? $0.settings.range : nil }
+  }
+
+  mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch event {
+    case .occupant(let port, let occupant) where occupants[port] != occupant:
+      occupants[port] = occupant
+    case .configured(let wanted): options = wanted.isolation
+    case .isolationDue:
+      let rules = rules
+      if rules != told { outbox.tell(.isolation(rules)) }
+      (told, isDue) = (rules, false)
+      return
+    default: return
+    }
+    if !isDue { outbox.tell(.isolationDue) }
+    isDue = true
+  }
+
+  private var rules: IsolationRules {
+    var rules = IsolationRules()
+    guard options.scope != .off else { return rules }
+    rules.ports = occupants.compactMapValues {
+      $0.isIsolated ?? (options.scope == .all) ? $0.identity : nil
+    }
+    guard !rules.ports.isEmpty else { return rules }
+    rules.subnets = subnets
+    rules.ipv6Prefixes = options.ipv6Prefixes
+    rules.etherTypes = options.otherEtherTypes == .pass ? nil : options.etherTypes
+    rules.gateway = .host
+    return rules
+  }
+
+  /// The known subnets, without those that are within another.
+  private var subnets: [IPv4Prefix] {
+    let known =
+      occupants.values.flatMap(\.identity.addresses) + options.subnets + [range].compactMap(\.self)
+    var widest: [IPv4Prefix] = []
+    for subnet in IPv4Prefix.subnets(of: known) where widest.last?.contains(subnet.address) != true
+    {
+      widest.append(subnet)
+    }
+    return widest.count > Self.subnetCountMax
+      ? [IPv4Prefix(IPv4Address(bits: 0), clamping: 0)] : widest
+  }
+
+  /// Whether the container at a port is isolated.
+  func isIsolated(_ port: PortIndex) -> Bool { told.ports[port] != nil }
+}
+
+extension IPv4Prefix {
+  /// The subnets that addresses are in, each once: by address, and a wide one before those in it.
+  static func subnets(of addresses: [IPv4Prefix]) -> [IPv4Prefix] {
+    Set(addresses.map { IPv4Prefix($0.network, clamping: $0.length) })
+      .sorted { ($0.address.bits, $0.length) < ($1.address.bits, $1.length) }
+  }
+}

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Forwarding
+internal import Inet
+internal import Tables
+internal import Wire
+
+/// Keeps isolated containers to their own addresses and subnets (docs/host.md).
+///
+/// `bpf/isolation.h` lets the kernel carry only what this would pass.
+public enum IsolateStage {
+  /// Drops what a port may not send; runs over a batch of one station's port, before learn.
+  @inline(never)
+  public static func admit(
+    _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
+  ) {
+    guard let own = snapshot.guard(of: Location(bits: batch.origins[0]).port) else { return }
+    let address = own.address.byteSwapped
+    for row in batch.rows where batch.verdicts[row].isByAddress {
+      let frame = batch.frames[row]
+      if batch.sourceKeys[row] != own.station {
+        batch.verdicts[row] = .drop(.macSpoofed)
+      } else if !isIPv4(frame, memory, from: address, mask: .max),
+        let reason = objection(to: memory.bytes(of: frame), own, snapshot)
+      {
+        batch.verdicts[row] = .drop(reason)
+      }
+    }
+  }
+
+  /// Drops what the port that it goes to may not receive; runs after look up.
+  @inline(never)
+  public static func confine(
+    _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
+  ) {
+    // Frames in a row mostly go to one port.
+    var (verdict, address, mask): (Verdict, UInt32, UInt32) = (.undecided, 0, 0)
+    for row in batch.rows where batch.verdicts[row].isForPort {
+      let (frame, port) = (batch.frames[row], Location(bits: batch.verdicts[row].bits).port)
+      if batch.verdicts[row] != verdict {
+        verdict = batch.verdicts[row]
+        let own = snapshot.guard(of: port)
+        (address, mask) = (own?.address.byteSwapped ?? 0, own?.mask.byteSwapped ?? 0)
+      }
+      if isIPv4(frame, memory, from: address, mask: mask) { continue }
+      if reaches(port, frame, from: Location(bits: batch.origins[row]), memory, snapshot) {
+        continue
+      }
+      batch.verdicts[row] = .drop(.otherSubnet)
+    }
+  }
+
+  /// Whether a port may receive a frame.
+  @inline(never)
+  static func reaches(
+    _ port: PortIndex, _ frame: Frame, from origin: Location, _ memory: borrowing FrameMemory,
+    _ snapshot: ForwardingSnapshot
+  ) -> Bool {
+    guard let own = snapshot.guard(of: port), origin != snapshot.guardTerms.gateway else {
+      return true
+    }
+    let bytes = memory.bytes(of: frame)
+    guard let (type, start) = payload(of: bytes) else { return false }
+    let place = start &+ (type == ipv4 ? 12 : 14)
+    guard type == ipv4 || type == arp, place &+ 4 <= bytes.count else { return true }
+    let source = UInt64(bytes.loadUInt32(at: place))
+    return snapshot.matches(source, own.addresses)
+      || !snapshot.matches(source, snapshot.guardTerms.subnets)
+  }
+
+  private static var ipv4: UInt16 { 0x0800 }
+  private static var arp: UInt16 { 0x0806 }
+  private static var ipv6: UInt16 { 0x86DD }
+
+  /// Whether it is untagged IPv4 from a subnet; both numbers have their first byte lowest.
+  @inline(__always)
+  private static func isIPv4(
+    _ frame: Frame, _ memory: borrowing FrameMemory, from address: UInt32, mask: UInt32
+  ) -> Bool {
+    guard frame.length >= 34 else { return false }
+    let type = UInt16(truncatingIfNeeded: memory.word(of: frame, at: 12))
+    let source = UInt32(truncatingIfNeeded: memory.word(of: frame, at: 26))
+    return type == ipv4.byteSwapped && (source ^ address) & mask == 0
+  }
+
+  /// The EtherType and where what it names begins; nil behind more than two tags of VLAN 0.
+  ///
+  /// Such tags only give a priority, and receivers look through them (IEEE 802.1Q, table 9-2).
+  private static func payload(of bytes: Span<UInt8>) -> (type: UInt16, start: Int)? {
+    for tags in 0...2 {
+      let start = EthernetHeader.length &+ 4 &* tags
+      let type = bytes.loadUInt16(at: start &- 2)
+      guard type == 0x8100 || type == 0x88A8, start &+ 4 <= bytes.count,
+        bytes.loadUInt16(at: start) & 0xFFF == 0
+      else { return (type, start) }
+    }
+    return nil
+  }
+
+  /// Why a container may not send a frame that has its MAC address; nil if it may.
+  @inline(never)
+  private static func objection(
+    to bytes: Span<UInt8>, _ own: PortGuard, _ snapshot: ForwardingSnapshot
+  ) -> DropReason? {
+    guard let (type, start) = payload(of: bytes) else { return .etherTypeRefused }
+    let packet = bytes.extracting(droppingFirst: start)
+    switch type {
+    case ipv4:
+      guard packet.count >= 20 else { return .addressSpoofed }
+      return snapshot.has(packet.loadUInt32(at: 12), own.addresses) ? nil : .addressSpoofed
+    case arp:
+      guard packet.count >= 28, packet.loadUInt32(at: 2) == 0x0800_0604 else {
+        return .addressSpoofed
+      }
+      guard SnapshotKey.station(packet.loadMACAddress(at: 8)) == own.station else {
+        return .macSpoofed
+      }
+      // A probe names no sender (RFC 5227, section 2.1.1).
+      let sender = packet.loadUInt32(at: 14)
+      return sender == 0 || snapshot.has(sender, own.addresses) ? nil : .addressSpoofed
+    case ipv6: return isOwn(ipv6: packet, own, snapshot) ? nil : .addressSpoofed
+    default:
+      return snapshot.matches(UInt64(type), snapshot.guardTerms.etherTypes)
+        ? nil : .etherTypeRefused
+    }
+  }
+
+  /// Whether a packet of IPv6 comes from an address of the container, and advertises no other.
+  private static func isOwn(
+    ipv6 packet: Span<UInt8>, _ own: PortGuard, _ snapshot: ForwardingSnapshot
+  ) -> Bool {
+    guard packet.count >= 40 else { return false }
+    // Who has no address yet asks groups without one (RFC 4862, section 5.4.2).
+    let isAsking = packet.loadUInt64(at: 8) | packet.loadUInt64(at: 16) == 0 && packet[24] == 0xFF
+    guard isAsking || isOwn(at: 8, of: packet, own, snapshot) else { return false }
+    var (next, start) = (packet[6], 40)
+    // Options and routes; Linux takes no advertisement in fragments (RFC 6980).
+    while next == 0 || next == 43 || next == 60 {
+      guard start &+ 8 <= packet.count else { return false }
+      (next, start) = (packet[start], start &+ 8 &+ Int(packet[start &+ 1]) &* 8)
+    }
+    guard next == 58 else { return true }
+    guard start < packet.count else { return false }
+    // A neighbour advertisement names its target (RFC 4861, section 4.4).
+    guard packet[start] == 136 else { return true }
+    return start &+ 24 <= packet.count && isOwn(at: start &+ 8, of: packet, own, snapshot)
+  }
+
+  private static func isOwn(
+    at place: Int, of packet: Span<UInt8>, _ own: PortGuard, _ snapshot: ForwardingSnapshot
+  ) -> Bool {
+    let (prefix, mac) = (packet.loadUInt64(at: place), MACAddress(bits: own.station).bits)
+    // Modified EUI-64 (RFC 4291, appendix A).
+    let maker: UInt64 = (mac >> 24 ^ 0x02_0000) << 40
+    let identifier: UInt64 = maker | 0xFF_FE00_0000 | mac & 0xFF_FFFF
+    if prefix == 0xFE80 << 48, packet.loadUInt64(at: place &+ 8) == identifier { return true }
+    return snapshot.matches(prefix, snapshot.guardTerms.ipv6Prefixes)
+  }
+}
+
+extension ForwardingSnapshot {
+  /// Nil if the port is not isolated.
+  @inline(__always)
+  fileprivate func `guard`(of port: PortIndex) -> PortGuard? {
+    guard Int(port.number) < guards.count else { return nil }
+    let found = guards[Int(port.number)]
+    return found.station == 0 ? nil : found
+  }
+
+  fileprivate func matches(_ bits: UInt64, _ list: PatternList) -> Bool {
+    for place in list.places(of: patterns.count) where patterns[place].matches(bits) { return true }
+    return false
+  }
+
+  fileprivate func has(_ address: UInt32, _ list: PatternList) -> Bool {
+    for place in list.places(of: patterns.count) where patterns[place].value == address {
+      return true
+    }
+    return false
+  }
+}

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Inet
+import Reports
+
+/// A container's `/etc/hosts` (hosts(5)).
+enum HostsFile {
+  /// The line for `NAME:ADDRESS`.
+  static func entry(_ text: String) throws -> String {
+    let parts = text.split(separator: ":", maxSplits: 1).map(String.init)
+    guard parts.count == 2, DockerName.isName(parts[0]),
+      IPv4Address(parts[1]) != nil
+        || parts[1].contains(":") && parts[1].allSatisfy({ $0.isHexDigit || $0 == ":" })
+    else { throw ValidationError("give a name and its address like db:10.32.0.9") }
+    return "\(parts[1])\t\(parts[0])"
+  }
+
+  /// The whole file: the container's own addresses first, as programs take the first for theirs.
+  static func text(_ addresses: [IPv4Prefix], names: [String], more: [String]) -> String {
+    var words: [String] = []
+    for name in names.flatMap({ [$0, String($0.prefix { $0 != "." })] }) where !words.contains(name)
+    {
+      words.append(name)
+    }
+    let own =
+      words.isEmpty ? [] : addresses.map { "\($0.address)\t\(words.joined(separator: " "))" }
+    let usual = ["127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback"]
+    return (own + more + usual).map { $0 + "\n" }.joined()
+  }
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Testing
+
+extension RealHosts {
+  /// Containers keep their offloads where the workers carry their frames.
+  @Suite struct LargeSegmentTests {
+    /// Sends 20 datagrams as one large segment (UDP_SEGMENT) until all of them come back unchanged.
+    private static let script = """
+      import os, socket, sys
+      role, place, size = sys.argv[1], (sys.argv[2], 7), int(sys.argv[3])
+      family = socket.AF_INET6 if ":" in place[0] else socket.AF_INET
+      if role == "echo":
+          line = socket.socket(family, socket.SOCK_DGRAM)
+          line.bind(place)
+          print("ready", flush=True)
+          while True: line.sendto(*line.recvfrom(65535))
+      for attempt in range(1, 12):
+          line = socket.socket(family, socket.SOCK_DGRAM)
+          line.settimeout(0.2 * attempt)
+          line.connect(place)
+          parts = [os.urandom(size) for _ in range(19)] + [os.urandom(333)]
+          try:
+              if role == "train":
+                  line.sendmsg(parts, [(socket.SOL_UDP, 103, size.to_bytes(2, sys.byteorder))])
+              else:
+                  for part in parts: line.send(part)
+              sys.exit(sorted(line.recv(65535) for _ in parts) != sorted(parts))
+          except OSError as error:
+              print(error)
+      sys.exit(1)
+      """
+
+    /// With another cipher than AES in sleeve, ESP is chosen.
+    @Test(.timeLimit(.minutes(5)), arguments: ["sleeve", "esp", "sockets"])
+    func sealedStreamsAreCutAndJoined(way: String) throws {
+      try MeshBed.run { bed in
+        for number in [1, 2] {
+          let host = try bed.addHost(
+            number, peers: number == 2 ? [1] : [], password: "a secret of many",
+            mesh: way == "esp" ? "cipher = \"secretbox\"" : "", datapath: "automatic")
+          var text = try String(contentsOfFile: host.configFile, encoding: .utf8)
+          if way == "sockets" { text.replace("mode = \"automatic", with: "mode = \"socket") }
+          // The second one has a worker on each core, and gets what a card has joined.
+          if number == 2, host.place.core > 0 { text.replace("cores = [", with: "cores = [0, ") }
+          try host.namespace.run("ethtool -K eth0 gro \(number == 2 ? "on" : "off")")
+          try host.writeConfig(text)
+          try host.start()
+        }
+        let (one, far) = (try bed.attach(1, to: bed.hosts[0]), try bed.attach(2, to: bed.hosts[1]))
+        let said = [
+          "sleeve": "faster than fastdp", "esp": " fastdp ", "sockets": "kernel's sockets",
+        ]
+        try eventually("\(way) is chosen", within: .seconds(20)) {
+          try bed.hosts[0].ask(["status", "connections"]).output.contains(said[way] ?? "")
+        }
+        try exchange(one, far, datagrams: "train", size: 1201)
+        let status = try bed.hosts[0].status()
+        #expect(status.fast_path?.carried == 0 && status.dropped("piecesMissing") == 0)
+        // Two streams, each with more than twice as many frames as went through either interface.
+        for (container, direction) in [(one, "tx"), (far, "rx")] {
+          let count = try container.namespace.run(
+            "cat /sys/class/net/ethwe/statistics/\(direction)_packets")
+          #expect(Int(count.dropLast()) ?? .max < transferLength / 1400, "\(direction) \(count)")
+        }
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func aNarrowPathIsNoBlackHole() throws {
+      try MeshBed.run { bed in
+        for number in [1, 2] {
+          try bed.addHost(number, peers: [3 - number], overlayMTU: 1500, datapath: "automatic")
+        }
+        try bed.setWireMTU(1400)
+        for host in bed.hosts { try host.start() }
+        let (one, far) = (try bed.attach(1, to: bed.hosts[0]), try bed.attach(2, to: bed.hosts[1]))
+        try exchange(one, far, datagrams: "single", size: 1450)
+      }
+    }
+
+    /// TCP and UDP, by IPv4 and then by IPv6.
+    private func exchange(
+      _ one: TestContainer, _ far: TestContainer, datagrams: String, size: Int
+    ) throws {
+      for (number, container) in [one, far].enumerated() {
+        try container.namespace.ip("address add fd00::\(number + 1)/64 dev ethwe nodad")
+      }
+      for address in [far.address, "fd00::2"] {
+        far.address = address
+        try one.pingEventually(far)
+        let stream = try one.transfer(transferLength, to: far, port: 5001)
+        #expect(stream.sent == stream.received)
+        let server = try far.namespace.start(["python3", "-c", Self.script, "echo", address, "0"])
+        defer { server.stop() }
+        try server.expect("ready")
+        try one.namespace.run(["python3", "-c", Self.script, datagrams, address, "\(size)"])
+      }
+      #expect(try far.count(of: "TcpInCsumErrors") == 0)
+    }
+  }
+}

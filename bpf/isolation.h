@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What `IsolateStage` would pass for sure. All else goes to the engine, which decides and counts.
+
+#pragma once
+
+#include "segments.h"
+
+/// Whether a number has one of the patterns, with the bits of `more` compared as well.
+static __always_inline int matches(const struct cprograms_patterns* list, __u64 bits, __u64 more) {
+  for (__u32 index = 0; index < CPROGRAMS_PATTERN_COUNT && index < list->count; index++)
+    if (!((bits ^ list->at[index].value) & (list->at[index].mask | more)))
+      return 1;
+  return 0;
+}
+
+static __always_inline int may_send(const struct cprograms_guard* guard,
+                                    const struct cprograms_guard_terms* terms,
+                                    const struct segments* frames) {
+  if (!guard || !terms)
+    return 0;
+  if (!guard->station)
+    return 1;
+  if (guard->station != frames->source)
+    return 0;
+  if (!frames->is_ipv6)
+    return matches(&guard->addresses, frames->sender, ~0ull);
+  // Anything else may advertise an address.
+  return (frames->protocol == IPPROTO_TCP || frames->protocol == IPPROTO_UDP) &&
+         matches(&terms->ipv6_prefixes, frames->sender, 0);
+}
+
+static __always_inline int may_receive(const struct cprograms_guard* guard,
+                                       const struct cprograms_guard_terms* terms,
+                                       const struct segments* frames) {
+  if (!guard || !terms)
+    return 0;
+  return !guard->station || frames->is_ipv6 || matches(&guard->addresses, frames->sender, 0) ||
+         !matches(&terms->subnets, frames->sender, 0);
+}
