@@ -78,10 +78,20 @@ int claboratory_go_first(void) {
   return result_or_error(sched_setscheduler(0, SCHED_FIFO, &parameters));
 }
 
-int claboratory_listen(uint32_t address, uint16_t port) {
+static int open_stream(bool is_cubic) {
+  static const char cubic[] = "cubic";
   int descriptor = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (descriptor < 0)
     return -errno;
+  if (is_cubic && setsockopt(descriptor, IPPROTO_TCP, TCP_CONGESTION, cubic, sizeof cubic) < 0)
+    return give_up(descriptor);
+  return descriptor;
+}
+
+int claboratory_listen(uint32_t address, uint16_t port, bool is_cubic) {
+  int descriptor = open_stream(is_cubic);
+  if (descriptor < 0)
+    return descriptor;
   int one = 1;
   struct sockaddr_in place = endpoint(address, port);
   if (setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) < 0 ||
@@ -101,10 +111,10 @@ int claboratory_accept(int listener) {
   return bound_calls(descriptor) < 0 ? give_up(descriptor) : descriptor;
 }
 
-int claboratory_connect(uint32_t address, uint16_t port) {
-  int descriptor = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+int claboratory_connect(uint32_t address, uint16_t port, bool is_cubic) {
+  int descriptor = open_stream(is_cubic);
   if (descriptor < 0)
-    return -errno;
+    return descriptor;
   // A connection may take longer than a later call.
   struct timeval limit = {.tv_sec = 5};
   struct sockaddr_in place = endpoint(address, port);

@@ -53,7 +53,7 @@ struct PktbenchTests {
       let options = [
         ("size", description.sizes != nil), ("entries", description.entries != nil),
         ("batch", description.batches != nil), ("peers", description.peers != nil),
-        ("wire-mtu", description.wireMTU != nil),
+        ("wire-mtu", description.wireMTU != nil), ("offloads", description.hasStreams),
         ("encrypted", description.competitorsOfEncrypted != nil),
         ("against", !description.competitors.isEmpty), ("pairs", true), ("seconds", true),
       ]

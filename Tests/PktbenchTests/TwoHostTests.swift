@@ -189,7 +189,7 @@ extension LiveScenarioTests {
     let left = try manager.contentsOfDirectory(atPath: manager.temporaryDirectory.path)
       .filter { $0.hasPrefix(mark) }
     // Whoever is killed cannot remove a file.
-    #expect(left.count == (number == SIGINT ? 0 : 1))
+    #expect(left.count == (number == SIGINT ? 0 : 2))
     for name in left {
       try manager.removeItem(at: manager.temporaryDirectory.appending(path: name))
     }

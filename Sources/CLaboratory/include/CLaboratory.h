@@ -6,6 +6,7 @@
 
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /// Switches an ethtool feature with a one-word command of an interface in this thread's namespace.
@@ -14,14 +15,14 @@ int claboratory_set_feature(int interface_index, uint32_t command, uint32_t valu
 /// Lets the calling thread go before all ordinary ones of its core, as soon as it has work.
 int claboratory_go_first(void);
 
-/// Opens a listening TCP socket.
-int claboratory_listen(uint32_t address, uint16_t port);
+/// Opens a listening TCP socket, with cubic or with the congestion control of the machine.
+int claboratory_listen(uint32_t address, uint16_t port, bool is_cubic);
 
 /// Takes one connection, or gives -EAGAIN after some time; the socket's calls end after 50 ms.
 int claboratory_accept(int listener);
 
 /// Connects; the socket's calls end after 50 ms.
-int claboratory_connect(uint32_t address, uint16_t port);
+int claboratory_connect(uint32_t address, uint16_t port, bool is_cubic);
 
 /// Sends bytes that follow from their place in the stream, the first of them at `offset`, until a
 /// time; gives how many were taken.

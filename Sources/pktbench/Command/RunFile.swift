@@ -19,6 +19,11 @@ struct RunFile: ParsableCommand {
         peers = [1, 4]               # --peers
         wire-mtu = 9000              # --wire-mtu
         encrypted = true             # --encrypted
+        offloads = "on"              # --offloads
+        hosts = 2                    # --hosts
+        streams = [1, 4]             # --streams
+        both-ways = true             # --both-ways
+        tunnel-segmentation = "off"  # --tunnel-segmentation
         against = []                 # --against; an empty list measures ours alone
         pairs = 5                    # --pairs
         seconds = 0.2                # --seconds

@@ -43,9 +43,37 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
 
   @Flag(
     help: Self.help(
-      "Ours sends VXLAN in ESP instead of plain VXLAN.", nil,
+      "Ours encrypts what goes between hosts.", nil,
       if: Measured.description.competitorsOfEncrypted != nil))
   var encrypted = false
+
+  @Option(
+    help: Self.help(
+      "Whole daemons with offloads, or the bare engine without.", "on|off",
+      if: Measured.description.hasStreams))
+  var offloads: OnOrOff?
+
+  @Option(
+    help: Self.help(
+      "Hosts that the containers are on.", "count", if: Measured.description.hasStreams))
+  var hosts: Int?
+
+  @Option(
+    parsing: .upToNextOption,
+    help: Self.help(
+      "Streams at a time; each is measured.", "count", if: Measured.description.hasStreams))
+  var streams: [Int] = []
+
+  @Flag(
+    help: Self.help(
+      "As many streams go back at the same time.", nil, if: Measured.description.hasStreams))
+  var bothWays = false
+
+  @Option(
+    help: Self.help(
+      "Whether the wire takes a tunnel's large segments whole.", "on|off",
+      if: Measured.description.hasStreams))
+  var tunnelSegmentation: OnOrOff?
 
   @Option(
     parsing: .upToNextOption,
@@ -74,8 +102,18 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
       batches: batches.isEmpty ? nil : batches, peers: peers.isEmpty ? nil : peers,
       wireMTU: wireMTU, isEncrypted: encrypted ? true : nil,
       against: against.isEmpty ? nil : against == ["none"] ? [] : against, pairs: pairs,
-      seconds: seconds)
+      seconds: seconds,
+      streams: StreamWishes(
+        hasOffloads: offloads?.isOn, hostCount: hosts, counts: streams.isEmpty ? nil : streams,
+        isBothWays: bothWays ? true : nil, hasTunnelSegmentation: tunnelSegmentation?.isOn))
   }
+}
+
+/// The value of an option that is a switch.
+enum OnOrOff: String, CaseIterable, ExpressibleByArgument {
+  case on, off
+
+  var isOn: Bool { self == .on }
 }
 
 /// What happens with the results.
@@ -142,7 +180,13 @@ extension ScenarioDescription {
       lines.append(
         "  --wire-mtu \(accepted("wire-mtu")); usual: \(numbers(wireMTU.fallback))")
     }
-    if competitorsOfEncrypted != nil {
+    if hasStreams {
+      lines += [
+        "  --offloads on or off; usual: off", "  --hosts    \(accepted("hosts")); usual: 2",
+        "  --streams  \(accepted("streams")); usual: 1",
+        "  --tunnel-segmentation on or off; usual: on",
+      ]
+    } else if competitorsOfEncrypted != nil {
       lines.append("  --encrypted  ours is VXLAN in ESP; usual: plain VXLAN")
     }
     let usual = usualCompetitors.isEmpty ? "none" : usualCompetitors.joined(separator: " ")

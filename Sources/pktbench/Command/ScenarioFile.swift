@@ -10,7 +10,7 @@ struct ScenarioFile {
   /// The keys of a file, which are the options' names.
   static let keys = [
     "scenario", "size", "entries", "batch", "peers", "wire-mtu", "encrypted", "against", "pairs",
-    "seconds",
+    "seconds", "offloads", "hosts", "streams", "both-ways", "tunnel-segmentation",
   ]
 
   /// Reads and checks a file; throws every mistake at once, in the order of the lines.
@@ -89,6 +89,12 @@ private struct ScenarioFileReader {
     wishes.against = list("against", of: "names in quotes") { $0.name }
     wishes.pairs = value("pairs", "a whole number") { $0.wholeNumber }
     wishes.seconds = value("seconds", "a number") { $0.number }
+    wishes.streams = StreamWishes(
+      hasOffloads: value("offloads", #""on" or "off""#) { $0.isOn },
+      hostCount: value("hosts", "a whole number") { $0.wholeNumber },
+      counts: list("streams", of: "whole numbers") { $0.wholeNumber },
+      isBothWays: value("both-ways", "true or false") { $0.flag },
+      hasTunnelSegmentation: value("tunnel-segmentation", #""on" or "off""#) { $0.isOn })
     return wishes
   }
 
@@ -155,6 +161,8 @@ extension TOMLNode {
   fileprivate var flag: Bool? {
     if case .boolean(let flag) = content { flag } else { nil }
   }
+
+  fileprivate var isOn: Bool? { name.flatMap { OnOrOff(rawValue: $0)?.isOn } }
 
   fileprivate var name: String? {
     if case .text(let text) = content { text } else { nil }

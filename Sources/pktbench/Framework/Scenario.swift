@@ -48,6 +48,8 @@ struct ScenarioDescription: Sendable {
   var wireMTU: NumberSetting?
   /// Whom it can be compared with besides if frames are to travel encrypted; nil if they cannot.
   var competitorsOfEncrypted: [String]?
+  /// Whether it takes `StreamWishes`.
+  var hasStreams = false
   /// Whom it can be compared with.
   let competitors: [String]
   /// Whom it is compared with if nothing is said.

@@ -15,6 +15,7 @@ struct ScenarioWishes: Equatable, Sendable {
   var against: [String]?
   var pairs: Int?
   var seconds: Double?
+  var streams = StreamWishes()
 }
 
 /// What a scenario is to measure: wishes that were checked, and its own values for the rest.
@@ -37,6 +38,8 @@ struct ScenarioPlan: Equatable, Sendable {
   var pairs: Int
   /// How long each side of a pair is measured.
   var seconds: Double
+  /// Streams through whole daemons; nil if there are none.
+  var streams: StreamSetting?
 }
 
 /// Why a wish cannot be granted.
@@ -107,6 +110,17 @@ extension ScenarioDescription {
     add("pairs", Self.pairsRange.contains(pairs) ? nil : "\(pairs) is out of range")
     let seconds = wishes.seconds ?? self.seconds
     add("seconds", Self.secondsRange.contains(seconds) ? nil : "\(seconds) is out of range")
+    if hasStreams {
+      add("hosts", wishes.streams.hostCount.flatMap { problem([$0], in: StreamSetting.hostCounts) })
+      add("streams", wishes.streams.counts.flatMap { problem($0, in: StreamSetting.counts) })
+      problems += wishes.streamProblems
+    } else {
+      for option in (wishes.streams.hasOffloads == nil ? [] : ["offloads"]) + wishes.streams.given {
+        add(option, "\(name) has no such option")
+      }
+    }
+    let usual =
+      wishes.streams.hostCount == 1 ? [StreamRival.kernelBridge.rawValue] : usualCompetitors
     guard problems.isEmpty else { throw OptionProblems(problems: problems) }
     return ScenarioPlan(
       sizes: wishes.sizes ?? sizes?.fallback ?? [],
@@ -115,7 +129,8 @@ extension ScenarioDescription {
       peers: wishes.peers ?? peers?.fallback ?? [],
       wireMTU: wishes.wireMTU ?? wireMTU?.fallback.first ?? TwoHosts.usualWireMTU,
       isEncrypted: isEncrypted,
-      against: wishes.against ?? others + usualCompetitors, pairs: pairs, seconds: seconds)
+      against: wishes.against ?? others + usual, pairs: pairs, seconds: seconds,
+      streams: hasStreams ? wishes.streamSetting : nil)
   }
 
   /// The numbers that an option of this scenario takes; nil if it has no such option.
@@ -139,11 +154,16 @@ extension ScenarioDescription {
     case "wire-mtu":
       wireMTU.map { "one number of \($0.unit) \($0.interval)" } ?? "no wire's MTU for \(name)"
     case "encrypted": competitorsOfEncrypted != nil ? "true or false" : "no encryption for \(name)"
+    case "hosts" where hasStreams: "1 or 2"
+    case "streams" where hasStreams: StreamSetting.counts.accepted
+    case "offloads", "hosts", "streams", "both-ways", "tunnel-segmentation": "it with stream only"
     case "against":
       competitors.isEmpty
         ? "none, as \(name) has no competitor"
         : listed(competitors + ["none"], "or")
-          + (competitorsOfEncrypted.map { "; with --encrypted \(listed($0, "or"))" } ?? "")
+          + (competitorsOfEncrypted.map {
+            $0.isEmpty ? "" : "; with --encrypted \(listed($0, "or"))"
+          } ?? "")
     case "pairs":
       "a whole number from \(Self.pairsRange.lowerBound) to \(Self.pairsRange.upperBound)"
     default:

@@ -5,7 +5,7 @@ import Foundation
 import Inet
 import Synchronization
 
-/// One TCP stream from the first container to the second, every byte of it compared.
+/// One TCP stream from one container to another, every byte of it compared.
 ///
 /// It follows a timetable: what arrives before `begin` only gets it going, what arrives until `end`
 /// is counted, and then all that is still under way is awaited.
@@ -14,6 +14,20 @@ struct ByteStream {
   struct Timetable: Sendable {
     let begin: UInt64
     let end: UInt64
+  }
+
+  /// From whom to whom it goes, and how.
+  struct Course: Sendable {
+    let from: TwoHosts.Side
+    let to: TwoHosts.Side
+    /// Tells it from other streams at the same time.
+    var number: Int = 0
+    /// Where it is sent and received; nil leaves that to the kernel.
+    var cores: LaboratoryCores?
+    /// Whether both ends use cubic, whatever the machine's congestion control is.
+    var isCubic: Bool = false
+
+    fileprivate var port: UInt16 { UInt16(5001 + number) }
   }
 
   /// What came of it.
@@ -30,8 +44,6 @@ struct ByteStream {
   private let sender: Errand<(sent: Int64, retransmissions: Int64)>
   private let receiver: Errand<(counted: Int64, received: Int64)>
 
-  private static let port: UInt16 = 5001
-
   /// Bytes of the stream in a full packet, behind IPv4, TCP and its time stamps.
   static func segmentLength(mtu: Int) -> Int { mtu - 20 - 32 }
 
@@ -39,16 +51,25 @@ struct ByteStream {
   init(
     between hosts: TwoHosts, cores: LaboratoryCores, _ timetable: Timetable, in run: ScenarioRun
   ) throws {
-    let (first, second) = (hosts.sides[0], hosts.sides[1])
-    let address = second.address.bits
-    let listener = try second.container.visit { claboratory_listen(address, ByteStream.port) }
+    try self.init(
+      Course(from: hosts.sides[0], to: hosts.sides[1], cores: cores), timetable, in: run)
+  }
+
+  /// Begins to send and to receive.
+  init(_ course: Course, _ timetable: Timetable, in run: ScenarioRun) throws {
+    let listener = try course.to.container.visit {
+      claboratory_listen(course.to.address.bits, course.port, course.isCubic)
+    }
+    guard listener != -ENOENT else {
+      throw ScenarioError(.unavailable, "stream: TCP has no cubic here; run modprobe tcp_cubic")
+    }
     try ByteStream.check(Int64(listener), "listen")
-    receiver = Errand(in: second.container, core: cores.worker) {
+    receiver = Errand(in: course.to.container, core: course.cores?.worker) {
       defer { close(listener) }
       return try ByteStream.receive(listener, timetable, run)
     }
-    sender = Errand(in: first.container, core: cores.generator) {
-      try ByteStream.send(to: address, timetable, run)
+    sender = Errand(in: course.from.container, core: course.cores?.generator) {
+      try ByteStream.send(course, timetable, run)
     }
   }
 
@@ -62,9 +83,9 @@ struct ByteStream {
   }
 
   private static func send(
-    to address: UInt32, _ timetable: Timetable, _ run: ScenarioRun
+    _ course: Course, _ timetable: Timetable, _ run: ScenarioRun
   ) throws -> (Int64, Int64) {
-    let socket = claboratory_connect(address, port)
+    let socket = claboratory_connect(course.to.address.bits, course.port, course.isCubic)
     try check(Int64(socket), "connect")
     defer { close(socket) }
     var sent: Int64 = 0
@@ -127,5 +148,15 @@ struct ByteStream {
     guard result < 0 else { return result }
     throw ScenarioError(
       .failed, "stream: \(call): \(String(describing: POSIXErrorCode(rawValue: Int32(-result))))")
+  }
+}
+
+extension ByteStream.Timetable {
+  /// Waits for its end, and gives the processor time of the machine since its beginning.
+  func busySeconds(in run: ScenarioRun) throws -> Double? {
+    try run.wait(until: begin)
+    let processor = ProcessorTimes.now()
+    try run.wait(until: end)
+    return processor.flatMap { ProcessorTimes.now()?.since($0).busySeconds }
   }
 }

@@ -9,12 +9,12 @@ final class Errand<Value: Sendable>: Sendable {
   private let outcome = Mutex<Result<Value, any Error>?>(nil)
   private let isDone = DispatchSemaphore(value: 0)
 
-  /// Begins at once; `body` ends by itself.
-  init(in room: Room, core: Int, _ body: @escaping @Sendable () throws -> Value) {
+  /// Begins at once, on any core if none is named; `body` ends by itself.
+  init(in room: Room, core: Int?, _ body: @escaping @Sendable () throws -> Value) {
     Thread.detachNewThread { [self] in
       let result = Result {
         try room.visit {
-          _ = clinux_pin_thread(UInt32(core))
+          if let core { _ = clinux_pin_thread(UInt32(core)) }
           return try body()
         }
       }

@@ -97,6 +97,9 @@ final class RoomProcess: Sendable {
   /// The number of its process, which is its own, as everything in front of it gives way to it.
   var identifier: Int32 { process.processIdentifier }
 
+  /// Whether it has not ended.
+  var isRunning: Bool { process.isRunning }
+
   /// Writes a line to its input.
   func say(_ line: String) throws(ScenarioError) {
     do {

@@ -17,8 +17,8 @@ final class RoutedHost {
   /// The MTU of their tunnels over a wire; neither knows longer packets than 9000 bytes.
   static func mtu(over tunnel: Tunnel) -> Int { min(tunnel.wireMTU, 9000) - 80 }
 
-  /// Starts one on each host.
-  static func pair(_ name: String, on hosts: TwoHosts, folder: URL) throws -> [RoutedHost] {
+  /// Throws if the program is not installed.
+  static func check(_ name: String) throws(ScenarioError) {
     let missing = (commands[name] ?? []).filter { !isInstalled($0) }
     guard missing.isEmpty else {
       throw ScenarioError(
@@ -26,6 +26,11 @@ final class RoutedHost {
         "\"\(name)\" needs \(missing.joined(separator: ", ")): install Debian's packages "
           + "wireguard-go and wireguard-tools, or nebula")
     }
+  }
+
+  /// Starts one on each host.
+  static func pair(_ name: String, on hosts: TwoHosts, folder: URL) throws -> [RoutedHost] {
+    try check(name)
     try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
     return try hosts.sides.enumerated().map { number, side in
       try RoutedHost(name, number, side, other: hosts.sides[1 - number], folder)

@@ -4,11 +4,13 @@ import Dataplane
 import Forwarding
 import Foundation
 
-/// One TCP stream between containers of two hosts, beside the kernel's bridges and VXLAN devices.
+/// TCP between containers: through the bare engine, or with offloads through whole daemons.
 enum StreamScenario: Scenario {
   static let description = ScenarioDescription(
-    name: "stream", abstract: "One TCP stream between containers of two hosts.",
+    name: "stream", abstract: "TCP streams between containers of one host or two.",
     method: """
+      WITH --offloads off
+
       For each side four network namespaces are made: two hosts, joined by a veth with an MTU of \
       1500, and a container on each. Checksums, segmentation and reassembly (TX, TSO, GSO, GRO) \
       are switched off at the containers' ends, at both ends of the wire, and at the kernel's \
@@ -23,13 +25,31 @@ enum StreamScenario: Scenario {
       is compared with what it must be. PER CPU SECOND is bytes for each second of processor time \
       of the whole machine, sender and receiver included. Retransmissions and what was dropped \
       where stand in the progress. Workers' frames must add up.
+
+      WITH --offloads on
+
+      What users see. Ours is the weftd beside this program, with datapath = "automatic" and one \
+      worker on each host. Containers are attached by weft, and all offloads are as they come. TCP \
+      is cubic, and the kernel chooses the cores of its ends. The figure is the sum of all streams.
+
+        kernel-vxlan   bridges and VXLAN devices, never encrypted; two hosts
+        kernel-bridge  a bridge; one host, for ours too
+        wireguard-go   the program of this name; ours is encrypted then
+        engine         the same weftd with datapath = "engine"
+        other-build    the weftd at \(DaemonStreams.otherBuild), with its usual datapath
+
+      Offloads are on without being named if another option or a competitor needs them. How the \
+      frames of each weftd have travelled stands in the progress; they must add up.
       """,
     sizes: NumberSetting(range: 590...1464, fallback: [1464], unit: "bytes"), entries: nil,
-    competitors: ["kernel-vxlan"], usualCompetitors: ["kernel-vxlan"], pairs: 5, seconds: 2,
+    competitorsOfEncrypted: [], hasStreams: true,
+    competitors: StreamRival.allCases.map(\.rawValue), usualCompetitors: ["kernel-vxlan"], pairs: 5,
+    seconds: 2,
     needsRoot: true)
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    try StreamComparison(plan, in: run).measures()
+    if let setting = plan.streams { return try DaemonStreams.measures(plan, setting, in: run) }
+    return try StreamComparison(plan, in: run).measures()
   }
 }
 
@@ -89,10 +109,9 @@ private struct StreamComparison {
   ) throws -> Sample {
     let before = try junction.losses()
     let begin = Stopwatch.now + UInt64(start * 1e9)
-    let end = begin + UInt64(seconds * 1e9)
-    let stream = try ByteStream(
-      between: junction.hosts, cores: cores, .init(begin: begin, end: end), in: run)
-    let busy = Result { try busySeconds(from: begin, to: end) }
+    let timetable = ByteStream.Timetable(begin: begin, end: begin + UInt64(seconds * 1e9))
+    let stream = try ByteStream(between: junction.hosts, cores: cores, timetable, in: run)
+    let busy = Result { try timetable.busySeconds(in: run) }
     let outcome = try stream.outcome()
     try run.check()
     let cpuSeconds = try busy.get()
@@ -105,13 +124,5 @@ private struct StreamComparison {
     return Sample(
       frames: Int(outcome.counted), seconds: seconds, cpuSeconds: cpuSeconds,
       lost: Int(outcome.sent - outcome.received))
-  }
-
-  /// Waits for the second moment and gives the processor time of the machine between both.
-  private func busySeconds(from begin: UInt64, to end: UInt64) throws -> Double? {
-    try run.wait(until: begin)
-    let processor = ProcessorTimes.now()
-    try run.wait(until: end)
-    return processor.flatMap { ProcessorTimes.now()?.since($0).busySeconds }
   }
 }

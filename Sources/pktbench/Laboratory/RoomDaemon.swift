@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HostNetwork
+import Inet
+import Reports
+
+/// A real `weftd` on one of two hosts; the second dials the first.
+///
+/// It has a `/run` of its own, and its files in a folder that `end` takes away.
+final class RoomDaemon: Sendable {
+  /// Which daemon it is, and what its file says.
+  struct Options: Equatable, Sendable {
+    /// Nil: the one beside this program.
+    var program: String?
+    /// Nil leaves the key out, which older builds do not know.
+    var datapath: String?
+    var isEncrypted: Bool = false
+  }
+
+  let process: RoomProcess
+  private let host: Room
+  private let folder: URL
+  private let run: ScenarioRun
+
+  /// Starts it on the host of this number, with one worker.
+  init(
+    _ options: Options, on number: Int, of hosts: TwoHosts, core: Int, in run: ScenarioRun
+  ) throws {
+    let side: TwoHosts.Side = hosts.sides[number]
+    let own: Int32 = ProcessInfo.processInfo.processIdentifier
+    let folder: URL = FileManager.default.temporaryDirectory
+      .appendingPathComponent("pktbench-\(own)-\(UUID().uuidString)", isDirectory: true)
+    (host, self.folder, self.run) = (side.host, folder, run)
+    run.atEnd { try? FileManager.default.removeItem(at: folder) }
+    try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+    let password: String = folder.path + "/password"
+    _ = FileManager.default.createFile(
+      atPath: password, contents: Data("this one is not secret at all".utf8),
+      attributes: [.posixPermissions: 0o600])
+    let file: URL = folder.appending(path: "weft.toml")
+    let text: String = """
+      \(options.datapath.map { "datapath = '\($0)'" } ?? "")
+      [underlay]
+      interface = "port1"
+      [workers]
+      cores = [\(core)]
+      [api]
+      socket = "\(folder.path)/weft.sock"
+      [mesh]
+      name = "02:00:00:00:00:0\(number + 1)"
+      \(number == 0 ? "" : "peers = ['\(side.tunnel.remote)']")
+      \(options.isEncrypted ? "password_file = '\(password)'" : "")
+
+      """
+    try Data(text.utf8).write(to: file)
+    try side.host.furnish { (netlink) throws(HostNetworkError) in
+      try netlink.change(try netlink.index(of: "lo"), .up)
+    }
+    let program: String = try options.program ?? RoomDaemon.path(of: "weftd")
+    let process: RoomProcess = try RoomProcess(
+      "weftd", [program, "--config", file.path], in: side.host)
+    run.atEnd { process.end() }
+    self.process = process
+    try wait(until: "answers") {
+      FileManager.default.fileExists(atPath: folder.path + "/weft.sock")
+    }
+  }
+
+  private static func path(of name: String) throws(ScenarioError) -> String {
+    guard let program = DaemonPair.program(name) else {
+      throw ScenarioError(.unavailable, "\(name) is not beside pktbench; build it, too")
+    }
+    return program.path
+  }
+
+  /// Waits until frames can pass to the other host.
+  func awaitPeer() throws {
+    try wait(until: "finds the other one") { try connection() != nil }
+  }
+
+  /// How frames pass to the other host; nil if they do not.
+  func connection() throws -> ConnectionReport? {
+    let all: [ConnectionReport] = try ask(["status", "connections"])
+    return all.first { $0.state == .established }
+  }
+
+  /// Its status, once the frames in it add up.
+  func balancedStatus() throws -> StatusReport {
+    var status: StatusReport = try ask(["status"])
+    try wait(until: "accounts for all frames", or: .failed) {
+      if !status.frames.balanced { status = try ask(["status"]) }
+      return status.frames.balanced
+    }
+    return status
+  }
+
+  /// Attaches a container as `weft attach` does.
+  func attach(_ container: Room, as address: IPv4Address) throws {
+    try run.check()
+    let _: AttachmentReport = try ask(["attach", "--netns", container.path, "\(address)/12"])
+  }
+
+  private func ask<Answer: Decodable>(_ words: [String]) throws -> Answer {
+    let options: [String] = ["--json", "--socket", folder.path + "/weft.sock"]
+    let text: String = try host.output(of: [RoomDaemon.path(of: "weft")] + words + options)
+    return try JSONForm.decode(Answer.self, from: Data(text.utf8))
+  }
+
+  private func wait(
+    until deed: String, or status: ExitStatus = .unavailable, _ isDone: () throws -> Bool
+  ) throws {
+    for _ in 0..<600 {
+      if try isDone() { return }
+      try run.wait(seconds: 0.05)
+      guard process.isRunning else { break }
+    }
+    throw ScenarioError(status, "weftd never \(deed); it said last: \(process.lastLines)")
+  }
+
+  /// Ends it and removes what it left; once more does nothing.
+  func end() {
+    process.end()
+    try? FileManager.default.removeItem(at: folder)
+  }
+}
