@@ -41,6 +41,7 @@ extension Conductor {
     report.fastPath = surroundings.engine.kernelTable?.report
     report.frames.received += report.fastPath?.carried ?? 0
     report.frames.sent += report.fastPath?.carried ?? 0
+    report.tables = tables.report(of: workers, at: now)
     return report
   }
 

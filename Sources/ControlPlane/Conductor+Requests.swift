@@ -129,15 +129,20 @@ extension Conductor {
     }
     guard !ports.isEmpty else { throw .notAttached("\(valid.namespace)") }
     var taken: [AttachmentReport] = []
+    let usual = request.subnets.isEmpty ? nil : allocationReport()?.defaultSubnet
     for port in ports {
+      let meant = (containers.report(of: port)?.addresses ?? []).filter { held in
+        request.subnets.contains { $0.means(held, defaultSubnet: usual) }
+      }
+      if !request.subnets.isEmpty, meant.isEmpty, valid.addresses.isEmpty { continue }
       var outbox = Outbox()
-      let report = try containers.detach(valid.addresses, at: port, &outbox)
+      let report = try containers.detach(valid.addresses + meant, at: port, &outbox)
       pass(&outbox)
       try containers.confirmDetached(port)
       if let report { taken.append(report) }
     }
     guard !taken.isEmpty else {
-      throw .notAttached(valid.addresses.map(\.description).joined(separator: " "))
+      throw .notAttached(request.arguments.map(\.description).joined(separator: " "))
     }
     return taken
   }

@@ -225,6 +225,9 @@ extension ControlPlane {
     return try hidden.get()
   }
 
+  /// The host itself as if it were a container; nil while weft0 is missing.
+  package func hostAttachment() -> AttachmentReport? { conductor.hostPort.attachment }
+
   // MARK: Others
 
   /// Gives a holder an address of a subnet, of the default one if that is nil; the one that it has

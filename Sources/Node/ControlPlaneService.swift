@@ -83,6 +83,8 @@ struct ControlPlaneService: DockerService {
 
   func allocation() async -> AllocationReport? { await control.allocationReport() }
 
+  func hostAttachment() async -> AttachmentReport? { await control.hostAttachment() }
+
   func holders() async -> [HolderReport] { await control.holderReports() }
 
   func addresses(of holder: String) async -> [IPv4Prefix] { await control.addresses(of: holder) }

@@ -16,6 +16,9 @@ package enum AddressArgument: Hashable, Sendable {
     "an address with its subnet's prefix length like 10.32.0.5/12 or ip:10.32.0.5/12, a subnet like"
     + " net:10.40.0.0/24, or net:default"
 
+  /// The address, if it is a certain one.
+  package var certain: IPv4Prefix? { if case .address(let prefix) = self { prefix } else { nil } }
+
   /// Whether an address that somebody has is what this stands for.
   package func means(_ held: IPv4Prefix, defaultSubnet: IPv4Prefix?) -> Bool {
     let own = IPv4Prefix(held.network, clamping: held.length)

@@ -12,6 +12,9 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     case down
   }
 
+  /// What stands for the namespace of the host itself; Weave's users know it by this name.
+  package static let host: String = "weave:expose"
+
   /// The name of the veth's end that the daemon holds.
   package var hostInterface: String
   /// The name of the container's end.

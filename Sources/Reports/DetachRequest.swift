@@ -12,6 +12,8 @@ package struct DetachRequest: StrictRequest {
   ///
   /// The interface goes with the last one.
   package var addresses: [IPv4Prefix]
+  /// Subnets whose addresses are taken away as well; in JSON they are among `addresses`.
+  package var subnets: [AddressArgument] = []
   /// The name of the interface in the container; nil: all that it has on the overlay.
   package var interface: String?
 
@@ -47,8 +49,27 @@ package struct DetachRequest: StrictRequest {
     let container = try decoder.container(keyedBy: CodingKeys.self)
     netns = try container.decodeIfPresent(String.self, forKey: .netns)
     pid = try container.decodeNumber(Int32.self, forKey: .pid, of: Self.self)
-    addresses = try container.decodeIfPresent([IPv4Prefix].self, forKey: .addresses) ?? []
+    addresses = []
     interface = try container.decodeIfPresent(String.self, forKey: .interface)
+    arguments = try container.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
+  }
+
+  /// Encodes a request.
+  package func encode(to encoder: any Encoder) throws {
+    var container = encoder.container(keyedBy: CodingKeys.self)
+    try container.encodeIfPresent(netns, forKey: .netns)
+    try container.encodeIfPresent(pid, forKey: .pid)
+    try container.encode(arguments, forKey: .addresses)
+    try container.encodeIfPresent(interface, forKey: .interface)
+  }
+
+  /// Addresses and subnets together; empty for all.
+  package var arguments: [AddressArgument] {
+    get { addresses.map { .address($0) } + subnets }
+    set {
+      addresses = newValue.compactMap(\.certain)
+      subnets = newValue.filter { $0.certain == nil }
+    }
   }
 }
 
@@ -66,9 +87,9 @@ extension DetachRequest {
   /// Checks everything that can be known from the request alone.
   package func validated() throws(RequestError) -> Validated {
     let namespace = try ContainerNamespace(netns: netns, pid: pid, of: Self.self)
-    guard addresses.count <= AttachRequest.addressCountMax else {
+    guard arguments.count <= AttachRequest.addressCountMax else {
       throw RequestError(
-        "\(addresses.count) addresses are given", field: "addresses",
+        "\(arguments.count) addresses are given", field: "addresses",
         accepted: Self.accepted("addresses"))
     }
     try AddressList.check(addresses)

@@ -22,6 +22,8 @@ package struct StatusReport: Codable, Sendable, Equatable {
   package var endpoints: [EndpointReport]
   /// The MAC table.
   package var macs: MACCountReport
+  /// The forwarding tables; nil from a daemon that does not tell.
+  package var tables: TableReport?
   /// What the data plane holds and may hold.
   package var budget: BudgetReport
   /// The mesh; nil if there is none.
@@ -70,7 +72,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh
-    case allocation, names, losses, frames, drops
+    case allocation, names, losses, frames, drops, tables
     case fastPath = "fast_path"
     case hostName = "host_name"
     case uptimeSeconds = "uptime_seconds"

@@ -176,6 +176,14 @@ struct HostPort: Part {
     return hidden
   }
 
+  /// The host as if it were a container; nil while weft0 is missing.
+  var attachment: AttachmentReport? {
+    guard let pair, let mac = pair.host.mac else { return nil }
+    return AttachmentReport(
+      hostInterface: pair.switchEnd.name, interface: pair.host.name, netns: AttachmentReport.host,
+      mac: mac, addresses: exposed, state: .attached)
+  }
+
   /// Gives the host again what it had.
   private mutating func exposeAgain(_ prefixes: [IPv4Prefix]) {
     do throws(ControlPlaneError) { try expose(prefixes) } catch {

@@ -17,6 +17,7 @@ struct Tables: Part, ~Copyable {
   private let surroundings: Surroundings
   /// Whether workers can read all that the model says.
   private var isPublished = true
+  private var lastSnapshot: (generation: UInt64, at: MeshInstant)?
   private var endpoints: [EndpointRoute.Name: EndpointIndex] = [:]
   private var peers: [PeerName: EndpointIndex] = [:]
   private var links: [MeshPicture.Link.Name: EndpointIndex] = [:]
@@ -41,6 +42,9 @@ struct Tables: Part, ~Copyable {
   mutating func publish() {
     kernel?.withdraw(model.takeChangedStations())
     isPublished = model.commit()
+    if lastSnapshot?.generation != model.generation {
+      lastSnapshot = (model.generation, surroundings.clock())
+    }
     if isPublished {
       kernel?.enter()
     } else {
@@ -255,6 +259,15 @@ extension Tables {
   /// Where a station is; nil if nobody knows.
   func location(of station: MACAddress, at now: MeshInstant) -> Location? {
     stations(at: now).first { $0.mac == station }?.location
+  }
+
+  func report(of workers: [WorkerStatus], at now: MeshInstant) -> TableReport {
+    var report = TableReport()
+    report.snapshots = model.generation
+    report.ageSeconds = UInt64(clamping: lastSnapshot?.at.duration(to: now).components.seconds ?? 0)
+    report.hintsLost = workers.reduce(0) { $0 + $1.counters[WorkerCounter.hintsLost.rawValue] }
+    if kernel != nil { report.kernelStations = UInt64(model.stationCount) }
+    return report
   }
 
   func macCountReport() -> MACCountReport {
