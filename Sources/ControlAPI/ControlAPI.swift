@@ -16,6 +16,7 @@
 // |------------------------|-----------------|---------------------|
 // | GET /status/macs       |                 | `[MACReport]`       |
 // | GET /attachments       |                 | `[AttachmentReport]`|
+// | GET /attachments/host  |                 | `[AttachmentReport]`|
 // | POST /attachments      | `AttachRequest` | `AttachmentReport`  |
 // | DELETE /attachments    | `DetachRequest` | `[AttachmentReport]`|
 // | POST /trace            | `TraceRequest`  | `TraceReport`       |
@@ -57,7 +58,7 @@
 // | DELETE /peer/PEER       |                    | `TakeoverReport`     | how many                |
 // | POST /expose/IP/LENGTH  | skipNAT            | nothing              | nothing                 |
 //
-// Whoever has to wait for an answer is forgotten when the connection ends.
+// Whoever has to wait for an answer is forgotten when the connection ends; `Caller` sees to it.
 //
 // Without a mesh, the text of `/status` is that of `weft status`, and the other paths refuse.
 // Parameters stand in the query or in a body as forms have it.

@@ -25,16 +25,16 @@ extension ControlRoutes {
         _ = try await allocation()
         return Self.wantsJSON(request) ? try Self.answer("") : Self.text("")
       },
-      Route(.get, "/ring") { request in
+      Route(.get, "/ring") { _ in
         _ = try await allocation()
-        return try await Self.waiting(request) {
+        return try await Self.waiting {
           try await service.prime()
           return Response(status: .ok)
         }
       },
       Route(.delete, "/peer") { request in
         _ = try await allocation()
-        return try await Self.waiting(request) {
+        return try await Self.waiting {
           let report = LeaveReport(heir: try await service.leave())
           return Self.wantsJSON(request)
             ? try Self.answer(report) : Response(status: .noContent)
@@ -42,7 +42,7 @@ extension ControlRoutes {
       },
       Route(.delete, "/peer/{peer}") { request, parts in
         _ = try await allocation()
-        return try await Self.waiting(request) { try await takeOver(parts[0], request) }
+        return try await Self.waiting { try await takeOver(parts[0], request) }
       },
       Route(.post, "/expose/{ip}/{prefixlen}") { request, parts in
         try await expose(parts, request)
@@ -85,7 +85,7 @@ extension ControlRoutes {
   // MARK: Holders
 
   /// The name that Weave's programs have for the host itself.
-  private static let weavesHost = "weave:expose"
+  private static let weavesHost = AttachmentReport.host
 
   static func holder(_ id: String) -> String { id == weavesHost ? HolderReport.host : id }
 
@@ -119,12 +119,13 @@ extension ControlRoutes {
     _ subnet: IPv4Prefix?, for id: String, _ request: Request
   ) async throws -> Response {
     _ = try await Self.form(of: request, knowing: ["check-alive"])
-    _ = try await allocation()
-    return try await Self.waiting(request) {
+    return try await Self.waiting {
       let address: IPv4Prefix
       do throws(ServiceError) {
         address = try await service.allocate(subnet, for: Self.holder(id))
       } catch {
+        // Not asked first, as that is another visit to the control plane for each address.
+        _ = try await allocation()
         throw error.asWeaves()
       }
       return try Self.answer([address], to: request)
@@ -141,7 +142,7 @@ extension ControlRoutes {
         .invalidRequest, "Unable to claim: \(address) is not the address of a host")
     }
     let holder = id == HolderReport.nameless ? "\(address.address)" : Self.holder(id)
-    return try await Self.waiting(request) {
+    return try await Self.waiting {
       do throws(ServiceError) {
         try await service.claim(address, for: holder)
       } catch {
@@ -195,7 +196,7 @@ extension ControlRoutes {
     }
     let order = ExposeRequest(addresses: [.address(address)], masquerade: !skips)
     try Self.check(order.check)
-    return try await Self.waiting(request) {
+    return try await Self.waiting {
       do throws(ServiceError) {
         _ = try await service.expose(order)
       } catch {

@@ -78,15 +78,18 @@ extension ControlRoutes {
 
   func metrics() async -> Response {
     let status = await service.status()
+    let mesh = await service.meshReport()
     let connections =
-      if let mesh = await service.meshReport() {
+      if let mesh {
         ConnectionReport.all(in: mesh, security: await service.security())
       } else {
         [] as [ConnectionReport]
       }
     return Response(
       status: .ok, headers: [.contentType: PrometheusText.mediaType],
-      body: .init(byteBuffer: ByteBuffer(string: MetricsText.text(status, connections))))
+      body: .init(
+        byteBuffer: ByteBuffer(string: MetricsText.text(status, connections, gossip: mesh?.counts)))
+    )
   }
 
   private func mesh() async throws(ServiceError) -> MeshReport {

@@ -5,7 +5,6 @@ import HTTPTypes
 import HummingbirdCore
 import NIOCore
 import Reports
-import ServiceLifecycle
 
 /// The paths of the API and what each does with a `ControlService`.
 struct ControlRoutes: Sendable {
@@ -80,7 +79,7 @@ struct ControlRoutes: Sendable {
       Route(.post, "/services") { request in
         let order = try await Self.body(of: request, as: ServiceRequest.self)
         try Self.check(order.check)
-        return try await Self.waiting(request) { try await Self.answer(service.add(order)) }
+        return try await Self.waiting { try await Self.answer(service.add(order)) }
       },
       Route(.put, "/services/{name}") { request, parts in
         let order = try await Self.body(of: request, as: BindRequest.self)
@@ -95,10 +94,14 @@ struct ControlRoutes: Sendable {
   private var ownRoutes: [Route] {
     [
       Route(.get, "/attachments") { _ in try await Self.answer(service.attachments()) },
+      Route(.get, "/attachments/host") { _ in
+        let host = await service.hostAttachment()
+        return try Self.answer(host.map { [$0] } ?? [])
+      },
       Route(.post, "/attachments") { request in
         let order = try await Self.body(of: request, as: AttachRequest.self)
         try Self.check(order.validated)
-        return try await Self.waiting(request) { try await Self.answer(service.attach(order)) }
+        return try await Self.waiting { try await Self.answer(service.attach(order)) }
       },
       Route(.delete, "/attachments") { request in
         let order = try await Self.body(of: request, as: DetachRequest.self)
@@ -109,12 +112,12 @@ struct ControlRoutes: Sendable {
       Route(.post, "/trace") { request in
         let order = try await Self.body(of: request, as: TraceRequest.self)
         try Self.check(order.validated)
-        return try await Self.waiting(request) { try await Self.answer(service.trace(order)) }
+        return try await Self.waiting { try await Self.answer(service.trace(order)) }
       },
       Route(.post, "/expose") { request in
         let order = try await Self.body(of: request, as: ExposeRequest.self)
         try Self.check(order.check)
-        return try await Self.waiting(request) {
+        return try await Self.waiting {
           let addresses = try await service.expose(order)
           return try Self.answer(HolderReport(holder: HolderReport.host, addresses: addresses))
         }
@@ -133,15 +136,16 @@ struct ControlRoutes: Sendable {
   ///
   /// Throws what is an error of the connection itself, for which there is no one left to answer.
   func respond(to request: Request) async throws -> Response {
+    let path = PathPattern.Path(request.uri.path)
     let here = routes.compactMap { route in
-      route.path.parts(of: request.uri.path).map { (route: route, parts: $0) }
+      route.path.parts(of: path).map { (route: route, parts: $0) }
     }
     let isText = here.first?.route.isWeaves == true && !Self.wantsJSON(request)
     do {
       guard let (route, parts) = here.first(where: { $0.route.method == request.method }) else {
         return try lost(here.map(\.route), isText: isText)
       }
-      // Kept with the request, so that `waiting` can watch the connection behind it.
+      // Nothing is done for a request that is too long, or never ends.
       var request = request
       _ = try await request.collectBody(upTo: RequestDecoder.bodyLengthMax)
       return try await route.answer(request, parts.map(Self.decoded))
@@ -189,18 +193,10 @@ struct ControlRoutes: Sendable {
 
   /// Answers a request that was read and may take long; a client that goes away or a stop of the
   /// server ends it early.
-  ///
-  /// Whoever watches a connection has read from it, so there is no other request on it.
   static func waiting(
-    _ request: Request, _ answer: @escaping @Sendable () async throws -> Response
+    _ answer: @escaping @Sendable () async throws -> Response
   ) async throws -> Response {
-    var response = try await request.body.consumeWithCancellationOnInboundClose { body in
-      // Whoever watches has to be past the body before it may be stopped.
-      for try await _ in body {}
-      return try await cancelWhenGracefulShutdown(answer)
-    }
-    response.headers[.connection] = "close"
-    return response
+    try await (Caller.current.get() ?? Caller()).wait(for: answer)
   }
 
   static func body<Order: StrictRequest>(

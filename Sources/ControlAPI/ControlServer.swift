@@ -99,15 +99,19 @@ package struct ControlServer: Service {
     decoder.maxHeaderListSize = Self.headerLengthMax
     decoder.maxHeaderFieldSize = Self.headerLengthMax
     decoder.maxHeaderFieldCount = 100
-    return try HTTPServerBuilder.http1(
-      configuration: .init(idleTimeout: idleTimeout, httpDecoderConfiguration: decoder)
-    ).buildServer(
+    let http = HTTP1Channel.Configuration(
+      idleTimeout: idleTimeout, httpDecoderConfiguration: decoder)
+    let count = CallerChannel.Count()
+    return try HTTPServerBuilder { responder in
+      CallerChannel(http: HTTP1Channel(responder: responder, configuration: http), count: count)
+    }.buildServer(
       configuration: ServerConfiguration(
         address: address,
         availableConnectionsDelegate: MaximumAvailableConnections(Self.connectionCountMax)),
       eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: quiet
     ) { request, writer, _ in
-      let response = try await respond(request)
+      var response = try await respond(request)
+      if count.isCrowd { response.headers[.connection] = "close" }
       do {
         try await writer.write(response: response.head, body: response.body)
       } catch is HTTPParserError {
@@ -131,7 +135,7 @@ package struct ControlServer: Service {
     } catch {
       response = Response(status: .internalServerError)
     }
-    response.headers[.date] = HTTPDate.text(of: routes.now())
+    response.headers[.date] = HTTPDate.rememberedText(of: routes.now())
     return response
   }
 }

@@ -27,6 +27,9 @@ package protocol ControlService: Sendable {
   /// All containers on the overlay.
   func attachments() async -> [AttachmentReport]
 
+  /// The host itself as if it were a container; nil while it has no interface on the overlay.
+  func hostAttachment() async -> AttachmentReport?
+
   /// The whole daemon at this moment.
   func status() async -> StatusReport
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import Synchronization
 
 /// A moment as HTTP's header fields have it (RFC 9110, section 5.6.7).
 enum HTTPDate {
@@ -8,6 +9,17 @@ enum HTTPDate {
   private static let months = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
   ]
+
+  private static let last: Mutex<(second: Double, text: String)> = Mutex((.nan, ""))
+
+  /// The text of a moment, which is written once for each second.
+  static func rememberedText(of moment: Date) -> String {
+    let second: Double = moment.timeIntervalSince1970.rounded(.down)
+    return last.withLock { last in
+      if last.second != second { last = (second, text(of: moment)) }
+      return last.text
+    }
+  }
 
   /// Such as `Sun, 06 Nov 1994 08:49:37 GMT`.
   static func text(of moment: Date) -> String {

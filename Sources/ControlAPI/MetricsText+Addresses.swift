@@ -17,6 +17,9 @@ extension MetricsText {
     gauge(
       "weft_addresses_unreachable", "Addresses that belong to hosts that are not there.",
       [Sample(allocation.unreachableCount)])
+    gauge(
+      "weft_addresses_ring_parts", "Parts into which the range is divided among hosts.",
+      [Sample(UInt64(allocation.parts.count))])
     let claims = allocation.waiting.count(where: \.isClaim)
     gauge(
       "weft_addresses_waiting", "Requests that wait, for a certain address or for any.",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Mesh
 import Reports
 
 extension MetricsText {
@@ -21,6 +22,16 @@ extension MetricsText {
     counter(
       "weft_sessions_refused_total", "Sessions that ended before they were connections, by why.",
       mesh.refusals.sorted { $0.key < $1.key }.map { Sample($0.value, [("reason", $0.key)]) })
+  }
+
+  /// What peers told each other.
+  mutating func write(_ counts: MeshReport.Counts) {
+    counter(
+      "weft_gossip_messages_total", "Messages of gossip, once for each neighbour.",
+      [
+        Sample(counts.gossipReceived, [("direction", "received")]),
+        Sample(counts.gossipSent, [("direction", "sent")]),
+      ])
   }
 
   /// At least one for each state, so that a graph has no gaps.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Mesh
 import Reports
 
 /// What `GET /metrics` answers: the reports' numbers for Prometheus.
@@ -9,7 +10,9 @@ struct MetricsText {
   private var output = PrometheusText()
 
   /// The text of these reports; `connections` is empty without a mesh.
-  static func text(_ status: StatusReport, _ connections: [ConnectionReport]) -> String {
+  static func text(
+    _ status: StatusReport, _ connections: [ConnectionReport], gossip: MeshReport.Counts? = nil
+  ) -> String {
     var metrics = MetricsText()
     metrics.write(status)
     metrics.write(status.frames, status.drops, of: status.workers)
@@ -17,6 +20,9 @@ struct MetricsText {
     metrics.write(status.ports)
     metrics.write(status.endpoints)
     metrics.write(status.macs)
+    metrics.writeRings(of: status)
+    if let tables = status.tables { metrics.write(tables) }
+    if let gossip { metrics.write(gossip) }
     if let mesh = status.mesh { metrics.write(mesh, connections) }
     metrics.writeSecurity(of: connections)
     if let allocation = status.allocation { metrics.write(allocation) }
@@ -126,6 +132,29 @@ struct MetricsText {
       ports.flatMap { port in
         port.kernelDrops.byCause.map { Sample($0.count, port.labels + [("cause", $0.cause)]) }
       })
+  }
+
+  private mutating func writeRings(of status: StatusReport) {
+    func dropped(_ reason: String) -> UInt64 {
+      status.drops.first { $0.reason == reason }?.frames ?? 0
+    }
+    let rings: [(name: String, count: UInt64)] = [
+      ("transmit", dropped("transmitRingFull")), ("hand_over", dropped("handOverRingFull")),
+      ("reports", dropped("controlRingFull")), ("hints", status.tables?.hintsLost ?? 0),
+    ]
+    counter(
+      "weft_ring_full_total", "Times that a worker found no room in a ring.",
+      rings.map { Sample($0.count, [("ring", $0.name)]) })
+  }
+
+  private mutating func write(_ tables: TableReport) {
+    counter("weft_snapshots_total", "Snapshots that were published.", [Sample(tables.snapshots)])
+    gauge(
+      "weft_snapshot_age_seconds", "Time since the tables last changed.",
+      [Sample(tables.ageSeconds)])
+    gauge(
+      "weave_flows", "Stations in the table of the fast path.", [Sample(tables.kernelStations ?? 0)]
+    )
   }
 
   private mutating func write(_ endpoints: [EndpointReport]) {

@@ -154,7 +154,7 @@ import Testing
       #expect(status == expected)
       guard expected != 200 else { return }
       let accepted = try JSONForm.decode(ErrorReport.self, from: answer).accepted ?? ""
-      #expect(accepted.contains(expected == 404 ? "/attachments, /status" : "GET"))
+      #expect(accepted.contains(expected == 404 ? "/attachments/host, /status" : "GET"))
     }
   }
 

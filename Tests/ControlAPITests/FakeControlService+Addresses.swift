@@ -10,6 +10,13 @@ extension FakeControlService {
 
   func addresses(of holder: String) -> [IPv4Prefix] { addresses[holder] ?? [] }
 
+  func hostAttachment() -> AttachmentReport? {
+    AttachmentReport(
+      hostInterface: "weft0-sw", interface: "weft0", netns: AttachmentReport.host,
+      mac: MACAddress(bits: 0x02_00_00_00_00_01), addresses: addresses(of: HolderReport.host),
+      state: .attached)
+  }
+
   func holders() async -> [HolderReport] {
     addresses.sorted { $0.key < $1.key }.map { HolderReport(holder: $0.key, addresses: $0.value) }
   }
@@ -105,7 +112,9 @@ extension FakeControlService {
       throw ServiceError(.unavailable, "weftd is stopping")
     }
     if let refusal { throw refusal }
-    guard let allocationReport else { throw ServiceError(.notFound, "there are no addresses") }
+    guard let allocationReport, allocationReport.phase != .off else {
+      throw ServiceError(.notFound, "there are no addresses")
+    }
     return allocationReport
   }
 }

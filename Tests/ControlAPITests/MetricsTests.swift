@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlPlane
+import Forwarding
 import Foundation
 import Inet
 import Reports
@@ -79,6 +80,23 @@ import Testing
     #expect(form.value("weft_endpoints", ["state": "resolved"]) == 1)
     #expect(form.value("weft_macs_max") == 65_536 && form.value("weft_macs_refused_total") == 4)
     #expect(form.value("weft_losses_total", ["what": "addresses"]) == 22)
+  }
+
+  @Test func snapshotsAndRingsAreTold() throws {
+    var (status, tables) = (Self.status, TableReport())
+    (tables.snapshots, tables.ageSeconds, tables.hintsLost, tables.kernelStations) = (2, 3, 4, 5)
+    status.tables = tables
+    status.drops = DropReason.allCases.map {
+      DropReport(reason: $0.identifier, sentence: $0.sentence, frames: 9)
+    }
+    let form = try PrometheusForm(MetricsText.text(status, []))
+    #expect(form.value("weft_snapshots_total") == 2)
+    #expect(form.value("weft_snapshot_age_seconds") == 3)
+    #expect(form.value("weave_flows") == 5)
+    #expect(form.value("weft_ring_full_total", ["ring": "hints"]) == 4)
+    for ring in ["transmit", "hand_over", "reports"] {
+      #expect(form.value("weft_ring_full_total", ["ring": ring]) == 9)
+    }
   }
 
   @Test func connectionsHaveWeavesNames() throws {
