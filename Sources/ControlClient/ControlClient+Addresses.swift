@@ -55,6 +55,11 @@ extension ControlClient {
     try send("POST", "/expose", request)
   }
 
+  /// Asks for the host itself as if it were a container; none while weft0 is missing.
+  package func hostAttachments() throws(ControlClientError) -> [AttachmentReport] {
+    try send("GET", "/attachments/host")
+  }
+
   /// Takes addresses from the host itself; returns which.
   package func hide(_ request: HideRequest) throws(ControlClientError) -> HolderReport {
     try send("DELETE", "/expose", request)

@@ -10,7 +10,7 @@ struct Detach: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Take addresses, or the whole interface, from a container.",
     usage: """
-      weft detach (--netns <path> | --pid <n>) [--socket <path>] [--json] [<address/len> ...]
+      weft detach (--netns <path> | --pid <n>) [--socket <path>] [--json] [<address> ...]
       weft detach [--socket <path>] [--json] [<address> ...] <container>
       """,
     discussion: """
@@ -34,8 +34,8 @@ struct Detach: ParsableCommand {
 
   @Argument(
     help: ArgumentHelp(
-      "The addresses to take away, each with its prefix length; none for all.",
-      valueName: "address/len"))
+      "The addresses to take away, or their subnets like net:default; none for all.",
+      valueName: "address"))
   var words: [String] = []
 
   @OptionGroup var connection: ConnectionOptions
@@ -47,8 +47,9 @@ struct Detach: ParsableCommand {
   }
 
   private func request() throws -> DetachRequest {
-    DetachRequest(
-      netns: namespace.netns, pid: namespace.pid, addresses: try words.map(Reading.held))
+    var request = DetachRequest(netns: namespace.netns, pid: namespace.pid)
+    request.arguments = try words.map(Reading.heldOrSubnet)
+    return request
   }
 
   func validate() throws {

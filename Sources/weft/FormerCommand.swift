@@ -18,9 +18,9 @@ enum FormerCommand {
   ]
 
   /// Ends the program if `command` is one of them.
-  static func answer(_ command: String) {
+  static func answer(_ command: String, isHelpWanted: Bool) {
     guard let answer = answers.first(where: { $0.commands.contains(command) }) else { return }
     StandardError.write("weft \(command): \(answer.sentence)")
-    exit(answer.code)
+    exit(isHelpWanted ? 0 : answer.code)
   }
 }

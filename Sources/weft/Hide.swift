@@ -9,7 +9,7 @@ import Reports
 struct Hide: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Take addresses in the overlay from this host itself.",
-    usage: "weft hide [--socket <path>] [--json] [<address/len> ...]",
+    usage: "weft hide [--socket <path>] [--json] [<address> ...]",
     discussion: """
       Takes away what 'weft expose' gave, all of it without addresses. Prints what was taken \
       away, separated by spaces and without prefix lengths.
@@ -17,6 +17,7 @@ struct Hide: ParsableCommand {
       EXAMPLES
         weft hide
         weft hide 10.32.0.1/12
+        weft hide net:default net:10.40.0.0/24
 
       EXIT CODES
         0     the host has them no more
@@ -28,21 +29,30 @@ struct Hide: ParsableCommand {
 
   @Argument(
     help: ArgumentHelp(
-      "The addresses to take away, as they were printed; none for all.",
-      valueName: "address/len"), transform: Reading.held)
-  var addresses: [IPv4Prefix] = []
+      "The addresses to take away, as they were printed, or their subnets; none for all.",
+      valueName: "address"), transform: Reading.heldOrSubnet)
+  var addresses: [AddressArgument] = []
 
   @OptionGroup var connection: ConnectionOptions
 
-  private var request: HideRequest { HideRequest(addresses: addresses) }
+  private var request: HideRequest { HideRequest(addresses: addresses.compactMap(\.certain)) }
 
   func validate() throws {
     try Reading.check(request.check)
   }
 
   func run() throws {
-    try connection.show(
-      { client throws(ControlClientError) in try client.hide(request) },
-      as: { TextReport.line(of: $0.addresses) })
+    try connection.show(hide, as: { TextReport.line(of: $0.addresses) })
+  }
+
+  private func hide(by client: ControlClient) throws(ControlClientError) -> HolderReport {
+    guard request.addresses.count < addresses.count else { return try client.hide(request) }
+    let usual: IPv4Prefix? = addresses.contains(.defaultSubnet) ? try client.defaultSubnet() : nil
+    let meant: [IPv4Prefix] = try client.hostAttachments().flatMap(\.addresses).filter { held in
+      addresses.contains { $0.means(held, defaultSubnet: usual) }
+    }
+    // To weftd none would mean all.
+    guard !meant.isEmpty else { return HolderReport(holder: HolderReport.host, addresses: []) }
+    return try client.hide(HideRequest(addresses: meant))
   }
 }

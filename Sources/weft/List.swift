@@ -16,6 +16,8 @@ struct List: ParsableCommand {
       namespace in /run/netns is shown by its name. A line ends in 'down' and the reason if no \
       frame passes. Containers whose interface is gone are not listed.
 
+      'weft ps weave:expose' lists the host itself. Who is not on the overlay has no line.
+
       EXAMPLE
         $ weft ps
         c1       02:00:00:00:00:0a 10.32.0.1/12
@@ -36,15 +38,27 @@ struct List: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws {
-    try connection.show(
-      { client throws(ControlClientError) in
-        let named = containers.flatMap { (try? client.lookUp($0)) ?? [] }
-        return try client.attachments().filter { one in
-          let label = one.container ?? ContainerNamespace.label(one.netns)
-          return containers.isEmpty || one.addresses.contains { named.contains("\($0.address)") }
-            || containers.contains { $0 == label || one.container != nil && $0.hasPrefix(label) }
-        }
-      },
-      as: { TextReport.text($0) })
+    try connection.show(listed, as: { TextReport.text($0) })
+  }
+
+  /// In the order in which they were named.
+  private func listed(by client: ControlClient) throws(ControlClientError) -> [AttachmentReport] {
+    var all: [AttachmentReport] = try client.attachments()
+    guard !containers.isEmpty else { return all }
+    if containers.contains(AttachmentReport.host) { all += try client.hostAttachments() }
+    return containers.flatMap { Self.meant(by: $0, among: all, client) }
+  }
+
+  /// A name like "db" may be the beginning of somebody else's identifier, so it goes first.
+  private static func meant(
+    by word: String, among all: [AttachmentReport], _ client: ControlClient
+  ) -> [AttachmentReport] {
+    let addresses: [String] = (try? client.lookUp(word)) ?? []
+    let named: [AttachmentReport] = all.filter { one in
+      word == one.netns || word == ContainerNamespace.label(one.netns)
+        || one.addresses.contains { addresses.contains("\($0.address)") }
+    }
+    guard named.isEmpty, addresses.isEmpty, !word.isEmpty else { return named }
+    return all.filter { $0.container?.hasPrefix(word.prefix(12)) == true }
   }
 }

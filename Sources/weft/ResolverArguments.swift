@@ -12,7 +12,7 @@ struct ResolverArguments: ParsableCommand {
     usage: "weft dns-args [--socket <path>]",
     discussion: """
       Prints them without a line break. weftd answers at the address that 'weft expose' gave to \
-      this host.
+      this host. If it keeps no names, nothing is printed.
 
       EXAMPLES
         docker run $(weft dns-args) debian:12 getent hosts c1
@@ -28,7 +28,14 @@ struct ResolverArguments: ParsableCommand {
   @OptionGroup var daemon: SocketOptions
 
   func run() throws {
-    let names = try daemon.ask { client throws(ControlClientError) in try client.names() }
+    let names = try daemon.ask { client throws(ControlClientError) -> NamesReport? in
+      do throws(ControlClientError) { return try client.names() } catch {
+        guard case .refused(404, _) = error else { throw error }
+        StandardError.write("weft: \(error)")
+        return nil
+      }
+    }
+    guard let names else { return }
     guard names.hasContainersServer else { throw Failure.exit(withoutServer: names) }
     print(TextReport.resolverArguments(names), terminator: "")
   }

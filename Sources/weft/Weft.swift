@@ -59,13 +59,15 @@ struct Weft: ParsableCommand {
     ])
 
   static func main() {
-    let words = CommandLine.arguments.dropFirst()
+    // Weave's script ran in a container without this flag.
+    let words = CommandLine.arguments.dropFirst().drop { $0 == "--local" }
     // Before the parser is set up, as Docker waits for these several times in each start.
     switch words.first {
     case ContainerRuntime.command: ContainerRuntime.run(Array(words.dropFirst()))
     case ContainerRuntime.hookCommand: ContainerRuntime.runHook(Array(words.dropFirst()))
-    default: FormerCommand.answer(words.first ?? "")
+    default:
+      FormerCommand.answer(words.first ?? "", isHelpWanted: words.dropFirst().first == "--help")
     }
-    main(nil)
+    main(Array(words))
   }
 }

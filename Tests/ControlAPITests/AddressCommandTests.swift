@@ -47,6 +47,14 @@ import Testing
     ])
   }
 
+  @Test func theHostIsListedAndHiddenBySubnet() async throws {
+    try await expect([
+      ("expose net:default net:10.41.0.0/24", 0, "10.40.0.1 10.41.0.1\n"),
+      ("hide net:10.42.0.0/24", 0, ""), ("hide net:default", 0, "10.40.0.1\n"),
+      ("ps weave:expose", 0, "weave:expose 02:00:00:00:00:01 10.41.0.1/24\n"),
+    ])
+  }
+
   @Test func allocationIsShownAndBegun() async throws {
     try await expect([
       ("prime", 0, ""), ("status ipam", 0, TextReport.text(Samples.allocation)),

@@ -196,7 +196,7 @@ import Testing
   @Test(arguments: [
     ["attach", "--netns", "c1", "10.32.0.1"], ["attach", "--netns", "c1", "net:10.32.0.1/12"],
     ["attach", "--netns", "c1", "--wait", "0"], ["attach", "--netns", "c1", "--wait", "3601"],
-    ["expose", "net:x"], ["expose", "10.32.0.0/12"], ["hide", "net:default"], ["hide", "x"],
+    ["expose", "net:x"], ["expose", "10.32.0.0/12"], ["hide", "net:x"], ["hide", "x"],
     ["rmpeer"], ["rmpeer", ""], ["prime", "x"], ["reset", "x"],
     ["attach", "10.32.0.1/12"], ["attach", "--netns", "c1", "--pid", "1", "10.32.0.1/12"],
     ["attach", "--netns", "c1", "10.32.0.0/12"], ["attach", "--netns", "c1", "x"],
