@@ -23,6 +23,7 @@ NOT_MEASURED = 77
 PATIENCE = struct.pack("ll", 60, 0)  # a timeval
 
 CONFIGURATION = """\
+datapath = "engine"
 [underlay]
 interface = "eth0"
 [api]
@@ -86,6 +87,10 @@ class Caller:
                 return Answer(int(head[9:12]), body.decode())
         raise Failure("weftd closed a connection without an answer")
 
+    def ask(self, request: str) -> Answer:
+        self.send(request)
+        return self.receive()
+
     def close(self) -> None:
         if self.stream:
             self.stream.close()
@@ -138,8 +143,7 @@ class Weftd(Server):
 
     def ask(self, request: str) -> Answer:
         with contextlib.closing(Caller(self.socket)) as caller:
-            caller.send(request)
-            return caller.receive()
+            return caller.ask(request)
 
     def ask_all(self, requests: Sequence[str], width: int = 128) -> list[str]:
         """The answers to requests that must succeed; `width` of them are under way at a time."""
