@@ -2,7 +2,7 @@
 #
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
-.PHONY: help build test demo soak install uninstall deb image plugin clean
+.PHONY: help build test check demo soak install uninstall deb image plugin clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -10,13 +10,16 @@ help: ## list the targets
 build: ## install what is missing, build the programs
 	@.ci/run install build
 
-test: ## all checks and tests; the last line counts them
-	@.ci/run install format bpf compile test clients vm sanitize bench
+test: ## linters and tests; the last line counts them
+	@.ci/run install format bpf compile test clients bench $(MORE_STEPS)
+
+check: ## all that CI runs: make test, Debian's own kernel, sanitizers, make demo
+	@.ci/run
 
 demo: ## two hosts with two containers each, on this machine
 	@.ci/run install demo
 
-soak: ## make test with full counts, the fuzzer, all real clients and the package
+soak: ## make check with full counts, the fuzzer, all real clients and the package
 	@WEFT_SOAK=1 .ci/run install format bpf compile test clients vm sanitize fuzz hostile bench
 
 install: ## build and install below PREFIX (/usr/local), or into DESTDIR

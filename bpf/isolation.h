@@ -1,4 +1,4 @@
-// SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
 // What `IsolateStage` would pass for sure. All else goes to the engine, which decides and counts.
 

@@ -42,6 +42,9 @@ struct CarriedPorts {
 
   /// Has a port's frames judged; the engine serves it already.
   mutating func open(_ request: PortRequest) throws(HostNetworkError) {
+    // A test's sender has sockets in the container's namespace, which would keep that alive.
+    var request = request
+    request.modeSource = .driver
     let port = Port(request: request, before: Counts(of: request.port, programs))
     ports[request.port] = port
     used.insert(request.port)

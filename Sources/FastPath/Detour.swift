@@ -16,7 +16,8 @@ package protocol SegmentEngine: ForwardingEngine {
   func detourDrops(of kind: PortKind) -> UInt64
 }
 
-/// The veth pair by which frames of all ports come to the engine, which sees them leave its near end.
+/// The veth pair by which frames of all ports come to the engine, which sees them leave its near
+/// end.
 ///
 /// That end has just those offloads that the engine finishes, so the kernel finishes all others.
 /// In the other direction the pair joins segments that the kernel carries.
@@ -25,6 +26,8 @@ struct Detour: Sendable {
   let near: InterfaceIndex
   /// Where segments are sent that are to be joined.
   let far: InterfaceIndex
+  /// Whether the engine takes and sends large segments of UDP.
+  let takesUDP: Bool
 
   private static let names: (near: String, far: String) = ("weft-near", "weft-far")
   private static let offloads: Set<String> = [
@@ -32,7 +35,8 @@ struct Detour: Sendable {
     "tx-tcp-ecn-segmentation",
   ]
 
-  /// Makes a new pair: a killed predecessor's filters lead to the old one, with its numbers of ports.
+  /// Makes a new pair: a killed predecessor's filters lead to the old one, with its numbers of
+  /// ports.
   init(_ programs: TrafficPrograms, _ engine: any SegmentEngine) throws(EngineFailure) {
     Self.remove()
     do {
@@ -50,7 +54,7 @@ struct Detour: Sendable {
         try netlink.silence(end)
         try netlink.change(end.index, .up)
       }
-      let takesUDP = try engine.openDetour(at: near.rawValue, underlay: .underlay)
+      takesUDP = try engine.openDetour(at: near.rawValue, underlay: .underlay)
       try Offloads().finishFrames(
         of: Self.names.near, except: Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : []))
     } catch {

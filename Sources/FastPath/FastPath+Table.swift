@@ -71,6 +71,8 @@ extension FastPath: KernelTable {
     }
   }
 
+  package var sendsTrains: Bool { !isUnderlayOnXDP && terms.withLock { $0.detour.takesUDP } }
+
   package var obstacle: String? {
     if let reason = terms.withLock({ $0.trouble ?? ($0.isOff ? Self.offReason : nil) }) {
       return reason

@@ -33,7 +33,7 @@ package final class FastPath: ForwardingEngine {
   let ways: Mutex<CarriedWays>
   let terms: Mutex<Terms>
   /// Whether the underlay is read by AF_XDP all the same.
-  private let isUnderlayOnXDP: Bool
+  let isUnderlayOnXDP: Bool
 
   /// Loads the programs and tries all that ports of segments need of the kernel.
   package init(beside engine: any SegmentEngine, isUnderlayOnXDP: Bool) throws(EngineFailure) {
@@ -82,8 +82,8 @@ package final class FastPath: ForwardingEngine {
     }
   }
 
-  /// False of a port that is read by AF_XDP: the host's own, and one with an XDP program, which would
-  /// take all frames first.
+  /// False of a port that is read by AF_XDP: the host's own, and one with an XDP program, which
+  /// would take all frames first.
   private func hasSegments(_ request: PortRequest) -> Bool {
     guard request.port != .host, request.kind == .station || !isUnderlayOnXDP else { return false }
     guard var netlink = try? NetlinkSocket() else { return true }

@@ -58,8 +58,8 @@ package struct Offloads: ~Copyable {
     if let left { throw .offloadStays(interface: interface, offload: names[left]) }
   }
 
-  /// Has one end of a veth pair join the segments that the other one sends (GRO), which it does only
-  /// if that one has no large segments itself.
+  /// Has one end of a veth pair join the segments that the other one sends (GRO), which it does
+  /// only if that one has no large segments itself.
   package borrowing func joinSegments(
     from sender: String, at receiver: String
   ) throws(HostNetworkError) {

@@ -44,7 +44,8 @@ struct ContainerFiles {
       DockerName.isName)
   }
 
-  /// Writes a file, in a folder that is made if need be; an error has been printed when this throws.
+  /// Writes a file, in a folder that is made if need be; an error has been printed when this
+  /// throws.
   func write(_ text: String, to name: String) throws {
     let file = open(name, O_WRONLY | O_CREAT)
     guard file >= 0 else { throw failure(name, unsafe String(cString: strerror(errno))) }

@@ -75,6 +75,7 @@ struct IsolateTests {
       ("own advertisement", ipv6(local, 58, advertisement + local), nil),
       ("advertisement", ipv6(local, 58, advertisement + foreign), .addressSpoofed),
       ("behind options", ipv6(local, 60, options + advertisement + foreign), .addressSpoofed),
+      ("router", ipv6(local, 58, [134]), .addressSpoofed),
       ("listed type", own.ethernet(type: 0x88F7, payload: []), nil),
       ("other type", own.ethernet(type: 0x88F8, payload: []), .etherTypeRefused),
       ("LLDP", changed(own.echoRequest(), at: 0, octets(0x0180_C200_000E, 6)), .linkLocal),

@@ -46,6 +46,7 @@ extension RealHosts {
         try one.reload { $0 + "\n[isolation]\nattachments = \"all\"\n" }
         #expect(try one.attachments().map(\.isolated) == [true, true, true, false])
         try one.reload { $0.replacing("\"all\"", with: "\"off\"") }
+        try a1.pingUntilAnswered(b1)
         try introduce(a1, to: b1)
         try a1.pingUntilAnswered(b1)
       }
@@ -105,7 +106,7 @@ extension RealHosts {
       }
     }
 
-    /// Both reach the host, which leads from one to the other once it has an address in each subnet.
+    /// Both reach the host, which does not lead from one to the other, wherever it is exposed.
     private func expectNoWayThroughTheHost(
       _ host: TestHost, from one: TestContainer, to other: TestContainer
     ) throws {
@@ -117,7 +118,7 @@ extension RealHosts {
       try one.namespace.ip("route replace \(other.address) via \(gateway)")
       #expect(try !reaches(one, other))
       try host.askMesh("expose", a, b)
-      try one.pingUntilAnswered(other)
+      #expect(try !reaches(one, other))
     }
 
     /// Two exempt containers with keepalived share an address that nobody was given.

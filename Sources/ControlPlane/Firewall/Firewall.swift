@@ -28,7 +28,7 @@ struct Firewall: Part {
   private let logger: Logger
   private var wanted: SavedFirewall
   private var exposed: [IPv4Prefix] = []
-  /// The subnets of isolated containers.
+  /// Where isolated containers may be.
   private var isolated: [IPv4Prefix] = []
   /// What the names of services' targets stand for.
   private var targets: [String: [IPv4Address]] = [:]
@@ -55,8 +55,7 @@ struct Firewall: Part {
     case .hostAddresses(let prefixes):
       setMasquerade(true, of: exposed.filter { !prefixes.contains($0) }, &outbox)
       exposed = prefixes
-    case .isolation(let rules):
-      isolated = IPv4Prefix.subnets(of: rules.ports.values.flatMap(\.addresses))
+    case .isolation(let rules): isolated = rules.subnets
     case .namesKnown(let known): targets = known
     case .second:
       askForTargets(&outbox)
@@ -99,7 +98,7 @@ struct Firewall: Part {
     rules.exposures = exposed.map {
       FirewallRules.Exposure($0, masquerades: wanted.masquerades["\($0.address)"] ?? true)
     }
-    rules.unrouted = isolated.filter { subnet in !exposed.contains { subnet.contains($0.address) } }
+    rules.unrouted = isolated
     rules.redirections = services.map { report in
       FirewallRules.Redirection(
         port: report.service.port, isUDP: report.service.transport == .udp,

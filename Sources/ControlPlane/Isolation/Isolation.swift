@@ -61,20 +61,22 @@ struct Isolation: Part {
     rules.ports = occupants.compactMapValues {
       $0.isIsolated ?? (options.scope == .all) ? $0.identity : nil
     }
-    guard !rules.ports.isEmpty else { return rules }
-    rules.subnets = subnets
+    // Also without a port, as the host is not to route between other hosts' containers.
+    rules.subnets = subnets(rules.ports.isEmpty ? [] : occupants.values.flatMap(\.identity.addresses))
     rules.ipv6Prefixes = options.ipv6Prefixes
     rules.etherTypes = options.otherEtherTypes == .pass ? nil : options.etherTypes
     rules.gateway = .host
     return rules
   }
 
-  /// The known subnets, without those that are within another.
-  private var subnets: [IPv4Prefix] {
-    let known =
-      occupants.values.flatMap(\.identity.addresses) + options.subnets + [range].compactMap(\.self)
+  /// The subnets of the configuration and of these addresses, without those that are within
+  /// another.
+  private func subnets(_ addresses: [IPv4Prefix]) -> [IPv4Prefix] {
+    let all = addresses + options.subnets + [range].compactMap(\.self)
+    let known = Set(all.map { IPv4Prefix($0.network, clamping: $0.length) })
+      .sorted { ($0.address.bits, $0.length) < ($1.address.bits, $1.length) }
     var widest: [IPv4Prefix] = []
-    for subnet in IPv4Prefix.subnets(of: known) where widest.last?.contains(subnet.address) != true
+    for subnet in known where widest.last?.contains(subnet.address) != true
     {
       widest.append(subnet)
     }
@@ -84,12 +86,4 @@ struct Isolation: Part {
 
   /// Whether the container at a port is isolated.
   func isIsolated(_ port: PortIndex) -> Bool { told.ports[port] != nil }
-}
-
-extension IPv4Prefix {
-  /// The subnets that addresses are in, each once: by address, and a wide one before those in it.
-  static func subnets(of addresses: [IPv4Prefix]) -> [IPv4Prefix] {
-    Set(addresses.map { IPv4Prefix($0.network, clamping: $0.length) })
-      .sorted { ($0.address.bits, $0.length) < ($1.address.bits, $1.length) }
-  }
 }

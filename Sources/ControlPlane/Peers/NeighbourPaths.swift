@@ -16,7 +16,7 @@ struct NeighbourPaths {
   /// The UDP port of sleeve.
   let sleevePort: UInt16
   /// Whether many datagrams of sleeve can leave as one large segment, which packets of ESP cannot.
-  let hasSegments: Bool
+  let sendsTrains: Bool
 
   /// How an overlay's packets reach a neighbour, those of the two ends themselves if `isForProbes`;
   /// nil if they do not.
@@ -67,7 +67,7 @@ struct NeighbourPaths {
 
   /// Whether sleeve seals as fast as ESP, and then sends faster.
   func isFasterBySleeve(_ neighbour: MeshForwarding.Neighbour) -> Bool {
-    guard hasSegments, let sleeve = neighbour.sleeve else { return false }
+    guard sendsTrains, let sleeve = neighbour.sleeve else { return false }
     // Its path is searched for a moment after the start; until then it carries less.
     return sleeve.security?.sealing?.suite == .aes256gcm
       && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0

@@ -303,7 +303,7 @@ struct Peers: Part {
   private var paths: NeighbourPaths {
     NeighbourPaths(
       ways: ways, places: keys.numbers, sleevePort: options.port,
-      hasSegments: surroundings.engine.kernelTable != nil)
+      sendsTrains: surroundings.engine.kernelTable?.sendsTrains == true)
   }
 
   /// Ports where frames of peers arrive besides: one above that of peers which we dialled.

@@ -18,6 +18,8 @@ package protocol KernelTable: Sendable {
   func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules)
   /// Has it carry what it can, or leave all frames to the workers.
   func setCarrying(_ isCarrying: Bool)
+  /// Whether the workers beside it send many datagrams as one large segment.
+  var sendsTrains: Bool { get }
   /// Why it carries no frames of other hosts; nil if it does where it has a way.
   var obstacle: String? { get }
   /// Whether a frame of a station was carried since the last call.

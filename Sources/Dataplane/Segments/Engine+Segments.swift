@@ -56,7 +56,8 @@ extension Engine {
     return open.takesUDP
   }
 
-  /// Frames and large segments of the underlay, or of all stations, for which the detour had no room.
+  /// Frames and large segments of the underlay, or of all stations, for which the detour had no
+  /// room.
   public func detourDrops(of kind: PortKind) -> UInt64 {
     detour.withLock { $0.droppedCount(of: kind == .underlay ? 0 : 1) }
   }

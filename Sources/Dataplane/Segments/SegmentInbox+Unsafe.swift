@@ -29,6 +29,8 @@ struct SegmentInbox: ~Copyable {
   private static var largeCountMax: Int { 4 }
   /// Room for the longest frame; no multiple of a page, so that buffers share no sets of the cache.
   private static var stride: Int { (1 << 16) &+ 192 }
+  /// More than the smallest segments of TCP make; one message is not to keep a worker for long.
+  private static var pieceCountMax: Int { 2048 }
   /// Looks that found nothing, after which only every fourth breath looks.
   private static var emptyLooksMax: UInt32 { 16 }
 
@@ -124,7 +126,7 @@ struct SegmentInbox: ~Copyable {
       : SegmentLayout(
         bytes, transport: Int(offloads.checksum_start),
         isUDP: offloads.kind == CLINUX_SEGMENTS_UDP)
-    guard size > 0, bytes.count <= Frame.lengthMax, let layout = found else {
+    guard bytes.count <= min(size &* Self.pieceCountMax, Frame.lengthMax), let layout = found else {
       drawing.broken &+= 1
       return true
     }

@@ -10,8 +10,8 @@ internal import XDP
 ///
 /// Nothing is copied here: a message's vectors point into the chunks.
 ///
-/// Proof of safety: descriptors were written by this worker and lie in its memory. `gather` begins a
-/// message only while there is room for it and for the most vectors that one can have.
+/// Proof of safety: descriptors were written by this worker and lie in its memory. `gather` begins
+/// a message only while there is room for it and for the most vectors that one can have.
 @safe
 struct SegmentOutbox: ~Copyable {
   /// Where frames go.
@@ -41,8 +41,8 @@ struct SegmentOutbox: ~Copyable {
     unsafe messages.deallocate()
   }
 
-  /// Empties the ring and frees its chunks; returns the system calls, and the frames that the kernel
-  /// did not take.
+  /// Empties the ring and frees its chunks; returns the system calls, and the frames that the
+  /// kernel did not take.
   mutating func send(
     _ ring: inout ConsumerRing<XDPDescriptor>, by exit: Exit, memory: inout FrameMemory
   ) -> (calls: Int, lost: UInt64) {

@@ -140,7 +140,8 @@ public enum IsolateStage {
       (next, start) = (packet[start], start &+ 8 &+ Int(packet[start &+ 1]) &* 8)
     }
     guard next == 58 else { return true }
-    guard start < packet.count else { return false }
+    // It is nobody's router: no advertisement of one, and no redirect.
+    guard start < packet.count, packet[start] != 134, packet[start] != 137 else { return false }
     // A neighbour advertisement names its target (RFC 4861, section 4.4).
     guard packet[start] == 136 else { return true }
     return start &+ 24 <= packet.count && isOwn(at: start &+ 8, of: packet, own, snapshot)

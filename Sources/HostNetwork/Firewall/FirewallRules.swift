@@ -47,7 +47,7 @@ package struct FirewallRules: Equatable, Sendable {
   package var exposures: [Exposure] = []
   /// Ports that lead elsewhere.
   package var redirections: [Redirection] = []
-  /// Subnets between which and the rest of the overlay the host is no router.
+  /// Subnets among which the host is no router; none is within another.
   package var unrouted: [IPv4Prefix] = []
   /// The bridges of Docker's networks that there are, `br-` and twelve hexadecimal digits.
   var dockerBridges: [String] = []
@@ -97,9 +97,8 @@ extension FirewallRules {
     let usual = ["docker0", "docker_gwbridge"]
     let inwards = (usual + ["br-*"]).map { "iifname \"\($0)\" \(Self.entering) drop" }
     let outwards = (usual + dockerBridges).map { "\(Self.leaving) oifname \"\($0)\" drop" }
-    let apart = unrouted.flatMap { subnet in
-      ["saddr", "daddr"].map { "\(Self.leaving) \(Self.entering) ip \($0) \(subnet) drop" }
-    }
+    let among = "ip saddr \(Self.set(unrouted)) ip daddr \(Self.set(unrouted))"
+    let apart = unrouted.isEmpty ? [] : ["\(Self.leaving) \(Self.entering) \(among) drop"]
     return ["ct state established,related accept", "ct status dnat accept"] + inwards + outwards
       + apart
   }
@@ -140,7 +139,7 @@ extension FirewallRules {
       }
   }
 
-  private static func set(_ addresses: [IPv4Address]) -> String {
+  private static func set(_ addresses: [some CustomStringConvertible]) -> String {
     "{ \(addresses.map(\.description).joined(separator: ", ")) }"
   }
 }

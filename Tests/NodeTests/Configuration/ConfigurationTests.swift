@@ -255,8 +255,8 @@ let completeFile = """
   attachments = "all"
   subnets = ["172.20.0.0/16"]
   ipv6_prefixes = ["fd00:1::/64"]
-  ether_types = ["0x88f7"]
   other_ether_types = "drop"
+  ether_types = ["0x88f7"]
 
   [metrics]
   address = "0.0.0.0:6782"
