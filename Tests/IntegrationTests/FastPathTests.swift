@@ -17,6 +17,11 @@ extension RealHosts {
         #expect(try bed.a.carried() - before.0 == 140)
         #expect(try bed.b.carried() - before.1 == 100)
         #expect(try bed.a.statusText().contains("carried by the kernel; with 192.0.2.2"))
+        near.namespace.delete()
+        try eventually("nothing keeps a container alive") { try bed.a.attachments().count == 1 }
+        try Testbed.expectBalance(bed.a)
+        bed.a.stop()
+        #expect(try !bed.a.namespace.run("tc qdisc").contains("clsact"))
       }
     }
 
@@ -86,13 +91,13 @@ extension RealHosts {
           try Self.expectCarriedStream(one, far, by: bed.b)
           try Self.expectCarriedStream(far, one, by: bed.b)
           if datapath == "engine" {
-            #expect(try !bed.a.namespace.interfaces().contains { $0.hasPrefix("weft-near") })
+            #expect(try !bed.a.namespace.allInterfaces().contains { $0.hasPrefix("weft-near") })
             #expect(try bed.a.namespace.run("tc filter show dev eth0 ingress") == "")
           }
           try Testbed.expectBalance(bed.a)
         }
         #expect(bed.a.stop() == 0)
-        #expect(try bed.a.namespace.interfaces() == ["eth0"])
+        #expect(try bed.a.namespace.allInterfaces() == ["eth0"])
         #expect(try bed.a.namespace.run("tc filter show dev eth0 ingress") == "")
       }
     }

@@ -12,6 +12,8 @@ final class MeshBed {
   /// Hosts with a Weave router, in the order they were added.
   private(set) var routers: [WeaveRouter] = []
   private var containers: [TestContainer] = []
+  /// That of all its hosts; nil leaves it to them.
+  private var datapath: String?
 
   private init() throws {
     wire = try TestNamespace("wire")
@@ -21,9 +23,10 @@ final class MeshBed {
 
   /// Runs a test on an empty wire; at the end the accounts of every weftd are looked at and
   /// everything is taken away.
-  static func run(_ test: (MeshBed) throws -> Void) throws {
+  static func run(datapath: String? = nil, _ test: (MeshBed) throws -> Void) throws {
     try Testbed.requireRoot()
     let bed = try MeshBed()
+    bed.datapath = datapath
     defer { bed.stop() }
     do {
       try test(bed)
@@ -53,7 +56,7 @@ final class MeshBed {
     mesh: String = "", datapath: String? = nil
   ) throws -> TestHost {
     let host = try TestHost(Self.place(number))
-    host.datapath = datapath ?? host.datapath
+    host.datapath = datapath ?? self.datapath ?? host.datapath
     hosts.append(host)
     try plug(host.namespace, number)
     let secret = try password.map { "password_file = \"\(try host.writePassword($0))\"\n" } ?? ""

@@ -22,8 +22,8 @@ final class TestHost {
   let place: Place
   /// The folder of its config file and socket.
   let folder: URL
-  /// What its file says of `datapath`; `WEFT_DATAPATH` says it for all tests.
-  var datapath = ProcessInfo.processInfo.environment["WEFT_DATAPATH"]
+  /// What its file says of `datapath`: that of `WEFT_DATAPATH`, unless a test chooses.
+  var datapath: String? = ProcessInfo.processInfo.environment["WEFT_DATAPATH"] ?? "engine"
   /// Its weftd; nil while there is none.
   private(set) var weftd: RunningProcess?
 

@@ -60,8 +60,14 @@ final class TestNamespace {
     try RunningProcess(command(words))
   }
 
-  /// The names of its interfaces, but `lo`.
+  /// The names of its interfaces, but `lo` and those that the fast path makes as it needs them.
   func interfaces() throws -> [String] {
+    let own = ["weft-near", "weft-far", "weft-gate", "weft-vx"]
+    return try allInterfaces().filter { !own.contains(where: $0.hasPrefix) }
+  }
+
+  /// The names of its interfaces, but `lo`.
+  func allInterfaces() throws -> [String] {
     try links().compactMap { $0["ifname"] as? String }.filter { $0 != "lo" }.sorted()
   }
 
