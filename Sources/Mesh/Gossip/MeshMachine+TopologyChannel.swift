@@ -31,13 +31,23 @@ extension MeshMachine {
 
   private mutating func merge(_ payload: [UInt8]) throws(GossipError) -> Topology.Merge {
     let update = try update(payload)
-    let merge = topology.merge(update, random: &random)
+    var merge = topology.merge(update, random: &random)
+    topology.recall(forgottenPeers, after: &merge, now: now, random: &random)
+    if !isRestarted, update.peers.contains(where: isEarlierSelf) {
+      isRestarted = true
+      haste.begin(now: now)
+      topologyChanged(about: [])
+    }
     if merge.leftOutCount > 0 { noteLeftOut(merge.leftOutCount) }
     topologyChannel.scheduleCollection(now: now)
     if merge.isOwnChanged { topologyChanged(about: [], isUrgent: merge.isRenumbered) }
-    if !merge.changed.isEmpty { routes.invalidate(now: now) }
+    if !merge.changed.isEmpty { routes.invalidate(now: now, haste: hastyPause) }
     if !merge.found.isEmpty { ownerEffects.append(.peersFound(merge.found.sorted())) }
     return merge
+  }
+
+  private func isEarlierSelf(_ peer: PeerDescription) -> Bool {
+    peer.name == options.name && peer.uid != options.uid && peer.uid != 0
   }
 
   /// Whoever passed on too much need not be who made it up.
@@ -70,7 +80,20 @@ extension MeshMachine {
 
   /// Tells the others about us and these peers.
   mutating func announce(_ names: Set<PeerName>) {
-    tellTopology(about: names.union([options.name]), to: someNeighbours(except: nil))
+    var hearers = someNeighbours(except: nil)
+    if hastyPause != nil {
+      hearers += names.subtracting(hearers).filter { sessionOfPeer[$0] != nil }.sorted()
+    }
+    tellTopology(about: names.union([options.name]), to: hearers)
+  }
+
+  /// Tells a neighbour that was started anew what it said before, which others may still believe:
+  /// it counts its version beyond that.
+  mutating func remind(of earlier: PeerDescription) {
+    var earlier = earlier
+    earlier.connections = []
+    let payload = TopologyUpdate(peers: [earlier]).gob
+    send(.gossip, [payload], .topology, source: options.name, to: [earlier.name])
   }
 
   /// Tells neighbours what is known of `names`, or of everybody; those that cannot take it hear it

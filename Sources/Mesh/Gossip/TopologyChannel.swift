@@ -37,6 +37,12 @@ struct TopologyChannel: Sendable {
     announceAt = min(usual, max(now, earliest))
   }
 
+  /// What is scheduled is told no later than `pause` after what was told last.
+  mutating func hurry(pause: Duration, now: MeshInstant) {
+    let earliest = max(now, announcedAt?.advanced(by: pause) ?? now)
+    announceAt = announceAt.map { min($0, earliest) }
+  }
+
   /// Whom to announce, if it is time.
   mutating func takeAnnouncement(now: MeshInstant) -> Set<PeerName>? {
     guard announceAt.isDue(now) else { return nil }

@@ -20,7 +20,7 @@ struct ConnectionMaker: Sendable {
   }
 
   /// An address that is, or is to become, a connection.
-  struct Candidate: Sendable, Equatable {
+  struct Candidate: Sendable {
     /// How far it is.
     enum Phase: Sendable, Equatable {
       /// Not dialled until then; nil: never again.
@@ -43,6 +43,8 @@ struct ConnectionMaker: Sendable {
     var peer: PeerName?
     /// Whether the user asked for it.
     var isUserMade: Bool
+    /// Begins when the other end closes a connection that worked, as it does for a restart.
+    var haste = Haste()
   }
 
   /// Addresses of peers of peers that are kept at most.
@@ -206,6 +208,21 @@ struct ConnectionMaker: Sendable {
   mutating func connected(_ address: SocketAddress, _ session: SessionIdentifier) {
     candidates[address]?.phase = .connected(session)
     candidates[address]?.problem = nil
+    candidates[address]?.haste.end()
+  }
+
+  /// The other end has closed a connection that worked, and may be back in a moment.
+  mutating func expectBack(_ address: SocketAddress, now: MeshInstant) {
+    candidates[address]?.haste.begin(now: now)
+  }
+
+  /// Nobody is there; dials again soon if somebody is expected back, and says whether it does.
+  mutating func retrySoon(_ address: SocketAddress, problem: String, now: MeshInstant) -> Bool {
+    guard let pause = candidates[address]?.haste.pause(parts: 8, now: now) else { return false }
+    candidates[address]?.problem = problem
+    candidates[address]?.interval = Backoff.first
+    candidates[address]?.phase = .waiting(until: now.advanced(by: pause))
+    return true
   }
 
   /// The attempt failed or the connection ended; `isFinal`: dialling again cannot help,
@@ -300,7 +317,7 @@ struct LostDiallers: Sendable {
     if let oldest { entries[oldest.key] = nil }
   }
 
-  /// It is connected again.
+  /// Frames reach it again.
   mutating func found(_ name: PeerName) { entries[name] = nil }
 
   /// Whether a peer is one of them.
@@ -308,8 +325,10 @@ struct LostDiallers: Sendable {
     entries[name].map { now < $0.until } ?? false
   }
 
-  /// Where they are to be dialled.
-  func addresses(now: MeshInstant) -> [SocketAddress] {
-    entries.values.filter { now < $0.until }.map(\.address)
+  /// Where those are to be dialled that are not `connected`.
+  func addresses(
+    except connected: [PeerName: SessionIdentifier], now: MeshInstant
+  ) -> [SocketAddress] {
+    entries.filter { now < $0.value.until && connected[$0.key] == nil }.map(\.value.address)
   }
 }

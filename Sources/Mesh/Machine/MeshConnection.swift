@@ -66,6 +66,10 @@ struct MeshConnection: Sendable {
   /// When the last message, or heartbeat of an overlay, came.
   private(set) var seenAt: MeshInstant
 
+  /// Whether the letters and versions came; a router of Weave Net that wants a password, or none,
+  /// may reset the session before its flag has left.
+  var hasGreeted: Bool { headerLength >= 7 }
+
   /// Whether we dialled.
   var isOutbound: Bool { dialed != nil }
 

@@ -130,8 +130,8 @@ extension MeshMachine {
       counts.unknownMessages += 1
       return
     }
-    // After a start it may be about ourselves.
-    guard message.uid != options.uid else { return }
+    // After a start it may be about ourselves; who asks need not wait for another one then.
+    guard message.uid != options.uid || message.kind == .question else { return }
     let own = Namesakes.Host(nickname: options.nickname)
     let other = Namesakes.Host(nickname: message.nickname, address: message.address)
     switch message.kind {
@@ -155,10 +155,14 @@ extension MeshMachine {
 
   private mutating func receiveAnswer(_ answer: NamesakeMessage, of name: PeerName) {
     for session in contests {
-      guard let contest = connections[session]?.contest, contest.features.name == name,
-        contest.features.uid != answer.uid
+      guard let contest = connections[session]?.contest, contest.features.name == name
       else { continue }
-      connections[session]?.contest?.answer = answer
+      if contest.features.uid != answer.uid {
+        connections[session]?.contest?.answer = answer
+      } else if contest.isDistant {
+        // The way to that name leads to the newcomer itself.
+        connections[session]?.contest?.begin(now: now, patience: .zero, isDistant: true)
+      }
     }
   }
 

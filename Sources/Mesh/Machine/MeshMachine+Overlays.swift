@@ -88,6 +88,8 @@ extension MeshMachine {
   ) {
     guard let peering = connections[session]?.peering, !peering.isEstablished else { return }
     connections[session]?.peering?.isEstablished = true
+    // Not before: the other end refuses us for as long as it believes in the old connection.
+    lostDiallers.found(peering.features.name)
     // Whoever did not let us in does now.
     namesakes.forget { $0.refused.address == nil }
     topology.setEstablished(true, with: peering.features.name)

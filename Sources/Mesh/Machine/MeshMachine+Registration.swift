@@ -143,11 +143,13 @@ extension MeshMachine {
     if routes.dueAt != nil { calculateRoutes() }
     let known = topology.peers[features.name]
     let isNews = known?.uid != features.uid || routes.established.unicast[features.name] == nil
+    let earlier = [known, forgottenPeers.description(of: features.name, now: now)]
+      .compactMap(\.self).first { $0.uid != features.uid && $0.uid != 0 }
+    if earlier != nil { haste.begin(now: now) }
     strangers.remove(session)
     namesakes.forget { $0.concerns(features.name, at: connection.remote.address) }
     connections[session]?.peering = peering
     sessionOfPeer[features.name] = session
-    lostDiallers.found(features.name)
     if let target = connection.dialed { maker.connected(target, session) }
     topology.addConnection(
       to: PeerDescription(
@@ -166,6 +168,7 @@ extension MeshMachine {
         "direction": connection.isOutbound ? "outbound" : "inbound",
         "encrypted": connection.codec.sessionKey == nil ? "false" : "true",
       ])
+    if let earlier, earlier.uid != known?.uid { remind(of: earlier) }
     if isNews { sendEverything(to: features.name) }
     let now = now
     withOverlay(of: session) { $0.confirm(now: now) }

@@ -28,10 +28,11 @@ extension MeshMachine {
   mutating func dialFailed(_ session: SessionIdentifier, reason: String) {
     guard connections[session] == nil, let target = maker.address(dialing: session) else { return }
     counts.refusals[Refusal.dial.rawValue, default: 0] += 1
+    isPlanNeeded = true
+    if maker.retrySoon(target, problem: reason.forPeople, now: now) { return }
     maker.ended(
       target, problem: reason.forPeople, isFinal: false, hasWorked: false, now: now,
       random: &random)
-    isPlanNeeded = true
     note(.peers, .info, "dialling failed", ["address": target.description, "error": reason])
   }
 
@@ -40,8 +41,10 @@ extension MeshMachine {
     var problem = reason
     if connection.peering == nil, connection.contest == nil {
       problem = "it closed the session before presenting itself (\(reason)): its log says why"
-      if options.passwords != nil, connection.hasHeader {
+      if connection.hasGreeted, options.passwords != nil {
         problem += "; is the password the same at both ends?"
+      } else if connection.hasGreeted, !connection.hasHeader {
+        problem += "; does it have a password? This peer has none"
       }
     }
     if connection.hasOtherPassword { problem += "; \(MeshConnection.otherPasswordAdvice)" }
@@ -179,11 +182,7 @@ extension MeshMachine {
     } else {
       counts.refusals[ending.refusal.rawValue, default: 0] += 1
     }
-    if let target = connection.dialed {
-      maker.ended(
-        target, problem: ending.problem.forPeople, isFinal: ending.refusal.isFinal,
-        hasWorked: connection.peering?.isEstablished ?? false, now: now, random: &random)
-    }
+    if let target = connection.dialed { planNextDial(target, after: connection, ending) }
     isPlanNeeded = true
     var details = ["address": connection.remote.description, "reason": ending.problem]
     details["peer"] = connection.peering?.features.name.description
@@ -191,5 +190,18 @@ extension MeshMachine {
     note(
       isStranger ? .strangers : .peers, .info,
       connection.peering == nil ? "session refused" : "connection ended", details)
+  }
+
+  private mutating func planNextDial(
+    _ target: SocketAddress, after connection: MeshConnection, _ ending: SessionEnding
+  ) {
+    let (hasWorked, problem) = (connection.peering?.isEstablished == true, ending.problem.forPeople)
+    if ending.isClosed, hasWorked { maker.expectBack(target, now: now) }
+    // A process that is ending may still accept a session.
+    let isGone = ending.isClosed && (hasWorked || !connection.hasGreeted)
+    if isGone, maker.retrySoon(target, problem: problem, now: now) { return }
+    maker.ended(
+      target, problem: problem, isFinal: ending.refusal.isFinal, hasWorked: hasWorked, now: now,
+      random: &random)
   }
 }

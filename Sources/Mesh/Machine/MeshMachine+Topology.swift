@@ -8,18 +8,24 @@ extension MeshMachine {
   ///
   /// `isUrgent`: until they do, frames by VXLAN are lost.
   mutating func topologyChanged(about names: [PeerName], isUrgent: Bool = false) {
-    routes.invalidate(now: now)
+    routes.invalidate(now: now, haste: hastyPause)
     topologyChannel.schedule(about: names, isUrgent: isUrgent, now: now)
+    if let hastyPause { topologyChannel.hurry(pause: hastyPause, now: now) }
   }
+
+  /// Between announcements, and between calculations of routes, after a restart; else nil.
+  var hastyPause: Duration? { haste.pause(parts: 2, now: now) }
 
   /// Forgets everybody who cannot be reached.
   mutating func collectGarbage() {
     topologyChannel.collected()
+    let known = topology.peers
     let (forgotten, isOwnChanged) = topology.collectGarbage(random: &random)
+    forgottenPeers.keep(forgotten.compactMap { known[$0] }, now: now)
     if isOwnChanged { topologyChanged(about: [], isUrgent: true) }
     guard !forgotten.isEmpty else { return }
     topologyChannel.merged = SeenPayloads()
-    routes.invalidate(now: now)
+    routes.invalidate(now: now, haste: hastyPause)
     ownerEffects.append(.peersForgotten(forgotten.sorted()))
   }
 
@@ -103,7 +109,7 @@ extension MeshMachine {
       view.inboundHosts.insert(connection.remote.address)
     }
     if options.hasDiscovery, view.room > 0 {
-      view.discovered = discovered.union(lostDiallers.addresses(now: now))
+      view.discovered = discovered.union(lostDiallers.addresses(except: sessionOfPeer, now: now))
     }
     return view
   }

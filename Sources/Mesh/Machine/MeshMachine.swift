@@ -81,6 +81,11 @@ public struct MeshMachine: Sendable {
   /// Whether one of them has come with this input.
   var areKeysAwaited = false
   var topology: Topology
+  var forgottenPeers = ForgottenPeers()
+  /// Begins when we or a neighbour are back from a restart.
+  var haste = Haste()
+  /// Whether somebody has told us of a process before us with our name.
+  var isRestarted = false
   var routes: MeshRoutes
   var topologyChannel = TopologyChannel()
   /// Gossip of channels that we only pass on.

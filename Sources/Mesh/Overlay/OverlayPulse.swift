@@ -9,6 +9,9 @@
 struct OverlayPulse: Sendable {
   /// Between heartbeats while the other end has not acknowledged one, for a minute.
   static let pauseFast = Duration.milliseconds(500)
+  /// After the first one to another Weft peer, which may have come before the link was known there;
+  /// it doubles up to `pauseFast`.
+  static let pauseFirst = Duration.milliseconds(20)
   /// Between heartbeats otherwise.
   static let pauseSlow = Duration.seconds(10)
   /// The same with another Weft peer.
@@ -42,10 +45,14 @@ struct OverlayPulse: Sendable {
   /// When the other end has been silent for too long.
   private(set) var expiry: MeshInstant?
   private var isAckSent = false
+  private var pauseHurried: Duration
   private var isHurriedUntil = MeshInstant(nanoseconds: 0)
 
   /// Nothing was sent or heard.
-  init(isLively: Bool) { self.isLively = isLively }
+  init(isLively: Bool) {
+    self.isLively = isLively
+    pauseHurried = isLively ? Self.pauseFirst : Self.pauseFast
+  }
 
   /// Whether frames get through in both directions.
   var isWorking: Bool { isAcknowledged && isHeard }
@@ -62,7 +69,8 @@ struct OverlayPulse: Sendable {
   /// A heartbeat of ours is on its way.
   mutating func beat(now: MeshInstant) {
     let isHurried = !isAcknowledged && now < isHurriedUntil
-    beatAt = now.advanced(by: isHurried ? Self.pauseFast : pause)
+    beatAt = now.advanced(by: isHurried ? pauseHurried : pause)
+    pauseHurried = isHurried ? min(pauseHurried * 2, Self.pauseFast) : Self.pauseFast
   }
 
   /// A heartbeat of the other end came; whether it is to be acknowledged.

@@ -74,18 +74,19 @@ struct MeshRoutes: Sendable {
     established = Routes(topology, edges: .established)
   }
 
-  /// The topology changed.
-  mutating func invalidate(now: MeshInstant) {
+  /// The topology changed; in `haste` the pause may be as short as that.
+  mutating func invalidate(now: MeshInstant, haste: Duration? = nil) {
     isGossipStale = true
-    guard dueAt == nil else { return }
-    dueAt = max(now, calculatedAt?.advanced(by: pause) ?? now)
+    let pause = pause(atLeast: min(haste ?? MeshTiming.routes, MeshTiming.routes))
+    let due = max(now, calculatedAt?.advanced(by: pause) ?? now)
+    dueAt = min(dueAt ?? due, due)
   }
 
   /// From one calculation to the next: long enough that all of them take about a tenth of the time,
   /// as a step takes some nanoseconds.
-  private var pause: Duration {
+  private func pause(atLeast least: Duration) -> Duration {
     let work = Duration.nanoseconds(20 * established.stepCount)
-    return min(max(work, MeshTiming.routes), MeshTiming.routesMax)
+    return min(max(work, least), MeshTiming.routesMax)
   }
 
   /// Calculates those for gossip again if they are behind, so that messages take the ways of now.

@@ -26,6 +26,7 @@ extension Topology {
   /// Whether `peer` would replace what is known of it; never so for ourselves.
   public func isNews(_ peer: PeerDescription) -> Bool {
     guard peer.name != ownName, let known = peers[peer.name] else { return peer.name != ownName }
+    if peer.uid != known.uid, peer.uid != 0, recalled.contains(peer.name) { return true }
     return peer.isNewer(than: known)
   }
 
@@ -33,7 +34,7 @@ extension Topology {
   private func news(of update: TopologyUpdate) -> [PeerName: PeerDescription] {
     var news: [PeerName: PeerDescription] = [:]
     for peer in update.peers where peer.name != ownName && peer.name != .unknown {
-      if let known = news[peer.name] ?? peers[peer.name], !peer.isNewer(than: known) { continue }
+      guard news[peer.name].map(peer.isNewer) ?? isNews(peer) else { continue }
       news[peer.name] = peer
     }
     return news.mapValues(limited)
@@ -77,6 +78,7 @@ extension Topology {
     let forgotten = zip(graph.names, firstHops).filter { $1 == nil }.map(\.0)
     for name in forgotten {
       guard let peer = peers.removeValue(forKey: name) else { continue }
+      recalled.remove(name)
       connectionCount -= peer.connections.count
       owners.release(peer.shortID, by: name)
     }

@@ -59,6 +59,8 @@ public struct Topology: Sendable {
   public internal(set) var peers: [PeerName: PeerDescription] = [:]
   /// Connections of all peers together.
   public internal(set) var connectionCount = 0
+  /// Peers that are described from memory, which gives way to a word of any other start of theirs.
+  var recalled: Set<PeerName> = []
   var owners = ShortIDOwners()
   private let placeholder: PeerDescription
 
@@ -86,6 +88,7 @@ public struct Topology: Sendable {
   /// Puts a peer in the place of what was known of it; `owners.refresh` is due afterwards.
   mutating func replace(_ peer: PeerDescription) {
     let known = peers.updateValue(peer, forKey: peer.name)
+    recalled.remove(peer.name)
     connectionCount += peer.connections.count - (known?.connections.count ?? 0)
     guard known?.shortID != peer.shortID else { return }
     owners.release(known?.shortID, by: peer.name)

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The moments around a peer's restart, in which frames are lost until the mesh has done its part.
+///
+/// Pauses are short then, and grow with the time that it takes. A peer that comes and goes all the
+/// time gets the usual ones.
+struct Haste: Sendable {
+  private static let length: Duration = .seconds(10)
+  private static let pauseMin: Duration = .milliseconds(10)
+
+  private var since: MeshInstant?
+  private var occasions: TokenBucket = TokenBucket(countMax: 4, pause: .seconds(30))
+
+  /// Begins anew, unless it has too often.
+  mutating func begin(now: MeshInstant) {
+    if occasions.take(now: now) { since = now }
+  }
+
+  /// There is nothing to be gained any more.
+  mutating func end() { since = nil }
+
+  /// The pause of now, one of so many `parts` of the time so far; nil if there is no haste.
+  func pause(parts: Int, now: MeshInstant) -> Duration? {
+    guard let age = since?.duration(to: now), age < Self.length else { return nil }
+    return max(Self.pauseMin, age / parts)
+  }
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+@testable import Mesh
+import TestSupport
+import Testing
+
+/// Peers that were gone for a moment.
+@Suite struct ReturnTests {
+  /// Hosts of which each dials the one before.
+  private func chain(_ count: UInt8, hasDiscovery: Bool = true) -> MachineNetwork {
+    var network = MachineNetwork(seed: 1)
+    for number in 1...count {
+      network.add(number, password: "secret") { $0.hasDiscovery = hasDiscovery }
+      if number > 1 { network.connect(number, to: number - 1) }
+    }
+    network.run(for: .seconds(8))
+    return network
+  }
+
+  /// Whether all have a way to all others, and know the short numbers that these have now.
+  private func carriesFrames(_ network: MachineNetwork) -> Bool {
+    network.hosts.values.allSatisfy { host in
+      network.hosts.values.filter { $0.options.name != host.options.name }.allSatisfy { other in
+        let peer = host.machine.forwarding.peers.first { $0.name == other.options.name }
+        return peer?.nextHop != nil && peer?.shortID == other.machine.forwarding.shortID
+      }
+    }
+  }
+
+  @Test(arguments: [(2, true), (5, true), (3, false)] as [(UInt8, Bool)])
+  func framesPassAMomentAfterARestart(count: UInt8, hasDiscovery: Bool) {
+    for number in 1...count {
+      var network = chain(count, hasDiscovery: hasDiscovery)
+      network.stop(number)
+      network.run(for: .milliseconds(200))
+      network.restart(number)
+      if number > 1 { network.connect(number, to: number - 1) }
+      let isBack = network.run(atMost: .milliseconds(count == 2 ? 70 : 250), until: carriesFrames)
+      #expect(isBack, "host \(number)")
+    }
+  }
+
+  @Test func peerThatStaysAwayIsSoonDialledAsSeldomAsAny() throws {
+    var network = chain(2)
+    network.stop(1)
+    network.run(for: .seconds(120))
+    #expect(40..<70 ~= (try #require(network.hosts[2]).dials.count))
+    #expect(network.notes(2, "dialling failed").count < 15)
+  }
+
+  @Test func peerThatComesAndGoesGetsTheUsualPauses() {
+    var network = chain(2)
+    for _ in 0..<40 {
+      network.restart(1)
+      network.run(for: .milliseconds(200))
+    }
+    #expect(5..<10 ~= network.notes(2, "connection added").count)
+  }
+
+  @Test func lostPeerThatStillHasTheOldConnectionIsDialledAgain() throws {
+    var bench = MachineBench()
+    _ = bench.join(2)
+    bench.wait(.seconds(61))
+    let dial = try #require(bench.dials.first)
+    bench.answer(2, dial)
+    bench.give(.closed(dial.link, reason: "reset"))
+    bench.wait(.seconds(3))
+    #expect(bench.dials.map(\.address) == [dial.address, dial.address])
+  }
+
+  @Test(arguments: [2, 65])
+  func peersThatWereForgottenBeforeTheirLinkWasHeardOfAreRecalled(seconds: Int) throws {
+    func links(_ numbers: UInt8...) -> [PeerDescription.Connection] {
+      numbers.map { MachineBench.connection(to: $0) }
+    }
+    var bench = MachineBench { $0.hasDiscovery = false }
+    let first = bench.join(5)
+    try bench.describe(3, version: 9, connections: links(2, 4), on: first)
+    try bench.describe(4, version: 9, connections: links(3), on: first)
+    bench.wait(.seconds(seconds))
+    #expect(bench.forgotten.contains(MachineNetwork.name(4)))
+    let two = bench.join(2)
+    try bench.describe(2, connections: links(1, 3), on: two)
+    #expect((bench.machine.topology.peers[MachineNetwork.name(4)] != nil) == (seconds < 60))
+
+    let restarted = PeerDescription(
+      name: MachineNetwork.name(3), nickname: "", uid: 77, version: 1, shortID: nil, connections: []
+    )
+    try bench.say(.gossip, "topology", TopologyUpdate(peers: [restarted]).gob, on: two)
+    #expect(bench.machine.topology.peers[restarted.name] == restarted)
+  }
+
+  @Test(arguments: [nil, "secret"])
+  func resetBeforeTheFlagOfEncryptionHintsAtThePassword(password: String?) {
+    var bench = MachineBench(password: password)
+    let link = bench.accept(from: 2)
+    bench.give(.received(link, Array("weave".utf8) + [1, 2]))
+    bench.give(.closed(link, reason: "reset"))
+    #expect(bench.notes.last?.details["reason"]?.contains("password") == true)
+  }
+}
