@@ -39,7 +39,7 @@ struct TopologyChannel: Sendable {
 
   /// What is scheduled is told no later than `pause` after what was told last.
   mutating func hurry(pause: Duration, now: MeshInstant) {
-    let earliest = max(now, announcedAt?.advanced(by: pause) ?? now)
+    let earliest = max(now.advanced(by: .milliseconds(1)), announcedAt?.advanced(by: pause) ?? now)
     announceAt = announceAt.map { min($0, earliest) }
   }
 

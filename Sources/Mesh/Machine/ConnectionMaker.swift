@@ -218,7 +218,7 @@ struct ConnectionMaker: Sendable {
 
   /// Nobody is there; dials again soon if somebody is expected back, and says whether it does.
   mutating func retrySoon(_ address: SocketAddress, problem: String, now: MeshInstant) -> Bool {
-    guard let pause = candidates[address]?.haste.pause(parts: 8, now: now) else { return false }
+    guard let pause = candidates[address]?.haste.pause(parts: 16, now: now) else { return false }
     candidates[address]?.problem = problem
     candidates[address]?.interval = Backoff.first
     candidates[address]?.phase = .waiting(until: now.advanced(by: pause))

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
+
 /// The moments around a peer's restart, in which frames are lost until the mesh has done its part.
 ///
 /// Pauses are short then, and grow with the time that it takes. A peer that comes and goes all the
 /// time gets the usual ones.
 struct Haste: Sendable {
-  private static let length: Duration = .seconds(10)
+  fileprivate static let length: Duration = .seconds(10)
   private static let pauseMin: Duration = .milliseconds(10)
 
   private var since: MeshInstant?
@@ -23,5 +25,17 @@ struct Haste: Sendable {
   func pause(parts: Int, now: MeshInstant) -> Duration? {
     guard let age = since?.duration(to: now), age < Self.length else { return nil }
     return max(Self.pauseMin, age / parts)
+  }
+}
+
+/// A neighbour has closed its connection; other peers may go on naming it for a moment.
+struct Departure: Sendable {
+  let uid: UInt64
+  let address: IPv4Address
+  let time: MeshInstant
+
+  /// Whether who comes with its name and another UID is the same host after a restart.
+  func explains(_ features: Features, at place: IPv4Address, now: MeshInstant) -> Bool {
+    features.uid != uid && place == address && time.duration(to: now) < Haste.length
   }
 }

@@ -15,6 +15,11 @@ extension MeshMachine {
       known != features.uid, let way = way(to: features.name),
       let address = connections[session]?.remote.address
     else { return false }
+    if let departure = departures[features.name], departure.uid == known,
+      departure.explains(features, at: address, now: now)
+    {
+      return false
+    }
     let contest = NameContest(
       features, now: now, patience: patience(for: neighbour), isDistant: neighbour == nil)
     connections[session]?.contest = contest

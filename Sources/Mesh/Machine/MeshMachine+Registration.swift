@@ -145,7 +145,9 @@ extension MeshMachine {
     let isNews = known?.uid != features.uid || routes.established.unicast[features.name] == nil
     let earlier = [known, forgottenPeers.description(of: features.name, now: now)]
       .compactMap(\.self).first { $0.uid != features.uid && $0.uid != 0 }
-    if earlier != nil { haste.begin(now: now) }
+    let isBack = departures.removeValue(forKey: features.name)?
+      .explains(features, at: connection.remote.address, now: now)
+    if earlier != nil || isBack == true { haste.begin(now: now) }
     strangers.remove(session)
     namesakes.forget { $0.concerns(features.name, at: connection.remote.address) }
     connections[session]?.peering = peering

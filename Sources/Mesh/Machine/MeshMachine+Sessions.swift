@@ -174,6 +174,10 @@ extension MeshMachine {
     if let peering = connection.peering {
       counts.terminations += 1
       counts.overlays.add(peering.overlay.counts)
+      if ending.isClosed {
+        departures[peering.features.name] = Departure(
+          uid: peering.features.uid, address: connection.remote.address, time: now)
+      }
       unregister(session, peering, isReplaced: ending.isReplaced)
       if ending.isSilence, !connection.isOutbound {
         let address = SocketAddress(connection.remote.address, port: options.port)

@@ -24,6 +24,7 @@ extension MeshMachine {
     forgottenPeers.keep(forgotten.compactMap { known[$0] }, now: now)
     if isOwnChanged { topologyChanged(about: [], isUrgent: true) }
     guard !forgotten.isEmpty else { return }
+    for name in forgotten { departures[name] = nil }
     topologyChannel.merged = SeenPayloads()
     routes.invalidate(now: now, haste: hastyPause)
     ownerEffects.append(.peersForgotten(forgotten.sorted()))

@@ -82,6 +82,8 @@ public struct MeshMachine: Sendable {
   var areKeysAwaited = false
   var topology: Topology
   var forgottenPeers = ForgottenPeers()
+  /// Of peers that are in the topology and no neighbours any more.
+  var departures: [PeerName: Departure] = [:]
   /// Begins when we or a neighbour are back from a restart.
   var haste = Haste()
   /// Whether somebody has told us of a process before us with our name.

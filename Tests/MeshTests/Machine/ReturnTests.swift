@@ -45,7 +45,7 @@ import Testing
     var network = chain(2)
     network.stop(1)
     network.run(for: .seconds(120))
-    #expect(40..<70 ~= (try #require(network.hosts[2]).dials.count))
+    #expect(70..<110 ~= (try #require(network.hosts[2]).dials.count))
     #expect(network.notes(2, "dialling failed").count < 15)
   }
 
