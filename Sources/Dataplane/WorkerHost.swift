@@ -51,6 +51,7 @@ final class WorkerHost: Sendable {
     isMultiPiece = options.isMultiPiece
     do {
       ends = try WorkerEnds(frameCount: options.frameCount)
+      try ends.frames.preferHugePages()
     } catch {
       throw .memory(error)
     }
