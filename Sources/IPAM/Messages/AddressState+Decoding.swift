@@ -31,7 +31,7 @@ extension AddressState {
     self.ring = ring?.isEmpty == false ? ring : nil
   }
 
-  private static func peer(_ number: UInt64) throws(AddressError) -> PeerName {
+  static func peer(_ number: UInt64) throws(AddressError) -> PeerName {
     let name = PeerName(bits: number)
     guard name.bits == number, name != .unknown else { throw .malformed("the peer name \(number)") }
     return name
@@ -50,7 +50,7 @@ extension AddressState {
 
   // MARK: The ring
 
-  private static func ring(_ gob: GobStructure) throws(AddressError) -> AddressRing {
+  static func ring(_ gob: GobStructure) throws(AddressError) -> AddressRing {
     let (start, end, entries, seeds) = try GobReader.reading { () throws(GobError) in
       (
         try gob.uint("Start"), try gob.uint("End"), try gob.sequence("Entries"),

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A database of BoltDB, format 2, as a machine with the low byte first writes it; only read.
+///
+/// It is a tree of pages. The first two say where its root is, and the later sound one counts.
+struct BoltFile {
+  private typealias Bytes = ArraySlice<UInt8>
+
+  /// Of a page's header, of each element after it, and of a bucket's header.
+  private static let headerLength: Int = 16
+  /// A router has a handful; pages that lead in a circle have no end of them.
+  private static let elementCountMax: Int = 1024
+
+  private let bytes: Bytes
+  private let pageLength: Int
+  private let root: Int
+
+  /// Finds the root.
+  init(_ file: [UInt8]) throws(WeaveDataError) {
+    bytes = file[...]
+    var best: (transaction: Int, pageLength: Int, root: Int)?
+    for offset in [0, 4096, 8192, 16_384, 65_536] {
+      guard let meta = try? bytes.part(offset + Self.headerLength, 64), Self.isSound(meta) else {
+        continue
+      }
+      let (transaction, length) = (try meta.number(48, 8), try meta.number(8, 4))
+      guard length >= 512, offset == 0 || offset == length, transaction > best?.transaction ?? -1
+      else { continue }
+      best = (transaction, length, try meta.number(16, 8))
+    }
+    guard let best else { throw WeaveDataError("it is no database of BoltDB") }
+    (pageLength, root) = (best.pageLength, best.root)
+  }
+
+  /// What a bucket at the top holds, by key.
+  func values(in name: String) throws(WeaveDataError) -> [String: ArraySlice<UInt8>] {
+    guard let bucket = try leaves(below: try page(root))[name] else {
+      throw WeaveDataError("it is the database of another program")
+    }
+    // A small bucket has its one page with it.
+    let number: Int = try bucket.number(0, 8)
+    return try leaves(below: number == 0 ? bucket.dropFirst(Self.headerLength) : page(number))
+  }
+
+  /// Whether it has the mark, the format and its sum (FNV-1a).
+  private static func isSound(_ meta: Bytes) -> Bool {
+    var sum: UInt64 = 0xCBF2_9CE4_8422_2325
+    for byte in meta.prefix(56) { sum = (sum ^ UInt64(byte)) &* 0x100_0000_01B3 }
+    return meta.starts(with: [0xED, 0xDA, 0x0C, 0xED, 2, 0, 0, 0]) && meta.suffix(8).whole == sum
+  }
+
+  /// From a page on to the end of the file, as it may run over into the next ones.
+  private func page(_ number: Int) throws(WeaveDataError) -> Bytes {
+    guard number < bytes.count / pageLength else { throw .cutShort }
+    return bytes.dropFirst(number * pageLength)
+  }
+
+  private func leaves(below top: Bytes) throws(WeaveDataError) -> [String: Bytes] {
+    var found: [String: Bytes] = [:]
+    var pages: [Bytes] = [top]
+    var room: Int = Self.elementCountMax
+    while let next = pages.popLast() {
+      let (kind, count) = (try next.number(8, 2), try next.number(10, 2))
+      let (isBranch, isLeaf) = (kind == 1, kind == 2)
+      room -= count
+      guard room >= 0, isBranch || isLeaf else { throw WeaveDataError("its pages are no tree") }
+      for index in 0..<count {
+        let element: Bytes = next.dropFirst(Self.headerLength * (1 + index))
+        if isBranch {
+          pages.append(try page(element.number(8, 8)))
+        } else {
+          let (start, length) = (try element.number(4, 4), try element.number(8, 4))
+          let key: String = String(
+            decoding: try element.part(start, length).prefix(64), as: UTF8.self)
+          found[key] = try element.part(start + length, element.number(12, 4))
+        }
+      }
+    }
+    return found
+  }
+}
+
+extension ArraySlice<UInt8> {
+  fileprivate var whole: UInt64 { reversed().reduce(0) { $0 << 8 | UInt64($1) } }
+
+  fileprivate func part(_ offset: Int, _ length: Int) throws(WeaveDataError) -> ArraySlice<UInt8> {
+    guard length <= count - offset else { throw .cutShort }
+    return dropFirst(offset).prefix(length)
+  }
+
+  fileprivate func number(_ offset: Int, _ length: Int) throws(WeaveDataError) -> Int {
+    Int(clamping: try part(offset, length).whole)
+  }
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Gob
+public import Inet
+
+/// What a router of Weave Net has kept in its file.
+public struct WeaveData: Sendable, Equatable {
+  /// Its name; nil if it gave out no addresses.
+  public private(set) var name: PeerName?
+  /// Whom it dialled, as typed.
+  public private(set) var peers: [String] = []
+  /// What its ring divides; nil without one.
+  public private(set) var range: IPv4Prefix?
+  /// The ring, as an allocator saves it.
+  public private(set) var ring: [RingChange] = []
+  /// Addresses that stay when containers end, with their holders.
+  public private(set) var reserved: [IPv4Prefix: String] = [:]
+
+  /// Reads the bytes of the file.
+  public init(file: [UInt8]) throws(WeaveDataError) {
+    let values: [String: ArraySlice<UInt8>] = try BoltFile(file).values(in: "top")
+    guard values["version"]?.first == 1 else { throw WeaveDataError("its version is not 1") }
+    func value(_ key: String) throws -> GobValue? {
+      var decoder: GobDecoder = GobDecoder(Array(values[key] ?? []))
+      return try decoder.next()
+    }
+    do {
+      name = try value("peername").map { try AddressState.peer($0.uint(at: 0)) }
+      peers = try value("directPeers")?.sequence(at: 0).map { try $0.string(at: 0) } ?? []
+      if let gob = try value("ring") { try take(AddressState.ring(gob.structure(at: 0))) }
+      for entry in try value("ownedAddresses")?.map(at: 0) ?? [] { try take(entry) }
+    } catch {
+      throw WeaveDataError("\(error)")
+    }
+  }
+
+  private mutating func take(_ saved: AddressRing) throws(WeaveDataError) {
+    let network: IPv4Prefix = IPv4Prefix(
+      IPv4Address(bits: saved.universe.start),
+      clamping: UInt8(32 - saved.universe.count.trailingZeroBitCount))
+    guard AddressRange(network) == saved.universe else {
+      throw WeaveDataError("its range \(saved.universe) is no network")
+    }
+    range = network
+    guard let name, !saved.isEmpty else { return }
+    let head: RingRow = .ring(owner: name, universe: saved.universe, seeds: saved.seeds)
+    ring = [RingChange(RingChange.ringKey, head)] + saved.entries.map(RingChange.entry)
+  }
+
+  private mutating func take(_ entry: GobEntry) throws {
+    let holding: GobStructure = try entry.value.structure(at: 0)
+    guard try !holding.bool("IsContainer") else { return }
+    for value in try holding.sequence("Cidrs") {
+      let cidr: GobStructure = try value.structure(at: 0)
+      guard let bits = UInt32(exactly: try cidr.uint("Addr")),
+        let prefix = IPv4Prefix(IPv4Address(bits: bits), length: Int(try cidr.int("PrefixLen")))
+      else { throw WeaveDataError("it has an address that is none") }
+      reserved[prefix] = try entry.key.string(at: 0)
+    }
+  }
+}
+
+/// Why a file is not that of a router.
+public struct WeaveDataError: Error, Equatable, CustomStringConvertible {
+  /// What is wrong with it.
+  public let description: String
+
+  static let cutShort: WeaveDataError = WeaveDataError("it is cut short")
+
+  init(_ description: String) { self.description = description }
+}
