@@ -171,6 +171,7 @@ let lowerLayers: [Target] = [
     name: "CXDP", linkerSettings: [.linkedLibrary("xdp"), .linkedLibrary("bpf")]),
   .target(name: "CLinux", linkerSettings: [.linkedLibrary("mnl")]),
   .target(name: "CPrograms"),
+  .target(name: "CSurvey"),
   .target(name: "CTraffic", linkerSettings: [.linkedLibrary("bpf")]),
   .target(name: "CCurl", linkerSettings: [.linkedLibrary("curl")]),
   .target(name: "CNetfilter", linkerSettings: [.linkedLibrary("nftables")]),
@@ -217,7 +218,7 @@ let partsOfControlPlane: [Target.Dependency] = [
 
 let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
-  module("HostNetwork", ["CLinux", "CNetfilter", "Forwarding", "Inet", logging]),
+  module("HostNetwork", ["CLinux", "CNetfilter", "CSurvey", "Forwarding", "Inet", logging]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("Reports", ["Inet"]),

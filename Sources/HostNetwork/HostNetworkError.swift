@@ -33,7 +33,7 @@ extension SystemError: CustomStringConvertible {
     switch errno {
     case 1, 13:
       // Another process's namespace can only be opened by who may trace that process.
-      "; run as root, or with CAP_NET_ADMIN, CAP_SYS_ADMIN and CAP_SYS_PTRACE"
+      "; run as root, or with CAP_NET_ADMIN, CAP_NET_BROADCAST, CAP_SYS_ADMIN and CAP_SYS_PTRACE"
     case 24: "; raise the limit of open files (ulimit -n)"
     case 12, 105: "; the kernel is short of memory for this, try again"
     default: ""
@@ -67,6 +67,8 @@ package enum HostNetworkError: Error, Equatable, Sendable {
   case interfaceMissing(name: String)
   /// An interface of the name is there already, and is not ours to replace.
   case interfaceExists(name: String, place: String)
+  /// The container has the address already, on an interface of somebody else.
+  case addressExists(IPv4Address, interface: String)
   /// The kernel does not accept the name of an interface.
   case invalidInterfaceName(name: String)
   /// The address cannot be an interface's address.
@@ -122,6 +124,9 @@ extension HostNetworkError: CustomStringConvertible {
     case .interfaceMissing(let name): "there is no interface \(name)"
     case .interfaceExists(let name, let place):
       "an interface \(name) exists already in \(place); remove it or choose another name"
+    case .addressExists(let address, let interface):
+      "the container has \(address) already, on \(interface); remove that interface, or give"
+        + " another address"
     case .invalidInterfaceName(let name):
       "'\(name)' cannot name an interface: give 1 to 15 bytes without spaces, '/' and ':'"
     case .invalidAddress(let prefix):

@@ -33,6 +33,7 @@ package struct PreparedInterface: ~Copyable {
       namespacePath: specification.namespacePath)
     // Before anything is made: it may be too long.
     _ = try record.encoded()
+    if !isAwaited { try Self.refuseTwice(specification, in: namespace) }
     hostEnd = try Self.makePair(specification, mac, namespace)
     self.record = record
     self.namespace = namespace
@@ -48,6 +49,22 @@ package struct PreparedInterface: ~Copyable {
     _ body: @escaping @Sendable () throws(HostNetworkError) -> Value
   ) throws(HostNetworkError) -> Value {
     try namespace.run(body)
+  }
+
+  /// With one address on two interfaces a container reaches nobody; loopback has no neighbours.
+  private static func refuseTwice(
+    _ wanted: AttachSpecification, in namespace: borrowing NetworkNamespace
+  ) throws(HostNetworkError) {
+    try namespace.run { () throws(HostNetworkError) in
+      var netlink = try NetlinkSocket()
+      for held in try netlink.addresses()
+      where wanted.addresses.contains(where: { $0.address == held.prefix.address }) {
+        guard let link = try netlink.link(at: held.interface), !link.isLoopback,
+          link.name != wanted.interfaceName
+        else { continue }
+        throw .addressExists(held.prefix.address, interface: link.name)
+      }
+    }
   }
 
   private static func makePair(

@@ -15,6 +15,8 @@ struct ControlPlaneService: DockerService {
   let control: ControlPlane
   /// Why there is no fast path although one is wanted.
   let fastPathObstacle: String?
+  /// What is wrong with the host itself.
+  var hostProblems: HostProblems?
   /// Who follows Docker, and the file of its settings; nil if nobody does.
   var docker: (watch: DockerWatch, settings: String)?
   /// Why servers beside the API do not serve.
@@ -44,7 +46,7 @@ struct ControlPlaneService: DockerService {
   func status() async -> StatusReport {
     var report = await control.statusReport()
     if let fastPathObstacle { report.fastPath = FastPathReport(reason: fastPathObstacle) }
-    report.problems += outages.problems
+    report.problems += outages.problems + (await hostProblems?.current() ?? [])
     if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
     return report
   }
@@ -240,7 +242,7 @@ struct ControlPlaneService: DockerService {
     case .noMesh: ServiceError(.notFound, error.description)
     case .tracing, .serviceInTheWay: ServiceError(.conflict, error.description)
     case .alreadyAttached, .addressTaken: ServiceError(.conflict, error.description)
-    case .host(.interfaceExists): ServiceError(.conflict, error.description)
+    case .host(.interfaceExists), .host(.addressExists): ServiceError(.conflict, error.description)
     case .host(.namespaceMissing): ServiceError(.notFound, error.description)
     case .host(.notANetworkNamespace), .host(.hostNamespace):
       ServiceError(.invalidRequest, error.description)

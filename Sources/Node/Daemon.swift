@@ -87,7 +87,10 @@ package struct Daemon: Sendable {
     if let shortage { throw DaemonError(.unavailable, shortage) }
     let claim = try claimHost()
     defer { withExtendedLifetime(claim) {} }
-    var found = Findings()
+    let hostProblems = HostProblems(logger: logger, clock: { .now }) { [configuration, cores] in
+      HostFacts(configuration, workerCount: cores.count, wallClock: time(nil)).findings
+    }
+    var found = Findings(hostProblems: hostProblems)
     let control = try await startControlPlane(&found)
     logger.notice("workers", metadata: ["count": "\(cores.count)", "cores": "\(coreList)"])
     let side = SideServers(configuration, control, found, logger: logger)
@@ -98,7 +101,7 @@ package struct Daemon: Sendable {
       ServiceManager.notify("READY=1")
     }
     var group = ServiceGroupConfiguration(
-      services: [server, reloader(control)] + side.all,
+      services: [server, reloader(control), hostProblems] + side.all,
       gracefulShutdownSignals: [.sigterm, .sigint],
       logger: quiet)
     group.maximumGracefulShutdownDuration = .seconds(12)
@@ -169,6 +172,7 @@ package struct Daemon: Sendable {
     var records: DockerRecords = DockerRecords()
     /// Why there is no fast path although one is wanted.
     var fastPathObstacle: String?
+    var hostProblems: HostProblems?
   }
 
   /// The engine, with the kernel beside it if that is wanted and can be.

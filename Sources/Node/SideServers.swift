@@ -20,6 +20,7 @@ struct SideServers {
     logger: Logger
   ) {
     var service = ControlPlaneService(control: control, fastPathObstacle: found.fastPathObstacle)
+    service.hostProblems = found.hostProblems
     var servers: [(key: String, run: SideServer.Run)] = []
     if let docker = configuration.docker {
       let folder = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }

@@ -51,7 +51,7 @@ struct Weft: ParsableCommand {
       """,
     version: "weft \(Version.text)",
     subcommands: [
-      Launch.self, Stop.self,
+      Launch.self, Stop.self, Doctor.self,
       Attach.self, Detach.self, List.self, Expose.self, Hide.self, Connect.self, Forget.self,
       Prime.self, RemovePeer.self, Reset.self, AddName.self, RemoveName.self, LookUpName.self,
       ResolverArguments.self, Balance.self, Status.self, Report.self, Trace.self,

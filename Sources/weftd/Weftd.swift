@@ -58,6 +58,10 @@ struct Weftd: ParsableCommand {
   @Option(help: ArgumentHelp("Check this file, report every error, exit.", valueName: "file"))
   var check: String?
 
+  /// What `weft` has no means to do itself: `doctor FILE`, or a step of taking Weave Net over.
+  @Option(parsing: .remaining, help: .private)
+  var errand: [String] = []
+
   /// Before the file and its secrets are read, and before there is another thread.
   static func main() {
     Machine.forbidDumps()
@@ -65,7 +69,7 @@ struct Weftd: ParsableCommand {
   }
 
   func validate() throws {
-    guard (config == nil) != (check == nil) else {
+    guard (config == nil) != (check == nil) || errand.count >= 2 else {
       throw ValidationError("give either --config FILE or --check FILE")
     }
   }
@@ -78,10 +82,21 @@ struct Weftd: ParsableCommand {
         print("\(check): right")
       } else if let config {
         try serve(config)
+      } else {
+        print(try runErrand())
       }
     } catch let error as DaemonError {
       complain(error.description.split(separator: "\n").map(String.init))
       throw ArgumentParser.ExitCode(error.code.rawValue)
+    }
+  }
+
+  private func runErrand() throws(DaemonError) -> String {
+    do {
+      if errand[0] == "doctor" { return try Examination.report(of: errand[1]) }
+      return try WeaveHandover.run(errand[0], at: errand[1], file: errand.dropFirst(2).first)
+    } catch {
+      throw error as? DaemonError ?? DaemonError(.failed, "\(error)")
     }
   }
 

@@ -2,17 +2,21 @@
 
 internal import CNetfilter
 internal import Glibc
+internal import Synchronization
 
 /// The kernel's packet filter, in the calling thread's network namespace.
 ///
 /// Sound: texts are handed over for the length of a call, and the one that comes back is copied and
 /// then freed once.
 enum Netfilter {
+  /// The library has state beside its contexts, so it serves one thread at a time.
+  private static let turn: Mutex<Void> = Mutex(())
+
   /// Runs commands of nft(8), all or none; returns what they list, in libnftables-json(5).
   @discardableResult
   static func run(_ commands: String) throws(HostNetworkError) -> String {
     var pointer: UnsafeMutablePointer<CChar>?
-    let result = unsafe cnetfilter_run(commands, &pointer)
+    let result = turn.withLock { _ in unsafe cnetfilter_run(commands, &pointer) }
     defer { unsafe free(pointer) }
     let text = unsafe pointer.map { unsafe String(cString: $0) } ?? ""
     guard result < 0 else { return text }

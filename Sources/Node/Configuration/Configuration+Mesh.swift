@@ -88,9 +88,9 @@ extension Configuration {
       issues.add(
         line: origin.meshPortLine, key: ConfigurationSettings.meshPort.key.dottedName,
         "UDP port \(port) is in use: something on this host receives at \(first)",
-        accepted:
-          "a port that is free, and the one above it as well; `ss -ulpn` shows who has it, a"
-          + " router of Weave Net perhaps")
+        accepted: "a port that is free, and the one above it as well; "
+          + (MachineFacts.leftover(at: port, among: machine.interfaces)
+            ?? "`ss -ulpn` shows who has it, a router of Weave Net perhaps"))
     }
   }
 }

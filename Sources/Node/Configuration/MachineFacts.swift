@@ -50,6 +50,14 @@ package struct MachineFacts: Equatable, Sendable {
     }
   }
 
+  /// What to do about a device that keeps a UDP port after `weave stop`; nil if there is none.
+  static func leftover(at port: UInt16, among interfaces: [String]) -> String? {
+    guard interfaces.contains("vxlan-\(port)") else { return nil }
+    return
+      "the device vxlan-\(port) of Weave Net has it: after `weave stop` the first `weft launch`"
+      + " frees it, as does `ip link delete vxlan-\(port)`"
+  }
+
   /// The own name of the interface that is found by `name`; nil if there is none.
   func interface(named name: String) -> String? {
     interfaces.contains(name) ? name : otherNames[name]

@@ -3,7 +3,8 @@
 // `Launch` and `Stop` are the commands. `LaunchOptions` and `RetiredFlags` read Weave Net's command
 // line, `UnderlayChoice` finds the interface, `LaunchFile` is the text that comes of both, and
 // `LaunchDraft` puts it in place. `DaemonService` starts and ends weftd, and `LaunchSummary` says
-// what came of it.
+// what came of it. `WeaveMove` takes a stopped Weave Net over, and `Doctor` looks at the host; both
+// send weftd on an `Errand`.
 
 import ArgumentParser
 import ControlClient
@@ -22,6 +23,9 @@ struct Launch: ParsableCommand {
       Without peers and settings it starts with the file as it is. With any, the file is written \
       anew and only the password is kept. A file that you have edited is not replaced without \
       --force.
+
+      The first launch takes over a Weave Net that 'weave stop' has ended: its flags, password, \
+      name, addresses and running containers. 'weft stop --to-weave' is the way back.
 
       EXAMPLES
         weft launch
@@ -70,6 +74,16 @@ struct Launch: ParsableCommand {
   @Flag(help: "Print the file that weftd would get, and change nothing.")
   var dryRun: Bool = false
 
+  @Option(
+    help: ArgumentHelp(
+      "Take over the Weave Net with this data file; its flags are yours to give.", valueName: "path"
+    ),
+    completion: .file())
+  var weaveData: String?
+
+  @Flag(help: "Take nothing over from Weave Net.")
+  var noWeave: Bool = false
+
   func run() throws {
     ChildProgram.hideOwnArgument(of: "--password")
     try LaunchFailure.told(launch)
@@ -77,16 +91,22 @@ struct Launch: ParsableCommand {
 
   private func launch() throws {
     var options = options
-    let peers = try RetiredFlags.peers(among: words, options: &options)
+    var peers = try RetiredFlags.peers(among: words, options: &options)
     guard !resume || peers.isEmpty else {
       throw ValidationError("--resume keeps the peers of the file: give it or peers, not both")
     }
     try options.takeEnvironment()
-    let settings = try options.settings()
-    let password = try options.secret()
+    var settings = try options.settings()
+    var password = try options.secret()
     if !dryRun { try DaemonService.takeTurn() }
 
     let old = try LaunchFile.read()
+    let move = try findWeave(old: old, options: &options)
+    if let move {
+      peers += move.peers.filter { !peers.contains($0) }
+      (settings, password) = (try options.settings(), try password ?? options.secret())
+      for line in move.lines { print(dryRun ? "# \(line)" : line) }
+    }
     let isSet = !peers.isEmpty || !settings.isEmpty || password != nil || options.hasOtherChoices
     if let old, !old.isStarter, !isSet, !force {
       guard !dryRun else { return print(old.text, terminator: "") }
@@ -106,12 +126,27 @@ struct Launch: ParsableCommand {
           + " the environment too, to start with it, or add --force to replace it and keep a copy")
     }
     let draft = LaunchDraft(file: file, password: password, old: old)
-    try start(file, draft: draft.changesSomething ? draft : nil)
+    try start(file, draft: draft.changesSomething ? draft : nil, move: move)
+  }
+
+  /// A stopped Weave Net, at the first launch or if it is asked for.
+  private func findWeave(old: LaunchFile?, options: inout LaunchOptions) throws -> WeaveMove? {
+    guard !noWeave || weaveData == nil else {
+      throw ValidationError("give only one of --weave-data and --no-weave")
+    }
+    let isFirst = old?.isStarter != false
+    guard !noWeave, isFirst || weaveData != nil else { return nil }
+    if WeaveMove.hasBegun {
+      throw LaunchFailure(
+        "an earlier launch has taken Weave Net over, or begun to: go on with --no-weave, or go back"
+          + " by 'weft stop --to-weave'")
+    }
+    return try WeaveMove(dataPath: weaveData, options: &options)
   }
 
   /// The peers and the password, which may be those of the file before.
   private func mesh(_ peers: [PeerTarget], isSealed: Bool, old: LaunchFile?) -> [LaunchFile.Entry] {
-    let peers = resume ? old?.peers ?? [] : peers
+    let peers = (resume ? old?.peers ?? [] : []) + peers
     // A flag that was forgotten must not take the encryption off.
     let kept = options.noPassword ? nil : old?.texts(of: "mesh.password_file").first
     return [
@@ -120,7 +155,7 @@ struct Launch: ParsableCommand {
     ].compactMap { $0 }
   }
 
-  private func start(_ file: LaunchFile, draft: LaunchDraft?) throws {
+  private func start(_ file: LaunchFile, draft: LaunchDraft?, move: WeaveMove? = nil) throws {
     let service = DaemonService(socketPath: file.socketPath)
     if ControlClient(socketPath: (draft?.old ?? file).socketPath).isServed() {
       guard draft == nil else {
@@ -129,6 +164,11 @@ struct Launch: ParsableCommand {
             + " connect'")
       }
       print("weftd runs already.")
+    } else if let move {
+      try move.carryOut(for: service) {
+        try draft?.putInPlace()
+        try service.start()
+      }
     } else {
       try draft?.putInPlace()
       if draft == nil { print("Starting with \(LaunchFile.path) as it is.") }

@@ -20,13 +20,7 @@ struct LaunchDraft {
   func putInPlace() throws {
     try WholeFile.makeFolder(LaunchFile.folder, mode: 0o755)
     try check()
-    if let old, old.isEdited {
-      var number = 1
-      var copy: String { "\(LaunchFile.path).~\(number)~" }
-      while FileManager.default.fileExists(atPath: copy) { number += 1 }
-      try WholeFile.replace(copy, by: try WholeFile.read(LaunchFile.path) ?? [], mode: 0o600)
-      print("Your file is kept as \(copy).")
-    }
+    if old?.isEdited == true { try Self.keepCopy() }
     if let password { try WholeFile.replace(Self.passwordPath, by: password, mode: 0o600) }
     try WholeFile.replace(LaunchFile.path, by: Array(file.text.utf8), mode: 0o644)
     print("Wrote \(LaunchFile.path).")
@@ -37,6 +31,15 @@ struct LaunchDraft {
     if password == nil, keys.contains("mesh.password_file") {
       print("  The password is kept; --no-password drops it.")
     }
+  }
+
+  /// Copies the file that is there, and says where to.
+  static func keepCopy() throws {
+    var number = 1
+    var copy: String { "\(LaunchFile.path).~\(number)~" }
+    while FileManager.default.fileExists(atPath: copy) { number += 1 }
+    try WholeFile.replace(copy, by: try WholeFile.read(LaunchFile.path) ?? [], mode: 0o600)
+    print("Your file is kept as \(copy).")
   }
 
   private func check() throws {

@@ -56,7 +56,7 @@ struct LaunchFile: Equatable {
   }
 
   /// The file of this host, if there is one.
-  static func read() throws -> LaunchFile? {
+  static func read(_ path: String = path) throws -> LaunchFile? {
     try WholeFile.read(path).map { LaunchFile(text: String(decoding: $0, as: UTF8.self)) }
   }
 

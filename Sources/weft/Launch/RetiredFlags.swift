@@ -52,7 +52,9 @@ struct RetiredFlags {
   ]
 
   /// The peers among the words that no option has taken; all else is told of, or thrown.
-  static func peers(among words: [String], options: inout LaunchOptions) throws -> [PeerTarget] {
+  static func peers(
+    among words: [String], options: inout LaunchOptions, isQuiet: Bool = false
+  ) throws -> [PeerTarget] {
     var peers: [PeerTarget] = []
     var rest = words[...]
     while let word = rest.popFirst() {
@@ -69,12 +71,12 @@ struct RetiredFlags {
         options.ipallocRange = range
       } else if let flags = all.first(where: { $0.has(name) || $0.has(name + "=") }) {
         if value == nil, flags.has(name + "=") { rest = rest.dropFirst() }
-        if value != "false" { try flags.tell(of: name) }
+        if value != "false", flags.isRefused || !isQuiet { try flags.tell(of: name) }
       } else if word != "--" {
         throw ValidationError("there is no option \(name): 'weft launch --help' lists them")
       }
     }
-    for flags in all {
+    for flags in all where !isQuiet {
       for name in flags.list where LaunchOptions.variable(name) != nil { try flags.tell(of: name) }
     }
     return peers

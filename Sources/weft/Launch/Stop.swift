@@ -7,7 +7,7 @@ import FoundationEssentials
 struct Stop: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
     abstract: "Stop Weft on this host, until the next 'weft launch'.",
-    usage: "weft stop [--socket <path>]",
+    usage: "weft stop [--socket <path>] [--to-weave]",
     discussion: """
       Ends weftd and waits until it is gone. It is not started at boot any more. With the file \
       that 'weft launch' writes, containers keep their interfaces and addresses; their frames are \
@@ -27,15 +27,37 @@ struct Stop: ParsableCommand {
 
   @OptionGroup var daemon: SocketOptions
 
+  @Flag(help: "Give back to Weave Net what 'weft launch' has taken over, and delete Weft's data.")
+  var toWeave: Bool = false
+
   func run() throws {
     try LaunchFailure.told {
       try DaemonService.takeTurn()
+      guard !toWeave || WeaveMove.hasBegun else {
+        throw LaunchFailure("nothing here is taken over from Weave Net: leave --to-weave out")
+      }
       let own = (try LaunchFile.read() ?? LaunchFile([])).socketPath
       let path = daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? own
       let service = DaemonService(socketPath: path, mayBeUnit: path == own)
       let didRun = try service.stop()
       try service.setStartAtBoot(false)
+      guard !toWeave else { return try giveBack() }
       print(didRun ? "Weft has stopped; 'weft launch' starts it again." : "Weft does not run.")
     }
+  }
+
+  /// Without its file the next launch is a first one again.
+  private func giveBack() throws {
+    let file: LaunchFile? = try LaunchFile.read()
+    try WeaveMove.giveBack(file: file == nil ? nil : LaunchFile.path)
+    if let file, !file.isStarter {
+      try LaunchDraft.keepCopy()
+      try FileManager.default.removeItem(atPath: LaunchFile.path)
+    }
+    print(
+      """
+      Weft has stopped, and Weave Net has its containers back; newer ones have no network.
+      Its data is out of date: run 'docker rm -v weave weavedb', then 'weave launch' with a peer.
+      """)
   }
 }

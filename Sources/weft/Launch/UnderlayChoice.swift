@@ -10,7 +10,7 @@ enum UnderlayChoice {
   /// That of the route to one of `hosts`, else that of the default route, else the only one.
   ///
   /// Nil, which is told, where it would be a guess.
-  static func interface(towards hosts: [String]) -> String? {
+  static func interface(towards hosts: [String], isQuiet: Bool = false) -> String? {
     let own = SocketQuestions.addresses().filter { !["lo", "weft0"].contains($0.interface) }
     for host in hosts {
       let source = SocketQuestions.source(towards: host)
@@ -19,6 +19,7 @@ enum UnderlayChoice {
     if let name = ofDefaultRoute() { return name }
     let names = Set(own.map(\.interface)).filter { name in !inner.contains { name.hasPrefix($0) } }
     if names.count == 1 { return names.first }
+    if isQuiet { return nil }
     StandardError.write(
       "weft: no route says which interface leads to other hosts, so frames take the kernel's"
         + " sockets; --interface names one, which is faster")

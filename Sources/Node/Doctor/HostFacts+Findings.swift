@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlPlane
+internal import HostNetwork
+internal import Inet
+internal import Reports
+
+extension HostFacts {
+  /// The first second of 2025; a clock before that was never set.
+  private static let wallClockMin: Int = 1_735_689_600
+
+  /// What follows from the facts.
+  var findings: [HostFinding] {
+    let card: [HostFinding] = interface.map { [queues(of: $0), offloads(of: $0)] } ?? []
+    return Array([[kernel, way], card, paths, firewall, [reversePath, clock], limits].joined())
+  }
+
+  private var usesSockets: Bool {
+    guard let interface, configuration.underlay.mode != .socket else { return true }
+    return configuration.underlay.mode != .xdp && ![nil, "veth"].contains(interface.kind)
+  }
+
+  private var kernel: HostFinding {
+    let version: [Int] = release.split { !$0.isNumber }.prefix(2).compactMap { Int($0) }
+    if version.count == 2, version.lexicographicallyPrecedes([6, 1]) {
+      return HostFinding(
+        .kernel, .problem, "Linux \(release) is too old", advice: "boot Linux 6.1 or newer")
+    }
+    if version.lexicographicallyPrecedes([6, 6]), interface?.mtu ?? 0 > 3500 {
+      return HostFinding(
+        .kernel, .note, "Linux \(release) gives containers no jumbo frames",
+        advice: "boot Linux 6.6 or newer for them")
+    }
+    return HostFinding(.kernel, .ok, "Linux \(release)")
+  }
+
+  private var way: HostFinding {
+    if let interface, !usesSockets || configuration.underlay.mode == .socket {
+      return HostFinding(.interface, .ok, "\(interface.name), driver \(interface.driver)")
+    }
+    let reason: String = interface.map { "\($0.name) is a \($0.kind ?? "")" } ?? "there is none"
+    return HostFinding(
+      .interface, .note, "\(reason), so frames take the kernel's sockets",
+      advice: "name a network card in underlay.interface, which is faster for small frames")
+  }
+
+  private func queues(of card: Interface) -> HostFinding {
+    let text: String =
+      "\(card.receiveQueues) to receive and \(card.transmitQueues) to send; workers: \(workerCount)"
+    guard !usesSockets, card.transmitQueues < card.receiveQueues || card.receiveQueues < workerCount
+    else { return HostFinding(.queues, .ok, text) }
+    return HostFinding(
+      .queues, .note, "\(text), which have to hand frames to each other",
+      advice: "give it \(workerCount) of each by `ethtool -L \(card.name)`")
+  }
+
+  private func offloads(of card: Interface) -> HostFinding {
+    if card.kind == "veth", card.leavesChecksums {
+      return HostFinding(
+        .offloads, .note, "\(card.name) is a veth that leaves checksums to the receiver",
+        advice: "if ping works and TCP does not, run on all hosts: ethtool -K \(card.name) tx off")
+    }
+    if card.driver == "virtio_net", !usesSockets {
+      return HostFinding(
+        .offloads, .note, "under XDP \(card.name) joins no packets for the host's own TCP",
+        advice: "where that matters more than the overlay, set underlay.mode = \"socket\"")
+    }
+    return HostFinding(.offloads, .ok, "none of \(card.name) is in the way")
+  }
+
+  private var paths: [HostFinding] {
+    let overhead: Int = configuration.mesh.password == nil ? 50 : 84
+    let needed: Int = configuration.overlay.mtu.map { $0 + overhead } ?? interface?.mtu ?? 1500
+    var ways: [(name: String, mtu: Int)] = interface.map { [($0.name, $0.mtu)] } ?? []
+    var found: [HostFinding] = []
+    for (host, route) in routes {
+      if let route {
+        ways.append(("the route to \(host)", route.mtu))
+      } else {
+        found.append(
+          HostFinding(.mtu, .note, "no route leads to \(host)", advice: "add one, or mend the file")
+        )
+      }
+    }
+    guard let least = ways.min(by: { $0.mtu < $1.mtu }) else { return found }
+    let text: String = "\(least.name) carries \(least.mtu) bytes"
+    guard least.mtu < needed else { return found + [HostFinding(.mtu, .ok, text)] }
+    return found + [
+      HostFinding(
+        .mtu, .note, "\(text), and containers' packets need up to \(needed)",
+        advice: "set overlay.mtu = \((least.mtu - overhead) & ~3) on all hosts")
+    ]
+  }
+
+  private var firewall: [HostFinding] {
+    let list: String = ports.map(\.description).joined(separator: ", ")
+    var found: [HostFinding] = []
+    if filter == nil || hasLegacyFilter {
+      found.append(
+        HostFinding(
+          .firewall, .note,
+          "rules of \(filter == nil ? "nftables" : "iptables-legacy") were not read",
+          advice: "see that they accept \(list)"))
+    }
+    for port in ports {
+      for obstacle in filter?.obstacles(to: port) ?? [] {
+        // What comes through AF_XDP never meets the filter, but fragments do.
+        let bites: Bool = obstacle.isCertain && (port.kind == "tcp" || usesSockets)
+        found.append(
+          HostFinding(
+            .firewall, bites ? .problem : .note,
+            "the chain \(obstacle.chain) \(obstacle.isCertain ? "drops" : "may drop") what comes to"
+              + " \(port)", advice: "run: \(Self.opening(port, in: obstacle.chain))"))
+      }
+    }
+    return found.isEmpty ? [HostFinding(.firewall, .ok, "no rule here closes Weft's ports")] : found
+  }
+
+  private static func opening(_ port: InputFilter.Port, in chain: String) -> String {
+    if chain.hasPrefix("inet firewalld ") {
+      "firewall-cmd --permanent --add-port=\(port.number)/\(port.kind) && firewall-cmd --reload"
+    } else if chain == "ip filter INPUT" {
+      "iptables -I INPUT -p \(port.kind) --dport \(port.number) -j ACCEPT"
+    } else {
+      "nft insert rule \(chain) \(port.kind) dport \(port.number) accept"
+    }
+  }
+
+  private var reversePath: HostFinding {
+    guard isReversePathStrict else { return HostFinding(.reversePath, .ok, "not strict") }
+    let ways: Set<String> = Set(routes.compactMap(\.route?.interface) + [interface?.name ?? "lo"])
+    guard uplinkCount > 1 || ways.subtracting(["lo"]).count > 1 else {
+      return HostFinding(.reversePath, .ok, "strict, with one way to other hosts")
+    }
+    return HostFinding(
+      .reversePath, .note, "strict: what a peer sends by another way than we answer by is dropped",
+      advice: "run: sysctl net.ipv4.conf.all.rp_filter=2")
+  }
+
+  private var clock: HostFinding {
+    let advice: String = "run: timedatectl set-ntp true"
+    guard wallClock >= Self.wallClockMin else {
+      return HostFinding(
+        .clock, .problem, "the clock is years behind, and peers date names by it", advice: advice)
+    }
+    guard isClockKept == false else {
+      return HostFinding(.clock, .ok, isClockKept == nil ? "set" : "synchronised")
+    }
+    return HostFinding(
+      .clock, .note, "not synchronised; routers of Weave Net refuse a host that is far off",
+      advice: advice)
+  }
+
+  private var limits: [HostFinding] {
+    tables.map { name, count, limit, setting in
+      guard count >= limit - limit / 10 else {
+        return HostFinding(.limits, .ok, "\(count) of \(limit) \(name)")
+      }
+      return HostFinding(
+        .limits, .problem, "the kernel's table of \(limit) \(name) is nearly full",
+        advice: "run: sysctl \(setting)=\(limit * 4)")
+    }
+  }
+}

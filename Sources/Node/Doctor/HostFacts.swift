@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlPlane
+internal import Forwarding
+internal import HostNetwork
+internal import Inet
+internal import Reports
+
+/// How the host is, as far as `weft doctor` and the daemon both ask; `findings` judges it.
+struct HostFacts {
+  /// The interface to other hosts.
+  struct Interface {
+    var name: String
+    /// Nil for hardware.
+    var kind: String?
+    var mtu: Int = 1500
+    var receiveQueues: Int = 1
+    var transmitQueues: Int = 1
+    var driver: String = ""
+    var leavesChecksums: Bool = false
+  }
+
+  let configuration: Configuration
+  var workerCount: Int = 1
+  var release: String = ""
+  var interface: Interface?
+  /// To the hosts that the file names by address.
+  var routes: [(host: IPv4Address, route: SocketRoute?)] = []
+  /// Nil if it cannot be read.
+  var filter: InputFilter?
+  var hasLegacyFilter: Bool = false
+  var isReversePathStrict: Bool = false
+  /// Interfaces by which routes lead to routers.
+  var uplinkCount: Int = 1
+  /// Seconds since 1970.
+  var wallClock: Int = 0
+  var isClockKept: Bool?
+  /// Tables of the kernel that drop packets when they are full.
+  var tables: [(name: String, count: Int, limit: Int, setting: String)] = []
+}
+
+extension HostFacts {
+  /// Looks around; what cannot be read is left out.
+  init(_ configuration: Configuration, workerCount: Int, wallClock: Int) {
+    self.init(configuration: configuration, workerCount: workerCount, wallClock: wallClock)
+    release = (try? KernelSetting("kernel/osrelease").value()) ?? ""
+    isClockKept = KernelSurvey.isClockKept
+    try? lookAtNetwork()
+    filter = try? InputFilter(interface: interface?.name)
+    hasLegacyFilter = KernelSurvey.lines(of: "/proc/net/ip_tables_names").contains(["filter"])
+    isReversePathStrict =
+      ["all", interface?.name ?? "default"].compactMap {
+        Self.number("net/ipv4/conf/\($0)/rp_filter")
+      }.max() == 1
+    let neighbours: String? = KernelSurvey.lines(of: "/proc/net/stat/arp_cache").last?.first
+    note(
+      "neighbours", neighbours.flatMap { Int($0, radix: 16) }, "net/ipv4/neigh/default/gc_thresh3")
+    note(
+      "tracked connections", Self.number("net/netfilter/nf_conntrack_count"),
+      "net/netfilter/nf_conntrack_max")
+  }
+
+  /// Where other hosts reach this one.
+  var ports: [InputFilter.Port] {
+    (configuration.hasMesh ? [InputFilter.Port(kind: "tcp", number: configuration.mesh.port)] : [])
+      + configuration.udpPorts.sorted().map { InputFilter.Port(kind: "udp", number: $0) }
+  }
+
+  /// A setting of the kernel.
+  static func number(_ path: String) -> Int? {
+    (try? KernelSetting(path).value()).flatMap { Int($0) }
+  }
+
+  private mutating func note(_ name: String, _ count: Int?, _ setting: String) {
+    guard let count, let limit = Self.number(setting), limit > 0 else { return }
+    tables.append((name, count, limit, setting.replacing("/", with: ".")))
+  }
+
+  private mutating func lookAtNetwork() throws(HostNetworkError) {
+    var netlink: NetlinkSocket = try NetlinkSocket()
+    let peers: [IPv4Address] = configuration.mesh.peers.compactMap { IPv4Address($0.host) }
+    for host in peers + configuration.vteps.map(\.address) {
+      routes.append((host, try netlink.socketRoute(to: host)))
+    }
+    uplinkCount = Set(try netlink.routes().filter { $0.gateway != nil }.map(\.outInterface)).count
+    guard let name = configuration.underlay.interface, let link = try netlink.link(named: name)
+    else { return }
+    let queues: QueueCounts = try QueueCounter().counts(of: link)
+    let offloads: Offloads = try Offloads()
+    interface = Interface(
+      name: link.name, kind: link.kind, mtu: link.mtu, receiveQueues: queues.receive,
+      transmitQueues: queues.transmit, driver: (try? offloads.driver(link.name)) ?? "",
+      leavesChecksums: (try? offloads.isTransmitChecksumOn(link.name)) ?? false)
+  }
+}

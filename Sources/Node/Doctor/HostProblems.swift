@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import Reports
+internal import ServiceLifecycle
+
+/// The problems of the host that the daemon finds at its start, for as long as they last.
+actor HostProblems: Service {
+  private let logger: Logger
+  private let clock: @Sendable () -> ContinuousClock.Instant
+  private let look: @Sendable () -> [HostFinding]
+  private var known: [String] = []
+  private var lookedAt: ContinuousClock.Instant?
+
+  init(
+    logger: Logger, clock: @escaping @Sendable () -> ContinuousClock.Instant,
+    look: @escaping @Sendable () -> [HostFinding]
+  ) {
+    self.logger = logger
+    self.clock = clock
+    self.look = look
+  }
+
+  /// A sentence for each; a host that was found well is not looked at again.
+  func current() -> [String] {
+    if let lookedAt, known.isEmpty || clock() < lookedAt + .seconds(1) { return known }
+    let found: [String] = look().filter { $0.level == .problem }.map(\.sentence)
+    for problem in found where !known.contains(problem) {
+      logger.warning("host", metadata: ["problem": "\(problem)"])
+    }
+    (known, lookedAt) = (found, clock())
+    return found
+  }
+
+  /// Looks even if nobody asks; not at once, as containers are waiting for their frames.
+  func run() async {
+    try? await cancelWhenGracefulShutdown {
+      try await Task.sleep(for: .seconds(1))
+      _ = await self.current()
+    }
+    try? await gracefulShutdown()
+  }
+}

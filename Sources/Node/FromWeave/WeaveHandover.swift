@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlPlane
+internal import Dispatch
+internal import FastPath
+internal import FoundationEssentials
+internal import HostNetwork
+internal import IPAM
+internal import Inet
+internal import Reports
+internal import Store
+
+/// Leaves a host of Weave Net as a stopped weftd would have left it, and the other way round.
+///
+/// Nothing of Weave Net is deleted. Containers keep their very interfaces, and with them routes and
+/// connections: only the host's ends leave the bridge.
+package struct WeaveHandover {
+  private let remains: WeaveRemains
+  private let configuration: Configuration
+
+  /// Does a `WeaveRemains.Step` with the file at `path`; returns what is to be printed.
+  ///
+  /// `file` is the configuration that weftd has run with, if it has.
+  package static func run(_ step: String, at path: String, file: String?) throws -> String {
+    guard let step = WeaveRemains.Step(rawValue: step),
+      let bytes = FileManager.default.contents(atPath: path),
+      var remains = try? JSONForm.decode(WeaveRemains.self, from: bytes)
+    else { throw DaemonError(.usage, "\(path) is not as 'weft launch' writes it: remove it") }
+    guard !HostClaim.isTaken else { throw DaemonError(.unavailable, "weftd runs: run 'weft stop'") }
+    let configuration: Configuration =
+      try file.map { try .load(path: $0) } ?? .parse(text: "[mesh]", file: path)
+    let handover: WeaveHandover = WeaveHandover(remains: remains, configuration: configuration)
+    switch step {
+    case .survey:
+      try handover.requireNewHost()
+      try remains.survey()
+      return String(decoding: try JSONForm.compact(remains), as: UTF8.self)
+    case .take: try handover.take()
+    case .giveBack: try handover.giveBack()
+    }
+    return ""
+  }
+
+  private func requireNewHost() throws {
+    guard FileManager.default.fileExists(atPath: configuration.storePath) else { return }
+    throw DaemonError(
+      .unavailable,
+      "Weft has run here before: move \(configuration.storePath) away, which has its data")
+  }
+
+  // MARK: To Weft
+
+  private func take() throws {
+    var netlink: NetlinkSocket = try NetlinkSocket()
+    let mtu: Int = remains.mtu ?? WeaveRemains.usualMTU
+    var pairs: [AttachmentReport] = []
+    var changes: [StoreChange] = []
+    for container in remains.containers {
+      guard let link = try hostEnd(of: container, &netlink) else { continue }
+      var pair: AttachmentReport = container.pair
+      if let path = linkPath(of: pair), let identifier = pair.container {
+        try FileManager.default.createDirectory(
+          atPath: linkFolder, withIntermediateDirectories: true)
+        try? FileManager.default.removeItem(atPath: path)
+        try FileManager.default.createSymbolicLink(atPath: path, withDestinationPath: pair.netns)
+        pair.netns = path
+        changes.append(StoreChange(.dockerContainer, identifier, ["addresses": pair.addresses]))
+      }
+      try adopt(link, as: pair, &netlink)
+      try setMTU(min(mtu, container.mtu), of: link, pair, &netlink)
+      pairs.append(pair)
+    }
+    try setTunnels(up: false, &netlink)
+    if let bridge = try netlink.link(named: WeaveRemains.bridge), !remains.exposed.isEmpty {
+      // The first address of a subnet would take the others along.
+      for prefix in remains.exposed.reversed() {
+        try netlink.removeAddress(prefix, from: bridge.index)
+      }
+      // Containers know the host by the bridge's hardware address.
+      var options: HostPair.Options = HostPair.Options(queueCount: 1, mtu: mtu)
+      options.mac = bridge.mac.flatMap { $0.isStation ? $0 : nil }
+      _ = try HostPair.create(options)
+    }
+    changes += try remains.data()?.inheritance(containers: pairs, exposed: remains.exposed) ?? []
+    try StoreFile(path: configuration.storePath).write(changes)
+  }
+
+  private func adopt(
+    _ link: HostNetwork.Link, as pair: AttachmentReport, _ netlink: inout NetlinkSocket
+  ) throws {
+    var changes: LinkChanges = LinkChanges()
+    changes.alias = try AttachmentRecord(
+      containerInterface: pair.interface, mac: pair.mac, addresses: pair.addresses,
+      namespaceInode: try NetworkNamespace(path: pair.netns).identity.inode,
+      namespacePath: pair.netns
+    ).encoded()
+    try netlink.change(link.index, changes)
+    try netlink.silence(link)
+    try netlink.setBridge(nil, of: link)
+  }
+
+  // MARK: Back
+
+  /// Each part is done whatever happens to others, and all of it may be done again.
+  private func giveBack() throws {
+    var netlink: NetlinkSocket = try NetlinkSocket()
+    var failures: [String] = []
+    func attempt(_ work: () throws -> Void) {
+      do { try work() } catch { failures.append("\(error)") }
+    }
+    attempt { try HostPair.remove() }
+    if let bridge = try netlink.link(named: WeaveRemains.bridge) {
+      for container in remains.containers {
+        attempt { try giveBack(container, to: bridge, &netlink) }
+      }
+      let present: [IPv4Prefix] = try netlink.addresses(of: bridge.index).map(\.prefix)
+      for prefix in remains.exposed where !present.contains(prefix) {
+        attempt { try netlink.addAddress(prefix, to: bridge.index) }
+      }
+    }
+    FastPath.removeLeftovers(underlay: configuration.underlay.interface, areDetoursNeeded: false)
+    attempt { try setTunnels(up: true, &netlink) }
+    let done: DispatchSemaphore = DispatchSemaphore(value: 0)
+    KernelPacketFilter().enforce(FirewallRules()) { _ in done.signal() }
+    done.wait()
+    // The ring goes on without this copy, which must never be believed again.
+    for path in ["-wal", ""].map({ configuration.storePath + $0 })
+    where FileManager.default.fileExists(atPath: path) {
+      attempt { try FileManager.default.removeItem(atPath: path) }
+    }
+    guard failures.isEmpty else { throw DaemonError(.failed, failures.joined(separator: "\n")) }
+  }
+
+  private func giveBack(
+    _ container: WeaveRemains.Container, to bridge: HostNetwork.Link, _ netlink: inout NetlinkSocket
+  ) throws {
+    guard let link = try hostEnd(of: container, &netlink) else { return }
+    if let path = linkPath(of: container.pair) { try? FileManager.default.removeItem(atPath: path) }
+    try netlink.setBridge(bridge.index, of: link)
+    if container.hasHairpin { try netlink.allowHairpin(of: link) }
+    try netlink.removeProgram(of: link)
+    FastPath.removeLeftovers(underlay: link.name, areDetoursNeeded: true)
+    var changes: LinkChanges = LinkChanges()
+    (changes.alias, changes.isARPOn) = ("", true)
+    try netlink.change(link.index, changes)
+    try setMTU(container.mtu, of: link, container.pair, &netlink)
+  }
+
+  // MARK: Both ways
+
+  private var linkFolder: String {
+    configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }.joined()
+      + "/\(DockerName.linkFolder)"
+  }
+
+  /// By what weftd knows a container of Docker that it attaches at each start; nil for others.
+  private func linkPath(of pair: AttachmentReport) -> String? {
+    guard let identifier = pair.container, pair.interface == AttachSpecification.usualInterfaceName,
+      DockerName.isIdentifier(identifier, length: DockerName.shortLength)
+    else { return nil }
+    return "\(linkFolder)/\(identifier)"
+  }
+
+  /// Nil if the container has ended.
+  private func hostEnd(
+    of container: WeaveRemains.Container, _ netlink: inout NetlinkSocket
+  ) throws -> HostNetwork.Link? {
+    try netlink.link(named: container.pair.hostInterface).flatMap { $0.kind == "veth" ? $0 : nil }
+  }
+
+  private func setMTU(
+    _ mtu: Int, of link: HostNetwork.Link, _ pair: AttachmentReport, _ netlink: inout NetlinkSocket
+  ) throws {
+    guard mtu != link.mtu, let inner = link.peerIndex else { return }
+    let namespace: NetworkNamespace = try NetworkNamespace(path: pair.netns)
+    // The number of a process may be another one's by now.
+    guard try netlink.number(of: namespace) == link.peerNamespace else { return }
+    var changes: LinkChanges = LinkChanges()
+    changes.mtu = mtu
+    try netlink.change(link.index, changes)
+    try namespace.run { [changes] () throws(HostNetworkError) in
+      var inside: NetlinkSocket = try NetlinkSocket()
+      try inside.change(inner, changes)
+    }
+  }
+
+  /// One that is down has no socket.
+  private func setTunnels(up: Bool, _ netlink: inout NetlinkSocket) throws {
+    var changes: LinkChanges = LinkChanges()
+    changes.isUp = up
+    for name in remains.tunnels {
+      if let link = try netlink.link(named: name) { try netlink.change(link.index, changes) }
+    }
+  }
+}

@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import FoundationEssentials
+import Inet
+import Reports
+
+/// The move of this host from a stopped Weave Net to Weft, and back.
+struct WeaveMove {
+  /// What was taken over; written before anything is changed.
+  private static let journalPath: String = "\(folder)/from-weave.json"
+  private static let folder: String = "/var/lib/weft"
+  /// Where a router in Kubernetes has its file.
+  private static let usualDataPath: String = "/var/lib/weave/weave-netdata.db"
+
+  private var remains: WeaveRemains = WeaveRemains()
+  /// What is said of the flags and the password.
+  private var settings: [String] = []
+  /// Whom the router dialled.
+  private(set) var peers: [PeerTarget] = []
+
+  /// Whether something was taken over and not given back.
+  static var hasBegun: Bool { exists(journalPath) }
+
+  /// Looks for Weave Net, and sets the options that nobody has set as it had them.
+  init?(dataPath: String?, options: inout LaunchOptions) throws {
+    let docker: DockerQuestions = DockerQuestions(
+      socketPath: LaunchFile(try options.docker()).texts(of: "docker.engine").first)
+    let name: String = LaunchOptions.variable("WEAVE_CONTAINER_NAME") ?? "weave"
+    let router: WeaveContainer? = dataPath == nil ? try WeaveContainer(docker.container(name)) : nil
+    remains.dataPath =
+      dataPath ?? [router?.dataPath ?? Self.usualDataPath].first(where: Self.exists)
+    let hasBridge: Bool = Self.exists("/proc/sys/net/ipv4/conf/\(WeaveRemains.bridge)")
+    guard router != nil || remains.dataPath != nil || hasBridge else { return nil }
+
+    let isChosen: Bool =
+      options.password != nil || options.passwordFile != nil || options.noPassword
+    if let router {
+      options.fill(from: router.options)
+      settings.append("the flags of the container \(name), except for --http-addr")
+      if !isChosen, let password = router.options.password {
+        options.password = password
+        settings.append("its password")
+      }
+    }
+    (remains.port, remains.mtu) = (options.port ?? remains.port, options.mtu)
+    remains.known = docker.running()
+    remains = try Self.errand(.survey).answer(about: Array(try JSONForm.compact(remains)))
+    guard router != nil || isChosen else {
+      throw ValidationError(
+        "this host has a stopped Weave Net whose flags are not known: give those that it had, with"
+          + " --password-file or --no-password; or --no-weave")
+    }
+    if let typed = options.ipallocRange, let range = remains.range, IPv4Prefix(typed) != range {
+      throw ValidationError("Weave Net has divided \(range): give that as --ipalloc-range")
+    }
+    options.name = options.name ?? remains.name?.description
+    options.ipallocRange = options.ipallocRange ?? remains.range?.description
+    options.mtu = remains.mtu
+    peers =
+      remains.dataPath == nil ? router?.peers ?? [] : remains.peers.compactMap { PeerTarget($0) }
+  }
+
+  /// What is taken over, for people.
+  var lines: [String] {
+    func list(_ items: [some Any]) -> String { items.map { "\($0)" }.joined(separator: " ") }
+    var taken: [String] = settings
+    if let name = remains.name { taken.append("its name \(name)") }
+    if !peers.isEmpty { taken.append("its peers \(list(peers))") }
+    if let range = remains.range, let path = remains.dataPath {
+      taken.append("its share of \(range), from \(path)")
+    }
+    if !remains.exposed.isEmpty { taken.append("the host's addresses \(list(remains.exposed))") }
+    taken += remains.tunnels.map { "the UDP port of \($0), which is set down" }
+    for pair in remains.containers.map(\.pair) {
+      taken.append(
+        "\(pair.interface) of \(pair.container ?? pair.netns) with \(list(pair.addresses))")
+    }
+    var lines: [String] = ["Taking over from Weave Net:"] + taken.map { "  \($0)" }
+    if !remains.strays.isEmpty { lines.append("Left on its bridge: \(list(remains.strays)).") }
+    if remains.dataPath == nil { lines.append("Its file was not found; peers know its share.") }
+    return lines.map { TextTable.printable($0) }
+  }
+
+  /// Takes it over and has weftd started; if anything fails, all is given back.
+  func carryOut(for service: DaemonService, start: () throws -> Void) throws {
+    let files: [(path: String, bytes: [UInt8]?)] = try [LaunchFile.path, LaunchDraft.passwordPath]
+      .map { ($0, try WholeFile.read($0)) }
+    try WholeFile.makeFolder(Self.folder, mode: 0o700)
+    try WholeFile.replace(Self.journalPath, by: Array(try JSONForm.compact(remains)), mode: 0o600)
+    do {
+      try Self.errand(.take).run([Self.journalPath])
+      try start()
+    } catch {
+      try? LaunchFailure.told {
+        try Self.giveBack(file: nil)
+        for (path, bytes) in files {
+          if let bytes {
+            try WholeFile.replace(path, by: bytes, mode: path == LaunchFile.path ? 0o644 : 0o600)
+          } else {
+            try? FileManager.default.removeItem(atPath: path)
+          }
+        }
+        print("Everything is given back to Weave Net.")
+      }
+      throw error
+    }
+    finish(service.client)
+  }
+
+  /// Puts containers and addresses back on the bridge; weftd has run with `file`, and has ended.
+  static func giveBack(file: String?) throws {
+    try errand(.giveBack).run([journalPath] + [file].compactMap(\.self))
+    try? FileManager.default.removeItem(atPath: journalPath)
+  }
+
+  /// What takes a running daemon, and is no reason to go back.
+  private func finish(_ client: ControlClient) {
+    for prefix in remains.exposed {
+      do { _ = try client.expose(ExposeRequest(addresses: [.address(prefix)])) } catch {
+        StandardError.write("weft: \(error); run 'weft expose \(prefix)' later")
+      }
+    }
+    // Not every namespace is called as a host may be, and not every host keeps names.
+    for pair in remains.containers.map(\.pair) where pair.netns.hasPrefix("/run/netns/") {
+      _ = try? client.addNames(
+        NameRequest(container: String(pair.netns.trimmingPrefix("/run/netns/"))))
+    }
+  }
+
+  private static func errand(_ step: WeaveRemains.Step) -> Errand {
+    Errand(
+      name: step.rawValue,
+      failure: step == .giveBack
+        ? "not all is given back to Weave Net; mend this, and run 'weft stop --to-weave':"
+        : "Weave Net cannot be taken over (--no-weave leaves it alone):")
+  }
+
+  private static func exists(_ path: String) -> Bool {
+    FileManager.default.fileExists(atPath: path)
+  }
+}
+
+extension LaunchOptions {
+  /// Takes a router's flags where there are none.
+  ///
+  /// Not its paths, which are those of its container, nor the address of its API: ours can do more,
+  /// and every user of the host could.
+  fileprivate mutating func fill(from router: LaunchOptions) {
+    let texts: [WritableKeyPath<LaunchOptions, String?>] = [
+      \.trustedSubnets, \.host, \.name, \.nickname, \.ipallocRange, \.ipallocDefaultSubnet,
+      \.ipallocInit, \.dnsDomain, \.dnsListenAddress, \.statusAddr, \.logLevel,
+    ]
+    let numbers: [WritableKeyPath<LaunchOptions, Int?>] = [\.port, \.connLimit, \.mtu, \.dnsTtl]
+    for key in texts where self[keyPath: key] == nil { self[keyPath: key] = router[keyPath: key] }
+    for key in numbers where self[keyPath: key] == nil { self[keyPath: key] = router[keyPath: key] }
+    noDiscovery = noDiscovery || router.noDiscovery
+    noDns = noDns || router.noDns
+  }
+}

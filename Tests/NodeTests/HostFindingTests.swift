@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HostNetwork
+import Inet
+@testable import Node
+import Reports
+import Testing
+
+/// What `weft doctor` makes of hosts that tests cannot have; `.ci/launch` has real ones.
+@Suite struct HostFindingTests {
+  private func complaints(_ change: (inout HostFacts) throws -> Void) throws -> [String] {
+    var facts = HostFacts(configuration: try .parse(text: "[mesh]", file: "weft.toml"))
+    facts.release = "6.1.0-59-amd64"
+    facts.wallClock = 1_800_000_000
+    facts.interface = HostFacts.Interface(name: "eth0")
+    facts.filter = try filter("accept", [])
+    try change(&facts)
+    let found = facts.findings.filter { $0.level != .ok }
+    #expect(found.allSatisfy { !$0.advice.isEmpty })
+    return found.map { "\($0.level) \($0.check.rawValue)" }
+  }
+
+  /// Rules of the chain `in`, and of the chain `more`.
+  private func filter(
+    _ policy: String, _ rules: [String], more: [String] = []
+  ) throws -> InputFilter {
+    let table = #""family":"inet","table":"wall""#
+    var entries = [#"{"chain":{\#(table),"name":"in","hook":"input","policy":"\#(policy)"}}"#]
+    for (chain, rules) in [("in", rules), ("more", more)] {
+      entries += rules.map { #"{"rule":{\#(table),"chain":"\#(chain)","expr":[\#($0)]}}"# }
+    }
+    return try InputFilter(interface: "eth0") { _ in
+      #"{"nftables":[\#(entries.joined(separator: ","))]}"#
+    }
+  }
+
+  @Test func eachCheckHasAHostThatFailsIt() throws {
+    let peer = IPv4Address(bits: 0xC000_0202)
+    let narrow = SocketRoute(interface: "eth0", sourceAddress: peer, mtu: 1400)
+    let hosts: [([String], (inout HostFacts) throws -> Void)] = [
+      ([], { $0.isReversePathStrict = true }),
+      (["problem kernel"], { $0.release = "5.15.0" }),
+      (["note kernel"], { $0.interface?.mtu = 9000 }),
+      (["note interface"], { $0.interface?.kind = "bond" }),
+      (["note queues"], { $0.interface?.receiveQueues = 4 }),
+      (["note offloads"], { $0.interface?.driver = "virtio_net" }),
+      (["note mtu"], { $0.routes = [(peer, narrow)] }),
+      (["note mtu"], { $0.routes = [(peer, nil)] }),
+      (["note firewall"], { $0.hasLegacyFilter = true }),
+      (
+        ["problem firewall", "note firewall", "note firewall"],
+        { $0.filter = try filter("drop", []) }
+      ),
+      (["note rp_filter"], { ($0.isReversePathStrict, $0.uplinkCount) = (true, 2) }),
+      (["note clock"], { $0.isClockKept = false }),
+      (["problem clock"], { $0.wallClock = 60 }),
+      (["problem limits"], { $0.tables = [("neighbours", 1000, 1024, "gc_thresh3")] }),
+    ]
+    for (expected, change) in hosts { #expect(try complaints(change) == expected) }
+  }
+
+  @Test func portIsCalledClosedOnlyIfNoRuleCanOpenIt() throws {
+    func match(_ header: String, _ field: String, _ value: String) -> String {
+      let left = #"{"payload":{"protocol":"\#(header)","field":"\#(field)"}}"#
+      return #"{"match":{"op":"==","left":\#(left),"right":\#(value)}},"#
+    }
+    let (accept, drop) = (#"{"accept":null}"#, #"{"drop":null}"#)
+    let jump = #"{"jump":{"target":"more"}}"#
+    let ours = match("tcp", "dport", #"{"set":[22,{"range":[6000,7000]}]}"#)
+    let some = match("ip", "saddr", #""192.0.2.2""#)
+    let cases: [(InputFilter, [Bool])] = try [
+      (filter("drop", [match("udp", "dport", "6783") + accept]), [true]),
+      (filter("drop", [some + ours + accept]), []),
+      (filter("drop", [some + accept]), [false]),
+      (filter("drop", [match("tcp", "dport", #""@open""#) + accept]), [false]),
+      (filter("drop", [jump], more: [ours + accept]), []),
+      (filter("drop", [jump], more: [#"{"return":null}"#, accept]), [true]),
+      (filter("accept", [ours + drop, accept]), [true]),
+      (filter("accept", [some + drop, "", "7"]), []),
+      (filter("accept", [jump], more: [jump, jump]), []),
+    ]
+    for (index, (filter, expected)) in cases.enumerated() {
+      let found = filter.obstacles(to: InputFilter.Port(kind: "tcp", number: 6783))
+      #expect(found.map(\.isCertain) == expected, "case \(index)")
+    }
+  }
+}
