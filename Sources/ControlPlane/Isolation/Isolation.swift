@@ -62,7 +62,8 @@ struct Isolation: Part {
       $0.isIsolated ?? (options.scope == .all) ? $0.identity : nil
     }
     // Also without a port, as the host is not to route between other hosts' containers.
-    rules.subnets = subnets(rules.ports.isEmpty ? [] : occupants.values.flatMap(\.identity.addresses))
+    rules.subnets = subnets(
+      rules.ports.isEmpty ? [] : occupants.values.flatMap(\.identity.addresses))
     rules.ipv6Prefixes = options.ipv6Prefixes
     rules.etherTypes = options.otherEtherTypes == .pass ? nil : options.etherTypes
     rules.gateway = .host
@@ -76,8 +77,7 @@ struct Isolation: Part {
     let known = Set(all.map { IPv4Prefix($0.network, clamping: $0.length) })
       .sorted { ($0.address.bits, $0.length) < ($1.address.bits, $1.length) }
     var widest: [IPv4Prefix] = []
-    for subnet in known where widest.last?.contains(subnet.address) != true
-    {
+    for subnet in known where widest.last?.contains(subnet.address) != true {
       widest.append(subnet)
     }
     return widest.count > Self.subnetCountMax
