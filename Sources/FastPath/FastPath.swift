@@ -53,12 +53,16 @@ package final class FastPath: ForwardingEngine {
   ///
   /// Containers' filters stay: they let nothing into the host, and XDP comes before them.
   package static func removeLeftovers(underlay: String?) {
-    if let underlay, var netlink = try? NetlinkSocket(),
-      let link = try? netlink.link(named: underlay)
-    {
-      TrafficPrograms.detach(from: link.index.rawValue)
-    }
+    if let underlay { removeFilter(from: underlay) }
     Detour.remove()
+  }
+
+  /// Takes our filter off an interface, if both are there.
+  package static func removeFilter(from interface: String) {
+    guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: interface) else {
+      return
+    }
+    TrafficPrograms.detach(from: link.index.rawValue)
   }
 
   package var kernelTable: (any KernelTable)? { self }

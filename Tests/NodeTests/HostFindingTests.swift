@@ -9,7 +9,8 @@ import Testing
 /// What `weft doctor` makes of hosts that tests cannot have; `.ci/launch` has real ones.
 @Suite struct HostFindingTests {
   private func complaints(_ change: (inout HostFacts) throws -> Void) throws -> [String] {
-    var facts = HostFacts(configuration: try .parse(text: "[mesh]", file: "weft.toml"))
+    let text = "datapath = 'engine'\n[mesh]"
+    var facts = HostFacts(configuration: try .parse(text: text, file: "weft.toml"))
     facts.release = "6.1.0-59-amd64"
     facts.wallClock = 1_800_000_000
     facts.interface = HostFacts.Interface(name: "eth0")

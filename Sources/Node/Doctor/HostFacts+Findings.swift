@@ -20,6 +20,11 @@ extension HostFacts {
     return configuration.underlay.mode != .xdp && ![nil, "veth"].contains(interface.kind)
   }
 
+  /// Ports of segments mind neither queues nor offloads.
+  private var usesXDP: Bool {
+    !usesSockets && (configuration.datapath == .engine || configuration.underlay.mode == .xdp)
+  }
+
   private var kernel: HostFinding {
     let version: [Int] = release.split { !$0.isNumber }.prefix(2).compactMap { Int($0) }
     if version.count == 2, version.lexicographicallyPrecedes([6, 1]) {
@@ -47,7 +52,7 @@ extension HostFacts {
   private func queues(of card: Interface) -> HostFinding {
     let text: String =
       "\(card.receiveQueues) to receive and \(card.transmitQueues) to send; workers: \(workerCount)"
-    guard !usesSockets, card.transmitQueues < card.receiveQueues || card.receiveQueues < workerCount
+    guard usesXDP, card.transmitQueues < card.receiveQueues || card.receiveQueues < workerCount
     else { return HostFinding(.queues, .ok, text) }
     return HostFinding(
       .queues, .note, "\(text), which have to hand frames to each other",
@@ -55,12 +60,12 @@ extension HostFacts {
   }
 
   private func offloads(of card: Interface) -> HostFinding {
-    if card.kind == "veth", card.leavesChecksums {
+    if card.kind == "veth", card.leavesChecksums, usesXDP || usesSockets {
       return HostFinding(
         .offloads, .note, "\(card.name) is a veth that leaves checksums to the receiver",
         advice: "if ping works and TCP does not, run on all hosts: ethtool -K \(card.name) tx off")
     }
-    if card.driver == "virtio_net", !usesSockets {
+    if card.driver == "virtio_net", usesXDP {
       return HostFinding(
         .offloads, .note, "under XDP \(card.name) joins no packets for the host's own TCP",
         advice: "where that matters more than the overlay, set underlay.mode = \"socket\"")

@@ -118,7 +118,7 @@ package struct WeaveHandover {
         attempt { try netlink.addAddress(prefix, to: bridge.index) }
       }
     }
-    FastPath.removeLeftovers(underlay: configuration.underlay.interface, areDetoursNeeded: false)
+    FastPath.removeLeftovers(underlay: configuration.underlay.interface)
     attempt { try setTunnels(up: true, &netlink) }
     let done: DispatchSemaphore = DispatchSemaphore(value: 0)
     KernelPacketFilter().enforce(FirewallRules()) { _ in done.signal() }
@@ -139,7 +139,7 @@ package struct WeaveHandover {
     try netlink.setBridge(bridge.index, of: link)
     if container.hasHairpin { try netlink.allowHairpin(of: link) }
     try netlink.removeProgram(of: link)
-    FastPath.removeLeftovers(underlay: link.name, areDetoursNeeded: true)
+    FastPath.removeFilter(from: link.name)
     var changes: LinkChanges = LinkChanges()
     (changes.alias, changes.isARPOn) = ("", true)
     try netlink.change(link.index, changes)
