@@ -48,12 +48,16 @@ struct HostMonitors: ~Copyable {
 /// Fires once at a moment that can be changed as long as it has not come.
 final class DeadlineTimer {
   private let source: any DispatchSourceTimer
+  /// Nil once it has fired.
   private var deadline: MeshInstant?
 
   /// A timer that is set to nothing; `body` runs on `queue`.
   init(on queue: DispatchQueue, _ body: @escaping @Sendable () -> Void) {
     source = DispatchSource.makeTimerSource(queue: queue)
-    source.setEventHandler(handler: body)
+    source.setEventHandler { [weak self] in
+      self?.deadline = nil
+      body()
+    }
     source.activate()
   }
 
@@ -64,8 +68,8 @@ final class DeadlineTimer {
       self.deadline = nil
       return
     }
-    // One that has passed has fired already.
-    guard deadline != self.deadline || deadline <= now else { return }
+    // One that is due waits for the queue. To set it again takes that back, on a busy one for ever.
+    if let waiting = self.deadline, waiting == deadline || waiting <= now { return }
     self.deadline = deadline
     let wait = max(.zero, now.duration(to: deadline)) / .nanoseconds(1)
     source.schedule(
