@@ -10,6 +10,8 @@ package protocol SegmentEngine: ForwardingEngine {
   /// Has the workers read what is sent out of an interface with the mark of a port; returns whether
   /// that may be large segments of UDP.
   func openDetour(at interface: Int32, underlay: PortIndex) throws(EngineFailure) -> Bool
+  /// Each ends one socket there, from any thread.
+  var detourClosers: [@Sendable () -> Void] { get }
   /// Opens a port whose frames come that way.
   func openSegments(_ request: PortRequest) throws(EngineFailure)
   /// Frames and large segments for which the detour had no room.

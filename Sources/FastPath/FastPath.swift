@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ControlPlane
+import Dispatch
 package import Forwarding
 import HostNetwork
 package import Inet
@@ -144,12 +145,15 @@ package final class FastPath: ForwardingEngine {
 
   package func stop(keepsPrograms: Bool) -> [EngineFailure] {
     let kept = ports.withLock { $0.closeAll() }.filter { keepsPrograms && $0 != .underlay }
-    let failures = engine.stop(keepsPrograms: keepsPrograms)
-    // Containers that are kept wait for a successor, and each interface takes a while to delete.
-    if kept.isEmpty {
-      ways.withLock { $0.end() }
-      Detour.remove()
+    // Each of these waits for the kernel some 15 ms, while kept containers wait for a successor.
+    let ending = DispatchGroup()
+    for end in engine.detourClosers + [{ @Sendable in Detour.remove() }] {
+      DispatchQueue(label: "weft.stop").async(group: ending, execute: end)
     }
+    let failures = engine.stop(keepsPrograms: keepsPrograms)
+    ending.wait()
+    // Else the kernel deletes the opener, a moment after this process.
+    if kept.isEmpty { ways.withLock { $0.end() } }
     return failures
   }
 }

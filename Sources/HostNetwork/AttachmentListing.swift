@@ -55,7 +55,8 @@ package struct AttachmentListing: Equatable, Sendable {
 
   private static let namePrefix = "weft-"
 
-  private static func isHostEndName(_ name: String) -> Bool {
+  /// Whether `hostEndName` makes such a name.
+  static func isHostEndName(_ name: String) -> Bool {
     name.hasPrefix(namePrefix)
       && UInt32(name.dropFirst(namePrefix.count), radix: 16)
         .map { hostEndName($0) == name } == true

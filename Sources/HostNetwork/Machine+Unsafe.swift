@@ -34,7 +34,10 @@ package struct Machine: Sendable {
     links = try netlink.links()
     var counts: [String: Int] = [:]
     let queues = try QueueCounter()
-    for link in links { counts[link.name] = try? queues.counts(of: link).receive }
+    // No container is an underlay, and hundreds of them wait for this start.
+    for link in links where !AttachmentListing.isHostEndName(link.name) {
+      counts[link.name] = try? queues.counts(of: link).receive
+    }
     queueCounts = counts
     let names = Dictionary(links.map { ($0.index, $0.name) }) { first, _ in first }
     addresses = Dictionary(grouping: try netlink.addresses()) { names[$0.interface] ?? "" }

@@ -62,6 +62,15 @@ extension Engine {
     detour.withLock { $0.droppedCount(of: kind == .underlay ? 0 : 1) }
   }
 
+  /// Each ends one socket at the detour, from any thread; its worker finds nothing there any more.
+  public var detourClosers: [@Sendable () -> Void] {
+    detour.withLock { $0.sockets }.flatMap { sockets in
+      sockets.descriptors.indices.map { lane in
+        { @Sendable in _ = clinux_replace_socket(sockets.descriptors[lane], clinux_event()) }
+      }
+    }
+  }
+
   /// Opens a port of segments, which `closePort` closes; if it fails nothing is left behind.
   public func openSegments(_ request: PortRequest) throws(EngineFailure) {
     closeAbandoned()

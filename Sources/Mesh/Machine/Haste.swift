@@ -11,7 +11,7 @@ struct Haste: Sendable {
   private static let pauseMin: Duration = .milliseconds(10)
 
   private var since: MeshInstant?
-  private var occasions: TokenBucket = TokenBucket(countMax: 4, pause: .seconds(30))
+  private var occasions: TokenBucket = TokenBucket(countMax: 12, pause: .seconds(30))
 
   /// Begins anew, unless it has too often.
   mutating func begin(now: MeshInstant) {
