@@ -57,8 +57,8 @@ struct Detour: Sendable {
         try netlink.change(end.index, .up)
       }
       takesUDP = try engine.openDetour(at: near.rawValue, underlay: .underlay)
-      try Offloads().finishFrames(
-        of: Self.names.near, except: Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : []))
+      let kept = Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : [])
+      try Offloads().finishFrames(of: Self.names.near) { kept.contains($0) }
     } catch {
       Self.remove()
       throw EngineFailure("\(error)")

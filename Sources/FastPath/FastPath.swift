@@ -71,7 +71,7 @@ package final class FastPath: ForwardingEngine {
   // MARK: Ports
 
   package func openPort(_ request: PortRequest) throws(EngineFailure) {
-    guard hasSegments(request) else { return try engine.openPort(request) }
+    guard let request = forSegments(request) else { return try engine.openPort(request) }
     try engine.openSegments(request)
     if request.kind == .underlay {
       ways.withLock {
@@ -87,12 +87,16 @@ package final class FastPath: ForwardingEngine {
     }
   }
 
-  /// False of a port that is read by AF_XDP: the host's own, and one with an XDP program, which
+  /// Nil for a port that is read by AF_XDP: the host's own, and one with an XDP program, which
   /// would take all frames first.
-  private func hasSegments(_ request: PortRequest) -> Bool {
-    guard request.port != .host, request.kind == .station || !isUnderlayOnXDP else { return false }
-    guard var netlink = try? NetlinkSocket() else { return true }
-    return (try? netlink.link(named: request.interface))?.program == nil
+  private func forSegments(_ wanted: PortRequest) -> PortRequest? {
+    guard wanted.port != .host, wanted.kind == .station || !isUnderlayOnXDP else { return nil }
+    guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: wanted.interface)
+    else { return wanted }
+    // A packet socket gives the room of a tag to no frame without one.
+    var request = wanted
+    request.frameLengthMax = min(wanted.frameLengthMax, link.mtu + 14)
+    return link.program == nil ? request : nil
   }
 
   package func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure] {

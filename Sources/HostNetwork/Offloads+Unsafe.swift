@@ -39,14 +39,14 @@ package struct Offloads: ~Copyable {
   /// Has the stack finish every frame before the interface gets it, and checks that it does.
   ///
   /// The stack's own late segmentation (GSO) stays on: it happens before the driver is called and
-  /// makes frames of the MTU. So do the features that are `kept`, by the kernel's names.
+  /// makes frames of the MTU. So does a feature that `isKept`, by the kernel's name.
   package borrowing func finishFrames(
-    of interface: String, except kept: Set<String> = []
+    of interface: String, except isKept: (String) -> Bool = { _ in false }
   ) throws(HostNetworkError) {
     let names = try featureNames(interface)
     var wanted = [UInt32](repeating: 0, count: Int(CLINUX_FEATURE_WORDS_MAX))
     for (number, name) in names.enumerated()
-    where Offloads.isBesideFrame(name) && !kept.contains(name) {
+    where Offloads.isBesideFrame(name) && !isKept(name) {
       wanted[number / 32] |= 1 << UInt32(number % 32)
     }
     try checkInterfaceName(interface)

@@ -95,8 +95,9 @@ package struct PreparedInterface: ~Copyable {
     do throws(HostNetworkError) {
       try netlink.change(hostEnd.index, .up)
       try namespace.run { () throws(HostNetworkError) in
-        if !specification.keepsOffloads {
-          try Offloads().finishFrames(of: record.containerInterface)
+        // Tagged frames are the workers' in any case.
+        try Offloads().finishFrames(of: record.containerInterface) {
+          specification.keepsOffloads && !$0.contains("-vlan-")
         }
         if !record.isAwaited { try Self.configureInside(record, specification) }
       }

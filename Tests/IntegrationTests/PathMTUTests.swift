@@ -48,9 +48,10 @@ extension RealHosts {
     /// Linux sets don't-fragment in what is for a group, too, and nobody may be told what fits.
     ///
     /// The way to the other host carries less, or only its containers do.
-    @Test(.timeLimit(.minutes(5)), arguments: [1400, 1500])
-    func groupsHearAllThatTheirSenderMaySend(outer: Int) throws {
-      try MeshBed.run { bed in
+    @Test(
+      .timeLimit(.minutes(5)), arguments: [(1400, "engine"), (1500, "engine"), (1500, "automatic")])
+    func groupsHearAllThatTheirSenderMaySend(outer: Int, datapath: String) throws {
+      try MeshBed.run(datapath: datapath) { bed in
         let wide = try bed.addHost(1)
         let narrow = try bed.addHost(2, peers: [1], overlayMTU: outer == 1500 ? 1350 : nil)
         try bed.setMTU(outer, of: narrow)
@@ -59,7 +60,9 @@ extension RealHosts {
         try sender.pingEventually(listener)
         let mtu = try #require(
           try sender.namespace.links().first { $0["ifname"] as? String == "ethwe" }?["mtu"] as? Int)
-        let texts = [100, 1300, 1350, mtu - 28, 3000].map { String(repeating: "x", count: $0) }
+        let texts = [100, 1300, 1323, 1350, mtu - 28, 3000].map {
+          String(repeating: "x", count: $0)
+        }
         let listening = try listener.namespace.start(
           Peer.command("listen", [listener.address, "239.1.2.3", "5353"] + texts))
         try listening.expect("ready")
