@@ -65,6 +65,8 @@ struct Weft: ParsableCommand {
     switch words.first {
     case ContainerRuntime.command: ContainerRuntime.run(Array(words.dropFirst()))
     case ContainerRuntime.hookCommand: ContainerRuntime.runHook(Array(words.dropFirst()))
+    // These only print.
+    case "ps", "status", "report": StandardOutput.endIfAbandoned()
     default:
       FormerCommand.answer(words.first ?? "", isHelpWanted: words.dropFirst().first == "--help")
     }

@@ -108,6 +108,11 @@ package struct WeaveHandover {
     func attempt(_ work: () throws -> Void) {
       do { try work() } catch { failures.append("\(error)") }
     }
+    if try netlink.link(named: WeaveRemains.bridge) == nil,
+      try remains.containers.contains(where: { try hostEnd(of: $0, &netlink) != nil })
+    {
+      throw DaemonError(.unavailable, "the bridge is gone: ip link add weave up type bridge")
+    }
     attempt { try HostPair.remove() }
     if let bridge = try netlink.link(named: WeaveRemains.bridge) {
       for container in remains.containers {
@@ -123,12 +128,14 @@ package struct WeaveHandover {
     let done: DispatchSemaphore = DispatchSemaphore(value: 0)
     KernelPacketFilter().enforce(FirewallRules()) { _ in done.signal() }
     done.wait()
+    guard failures.isEmpty else { throw DaemonError(.failed, failures.joined(separator: "\n")) }
+    // Weave Net will give the addresses of newer containers to others.
+    for pair in try AttachmentListing.read().attachments { try pair.detach() }
     // The ring goes on without this copy, which must never be believed again.
     for path in ["-wal", ""].map({ configuration.storePath + $0 })
     where FileManager.default.fileExists(atPath: path) {
-      attempt { try FileManager.default.removeItem(atPath: path) }
+      try FileManager.default.removeItem(atPath: path)
     }
-    guard failures.isEmpty else { throw DaemonError(.failed, failures.joined(separator: "\n")) }
   }
 
   private func giveBack(

@@ -135,10 +135,14 @@ struct Launch: ParsableCommand {
       throw ValidationError("give only one of --weave-data and --no-weave")
     }
     let isFirst = old?.isStarter != false
+    // Without its file weftd would serve those containers without their password.
+    if WeaveMove.hasBegun, isFirst {
+      throw LaunchFailure("a take-over was cut short: run 'weft stop --to-weave', and launch again")
+    }
     guard !noWeave, isFirst || weaveData != nil else { return nil }
     if WeaveMove.hasBegun {
       throw LaunchFailure(
-        "an earlier launch has taken Weave Net over, or begun to: go on with --no-weave, or go back"
+        "an earlier launch has taken Weave Net over: go on with --no-weave, or go back"
           + " by 'weft stop --to-weave'")
     }
     return try WeaveMove(dataPath: weaveData, options: &options)

@@ -71,13 +71,13 @@ struct DockerQuestions {
 
   /// What it says of a container; null if there is none, or no answer.
   func container(_ name: String) -> JSONValue {
-    get("/containers/\(FormParameters.encoded(name))/json")
+    (try? get("/containers/\(FormParameters.encoded(name))/json")) ?? .null
   }
 
   /// Those that run in a network namespace of their own.
-  func running() -> [WeaveRemains.Known] {
-    get("/containers/json").elements.compactMap(\.["Id"].string).compactMap { identifier in
-      let found: JSONValue = container(identifier)
+  func running() throws -> [WeaveRemains.Known] {
+    try get("/containers/json").elements.compactMap(\.["Id"].string).compactMap { identifier in
+      let found: JSONValue = try get("/containers/\(FormParameters.encoded(identifier))/json")
       guard case .integer(let process) = found["State"]["Pid"], process > 0,
         let sandbox = found["NetworkSettings"]["SandboxKey"].string, !sandbox.isEmpty
       else { return nil }
@@ -87,11 +87,18 @@ struct DockerQuestions {
     }
   }
 
-  private func get(_ path: String) -> JSONValue {
-    guard let socketPath else { return .null }
+  /// Null if Docker does not run, or knows no such thing.
+  private func get(_ path: String) throws -> JSONValue {
+    guard let socketPath, ControlClient(socketPath: socketPath).isServed() else { return .null }
     let exchange: HTTPExchange = HTTPExchange(
       socketPath: socketPath, timeout: .seconds(10), answerLengthMax: JSONValue.fileLengthMax)
-    guard let answer = try? exchange.send("GET", path), answer.status == 200 else { return .null }
-    return (try? JSONForm.decode(JSONValue.self, from: Data(answer.body))) ?? .null
+    let answer: HTTPAnswer? = try? exchange.send("GET", path)
+    if answer?.status == 404 { return .null }
+    guard let answer, answer.status == 200,
+      let value = try? JSONForm.decode(JSONValue.self, from: Data(answer.body))
+    else {
+      throw LaunchFailure("Docker does not tell of its containers: launch when `docker ps` works")
+    }
+    return value
   }
 }

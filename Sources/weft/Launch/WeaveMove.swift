@@ -45,7 +45,7 @@ struct WeaveMove {
       }
     }
     (remains.port, remains.mtu) = (options.port ?? remains.port, options.mtu)
-    remains.known = docker.running()
+    remains.known = try docker.running()
     remains = try Self.errand(.survey).answer(about: Array(try JSONForm.compact(remains)))
     guard router != nil || isChosen else {
       throw ValidationError(
@@ -94,7 +94,8 @@ struct WeaveMove {
       try start()
     } catch {
       try? LaunchFailure.told {
-        try Self.giveBack(file: nil)
+        let isWritten: Bool = try WholeFile.read(LaunchFile.path) != files[0].bytes
+        let back = Result { try Self.giveBack(file: isWritten ? LaunchFile.path : nil) }
         for (path, bytes) in files {
           if let bytes {
             try WholeFile.replace(path, by: bytes, mode: path == LaunchFile.path ? 0o644 : 0o600)
@@ -102,6 +103,7 @@ struct WeaveMove {
             try? FileManager.default.removeItem(atPath: path)
           }
         }
+        try back.get()
         print("Everything is given back to Weave Net.")
       }
       throw error
