@@ -35,6 +35,8 @@ MAP(guards, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms
 MAP(guard_terms, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_guard_terms);
 MAP(ports, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_port);
 MAP(counts, BPF_MAP_TYPE_PERCPU_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_counts);
+/// Frames that `weft_opened` has seen.
+MAP(opened, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, __u64);
 MAP(lease, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_lease);
 
 /// The headers before an inner frame, with IPv4's at a multiple of four.
@@ -158,7 +160,7 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
     return NOT_CARRIED;
   struct {
     struct outer outer;
-    __u8 inner[ETH_HLEN];
+    __u16 inner[ETH_HLEN / 2];
   } head;
   __builtin_memcpy(head.outer.ethernet, way->outer, CPROGRAMS_OUTER_LENGTH);
   head.outer.ip.tot_len = bpf_htons(bpf_ntohs(head.outer.ip.tot_len) + length);
@@ -170,7 +172,7 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   __u64 tunnel = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
                  BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH |
                  BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN);
-  if (bpf_skb_load_bytes(buffer, 0, head.inner, ETH_HLEN) ||
+  if (load(buffer, 0, head.inner, ETH_HLEN) ||
       bpf_skb_adjust_room(buffer, CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, tunnel))
     return NOT_CARRIED;
   if (bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, CPROGRAMS_OUTER_LENGTH + ETH_HLEN, 0))
@@ -211,45 +213,100 @@ int weft_station(struct __sk_buff* buffer) {
 SEC("tc")
 int weft_detour(struct __sk_buff* buffer) { return TC_ACT_STOLEN; }
 
-/// Takes the outer headers off a segment of TCP, and has it joined with those that follow.
-static __always_inline int join(struct __sk_buff* buffer, const struct cprograms_lease* terms) {
-  __u8 inner[ETH_HLEN];
-  if (bpf_skb_load_bytes(buffer, CPROGRAMS_OUTER_LENGTH, inner, ETH_HLEN) ||
-      bpf_skb_adjust_room(buffer, -CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, 0) ||
-      bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0))
+/// Takes the outer headers off a packet that is no large segment; 0 if that is done.
+static __always_inline int strip(struct __sk_buff* buffer) {
+  __u16 inner[ETH_HLEN / 2];
+  return load(buffer, CPROGRAMS_OUTER_LENGTH, inner, ETH_HLEN) ||
+         bpf_skb_adjust_room(buffer, -CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, 0) ||
+         bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0);
+}
+
+/// Counts frames that `weft_opened` is to see.
+static __always_inline void expect(const struct segments* frames, __u32 underlay) {
+  struct cprograms_counts* of_underlay = find(&counts, underlay);
+  if (of_underlay)
+    of_underlay->gated += frames->count;
+}
+
+/// Has a segment of TCP joined with those that follow.
+static __always_inline int join(struct __sk_buff* buffer, const struct segments* frames,
+                                const struct cprograms_lease* terms) {
+  if (strip(buffer))
     return miss(buffer, terms->underlay);
+  expect(frames, terms->underlay);
   // Or the engine would take it as well.
   buffer->mark = 0;
   return bpf_redirect(terms->joiner, 0);
 }
 
+/// All that decides about a segment that is to be joined, and when.
+struct judged {
+  __u64 words[7];
+};
+
+/// The last one that each processor sent to the joiner. Dozens like it follow within a tick of the
+/// clock and need no look-up: `weft_opened` finds their receiver anew.
+MAP(last_joined, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, struct judged);
+
+static __always_inline int is_same(const struct judged* left, const struct judged* right) {
+  __u64 difference = 0;
+  for (int index = 0; index < 7; index++)
+    difference |= left->words[index] ^ right->words[index];
+  return !difference;
+}
+
+static __always_inline int is_for_us(const struct outer* outer) {
+  struct cprograms_overlay_address address = {outer->ip.daddr, outer->udp.dest, 0};
+  return !!bpf_map_lookup_elem(&addresses, &address);
+}
+
 /// Carries a packet that `OpenStage` would take and that is for a container.
 static __always_inline int open_outer(struct __sk_buff* buffer, const struct outer* outer,
                                       const struct cprograms_lease* terms, __u64 now) {
-  struct cprograms_source_key key = {outer->ip.saddr, outer->network, outer->udp.dest, 0};
-  struct cprograms_source* source = bpf_map_lookup_elem(&sources, &key);
   __u32 length = buffer->len - ETH_HLEN;
-  if (!source || outer->flags != bpf_htonl(0x08000000) || sum_of(outer) != 0xffff ||
+  struct judged* last = find(&last_joined, 0);
+  if (!last || outer->flags != bpf_htonl(0x08000000) || sum_of(outer) != 0xffff ||
       bpf_ntohs(outer->ip.tot_len) != length)
     return NOT_CARRIED;
-  struct segments frames;
+  struct segments frames = {};
   enum shape shape = measure(buffer, CPROGRAMS_OUTER_LENGTH, &frames);
+  int is_plain = shape == SHAPE_KNOWN && !frames.is_syn &&
+                 bpf_ntohs(outer->udp.len) == length - sizeof outer->ip;
+  int is_segment = is_plain && frames.protocol == IPPROTO_TCP && !buffer->gso_size;
+  struct judged this = {{now, (__u64)outer->ip.saddr << 32 | outer->ip.daddr,
+                         (__u64)outer->network << 32 | outer->udp.dest, frames.source,
+                         frames.destination, frames.sender, length << 1 | frames.is_ipv6}};
+  if (is_segment && is_same(&this, last))
+    return join(buffer, &frames, terms);
+  last->words[0] = 0;
+
+  struct cprograms_source_key key = {outer->ip.saddr, outer->network, outer->udp.dest, 0};
+  struct cprograms_source* source = bpf_map_lookup_elem(&sources, &key);
+  if (!source || !is_for_us(outer))
+    return NOT_CARRIED;
   if (shape == SHAPE_TRAIN)
     source->pause_end = now + ORDER_NANOSECONDS;
-  if (shape != SHAPE_KNOWN || now < source->pause_end || frames.is_syn ||
-      bpf_ntohs(outer->udp.len) != length - sizeof outer->ip ||
-      !is_at(frames.source, source->location) ||
-      !container_for(location_of(frames.destination), &frames))
+  if (!is_plain || now < source->pause_end || !is_at(frames.source, source->location))
     return NOT_CARRIED;
-  struct cprograms_counts* of_underlay = find(&counts, terms->underlay);
-  if (of_underlay)
-    of_underlay->gated += frames.count;
+  __u32 to = location_of(frames.destination), interface = container_for(to, &frames);
+  if (!interface)
+    return NOT_CARRIED;
   // Only the kernel's VXLAN opens a large segment, and nothing of its stream is to overtake it.
   if (buffer->gso_size)
     source->large_end = now + ORDER_NANOSECONDS;
-  if (frames.protocol == IPPROTO_TCP && now >= source->large_end)
-    return join(buffer, terms);
-  return bpf_redirect_peer(source->opener, 0);
+  if (is_segment && now >= source->large_end) {
+    *last = this;
+    return join(buffer, &frames, terms);
+  }
+  // A packet that is stripped here stays one of IPv4 to the kernel.
+  if (frames.protocol == IPPROTO_TCP || frames.is_ipv6) {
+    expect(&frames, terms->underlay);
+    return bpf_redirect_peer(source->opener, 0);
+  }
+  if (strip(buffer))
+    return miss(buffer, terms->underlay);
+  count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
+  return deliver(buffer, interface);
 }
 
 /// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
@@ -259,12 +316,10 @@ SEC("tc")
 int weft_outer(struct __sk_buff* buffer) {
   struct outer outer;
   if (buffer->protocol != bpf_htons(ETH_P_IP) || buffer->pkt_type != PACKET_HOST ||
-      buffer->vlan_present ||
-      bpf_skb_load_bytes(buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH) ||
+      buffer->vlan_present || load(buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH) ||
       (outer.ip.protocol != IPPROTO_UDP && outer.ip.protocol != IPPROTO_ESP) ||
       outer.ip.version != 4 || outer.ip.ihl != 5 || outer.ip.frag_off & bpf_htons(0x3fff))
     return TC_ACT_UNSPEC;
-  struct cprograms_overlay_address address = {outer.ip.daddr, outer.udp.dest, 0};
   __u64 now = bpf_ktime_get_coarse_ns();
   struct cprograms_lease* terms = valid_lease(now);
   struct cprograms_port* port = terms ? find(&ports, terms->underlay) : 0;
@@ -275,11 +330,11 @@ int weft_outer(struct __sk_buff* buffer) {
     return bpf_map_lookup_elem(&associations, &association) ? take_detour(buffer, terms->underlay)
                                                             : TC_ACT_UNSPEC;
   }
-  if (!bpf_map_lookup_elem(&addresses, &address))
-    return TC_ACT_UNSPEC;
   int verdict =
       terms->is_paused || !port->length_max ? NOT_CARRIED : open_outer(buffer, &outer, terms, now);
-  return verdict == NOT_CARRIED ? take_detour(buffer, terms->underlay) : verdict;
+  if (verdict != NOT_CARRIED)
+    return verdict;
+  return is_for_us(&outer) ? take_detour(buffer, terms->underlay) : TC_ACT_UNSPEC;
 }
 
 /// On the kernel's VXLAN devices and behind the joiner, which get only what `weft_outer` has
@@ -287,10 +342,13 @@ int weft_outer(struct __sk_buff* buffer) {
 SEC("tc")
 int weft_opened(struct __sk_buff* buffer) {
   struct cprograms_lease* terms = find(&lease, 0);
+  __u64* seen = find(&opened, 0);
   struct segments frames;
-  if (!terms)
+  if (!terms || !seen)
     return TC_ACT_SHOT;
-  if (measure(buffer, 0, &frames) != SHAPE_KNOWN)
+  enum shape shape = measure(buffer, 0, &frames);
+  *seen += shape == SHAPE_KNOWN ? frames.count : buffer->gso_segs ?: 1;
+  if (shape != SHAPE_KNOWN)
     return miss(buffer, terms->underlay);
   __u32 to = location_of(frames.destination), interface = container_for(to, &frames);
   if (!interface)

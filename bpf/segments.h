@@ -35,6 +35,16 @@ enum shape {
   SHAPE_TRAIN,
 };
 
+/// Copies bytes of a frame to an even address; 0 if it has them. Most need no call for that.
+static __always_inline int load(struct __sk_buff* buffer, __u32 start, __u16* target,
+                                __u32 length) {
+  const __u16* source = (void*)(long)buffer->data + start;
+  if ((void*)source + length > (void*)(long)buffer->data_end)
+    return bpf_skb_load_bytes(buffer, start, target, length);
+  __builtin_memcpy(target, source, length);
+  return 0;
+}
+
 static __always_inline __u64 station_at(const __u16* words) {
   return (__u64)bpf_ntohs(words[0]) << 32 | (__u64)bpf_ntohs(words[1]) << 16 | bpf_ntohs(words[2]);
 }
@@ -44,7 +54,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
                                           struct segments* found) {
   // Ethernet, and IP up to the source address of one version and half that of the other.
   __u16 words[15];
-  if (bpf_skb_load_bytes(buffer, start, words, sizeof words))
+  if (load(buffer, start, words, sizeof words))
     return SHAPE_OTHER;
   const __u8* ip = (const __u8*)&words[7];
   __u32 length = buffer->len - start, headers, stated, protocol;
@@ -71,11 +81,11 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
     return SHAPE_TRAIN;
   if (protocol == IPPROTO_TCP) {
     // The data offset and the flags (RFC 9293, section 3.1).
-    __u8 tcp[2];
-    if (bpf_skb_load_bytes(buffer, start + headers + 12, tcp, sizeof tcp))
+    __u16 tcp;
+    if (load(buffer, start + headers + 12, &tcp, sizeof tcp))
       return SHAPE_OTHER;
-    headers += (tcp[0] >> 4) * 4;
-    found->is_syn = tcp[1] & 2;
+    headers += (bpf_ntohs(tcp) >> 12) * 4;
+    found->is_syn = bpf_ntohs(tcp) & 2;
   } else if (size) {
     // What is large and not TCP may be a container's own tunnel, with headers that nobody tells.
     return SHAPE_OTHER;

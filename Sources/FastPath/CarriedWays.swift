@@ -86,7 +86,7 @@ struct CarriedWays {
     let before = passage
     // In this order, so that a frame that is under way is rather found than missed.
     passage.gated = programs.counts(of: port).reduce(0) { $0 + $1.gated }
-    passage.opened = programs.counts(of: port).reduce(0) { $0 + $1.received_frames + $1.missed }
+    passage.opened = programs.openedCount
     lostCount = max(lostCount, before.gated - min(before.gated, passage.opened))
     return passage.gated <= before.gated + 1 || passage.opened > before.opened
   }

@@ -59,11 +59,20 @@ final class TrafficPrograms: @unchecked Sendable {
 
   /// What was counted for a port by each processor; nothing if it cannot be read.
   func counts(of port: UInt32) -> [cprograms_counts] {
-    let map: KernelMap<UInt32, cprograms_counts> = map("counts")
+    values(of: map("counts"), at: port, zero: cprograms_counts())
+  }
+
+  /// Frames that have come out of gate and joiner.
+  var openedCount: UInt64 { values(of: map("opened"), at: 0, zero: UInt64(0)).reduce(0, +) }
+
+  /// Those of a map that has one for each processor, of a multiple of 8 bytes.
+  private func values<Value>(
+    of map: KernelMap<UInt32, Value>, at key: UInt32, zero: Value
+  ) -> [Value] {
     let count = Int(libbpf_num_possible_cpus())
     guard count > 0 else { return [] }
-    var (key, values) = (port, [cprograms_counts](repeating: cprograms_counts(), count: count))
-    return unsafe bpf_map_lookup_elem(map.descriptor, &key, &values) == 0 ? values : []
+    var values = [Value](repeating: zero, count: count)
+    return unsafe bpf_map_lookup_elem(map.descriptor, [key], &values) == 0 ? values : []
   }
 
   /// Has a program judge all that arrives at an interface, also after this process has ended;

@@ -152,6 +152,11 @@ extension RealHosts {
           try bed.a.namespace.run("iptables -A \(chain) -p udp --dport 4789 -j DROP")
         }
         try Self.waitUntilCarried(one, far, by: bed.a, bed.b)
+        // Pings of IPv4 need no gate.
+        for (container, address) in [(one, "fd00::1"), (far, "fd00::2")] {
+          try container.namespace.ip("address add \(address)/64 dev ethwe nodad")
+          container.address = address
+        }
         let filter = words("tc filter add dev weft-vx4789 ingress prio 1 bpf da bytecode")
         try bed.a.namespace.run(filter + ["1,6 0 0 2"])
         try one.pingEventually(far)
