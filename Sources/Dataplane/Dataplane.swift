@@ -20,3 +20,5 @@
 // talks to. SelfTest/ has a `ModeTrial` find the mode of a port's program with test frames before
 // the port is opened. Tracing/ is the way of a frame as a person can follow it: a `Tracer` in the
 // worker looks at a batch between the stages while a `TraceDesk` has an order for it.
+//
+// `Segments/` has the ports that take large segments, which come by the detour.

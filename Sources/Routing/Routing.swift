@@ -9,3 +9,5 @@
 // at once when asked to `commit()`. Nothing here looks at a clock or waits: the time is an
 // argument, and what does not fit is refused and counted, or stays pending until a later commit
 // finds room.
+//
+// `IsolationRules` say what ports may send and receive; a snapshot has them as `PortGuard`s.

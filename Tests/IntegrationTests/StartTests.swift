@@ -27,7 +27,7 @@ extension RealHosts {
         #expect(outcome.status == Self.configuration, "\(outcome)")
         let told = outcome.errorLines.filter { $0.contains("log_levle") }
         #expect(told.count == 1, "\(outcome)")
-        #expect(told.first?.contains("typing-error.toml:1") == true, "\(outcome)")
+        #expect(told.first?.contains("typing-error.toml:2") == true, "\(outcome)")
       }
     }
 

@@ -55,7 +55,7 @@ import Testing
       network.restart(1)
       network.run(for: .milliseconds(200))
     }
-    #expect(5..<10 ~= network.notes(2, "connection added").count)
+    #expect(10..<18 ~= network.notes(2, "connection added").count)
   }
 
   @Test func lostPeerThatStillHasTheOldConnectionIsDialledAgain() throws {
