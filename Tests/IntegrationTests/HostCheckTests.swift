@@ -20,7 +20,7 @@ extension RealHosts {
         #expect(outcome.errorLines.count == 1, "\(outcome)")
         #expect(
           outcome.errors.contains(
-            "weftd.toml:2: underlay.vxlan_port: UDP port 4789 is in use: something on this host "
+            "weftd.toml:3: underlay.vxlan_port: UDP port 4789 is in use: something on this host "
               + "receives at 0.0.0.0; accepted: a port that is free on eth0"), "\(outcome)")
         #expect(try bed.a.namespace.interfaces() == ["eth0", "vxlan0"])
         try bed.a.namespace.ip("link set vxlan0 down")
