@@ -66,7 +66,9 @@ extension RealHosts {
       }
       let faults = [
         "_ws.malformed", "_ws.short", "ip.checksum.status == \"Bad\"",
-        "udp.checksum.status == \"Bad\"", "tcp.checksum.status == \"Bad\"",
+        "udp.checksum.status == \"Bad\"",
+        // Linux finishes a sum of zero as 0xFFFF, which is the same to receivers (RFC 1624, 5).
+        "tcp.checksum.status == \"Bad\" && !tcp.checksum.ffff",
         "icmp.checksum.status == \"Bad\"", "ip.flags.mf == 1 || ip.frag_offset > 0",
       ]
       for fault in faults {
