@@ -23,6 +23,8 @@ struct CarriedWays {
   private var pauseSeconds: Int = 0
   /// At the last look: frames that were sent through the gate, and those that came out behind it.
   private var passage: (gated: UInt64, opened: UInt64) = (0, 0)
+  /// Frames that went into the gate since the last one came out.
+  private var silentCount: UInt64 = 0
   /// Frames that went into the gate and never came out.
   private(set) var lostCount: UInt64 = 0
 
@@ -80,7 +82,7 @@ struct CarriedWays {
     enter(ways)
   }
 
-  /// False if frames went into the gate since the last call, and none came out.
+  /// False if frames went into the gate, however slowly, and none came out; one may be under way.
   private mutating func isDelivering() -> Bool {
     let port = UInt32(PortIndex.underlay.number)
     let before = passage
@@ -88,7 +90,9 @@ struct CarriedWays {
     passage.gated = programs.counts(of: port).reduce(0) { $0 + $1.gated }
     passage.opened = programs.openedCount
     lostCount = max(lostCount, before.gated - min(before.gated, passage.opened))
-    return passage.gated <= before.gated + 1 || passage.opened > before.opened
+    silentCount += passage.gated - min(passage.gated, before.gated)
+    if passage.opened > before.opened || opener == nil { silentCount = 0 }
+    return silentCount <= 1
   }
 
   /// Has all that arrives go to the engine.

@@ -157,8 +157,6 @@ extension RealHosts {
           try container.namespace.ip("address add \(address)/64 dev ethwe nodad")
           container.address = address
         }
-        // The neighbours know each other first: one frame a second is too few to judge a way by.
-        try one.pingEventually(far)
         let filter = words("tc filter add dev weft-vx4789 ingress prio 1 bpf da bytecode")
         try bed.a.namespace.run(filter + ["1,6 0 0 2"])
         try one.pingEventually(far)
