@@ -78,10 +78,16 @@ let common: [SwiftSetting] =
 /// For what is compiled for longer than it runs.
 let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])]
 
+/// With `WEFT_HASTY=1` only what is `quick` is optimised, and a change is built in a third of the
+/// time; with 2 nothing is.
+let haste: Int = Context.environment["WEFT_HASTY"].flatMap { Int($0) } ?? 0
+
 /// For modules that tests keep busy for minutes unless they are optimised; their assertions stay.
 let quick: [SwiftSetting] =
   part == .threads
-  ? [] : [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+  ? []
+  : haste > 1
+    ? unoptimised : [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
 /// For the hot path.
 ///
@@ -91,8 +97,7 @@ let noAccessChecks: [SwiftSetting] = [
   .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
 ]
 
-/// With `WEFT_HASTY=1` only what is `quick` is optimised: a change is built in a third of the time.
-let usual: [SwiftSetting] = Context.environment["WEFT_HASTY"] == "1" ? unoptimised : []
+let usual: [SwiftSetting] = haste > 0 ? unoptimised : []
 
 /// Modules in the order of `docs/architecture.md`; a module imports only from layers below it, or
 /// from its own layer where the architecture allows it.
@@ -150,13 +155,7 @@ let libraries: [Package.Dependency] = [
   .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
 ]
 
-let programs: [Product] = [
-  .executable(name: "weftd", targets: ["weftd"]),
-  .executable(name: "weft", targets: ["weft"]),
-  .executable(name: "weft-cni", targets: ["weft-cni"]),
-  .executable(name: "weft-kube", targets: ["weft-kube"]),
-  .executable(name: "pktbench", targets: ["pktbench"]),
-]
+let programs: [String] = ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]
 
 // Intel's library for IPsec exists for this architecture alone; others get by with libsodium.
 #if arch(x86_64)
@@ -412,9 +411,16 @@ func needed(by wanted: [Target], of all: [Target]) -> [Target] {
 
 let modules = lowerLayers + upperLayers + testSupport + [fuzzTargets]
 
+let whole = modules + lowerTests + upperTests + benchmarks
+
+/// With `WEFT_ONLY=weftd,DNSTests` the package has only these targets and what they import.
+let chosen = whole.filter {
+  Context.environment["WEFT_ONLY"]?.split(separator: ",").contains($0.name[...]) ?? true
+}
+
 let targets =
   switch part {
-  case .whole: modules + lowerTests + upperTests + benchmarks
+  case .whole: needed(by: chosen, of: whole)
   case .fuzzing: needed(by: [fuzzer, configuration], of: modules)
   case .unsafe, .threads: needed(by: lowerTests.filter { $0.sources != [] }, of: modules)
   }
@@ -422,7 +428,9 @@ let targets =
 let package = Package(
   name: "weft",
   platforms: [.macOS(.v15)],
-  products: part == .whole ? programs : [],
+  products: programs.filter(targets.map(\.name).contains).map {
+    .executable(name: $0, targets: [$0])
+  },
   dependencies: part == .whole || part == .fuzzing ? libraries : [],
   targets: targets
 )
