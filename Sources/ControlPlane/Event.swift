@@ -92,6 +92,13 @@ enum Event {
   /// These ports are isolated, and no others.
   case isolation(IsolationRules)
 
+  // MARK: For the filter stage
+
+  /// These ports are filtered, and no others.
+  case filters([PortIndex: PortFilter])
+  /// These addresses stand for replicas, and no others.
+  case frontends([Frontend])
+
   // MARK: From endpoints and peers
 
   /// These are all the hosts that somebody wants to reach.
