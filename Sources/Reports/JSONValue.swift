@@ -3,7 +3,7 @@
 import FoundationEssentials
 
 /// Any JSON (RFC 8259), to change a part of somebody else's file and keep the rest.
-package enum JSONValue: Codable, Equatable, Sendable {
+package enum JSONValue: Codable, Hashable, Sendable {
   /// `null`, and what is not there.
   case null
   /// `true` or `false`.

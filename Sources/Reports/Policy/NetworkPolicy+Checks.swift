@@ -1,0 +1,227 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Inet
+
+/// What the API server would refuse is refused here, and so are keys that it would drop.
+extension NetworkPolicy {
+  /// Reads what somebody has written; the error names the field like `spec.ingress[0].from`.
+  ///
+  /// `apiVersion` and `kind` may be left out.
+  package init(checking value: JSONValue) throws(RequestError) {
+    try Field(value: value, path: "").checkPolicy()
+    guard let policy = try? JSONForm.decode(Self.self, from: JSONForm.compact(value)) else {
+      throw RequestError("this is no policy", accepted: "a NetworkPolicy of networking.k8s.io/v1")
+    }
+    self = policy
+  }
+
+  /// Refuses a decoded policy that has a value which means nothing.
+  package func check() throws(RequestError) {
+    _ = try Self(
+      checking: (try? JSONForm.decode(JSONValue.self, from: JSONForm.compact(self))) ?? .null)
+  }
+}
+
+/// A value and the way to it.
+private struct Field {
+  let value: JSONValue
+  let path: String
+
+  var isGiven: Bool { value != .null }
+  /// Itself if it is there.
+  var given: Field? { isGiven ? self : nil }
+
+  subscript(key: String) -> Field {
+    let step = String(key.cited.dropFirst().dropLast())
+    return Field(value: value[key], path: path.isEmpty ? step : "\(path).\(step)")
+  }
+
+  func error(_ problem: String, _ accepted: String) -> RequestError {
+    RequestError(
+      "\(path.isEmpty ? "the policy" : path) \(problem)", field: path.isEmpty ? nil : path,
+      accepted: accepted)
+  }
+
+  func unusable(_ accepted: String) -> RequestError {
+    let what =
+      switch value {
+      case .null: "missing or empty"
+      case .flag(let flag): "\(flag)"
+      case .integer(let number): "the number \(number)"
+      case .fraction(let number): "the number \(number)"
+      case .text(let text): text.cited
+      case .list(let items): items.isEmpty ? "empty" : "a list"
+      case .object(let members): members.isEmpty ? "empty" : "a mapping"
+      }
+    return error("is \(what)", accepted)
+  }
+
+  /// It is a mapping with no other keys than these.
+  func expect(keys: [String], ignoring ignored: [String] = []) throws(RequestError) {
+    let names = keys.joined(separator: ", ")
+    guard case .object(let members) = value else { throw unusable("a mapping with \(names)") }
+    if let unknown = Set(members.keys).subtracting(keys + ignored).min() {
+      throw self[unknown].error("is no known field", "only \(names)")
+    }
+  }
+
+  /// It is text that passes a test.
+  func expect(_ accepted: String, _ test: (String) -> Bool) throws(RequestError) {
+    guard let text = value.string, test(text) else { throw unusable(accepted) }
+  }
+
+  func expect(oneOf words: [String]) throws(RequestError) {
+    try expect(words.joined(separator: " or ")) { words.contains($0) }
+  }
+
+  /// None if it is not there.
+  func items() throws(RequestError) -> [Field] {
+    guard isGiven else { return [] }
+    guard case .list(let items) = value else { throw unusable("a list") }
+    return items.enumerated().map { Field(value: $1, path: "\(path)[\($0)]") }
+  }
+}
+
+extension Field {
+  private static let otherMetadata: [String] = [
+    "creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "finalizers",
+    "generateName", "generation", "managedFields", "ownerReferences", "resourceVersion",
+    "selfLink", "uid",
+  ]
+
+  fileprivate func checkPolicy() throws(RequestError) {
+    try self["kind"].given?.expect(oneOf: ["NetworkPolicy"])
+    try self["apiVersion"].given?.expect(oneOf: ["networking.k8s.io/v1"])
+    try expect(keys: ["apiVersion", "kind", "metadata", "spec"], ignoring: ["status"])
+    let (metadata, spec) = (self["metadata"], self["spec"])
+    try metadata.expect(
+      keys: ["name", "namespace", "labels", "annotations"], ignoring: Self.otherMetadata)
+    try metadata["name"].expect("up to 253 small letters, digits, dots and hyphens") {
+      $0.isName(upTo: 253, with: "-.")
+    }
+    try metadata["namespace"].given?.expect("up to 63 small letters, digits and hyphens") {
+      $0.isName(upTo: 63, with: "-")
+    }
+    try spec.expect(keys: ["podSelector", "policyTypes", "ingress", "egress"])
+    try spec["podSelector"].given?.checkSelector(with: ["matchNames", "matchSubnets"])
+    for type in try spec["policyTypes"].items() { try type.expect(oneOf: ["Ingress", "Egress"]) }
+    for (direction, end) in [("ingress", "from"), ("egress", "to")] {
+      for rule in try spec[direction].items() {
+        try rule.expect(keys: [end, "ports"])
+        for peer in try rule[end].items() { try peer.checkPeer() }
+        for port in try rule["ports"].items() { try port.checkPort() }
+      }
+    }
+  }
+
+  private func checkSelector(with extensions: [String]) throws(RequestError) {
+    try expect(keys: ["matchLabels", "matchExpressions"] + extensions)
+    if let labels = self["matchLabels"].given {
+      guard case .object(let members) = labels.value else {
+        throw labels.unusable("a mapping like {app: db}")
+      }
+      for key in members.keys.sorted() {
+        try Field(value: .text(key), path: labels[key].path).checkLabel()
+        try labels[key].checkLabelValue()
+      }
+    }
+    for expression in try self["matchExpressions"].items() {
+      try expression.expect(keys: ["key", "operator", "values"])
+      try expression["key"].checkLabel()
+      try expression["operator"].expect(oneOf: ["In", "NotIn", "Exists", "DoesNotExist"])
+      let values = try expression["values"].items()
+      guard ["In", "NotIn"].contains(expression["operator"].value.string) != values.isEmpty else {
+        throw expression["values"].unusable("values for In and NotIn, and none for the others")
+      }
+      for one in values { try one.checkLabelValue() }
+    }
+    // Nobody could tell whether that is all or none.
+    for key in extensions where self[key].value.elements.isEmpty {
+      guard case .object(let members) = value, members[key] != nil else { continue }
+      throw self[key].unusable("a list of one or more")
+    }
+    for name in try self["matchNames"].items() {
+      try name.expect("a name like db, or its beginning like db-*") {
+        ($0.hasSuffix("*") ? $0.dropLast() + "a" : $0[...]).lowercased()
+          .isName(upTo: 253, with: "-._")
+      }
+    }
+    for subnet in try self["matchSubnets"].items() {
+      try subnet.expect("a subnet like 10.32.1.0/24") { IPv4Prefix($0) != nil }
+    }
+  }
+
+  private func checkLabel() throws(RequestError) {
+    try expect("a label like app or example.com/tier") { key in
+      key.lowercased().isName(upTo: 317, with: "-._/")
+    }
+  }
+
+  private func checkLabelValue() throws(RequestError) {
+    try expect("up to 63 letters, digits and - . _, in quotes if it is a number, true or false") {
+      $0.isEmpty || $0.lowercased().isName(upTo: 63, with: "-._")
+    }
+  }
+
+  private func checkPeer() throws(RequestError) {
+    try expect(keys: ["podSelector", "namespaceSelector", "ipBlock"])
+    let (pods, namespaces) = (self["podSelector"], self["namespaceSelector"])
+    let block = self["ipBlock"]
+    guard block.isGiven != (pods.isGiven || namespaces.isGiven) else {
+      throw error(
+        block.isGiven ? "has an ipBlock and a selector" : "chooses nobody",
+        "either an ipBlock or selectors, of which {} chooses all")
+    }
+    if let subnets = pods["matchSubnets"].given {
+      throw subnets.error("is only for spec.podSelector", "an ipBlock for peers")
+    }
+    try pods.given?.checkSelector(with: ["matchNames"])
+    try namespaces.given?.checkSelector(with: [])
+    guard block.isGiven else { return }
+    try block.expect(keys: ["cidr", "except"])
+    try block["cidr"].expect("a subnet like 10.32.1.0/24, or 10.32.1.5/32 for one address") {
+      IPv4Prefix($0) != nil || $0.resemblesIPv6Subnet
+    }
+    let whole = IPv4Prefix(block["cidr"].value.string ?? "")
+    for hole in try block["except"].items() {
+      try hole.expect("a smaller subnet inside of cidr") { text in
+        guard let whole else { return text.resemblesIPv6Subnet }
+        return IPv4Prefix(text).map { whole.contains($0.address) && $0.length > whole.length }
+          ?? false
+      }
+    }
+  }
+
+  private func checkPort() throws(RequestError) {
+    try expect(keys: ["protocol", "port", "endPort"])
+    try self["protocol"].given?.expect(oneOf: PortTransport.allCases.map(\.rawValue))
+    let (port, end) = (self["port"], self["endPort"])
+    if case .integer(let first) = port.value, 1...65535 ~= first {
+      if case .integer(let last) = end.value, first...65535 ~= last { return }
+      if end.isGiven { throw end.unusable("a number from \(first) to 65535") }
+      return
+    }
+    let accepted = "a number from 1 to 65535 without quotes, or a name; a range ends at endPort"
+    try port.given?.expect(accepted) {
+      $0.isName(upTo: 15, with: "-") && $0.contains(where: \.isLetter)
+    }
+    if end.isGiven { throw end.error("has no beginning", "a number as port") }
+  }
+}
+
+extension String {
+  /// Whether it is small letters and digits, with some signs between them.
+  fileprivate func isName(upTo length: Int, with signs: String) -> Bool {
+    let isPlain = { (byte: UInt8) in 48...57 ~= byte || 97...122 ~= byte }
+    return utf8.count <= length && isPlain(utf8.first ?? 0) && isPlain(utf8.last ?? 0)
+      && utf8.allSatisfy { isPlain($0) || signs.utf8.contains($0) }
+  }
+
+  /// Policies for both families have such blocks; they admit nobody here.
+  fileprivate var resemblesIPv6Subnet: Bool {
+    let parts = split(separator: "/")
+    return parts.count == 2 && UInt8(parts[1]) ?? .max <= 128 && parts[0].count { $0 == ":" } > 1
+      && parts[0].allSatisfy { $0.isHexDigit || $0 == ":" }
+  }
+}

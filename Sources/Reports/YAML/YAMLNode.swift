@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A value of a YAML file, and where it stands.
+struct YAMLNode {
+  enum Content {
+    case scalar(JSONValue)
+    case list([YAMLNode])
+    case mapping([String: YAMLNode])
+  }
+
+  /// From 1; for a member of a mapping that of its key.
+  var line: Int
+  var content: Content
+
+  /// The same without lines.
+  var value: JSONValue {
+    switch content {
+    case .scalar(let value): value
+    case .list(let items): .list(items.map(\.value))
+    case .mapping(let members): .object(members.mapValues(\.value))
+    }
+  }
+
+  /// A member by its key, or an item by its index.
+  subscript(key: String) -> YAMLNode? {
+    switch content {
+    case .scalar: nil
+    case .list(let items): Int(key).flatMap { items.indices.contains($0) ? items[$0] : nil }
+    case .mapping(let members): members[key]
+    }
+  }
+
+  /// The line of a field like `spec.ingress[0]`, or of as much of it as there is.
+  func line(of field: String) -> Int {
+    var node = self
+    for step in field.split(whereSeparator: { ".[]".contains($0) }) {
+      guard let next = node[String(step)] else { break }
+      node = next
+    }
+    return node.line
+  }
+}
+
+/// A mistake in a file, and what to give instead.
+struct YAMLError: Error {
+  let line: Int
+  let message: String
+  let accepted: String
+
+  init(_ line: Int, _ message: String, _ accepted: String) {
+    self.line = line
+    self.message = message
+    self.accepted = accepted
+  }
+}
+
+extension String {
+  /// Somebody's word for a message: short, in quotes, and with all that is not ASCII spelt out.
+  var cited: String {
+    "'\(unicodeScalars.prefix(64).map { $0.escaped(asASCII: true) }.joined())'"
+  }
+}
