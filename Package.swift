@@ -221,6 +221,7 @@ let upperLayers: [Target] = [
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("Reports", ["Inet"]),
+  module("Policy", ["Inet", "Reports", "Routing"]),
   module("Store", ["CSQLite", "Inet"], settings: quick),
   module("ControlPlane", partsOfControlPlane),
 
@@ -336,6 +337,9 @@ let upperTests: [Target] = [
       "Mesh", "Reports", "Routing", "Store", "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
+  tests(
+    "PolicyTests",
+    ["Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Policy", "Reports", "Routing"]),
   tests("KubeTests", ["Inet", "Reports", "weft-kube"]),
   tests("ControlClientTests", ["ControlClient", "Reports"]),
   tests(

@@ -30,7 +30,7 @@ enum LayerRules {
       (3, .data, ["Dataplane"]),
       (
         4, .control,
-        ["ControlPlane", "Reports", "Transport", "HostNetwork", "NameServer", "Store"]
+        ["ControlPlane", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy"]
       ),
       (5, .control, ["ControlAPI", "ControlClient", "DockerPlugin", "FastPath"]),
       (5, .shared, ["Node"]),

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Reports
+
+/// Addresses as ranges in ascending order, of which no two touch.
+typealias AddressRanges = [ClosedRange<IPv4Address>]
+
+extension [ClosedRange<IPv4Address>] {
+  /// The union of any ranges.
+  static func merged(_ ranges: Self) -> Self {
+    var result: Self = []
+    for range in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) {
+      if let last = result.last, Int(range.lowerBound.bits) <= Int(last.upperBound.bits) + 1 {
+        result[result.count - 1] = last.lowerBound...Swift.max(last.upperBound, range.upperBound)
+      } else {
+        result.append(range)
+      }
+    }
+    return result
+  }
+
+  /// A subnet without its holes; nothing if one of them is not understood.
+  init(block: NetworkPolicy.Block) {
+    self = []
+    let holes = (block.except ?? []).compactMap { IPv4Prefix($0) }
+    guard let whole = IPv4Prefix(block.cidr), holes.count == block.except?.count ?? 0 else {
+      return
+    }
+    var next = whole.network
+    for hole in Self.merged(holes.map { $0.network...$0.broadcast })
+    where hole.overlaps(next...whole.broadcast) {
+      if next < hole.lowerBound { append(next...IPv4Address(bits: hole.lowerBound.bits - 1)) }
+      guard hole.upperBound < whole.broadcast else { return }
+      next = IPv4Address(bits: hole.upperBound.bits + 1)
+    }
+    append(next...whole.broadcast)
+  }
+
+  /// Whether an address is one of them, by bisection.
+  func covers(_ address: IPv4Address) -> Bool {
+    var (low, high) = (0, count)
+    while low < high {
+      let middle = (low + high) / 2
+      if self[middle].upperBound < address { low = middle + 1 } else { high = middle }
+    }
+    return low < count && self[low].contains(address)
+  }
+}

@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// What network policies mean for each port, as pure values.
+//
+// `PolicyCompiler` makes the `PortFilter` of a workload, and explains a connection by the same
+// filters. `Census` finds the workloads that a selector chooses. `AddressRanges` keeps their
+// addresses short.
