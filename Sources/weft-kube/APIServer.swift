@@ -14,15 +14,20 @@ struct APIServer {
     var seconds: Int = 30
   }
 
+  private struct Page<Object: Decodable>: Decodable {
+    struct Metadata: Decodable {
+      let resourceVersion: String
+      let `continue`: String?
+    }
+    let metadata: Metadata
+    let items: [Object]?
+  }
+
   /// Bytes of one page or one event at most; a node has some ten thousand.
   static let answerLengthMax: Int = 16 << 20
-  /// Nodes that are kept at most; Kubernetes is made for 5,000.
-  static let nodeCountMax: Int = 20_000
-  /// What is said beyond these.
+  /// What is said beyond that.
   static let tooLong: KubeError = KubeError(
-    "the API server sends more than \(answerLengthMax) bytes at once, or more than"
-      + " \(nodeCountMax) nodes: look at `kubectl get nodes -o json`")
-  private static let pageLength: Int = 50
+    "the API server sends more than \(answerLengthMax) bytes at once: look for a huge object")
 
   /// Begins a request.
   let open: (Request) throws(KubeError) -> any Transfer
@@ -37,37 +42,34 @@ struct APIServer {
     return Cluster(identity: try Self.decode(Namespace.self, body).metadata.uid)
   }
 
-  /// All nodes as they are now, or the one of a name, and where a watch goes on from them.
-  func nodes(
-    named name: String? = nil
-  ) throws(KubeError) -> (nodes: [String: ClusterNode], version: String) {
-    struct Page: Decodable {
-      struct Metadata: Decodable {
-        let resourceVersion: String
-        let `continue`: String?
-      }
-      let metadata: Metadata
-      let items: [ClusterNode]
-    }
-    var path = "/api/v1/nodes?limit=\(Self.pageLength)"
+  /// All nodes as they are now, or the one of a name.
+  func nodes(named name: String? = nil) throws(KubeError) -> [String: ClusterNode] {
+    try list(ClusterNode.self, at: ClusterNode.paths[0], named: name).objects
+  }
+
+  /// The objects of a kind as they are now, by their keys, and where a watch goes on from them.
+  func list<Object: Watched>(
+    _ kind: Object.Type, at collection: String, named name: String? = nil
+  ) throws(KubeError) -> (objects: [String: Object], version: String) {
+    var path = "\(collection)?limit=\(Object.pageLength)"
     if let name { path += "&fieldSelector=\(FormParameters.encoded("metadata.name=\(name)"))" }
-    var (nodes, place): ([String: ClusterNode], String) = ([:], "")
-    for _ in 0..<Self.nodeCountMax / Self.pageLength where nodes.count <= Self.nodeCountMax {
-      let page = try Self.decode(Page.self, send(Request(path: path + place)))
-      for node in page.items { nodes[node.name] = node }
+    var (objects, place): ([String: Object], String) = ([:], "")
+    for _ in 0..<Object.countMax / Object.pageLength where objects.count <= Object.countMax {
+      let page = try Self.decode(Page<Object>.self, send(Request(path: path + place)))
+      for object in page.items ?? [] { objects[object.key] = object }
       guard let next = page.metadata.continue, !next.isEmpty else {
-        return (nodes, page.metadata.resourceVersion)
+        return (objects, page.metadata.resourceVersion)
       }
       place = "&continue=\(FormParameters.encoded(next))"
     }
-    throw Self.tooLong
+    throw Object.tooMany
   }
 
-  /// Asks for all changes of nodes after a version, for some minutes.
-  func watch(after version: String) throws(KubeError) -> any Transfer {
+  /// Asks for all changes of a collection after a version, for some minutes.
+  func watch(_ collection: String, after version: String) throws(KubeError) -> any Transfer {
     let seconds = Int.random(in: 300...600)
     let path =
-      "/api/v1/nodes?watch=true&allowWatchBookmarks=true&timeoutSeconds=\(seconds)"
+      "\(collection)?watch=true&allowWatchBookmarks=true&timeoutSeconds=\(seconds)"
       + "&resourceVersion=\(FormParameters.encoded(version))"
     return try open(Request(path: path, seconds: seconds + 30))
   }
@@ -94,7 +96,7 @@ struct APIServer {
 
   private func send(_ request: Request) throws(KubeError) -> Data {
     let transfer = try open(request)
-    return try transfer.body(from: transfer.next())
+    return try transfer.body(from: transfer.next(waiting: true))
   }
 }
 

@@ -13,7 +13,14 @@ struct ClusterNode: Equatable {
   var hasNetwork: Bool = false
 }
 
-extension ClusterNode: Decodable {
+extension ClusterNode: Watched {
+  static let paths: [String] = ["/api/v1/nodes"]
+  /// Kubernetes is made for 5,000.
+  static let countMax: Int = 20_000
+  static let pageLength: Int = 50
+
+  var key: String { name }
+
   private struct Object: Decodable {
     struct Metadata: Decodable {
       let name: String

@@ -10,7 +10,7 @@ enum Command {
     usage: weft-kube prepare | follow | ready | --version | --help
 
       prepare   writes the file of weftd, and installs weft-cni on the host
-      follow    tells weftd of nodes that come and go, until it is stopped
+      follow    tells weftd of nodes, pods, policies and services, until it is stopped
       ready     ends with 0 if weftd gives out addresses
 
     It runs in the pods of configs/kubernetes/weft.yaml. Its settings are in the environment;
@@ -42,8 +42,10 @@ enum Command {
   private static func prepare(_ settings: Settings) throws(KubeError) {
     let (server, name) = (try APIServer(settings), try settings.nodeName())
     var file = try DaemonFile(settings)
+    // A wrong setting stops the pod here, where its message is looked for.
+    _ = try settings.replacesProxy()
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
-    let nodes = persisting { () throws(KubeError) in try server.nodes().nodes }
+    let nodes = persisting { () throws(KubeError) in try server.nodes() }
     guard let own = nodes[name] else {
       throw KubeError("there is no node '\(name)': set WEFT_NODE_NAME from spec.nodeName")
     }
@@ -59,12 +61,18 @@ enum Command {
 
   private static func follow(_ settings: Settings) throws(KubeError) {
     let (server, options) = (try APIServer(settings), try Follower.Options(settings))
+    var mirror = try ClusterMirror(server, settings)
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
-    var watch = NodeWatch(server)
-    var follower = Follower(options, cluster, server, ControlClient(socketPath: settings.socket))
+    var watch = Watch<ClusterNode>(server)
+    let client = ControlClient(socketPath: settings.socket)
+    var (follower, courier) = (Follower(options, cluster, server, client), Courier { .now })
     while true {
-      watch.advance(at: .now)
-      if let nodes = watch.nodes { follower.attend(to: nodes, at: .now) }
+      let progress = [watch.advance(at: .now), mirror.advance(at: .now)]
+      courier.attend(to: mirror, daemon: Host.identity(ofFile: settings.socket)) {
+        try client.set($0)
+      }
+      if let nodes = watch.objects { follower.attend(to: nodes, at: .now) }
+      if !progress.contains(true) { Host.sleep(.milliseconds(50)) }
     }
   }
 

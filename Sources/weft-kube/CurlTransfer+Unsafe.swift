@@ -28,8 +28,8 @@ import FoundationEssentials
 
   deinit { unsafe ccurl_close(handle) }
 
-  func next() throws(KubeError) -> AnswerPiece {
-    let progress = unsafe ccurl_advance(handle, 1000)
+  func next(waiting: Bool) throws(KubeError) -> AnswerPiece {
+    let progress = unsafe ccurl_advance(handle, waiting ? 1000 : 0)
     if let failure = unsafe progress.failure {
       let reason = unsafe String(cString: failure)
       throw KubeError(

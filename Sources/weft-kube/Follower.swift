@@ -90,7 +90,7 @@ struct Follower {
     for peer in departures.due(nodes: nodes.keys, shares: shares, at: now) {
       departures.postpone(peer, at: now)
       // A watch may be behind, and a list is not.
-      let present = try server.nodes(named: Cluster.nodeName(of: peer)).nodes.keys
+      let present = try server.nodes(named: Cluster.nodeName(of: peer)).keys
       guard !present.map(cluster.peer).contains(peer) else { continue }
       // weftd refuses if it reaches the peer at this moment.
       let count = try client.takeOver(peer.name.description).count

@@ -25,6 +25,13 @@ enum Host {
   /// Does nothing for a while.
   static func sleep(_ time: Duration) { usleep(UInt32(clamping: Int(time / .microseconds(1)))) }
 
+  /// What differs once a file is made anew; nil if there is none.
+  static func identity(ofFile path: String) -> [Int]? {
+    var facts = stat()
+    guard unsafe stat(path, &facts) == 0 else { return nil }
+    return [Int(truncatingIfNeeded: facts.st_ino), facts.st_ctim.tv_sec, facts.st_ctim.tv_nsec]
+  }
+
   /// All of a file.
   static func read(_ path: String) throws(KubeError) -> Data {
     guard unsafe access(path, R_OK) == 0, let data = try? Data(contentsOf: URL(filePath: path))

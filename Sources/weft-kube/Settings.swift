@@ -47,6 +47,18 @@ struct Settings {
     return host.contains(":") ? "https://[\(host)]:\(port)" : "https://\(host):\(port)"
   }
 
+  /// Whether the cluster runs without kube-proxy.
+  func replacesProxy() throws(KubeError) -> Bool {
+    guard try word("WEFT_REPLACE_KUBE_PROXY", of: ["true", "false"]) == "true" else { return false }
+    // The kubelet sets both to the cluster IP, which leads nowhere until weftd is told of it.
+    guard self["KUBERNETES_SERVICE_HOST"] != self["KUBERNETES_PORT_443_TCP_ADDR"] ?? "" else {
+      throw KubeError(
+        "without kube-proxy the Service kubernetes cannot be asked: set KUBERNETES_SERVICE_HOST"
+          + " and KUBERNETES_SERVICE_PORT in the ConfigMap weft to the API server's own address")
+    }
+    return true
+  }
+
   /// Hosts outside of the cluster that are dialled, too.
   func otherPeers() throws(KubeError) -> [String] {
     try list("WEFT_PEERS", of: "hosts like 192.0.2.1") { PeerTarget($0) == nil ? nil : $0 }

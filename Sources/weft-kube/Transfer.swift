@@ -12,8 +12,8 @@ struct AnswerPiece {
 
 /// A request that is under way.
 protocol Transfer: AnyObject {
-  /// Waits for more of the answer, a second at most.
-  func next() throws(KubeError) -> AnswerPiece
+  /// More of the answer; if it is to wait for that, then a second at most.
+  func next(waiting: Bool) throws(KubeError) -> AnswerPiece
 }
 
 /// What the API server says instead of an answer.
@@ -27,7 +27,7 @@ extension Transfer {
   func body(from first: AnswerPiece) throws(KubeError) -> Data {
     var (piece, body) = (first, Data(first.bytes))
     while !piece.isLast {
-      piece = try next()
+      piece = try next(waiting: true)
       body.append(contentsOf: piece.bytes)
       guard body.count <= APIServer.answerLengthMax else { throw APIServer.tooLong }
     }

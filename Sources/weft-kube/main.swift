@@ -3,10 +3,11 @@
 // Ties the weftd of a node to its cluster of Kubernetes, so that weftd itself needs no TLS.
 //
 // `Command` is what it can be asked, `Settings` what the pod's environment says. `APIServer` makes
-// requests, each a `Transfer`, and `NodeWatch` keeps the list of `ClusterNode`s current by them.
+// requests, each a `Transfer`, and a `Watch` keeps the list of `ClusterNode`s current by them.
 // `Cluster` says which peer of the mesh a node is. Before weftd starts, `DaemonFile` is written and
 // `Installation` puts the plugin on the host. Then `Follower` tells weftd whom to dial, and whose
-// addresses to take over, which `Departures` decides. There is one thread, and calls block.
+// addresses to take over, which `Departures` decides. `ClusterMirror` watches what policies and
+// services are made of, and `Courier` brings it to weftd. There is one thread, and calls block.
 
 import Glibc
 

@@ -13,7 +13,7 @@ private final class Script {
 
     init(_ status: Int, _ text: String) { (self.status, rest) = (status, Array(text.utf8)[...]) }
 
-    func next() -> AnswerPiece {
+    func next(waiting: Bool) -> AnswerPiece {
       let bytes = Array(rest.prefix(rest.count > 10_000 ? 1 << 20 : 7))
       rest = rest.dropFirst(bytes.count)
       return AnswerPiece(status: status, bytes: bytes, isLast: rest.isEmpty)
@@ -25,7 +25,7 @@ private final class Script {
 
   /// Has a watch run until it asks once more than there are answers.
   init(_ answers: [(Int, String)]) {
-    var watch = NodeWatch(
+    var watch = Watch<ClusterNode>(
       APIServer { request in
         let answer = answers.dropFirst(self.paths.count).first ?? (500, "")
         self.paths.append(request.path)
@@ -36,7 +36,7 @@ private final class Script {
       now += Backoff.pauseMax
       watch.advance(at: now)
     }
-    nodes = watch.nodes
+    nodes = watch.objects
   }
 }
 

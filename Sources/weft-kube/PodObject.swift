@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Reports
+
+/// What is kept of any object's metadata.
+struct ObjectMetadata: Decodable, Equatable {
+  let name: String
+  let namespace: String?
+  let labels: [String: String]?
+  let creationTimestamp: String?
+  let deletionTimestamp: String?
+
+  var fullName: String { "\(namespace ?? "")/\(name)" }
+}
+
+/// What is kept of a namespace.
+struct NamespaceObject: Watched {
+  static let paths: [String] = ["/api/v1/namespaces"]
+
+  let metadata: ObjectMetadata
+
+  var key: String { metadata.name }
+}
+
+extension NetworkPolicy: Watched {
+  static let paths: [String] = ["/apis/networking.k8s.io/v1/networkpolicies"]
+
+  var key: String { fullName }
+}
+
+/// What is kept of a pod.
+struct PodObject: Watched {
+  struct Port: Decodable, Equatable {
+    let name: String?
+    let `protocol`: String?
+    let containerPort: UInt16
+  }
+
+  struct Container: Decodable, Equatable {
+    let ports: [Port]?
+    let restartPolicy: String?
+  }
+
+  struct Spec: Decodable, Equatable {
+    let nodeName: String?
+    let hostNetwork: Bool?
+    let containers: [Container]?
+    let initContainers: [Container]?
+  }
+
+  struct Status: Decodable, Equatable {
+    struct Address: Decodable, Equatable { let ip: String? }
+
+    let phase: String?
+    let podIPs: [Address]?
+  }
+
+  static let paths: [String] = ["/api/v1/pods"]
+
+  let metadata: ObjectMetadata
+  let spec: Spec
+  let status: Status?
+
+  var key: String { metadata.fullName }
+
+  /// Of two that show one address the greater has it: the other's status is behind.
+  var claim: (Int, String, String) {
+    (metadata.deletionTimestamp == nil ? 1 : 0, metadata.creationTimestamp ?? "", metadata.name)
+  }
+
+  /// Nil if it is not on the overlay; one that has ended still shows an address that is free.
+  var workload: Workload? {
+    guard spec.hostNetwork != true, !["Succeeded", "Failed"].contains(status?.phase) else {
+      return nil
+    }
+    let sidecars = (spec.initContainers ?? []).filter { $0.restartPolicy == "Always" }
+    let ports = ((spec.containers ?? []) + sidecars).flatMap { $0.ports ?? [] }
+    return Workload(
+      names: [metadata.name], namespace: metadata.namespace ?? "", labels: metadata.labels ?? [:],
+      addresses: (status?.podIPs ?? []).compactMap { IPv4Address($0.ip ?? "") },
+      ports: ports.compactMap { port in
+        guard let name = port.name, let transport = PortTransport(rawValue: port.protocol ?? "TCP")
+        else { return nil }
+        return Workload.Port(name: name, transport: transport, port: port.containerPort)
+      })
+  }
+}
