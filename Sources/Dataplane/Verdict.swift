@@ -74,6 +74,14 @@ public struct Verdict: BitwiseCopyable, Sendable, Equatable {
     Verdict(bits: dropBit | UInt32(reason.rawValue))
   }
 
+  /// Nowhere, by the rule with a number.
+  static func refuse(by rule: UInt16) -> Verdict {
+    Verdict(bits: drop(.policyRefused).bits | UInt32(rule) << 8)
+  }
+
+  /// The number of the rule that refused it; 0 if none did.
+  var rule: UInt16 { isAlive ? 0 : UInt16(truncatingIfNeeded: bits >> 8) }
+
   /// Where to, if it goes to one station.
   @inline(__always)
   public var location: Location? {

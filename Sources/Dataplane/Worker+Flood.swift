@@ -91,6 +91,7 @@ extension Worker {
     _ frame: Frame, to receiver: Location, row: Int, snapshot: ForwardingSnapshot
   ) {
     guard receiver.isEndpoint else {
+      if snapshot.hasFilter, !filterFlooded(frame, to: receiver.port, snapshot: snapshot) { return }
       return send(frame, to: receiver.port, row: row, snapshot: snapshot)
     }
     var outer = frame

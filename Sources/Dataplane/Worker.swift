@@ -46,6 +46,8 @@ public struct Worker: ~Copyable {
   var unfinishedPatience: UInt32 = 0
   /// Whether a breath found nothing since a checksum was looked at.
   var isRested = true
+  /// The batch as the filter stage sees it (Filter/).
+  var filterRows: [64 of FilterRow] = .init(repeating: FilterRow())
 
   // Cold: touched once a breath or less, or only while a trace is under way.
   var commands: ConsumerRing<WorkerCommand>
@@ -163,8 +165,10 @@ public struct Worker: ~Copyable {
       IsolateStage.admit(&batch, memory: memory, snapshot: snapshot)
     }
     LearnStage.process(&batch, snapshot: snapshot, reader: reader, hints: &hints)
+    if snapshot.hasFilter, !isFromUnderlay { filterEgress(snapshot: snapshot) }
     LookUpStage.process(&batch, snapshot: snapshot)
     if snapshot.hasGuards { IsolateStage.confine(&batch, memory: memory, snapshot: snapshot) }
+    if snapshot.hasFilter { filterIngress(snapshot: snapshot) }
     if isFromUnderlay { mendArrivals() }
     EncapsulateStage.process(&batch, memory: &memory, snapshot: snapshot)
     if batch.relayCount > 0 {

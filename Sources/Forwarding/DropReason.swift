@@ -78,6 +78,12 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case etherTypeRefused
   /// It goes to an isolated container that shares no subnet with its sender.
   case otherSubnet
+  /// A rule of its sender's or its receiver's port refuses its connection.
+  case policyRefused
+  /// It opens a connection for which the table has no room.
+  case connectionTableFull
+  /// It goes to a service's address, and no replica is behind that port.
+  case noReplica
 
   /// What happened, for a person.
   public var sentence: String {
@@ -118,6 +124,9 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .addressSpoofed: "an isolated container sent it for an IP address that it was not given"
     case .etherTypeRefused: "an isolated container sent a protocol that [isolation] does not pass"
     case .otherSubnet: "it goes to an isolated container that shares no subnet with its sender"
+    case .policyRefused: "a policy refuses its connection"
+    case .connectionTableFull: "it opens a connection, and the table of connections is full"
+    case .noReplica: "it goes to a service's address, and no replica is behind that port"
     }
   }
 

@@ -13,6 +13,9 @@
 // (`EndpointIndex`, an `EndpointRecord` in the snapshot), which is a configured one or a peer of
 // the mesh; a `PeerEntry` leads from a peer's short number to its endpoint.
 //
+// `FilterTables` are the snapshot's rules and frontends. What they admit is a `Connection` in the
+// `ConnectionTable`, the one thing that workers write together.
+//
 // The engine that owns the workers is asked in the same words: a `PortRequest` or a
 // `SocketPortRequest` opens a port, `PortMode.swift` says how frames come to it, a `PortStatus`, a
 // `WorkerStatus` and a `MemoryBudget` tell how things are, and an `EngineFailure` why not.

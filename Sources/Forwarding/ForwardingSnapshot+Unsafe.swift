@@ -42,6 +42,8 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
   public var patterns: PagedArrayHeader
   /// What holds for all isolated ports.
   public var guardTerms: GuardTerms
+  /// Filters and frontends; all zero without any.
+  public var filter: FilterTables
 
   /// Where the fields lie, in bytes; a test holds it against the compiler's layout.
   ///
@@ -147,6 +149,16 @@ public struct ForwardingSnapshot: BitwiseCopyable {
   /// What holds for all isolated ports.
   @inlinable
   public var guardTerms: GuardTerms { unsafe root.pointee.guardTerms }
+
+  // MARK: Filters and frontends
+
+  /// Whether there is a filter or a frontend.
+  @inlinable
+  public var hasFilter: Bool { unsafe root.pointee.filter.words.count > 0 }
+
+  /// To be read only if `hasFilter`.
+  @inlinable
+  public var filter: FilterTables { unsafe root.pointee.filter }
 
   // MARK: Mesh
 

@@ -19,6 +19,10 @@ public final class SnapshotMemory: @unchecked Sendable {
   private let marks: MappedMemory
   /// Entries that can be marked as seen.
   public let entryCountMax: Int
+  /// What roots point to outside of `pages`, with the first generation that does so no more.
+  ///
+  /// The writer's alone; it is here because workers may outlive that.
+  var annexes: [(memory: WordMemory, end: UInt64)] = []
 
   /// Workers that can read the snapshots in one memory.
   public static var workerCountMax: Int { 63 }

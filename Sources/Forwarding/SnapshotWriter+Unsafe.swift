@@ -35,11 +35,12 @@ public struct SnapshotWriter: ~Copyable {
     var otherPorts: UInt64 = 0
   }
 
-  /// What is written of isolated ports, apart as well.
+  /// What is written of isolated and filtered ports, apart as well.
   private final class Isolation {
     var guards: PagedArrayWriter<PortGuard> = PagedArrayWriter()
     var patterns: PagedArrayWriter<BitPattern> = PagedArrayWriter()
     var terms: GuardTerms = GuardTerms()
+    var filter: FilterTables?
   }
 
   /// Makes an empty snapshot in `memory` and publishes it as generation 1.
@@ -123,6 +124,16 @@ public struct SnapshotWriter: ~Copyable {
     return arePatternsDone && areGuardsDone
   }
 
+  /// Replaces filters and frontends: the words of `FilterTables`, and of a `ConnectionTable`.
+  public mutating func setFilter(_ new: (image: WordMemory, connections: WordMemory)?) {
+    let pending = arena.pending
+    memory.annexes = memory.annexes.map { ($0.memory, min($0.end, pending)) }
+    isolation.filter = new.map {
+      FilterTables(words: $0.image.words, connections: ConnectionTable($0.connections.words))
+    }
+    if let new { memory.annexes += [(new.image, .max), (new.connections, .max)] }
+  }
+
   // MARK: Mesh
 
   /// Numbers that the lists of `setPeers(_:relays:)` may have in all.
@@ -189,7 +200,9 @@ public struct SnapshotWriter: ~Copyable {
 
   /// Takes back the pages that no worker can see any more.
   public mutating func reclaim() {
-    arena.reclaim(observed: memory.oldestReached() ?? generation)
+    let oldest = oldestRead
+    arena.reclaim(observed: oldest)
+    if !memory.annexes.isEmpty { memory.annexes.removeAll { $0.end <= oldest } }
   }
 
   private static func replace<Element: BitwiseCopyable & Equatable>(
@@ -225,6 +238,7 @@ public struct SnapshotWriter: ~Copyable {
       unsafe root.pointee.patterns = isolation.patterns.header
       unsafe root.pointee.guardTerms = isolation.terms
     }
+    if let filter = isolation.filter { unsafe root.pointee.filter = filter }
     unsafe cintrinsics_store_release_64(memory.publication, UInt64(page.number))
     arena.advance()
   }

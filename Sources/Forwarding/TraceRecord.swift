@@ -87,6 +87,10 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   public var receiverCount: UInt32 = 0
   /// Frames that went on TX rings.
   public var sentCount: UInt32 = 0
+  /// The replica that it was sent to instead of a frontend; 0.0.0.0 if it was not.
+  public var replica: IPv4Address = IPv4Address(bits: 0)
+  /// The number of the rule that refused it; 0 if none did.
+  public var rule: UInt16 = 0
   /// The worker.
   public var worker: UInt16 = 0
   /// The port the frame came in at.

@@ -53,6 +53,8 @@ public struct ForwardingModel: ~Copyable {
 
   /// What happened to stations so far.
   public internal(set) var counts = Counts()
+  /// Filters, frontends and their connections.
+  public let tracker: ConnectionTracker
 
   let options: Options
   let memory: SnapshotMemory
@@ -91,6 +93,7 @@ public struct ForwardingModel: ~Copyable {
       throw MemoryError(call: "snapshot pages", number: ForwardingModel.outOfMemory)
     }
     self.writer = writer
+    tracker = ConnectionTracker(seed: seed)
     book = StationBook(capacity: min(options.stationCountMax, memory.entryCountMax))
     self.memory = memory
     self.options = options
@@ -146,6 +149,7 @@ public struct ForwardingModel: ~Copyable {
   public mutating func commit() -> Bool {
     writer.reclaim()
     writeGuards()
+    compileFilter()
     writeFlood()
     writeEndpoints()
     writeMesh()
@@ -159,7 +163,7 @@ public struct ForwardingModel: ~Copyable {
     }
     let isComplete =
       !isChanged && !isFloodPending && pendingEndpoints.isEmpty && leftoverSources.isEmpty
-      && book.leftovers.isEmpty && mesh.isWritten && pendingGuards == nil
+      && book.leftovers.isEmpty && mesh.isWritten && pendingGuards == nil && !tracker.isPending
     if isComplete { noteRemovals() }
     return isComplete
   }

@@ -11,3 +11,5 @@
 // finds room.
 //
 // `IsolationRules` say what ports may send and receive; a snapshot has them as `PortGuard`s.
+// `PortFilter`s and `Frontend`s are compiled into a `FilterImage`; the `ConnectionTracker` keeps
+// that and the table of connections, which it ages.

@@ -28,19 +28,41 @@ public func writeTooBigAnswer(
     frame.loadMACAddress(at: EthernetLayout.source).isStation
   else { return nil }
   let bytes = frame.extracting(droppingFirst: packet.offset)
-  let offset = packet.offset
   let length: Int? =
     switch packet.kind {
-    case .unfragmentable: writeFragmentationNeeded(to: bytes, packet, room, &answer)
+    case .unfragmentable: room > 0 ? writeUnreachable(to: bytes, packet, room, &answer) : nil
     case .ipv6: writePacketTooBig(to: bytes, packet, room, &answer)
     case .fragmentable, .other: nil
     }
   guard let length else { return nil }
+  return writeWayBack(of: frame, upTo: packet.offset, into: &answer) &+ length
+}
+
+/// Writes a frame that tells the sender of `frame` that nobody has that port (RFC 792); returns its
+/// length, or nil where `writeTooBigAnswer` may give no answer either.
+@_lifetime(answer: copy answer)
+public func writePortUnreachable(
+  to frame: Span<UInt8>, frameLength: Int, into answer: inout MutableSpan<UInt8>
+) -> Int? {
+  let packet = InnerPacket(frame, frameLength: frameLength)
+  guard packet.kind == .fragmentable || packet.kind == .unfragmentable, !packet.isForGroup else {
+    return nil
+  }
+  let bytes = frame.extracting(droppingFirst: packet.offset)
+  guard let length = writeUnreachable(to: bytes, packet, 0, &answer) else { return nil }
+  return writeWayBack(of: frame, upTo: packet.offset, into: &answer) &+ length
+}
+
+/// Writes the Ethernet header of an answer; returns its length.
+@_lifetime(answer: copy answer)
+private func writeWayBack(
+  of frame: Span<UInt8>, upTo offset: Int, into answer: inout MutableSpan<UInt8>
+) -> Int {
   answer.store(frame.loadMACAddress(at: EthernetLayout.source), at: EthernetLayout.destination)
   answer.store(frame.loadMACAddress(at: EthernetLayout.destination), at: EthernetLayout.source)
   copy(
     frame.extracting(EthernetLayout.etherType..<offset), to: &answer, at: EthernetLayout.etherType)
-  return offset &+ length
+  return offset
 }
 
 /// Copies bytes one by one: what is copied here is short, or the answer is rare.
@@ -75,14 +97,14 @@ private func mayBeAnswered(_ bytes: Span<UInt8>, _ packet: InnerPacket) -> Bool 
   }
 }
 
-/// Writes IPv4 and ICMP, and the header with 8 bytes of what follows it.
+/// Writes IPv4 and ICMP, and the header with 8 bytes of what follows it; `mtu` 0 is about the port.
 @_lifetime(answer: copy answer)
-private func writeFragmentationNeeded(
+private func writeUnreachable(
   to bytes: Span<UInt8>, _ packet: InnerPacket, _ mtu: Int, _ answer: inout MutableSpan<UInt8>
 ) -> Int? {
   let quotedLength = min(packet.headerLength &+ 8, packet.length)
   let headers = IPv4Layout.minimumLength &+ ICMPLayout.length
-  guard mtu > 0, mayBeAnswered(bytes, packet), quotedLength <= bytes.count,
+  guard mayBeAnswered(bytes, packet), quotedLength <= bytes.count,
     packet.offset &+ headers &+ quotedLength <= answer.count
   else { return nil }
   var fields = IPv4Fields(
@@ -92,8 +114,8 @@ private func writeFragmentationNeeded(
   fields.dscpAndECN = bytes[IPv4Layout.dscpAndECN]
   fields.encode(into: &answer, at: packet.offset)
   let start = packet.offset &+ IPv4Layout.minimumLength
-  // Type 3, code 4, checksum 0.
-  answer.store(UInt32(0x0304_0000), at: start)
+  // Type 3, code 4 or 3, checksum 0.
+  answer.store(UInt32(mtu > 0 ? 0x0304_0000 : 0x0303_0000), at: start)
   answer.store(UInt32(truncatingIfNeeded: min(mtu, 0xFFFF)), at: start &+ ICMPLayout.mtu)
   copy(bytes.extracting(first: quotedLength), to: &answer, at: start &+ ICMPLayout.length)
   let message = start..<(start &+ ICMPLayout.length &+ quotedLength)

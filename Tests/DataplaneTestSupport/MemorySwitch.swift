@@ -60,7 +60,8 @@ package final class MemorySwitch {
   package var controlFrames: ConsumerRing<ControlFrame>
   /// Frames that the worker is to send to neighbours.
   package var orders: ProducerRing<ControlOrder>
-  private let snapshots: SnapshotMemory
+  /// What the worker reads.
+  package let snapshots: SnapshotMemory
   private var commands: ProducerRing<WorkerCommand>
   private var hints: ConsumerRing<Hint>
 

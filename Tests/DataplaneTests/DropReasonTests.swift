@@ -46,6 +46,7 @@ struct DropReasonTests {
     case .notSealed, .securityUnknown: try unsealed(reason)
     case .linkLocal, .macSpoofed, .addressSpoofed, .etherTypeRefused, .otherSubnet:
       (try IsolateTests.provoked(reason), 1)
+    case .policyRefused, .connectionTableFull, .noReplica: (try FilterBed.provoked(reason), 1)
     }
   }
 

@@ -34,7 +34,7 @@ import Testing
       .piecesMissing, .controlRingFull, .keyMissing,
     ]
     for reason in DropReason.allCases
-    where !absent.contains(reason) && !IsolateTests.reasons.contains(reason) {
+    where !absent.contains(reason) && !(IsolateTests.reasons + FilterBed.reasons).contains(reason) {
       #expect(account.dropped(reason) > 0, "\(flood): no frame met \(reason)")
     }
   }

@@ -161,6 +161,9 @@ extension Worker {
     answers.take()
     counters.add(1, to: WorkerCounter.generated.rawValue)
     let receiver = long.way.receiver
+    if snapshot.hasFilter {
+      translate(error: answer, from: receiver, to: origin, snapshot: snapshot)
+    }
     let isRelayed = origin.isPeer && receiver.isPeer
     let back = Way(receiver: origin, entry: isRelayed ? receiver.endpoint : nil)
     sendOn(answer, back, snapshot: snapshot)

@@ -70,11 +70,16 @@ extension Worker {
       IsolateStage.admit(&batch, memory: memory, snapshot: snapshot)
     }
     tracer.noteDrops(batch, in: .parse)
-    tracer.noteStations(batch, snapshot: snapshot)
     LearnStage.process(&batch, snapshot: snapshot, reader: reader, hints: &hints)
     tracer.noteDrops(batch, in: .learn)
+    if snapshot.hasFilter, !isFromUnderlay {
+      filterEgress(snapshot: snapshot)
+      tracer.noteReplicas(batch, memory: memory)
+    }
+    tracer.noteStations(batch, snapshot: snapshot)
     LookUpStage.process(&batch, snapshot: snapshot)
     if snapshot.hasGuards { IsolateStage.confine(&batch, memory: memory, snapshot: snapshot) }
+    if snapshot.hasFilter { filterIngress(snapshot: snapshot) }
     tracer.noteLookUp(batch)
     if isFromUnderlay { mendArrivals() }
     EncapsulateStage.process(&batch, memory: &memory, snapshot: snapshot)

@@ -116,7 +116,19 @@ struct Tracer: ~Copyable {
     for row in 0..<batch.count where isRecording(row) && records[row].drop == nil {
       guard let reason = batch.verdicts[row].dropReason else { continue }
       records[row].drop = reason
+      records[row].rule = batch.verdicts[row].rule
       records[row].dropStage = stage
+    }
+  }
+
+  /// Notes which frames of a station go to another address of IPv4 than they came with.
+  mutating func noteReplicas(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
+    for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isAlive {
+      let bytes = memory.bytes(of: batch.frames[row])
+      guard bytes.count >= 34, bytes.loadUInt16(at: 12) == 0x0800 else { continue }
+      for place in 30..<34 where bytes[place] != records[row].bytes[place] {
+        records[row].replica = bytes.loadIPv4Address(at: 30)
+      }
     }
   }
 
@@ -231,7 +243,7 @@ struct Tracer: ~Copyable {
 struct TraceTally {
   let sent: Int
   /// By reason, with room for more; a test holds the number of reasons against it.
-  let drops: [40 of UInt64]
+  let drops: [48 of UInt64]
 
   /// Reads a worker's own counters.
   ///
@@ -244,7 +256,7 @@ struct TraceTally {
       &+ counters.value(at: WorkerCounter.merged.rawValue)
       &- counters.value(at: WorkerCounter.generated.rawValue)
     sent = Int(truncatingIfNeeded: left) &+ heldCount
-    var drops = [40 of UInt64](repeating: 0)
+    var drops = [48 of UInt64](repeating: 0)
     for number in 0..<drops.count {
       guard let reason = DropReason(rawValue: UInt8(number)) else { break }
       drops[number] = counters.value(at: WorkerCounter.index(of: reason))

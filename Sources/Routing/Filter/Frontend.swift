@@ -8,7 +8,7 @@ public import Inet
 public struct Frontend: Hashable, Sendable {
   /// How a new connection finds its replica; all go by weights.
   public enum Choice: Hashable, Sendable {
-    /// In turn, at each worker.
+    /// In turn, on each host.
     case roundRobin
     /// By chance.
     case random

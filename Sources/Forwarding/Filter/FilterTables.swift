@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+/// What a snapshot says of filters and frontends, with the connections that were admitted.
+///
+/// Its words are written by `FilterImage` in `Routing`. A pair is two numbers of 32 bits, the first
+/// one above; a place is the index of a word.
+///
+/// - **The head**: the words of `Head`, then for each port the pair of places of its classifiers
+///   for ingress and egress; 0 for none.
+/// - **A classifier** (Lakshman and Stiliadis, SIGCOMM 1998), with places from its own start: the
+///   pair of the numbers of address ranges and port ranges; the pair of a set's length and the
+///   decision for what is not IPv4; for each range in order the pair of its beginning and the place
+///   of the set of rules that match there; each rule's decision; the sets. A decision is 0, or the
+///   number of the rule that refuses.
+/// - **Targets**, a hash table with linear probing: a key, and the place of a frontend or 1.
+/// - **A frontend**: the pair of its `Choice` and its replicas' number; the pair of a stride and
+/// the
+///   sum of weights; connections so far, which alone changes; for each replica the pair of the
+///   weights before it and its address, and its MAC address above its port; for a hash
+///   `maglevLength` numbers of replicas, four to a word, the first lowest.
+public struct FilterTables: BitwiseCopyable, Sendable {
+  /// The places of the first words.
+  public enum Head: Int, Sendable {
+    /// Another one for each change.
+    case version
+    /// Ports that are described.
+    case portCount
+    /// The place of the targets; 0 without frontends.
+    case targets
+    /// Their slots, less one.
+    case targetMask
+    /// The first port.
+    case ports
+  }
+
+  /// How a frontend chooses, as `Frontend.Choice`.
+  public enum Choice: UInt64, Sendable {
+    /// In turn.
+    case roundRobin
+    /// By chance.
+    case random
+    /// By the client's address and port.
+    case connectionHash
+    /// By its address.
+    case clientHash
+  }
+
+  /// Entries of a table of Maglev: a prime, and the same for any number of replicas.
+  public static var maglevLength: Int { 16_381 }
+  /// What ARP says of a frontend's address; no station has it.
+  public static var frontendMAC: MACAddress { MACAddress(bits: 0x0277_6566_7453) }
+
+  @usableFromInline let words: SharedWords
+  /// What was admitted, also by earlier snapshots.
+  public let connections: ConnectionTable
+
+  /// Whether there is any frontend.
+  public var hasFrontends: Bool { words[Head.targets.rawValue] != 0 }
+
+  /// Whether a port has rules.
+  public func isFiltered(_ port: PortIndex) -> Bool { classifiers(of: port) != 0 }
+
+  /// What connections of a port are stamped with when these rules admit them.
+  public func stamp(of port: PortIndex) -> UInt64 {
+    (words[Head.version.rawValue] &+ UInt64(port.number) &* 324_027) & Connection.Flag.stamp
+  }
+
+  private func classifiers(of port: PortIndex) -> UInt64 {
+    port.number < words[Head.portCount.rawValue]
+      ? words[Head.ports.rawValue &+ Int(port.number)] : 0
+  }
+
+  private func pair(_ place: Int) -> (Int, Int) {
+    let word = words[place]
+    return (Int(word >> 32), Int(word & 0xFFFF_FFFF))
+  }
+
+  /// The place of the last of some pairs whose first number is `value` or less.
+  private func search(_ value: Int, from start: Int, count: Int, stride: Int = 1) -> Int {
+    var (place, count) = (start, count)
+    while count > 1 {
+      let middle = place &+ (count >> 1) &* stride
+      place = pair(middle).0 <= value ? middle : place
+      count &-= count >> 1
+    }
+    return place
+  }
+
+  // MARK: Rules
+
+  /// The number of the rule that refuses a connection which is opened in a direction; 0 if it is
+  /// admitted.
+  ///
+  /// Without a key it is about a frame whose ends cannot be told.
+  public func refusal(
+    of key: ConnectionKey?, _ direction: FlowDirection, at port: PortIndex
+  ) -> UInt16 {
+    let start = Int(classifiers(of: port) >> (direction == .ingress ? 32 : 0) & 0xFFFF_FFFF)
+    guard start != 0 else { return 0 }
+    let ((addressCount, portCount), (setLength, other)) = (pair(start), pair(start &+ 1))
+    guard let key else { return UInt16(truncatingIfNeeded: other) }
+    let opened = key.transport == 1 ? 0 : (direction == .egress ? key.remote : key.local).port
+    let ports = start &+ 2 &+ addressCount
+    let first = search(Int(key.remote.address.bits), from: start &+ 2, count: addressCount)
+    let second = search(Int(key.transport) << 16 | Int(opened), from: ports, count: portCount)
+    let (byAddress, byPort) = (start &+ pair(first).1, start &+ pair(second).1)
+    for index in 0..<setLength {
+      let both = words[byAddress &+ index] & words[byPort &+ index]
+      guard both != 0 else { continue }
+      let rule = index &* 64 &+ both.trailingZeroBitCount
+      return UInt16(truncatingIfNeeded: words[ports &+ portCount &+ rule])
+    }
+    return 0
+  }
+
+  // MARK: Frontends
+
+  /// The key of a target; with port and protocol 0, of an address that ARP is answered for.
+  public static func key(of target: SocketAddress, transport: UInt8) -> UInt64 {
+    UInt64(target.address.bits) << 32 | UInt64(target.port) << 16 | UInt64(transport) << 8 | 1
+  }
+
+  /// Where the search for such a key begins, before the mask.
+  public static func home(of key: UInt64) -> Int {
+    Int(ConnectionKey(addresses: key, ports: 0).hash(seed: 0) >> 32)
+  }
+
+  /// The place of the frontend at an address; 1 for a replica, and 0 for anybody else.
+  public func target(_ address: SocketAddress, transport: UInt8) -> Int {
+    let (start, mask) = (pair(Head.targets.rawValue).1, pair(Head.targetMask.rawValue).1)
+    guard start != 0 else { return 0 }
+    let key = Self.key(of: address, transport: transport)
+    var slot = Self.home(of: key) & mask
+    while words[start &+ slot &* 2] != key, words[start &+ slot &* 2] != 0 {
+      slot = (slot &+ 1) & mask
+    }
+    return pair(start &+ slot &* 2 &+ 1).1
+  }
+
+  private func replica(at place: Int) -> (address: SocketAddress, mac: MACAddress) {
+    let (address, last) = (UInt32(truncatingIfNeeded: words[place]), words[place &+ 1])
+    let port = UInt16(truncatingIfNeeded: last)
+    return (SocketAddress(IPv4Address(bits: address), port: port), MACAddress(bits: last >> 16))
+  }
+
+  /// Who gets a new connection to a frontend; nil if nobody does.
+  public func replica(
+    of frontend: Int, for key: ConnectionKey
+  ) -> (address: SocketAddress, mac: MACAddress)? {
+    let ((number, count), (stride, total)) = (pair(frontend), pair(frontend &+ 1))
+    guard total > 0 else { return nil }
+    let (choice, first) = (UInt64(number), frontend &+ 3)
+    guard choice >= Choice.connectionHash.rawValue else {
+      let turn = words.add(1, at: frontend &+ 2)
+      let point =
+        choice == Choice.random.rawValue
+        ? key.hash(seed: connections.seed ^ turn) >> 8 : turn % UInt64(total) &* UInt64(stride)
+      return replica(at: search(Int(point % UInt64(total)), from: first, count: count, stride: 2))
+    }
+    let ports = choice == Choice.clientHash.rawValue ? 0 : key.ports
+    let hash = ConnectionKey(addresses: key.addresses >> 32, ports: ports).hash(seed: 0)
+    let entry = Int(hash >> 32) % Self.maglevLength
+    let four = words[first &+ count &* 2 &+ entry >> 2]
+    return replica(at: first &+ Int(four >> UInt64((entry & 3) &* 16) & 0xFFFF) &* 2)
+  }
+
+  /// Whether a station's connection leads where a new one might.
+  public func isCurrent(_ connection: Connection) -> Bool {
+    let (asked, reached) = (connection.key.remote, connection.translation.remote)
+    let frontend = target(asked, transport: connection.key.transport)
+    guard frontend > 1 else { return asked == reached }
+    for index in 0..<pair(frontend).1 {
+      let one = replica(at: frontend &+ 3 &+ index &* 2)
+      if one.address == reached, one.mac == connection.receiver || asked == reached { return true }
+    }
+    return false
+  }
+}

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+/// Who sends a packet of IPv4 to whom, as far as connections are told apart by it.
+public struct FlowEnds: BitwiseCopyable, Sendable {
+  /// Where its header begins in the frame.
+  public let start: Int
+  /// Where what follows that begins.
+  public let payload: Int
+  /// The protocol's number.
+  public let transport: UInt8
+  /// The packet's number, which its fragments share.
+  public let identification: UInt16
+  /// Whether fragments follow.
+  public let hasMore: Bool
+  /// Whether it is a fragment, and not the first.
+  public let isLater: Bool
+  /// The sender; its port is 0 if the packet has none.
+  ///
+  /// Who asks for an echo has the identifier as its port, and who answers the complement.
+  public private(set) var source: SocketAddress
+  /// The receiver, likewise.
+  public private(set) var destination: SocketAddress
+  /// Those of TCP; of all else those of an ACK.
+  public private(set) var tcpFlags: UInt8 = 16
+  /// Whether it is an error of ICMP, which quotes a packet behind 8 bytes (RFC 792).
+  public private(set) var isError: Bool = false
+
+  /// Reads the packet at `start`; nil if its headers are not all there.
+  ///
+  /// One that `isQuoted` needs only 8 bytes behind that of IPv4.
+  public init?(_ frame: Span<UInt8>, at start: Int, isQuoted: Bool = false) {
+    guard start &+ 20 <= frame.count, frame[start] >> 4 == 4, frame[start] & 15 >= 5 else {
+      return nil
+    }
+    self.start = start
+    payload = start &+ Int(frame[start] & 15) &* 4
+    transport = frame[start &+ IPv4Layout.protocolNumber]
+    identification = frame.loadUInt16(at: start &+ 4)
+    let flags = frame.loadUInt16(at: start &+ IPv4Layout.flagsAndOffset)
+    hasMore = flags & IPv4Layout.moreFragments != 0
+    isLater = flags & IPv4Layout.offsetMask != 0
+    source = SocketAddress(frame.loadIPv4Address(at: start &+ IPv4Layout.source), port: 0)
+    destination = SocketAddress(frame.loadIPv4Address(at: start &+ IPv4Layout.destination), port: 0)
+    let (isTCP, isICMP) = (transport == IPProtocol.tcp, transport == IPProtocol.icmp)
+    guard !isLater, isTCP || isICMP || transport == IPProtocol.udp || transport == 132 else {
+      return
+    }
+    // By the packet's own length: padding must not pass for a header (RFC 1858, section 3).
+    let end = min(frame.count, start &+ Int(frame.loadUInt16(at: start &+ 2)))
+    guard payload &+ (isTCP && !isQuoted ? 20 : 8) <= end else { return nil }
+    var ports = (frame.loadUInt16(at: payload), frame.loadUInt16(at: payload &+ 2))
+    if isTCP, !isQuoted { tcpFlags = frame[payload &+ 13] }
+    if isICMP {
+      let (type, echo) = (frame[payload], frame.loadUInt16(at: payload &+ 4))
+      isError = type == 3 || type == 11 || type == 12
+      ports = type == 8 ? (echo, ~echo) : type == 0 ? (~echo, echo) : (0, 0)
+    }
+    source = SocketAddress(source.address, port: ports.0)
+    destination = SocketAddress(destination.address, port: ports.1)
+  }
+
+  /// Whether it asks for a connection of TCP.
+  public var isOpening: Bool { tcpFlags & 0x12 == 2 }
+
+  /// Gives the packet other ends, and mends its checksums (RFC 3022, section 4.2).
+  ///
+  /// Only TCP and UDP get other ports. `error` is the packet that quotes this one, if one does.
+  @_lifetime(frame: copy frame)
+  public func rewrite(
+    _ frame: inout MutableSpan<UInt8>, source new: SocketAddress, destination other: SocketAddress,
+    within error: FlowEnds? = nil
+  ) {
+    let addresses =
+      Self.replace(&frame, at: start &+ IPv4Layout.source, new.address.bits)
+      &+ Self.replace(&frame, at: start &+ IPv4Layout.destination, other.address.bits)
+    Self.mend(&frame, at: start &+ 10, by: addresses)
+    guard !isLater, transport == IPProtocol.tcp || transport == IPProtocol.udp else { return }
+    let ports = Self.replace(&frame, at: payload, UInt32(new.port) << 16 | UInt32(other.port))
+    if let error { return Self.mend(&frame, at: error.payload &+ 2, by: ports) }
+    guard transport == IPProtocol.udp else {
+      return Self.mend(&frame, at: payload &+ 16, by: addresses &+ ports)
+    }
+    // For UDP 0 means that there is none (RFC 768).
+    let place = payload &+ 6
+    guard frame.span.loadUInt16(at: place) != 0 else { return }
+    Self.mend(&frame, at: place, by: addresses &+ ports)
+    if frame.span.loadUInt16(at: place) == 0 { frame.store(UInt16.max, at: place) }
+  }
+
+  /// Returns what that adds to a sum over it.
+  @_lifetime(frame: copy frame)
+  private static func replace(
+    _ frame: inout MutableSpan<UInt8>, at place: Int, _ value: UInt32
+  ) -> UInt64 {
+    let old = frame.span.loadUInt32(at: place)
+    frame.store(value, at: place)
+    return UInt64(~old) &+ UInt64(value)
+  }
+
+  @_lifetime(frame: copy frame)
+  private static func mend(_ frame: inout MutableSpan<UInt8>, at place: Int, by change: UInt64) {
+    let old = frame.span.loadUInt16(at: place)
+    frame.store(~InternetChecksum.fold(UInt64(~old) &+ change), at: place)
+  }
+}
