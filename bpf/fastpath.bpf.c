@@ -10,17 +10,8 @@
 #include <linux/if_packet.h>
 #include <linux/pkt_cls.h>
 
+#include "connections.h"
 #include "isolation.h"
-
-#define MAP(name, kind, flags, count, Key, Value)                                                  \
-  struct {                                                                                         \
-    __uint(type, kind);                                                                            \
-    __uint(map_flags, flags);                                                                      \
-    __uint(max_entries, count);                                                                    \
-    __type(key, Key);                                                                              \
-    __type(value, Value);                                                                          \
-  } name SEC(".maps")
-#define HASH(name, ...) MAP(name, BPF_MAP_TYPE_HASH, BPF_F_NO_PREALLOC, __VA_ARGS__)
 
 /// The port of each interface that has one of these programs.
 HASH(interfaces, CPROGRAMS_PORT_COUNT, __u32, __u32);
@@ -66,8 +57,6 @@ enum {
   /// No verdict: the frame is as it was, and is the engine's.
   NOT_CARRIED = TC_ACT_UNSPEC,
 };
-
-static __always_inline void* find(void* map, __u32 key) { return bpf_map_lookup_elem(map, &key); }
 
 /// The lease, as long as a daemon renews it.
 static __always_inline struct cprograms_lease* valid_lease(__u64 now) {
@@ -150,7 +139,8 @@ static __always_inline int deliver(struct __sk_buff* buffer, __u32 interface) {
 
 /// Sends a frame to another host in VXLAN (RFC 7348), as `EncapsulateStage` does.
 static __always_inline int encapsulate(struct __sk_buff* buffer, const struct segments* frames,
-                                       __u32 from, __u32 location, __u32 underlay) {
+                                       const struct flow* flow, __u32 from, __u32 location,
+                                       __u32 underlay) {
   struct cprograms_way* way = find(&ways, location);
   __u32 interface = interface_for(underlay, frames->longest + CPROGRAMS_OUTER_LENGTH);
   __u32 length = buffer->len;
@@ -172,9 +162,11 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   __u64 tunnel = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
                  BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH |
                  BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN);
+  if (translate(buffer, flow, frames))
+    return miss(buffer, from);
   if (load(buffer, 0, head.inner, ETH_HLEN) ||
       bpf_skb_adjust_room(buffer, CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, tunnel))
-    return NOT_CARRIED;
+    return flow->flags & TRANSLATED ? miss(buffer, from) : NOT_CARRIED;
   if (bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, CPROGRAMS_OUTER_LENGTH + ETH_HLEN, 0))
     return miss(buffer, from);
   count(frames, from, 0, underlay, CPROGRAMS_OUTER_LENGTH);
@@ -188,12 +180,17 @@ static __always_inline int carry(struct __sk_buff* buffer, __u32 from, __u32 len
       measure(buffer, 0, &frames) != SHAPE_KNOWN || frames.longest > length_max ||
       !may_send(find(&guards, from), find(&guard_terms, 0), &frames) || !is_at(frames.source, from))
     return NOT_CARRIED;
+  struct flow flow = flow_of(buffer, 0, &frames);
+  if (!passes(&flow, &frames, from, EGRESS))
+    return NOT_CARRIED;
   __u32 to = location_of(frames.destination);
   if (to & IS_ENDPOINT)
-    return encapsulate(buffer, &frames, from, to, terms->underlay);
+    return encapsulate(buffer, &frames, &flow, from, to, terms->underlay);
   __u32 interface = container_for(to, &frames);
-  if (!interface || to == from)
+  if (!interface || to == from || !passes(&flow, &frames, to, INGRESS))
     return NOT_CARRIED;
+  if (translate(buffer, &flow, &frames))
+    return miss(buffer, from);
   count(&frames, from, 0, to, 0);
   return deliver(buffer, interface);
 }
@@ -241,7 +238,7 @@ static __always_inline int join(struct __sk_buff* buffer, const struct segments*
 
 /// All that decides about a segment that is to be joined, and when.
 struct judged {
-  __u64 words[7];
+  __u64 words[9];
 };
 
 /// The last one that each processor sent to the joiner. Dozens like it follow within a tick of the
@@ -250,7 +247,7 @@ MAP(last_joined, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, struct judged);
 
 static __always_inline int is_same(const struct judged* left, const struct judged* right) {
   __u64 difference = 0;
-  for (int index = 0; index < 7; index++)
+  for (int index = 0; index < 9; index++)
     difference |= left->words[index] ^ right->words[index];
   return !difference;
 }
@@ -273,9 +270,11 @@ static __always_inline int open_outer(struct __sk_buff* buffer, const struct out
   int is_plain = shape == SHAPE_KNOWN && !frames.is_syn &&
                  bpf_ntohs(outer->udp.len) == length - sizeof outer->ip;
   int is_segment = is_plain && frames.protocol == IPPROTO_TCP && !buffer->gso_size;
+  struct flow flow = flow_of(buffer, CPROGRAMS_OUTER_LENGTH, &frames);
   struct judged this = {{now, (__u64)outer->ip.saddr << 32 | outer->ip.daddr,
                          (__u64)outer->network << 32 | outer->udp.dest, frames.source,
-                         frames.destination, frames.sender, length << 1 | frames.is_ipv6}};
+                         frames.destination, frames.sender, length << 1 | frames.is_ipv6,
+                         flow.addresses, (__u64)flow.ports << 32 | flow.flags}};
   if (is_segment && is_same(&this, last))
     return join(buffer, &frames, terms);
   last->words[0] = 0;
@@ -289,7 +288,7 @@ static __always_inline int open_outer(struct __sk_buff* buffer, const struct out
   if (!is_plain || now < source->pause_end || !is_at(frames.source, source->location))
     return NOT_CARRIED;
   __u32 to = location_of(frames.destination), interface = container_for(to, &frames);
-  if (!interface)
+  if (!interface || !passes(&flow, &frames, to, INGRESS))
     return NOT_CARRIED;
   // Only the kernel's VXLAN opens a large segment, and nothing of its stream is to overtake it.
   if (buffer->gso_size)
@@ -303,7 +302,7 @@ static __always_inline int open_outer(struct __sk_buff* buffer, const struct out
     expect(&frames, terms->underlay);
     return bpf_redirect_peer(source->opener, 0);
   }
-  if (strip(buffer))
+  if (strip(buffer) || translate(buffer, &flow, &frames))
     return miss(buffer, terms->underlay);
   count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
   return deliver(buffer, interface);
@@ -351,7 +350,10 @@ int weft_opened(struct __sk_buff* buffer) {
   if (shape != SHAPE_KNOWN)
     return miss(buffer, terms->underlay);
   __u32 to = location_of(frames.destination), interface = container_for(to, &frames);
-  if (!interface)
+  struct flow flow = flow_of(buffer, 0, &frames);
+  if (flow.flags)
+    flow.flags |= JUDGED;
+  if (!interface || !passes(&flow, &frames, to, INGRESS) || translate(buffer, &flow, &frames))
     return miss(buffer, terms->underlay);
   count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
   return deliver(buffer, interface);

@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
+#include <net/if.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -56,6 +58,45 @@ int ctraffic_remove_idle_hook(int interface) {
   return is_idle(interface, TC_H_MIN_INGRESS) && is_idle(interface, TC_H_MIN_EGRESS)
              ? bpf_tc_hook_destroy(&hook)
              : 0;
+}
+
+/// Has a map be the one of its name that our filter at an interface uses; returns whether it is.
+static bool inherit_from(int interface, struct bpf_map* wanted) {
+  HOOK(hook, interface);
+  LIBBPF_OPTS(bpf_tc_opts, filter, PLACE);
+  int program = bpf_tc_query(&hook, &filter) ?: bpf_prog_get_fd_by_id(filter.prog_id);
+  if (program < 0)
+    return false;
+  __u32 maps[32] = {0}, length = sizeof(struct bpf_prog_info);
+  struct bpf_prog_info facts;
+  memset(&facts, 0, sizeof facts);
+  facts.nr_map_ids = 31;
+  facts.map_ids = (__u64)maps;
+  bpf_obj_get_info_by_fd(program, &facts, &length);
+  close(program);
+  bool is_done = false;
+  for (int index = 0; maps[index] && !is_done; index++) {
+    int map = bpf_map_get_fd_by_id(maps[index]);
+    if (map < 0)
+      continue;
+    struct bpf_map_info found;
+    memset(&found, 0, length = sizeof found);
+    is_done = !bpf_obj_get_info_by_fd(map, &found, &length) &&
+              !strcmp(found.name, bpf_map__name(wanted)) && !bpf_map__reuse_fd(wanted, map);
+    close(map);
+  }
+  return is_done;
+}
+
+void ctraffic_inherit(struct bpf_object* object, const char* name) {
+  struct bpf_map* wanted = object ? bpf_object__find_map_by_name(object, name) : NULL;
+  struct if_nameindex* all = wanted ? if_nameindex() : NULL;
+  if (!all)
+    return;
+  for (struct if_nameindex* one = all; one->if_index; one++)
+    if (inherit_from(one->if_index, wanted))
+      break;
+  if_freenameindex(all);
 }
 
 void ctraffic_silence(void) { libbpf_set_print(NULL); }

@@ -22,6 +22,7 @@ struct MetricsText {
     metrics.write(status.macs)
     metrics.writeRings(of: status)
     if let tables = status.tables { metrics.write(tables) }
+    if let filter = status.filter { metrics.write(filter) }
     if let gossip { metrics.write(gossip) }
     if let mesh = status.mesh { metrics.write(mesh, connections) }
     metrics.writeSecurity(of: connections)
@@ -145,6 +146,14 @@ struct MetricsText {
     counter(
       "weft_ring_full_total", "Times that a worker found no room in a ring.",
       rings.map { Sample($0.count, [("ring", $0.name)]) })
+  }
+
+  private mutating func write(_ filter: FilterReport) {
+    gauge("weft_filter_entries", "Entries in the table of connections.", [Sample(filter.entries)])
+    gauge("weft_filter_entries_limit", "Entries that it has room for.", [Sample(filter.limit)])
+    counter(
+      "weft_filter_refused_frames_total", "Frames that a rule refused; the 100 busiest rules.",
+      filter.ranking.prefix(100).map { Sample($0.value, [("rule", $0.key)]) })
   }
 
   private mutating func write(_ tables: TableReport) {

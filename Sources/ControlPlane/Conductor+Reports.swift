@@ -41,6 +41,7 @@ extension Conductor {
     report.fastPath = surroundings.engine.kernelTable?.report
     report.frames.received += report.fastPath?.carried ?? 0
     report.frames.sent += report.fastPath?.carried ?? 0
+    report.filter = tables.filterReport
     report.tables = tables.report(of: workers, at: now)
     return report
   }
@@ -111,7 +112,8 @@ extension Conductor {
           address: name.address, network: name.network, port: endpoints.port(of: name) ?? 0)
       },
       peers: names.peers.mapValues(\.description),
-      sleevePeers: Set(names.peers.filter { bySleeve.contains($0.value) }.keys))
+      sleevePeers: Set(names.peers.filter { bySleeve.contains($0.value) }.keys),
+      rules: tables.ruleNames)
   }
 
   /// Where a station is, for people.

@@ -45,6 +45,21 @@ extension FastPath: KernelTable {
     }
   }
 
+  package var connectionPlace: WordMemory.Place { .kernel(programs.connections.descriptor) }
+
+  package func setTracking(_ terms: TrackingTerms, insteadOf before: TrackingTerms) {
+    for port in terms.ports.symmetricDifference(before.ports) {
+      programs.filtered[UInt32(port.number)] = terms.ports.contains(port) ? 1 : 0
+    }
+    func held(_ all: Set<UInt64>) -> Set<UInt64> { all.count > CPROGRAMS_TARGET_COUNT ? [] : all }
+    let (old, new, map) = (held(before.targets), held(terms.targets), programs.targets)
+    for key in old.subtracting(new) { map[key] = nil }
+    for key in new.subtracting(old) { map[key] = 1 }
+    programs.tracking[0] = cprograms_tracking(
+      seed: terms.seed, version: UInt32(truncatingIfNeeded: terms.version),
+      target_count: UInt32(clamping: terms.targets.count))
+  }
+
   package func setCarrying(_ isCarrying: Bool) { writeLease { $0.isOff = !isCarrying } }
 
   package func renew() {

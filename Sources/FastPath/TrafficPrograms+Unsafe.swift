@@ -31,6 +31,10 @@ final class TrafficPrograms: @unchecked Sendable {
   var guards: KernelMap<UInt32, cprograms_guard> { map("guards") }
   var guardTerms: KernelMap<UInt32, cprograms_guard_terms> { map("guard_terms") }
   var lease: KernelMap<UInt32, cprograms_lease> { map("lease") }
+  var tracking: KernelMap<UInt32, cprograms_tracking> { map("tracking") }
+  var filtered: KernelMap<UInt32, UInt32> { map("filtered") }
+  var targets: KernelMap<UInt64, UInt32> { map("targets") }
+  var connections: KernelMap<UInt32, cprograms_connection> { map("connections_1") }
 
   private static let silence: Void = ctraffic_silence()
 
@@ -39,6 +43,7 @@ final class TrafficPrograms: @unchecked Sendable {
     _ = Self.silence
     let file = unsafe cprograms_fastpath()
     let opened = unsafe bpf_object__open_mem(file.bytes, Int(file.size), nil)
+    unsafe ctraffic_inherit(opened, "connections_1")
     let result = unsafe opened.map { unsafe bpf_object__load($0) } ?? -errno
     guard let loaded = unsafe opened, result == 0 else {
       unsafe bpf_object__close(opened)
@@ -106,7 +111,9 @@ final class TrafficPrograms: @unchecked Sendable {
 
 /// A map that programs read; valid as long as its `TrafficPrograms` live.
 struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
-  fileprivate let descriptor: Int32
+  let descriptor: Int32
+
+  fileprivate init(descriptor: Int32) { self.descriptor = descriptor }
 
   /// An entry; one that cannot be written is removed, so that no old value holds in its place.
   subscript(key: Key) -> Value? {

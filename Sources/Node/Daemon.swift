@@ -199,6 +199,8 @@ package struct Daemon: Sendable {
       let model = try ForwardingModel(
         memory: memory, seed: UInt64.random(in: .min ... .max), options: limits)
       let engine = datapath(try Engine(options: engineOptions, snapshot: memory), &found)
+      model.tracker.place =
+        engine.kernelTable?.connectionPlace ?? .file(configuration.api.socket + ".connections-1")
       var options = controlOptions(configuration)
       let kept = openStore(for: &options, &found.records)
       started = try ControlPlane(

@@ -24,6 +24,8 @@ package struct StatusReport: Codable, Sendable, Equatable {
   package var macs: MACCountReport
   /// The forwarding tables; nil from a daemon that does not tell.
   package var tables: TableReport?
+  /// Tracked connections; nil without a filter or a frontend on this host.
+  package var filter: FilterReport?
   /// What the data plane holds and may hold.
   package var budget: BudgetReport
   /// The mesh; nil if there is none.
@@ -72,7 +74,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh
-    case allocation, names, losses, frames, drops, tables
+    case allocation, names, losses, frames, drops, tables, filter
     case fastPath = "fast_path"
     case hostName = "host_name"
     case uptimeSeconds = "uptime_seconds"

@@ -158,3 +158,26 @@ struct cprograms_counts {
   /// Of the underlay: sent to the opener or the joiner, to be received or missed there.
   __u64 gated;
 };
+
+/// Slots of `connections` that hold some; `ConnectionTable` has more behind them.
+#define CPROGRAMS_CONNECTION_COUNT 262144
+
+/// A value of `connections`; `ConnectionTable` describes the words.
+struct cprograms_connection {
+  __u64 tag;
+  __u64 addresses;
+  __u64 translation;
+  __u64 marks;
+};
+
+/// Entries of `targets`, whose keys are those of `FilterTables`.
+#define CPROGRAMS_TARGET_COUNT 65536
+
+/// The one value of `tracking`, as `TrackingTerms`.
+struct cprograms_tracking {
+  /// 0 while nothing is tracked.
+  __u64 seed;
+  __u32 version;
+  /// Frontends and replicas; if there are more than `targets` holds, anybody may be one.
+  __u32 target_count;
+};

@@ -24,3 +24,6 @@ void ctraffic_silence(void);
 
 /// Removes the hook of an interface, unless it has filters.
 int ctraffic_remove_idle_hook(int interface);
+
+/// Has an object that is not loaded yet go on with a map of a predecessor's filters, if any has it.
+void ctraffic_inherit(struct bpf_object* object, const char* name);

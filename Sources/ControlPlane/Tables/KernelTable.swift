@@ -16,6 +16,10 @@ package protocol KernelTable: Sendable {
   func setWays(_ ways: [Location: KernelWay])
   /// Has it carry only what these rules pass; `before` are those that it has.
   func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules)
+  /// Has it carry only connections that are admitted on these terms; `before` are those it has.
+  func setTracking(_ terms: TrackingTerms, insteadOf before: TrackingTerms)
+  /// Where it reads the table of connections.
+  var connectionPlace: WordMemory.Place { get }
   /// Has it carry what it can, or leave all frames to the workers.
   func setCarrying(_ isCarrying: Bool)
   /// Whether the workers beside it send many datagrams as one large segment.
@@ -64,6 +68,7 @@ struct KernelTableWriter {
   /// Stations that are out of the table until the snapshot has them.
   private var pending: [MACAddress: Location] = [:]
   private var isolation: IsolationRules = IsolationRules()
+  private var tracking: TrackingTerms = TrackingTerms()
 
   init(_ table: any KernelTable) { self.table = table }
 
@@ -102,6 +107,12 @@ struct KernelTableWriter {
   mutating func follow(_ rules: IsolationRules) {
     table.setIsolation(rules, insteadOf: isolation)
     isolation = rules
+  }
+
+  /// These are the next snapshot's terms: each connection goes to a worker to be judged anew.
+  mutating func follow(_ terms: TrackingTerms) {
+    table.setTracking(terms, insteadOf: tracking)
+    tracking = terms
   }
 
   /// Whether the table has a way there.

@@ -25,6 +25,7 @@ struct Tables: Part, ~Copyable {
   private var leftOver = LeftOver()
   /// Nil without a fast path.
   private var kernel: KernelTableWriter?
+  private var refusals: RefusalLog = RefusalLog()
 
   /// What was to be so when there was no room for it.
   private struct LeftOver {
@@ -40,6 +41,7 @@ struct Tables: Part, ~Copyable {
 
   /// Publishes what changed.
   mutating func publish() {
+    if model.compileFilter() { kernel?.follow(model.tracker.terms) }
     kernel?.withdraw(model.takeChangedStations())
     isPublished = model.commit()
     if lastSnapshot?.generation != model.generation {
@@ -67,11 +69,17 @@ struct Tables: Part, ~Copyable {
     case .isolation(let rules):
       kernel?.follow(rules)
       model.setIsolation(rules)
+    case .filters(let filters):
+      refusals.collect(from: model.tracker, at: now, surroundings.logger)
+      model.setFilters(filters)
+    case .frontends(let frontends): model.setFrontends(frontends)
     case .configured(let options):
       kernel?.vxlanPort = options.vxlanPort
       surroundings.engine.kernelTable?.setCarrying(options.isKernelCarrying)
     case .second:
       surroundings.engine.kernelTable?.renew()
+      model.tracker.sweep()
+      refusals.collect(from: model.tracker, at: now, surroundings.logger)
       if let routes = leftOver.endpoints { follow(routes, at: now) }
       if let picture = leftOver.picture { follow(picture, at: now) }
     case .minute: sweep(at: now)
@@ -268,6 +276,18 @@ extension Tables {
     report.hintsLost = workers.reduce(0) { $0 + $1.counters[WorkerCounter.hintsLost.rawValue] }
     if kernel != nil { report.kernelStations = UInt64(model.stationCount) }
     return report
+  }
+
+  /// The names of the rules that records of traces know by number.
+  var ruleNames: [UInt16: String] { model.tracker.ruleNames }
+
+  /// Nil without a filter or a frontend.
+  var filterReport: FilterReport? {
+    let tracker = model.tracker
+    guard tracker.isActive else { return nil }
+    return FilterReport(
+      entries: UInt64(tracker.entryCount), limit: UInt64(ConnectionTable.slotCount),
+      refused: refusals.totals, problem: tracker.problem)
   }
 
   func macCountReport() -> MACCountReport {

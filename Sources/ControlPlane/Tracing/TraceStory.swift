@@ -28,6 +28,8 @@ struct TraceNames: Sendable {
   var peers: [EndpointIndex: String] = [:]
   /// Those that are reached by sleeve.
   var sleevePeers: Set<EndpointIndex> = []
+  /// Rules that refuse.
+  var rules: [UInt16: String] = [:]
 
   /// `weft-1a2b (c1)`; a port that is gone by now has only its number.
   func text(_ port: PortIndex) -> String {
@@ -87,7 +89,14 @@ struct TraceStory {
     if record.isUnderlay { say(.open, opened) }
     if last.isAtOrAfter(.parse) { say(.parse, parsed) }
     if record.acquaintance != .notAsked { say(.learn, learned) }
+    if record.replica.bits != 0 {
+      steps.append(TraceReport.Step(stage: "service", text: "to replica \(record.replica)"))
+    }
     if record.finding != .notAsked { say(.lookUp, found) }
+    if record.rule != 0 {
+      let name = names.rules[record.rule] ?? "a rule that has changed since"
+      steps.append(TraceReport.Step(stage: "filter", text: "refused by \(name)"))
+    }
     if record.isForEndpoint { say(.encapsulate, encapsulated) }
     say(.end, ended)
     return steps

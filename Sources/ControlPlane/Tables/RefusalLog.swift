@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Logging
+internal import Mesh
+internal import Routing
+
+/// Adds up the frames that rules refuse, and writes samples of them to the log.
+struct RefusalLog {
+  /// Frames by the rule's name, for as long as there is such a rule.
+  private(set) var totals: [String: UInt64] = [:]
+  /// The second of each line that is less than `pauseSeconds` old, by its rule.
+  private var recent: [String: UInt64] = [:]
+
+  private static let pauseSeconds: UInt64 = 10
+  /// Lines within that time at most.
+  private static let lineCountMax: Int = 20
+  private static let protocols: [UInt8: String] = [1: "icmp", 6: "tcp", 17: "udp", 132: "sctp"]
+
+  mutating func collect(from tracker: ConnectionTracker, at now: MeshInstant, _ logger: Logger) {
+    guard tracker.isActive else { return }
+    let names = Set(tracker.ruleNames.values)
+    totals = totals.filter { names.contains($0.key) }
+    recent = recent.filter { now.seconds < $0.value + Self.pauseSeconds }
+    for refusal in tracker.takeRefusals() {
+      totals[refusal.rule, default: 0] += refusal.count
+      guard recent[refusal.rule] == nil, recent.count < Self.lineCountMax else { continue }
+      recent[refusal.rule] = now.seconds
+      let key = refusal.sample
+      let hasPorts = [6, 17, 132].contains(key.transport)
+      logger.notice(
+        "connection refused",
+        metadata: [
+          "rule": "\(refusal.rule)", "from": "\(key.local.address)",
+          "to": hasPorts ? "\(key.remote)" : "\(key.remote.address)",
+          "protocol": "\(Self.protocols[key.transport] ?? String(key.transport))",
+        ])
+    }
+  }
+}

@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
+//
+// Connections that a worker's `Checkpoint` has admitted. The kernel reads the workers' own table
+// and leaves its marks there, but never enters or judges one.
+#pragma once
+
+#include "segments.h"
+#include "tables.h"
+
+/// A successor takes it over by its name, which ends with the version of its layout.
+MAP(connections_1, BPF_MAP_TYPE_ARRAY, BPF_F_MMAPABLE, CPROGRAMS_CONNECTION_COUNT + 4096, __u32,
+    struct cprograms_connection);
+MAP(tracking, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_tracking);
+/// Whether a port has rules.
+MAP(filtered, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, __u32);
+/// Frontends and their replicas; the values mean nothing.
+HASH(targets, CPROGRAMS_TARGET_COUNT, __u64, __u32);
+
+/// As `Connection.Flag`.
+enum {
+  EGRESS = 1 << 23,
+  INGRESS = 1 << 22,
+  TRANSLATED = 1 << 21,
+  HAIRPIN = 1 << 20,
+  STAMP = (1 << 19) - 1,
+};
+
+/// Kinds of frames, above the flags of TCP.
+enum {
+  /// IPv4 whose connection only a worker can tell.
+  UNREAD = 1 << 8,
+  IPV6 = 1 << 9,
+  /// It was admitted when it arrived, and is only to be translated.
+  JUDGED = 1 << 10,
+};
+
+/// What `track` says unless it names the slot of a translation.
+enum { PASSES = -1, IS_FOR_WORKERS = -2 };
+
+/// A frame's ends in the machine's byte order, the source above the destination.
+struct flow {
+  __u64 addresses;
+  __u32 ports;
+  /// 0 while nothing is tracked.
+  __u32 flags;
+};
+
+static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start,
+                                           const struct segments* frames) {
+  struct cprograms_tracking* terms = find(&tracking, 0);
+  if (!terms || !terms->seed)
+    return (struct flow){};
+  if (frames->is_ipv6)
+    return (struct flow){.flags = IPV6};
+  __u16 words[12], tcp = bpf_htons(16);
+  if ((frames->protocol != IPPROTO_TCP && frames->protocol != IPPROTO_UDP) ||
+      bpf_skb_load_bytes(buffer, start + ETH_HLEN, words, sizeof words) ||
+      bpf_ntohs(words[0]) >> 8 != 0x45 || words[3] & bpf_htons(0x3fff) ||
+      (frames->protocol == IPPROTO_TCP && bpf_skb_load_bytes(buffer, start + 46, &tcp, sizeof tcp)))
+    return (struct flow){.flags = UNREAD};
+  return (struct flow){station_at(&words[6]) << 16 | bpf_ntohs(words[9]),
+                       (__u32)bpf_ntohs(words[10]) << 16 | bpf_ntohs(words[11]),
+                       (__u32)frames->protocol << 24 | (bpf_ntohs(tcp) & 0x17)};
+}
+
+/// As `ConnectionTable.locate`: a slot, or -1. `tag` has the key's ports and the direction.
+///
+/// This and `track` are global, so that the kernel checks each once, and not for each way to it.
+__attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed) {
+  __u64 hash = (addresses ^ seed) * 0x9e3779b97f4a7c15;
+  hash = (hash ^ hash >> 32 ^ tag >> 24) * 0xd6e8feb86659fd93;
+  hash = (hash ^ hash >> 32) * 0x9e3779b97f4a7c15;
+  __u32 reach = 0;
+  for (__u32 step = 0; step < 32 && step <= reach; step++) {
+    __u32 slot = ((hash >> 46) + step * (hash >> 28 | 1)) % CPROGRAMS_CONNECTION_COUNT;
+    volatile struct cprograms_connection* entry = find(&connections_1, slot);
+    if (!entry)
+      break;
+    if ((entry->tag & (~0xffffffull | tag)) == tag && entry->addresses == addresses)
+      return slot;
+    if (!step)
+      reach = entry->marks >> 8 & 31;
+  }
+  return -1;
+}
+
+/// Finds and marks the connection of a frame that passes a port.
+__attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u32 port) {
+  struct cprograms_tracking* terms = find(&tracking, 0);
+  __u32* has_rules = find(&filtered, port);
+  if (!terms || !has_rules)
+    return IS_FOR_WORKERS;
+  int needs_entry = *has_rules && !(flags & JUDGED);
+  if (!needs_entry && (!terms->target_count || flags & IPV6))
+    return PASSES;
+  if (flags & (UNREAD | IPV6))
+    return flags & JUDGED ? PASSES : IS_FOR_WORKERS;
+  int slot = locate(addresses, tag, terms->seed);
+  struct cprograms_connection* entry = find(&connections_1, slot);
+  if (!entry) {
+    __u64 target = addresses << 32 | (tag >> 16 & 0xffff0000) | (tag >> 16 & 0xff00) | 1;
+    if (tag & EGRESS &&
+        (terms->target_count > CPROGRAMS_TARGET_COUNT || bpf_map_lookup_elem(&targets, &target)))
+      return IS_FOR_WORKERS;
+    return needs_entry ? IS_FOR_WORKERS : PASSES;
+  }
+  __u64 found = entry->tag, stamp = (terms->version + port * 324027) & STAMP;
+  if (!(flags & JUDGED) && ((found & (STAMP | HAIRPIN)) != stamp || (flags & 0x12) == 2))
+    return IS_FOR_WORKERS;
+  // As `Connection.Mark.of`.
+  __u64 marks = 1 | ((flags & 16) >> 3 | (flags & 1) << 3) << !(tag & EGRESS) | (flags & 4) * 6;
+  if (~entry->marks & marks)
+    __sync_fetch_and_or(&entry->marks, marks);
+  return found & TRANSLATED ? slot : PASSES;
+}
+
+static __always_inline struct flow reversed(struct flow flow) {
+  return (struct flow){flow.addresses << 32 | flow.addresses >> 32,
+                       flow.ports << 16 | flow.ports >> 16, flow.flags};
+}
+
+/// Whether a frame passes a port; then `flow` and the receiver are what it is to have behind it.
+static __always_inline int passes(struct flow* flow, struct segments* frames, __u32 port,
+                                  __u32 direction) {
+  if (!flow->flags)
+    return 1;
+  struct flow key = direction == EGRESS ? *flow : reversed(*flow);
+  __u64 tag = (__u64)key.ports << 32 | (key.flags & 0xff000000) | direction;
+  int slot = track(key.addresses, tag, key.flags, port);
+  volatile struct cprograms_connection* entry = find(&connections_1, slot);
+  if (!entry)
+    return slot == PASSES;
+  __u64 other = entry->translation, receiver = entry->marks >> 16;
+  // The slot may be another connection's by now.
+  if (entry->addresses != key.addresses || (entry->tag ^ tag) >> 24)
+    return 0;
+  key =
+      (struct flow){key.addresses >> 32 << 32 | (__u32)other, other >> 32, key.flags | TRANSLATED};
+  *flow = direction == EGRESS ? key : reversed(key);
+  if (direction == EGRESS)
+    frames->destination = receiver;
+  return 1;
+}
+
+/// Gives a frame without outer headers the ends that `passes` has found; 0 if that is done.
+static __always_inline int translate(struct __sk_buff* buffer, const struct flow* flow,
+                                     const struct segments* frames) {
+  if (!(flow->flags & TRANSLATED))
+    return 0;
+  __be32 old[3], new[3] = {bpf_htonl(flow->addresses >> 32), bpf_htonl(flow->addresses),
+                           bpf_htonl(flow->ports)};
+  __be64 receiver = bpf_cpu_to_be64(frames->destination << 16);
+  int is_udp = frames->protocol == IPPROTO_UDP;
+  __u32 place = is_udp ? 40 : 50, zero = is_udp ? BPF_F_MARK_MANGLED_0 : 0;
+  if (bpf_skb_load_bytes(buffer, 26, old, sizeof old))
+    return 1;
+  __u32 change = bpf_csum_diff(old, 8, new, 8, 0);
+  return bpf_l4_csum_replace(buffer, place, 0, change, zero | BPF_F_PSEUDO_HDR) ||
+         bpf_l4_csum_replace(buffer, place, old[2], new[2], zero | 4) ||
+         bpf_l3_csum_replace(buffer, 24, 0, change, 0) ||
+         bpf_skb_store_bytes(buffer, 26, new, sizeof new, 0) ||
+         bpf_skb_store_bytes(buffer, 0, &receiver, ETH_ALEN, 0);
+}
