@@ -24,6 +24,8 @@ enum WorkerBenchmarks {
       breath(
         "switch-isolated", Breath.Options(frames: 64, stations: 2, to: secondPort, isIsolated: true)
       ),
+      tracked("unfiltered", .none), tracked("filtered", .known), tracked("opened", .new),
+      tracked("translated", .translated),
       flood(length: 64), flood(length: 1350),
       sealed(length: 64), sealed(length: 1350),
       Benchmark("Dataplane.breathe.idle", items: 1) { try Breath(Breath.Options(frames: 0)) },
@@ -37,6 +39,13 @@ enum WorkerBenchmarks {
   private static func breath(_ kind: String, _ options: Breath.Options) -> Benchmark {
     let name = "\(kind).\(options.frames)-frames.\(options.stations)-stations"
     return Benchmark("Dataplane.breathe.\(name)", items: options.frames) { try Breath(options) }
+  }
+
+  /// Between two stations, each frame of another connection.
+  private static func tracked(_ kind: String, _ tracking: Connections.Tracking) -> Benchmark {
+    Benchmark("Dataplane.connections.\(kind).1000-rules", items: 64) {
+      try Breath(Breath.Options(frames: 64, stations: 2, to: secondPort, tracking: tracking))
+    }
   }
 
   /// From a station to the endpoint, in ESP.
@@ -69,6 +78,8 @@ private struct Breath: ~Copyable, Workload {
     var isSealed = false
     /// Whether both station ports are isolated, each with one station.
     var isIsolated: Bool = false
+    /// Nil if the frames are the same each time.
+    var tracking: Connections.Tracking?
   }
 
   private let fabric: Fabric
@@ -76,7 +87,8 @@ private struct Breath: ~Copyable, Workload {
   private let ports: [MemoryPort]
   private let entrance: MemoryPort
   private var worker: Worker
-  private let arriving: [[UInt8]]
+  private var arriving: [[UInt8]]
+  private var connections: Connections?
   private let receiversPerFrame: UInt64
   private var drawnCount = 0
 
@@ -86,6 +98,7 @@ private struct Breath: ~Copyable, Workload {
       stations: options.stations, senders: options.from, receivers: options.to,
       sealsWith: options.isSealed ? keys : nil)
     if options.isIsolated { try fabric.isolate() }
+    if let tracking = options.tracking { connections = try Connections(tracking, &fabric) }
     let ends = try WorkerEnds(frameCount: 2048)
     let indices = [Fabric.firstPort, Fabric.secondPort, Fabric.underlay]
     ports = try indices.map { try MemoryPort(port: $0, frames: ends.frames) }
@@ -107,10 +120,18 @@ private struct Breath: ~Copyable, Workload {
     self.fabric = fabric
     self.ends = ends
     _ = worker.breathe()
+    for _ in 0..<openingCount {
+      prepare()
+      run()
+    }
   }
+
+  /// Breaths that open the connections.
+  private var openingCount: Int { connections == nil ? 0 : Connections.count / 64 }
 
   mutating func prepare() {
     for port in ports { port.transmit() }
+    connections?.address(&arriving)
     entrance.arrive(arriving)
   }
 
@@ -120,7 +141,8 @@ private struct Breath: ~Copyable, Workload {
     let received = ends.counters.value(at: WorkerCounter.received.rawValue)
     let sent = ends.counters.value(at: WorkerCounter.sent.rawValue)
     let hints = ends.counters.value(at: WorkerCounter.hints.rawValue)
-    return drawnCount == arriving.count && received == UInt64(arriving.count * Meter.warmUpCount)
+    return drawnCount == arriving.count
+      && received == UInt64(arriving.count * (Meter.warmUpCount + openingCount))
       && sent == received * receiversPerFrame && hints == 0
   }
 }
