@@ -25,7 +25,7 @@ public enum StoreChange: Equatable, Sendable {
   case record(RecordKey, json: String?)
 }
 
-/// By what a record is kept: a short text in JSON that only its owner understands.
+/// By what a record is kept: a text in JSON that only its owner understands.
 public struct RecordKey: Hashable, Sendable {
   /// What it is about, such as `service`.
   public let kind: String
@@ -93,6 +93,8 @@ extension StoreChange {
   static let textMax = holderLengthMax
   /// Bytes of a row of the ring: some thousand names of peers.
   static let rowMax = 1 << 20
+  /// Bytes of a record: what is known of a large cluster of Kubernetes.
+  static let recordMax: Int = 64 << 20
   /// Targets that are configured, and that are wanted.
   static let targetsMax = 4096
 
@@ -121,14 +123,16 @@ extension StoreChange {
     case .record(let key, let json):
       try Self.check(key.kind, "the kind of a record")
       try Self.check(key.name, "the name of a \(key.kind)")
-      if let json { try Self.check(json, "the record of a \(key.kind)") }
+      if let json { try Self.check(json, "the record of a \(key.kind)", upTo: Self.recordMax) }
     }
   }
 
-  private static func check(_ text: String, _ subject: String) throws(StoreError) {
+  private static func check(
+    _ text: String, _ subject: String, upTo limit: Int = textMax
+  ) throws(StoreError) {
     let count = text.utf8.count
-    guard 1...textMax ~= count else {
-      throw .invalid("\(subject) has 1 to \(textMax) bytes, not \(count)")
+    guard 1...limit ~= count else {
+      throw .invalid("\(subject) has 1 to \(limit) bytes, not \(count)")
     }
   }
 

@@ -95,9 +95,17 @@ public final class StoreWriter: Sendable {
       let result = write(backlog + saves.flatMap(\.changes))
       let isWritten = if case .success = result { true } else { false }
       let rest = isWritten ? [] : backlog + saves.filter(\.isLasting).flatMap(\.changes)
-      waiting.withLock { $0.backlog = Array(rest.prefix(Self.backlogCountMax)) }
+      waiting.withLock { $0.backlog = Array(Self.latest(rest).prefix(Self.backlogCountMax)) }
       for save in saves { save.then(result) }
     }
+  }
+
+  /// Without records that later ones replace: some are long, and change often.
+  private static func latest(_ changes: [StoreChange]) -> [StoreChange] {
+    var seen: Set<RecordKey> = []
+    return changes.reversed().filter { change in
+      if case .record(let key, _) = change { seen.insert(key).inserted } else { true }
+    }.reversed()
   }
 
   private func write(_ changes: [StoreChange]) -> Result<Void, StoreError> {
