@@ -47,6 +47,8 @@ package struct FirewallRules: Equatable, Sendable {
   package var exposures: [Exposure] = []
   /// Ports that lead elsewhere.
   package var redirections: [Redirection] = []
+  /// Where it leads into the services of all hosts; no two have one key.
+  package var entrances: [Entrance] = []
   /// Subnets among which the host is no router; none is within another.
   package var unrouted: [IPv4Prefix] = []
   /// The bridges of Docker's networks that there are, `br-` and twelve hexadecimal digits.
@@ -79,6 +81,7 @@ extension FirewallRules {
       ("own", "nat hook output priority -101", destinations(from: "")),
       ("sources", "nat hook postrouting priority 99", sources),
       ("forwarded", "filter hook forward priority 0", forwarded),
+      ("refused", "filter hook output priority 0", entrances.refusals),
       // Who followed one would pass the translation by. The kernel's setting is one for all
       // interfaces together.
       ("redirects", "filter hook output priority 0", ["\(Self.entering) icmp type redirect drop"]),
@@ -86,7 +89,7 @@ extension FirewallRules {
     let text = chains.map { name, hook, rules in
       "chain \(name) {\ntype \(hook);\n\(rules.joined(separator: "\n"))\n}\n"
     }
-    return "\(removal)table \(Self.table) {\n\(text.joined())}\n"
+    return "\(removal)table \(Self.table) {\n\(entrances.chains.joined())\(text.joined())}\n"
   }
 
   /// Containers on Docker's bridges, as those of other networks are, reach services and no more.
@@ -100,7 +103,7 @@ extension FirewallRules {
     let among = "ip saddr \(Self.set(unrouted)) ip daddr \(Self.set(unrouted))"
     let apart = unrouted.isEmpty ? [] : ["\(Self.leaving) \(Self.entering) \(among) drop"]
     return ["ct state established,related accept", "ct status dnat accept"] + inwards + outwards
-      + apart
+      + apart + entrances.refusals
   }
 
   private func destinations(from overlay: String) -> [String] {
@@ -112,18 +115,19 @@ extension FirewallRules {
       let turns = one.targets.enumerated().map { "\($0) : \($1)" }.joined(separator: ", ")
       return "\(place) \(one.transport) dport \(one.port) dnat to numgen inc mod"
         + " \(one.targets.count) map { \(turns) } : \(one.targetPort)"
-    }
+    } + entrances.jumps
   }
 
   /// Answers have to come back through this host, which alone can undo a translation.
   private var sources: [String] {
-    let redirected = redirections.filter { !$0.targets.isEmpty }.map { one in
-      "ct status dnat ip daddr \(Self.set(one.targets)) \(one.transport) dport \(one.targetPort)"
-    }
+    let redirected =
+      redirections.filter { !$0.targets.isEmpty }.map { one in
+        "ct status dnat ip daddr \(Self.set(one.targets)) \(one.transport) dport \(one.targetPort)"
+      } + entrances.entered
     // The narrowest first: a container knows the host only by an address of its own subnet, and
     // `masquerade` takes the first that fits.
     let ordered = exposures.sorted { $0.prefix.length > $1.prefix.length }
-    var rules = ["ip daddr 224.0.0.0/4 return"]
+    var rules = ["ip daddr 224.0.0.0/4 return"] + entrances.exemptions
     for one in ordered {
       let inwards = "\(Self.entering) ip daddr \(one.subnet)"
       let strangers = one.masquerades ? ["ip saddr != \(one.subnet)"] : []

@@ -47,8 +47,16 @@ package final class KernelPacketFilter: PacketFilter {
       do throws(HostNetworkError) {
         var rules = rules
         if !rules.isEmpty { rules.dockerBridges = try Self.dockerBridges() }
+        // Who publishes a port on all hosts cannot know whose clients that would take away.
+        let taken = rules.entrances.filter {
+          $0.address == nil && Netfilter.isTaken(port: $0.port, isUDP: $0.isUDP)
+        }
+        rules.entrances.removeAll(where: taken.contains)
         findings.wasChanged = try self.write(rules)
         findings.obstacles = try OtherFirewalls().admitOverlay(!rules.isEmpty)
+        findings.obstacles += taken.map {
+          "port \($0.port) is not published here, as a program has it; `ss -lntup` shows which"
+        }
         if !rules.isEmpty { try Self.forward() }
       } catch {
         // A kernel without nftables has nothing to remove.
