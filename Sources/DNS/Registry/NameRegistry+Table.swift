@@ -90,6 +90,9 @@ extension NameRegistry {
 
   /// The addresses that a name has now, each once.
   private func addresses(of hostname: String) -> [NameAddress] {
+    if let address = overrides[hostname] {
+      return [NameAddress(address: address, weight: NameAddress.usualWeight, isLocal: true)]
+    }
     let rule = balancing.rules[hostname]
     var addresses: [NameAddress] = []
     var places: [IPv4Address: Int] = [:]

@@ -48,6 +48,8 @@ public struct NameRegistry: Sendable {
   var namesOfAddress: [IPv4Address: [String]] = [:]
   /// For each container of this host the names that it has or had, in lower case.
   var namesOfContainer: [String: Set<String>] = [:]
+  /// Names in lower case that have one address here, whatever their entries say.
+  var overrides: [String: IPv4Address] = [:]
   /// How many names are below a name.
   var countBelow: [DomainName: Int] = [:]
   /// Own entries that changed and were not told yet.
@@ -152,6 +154,17 @@ public struct NameRegistry: Sendable {
     }
     refreshTable()
     return true
+  }
+
+  /// Has these names, without the domain, stand for one address each, before all their entries.
+  ///
+  /// No peer is told: it is for what each host knows by itself.
+  public mutating func setOverrides(_ names: [String: IPv4Address]) {
+    let domain = table.zone.domain
+    changedNames.formUnion(overrides.keys)
+    overrides = Dictionary(names.map { ("\($0).\(domain)".lowerCasedName, $1) }) { $1 }
+    changedNames.formUnion(overrides.keys)
+    refreshTable()
   }
 
   /// A name with the dot at its end; throws if no container can have it.

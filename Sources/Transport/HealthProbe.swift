@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+internal import NIOCore
+internal import NIOPosix
+
+/// One look at whether a server is healthy.
+package struct HealthProbe: Sendable {
+  /// Its thread is started by the first probe.
+  private static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+
+  private let server: Inet.SocketAddress
+  private let path: String?
+  private let seconds: Int64
+
+  /// Connects, and with a `path` wants a status of 200 to 399 for it; all within `seconds`.
+  package init(_ server: Inet.SocketAddress, path: String?, seconds: Int64) {
+    self.server = server
+    self.path = path
+    self.seconds = seconds
+  }
+
+  /// Returns at once; `then` is told once whether it passed.
+  package func run(then: @escaping @Sendable (Bool) -> Void) {
+    guard let address = try? server.nio() else { return then(false) }
+    let outcome = Self.loop.makePromise(of: Bool.self)
+    let timer = Self.loop.scheduleTask(in: .seconds(seconds)) { outcome.succeed(false) }
+    let connection = ClientBootstrap(group: Self.loop).connectTimeout(.seconds(seconds))
+      .channelInitializer { channel in
+        channel.eventLoop.makeCompletedFuture {
+          try channel.pipeline.syncOperations.addHandler(StatusReader(outcome))
+        }
+      }
+      .connect(to: address)
+    connection.whenFailure { _ in outcome.succeed(false) }
+    connection.whenSuccess { channel in
+      guard let path else { return outcome.succeed(true) }
+      let request =
+        "GET \(path) HTTP/1.1\r\nHost: \(server)\r\nUser-Agent: weft\r\nConnection: close\r\n\r\n"
+      channel.writeAndFlush(ByteBuffer(string: request), promise: nil)
+    }
+    outcome.futureResult.whenSuccess { hasPassed in
+      timer.cancel()
+      connection.whenSuccess { channel in
+        // A server that is cut off within its answer logs an error each time.
+        let pause: TimeAmount = .milliseconds(path == nil ? 0 : 100)
+        Self.loop.scheduleTask(in: pause) { channel.close(promise: nil) }
+      }
+      then(hasPassed)
+    }
+  }
+}
+
+/// Reads an answer of HTTP as far as the first digit of its status.
+private final class StatusReader: ChannelInboundHandler {
+  typealias InboundIn = ByteBuffer
+
+  private static let length: Int = "HTTP/1.1 2".utf8.count
+
+  private let outcome: EventLoopPromise<Bool>
+  private var bytes: [UInt8] = []
+
+  init(_ outcome: EventLoopPromise<Bool>) { self.outcome = outcome }
+
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    bytes += unwrapInboundIn(data).readableBytesView.prefix(Self.length - bytes.count)
+    guard bytes.count == Self.length, let digit = bytes.last else { return }
+    outcome.succeed(bytes.starts(with: "HTTP/1.".utf8) && "23".utf8.contains(digit))
+  }
+
+  func channelInactive(context: ChannelHandlerContext) { outcome.succeed(false) }
+}
