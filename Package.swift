@@ -212,7 +212,7 @@ let lowerLayers: [Target] = [
 
 let partsOfControlPlane: [Target.Dependency] = [
   "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "NameServer", "Reports", "Routing",
-  "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
+  "Policy", "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
 ]
 
 let upperLayers: [Target] = [

@@ -16,6 +16,8 @@ struct ControlRoutes: Sendable {
     let answer: @Sendable (Request, [String]) async throws -> Response
     /// Whether its refusals are text, unless JSON is asked for.
     var isWeaves = false
+    /// Bytes that its body may have.
+    var bodyLengthMax: Int = RequestDecoder.bodyLengthMax
 
     init(
       _ method: HTTPRequest.Method, _ path: String,
@@ -50,7 +52,7 @@ struct ControlRoutes: Sendable {
     self.now = now
     var weaves = weaveRoutes + addressRoutes + nameRoutes
     for index in weaves.indices { weaves[index].isWeaves = true }
-    let own = ownRoutes + ownNameRoutes + dockerRoutes + serviceRoutes
+    let own = ownRoutes + ownNameRoutes + dockerRoutes + serviceRoutes + clusterRoutes
     routes = (own + weaves).filter { route in
       !isReadOnly
         || route.method == .get
@@ -147,14 +149,13 @@ struct ControlRoutes: Sendable {
       }
       // Nothing is done for a request that is too long, or never ends.
       var request = request
-      _ = try await request.collectBody(upTo: RequestDecoder.bodyLengthMax)
+      _ = try await request.collectBody(upTo: route.bodyLengthMax)
       return try await route.answer(request, parts.map(Self.decoded))
     } catch let error as ServiceError {
       return try Self.refusal(.init(code: error.kind.rawValue), error.report, isText: isText)
     } catch is NIOTooManyBytesError {
-      let report = ErrorReport(
-        error: "the body is too long",
-        accepted: "at most \(RequestDecoder.bodyLengthMax) bytes")
+      let limit = here.first { $0.route.method == request.method }?.route.bodyLengthMax ?? 0
+      let report = ErrorReport(error: "the body is too long", accepted: "at most \(limit) bytes")
       return try Self.refusal(.contentTooLarge, report, isText: isText)
     } catch is EncodingError {
       return try Self.response(

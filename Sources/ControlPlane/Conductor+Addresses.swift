@@ -120,6 +120,10 @@ extension Conductor {
           + " API")
     }
     if addresses != nil { _ = try hide([]) }
+    // Services stay. Every host answers ARP for their addresses, so that nobody else gets them.
+    for report in cluster.balancer.reports {
+      _ = try release(nil, of: HolderReport.service(report.service.name))
+    }
     let heir = try withAddresses { (addresses, now, outbox) throws(ControlPlaneError) in
       try addresses.leave(at: now, &outbox)
     }

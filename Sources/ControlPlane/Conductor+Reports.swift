@@ -42,6 +42,8 @@ extension Conductor {
     report.frames.received += report.fastPath?.carried ?? 0
     report.frames.sent += report.fastPath?.carried ?? 0
     report.filter = tables.filterReport
+    report.cluster = cluster.report
+    report.problems += clusterProblems
     report.tables = tables.report(of: workers, at: now)
     return report
   }
@@ -55,6 +57,7 @@ extension Conductor {
   func attachmentReport(of port: PortIndex) -> AttachmentReport? {
     var report = containers.report(of: port)
     report?.isolated = isolation.isIsolated(port)
+    report?.labels = cluster.directory.badge(at: port).labels.flatMap { $0.isEmpty ? nil : $0 }
     return report
   }
 

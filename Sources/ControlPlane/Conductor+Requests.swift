@@ -174,7 +174,8 @@ extension Conductor {
   mutating func connect(_ targets: [String], isReplacing: Bool) throws(ControlPlaneError) {
     guard peers != nil else { throw .noMesh }
     var outbox = Outbox()
-    peers?.connect(targets, isReplacing: isReplacing, at: surroundings.clock(), &outbox)
+    let now = surroundings.clock()
+    peers?.connect(targets, isReplacing: isReplacing, at: now, &outbox)
     pass(&outbox)
   }
 
@@ -182,7 +183,8 @@ extension Conductor {
   mutating func forget(_ targets: [String]) throws(ControlPlaneError) {
     guard peers != nil else { throw .noMesh }
     var outbox = Outbox()
-    peers?.forget(targets, at: surroundings.clock(), &outbox)
+    let now = surroundings.clock()
+    peers?.forget(targets, at: now, &outbox)
     pass(&outbox)
   }
 }

@@ -29,18 +29,24 @@ struct Conductor: ~Copyable {
     case grant(UInt64, Result<Addresses.Grant, ControlPlaneError>)
     /// Have the packet filter hold these rules; what comes of it is `Event.enforced`.
     case enforce(FirewallRules)
+    /// Check a replica; what comes of it is `Event.checked`.
+    case check(String, HealthProbe)
+    /// Give the host an address in a subnet.
+    case expose(IPv4Prefix)
   }
 
   /// What belongs to no part.
   private struct Own {
     var options: ControlPlane.Options
+    let surroundings: Surroundings
     var loads: WorkerLoads = WorkerLoads()
     var errands: [Errand] = []
   }
 
-  var surroundings: Surroundings
   private var own: Own
 
+  /// What parts work with.
+  var surroundings: Surroundings { own.surroundings }
   /// What the configuration said at the start.
   var options: ControlPlane.Options { own.options }
   /// How busy the workers were in the last second.
@@ -58,6 +64,7 @@ struct Conductor: ~Copyable {
   var addresses: Addresses?
   /// Nil if containers have no names.
   var names: Names?
+  var cluster: ClusterParts
   /// Nil if the packet filter is left alone.
   var firewall: Firewall?
   var tables: Tables
@@ -67,8 +74,7 @@ struct Conductor: ~Copyable {
     _ options: ControlPlane.Options, model: consuming ForwardingModel, saved: ControlPlane.Saved,
     random: any RandomNumberGenerator & Sendable, _ surroundings: Surroundings
   ) {
-    own = Own(options: options)
-    self.surroundings = surroundings
+    own = Own(options: options, surroundings: surroundings)
     underlay = Underlay(options, surroundings)
     hostPort = HostPort(options, random: random, surroundings)
     containers = Containers(options, random: random, surroundings)
@@ -89,6 +95,7 @@ struct Conductor: ~Copyable {
           || !saved.addresses.rows.isEmpty, saved: saved.names,
         random: random, surroundings)
     }
+    cluster = ClusterParts(options, saved: saved, surroundings)
     if options.hasFirewall { firewall = Firewall(saved: saved.firewall, surroundings) }
     tables = Tables(model, surroundings)
   }
@@ -102,6 +109,7 @@ struct Conductor: ~Copyable {
     peers?.hear(event, at: now, &outbox)
     addresses?.hear(event, at: now, &outbox)
     names?.hear(event, at: now, &outbox)
+    cluster.hear(event, at: now, &outbox)
     firewall?.hear(event, at: now, &outbox)
     tables.hear(event, at: now, &outbox)
   }
@@ -111,12 +119,13 @@ struct Conductor: ~Copyable {
     Set(
       Underlay.channels + HostPort.channels + Containers.channels + Endpoints.channels
         + (addresses == nil ? [] : Addresses.channels) + (names == nil ? [] : Names.channels)
-        + Tables.channels)
+        + ClusterDirectory.channels + Tables.channels)
   }
 
   /// When the parts want to hear `Event.due`; nil: not by themselves.
   var deadline: MeshInstant? {
-    [peers?.deadline, addresses?.deadline, names?.deadline].compactMap(\.self).min()
+    [peers?.deadline, addresses?.deadline, names?.deadline, cluster.directory.deadline]
+      .compactMap(\.self).min()
   }
 
   /// Brings an event, and all that follows from it, to an end.
@@ -138,6 +147,8 @@ struct Conductor: ~Copyable {
         case .note(let changes): own.errands.append(.save(changes, isAwaited: false))
         case .granted(let number, let result): own.errands.append(.grant(number, result))
         case .enforce(let rules): own.errands.append(.enforce(rules))
+        case .check(let key, let probe): own.errands.append(.check(key, probe))
+        case .exposureWanted(let subnet): own.errands.append(.expose(subnet))
         default: hear(event, at: now, &outbox)
         }
       }
@@ -204,7 +215,7 @@ struct Conductor: ~Copyable {
         "name": "\(name)", "port": "\(mesh.port)", "encrypted": "\(mesh.password != nil)",
       ])
     var outbox = Outbox()
-    peers?.begin(after: targets, at: surroundings.clock(), &outbox)
+    peers?.begin(after: targets, at: own.surroundings.clock(), &outbox)
     pass(&outbox)
   }
 

@@ -158,7 +158,7 @@ extension ControlPlane {
         valid.addresses, allocated, as: request.addresses)
       return report
     }
-    await giveNames(valid.names, to: report)
+    await introduce(report, as: request)
     return report
   }
 
@@ -195,7 +195,7 @@ extension ControlPlane {
   /// not typed.
   ///
   /// If one of these turns out to be somebody's, others are tried. If it fails all go back.
-  private func use<Value: Sendable>(
+  func use<Value: Sendable>(
     _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, patience: Duration,
     _ body: ([IPv4Prefix], [IPv4Prefix]) async throws(ControlPlaneError) -> Value
   ) async throws(ControlPlaneError) -> Value {

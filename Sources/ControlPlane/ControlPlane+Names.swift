@@ -5,11 +5,13 @@ package import Reports
 
 // Names for whoever asks: what is done is on the disk when the answer comes.
 extension ControlPlane {
-  /// Gives a container names once it is attached; that it has none is no reason to take it down.
-  func giveNames(_ hostnames: [String]?, to report: AttachmentReport) async {
+  /// Gives a container names and labels once it is attached; that it has no name is no reason to
+  /// take it down.
+  func introduce(_ report: AttachmentReport, as request: AttachRequest) async {
     do throws(ControlPlaneError) {
       try await keep { () throws(ControlPlaneError) in
-        try conductor.giveNames(hostnames, to: report)
+        try conductor.giveNames(request.names, to: report)
+        conductor.introduce(report, as: request)
       }
     } catch {
       surroundings.logger.warning(

@@ -17,6 +17,9 @@ extension ControlPlane {
     try conductor.withFirewall { (firewall, _) throws(ControlPlaneError) in
       try firewall.check(service)
     }
+    for other in balancedServices().map(\.service) where other.collides(with: service) {
+      throw .serviceInTheWay("the service \(other.name) of all hosts has that name or port")
+    }
     // The rule would take its clients away, such as the operator from sshd.
     if packetFilter?.isTaken(port: service.port, isUDP: service.transport == .udp) == true {
       throw .serviceInTheWay(

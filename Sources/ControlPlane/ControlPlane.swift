@@ -18,7 +18,8 @@ package import Transport
 // workers, the kernel's news and the mesh's messages arrive there one after the other. Each becomes
 // an `Event`, which the parts of the control plane hear in one fixed order (`Conductor`). Each part
 // is a value with private state in a folder of its own: `Underlay/`, `Containers/`, `Peers/`,
-// `Isolation/`, `Addresses/`, `Names/`, `Firewall/`, and `Tables/`, which alone writes the model.
+// `Isolation/`, `Addresses/`, `Names/`, `Cluster/`, `Firewall/`, and `Tables/`, which alone writes
+// the model.
 // The host's network is asked through `Host`, the data plane through `ForwardingEngine`; who makes
 // the control plane hands both in. What the API says about all of it is in the module `Reports`.
 
@@ -237,6 +238,11 @@ package actor ControlPlane {
       packetFilter?.enforce(rules) { [weak self] findings in
         self?.enqueue { $0.pass(.enforced(findings)) }
       }
+    case .check(let key, let probe):
+      probe.run { [weak self] hasPassed in
+        self?.enqueue { $0.pass(.checked(key, hasPassed: hasPassed)) }
+      }
+    case .expose(let subnet): Task { await expose(forServicesIn: subnet) }
     case .grant(let number, let result):
       waiting.removeValue(forKey: number)?.resume(returning: result)
     }

@@ -30,6 +30,8 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   case noNames
   /// There is no service of this name.
   case noService(String)
+  /// There is no policy of this name, or it is one of Kubernetes.
+  case noPolicy(String)
   /// Somebody has a service's name or port.
   case serviceInTheWay(String)
   /// The packet filter does nothing for us, for this reason.
@@ -68,6 +70,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
       "this weftd keeps no names; they need a [mesh] section in its configuration, and a domain"
         + " under [dns]"
     case .noService(let name): "there is no service \(name); `weft service ls` lists them"
+    case .noPolicy(let name): "no policy \(name) was applied by weft; `weft policy ls` lists them"
     case .serviceInTheWay(let what), .noFirewall(let what): what
     case .notSaved(let problem):
       "it is done, but would be forgotten if weftd ended now: \(problem)"

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import DNS
 internal import Reports
 package import Forwarding
 internal import HostNetwork
@@ -8,6 +9,7 @@ internal import Mesh
 internal import NameServer
 internal import Routing
 internal import Store
+internal import Transport
 
 /// What the parts of the control plane hear: news from outside, and what one of them has changed or
 /// wants of the others.
@@ -65,6 +67,8 @@ enum Event {
 
   /// The host has these addresses on the overlay, whoever gave it them.
   case overlayAddresses([IPv4Address])
+  /// The hardware address of weft0.
+  case hostStation(MACAddress?)
 
   // MARK: From containers
 
@@ -91,6 +95,33 @@ enum Event {
   case isolationDue
   /// These ports are isolated, and no others.
   case isolation(IsolationRules)
+
+  // MARK: For what holds on all hosts, and from it
+
+  /// It is known who the container at a port is.
+  case introduced(PortIndex, Badge)
+  /// Names of this host have come or gone.
+  case named([NameEntry])
+  /// What the API server says now.
+  case kubernetes(ClusterState)
+  /// All that changes the view of the cluster at present has been heard.
+  case directoryDue
+  /// That view, and the replicas of its services.
+  case cluster(ClusterView, [BalancedServiceReport])
+  /// A replica is to be checked, by its key in `Health`.
+  case check(String, HealthProbe)
+  /// What came of that.
+  case checked(String, hasPassed: Bool)
+  /// What this host has found of all replicas that it checks.
+  case health(Health)
+  /// The packet filter is to lead into services here, and nowhere else.
+  case entrances([Entrance])
+  /// These names, without the domain, are those of services.
+  case serviceNames([String: IPv4Address])
+  /// A service is gone, whose address may be held on this host.
+  case unheld(IPv4Address, holder: String)
+  /// A service needs the host to have an address in a subnet.
+  case exposureWanted(IPv4Prefix)
 
   // MARK: For the filter stage
 

@@ -26,6 +26,9 @@ package protocol DockerService: ControlService {
   /// Throws for the first name that no container can have.
   func checkNames(_ hostnames: [String]) async throws(ServiceError)
 
+  /// Says which labels the container has that some paths lead to, once it has its names.
+  func introduce(_ namespaces: [String], labels: [String: String]) async
+
   /// Makes the record of a network durable, or with nil removes it.
   func keep(network: DockerRecords.Network?, as identifier: String) async throws(ServiceError)
 
@@ -55,6 +58,8 @@ package struct DockerRecords: Sendable {
     var addresses: [IPv4Prefix]
     /// Its names; nil: those that Docker has for it.
     var names: [String]?
+    /// Labels beside those that Docker has for it.
+    var labels: [String: String]?
     /// As in `AttachRequest`.
     var isolated: Bool?
     /// As in `AttachRequest`.

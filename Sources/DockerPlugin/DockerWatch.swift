@@ -158,7 +158,7 @@ package actor DockerWatch {
         multicastRoute: request?.multicastRoute ?? records[short]?.multicastRoute))
   }
 
-  /// Gives a container the names that it is to have, and takes those that it had from us before.
+  /// Gives a container its names and labels, and takes the names that it had from us before.
   private func name(_ container: DockerContainer) async throws(ServiceError) {
     let (short, sandbox) = (container.shortIdentifier, container.NetworkSettings.SandboxKey)
     var names: Set<Name> = []
@@ -185,6 +185,9 @@ package actor DockerWatch {
         logger.info("no name", metadata: ["container": "\(short)", "reason": "\(error.message)"])
       }
     }
+    let labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
+    await service.introduce(
+      [sandbox, links.path(short)].compactMap(\.self), labels: Labels.usable(labels))
   }
 
   /// Takes back what a container had that Docker has removed.
@@ -265,6 +268,7 @@ extension DockerWatch {
       var chosen = records[short] ?? .init(addresses: [])
       chosen.addresses = report.addresses
       chosen.names = request.names ?? chosen.names
+      if let more = request.labels { chosen.labels = (chosen.labels ?? [:]).merging(more) { $1 } }
       // At its next start the addresses are as good as typed.
       chosen.isolated = request.isolated ?? (report.isolated == true ? true : chosen.isolated)
       chosen.multicastRoute = request.multicastRoute ?? chosen.multicastRoute

@@ -237,7 +237,7 @@ struct ControlPlaneService: DockerService {
     do { try await control.leave(endpoint) } catch { throw serviceError(error) }
   }
 
-  private func serviceError(_ error: ControlPlaneError) -> ServiceError {
+  func serviceError(_ error: ControlPlaneError) -> ServiceError {
     switch error {
     case .request(let request): ServiceError(request)
     case .notAttached: ServiceError(.notFound, error.description)
@@ -249,7 +249,7 @@ struct ControlPlaneService: DockerService {
     case .host(.notANetworkNamespace), .host(.hostNamespace):
       ServiceError(.invalidRequest, error.description)
     case .name: ServiceError(.invalidRequest, error.description, field: "hostname")
-    case .noNames, .noService: ServiceError(.notFound, error.description)
+    case .noNames, .noService, .noPolicy: ServiceError(.notFound, error.description)
     case .notSaved, .noFirewall: ServiceError(.unavailable, error.description)
     case .noAllocation: ServiceError(.notFound, error.description)
     case .address(let address): ServiceError(kind(of: address), error.description)

@@ -20,6 +20,10 @@ package struct AttachRequest: StrictRequest {
   /// The container's names, with or without the domain; nil: that of its network namespace, if it
   /// has one.
   package var names: [String]?
+  /// What policies and services choose it by, beside those that it has.
+  package var labels: [String: String]?
+  /// What Kubernetes calls it, `namespace/name`; nil if it is no pod.
+  package var pod: String?
   /// Where the container sends what is for elsewhere; nil: it gets no such route.
   package var gateway: IPv4Address?
   /// Whether it is kept to its own addresses and subnets; nil: if one is found for it, and else as
@@ -77,6 +81,8 @@ package struct AttachRequest: StrictRequest {
       name: "names",
       accepted: "up to \(nameCountMax) names like c1 or c1.weave.local, an empty list for none"
     ),
+    (name: "labels", accepted: Labels.accepted),
+    (name: "pod", accepted: "namespace/name, of at most 317 bytes"),
     (name: "gateway", accepted: "the address of a router on the overlay like 10.32.0.1"),
     (name: "isolated", accepted: "true or false"),
     (name: "multicast_route", accepted: "true or false"),
@@ -86,6 +92,7 @@ package struct AttachRequest: StrictRequest {
     case netns, pid, addresses, mac, interface, names, gateway, isolated
     case multicastRoute = "multicast_route"
     case waitSeconds = "wait_seconds"
+    case labels, pod
   }
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
@@ -99,6 +106,8 @@ package struct AttachRequest: StrictRequest {
     interface = try container.decodeIfPresent(String.self, forKey: .interface)
     waitSeconds = try container.decodeNumber(Int32.self, forKey: .waitSeconds, of: Self.self)
     names = try container.decodeIfPresent([String].self, forKey: .names)
+    labels = try container.decodeIfPresent([String: String].self, forKey: .labels)
+    pod = try container.decodeIfPresent(String.self, forKey: .pod)
     gateway = try container.decodeIfPresent(IPv4Address.self, forKey: .gateway)
     isolated = try container.decodeIfPresent(Bool.self, forKey: .isolated)
     multicastRoute = try container.decodeIfPresent(Bool.self, forKey: .multicastRoute)
@@ -158,6 +167,10 @@ extension AttachRequest {
     guard names?.count ?? 0 <= Self.nameCountMax else {
       throw RequestError(
         "\(names?.count ?? 0) names are given", field: "names", accepted: Self.accepted("names"))
+    }
+    try Labels.check(labels ?? [:])
+    if let pod, pod.utf8.count > 317 || !pod.contains("/") {
+      throw RequestError("no pod can be called so", field: "pod", accepted: Self.accepted("pod"))
     }
     if let gateway, !gateway.isUnicast {
       throw RequestError(

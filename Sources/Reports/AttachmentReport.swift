@@ -35,6 +35,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var container: String?
   /// Whether it is kept to its own addresses and subnets; nil in the answer to a detach.
   package var isolated: Bool?
+  /// What policies and services choose it by; nil if it has none.
+  package var labels: [String: String]?
   /// In the answer to the attach of a container of Docker, its first process; nil elsewhere.
   package var pid: Int32?
 
@@ -54,6 +56,7 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
+    case labels
     case hostInterface = "host_interface"
     case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
   }

@@ -9,6 +9,8 @@ package struct DockerAttachRequest: StrictRequest {
   package var addresses: [AddressArgument]
   /// Its names; nil: those that Docker has for it.
   package var names: [String]?
+  /// Labels beside those that Docker has for it.
+  package var labels: [String: String]?
   /// Its first process, while it is being started and Docker tells nothing of it; `container` is
   /// then the whole identifier.
   package var pid: Int32?
@@ -30,12 +32,12 @@ package struct DockerAttachRequest: StrictRequest {
   /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] =
     [(name: "container", accepted: "a name or an identifier that `docker ps` shows")]
-    + ["addresses", "names", "pid", "isolated", "multicast_route"].map {
+    + ["addresses", "names", "labels", "pid", "isolated", "multicast_route"].map {
       (name: $0, accepted: AttachRequest.accepted($0))
     }
 
   private enum CodingKeys: String, CodingKey {
-    case container, addresses, names, pid, isolated
+    case container, addresses, names, labels, pid, isolated
     case multicastRoute = "multicast_route"
   }
 
@@ -46,6 +48,7 @@ package struct DockerAttachRequest: StrictRequest {
     container = try values.decode(String.self, forKey: .container)
     addresses = try values.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
     names = try values.decodeIfPresent([String].self, forKey: .names)
+    labels = try values.decodeIfPresent([String: String].self, forKey: .labels)
     pid = try values.decodeNumber(Int32.self, forKey: .pid, of: Self.self)
     isolated = try values.decodeIfPresent(Bool.self, forKey: .isolated)
     multicastRoute = try values.decodeIfPresent(Bool.self, forKey: .multicastRoute)
@@ -58,6 +61,7 @@ package struct DockerAttachRequest: StrictRequest {
         "no container of Docker can be called so", field: "container",
         accepted: Self.accepted("container"))
     }
+    try Labels.check(labels ?? [:])
     _ = try AttachRequest(pid: pid ?? 1, addresses: addresses, names: names).validated()
   }
 

@@ -67,13 +67,18 @@ package struct ServiceRequest: StrictRequest {
     port = try container.decodeNumber(UInt16.self, forKey: .port, of: Self.self) ?? target.port
   }
 
-  /// Refuses what can never succeed.
-  package func check() throws(RequestError) {
+  /// Refuses a name that no service can have.
+  static func check(name: String) throws(RequestError) {
     let isLabel = name.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 || $0 == 45 }
     guard isLabel, 1...63 ~= name.utf8.count else {
       throw RequestError(
         "a service cannot have that name", field: "name", accepted: Self.accepted("name"))
     }
+  }
+
+  /// Refuses what can never succeed.
+  package func check() throws(RequestError) {
+    try Self.check(name: name)
     guard port > 0 else {
       throw RequestError("there is no port 0", field: "port", accepted: Self.accepted("port"))
     }

@@ -34,6 +34,8 @@ package struct StatusReport: Codable, Sendable, Equatable {
   package var allocation: AllocationReport?
   /// The names of containers, without the names themselves; nil if none are kept.
   package var names: NamesReport?
+  /// Policies and the services of all hosts; nil if there are none.
+  package var cluster: ClusterReport?
   /// What the kernel carries; nil if the configuration wants the engine alone.
   package var fastPath: FastPathReport?
   /// What was taken from the daemon by others.
@@ -74,7 +76,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh
-    case allocation, names, losses, frames, drops, tables, filter
+    case allocation, names, losses, frames, drops, tables, filter, cluster
     case fastPath = "fast_path"
     case hostName = "host_name"
     case uptimeSeconds = "uptime_seconds"

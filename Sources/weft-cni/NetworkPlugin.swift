@@ -50,10 +50,13 @@ struct NetworkPlugin {
     var mayBeAttached = false
     do throws(PluginError) {
       let home = if let other { try home(from: other.add()) } else { try home() }
-      let request = AttachRequest(
+      var request = AttachRequest(
         netns: invocation.namespace, addresses: home.addresses, mac: mac,
         interface: invocation.interface, names: names, gateway: home.gateway,
         isolated: invocation.configuration.isolated ?? true)
+      request.pod = invocation.arguments["K8S_POD_NAMESPACE"].map {
+        "\($0)/\(invocation.arguments["K8S_POD_NAME"] ?? "")"
+      }
       mayBeAttached = true
       let report = try asking { () throws(ControlClientError) in try client.attach(request) }
       receipt.mac = report.mac

@@ -38,6 +38,7 @@ struct Attach: ParsableCommand {
         weft attach net:10.40.0.0/24 web
         weft attach --netns c1
         weft attach --netns c1 --name db --resolver
+        weft attach --netns c1 --label app=web
         weft attach --netns c1 10.32.0.1/12
         weft attach --netns router --no-isolation
         weft attach --rewrite-hosts --add-host db:10.32.0.9 web
@@ -76,6 +77,11 @@ struct Attach: ParsableCommand {
       "A name for the container, with or without the domain; may be given up to "
         + "\(AttachRequest.nameCountMax) times.", valueName: "name"))
   var names: [String] = []
+
+  @Option(
+    help: ArgumentHelp(
+      "What policies and services choose it by; may be repeated.", valueName: "key=value"))
+  var label: [String] = []
 
   @Flag(help: "Give the container no name.")
   var withoutDns = false
@@ -121,13 +127,15 @@ struct Attach: ParsableCommand {
   /// What is asked for a namespace, and what instead if it is a container of Docker.
   private func requests() throws -> (plain: AttachRequest, docker: DockerAttachRequest?) {
     let (addresses, container) = try namespace.read(words, by: Reading.address)
-    let plain = AttachRequest(
+    var plain = AttachRequest(
       netns: namespace.netns, pid: namespace.pid, addresses: addresses, mac: mac,
       interface: interface, waitSeconds: wait, names: chosenNames, isolated: isolation,
       multicastRoute: noMulticastRoute ? false : nil)
     var docker = container.map {
       DockerAttachRequest(container: $0, addresses: addresses, names: chosenNames)
     }
+    plain.labels = label.isEmpty ? nil : try Reading.labels(label)
+    docker?.labels = plain.labels
     docker?.isolated = plain.isolated
     docker?.multicastRoute = plain.multicastRoute
     return (plain, docker)

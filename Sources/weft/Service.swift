@@ -7,12 +7,15 @@ import Reports
 /// `weft service`.
 struct Service: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Have ports of this host lead into the overlay, or out of it.",
+    abstract: "Have an address stand for replicas, or a port of this host lead elsewhere.",
     discussion: """
-      A service has a name, a port of this host and a target. The target sees this host as the \
+      What is created holds on all hosts: its name and address stand for replicas anywhere. An \
+      export or import has a name, a port of this host and a target, which sees this host as the \
       sender. With a mesh services are there again after a restart.
 
       EXAMPLES
+        weft service create web --port 80:8080 --replica app=web --check http/healthz
+        weft service update web --publish 8000:80        machines outside reach it at any host
         weft service export shop --port 2211 a1:4422     machines outside reach a container
         weft service import db --port 3322 host3:2211    containers reach a machine as db:3322
         weft service bind db host4:2211                  the same name leads to another machine
@@ -27,7 +30,9 @@ struct Service: ParsableCommand {
         69    weftd does not answer
         77    no permission to open weftd's socket
       """,
-    subcommands: [Export.self, Import.self, Bind.self, Remove.self, ListAll.self])
+    subcommands: [
+      Create.self, Update.self, Export.self, Import.self, Bind.self, Remove.self, ListAll.self,
+    ])
 
   /// A service and where it is to lead.
   struct Binding: ParsableArguments {
@@ -112,6 +117,11 @@ struct Service: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
+      if try connection.daemon.ask(Listing.init).isBalanced(name) {
+        return try connection.show(
+          { client throws(ControlClientError) in try client.removeBalanced(name) },
+          as: { "\($0.service.name)\n" })
+      }
       try connection.show(
         { client throws(ControlClientError) in try client.removeService(name) },
         as: { "\($0.service.name)\n" })
@@ -120,14 +130,12 @@ struct Service: ParsableCommand {
 
   struct ListAll: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "ls", abstract: "List the services of this host.")
+      commandName: "ls", abstract: "List the services of this host, and those of all hosts.")
 
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-      try connection.show(
-        { client throws(ControlClientError) in try client.services() },
-        as: { TextReport.text(ofServices: $0) })
+      try connection.show(Listing.init, as: \.text)
     }
   }
 }

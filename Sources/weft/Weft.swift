@@ -55,7 +55,7 @@ struct Weft: ParsableCommand {
       Attach.self, Detach.self, List.self, Expose.self, Hide.self, Connect.self, Forget.self,
       Prime.self, RemovePeer.self, Reset.self, AddName.self, RemoveName.self, LookUpName.self,
       ResolverArguments.self, Balance.self, Status.self, Report.self, Trace.self,
-      Top.self, Service.self, Environment.self, ShowVersion.self,
+      Top.self, Service.self, PolicyCommand.self, Label.self, Environment.self, ShowVersion.self,
     ])
 
   static func main() {

@@ -104,6 +104,7 @@ struct Addresses: Part {
     case .hostAddresses(let prefixes):
       follow(
         Tenants.Tenant(holder: HolderReport.host, addresses: prefixes), behind: "weft0", at: now)
+    case .unheld(let address, let holder): _ = release(address, of: holder, at: now, &outbox)
     case .saved(let problem): noteSaved(problem, at: now, &outbox)
     case .second:
       if let exposed {
@@ -403,6 +404,7 @@ extension Addresses {
   func firstHolder(besides holder: String) -> String? {
     allocator.held.first {
       $0.holder != holder && !tenants.isGone($0.holder, from: $0.prefix.address)
+        && !$0.holder.hasPrefix(HolderReport.service(""))
     }?.holder
   }
 

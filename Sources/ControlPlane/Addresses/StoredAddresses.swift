@@ -34,6 +34,8 @@ extension ControlPlane {
     var names = SavedNames()
     /// Services, and which addresses of the host do not masquerade.
     var firewall: SavedFirewall = SavedFirewall()
+    /// Policies, labels and the services of all hosts.
+    var cluster: SavedCluster = SavedCluster()
 
     /// Nothing, as on a new host; or as nothing can be read.
     package init(isKnown: Bool = true) { names.isKnown = isKnown }
@@ -46,6 +48,11 @@ extension ControlPlane {
       firewall = SavedFirewall(
         services: try stored.records(.service, from: path),
         masquerades: try stored.records(.masquerade, from: path))
+      cluster = SavedCluster(
+        documents: try stored.records(.document, from: path),
+        badges: try stored.records(.labels, from: path))
+      let states: [String: ClusterState] = try stored.records(.kubernetes, from: path)
+      cluster.kubernetes = states[SavedCluster.stateName]
     }
   }
 }

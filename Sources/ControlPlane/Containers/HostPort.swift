@@ -137,6 +137,7 @@ struct HostPort: Part {
       } ?? .present, isRetry: problem != nil)
     problem = nil
     outbox.tell(.portOpened(.host, receivesFloods: true))
+    outbox.tell(.hostStation(mac))
     outbox.tellOncePublished(.exposed(exposed))
   }
 

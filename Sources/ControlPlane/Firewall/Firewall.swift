@@ -32,6 +32,8 @@ struct Firewall: Part {
   private var isolated: [IPv4Prefix] = []
   /// What the names of services' targets stand for.
   private var targets: [String: [IPv4Address]] = [:]
+  /// Where it leads into the services of all hosts.
+  private var entrances: [Entrance] = []
   /// What the packet filter was told last; nil while a predecessor's rules may be there.
   private var told: FirewallRules? = FirewallRules()
   /// Looks that have not ended.
@@ -56,13 +58,19 @@ struct Firewall: Part {
       setMasquerade(true, of: exposed.filter { !prefixes.contains($0) }, &outbox)
       exposed = prefixes
     case .isolation(let rules): isolated = rules.subnets
+    case .entrances(let all):
+      entrances = all
+      // They may change faster than they can be written.
+      guard openCount == 0 else { return }
     case .namesKnown(let known): targets = known
     case .second:
       askForTargets(&outbox)
       secondsToLook -= 1
       if secondsToLook <= 0, openCount == 0, hasRules { look(&outbox) }
       return
-    case .enforced(let found): return note(found)
+    case .enforced(let found):
+      note(found)
+      guard told?.entrances != entrances else { return }
     default: return
     }
     if let told, told != rules { look(&outbox) }
@@ -99,6 +107,7 @@ struct Firewall: Part {
       FirewallRules.Exposure($0, masquerades: wanted.masquerades["\($0.address)"] ?? true)
     }
     rules.unrouted = isolated
+    rules.entrances = entrances
     rules.redirections = services.map { report in
       FirewallRules.Redirection(
         port: report.service.port, isUDP: report.service.transport == .udp,

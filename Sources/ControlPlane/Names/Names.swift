@@ -122,6 +122,7 @@ struct Names: Part {
     case .namesWanted(let names):
       let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }
       return outbox.tell(.namesKnown(Dictionary(uniqueKeysWithValues: known)))
+    case .serviceNames(let names): registry.setOverrides(names)
     case .configured: removeThoseGone()
     case .nameServer(let note): condition.note(note, surroundings.logger)
     case .minute:
@@ -165,7 +166,10 @@ struct Names: Part {
     for saying in news.sayings {
       outbox.tell(.say(GossipChannel(saying.channel.rawValue), saying.payload, to: .everybody))
     }
-    if !news.entries.isEmpty { outbox.tell(.note(news.entries.map { StoreChange($0) })) }
+    if !news.entries.isEmpty {
+      outbox.tell(.note(news.entries.map { StoreChange($0) }))
+      outbox.tell(.named(news.entries))
+    }
     server?.publish(registry.table)
   }
 

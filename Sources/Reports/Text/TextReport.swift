@@ -64,7 +64,7 @@ extension TextReport {
     let parts =
       daemon(status) + underlay(status) + mesh(status.mesh)
       + allocation(status.allocation, besides: status.problems) + names(status.names)
-      + fastPath(status.fastPath) + filter(status.filter) + totals(status)
+      + fastPath(status.fastPath) + cluster(status.cluster) + filter(status.filter) + totals(status)
     for (label, value) in parts {
       table.append([label.isEmpty ? "" : "\(label):", value])
     }

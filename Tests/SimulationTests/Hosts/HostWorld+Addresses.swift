@@ -70,7 +70,7 @@ extension HostWorld {
   /// Does what a control plane wants done beside it.
   func run(_ errand: Conductor.Errand, on machine: Machine, of daemon: Daemon) {
     switch errand {
-    case .lookUp, .hearRouters, .enforce: break
+    case .lookUp, .hearRouters, .enforce, .check, .expose: break
     case .save(let changes, let isAwaited):
       after(.microseconds(random.number(below: 3000))) { world in
         // Whoever dies in the middle of a transaction cannot know whether it came to the disk.

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import HostNetwork
+internal import Inet
+internal import Mesh
+internal import Reports
+internal import Routing
+
+/// Which addresses and ports stand for replicas.
+///
+/// Owns the frontends and entrances. They follow from the view of the cluster (`ServicePlan`).
+struct Balancer: Part {
+  private var view: ClusterView = ClusterView()
+  private var services: [BalancedServiceReport] = []
+  private var gateway: MACAddress?
+  private var plan: ServicePlan = ServicePlan(ClusterView(), [], gateway: nil)
+  private var addresses: [String: IPv4Address] = [:]
+  /// Subnets in which the host has asked for an address in this minute.
+  private var asked: Set<IPv4Prefix> = []
+
+  mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch event {
+    case .cluster(let view, let services): (self.view, self.services) = (view, services)
+    case .hostStation(let mac): gateway = mac
+    case .minute: asked = []
+    default: return
+    }
+    let before = plan
+    plan = ServicePlan(view, services, gateway: gateway)
+    if plan.frontends != before.frontends { outbox.tell(.frontends(plan.frontends)) }
+    if plan.entrances != before.entrances { outbox.tell(.entrances(plan.entrances)) }
+    for subnet in plan.unexposed.values where asked.insert(subnet).inserted {
+      outbox.tell(.exposureWanted(subnet))
+    }
+    var current: [String: IPv4Address] = [:]
+    for service in view.services { current[service.name] = service.prefix?.address }
+    for (name, address) in addresses where current[name] != address {
+      outbox.tell(.unheld(address, holder: HolderReport.service(name)))
+    }
+    if current != addresses { outbox.tell(.serviceNames(current)) }
+    addresses = current
+  }
+}
+
+// MARK: - Reports
+
+extension Balancer {
+  /// Weft's own services, by name.
+  var reports: [BalancedServiceReport] { services }
+
+  /// How many there are, with those of Kubernetes.
+  var count: Int { services.count + (view.kubernetes?.services.count ?? 0) }
+
+  /// What the data plane was told.
+  var frontends: [Frontend] { plan.frontends }
+
+  /// What is wrong, and what to do.
+  func problems(hasFirewall: Bool) -> [String] {
+    let unexposed = plan.unexposed.map {
+      "the service \($0) needs an address of this host in \($1); give it one by `weft expose`"
+    }
+    let rivals = plan.rivals.map {
+      "the service \($0) has the address or a published port of another one; remove one of them"
+    }
+    let closed = "services are not published on this host; set firewall.enabled = true"
+    return (unexposed + rivals).sorted() + (hasFirewall || plan.entrances.isEmpty ? [] : [closed])
+  }
+}
+
+extension HolderReport {
+  /// Who holds the address of a service, on the host where it was made.
+  static func service(_ name: String) -> String { "weft:service:\(name)" }
+}

@@ -1,0 +1,245 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import DNS
+internal import Forwarding
+internal import Inet
+internal import Mesh
+internal import Reports
+internal import Store
+
+/// What all hosts know alike: policies, services and each other's containers.
+///
+/// All of it is stored, so a start goes on where the last run ended before it has heard anybody.
+/// While there is no policy and no service it sleeps: it says nothing, and makes no view.
+struct ClusterDirectory: Part {
+  /// Only Weft's hosts know it.
+  static let channel: GossipChannel = GossipChannel("weft-directory")
+  static let channels: [GossipChannel] = [channel]
+
+  /// Seconds for which it is remembered that something was removed.
+  private static let tombstoneSeconds: Int = 90 * 86_400
+
+  /// What is to be done, and when.
+  private struct Agenda {
+    /// Whether `Event.directoryDue` is on its way.
+    var isDue: Bool = false
+    /// Whether the last view had something in it.
+    var wasAwake: Bool = false
+    /// Seconds for which it stays awake without a policy or service.
+    var vigil: Int = 0
+    /// Seconds for which the status says that something found no room.
+    var overflow: Int = 0
+    var roster: Pace = Pace()
+    /// For what other hosts change.
+    var view: Pace = Pace()
+  }
+
+  private let surroundings: Surroundings
+  private let name: PeerName
+  private var documents: Documents = Documents()
+  private var residents: Residents
+  private var attendance: Attendance
+  /// What of a view is this host's own.
+  private var base: ClusterView = ClusterView()
+  private var agenda: Agenda = Agenda()
+
+  init(_ options: ControlPlane.Options, saved: ControlPlane.Saved, _ surroundings: Surroundings) {
+    self.surroundings = surroundings
+    name = options.mesh?.name ?? .unknown
+    residents = Residents(badges: saved.cluster.badges, names: saved.names.names)
+    attendance = Attendance(at: surroundings.clock())
+    for document in saved.cluster.documents.values { _ = documents.put(document) }
+    base.kubernetes = saved.cluster.kubernetes
+    base.own.health = documents.rosters[name]?.health ?? [:]
+    base.suffix = options.names.map { ".\($0.zone.domain)".dropLast().lowercased() } ?? ""
+  }
+
+  // MARK: Events
+
+  var deadline: MeshInstant? {
+    [agenda.roster.deadline, agenda.view.deadline].compactMap(\.self).min()
+  }
+
+  mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch event {
+    case .occupant(let port, let one):
+      guard residents.note(one?.identity, at: port, isGuarded: isAwake, &outbox) else { return }
+    case .introduced(let port, let badge) where badge != residents.badge(at: port):
+      residents.set(badge, at: port, &outbox)
+    case .named(let entries): for entry in entries { residents.note(entry) }
+    case .overlayAddresses(let addresses): base.own.addresses = addresses
+    case .health(let health): base.own.health = health
+    case .kubernetes(let state) where state != base.kubernetes: base.kubernetes = state
+    case .configured where !residents.isComplete: residents.complete(&outbox)
+    default: return follow(event, at: now, &outbox)
+    }
+    renew(&outbox)
+  }
+
+  /// Hears what is no change of this host, and so may wait for others of its kind.
+  private mutating func follow(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch event {
+    case .heard(let message) where message.channel == Self.channel: hear(message, &outbox)
+    case .stateWanted(Self.channel, let audience):
+      // Hosts that are gone would be brought back to those who have forgotten them.
+      let known = documents.all.values.filter {
+        $0.kind != .host || $0.writer == name || attendance.present.contains($0.writer)
+      }
+      say(known.sorted { $0.key < $1.key }, to: audience, &outbox)
+    case .peersFound(let peers): note(peers, arePresent: true)
+    case .peersForgotten(let peers): note(peers, arePresent: false)
+    case .second:
+      if attendance.endTrust(at: now) && isAwake || agenda.vigil == 1 { renew(&outbox) }
+      agenda.vigil = max(0, agenda.vigil - 1)
+      agenda.overflow = max(0, agenda.overflow - 1)
+    case .minute: sweep(at: now, &outbox)
+    case .directoryDue: tellView(&outbox)
+    case .due: break
+    default: return
+    }
+    // The more there is, the longer each turn takes.
+    if agenda.view.take(at: now, pause: .milliseconds(10 + documents.rosters.count)) {
+      renew(&outbox)
+    }
+    if agenda.roster.take(at: now, pause: .milliseconds(10 + base.ports.count)) {
+      do { try write(.host, ["\(name)": Document.body(base.own)], &outbox) } catch {
+        agenda.overflow = 60
+      }
+    }
+  }
+
+  private mutating func note(_ peers: [PeerName], arePresent: Bool) {
+    attendance.note(peers, arePresent: arePresent)
+    if isAwake { agenda.view.isWanted = true }
+  }
+
+  private mutating func hear(_ message: GossipMessage, _ outbox: inout Outbox) {
+    if message.payload.isEmpty, message.way == .broadcast { return wake(message.onward, &outbox) }
+    guard let heard = Document.read(message.payload) else {
+      return outbox.tell(.refuse(message, problem: "it is no list of documents"))
+    }
+    var news: [Document] = []
+    for one in heard where documents.isNews(one) {
+      guard !isExpired(one) || documents.all[one.key] != nil else { continue }
+      if documents.put(one) { news.append(one) } else { agenda.overflow = 60 }
+    }
+    // Those further down a broadcast's tree may not have heard what we have.
+    say(message.way == .broadcast ? heard : news, to: message.onward, &outbox)
+    guard !news.isEmpty else { return }
+    outbox.tell(.note(news.map { StoreChange(.document, $0.key, $0) }))
+    agenda.view.isWanted = true
+  }
+
+  /// Rosters go first, so that no policy refuses somebody for being unknown.
+  private func say(_ some: [Document], to audience: GossipAudience, _ outbox: inout Outbox) {
+    for part in [some.filter { $0.kind == .host }, some.filter { $0.kind != .host }]
+    where !part.isEmpty {
+      outbox.tell(.say(Self.channel, Document.payload(part), to: audience))
+    }
+  }
+
+  private func isExpired(_ document: Document) -> Bool {
+    document.body.isEmpty
+      && document.version / 1000 + Self.tombstoneSeconds < surroundings.wallClock()
+  }
+
+  private mutating func sweep(at now: MeshInstant, _ outbox: inout Outbox) {
+    let others = documents.all.values.filter { $0.kind == .host && $0.writer != name }
+    let lost = Set(attendance.lost(of: others.map(\.writer), at: now))
+    let gone = others.filter { lost.contains($0.writer) } + documents.all.values.filter(isExpired)
+    guard !gone.isEmpty else { return }
+    for document in gone { documents.drop(document.key) }
+    outbox.tell(.note(gone.map { StoreChange(.document, $0.key, Document?.none) }))
+    renew(&outbox)
+  }
+
+  // MARK: The view
+
+  /// Has a view made before the next snapshot.
+  private mutating func renew(_ outbox: inout Outbox) {
+    guard residents.isComplete, !agenda.isDue,
+      isAwake || agenda.wasAwake || documents.rosters[name] != nil
+    else { return }
+    agenda.isDue = true
+    outbox.tell(.directoryDue)
+  }
+
+  private mutating func tellView(_ outbox: inout Outbox) {
+    (agenda.isDue, agenda.view.isWanted, agenda.wasAwake) = (false, false, isAwake)
+    guard isAwake else {
+      // It is not kept true any more, so nobody may go by it later.
+      agenda.roster.isWanted = false
+      try? write(.host, ["\(name)": ""], &outbox)
+      return outbox.tell(.cluster(ClusterView(), []))
+    }
+    base.ports = members
+    base.own.members = base.ports.values.filter { $0.labels != nil }
+      .sorted { $0.mac.bits < $1.mac.bits }
+    agenda.roster.isWanted = base.own != documents.rosters[name]
+    var view = base
+    view.policies = documents.policies.sorted { $0.key < $1.key }.map(\.value)
+    view.services = documents.services.sorted { $0.key < $1.key }.map(\.value)
+    view.add(base.own, isLocal: true, isReachable: true)
+    let others = documents.rosters.filter { $0.key != name }.sorted { $0.key < $1.key }
+    for isReachable in [true, false] {
+      for (peer, roster) in others where attendance.isReachable(peer) == isReachable {
+        view.add(roster, isLocal: false, isReachable: isReachable)
+      }
+    }
+    outbox.tell(.cluster(view, view.replicas()))
+  }
+
+  // MARK: Requests
+
+  /// Has hosts tell of their containers for a minute, also without a policy or service.
+  mutating func wake(_ audience: GossipAudience, _ outbox: inout Outbox) {
+    agenda.vigil = 60
+    outbox.tell(.say(Self.channel, [], to: audience))
+    renew(&outbox)
+  }
+
+  /// Gives documents new bodies by name, all or none; an empty one removes its document.
+  mutating func write(
+    _ kind: Document.Kind, _ bodies: [String: String], _ outbox: inout Outbox
+  ) throws(ControlPlaneError) {
+    let drafts = bodies.sorted { $0.key < $1.key }
+      .map { documents.draft(kind, $0, $1, by: name, wallClock: surroundings.wallClock()) }
+    var changed = documents
+    for draft in drafts where !changed.put(draft) {
+      throw .serviceInTheWay(
+        "policies and services have \(Documents.ruleSizeMax >> 20) MiB together; remove some first")
+    }
+    documents = changed
+    outbox.tell(.note(drafts.map { StoreChange(.document, $0.key, $0) }))
+    say(drafts, to: .everybody, &outbox)
+    if kind != .host { renew(&outbox) }
+  }
+}
+
+// MARK: - Reports
+
+extension ClusterDirectory {
+  /// Whether anybody needs to know of containers.
+  var isAwake: Bool {
+    agenda.vigil > 0 || base.kubernetes != nil || !documents.policies.isEmpty
+      || !documents.services.isEmpty
+  }
+
+  /// Whether every host of the mesh has told of its containers.
+  var hasHeardAll: Bool { attendance.present.allSatisfy { documents.rosters[$0] != nil } }
+
+  /// This host's containers.
+  var members: [PortIndex: Member] { residents.members(base.short) }
+
+  /// Who is behind a port.
+  func badge(at port: PortIndex) -> Badge { residents.badge(at: port) }
+
+  /// What is wrong, and what to do.
+  var problems: [String] {
+    let full = "there is no room for all policies, services or labels of the cluster; remove some"
+    return (agenda.overflow > 0 ? [full] : [])
+      + documents.unreadable.sorted().prefix(8).map {
+        "the \($0) cannot be read, and has no effect here; run one version of Weft on all hosts"
+      }
+  }
+}

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Reports
+
+/// A container's interface, as hosts tell each other of it; the names of its fields are stored.
+struct Member: Codable, Equatable {
+  let mac: MACAddress
+  let addresses: [IPv4Address]
+  /// In small letters, without the domain.
+  var names: [String] = []
+  /// Nil until it is known who it is.
+  var labels: [String: String]?
+  /// What Kubernetes calls it, `namespace/name`.
+  var pod: String?
+}
+
+/// Whether replicas have passed their checks, by `BalancedService.key(of:)`.
+typealias Health = [String: Bool]
+
+/// What a host says of itself; the names of its fields are stored.
+struct Roster: Codable, Equatable {
+  /// Its own, on the overlay.
+  var addresses: [IPv4Address] = []
+  var members: [Member] = []
+  var health: Health = [:]
+}
+
+/// All that policies and services follow from; empty while there are none.
+struct ClusterView {
+  /// A container of any host.
+  struct Inhabitant {
+    let member: Member
+    /// What its host says.
+    let home: Roster
+    let isLocal: Bool
+    /// Whether its host is in the mesh.
+    let isReachable: Bool
+  }
+
+  /// In the order of their names.
+  var policies: [NetworkPolicy] = []
+  /// In the order of their names.
+  var services: [BalancedService] = []
+  /// Nil outside of Kubernetes.
+  var kubernetes: ClusterState?
+  /// This host's containers.
+  var ports: [PortIndex: Member] = [:]
+  /// What this host says.
+  var own: Roster = Roster()
+  /// What follows a short name, such as `.weave.local`.
+  var suffix: String = ""
+  private(set) var inhabitants: [IPv4Address: Inhabitant] = [:]
+
+  /// Adds the containers of a host; an address stays with who was added first.
+  mutating func add(_ roster: Roster, isLocal: Bool, isReachable: Bool) {
+    for member in roster.members {
+      for address in member.addresses where inhabitants[address] == nil {
+        inhabitants[address] = Inhabitant(
+          member: member, home: roster, isLocal: isLocal, isReachable: isReachable)
+      }
+    }
+  }
+
+  /// Whether this host has an address in the subnet of a service.
+  func isExposed(to service: BalancedService) -> Bool {
+    own.addresses.contains { service.prefix?.contains($0) == true }
+  }
+}
+
+// MARK: - Replicas
+
+extension BalancedService {
+  /// By what the health of a replica is kept.
+  func key(of replica: IPv4Address) -> String { "\(name) \(replica)" }
+}
+
+extension ClusterView {
+  /// The replicas of each service, in the order of their addresses.
+  func replicas() -> [BalancedServiceReport] {
+    guard !services.isEmpty else { return [] }
+    // By name and by `key=value`, so that no service goes through all containers.
+    var index: [String: Set<IPv4Address>] = [:]
+    for (address, one) in inhabitants {
+      guard let labels = one.member.labels else { continue }
+      for word in one.member.names + labels.map({ "\($0)=\($1)" }) {
+        index[word, default: []].insert(address)
+      }
+    }
+    return services.map { service in
+      var weights: [IPv4Address: UInt16] = [:]
+      let choices = service.replicas.map { ($0.mark, $0.weight) }
+      for (mark, weight) in choices.isEmpty ? [(.name(service.name), 1)] : choices {
+        for address in find(mark, in: service.prefix, index) { weights[address] = weight }
+      }
+      return BalancedServiceReport(
+        service,
+        replicas: weights.sorted { $0.key < $1.key }.map {
+          .init($0.key, weight: $0.value, state: state(of: $0.key, in: service))
+        })
+    }
+  }
+
+  /// A name in small letters, without the domain.
+  func short(_ name: String) -> String {
+    let text = name.lowercased().dropLast(name.hasSuffix(".") ? 1 : 0)
+    return String(text.dropLast(text.hasSuffix(suffix) ? suffix.count : 0))
+  }
+
+  private func find(
+    _ mark: ReplicaChoice.Mark, in subnet: IPv4Prefix?, _ index: [String: Set<IPv4Address>]
+  ) -> [IPv4Address] {
+    let words: [String]
+    switch mark {
+    case .address(let address):
+      return inhabitants[address] != nil || subnet?.contains(address) == false ? [address] : []
+    case .name(let name): words = [short(name)]
+    case .labels(let labels): words = labels.map { "\($0)=\($1)" }
+    }
+    let sets = words.map { index[$0] ?? [] }
+    return (sets.min { $0.count < $1.count } ?? []).filter { address in
+      subnet?.contains(address) == true && sets.allSatisfy { $0.contains(address) }
+    }
+  }
+
+  private func state(
+    of replica: IPv4Address, in service: BalancedService
+  ) -> BalancedServiceReport.State {
+    let one = inhabitants[replica]
+    let health = (one?.home ?? own).health
+    let hasPassed = service.check == nil ? true : health[service.key(of: replica)]
+    if hasPassed == false { return .failing }
+    if one?.isReachable == false { return .unreachable }
+    return hasPassed == nil ? .unchecked : .up
+  }
+}

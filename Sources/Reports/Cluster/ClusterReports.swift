@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// A policy, and how many it is about.
+package struct PolicyReport: Codable, Equatable, Sendable {
+  /// Who keeps a policy.
+  package enum Source: String, Codable, Sendable {
+    /// `weft policy apply`.
+    case weft
+    /// The API server.
+    case kubernetes
+  }
+
+  /// What it says.
+  package let policy: NetworkPolicy
+  /// Who keeps it.
+  package let source: Source
+  /// Containers of all hosts that it chooses.
+  package let subjects: Int
+
+  /// Describes a policy.
+  package init(_ policy: NetworkPolicy, source: Source, subjects: Int) {
+    self.policy = policy
+    self.source = source
+    self.subjects = subjects
+  }
+}
+
+/// What would become of one connection that a `PolicyQuestion` may mean.
+package struct PolicyAnswer: Codable, Equatable, Sendable {
+  /// The client.
+  package let from: IPv4Address
+  /// The server.
+  package let to: SocketAddress
+  /// What policies say.
+  package let verdict: PolicyVerdict
+
+  /// Describes a connection.
+  package init(from: IPv4Address, to: SocketAddress, verdict: PolicyVerdict) {
+    self.from = from
+    self.to = to
+    self.verdict = verdict
+  }
+}
+
+/// A service of all hosts, and its replicas.
+package struct BalancedServiceReport: Codable, Equatable, Sendable {
+  /// How a replica is; only those in the best state but `failing` get new connections.
+  package enum State: String, Codable, Sendable {
+    /// It has passed its check, or there is none.
+    case up
+    /// Its first check has not ended.
+    case unchecked
+    /// Its host has left the mesh, perhaps only for a restart.
+    case unreachable
+    /// It has failed its check.
+    case failing
+  }
+
+  /// One who answers.
+  package struct Replica: Codable, Equatable, Sendable {
+    /// Where it is.
+    package let address: IPv4Address
+    /// Its share.
+    package let weight: UInt16
+    /// How it is.
+    package let state: State
+
+    /// Describes a replica.
+    package init(_ address: IPv4Address, weight: UInt16, state: State) {
+      self.address = address
+      self.weight = weight
+      self.state = state
+    }
+  }
+
+  /// What was asked for.
+  package let service: BalancedService
+  /// In the order of their addresses.
+  package let replicas: [Replica]
+
+  /// Describes a service.
+  package init(_ service: BalancedService, replicas: [Replica]) {
+    self.service = service
+    self.replicas = replicas
+  }
+}
+
+/// What holds on all hosts, in numbers; those of Kubernetes count, too.
+package struct ClusterReport: Codable, Equatable, Sendable {
+  /// Network policies.
+  package let policies: Int
+  /// Containers of this host that they restrict.
+  package let restricted: Int
+  /// Services.
+  package let services: Int
+
+  /// Puts the numbers together.
+  package init(policies: Int, restricted: Int, services: Int) {
+    self.policies = policies
+    self.restricted = restricted
+    self.services = services
+  }
+}
+
+extension TextReport {
+  /// `weft policy ls`: one line for each policy.
+  package static func text(ofPolicies reports: [PolicyReport]) -> String {
+    let titles = ["NAME", "SOURCE", "SELECTS", "CONTAINERS", "INGRESS", "EGRESS"]
+    var table = TextTable(columns: titles.map { ($0, .left) })
+    for report in reports {
+      let policy = report.policy
+      let rules = NetworkPolicy.Direction.allCases.map { direction -> String in
+        guard policy.isolates(direction) else { return "-" }
+        let count = policy.rules(direction).count
+        return count == 0 ? "closed" : count == 1 ? "1 rule" : "\(count) rules"
+      }
+      let selector = policy.spec.podSelector?.description ?? "all"
+      table.append(
+        [policy.fullName, report.source.rawValue, selector, "\(report.subjects)"] + rules)
+    }
+    return lines(table.lines())
+  }
+
+  /// `weft policy test`: one line for each connection.
+  package static func text(ofAnswers answers: [PolicyAnswer]) -> String {
+    let titles = ["FROM", "TO", "RESULT", "AT THE CLIENT", "AT THE SERVER"]
+    var table = TextTable(columns: titles.map { ($0, .left) })
+    for one in answers {
+      let rules = [one.verdict.egress, one.verdict.ingress].map { $0.rule ?? "no policy" }
+      let result = one.verdict.admits ? "admitted" : "refused"
+      table.append(["\(one.from)", "\(one.to)", result] + rules)
+    }
+    return lines(table.lines())
+  }
+
+  /// `weft service ls`: one line for each replica.
+  package static func text(ofBalanced reports: [BalancedServiceReport]) -> String {
+    let titles = ["NAME", "ADDRESS", "PORTS", "PUBLISHED", "BALANCE", "REPLICAS"]
+    var table = TextTable(columns: titles.map { ($0, .left) })
+    for report in reports {
+      let service = report.service
+      let published = service.publish.map(\.rawValue).joined(separator: ",")
+      let replicas = report.replicas.map {
+        "\($0.address)\($0.weight == 1 ? "" : "@\($0.weight)") \($0.state.rawValue)"
+      }
+      table.append([
+        service.name, service.prefix?.address.description ?? "",
+        service.ports.map(\.rawValue).joined(separator: ","),
+        published.isEmpty ? "-" : "\(published) \(service.mode.rawValue)",
+        service.balance.rawValue, replicas.first ?? "none",
+      ])
+      for replica in replicas.dropFirst() { table.append(["", "", "", "", "", replica]) }
+    }
+    return lines(table.lines())
+  }
+
+  /// The lines of `weft status`.
+  static func cluster(_ report: ClusterReport?) -> [(String, String)] {
+    guard let report else { return [] }
+    return [
+      ("Policies", "\(report.policies), restricting \(report.restricted) of the containers here"),
+      ("Services", "\(report.services) on all hosts"),
+    ]
+  }
+}

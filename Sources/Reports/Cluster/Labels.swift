@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// What policies and services choose containers by, beside their names.
+package enum Labels {
+  /// Labels of one container at most.
+  package static let countMax: Int = 64
+
+  /// What can be typed.
+  package static let accepted: String =
+    "up to \(countMax) labels like app=web, of letters, digits and - _ . with / in keys; a key has"
+    + " up to 317 of them, a value 63"
+
+  /// Whether it can be a label; the lengths are those of Kubernetes.
+  private static func isValid(_ key: String, _ value: String) -> Bool {
+    func isPlain(_ byte: UInt8) -> Bool {
+      48...57 ~= byte || 97...122 ~= byte | 0x20 || "-_.".utf8.contains(byte)
+    }
+    return 1...317 ~= key.utf8.count && value.utf8.count <= 63 && value.utf8.allSatisfy(isPlain)
+      && key.utf8.allSatisfy { isPlain($0) || $0 == UInt8(ascii: "/") }
+  }
+
+  /// Throws for too many, and for one that is none.
+  package static func check(_ labels: [String: String]) throws(RequestError) {
+    guard labels.count <= countMax else {
+      throw RequestError("there are \(labels.count) labels", field: "labels", accepted: accepted)
+    }
+    for (key, value) in labels where !isValid(key, value) { throw mistake("\(key)=\(value)") }
+  }
+
+  /// Reads words like `app=web`.
+  package static func read(_ words: [some StringProtocol]) throws(RequestError) -> [String: String]
+  {
+    var labels: [String: String] = [:]
+    for word in words {
+      guard let sign = word.firstIndex(of: "=") else { throw mistake(String(word)) }
+      labels[String(word[..<sign])] = String(word[sign...].dropFirst())
+    }
+    try check(labels)
+    return labels
+  }
+
+  /// Those of Docker's that a selector can name; of too many those with the shortest keys.
+  package static func usable(_ labels: [String: String]) -> [String: String] {
+    let valid = labels.filter { isValid($0.key, $0.value) }
+    let keys = Set(valid.keys.sorted { ($0.count, $0) < ($1.count, $1) }.prefix(countMax))
+    return valid.filter { keys.contains($0.key) }
+  }
+
+  private static func mistake(_ text: String) -> RequestError {
+    let shown = text.unicodeScalars.prefix(128).map { $0.escaped(asASCII: true) }.joined()
+    return RequestError("'\(shown)' is no label", field: "labels", accepted: accepted)
+  }
+}
+
+/// The body of `POST /labels`: change the labels of a container of this host.
+package struct LabelRequest: StrictRequest {
+  /// One of its names or addresses, or its network namespace.
+  package var container: String
+  /// What it gets.
+  package var labels: [String: String]
+  /// The keys that it loses.
+  package var remove: [String]
+
+  /// Every JSON key and what it accepts.
+  package static let fields: [(name: String, accepted: String)] = [
+    ("container", "a name, an address or the network namespace of a container of this host"),
+    ("labels", Labels.accepted), ("remove", "a list of keys"),
+  ]
+
+  /// A request as the user gave it.
+  package init(container: String, labels: [String: String], remove: [String] = []) {
+    self.container = container
+    self.labels = labels
+    self.remove = remove
+  }
+
+  /// Decodes a request; a key that is no field is refused with a `RequestError`.
+  package init(from decoder: any Decoder) throws {
+    try Self.refuseUnknownFields(decoder)
+    let values = try decoder.container(keyedBy: CodingKeys.self)
+    container = try values.decode(String.self, forKey: .container)
+    labels = try values.decodeIfPresent([String: String].self, forKey: .labels) ?? [:]
+    remove = try values.decodeIfPresent([String].self, forKey: .remove) ?? []
+  }
+}

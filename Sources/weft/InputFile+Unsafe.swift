@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Glibc
+import Reports
+
+/// A file that the user names, which may be a pipe or have no end.
+///
+/// Sound: `read` gets a buffer with its length, and texts are used only during their calls.
+enum InputFile {
+  /// All of it, or a little more than `limit` bytes; `-` is standard input.
+  static func bytes(_ path: String, limit: Int) throws(RequestError) -> [UInt8] {
+    let descriptor = unsafe path == "-" ? dup(STDIN_FILENO) : open(path, O_RDONLY)
+    guard descriptor >= 0 else { throw failure(path) }
+    defer { close(descriptor) }
+    let length = 1 << 16
+    var (bytes, piece) = ([UInt8](), [UInt8](repeating: 0, count: length))
+    while bytes.count <= limit {
+      let count = unsafe read(descriptor, &piece, length)
+      guard count >= 0 else { throw failure(path) }
+      if count == 0 { break }
+      bytes += piece[..<count]
+    }
+    return bytes
+  }
+
+  private static func failure(_ path: String) -> RequestError {
+    let reason = unsafe String(cString: strerror(errno))
+    return RequestError(
+      "\(path) cannot be read (\(reason))", accepted: "a file, or - for standard input")
+  }
+}

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import Reports
+
+// The commands for services of all hosts.
+extension Service {
+  /// What `create` and `update` are told.
+  struct Settings: ParsableArguments {
+    @Argument(help: "What the service is called.")
+    var name: String
+
+    @Option(help: "Its port, and that of replicas: 80, 80:8080, 53/udp. May be repeated.")
+    var port: [String] = []
+
+    @Option(
+      help: """
+        Who answers: a name, labels like app=web, or an address; web@3 has a weight. May be \
+        repeated. Else those with the service's name.
+        """)
+    var replica: [String] = []
+
+    @Option(help: "round-robin (the default), random, maglev or affinity.")
+    var balance: String?
+
+    @Option(help: "A port of hosts that leads to one of its own: 8080:80, none. May be repeated.")
+    var publish: [String] = []
+
+    @Option(help: "Publish on every host (ingress, the default), or where replicas are (host).")
+    var mode: String?
+
+    @Option(help: "How replicas are checked: tcp[:PORT], http[:PORT][/PATH] or none.")
+    var check: String?
+
+    @Option(help: "Seconds between checks; else 2.")
+    var interval: UInt16?
+
+    @Option(help: "Checks that fail in a row before a replica is left out; else 2.")
+    var failures: UInt16?
+
+    @OptionGroup var connection: ConnectionOptions
+
+    /// Changes what was given of a service, and hands it to weftd.
+    func send(_ before: BalancedService, isNew: Bool) throws {
+      var service = before
+      if !port.isEmpty { service.ports = try port.map { try read($0, "ports") } }
+      if !replica.isEmpty { service.replicas = try replica.map { try read($0, "replicas") } }
+      if !publish.isEmpty {
+        service.publish = publish == ["none"] ? [] : try publish.map { try read($0, "publish") }
+      }
+      if let balance { service.balance = try read(balance, "balance") }
+      if let mode { service.mode = try read(mode, "mode") }
+      if let check { service.check = check == "none" ? nil : .some(try read(check, "check")) }
+      service.interval = interval ?? service.interval
+      service.failures = failures ?? service.failures
+      try Reading.check(service.validate)
+      try connection.show(
+        { client throws(ControlClientError) in try client.set(service, isNew: isNew) },
+        as: { TextReport.text(ofBalanced: [$0]) })
+    }
+
+    private func read<Value: RawRepresentable<String>>(
+      _ text: String, _ field: String
+    ) throws -> Value {
+      guard let value = Value(rawValue: text) else {
+        let shown = text.unicodeScalars.map { $0.escaped(asASCII: true) }.joined()
+        throw ValidationError(
+          "'\(shown)' is not usable for \(field): give \(BalancedService.accepted(field))")
+      }
+      return value
+    }
+  }
+
+  struct Create: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Have a name and an address stand for replicas, on all hosts.")
+
+    @Option(
+      help: "Like 10.32.9.1/12 or net:10.40.0.0/24; else one of the default subnet.",
+      transform: Reading.address)
+    var address: AddressArgument?
+
+    @OptionGroup var settings: Settings
+
+    func run() throws {
+      var service = BalancedService(name: settings.name)
+      service.address = address ?? .defaultSubnet
+      try settings.send(service, isNew: true)
+    }
+  }
+
+  struct Update: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Change what was created; an option replaces all that it said before.")
+
+    @OptionGroup var settings: Settings
+
+    func run() throws {
+      let known = try settings.connection.daemon.ask { client throws(ControlClientError) in
+        try client.balancedService(settings.name)
+      }
+      try settings.send(known.service, isNew: false)
+    }
+  }
+
+  /// Services of both kinds; in JSON they are one list.
+  struct Listing: Encodable {
+    private let own: [ServiceReport]
+    private var balanced: [BalancedServiceReport] = []
+
+    init(_ client: ControlClient) throws(ControlClientError) {
+      own = try client.services()
+      do { balanced = try client.balancedServices() } catch {
+        // The weftd that runs may be older than this program.
+        guard case .refused(404, _) = error else { throw error }
+      }
+    }
+
+    /// Whether a name means a service of all hosts; one of this host goes first.
+    func isBalanced(_ name: String) -> Bool {
+      balanced.contains { $0.service.name == name } && !own.contains { $0.service.name == name }
+    }
+
+    var text: String {
+      let (first, last) = (TextReport.text(ofServices: own), TextReport.text(ofBalanced: balanced))
+      return balanced.isEmpty ? first : own.isEmpty ? last : "\(first)\n\(last)"
+    }
+
+    func encode(to encoder: any Encoder) throws {
+      var list = encoder.unkeyedContainer()
+      try list.encode(contentsOf: own)
+      try list.encode(contentsOf: balanced)
+    }
+  }
+}
