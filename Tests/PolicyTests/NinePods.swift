@@ -3,8 +3,6 @@
 import Inet
 import Policy
 import Routing
-import TestSupport
-import Testing
 
 @testable import Reports
 
@@ -36,31 +34,33 @@ struct NinePods {
   private let text: String
   private let specification: Specification
   private var compiler: PolicyCompiler
-  private let filters: [PortFilter]
+  private let wiring: Wiring
 
-  init(_ text: String) throws {
+  init(_ text: String, on wiring: Wiring) throws {
+    self.wiring = wiring
     self.text = text
     specification = Specification(
       policies: try YAMLParser.documents(of: Array(text.utf8)).map(\.value), pods: Self.pods,
       namespaces: Self.namespaces)
     var compiler = PolicyCompiler(
       policies: try policies(text), workloads: Self.pods, namespaces: Self.namespaces)
-    filters = Self.pods.map { compiler.filter(of: $0) }
+    wiring.set(Self.pods.map { compiler.filter(of: $0) })
     self.compiler = compiler
   }
 
-  /// Probes all pairs; returns how many connections were admitted, and how many refused.
+  /// Asks model, compiler and worker about all pairs; returns how many were admitted and refused.
   mutating func probe(_ ports: () -> [(PortTransport, UInt16)]) throws -> SIMD2<Int> {
     var counts = SIMD2<Int>()
-    for client in Self.addresses {
-      for server in Self.addresses where server != client {
+    for (from, client) in Self.addresses.enumerated() {
+      for (to, server) in Self.addresses.enumerated() where server != client {
         for (transport, port) in ports() {
           let connection = Specification.Connection(
             client: client, server: server, transport: transport.rawValue, port: port)
           let verdict = compiler.verdict(
             from: client, to: server, transport: transport.number, port: port)
           guard verdict.egress.admits == specification.allows(connection, "Egress"),
-            verdict.ingress.admits == specification.allows(connection, "Ingress")
+            verdict.ingress.admits == specification.allows(connection, "Ingress"),
+            try wiring.connects(from, to, transport, port) == verdict.admits
           else { throw Disagreement(description: "\(connection): \(verdict) by\n\(text)") }
           counts[verdict.admits ? 0 : 1] += 1
         }

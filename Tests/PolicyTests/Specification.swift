@@ -18,11 +18,7 @@ struct Specification {
     let port: UInt16
   }
 
-  /// Both the egress of the client and the ingress of the server have to allow it.
-  func allows(_ connection: Connection) -> Bool {
-    allows(connection, "Egress") && allows(connection, "Ingress")
-  }
-
+  /// Whether the ingress of the server allows it, or the egress of the client.
   func allows(_ connection: Connection, _ type: String) -> Bool {
     let (own, other, rules, peers) =
       type == "Ingress"

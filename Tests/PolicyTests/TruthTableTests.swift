@@ -58,12 +58,16 @@ let firstExample: String = """
     "port: web, {protocol: UDP, port: dns}",
   ]
 
+  private let wiring: Wiring
+
+  init() throws { wiring = try Wiring() }
+
   private func both(_ ports: UInt16...) -> [(PortTransport, UInt16)] {
     ports.flatMap { [(.tcp, $0), (.udp, $0)] }
   }
 
   @Test func firstExampleAdmitsWhatItsTextSays() throws {
-    var cluster = try NinePods(firstExample)
+    var cluster = try NinePods(firstExample, on: wiring)
     // Of the 22 pairs with db, 6 clients and 8 servers have one port each.
     #expect(try cluster.probe { both(6379, 5978) }[1] == 22 * 4 - 6 - 8)
   }
@@ -75,7 +79,8 @@ let firstExample: String = """
     ("egress: [{}]", 33), ("egress: []", 33),
   ])
   func defaultPoliciesIsolateTheirNamespace(_ spec: String, _ refused: Int) throws {
-    var cluster = try NinePods("{metadata: {name: p}, spec: {podSelector: {}, \(spec)}}")
+    var cluster = try NinePods(
+      "{metadata: {name: p}, spec: {podSelector: {}, \(spec)}}", on: wiring)
     #expect(try cluster.probe { both(80) }[1] == 2 * refused)
   }
 
@@ -91,7 +96,7 @@ let firstExample: String = """
             policyTypes: [\(types)]
             ingress: [{from: [\(peers)], ports: [\(ports)]}]
             egress: [{to: [\(peers)], ports: [\(ports)]}]
-          """)
+          """, on: wiring)
         let refused = try cluster.probe { both(80, 81) }[1]
         #expect((refused == 0) == (peers.isEmpty && ports.isEmpty))
       }
@@ -103,7 +108,7 @@ let firstExample: String = """
     let author = Author(seed: seed)
     var counts = SIMD2<Int>()
     for _ in 0..<1000 / fixedSeeds.count {
-      var cluster = try NinePods(author.file())
+      var cluster = try NinePods(author.file(), on: wiring)
       counts &+= try cluster.probe { [(author.pick(.tcp, .udp, .sctp), author.pick(80, 81, 82))] }
     }
     #expect(counts.min() > counts.max() / 10, "seed \(seed) tries too little of one outcome")

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import DataplaneTestSupport
+import Forwarding
+import Inet
+import Reports
+import Routing
+import TestSupport
+import Testing
+
+/// A worker with each of the nine pods at a port, and the strangers behind another host.
+final class Wiring {
+  private let bridge: MemorySwitch
+  /// Another one for each probe, so that each is a new connection.
+  private var clientPort: UInt16 = 10_000
+
+  init() throws {
+    var options = MemorySwitch.Options()
+    (options.stationPortCount, options.fillTarget) = (NinePods.pods.count, 32)
+    bridge = try MemorySwitch(options)
+    for station in NinePods.addresses.indices {
+      bridge.learn(station, at: isPod(station) ? behind(port: station) : behind(endpoint: 0))
+    }
+  }
+
+  func set(_ filters: [PortFilter]) {
+    bridge.model.setFilters(
+      Dictionary(uniqueKeysWithValues: filters.enumerated().map { (port($0), $1) }))
+    let isDone = bridge.model.commit()
+    #expect(isDone)
+  }
+
+  /// Whether a first frame arrives; its answer then has to as well.
+  func connects(
+    _ client: Int, _ server: Int, _ transport: PortTransport, _ port: UInt16
+  ) throws -> Bool {
+    guard isPod(client) || isPod(server) else { return true }
+    clientPort += 1
+    guard try passes((client, clientPort), (server, port), transport, flags: 0x02) else {
+      return false
+    }
+    if try !passes((server, port), (client, clientPort), transport, flags: 0x12) {
+      Issue.record("the answer of \(server) to \(client) by \(transport) is dropped")
+    }
+    return true
+  }
+
+  private func isPod(_ station: Int) -> Bool { station < NinePods.pods.count }
+
+  private func passes(
+    _ from: (Int, UInt16), _ to: (Int, UInt16), _ transport: PortTransport, flags: UInt8
+  ) throws -> Bool {
+    let builder = FrameBuilder(
+      sourceMAC: stationMAC(from.0), destinationMAC: stationMAC(to.0),
+      source: NinePods.addresses[from.0], destination: NinePods.addresses[to.0])
+    let frame =
+      switch transport {
+      case .tcp: builder.tcp(sourcePort: from.1, destinationPort: to.1, flags: flags)
+      case .udp: builder.udp(sourcePort: from.1, destinationPort: to.1)
+      case .sctp:
+        builder.ipv4(protocolNumber: 132, payload: octets(from.1) + octets(to.1) + octets(0, 8))
+      }
+    let sent =
+      try isPod(from.0)
+      ? bridge.pass(frame, into: port(from.0))
+      : bridge.pass(outer(from: 0, frame), into: MemorySwitch.underlay)
+    return sent[isPod(to.0) ? port(to.0) : MemorySwitch.underlay] != nil
+  }
+}
