@@ -100,7 +100,8 @@ __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u
   if (!entry) {
     __u64 target = addresses << 32 | (tag >> 16 & 0xffff0000) | (tag >> 16 & 0xff00) | 1;
     if (tag & EGRESS &&
-        (terms->target_count > CPROGRAMS_TARGET_COUNT || bpf_map_lookup_elem(&targets, &target)))
+        (terms->target_count > CPROGRAMS_TARGET_COUNT || bpf_map_lookup_elem(&targets, &target) ||
+         locate(addresses, tag ^ (EGRESS | INGRESS), terms->seed) >= 0))
       return IS_FOR_WORKERS;
     return needs_entry ? IS_FOR_WORKERS : PASSES;
   }

@@ -178,6 +178,7 @@ struct Conductor: ~Copyable {
   ) throws(ControlPlaneError) {
     let now = surroundings.clock()
     var outbox = Outbox()
+    tables.hold()
     let found = try underlay.find()
     try hostPort.open(overlayMTU: underlay.overlayMTU, &outbox)
     if hostPort.wasReused { firewall?.takeOver() }

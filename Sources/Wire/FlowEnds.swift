@@ -24,6 +24,8 @@ public struct FlowEnds: BitwiseCopyable, Sendable {
   public private(set) var destination: SocketAddress
   /// Those of TCP; of all else those of an ACK.
   public private(set) var tcpFlags: UInt8 = 16
+  /// Whether it asks for a connection of TCP, or for an echo.
+  public private(set) var isOpening: Bool = false
   /// Whether it is an error of ICMP, which quotes a packet behind 8 bytes (RFC 792).
   public private(set) var isError: Bool = false
 
@@ -52,6 +54,7 @@ public struct FlowEnds: BitwiseCopyable, Sendable {
     guard payload &+ (isTCP && !isQuoted ? 20 : 8) <= end else { return nil }
     var ports = (frame.loadUInt16(at: payload), frame.loadUInt16(at: payload &+ 2))
     if isTCP, !isQuoted { tcpFlags = frame[payload &+ 13] }
+    isOpening = isICMP ? frame[payload] == 8 : tcpFlags & 0x12 == 2
     if isICMP {
       let (type, echo) = (frame[payload], frame.loadUInt16(at: payload &+ 4))
       isError = type == 3 || type == 11 || type == 12
@@ -60,9 +63,6 @@ public struct FlowEnds: BitwiseCopyable, Sendable {
     source = SocketAddress(source.address, port: ports.0)
     destination = SocketAddress(destination.address, port: ports.1)
   }
-
-  /// Whether it asks for a connection of TCP.
-  public var isOpening: Bool { tcpFlags & 0x12 == 2 }
 
   /// Gives the packet other ends, and mends its checksums (RFC 3022, section 4.2).
   ///

@@ -52,6 +52,38 @@ struct FilterTests {
     #expect(try bed.passes(server, client, 0x10))
   }
 
+  @Test func datagramsEndWithTheirRuleToo() throws {
+    #expect(try bed.passes(client, server) && bed.passes(server, client))
+    bed.filter(2, ingress: [Bed.rest])
+    #expect(try !bed.passes(server, client) && !bed.passes(client, server))
+  }
+
+  @Test func neitherABystanderNorASuccessorGetsAContainersAnswers() throws {
+    let (tracker, closed) = (bed.bridge.model.tracker, PortFilter(ingress: [Bed.rest]))
+    for (number, mac) in [(2, 77), (3, 3)] {
+      let own = IPv4Prefix(Bed.address(number), clamping: 12)
+      tracker.setOccupant(.init(mac: stationMAC(mac), addresses: [own]), of: port(number))
+    }
+    bed.bridge.model.setFilters([port(2): closed, port(3): closed])
+    bed.serve([:])
+    #expect(try bed.passes(server, client))
+    var flooded = Bed.frame(client, server)
+    flooded[5] = 77
+    #expect(try Set(bed.send(flooded).keys).intersection([2, 3]) == [2])
+    tracker.setOccupant(nil, of: port(2))
+    #expect(try !bed.passes(client, server))
+  }
+
+  @Test func aRequestDoesNotPassForAnEcho() throws {
+    bed.filter(2, ingress: [Bed.rest])
+    try bed.send(Bed.builder(2, 1).echoRequest())
+    for (message, passes) in [([8, 0, 0, 0, 0xFF, 0xFE], false), ([0, 0, 0, 0, 0, 1], true)] {
+      let frame = Bed.builder(1, 2).ipv4(
+        protocolNumber: 1, payload: message.map(UInt8.init) + [0, 1])
+      #expect(try bed.send(frame).isEmpty != passes)
+    }
+  }
+
   @Test func entriesAgeByWhatWasSeen() throws {
     try connect()
     #expect(try bed.passes(client, server))

@@ -44,6 +44,26 @@ struct FrontendTests {
     }
   }
 
+  @Test func aFormerReplicaIsReachedDirectlyBesideItsLastStream() throws {
+    try bed.send(Bed.frame(client, front, 2))
+    bed.serve([3: 1])
+    let arrived = try #require(bed.send(Bed.frame(client, replica, 2))[2])
+    #expect(Array(arrived[34...35]) != octets(client.port))
+  }
+
+  @Test func aStreamThatARouterTranslatesIsLeftToIt() throws {
+    let frame = octets(stationMAC(4).bits, 6) + Bed.frame(client, front, 0x10)[6...]
+    #expect(try bed.send(frame) == [4: frame])
+  }
+
+  @Test func anUnfinishedChecksumOfAnAnswerIsFinished() throws {
+    try bed.send(Bed.frame(client, front))
+    var answer = Bed.frame(replica, client, via: 9)
+    answer[40...41] = octets(~internetChecksum(answer[26..<34] + [0, 17, 0, 16]))[...]
+    let sent = try bed.bridge.pass(outer(from: 0, answer), into: MemorySwitch.underlay)
+    #expect(sent == [port(1): [Bed.frame(front, client, via: 9)]])
+  }
+
   @Test func aReplicaReachesItself() throws {
     let seen: Bed.End = (Bed.service, 999)
     #expect(try bed.send(Bed.frame((2, 999), front, 2)) == [2: Bed.frame(seen, replica, 2)])

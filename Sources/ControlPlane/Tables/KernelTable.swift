@@ -111,6 +111,7 @@ struct KernelTableWriter {
 
   /// These are the next snapshot's terms: each connection goes to a worker to be judged anew.
   mutating func follow(_ terms: TrackingTerms) {
+    guard terms.version != tracking.version else { return }
     table.setTracking(terms, insteadOf: tracking)
     tracking = terms
   }

@@ -26,6 +26,7 @@ struct Tables: Part, ~Copyable {
   /// Nil without a fast path.
   private var kernel: KernelTableWriter?
   private var refusals: RefusalLog = RefusalLog()
+  private var isHeld: Bool = false
 
   /// What was to be so when there was no room for it.
   private struct LeftOver {
@@ -39,9 +40,15 @@ struct Tables: Part, ~Copyable {
     kernel = surroundings.engine.kernelTable.map { KernelTableWriter($0) }
   }
 
+  /// Publishes nothing until the configuration is told: ports that are taken over pass frames
+  /// before their rules are known, which are to reach nobody.
+  mutating func hold() { isHeld = true }
+
   /// Publishes what changed.
   mutating func publish() {
-    if model.compileFilter() { kernel?.follow(model.tracker.terms) }
+    guard !isHeld else { return }
+    model.compileFilter()
+    kernel?.follow(model.tracker.terms)
     kernel?.withdraw(model.takeChangedStations())
     isPublished = model.commit()
     if lastSnapshot?.generation != model.generation {
@@ -69,11 +76,13 @@ struct Tables: Part, ~Copyable {
     case .isolation(let rules):
       kernel?.follow(rules)
       model.setIsolation(rules)
+    case .occupant(let port, let occupant): model.tracker.setOccupant(occupant?.identity, of: port)
     case .filters(let filters):
       refusals.collect(from: model.tracker, at: now, surroundings.logger)
       model.setFilters(filters)
     case .frontends(let frontends): model.setFrontends(frontends)
     case .configured(let options):
+      isHeld = false
       kernel?.vxlanPort = options.vxlanPort
       surroundings.engine.kernelTable?.setCarrying(options.isKernelCarrying)
     case .second:

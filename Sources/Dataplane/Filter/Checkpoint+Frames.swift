@@ -8,22 +8,29 @@ internal import Wire
 extension Checkpoint {
   /// Nil if the frame goes on to the MAC address that it has afterwards.
   @inline(never)
-  func pass(_ frame: Frame, _ memory: inout FrameMemory) -> Verdict? {
+  func pass(_ frame: Frame, _ memory: inout FrameMemory, isFlooded: Bool = false) -> Verdict? {
     let type = memory.bytes(of: frame).loadUInt16(at: 12)
     if type == 0x0806 { return direction == .egress ? answerARP(frame, &memory) : nil }
     guard type == 0x0800, let ends = FlowEnds(memory.bytes(of: frame), at: EthernetHeader.length)
     else { return judgeAlone(nil) }
+    let receiver = memory.bytes(of: frame).loadMACAddress(at: 0)
+    let key = key(from: ends.source, to: ends.destination, ends.transport)
+    // Keys name no port, and the entry would be another station's.
+    if isFlooded, !receiver.isMulticast, tables.isBystander(port, of: receiver) {
+      return judgeAlone(ends.isLater ? nil : key)
+    }
     if ends.isLater {
       guard let first = connections.find(fragmentKey(of: ends), direction) else {
-        return judgeAlone(nil)
+        return receiver == FilterTables.frontendMAC ? .drop(.noReplica) : judgeAlone(nil)
       }
+      if !ends.hasMore, !isFlooded { connections.remove(first) }
       return translate(frame, ends, by: first, &memory)
     }
     if ends.isError, let about = translateError(frame, &memory) { return turn(about) }
 
-    let receiver = memory.bytes(of: frame).loadMACAddress(at: 0)
-    guard !receiver.isMulticast else {
-      let verdict = judgeAlone(key(from: ends.source, to: ends.destination, ends.transport))
+    let isNoEcho = ends.transport == IPProtocol.icmp && key.ports >> 32 == 0
+    guard !receiver.isMulticast, !isNoEcho || receiver == FilterTables.frontendMAC else {
+      let verdict = judgeAlone(key)
       if verdict == nil, ends.hasMore, tables.isFiltered(port) { expectFragments(ends, as: nil) }
       return verdict
     }
@@ -33,7 +40,7 @@ extension Checkpoint {
     case .admitted(let connection):
       // Of a hairpin both directions are sent by the station.
       let isAnswer = connection.has(Flag.hairpin) && !connection.has(Flag.openedHere)
-      let marks = Connection.Mark.of(tcpFlags: ends.tcpFlags, isAnswer ? .ingress : direction)
+      let marks = Mark.of(tcpFlags: ends.tcpFlags, isAnswer ? .ingress : direction)
       connections.mark(connection.slot, marks)
       if ends.hasMore { expectFragments(ends, as: connection) }
       return translate(frame, ends, by: connection, &memory)
@@ -54,14 +61,28 @@ extension Checkpoint {
     _ frame: Frame, _ ends: FlowEnds, by connection: Connection, _ memory: inout FrameMemory
   ) -> Verdict? {
     guard connection.has(Flag.translated) else { return nil }
-    // A checksum is changed by what changes in the packet, and has to be one before.
-    if memory.mayBeUnfinished(frame) { _ = memory.finishChecksum(of: frame) }
+    let unfinished = direction == .ingress ? unfinishedChecksum(of: frame, &memory) : nil
     let new = direction == .egress ? connection.translation : connection.translation.reversed
     var bytes = memory.mutableBytes(at: frame.address, length: Int(frame.headLength))
     ends.rewrite(&bytes, source: new.local, destination: new.remote)
+    if let unfinished {
+      // It stays so, by which later stages know a segment that they may cut.
+      let change = UInt64(~ends.source.address.bits) &+ UInt64(new.local.address.bits)
+      let sum = InternetChecksum.fold(UInt64(unfinished.pseudoSum) &+ change)
+      bytes.store(sum, at: unfinished.place)
+    }
     if direction == .egress { bytes.store(connection.receiver, at: 0) }
     if connection.has(Flag.hairpin) { bytes.store(FilterTables.frontendMAC, at: 6) }
     return turn(connection)
+  }
+
+  /// Nil if the frame's checksum is right as it stands, even if it looks unfinished.
+  private func unfinishedChecksum(
+    of frame: Frame, _ memory: inout FrameMemory
+  ) -> UnfinishedChecksum? {
+    guard memory.mayBeUnfinished(frame) else { return nil }
+    let found = UnfinishedChecksum(memory.bytes(of: frame), frameLength: Int(frame.length))
+    return memory.finishChecksum(of: frame) ? found : nil
   }
 
   /// Translates an error of ICMP with what it quotes (RFC 5508, section 4.2); returns the admitted

@@ -9,6 +9,7 @@ internal import Wire
 /// `bpf/connections.h` lets the kernel carry only what has its entry, or needs none.
 struct Checkpoint: BitwiseCopyable {
   typealias Flag = Connection.Flag
+  typealias Mark = Connection.Mark
 
   /// What becomes of a frame.
   enum Decision: BitwiseCopyable {
@@ -39,24 +40,28 @@ struct Checkpoint: BitwiseCopyable {
   /// Decides about a packet that goes to one station, `receiver`.
   func decide(_ ends: FlowEnds, receiver: MACAddress) -> Decision {
     let key = key(from: ends.source, to: ends.destination, ends.transport)
-    guard let known = connections.find(key, direction) else { return open(key, receiver) }
-    if ends.isOpening, isUsed(known) { return open(key, receiver, insteadOf: known) }
-    let stamp = tables.stamp(of: port)
-    if known.flags & Flag.stamp == stamp { return .admitted(known) }
-
     let isRunning = ends.transport == IPProtocol.tcp && !ends.isOpening
-    if !isRunning, direction == .egress, known.has(Flag.openedHere), !tables.isCurrent(known) {
+    guard let known = connections.find(key, direction) else {
+      // It began before its address was a frontend, and somebody else answers it.
+      return open(key, receiver, isBalanced: !isRunning || receiver == FilterTables.frontendMAC)
+    }
+    let stamp = tables.stamp(of: port)
+    if known.flags & Flag.stamp == stamp, !ends.isOpening { return .admitted(known) }
+
+    let (real, opening) = origin(of: known)
+    let marks = known.marks | (connections.partner(of: known)?.marks ?? Mark.closed)
+    let isNew = ends.isOpening && (opening != direction || marks & Mark.closed != 0)
+    let mayMove = !isRunning && direction == .egress && opening == .egress
+    if isNew || mayMove && !tables.isCurrent(known) { return open(key, receiver, insteadOf: known) }
+    let rule = known.has(Flag.hairpin) ? 0 : tables.refusal(of: real, opening, at: port)
+    if rule != 0, !isRunning, marks & Mark.answered != Mark.answered {
       return open(key, receiver, insteadOf: known)
     }
-    let (real, opening) = origin(of: known)
-    let rule = known.has(Flag.hairpin) ? 0 : tables.refusal(of: real, opening, at: port)
     connections.stamp(known, rule == 0 ? stamp : stamp &- 1)
     if rule == 0 { return .admitted(known) }
-    guard isRunning else {
-      return open(key, receiver, insteadOf: connections.find(key, direction))
-    }
-    // It stays, or the next frame of its other end would pass for the first of a new one.
-    connections.mark(known.slot, Connection.Mark.seen)
+    // It stays, or the next frame of its other end would pass for the first of a new one. Where no
+    // SYN tells a new one from it, that is not for ever.
+    if isRunning { connections.mark(known.slot, Mark.seen) }
     return refuse(real, opening, by: rule)
   }
 
@@ -74,13 +79,6 @@ struct Checkpoint: BitwiseCopyable {
     )
   }
 
-  /// Whether a SYN is one of a new connection, and not sent again.
-  private func isUsed(_ known: Connection) -> Bool {
-    guard let partner = connections.partner(of: known) else { return true }
-    let spoken = Connection.Mark.of(tcpFlags: 16, direction) & Connection.Mark.answered
-    return (known.marks | partner.marks) & (Connection.Mark.closed | spoken) != 0
-  }
-
   private func refuse(_ key: ConnectionKey, _ opening: FlowDirection, by rule: UInt16) -> Decision {
     connections.countRefusal(by: rule, of: opening == .egress ? key : key.reversed)
     return .ended(.refuse(by: rule))
@@ -88,9 +86,11 @@ struct Checkpoint: BitwiseCopyable {
 
   /// Decides about the first packet that is seen of a connection.
   private func open(
-    _ key: ConnectionKey, _ receiver: MACAddress, insteadOf old: Connection? = nil
+    _ key: ConnectionKey, _ receiver: MACAddress, insteadOf old: Connection? = nil,
+    isBalanced: Bool = true
   ) -> Decision {
-    let target = direction == .egress ? tables.target(key.remote, transport: key.transport) : 0
+    var target = direction == .egress ? tables.target(key.remote, transport: key.transport) : 0
+    if !isBalanced { target = min(target, 1) }
     var (real, receiver) = (key, receiver)
     if target > 1, let replica = tables.replica(of: target, for: key) {
       real = ConnectionKey(local: key.local, remote: replica.address, transport: key.transport)
@@ -104,7 +104,9 @@ struct Checkpoint: BitwiseCopyable {
     if let old { connections.remove(old) }
     // Who goes to a replica directly is tracked as well, as the answers look like a service's.
     let isNeeded = target > 1 || tables.isFiltered(port)
-    guard isNeeded || target == 1 else { return .untracked }
+    guard isNeeded || target == 1 || connections.find(key, .ingress) != nil else {
+      return .untracked
+    }
     if let entered = enter(key, to: real.remote, at: receiver, isHairpin: isHairpin) {
       return .admitted(entered)
     }
@@ -117,7 +119,10 @@ struct Checkpoint: BitwiseCopyable {
   ) -> Connection? {
     var flags = tables.stamp(of: port) | Flag.passes(.egress)
     if direction == .egress { flags |= Flag.openedHere }
-    if remote == key.remote, direction == .ingress || connections.find(key, .ingress) == nil {
+    let rival = direction == .egress ? connections.find(key, .ingress) : nil
+    if remote == key.remote, rival?.has(Flag.translated) != true {
+      // Another worker has just entered it.
+      if let rival { return rival }
       flags |= Flag.passes(.ingress)
       return connections.insert(Connection(key, as: key, flags: flags, receiver: receiver))
     }

@@ -58,7 +58,9 @@ extension Worker {
     _ frame: Frame, to port: PortIndex, snapshot: ForwardingSnapshot
   ) -> Bool {
     let checkpoint = Checkpoint(tables: snapshot.filter, port: port, direction: .ingress)
-    guard let reason = checkpoint.pass(frame, &memory)?.dropReason else { return true }
+    guard let reason = checkpoint.pass(frame, &memory, isFlooded: true)?.dropReason else {
+      return true
+    }
     drop(frame, reason)
     return false
   }

@@ -8,7 +8,7 @@ public import Inet
 /// one above; a place is the index of a word.
 ///
 /// - **The head**: the words of `Head`, then for each port the pair of places of its classifiers
-///   for ingress and egress; 0 for none.
+///   for ingress and egress, and its container's MAC address; 0 for none.
 /// - **A classifier** (Lakshman and Stiliadis, SIGCOMM 1998), with places from its own start: the
 ///   pair of the numbers of address ranges and port ranges; the pair of a set's length and the
 ///   decision for what is not IPv4; for each range in order the pair of its beginning and the place
@@ -62,6 +62,13 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   /// Whether a port has rules.
   public func isFiltered(_ port: PortIndex) -> Bool { classifiers(of: port) != 0 }
 
+  /// Whether a port has rules, and is known to be another station's.
+  public func isBystander(_ port: PortIndex, of station: MACAddress) -> Bool {
+    guard isFiltered(port) else { return false }
+    let own = words[Head.ports.rawValue &+ Int(port.number) &* 2 &+ 1]
+    return own != 0 && own != station.bits
+  }
+
   /// What connections of a port are stamped with when these rules admit them.
   public func stamp(of port: PortIndex) -> UInt64 {
     (words[Head.version.rawValue] &+ UInt64(port.number) &* 324_027) & Connection.Flag.stamp
@@ -69,7 +76,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   private func classifiers(of port: PortIndex) -> UInt64 {
     port.number < words[Head.portCount.rawValue]
-      ? words[Head.ports.rawValue &+ Int(port.number)] : 0
+      ? words[Head.ports.rawValue &+ Int(port.number) &* 2] : 0
   }
 
   private func pair(_ place: Int) -> (Int, Int) {

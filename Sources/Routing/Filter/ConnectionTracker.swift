@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Forwarding
+internal import Inet
 internal import Tables
 
 /// What the kernel's programs have to know beside the table of connections.
@@ -38,8 +39,8 @@ public final class ConnectionTracker {
   public private(set) var terms: TrackingTerms = TrackingTerms()
   /// Entries after the last sweep.
   public private(set) var entryCount: Int = 0
-  /// What is not as it should be.
-  public private(set) var problem: String?
+  /// Why the table is not in its file.
+  private var fileProblem: String?
 
   var filters: [PortIndex: PortFilter] = [:] { didSet { isPending = true } }
   var frontends: [Frontend] = [] { didSet { isPending = true } }
@@ -49,6 +50,7 @@ public final class ConnectionTracker {
   private let seed: UInt64
   private var image: FilterImage = FilterImage()
   private var memory: WordMemory?
+  private var occupants: [PortIndex: IsolationRules.Identity] = [:]
   /// By slot: sweeps since a frame was seen.
   private var idleSeconds: [Int32] = []
 
@@ -56,6 +58,26 @@ public final class ConnectionTracker {
 
   /// Whether there is a filter or a frontend.
   public var isActive: Bool { !filters.isEmpty || !frontends.isEmpty }
+
+  /// What is not as it should be, after a commit.
+  public var problem: String? {
+    isPending ? "changes of policies and services do not hold yet: free some memory" : fileProblem
+  }
+
+  /// Says who is behind a port; connections of addresses that have left it end.
+  public func setOccupant(_ new: IsolationRules.Identity?, of port: PortIndex) {
+    let old = occupants[port]
+    occupants[port] = new
+    if old?.mac != new?.mac, filters[port] != nil { isPending = true }
+    guard let memory, let old else { return }
+    let gone = Set(old.addresses.map(\.address)).subtracting(new?.addresses.map(\.address) ?? [])
+    guard !gone.isEmpty else { return }
+    let table = ConnectionTable(memory.words)
+    for slot in 0..<ConnectionTable.slotCount where table.isTaken(slot) {
+      guard let one = table.connection(in: slot) else { continue }
+      if gone.contains(one.key.local.address) { table.remove(one) }
+    }
+  }
 
   /// The names of the rules that refuse, by their numbers.
   public var ruleNames: [UInt16: String] {
@@ -73,7 +95,8 @@ public final class ConnectionTracker {
     guard let memory = memory ?? openTable() else { return }
     let table = ConnectionTable(memory.words)
     table.version &+= 1
-    let words = image.words(of: filters, frontends, version: table.version)
+    let words = image.words(
+      of: filters, at: occupants.mapValues(\.mac), frontends, version: table.version)
     guard let copy = try? WordMemory(count: words.count) else { return }
     for (index, word) in words.enumerated() { copy.words[index] = word }
     writer.setFilter((copy, memory))
@@ -85,7 +108,8 @@ public final class ConnectionTracker {
     do { memory = try WordMemory(count: ConnectionTable.wordCount, in: place) } catch {
       // The kernel would pass answers untranslated by a table that is not its own.
       guard case .file = place else { return nil }
-      problem = "connections under a policy or to a service will not outlast a restart: \(error)"
+      fileProblem =
+        "connections under a policy or to a service will not outlast a restart: \(error)"
       memory = try? WordMemory(count: ConnectionTable.wordCount)
     }
     guard let memory else { return nil }
@@ -158,12 +182,10 @@ extension ForwardingModel {
     if frontends != tracker.frontends { tracker.frontends = frontends }
   }
 
-  /// Compiles what has changed of both, as a commit does; returns whether anything has.
-  @discardableResult
-  public mutating func compileFilter() -> Bool {
-    guard tracker.isPending else { return false }
+  /// Compiles what has changed of both, as a commit does.
+  public mutating func compileFilter() {
+    guard tracker.isPending else { return }
     tracker.write(to: &writer)
     isChanged = true
-    return true
   }
 }

@@ -19,12 +19,16 @@ struct FilterImage {
   static let sharedNumber: UInt16 = UInt16(ConnectionTable.ruleCount - 1)
 
   mutating func words(
-    of filters: [PortIndex: PortFilter], _ wanted: [Frontend], version: UInt64
+    of filters: [PortIndex: PortFilter], at stations: [PortIndex: MACAddress], _ wanted: [Frontend],
+    version: UInt64
   ) -> [UInt64] {
     let portCount = filters.keys.map { Int($0.number) + 1 }.max() ?? 0
-    var words = [UInt64](repeating: 0, count: FilterTables.Head.ports.rawValue + portCount)
+    var words = [UInt64](repeating: 0, count: FilterTables.Head.ports.rawValue + portCount * 2)
     words[FilterTables.Head.version.rawValue] = version
     words[FilterTables.Head.portCount.rawValue] = UInt64(portCount)
+    for port in filters.keys {
+      words[FilterTables.Head.ports.rawValue + Int(port.number) * 2 + 1] = stations[port]?.bits ?? 0
+    }
     append(filters, to: &words)
     append(wanted, firstTurn: version, to: &words)
     if !targets.isEmpty { appendTargets(to: &words) }
@@ -47,7 +51,7 @@ struct FilterImage {
       words += compiled
     }
     for (port, filter) in filters {
-      words[FilterTables.Head.ports.rawValue + Int(port.number)] = pair(
+      words[FilterTables.Head.ports.rawValue + Int(port.number) * 2] = pair(
         places[filter.ingress] ?? 0, places[filter.egress] ?? 0)
     }
   }
