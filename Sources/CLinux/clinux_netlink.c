@@ -213,6 +213,15 @@ int clinux_ethtool_disable(int descriptor, const char* name, uint32_t* features)
   return 0;
 }
 
+int clinux_ethtool_is_on(int descriptor, const char* name, uint32_t feature) {
+  union features found;
+  int result = get_features(descriptor, name, &found);
+  if (result < 0)
+    return result;
+  uint32_t word = feature / 32;
+  return word < found.get.size && (found.get.features[word].active >> feature % 32 & 1);
+}
+
 int clinux_ethtool_driver(int descriptor, const char* name, char* driver, size_t length) {
   struct ethtool_drvinfo request = {.cmd = ETHTOOL_GDRVINFO};
   int result = ethtool(descriptor, name, &request);

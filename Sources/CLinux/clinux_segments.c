@@ -41,24 +41,74 @@ static int join(int descriptor, int* group) {
          getsockopt(descriptor, SOL_PACKET, PACKET_FANOUT, group, &length);
 }
 
+/// Without a protocol it receives nothing until it is bound.
+static int open_unbound(void) {
+  return socket(AF_PACKET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+}
+
+/// Has a socket receive what its filter passes.
+static int begin(int descriptor, int interface_index, int* group) {
+  struct sockaddr_ll place = {AF_PACKET, htons(ETH_P_ALL), interface_index};
+  return set(descriptor, SOL_PACKET, PACKET_VNET_HDR, 1) ||
+         set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, WAITING_LENGTH) ||
+         set(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, WAITING_LENGTH) ||
+         bind(descriptor, (struct sockaddr*)&place, sizeof place) ||
+         (group && join(descriptor, group));
+}
+
+static int give_up(int descriptor) {
+  int error = errno;
+  close(descriptor);
+  return -error;
+}
+
 int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, int* group) {
-  // Without a protocol it receives nothing until it is bound.
-  int descriptor = socket(AF_PACKET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  int descriptor = open_unbound();
   if (descriptor < 0)
     return -errno;
-  struct sockaddr_ll place = {AF_PACKET, htons(ETH_P_ALL), interface_index};
-  if (set(descriptor, SOL_PACKET, PACKET_VNET_HDR, 1) ||
-      set(descriptor, SOL_SOCKET, SO_RCVMARK, 1) ||
-      set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, WAITING_LENGTH) ||
-      set(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, WAITING_LENGTH) ||
-      set_filter(descriptor, mark, is_inverse) ||
-      bind(descriptor, (struct sockaddr*)&place, sizeof place) ||
-      (group && join(descriptor, group))) {
-    int error = errno;
-    close(descriptor);
-    return -error;
-  }
-  return descriptor;
+  bool is_failed = set(descriptor, SOL_SOCKET, SO_RCVMARK, 1) ||
+                   set_filter(descriptor, mark, is_inverse) ||
+                   begin(descriptor, interface_index, group);
+  return is_failed ? give_up(descriptor) : descriptor;
+}
+
+/// The kernel takes a tag off before any socket sees the frame, if the card has not.
+static int set_vlan_filter(int descriptor, uint16_t number) {
+  struct sock_filter code[] = {
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 9, 0),
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_VLAN_TAG),
+      BPF_STMT(BPF_ALU | BPF_AND | BPF_K, 0xfff),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, number, 0, 6),
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_VLAN_TPID),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETH_P_8021Q, 0, 4),
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_PKTTYPE),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, PACKET_HOST, 2, 0),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, PACKET_OUTGOING, 1, 0),
+      BPF_STMT(BPF_RET | BPF_K, UINT32_MAX),
+      BPF_STMT(BPF_RET | BPF_K, 0),
+  };
+  struct sock_fprog filter = {sizeof code / sizeof *code, code};
+  return setsockopt(descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter);
+}
+
+int clinux_open_vlan(int interface_index, uint16_t number, int* group) {
+  int descriptor = open_unbound();
+  if (descriptor < 0)
+    return -errno;
+  // A group does not heed the option; the filter does the same at a higher cost.
+  bool is_failed = set(descriptor, SOL_PACKET, PACKET_IGNORE_OUTGOING, 1) ||
+                   set_vlan_filter(descriptor, number) || begin(descriptor, interface_index, group);
+  return is_failed ? give_up(descriptor) : descriptor;
+}
+
+int clinux_set_reception(int descriptor, int interface_index, uint64_t station, bool is_wanted) {
+  struct packet_mreq request = {interface_index, station ? PACKET_MR_UNICAST : PACKET_MR_ALLMULTI,
+                                station ? ETH_ALEN : 0};
+  for (int index = 0; index < ETH_ALEN; index++)
+    request.mr_address[index] = station >> (40 - 8 * index);
+  int option = is_wanted ? PACKET_ADD_MEMBERSHIP : PACKET_DROP_MEMBERSHIP;
+  return setsockopt(descriptor, SOL_PACKET, option, &request, sizeof request) ? -errno : 0;
 }
 
 int clinux_replace_socket(int descriptor, int other) {

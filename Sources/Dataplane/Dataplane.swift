@@ -22,3 +22,4 @@
 // worker looks at a batch between the stages while a `TraceDesk` has an order for it.
 //
 // `Segments/` has the ports that take large segments, which come by the detour.
+// `VLANs/` switches frames of VLANs, apart from the overlay.

@@ -14,6 +14,7 @@ extension Engine {
   /// If any step fails nothing is left behind, but for a station's program: it drops all frames, so
   /// that the host does not take them, until the port is opened again or its interface deleted.
   public func openPort(_ request: PortRequest) throws(EngineFailure) {
+    guard request.vlanRole != .uplink else { return try openSegments(request) }
     closeAbandoned()
     if let silent = abandoned.withLock({ $0.first?.worker }) { throw .workerSilent(silent) }
     try requireChunks(for: request)
@@ -224,6 +225,7 @@ extension Engine {
       fillTarget: UInt32(firstFill(request, of: host)))
     options.isMultiPiece = socket.isMultiPiece
     options.sends = sends
+    options.vlanRole = request.vlanRole
     let counters = host.freshCounters(of: slot)
     host.ends.ports.fill(
       slot, with: PortQueue(options, rings: socket.socketHalf(), counters: counters))

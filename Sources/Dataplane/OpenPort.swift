@@ -39,6 +39,7 @@ final class OpenPort: Sendable {
   /// Why so, in a sentence.
   var reason: String {
     if let program { return program.reason }
+    if request.vlanRole == .uplink { return "VLAN \(request.tag) on \(request.interface)" }
     if mode == .segments { return "" }
     let udpPorts = sockets.first?.udpPorts ?? []
     let list = udpPorts.map(String.init).joined(separator: ", ")
@@ -70,7 +71,7 @@ enum QueueSocket: Sendable {
     switch self {
     case .packet(let socket): socket.kernelDrops()
     case .datagrams(let socket): socket.kernelDrops()
-    case .segments: KernelDrops()
+    case .segments(let queue): queue.kernelDrops()
     }
   }
 

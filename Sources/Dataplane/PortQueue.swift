@@ -42,7 +42,10 @@ public struct PortQueue: ~Copyable {
   /// Something was received since the last `settle`.
   var wasBusy = false
   /// What is received goes through the slot's `FaultInjector`.
-  var hasFaults = false
+  var hasFaults: Bool = false { didSet { isServedApart = hasFaults || vlanRole == .uplink } }
+  /// It has faults or is an uplink; all others pay one branch for both.
+  private(set) var isServedApart: Bool
+  let vlanRole: VLANRole
   /// Whether the kernel takes frames in several pieces.
   let isMultiPiece: Bool
   /// Whether frames can leave by it; the kernel would leave them on the TX ring for ever.
@@ -83,6 +86,8 @@ public struct PortQueue: ~Copyable {
     public var isMultiPiece = true
     /// Whether frames can leave by it: an interface may have fewer queues to send by.
     public var sends = true
+    /// What the port is to a VLAN.
+    public var vlanRole: VLANRole = .outside
 
     /// Gathers what a queue is.
     public init(
@@ -106,6 +111,8 @@ public struct PortQueue: ~Copyable {
     port = options.port
     isMultiPiece = options.isMultiPiece
     sends = options.sends
+    vlanRole = options.vlanRole
+    isServedApart = options.vlanRole == .uplink
     frameLengthMax = UInt32(options.frameLengthMax)
     runLimit = min(frameLengthMax, Frame.surelyWholeLengthMax) + 1
     fillTarget = min(options.fillTarget, capacity)
@@ -411,7 +418,8 @@ extension PortBacking {
     switch self {
     case .socket(let descriptor): descriptor
     case .datagrams(let sockets): sockets.descriptor
-    case .memory, .segments: nil
+    case .segments(let socket): socket.descriptor
+    case .memory: nil
     }
   }
 }

@@ -120,7 +120,10 @@ public final class PortTable: @unchecked Sendable {
     let queue = unsafe queues + Int(slot)
     unsafe served[servedCount] = slot
     servedCount += 1
-    if case .segments = unsafe queue.pointee.backing {} else { poll(slot) }
+    switch unsafe queue.pointee.backing {
+    case .segments(let socket) where socket.descriptor == nil: break
+    default: poll(slot)
+    }
     markPending(slot)
     let port = Int(unsafe queue.pointee.port.number)
     guard unsafe queue.pointee.sends && transmit[port] >= PortTable.capacity else { return }
@@ -246,6 +249,20 @@ extension PortTable {
 
   @inline(__always)
   func frameLengthMax(of slot: UInt16) -> UInt32 { unsafe queues[Int(slot)].frameLengthMax }
+
+  @inline(__always)
+  func isServedApart(_ slot: UInt16) -> Bool { unsafe queues[Int(slot)].isServedApart }
+
+  @inline(__always)
+  func vlanRole(of slot: UInt16) -> VLANRole { unsafe queues[Int(slot)].vlanRole }
+
+  /// The socket of an uplink; nil for other ports.
+  func ownReader(of slot: UInt16) -> DetourReader? {
+    if case .segments(let socket) = unsafe queues[Int(slot)].backing { socket.reader } else { nil }
+  }
+
+  /// Keeps a slot from the kernel's watch, which does not know of frames that were read ahead.
+  func noteBusy(_ slot: UInt16) { unsafe queues[Int(slot)].wasBusy = true }
 
   /// Draws a batch from a slot that is served.
   ///

@@ -125,7 +125,7 @@ public struct Worker: ~Copyable {
   @inline(__always)
   private mutating func serve(_ slot: UInt16, snapshot: ForwardingSnapshot) -> Int {
     ports.receive(slot, into: &batch, memory: &memory)
-    guard !ports.hasFaults(slot) else { return serveFaulty(slot, snapshot: snapshot) }
+    guard !ports.isServedApart(slot) else { return serveApart(slot, snapshot: snapshot) }
     guard batch.count > 0 else { return 0 }
     let drawn = batch.count
     counters.begin()
@@ -139,6 +139,7 @@ public struct Worker: ~Copyable {
   /// datagrams of sleeve.
   @inline(__always)
   mutating func carry(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+    guard case .outside = ports.vlanRole(of: slot) else { return carryOnVLAN(slot, snapshot) }
     guard !tracer.isArmed else { return carryTraced(slot, snapshot: snapshot) }
     decide(slot, snapshot: snapshot)
     disposeAll(snapshot: snapshot)

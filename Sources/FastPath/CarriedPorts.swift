@@ -73,6 +73,7 @@ struct CarriedPorts {
   /// Lets the kernel carry a port's frames, or has all of them pass the engine.
   mutating func setCarried(_ isCarried: Bool, port index: PortIndex) {
     guard let port = ports[index] else { return }
+    let isCarried = isCarried && port.request.vlanRole == .outside
     ports[index]?.isCarried = isCarried
     programs.ports[UInt32(index.number)] = cprograms_port(
       interface: port.request.interfaceIndex,
@@ -98,6 +99,7 @@ struct CarriedPorts {
     status.kernelDrops.missed += now.missed - min(port.before.missed, now.missed)
     status.reason =
       port.isCarried ? "the kernel carries what it can" : "workers carry all, for its faults"
+    if port.request.vlanRole == .member { status.reason = "workers carry all of a VLAN" }
     // The interface has no XDP program. A number that it does not have has the control plane open
     // the port again.
     status.programIdentifier = TrafficPrograms.isAttached(to: port.interface) ? 0 : .max

@@ -90,6 +90,8 @@ package final class FastPath: ForwardingEngine {
   /// Nil for a port that is read by AF_XDP: the host's own, and one with an XDP program, which
   /// would take all frames first.
   private func forSegments(_ wanted: PortRequest) -> PortRequest? {
+    // An uplink has sockets of its own, and no program.
+    guard wanted.vlanRole != .uplink else { return nil }
     guard wanted.port != .host, wanted.kind == .station || !isUnderlayOnXDP else { return nil }
     guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: wanted.interface)
     else { return wanted }
@@ -128,7 +130,7 @@ package final class FastPath: ForwardingEngine {
   package func status(of port: PortIndex) -> PortStatus? {
     guard let own = engine.status(of: port) else { return nil }
     var status = ports.withLock { $0.status(own, of: port) }
-    guard status.mode == .segments else { return status }
+    guard status.mode == .segments, !PortIndex.uplinks.contains(port.number) else { return status }
     if terms.withLock({ $0.isOff }) { status.reason = Self.offReason }
     if port == .underlay {
       status.kernelDrops.receiveDropped +=

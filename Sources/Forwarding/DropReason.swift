@@ -70,6 +70,8 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case faultInjected
   /// It is for the link itself, as spanning tree and LLDP are.
   case linkLocal
+  /// A frame within a VLAN has a tag of its own, which might lead it into another one.
+  case nestedTag
   /// An isolated container sent it with another MAC address than its own.
   case macSpoofed
   /// An isolated container sent IPv4, ARP or IPv6 for an address that it was not given.
@@ -120,6 +122,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .handOverRingFull: "the ring to the worker that serves the port it goes to is full"
     case .faultInjected: "lost on purpose, as the port it came from has faults"
     case .linkLocal: "it is for the link itself, as spanning tree and LLDP are"
+    case .nestedTag: "it is within a VLAN and has a tag of its own"
     case .macSpoofed: "an isolated container sent it with a MAC address that is not its own"
     case .addressSpoofed: "an isolated container sent it for an IP address that it was not given"
     case .etherTypeRefused: "an isolated container sent a protocol that [isolation] does not pass"

@@ -37,6 +37,10 @@ public struct PortRequest: Sendable {
   public var isRetry: Bool
   /// Whether only native mode carries all that arrives; for the underlay.
   public var needsNative: Bool
+  /// What it is to a VLAN.
+  public var vlanRole: VLANRole = .outside
+  /// The number in the tags of an uplink; 0 for other ports.
+  public var tag: UInt16 = 0
 
   /// Gathers what a port is.
   public init(

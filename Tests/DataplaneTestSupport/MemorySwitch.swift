@@ -92,13 +92,16 @@ package final class MemorySwitch {
   // MARK: Ports
 
   /// Opens a port and has it served.
-  package func start(_ port: PortIndex, kind: PortKind, frameLengthMax: Int? = nil) throws {
+  package func start(
+    _ port: PortIndex, kind: PortKind, frameLengthMax: Int? = nil, role: VLANRole = .outside
+  ) throws {
     let slot = port.number
     let memory = try MemoryPort(
       port: port, kind: kind, slot: slot, ringCapacity: options.ringCapacity, frames: ends.frames)
     let length = kind == .underlay ? options.frameLengthMax + 50 : options.frameLengthMax
     let queue = memory.queue(
-      frameLengthMax: frameLengthMax ?? length, fillTarget: options.fillTarget, counters: ends)
+      frameLengthMax: frameLengthMax ?? length, fillTarget: options.fillTarget, counters: ends,
+      role: role)
     ends.ports.fill(slot, with: queue)
     ports[port] = memory
     command(WorkerCommand(.startQueue, slot: slot))

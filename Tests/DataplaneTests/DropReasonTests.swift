@@ -36,6 +36,7 @@ struct DropReasonTests {
     case .transmitRingFull, .noFrameForCopy: try crowded(reason)
     case .handOverRingFull: try unwanted()
     case .faultInjected: try lost()
+    case .nestedTag: (try VLANSwitchTests.provoked(), 1)
     case .outerNotUDP, .outerMalformed, .outerChecksumWrong, .outerFragment, .networkFlagMissing,
       .innerTooShort, .endpointUnknown:
       try unopened(reason)

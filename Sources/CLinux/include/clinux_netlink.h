@@ -113,6 +113,9 @@ int clinux_ethtool_feature_names(int descriptor, const char* name, char* names);
 /// in the set that are on nevertheless. The set has CLINUX_FEATURE_WORDS_MAX words.
 int clinux_ethtool_disable(int descriptor, const char* name, uint32_t* features);
 
+/// 1 if the feature of a number is on, and else 0.
+int clinux_ethtool_is_on(int descriptor, const char* name, uint32_t feature);
+
 /// Reads the driver's name, always terminated.
 int clinux_ethtool_driver(int descriptor, const char* name, char* driver, size_t length);
 

@@ -59,6 +59,14 @@ struct clinux_sent_segment {
 /// the others are given.
 int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, int* group);
 
+/// The same for frames that arrive with the tag of a VLAN, but those for the interface's own
+/// address. They are read without that tag.
+int clinux_open_vlan(int interface_index, uint16_t number, int* group);
+
+/// Has an interface take the frames for a station, or with 0 for all groups, while a packet socket
+/// is open; or no longer.
+int clinux_set_reception(int descriptor, int interface_index, uint64_t station, bool is_wanted);
+
 /// Has a descriptor be another socket from now on, whoever uses it; `other` is closed.
 int clinux_replace_socket(int descriptor, int other);
 

@@ -35,11 +35,13 @@ public final class MemoryPort {
   }
 
   /// The port as the worker shall see it; taken once.
-  public func queue(frameLengthMax: Int, fillTarget: UInt32, counters ends: WorkerEnds) -> PortQueue
-  {
-    let options = PortQueue.Options(
+  public func queue(
+    frameLengthMax: Int, fillTarget: UInt32, counters ends: WorkerEnds, role: VLANRole = .outside
+  ) -> PortQueue {
+    var options = PortQueue.Options(
       port: port, kind: kind, backing: .memory, frameLengthMax: frameLengthMax,
       fillTarget: fillTarget)
+    options.vlanRole = role
     return PortQueue(options, rings: rings.socketHalf(), counters: ends.portCounters(slot: slot))
   }
 

@@ -9,7 +9,8 @@ internal import XDP
 
 /// One worker's two sockets at the detour, as their owner sees them.
 ///
-/// The underlay has one of its own, so that no flood of a container keeps heartbeats out.
+/// The underlay has one of its own, so that no flood of a container keeps heartbeats out. The
+/// uplink of a VLAN has such an object, too, with one socket at its parent.
 ///
 /// Proof of safety: `inboxes` and `outbox` live as long as this object, which the engine and each
 /// `SegmentQueue` hold until the worker has ended. Only the worker touches what they point to. The
@@ -23,21 +24,22 @@ final class DetourSockets: @unchecked Sendable {
   /// Rings that stay empty: a port of segments has no use for three of its four.
   fileprivate let idleRings: MemoryRings
 
-  /// Takes two sockets over.
+  /// Takes sockets over.
   init(_ descriptors: [CInt], idleRings: MemoryRings) {
     self.descriptors = descriptors
     self.idleRings = idleRings
-    unsafe inboxes = .allocate(capacity: DetourReader.laneCount)
-    for lane in 0..<DetourReader.laneCount {
+    unsafe inboxes = .allocate(capacity: descriptors.count)
+    for lane in descriptors.indices {
+      let isUnderlay = lane == 0 && descriptors.count == DetourReader.laneCount
       unsafe (inboxes + lane).initialize(
-        to: SegmentInbox(descriptor: descriptors[lane], isUnderlay: lane == 0))
+        to: SegmentInbox(descriptor: descriptors[lane], isUnderlay: isUnderlay))
     }
     unsafe outbox = .allocate(capacity: 1)
     unsafe outbox.initialize(to: SegmentOutbox())
   }
 
   deinit {
-    unsafe inboxes.deinitialize(count: DetourReader.laneCount).deallocate()
+    unsafe inboxes.deinitialize(count: descriptors.count).deallocate()
     unsafe outbox.deinitialize(count: 1).deallocate()
     for descriptor in descriptors { close(descriptor) }
   }
@@ -60,6 +62,23 @@ final class DetourSockets: @unchecked Sendable {
         }
         opened[worker].append(descriptor)
       }
+    }
+    return opened
+  }
+
+  /// Opens the sockets of an uplink, by worker; all of them or none.
+  static func open(uplink: PortRequest, workerCount: Int) throws(EngineFailure) -> [DetourSockets] {
+    let rings: MemoryRings
+    do { rings = try MemoryRings(capacity: 2) } catch { throw .memory(error) }
+    let interface = Int32(clamping: uplink.interfaceIndex)
+    var (opened, group): ([DetourSockets], CInt) = ([], -1)
+    for _ in 0..<workerCount {
+      let descriptor =
+        unsafe workerCount > 1
+        ? clinux_open_vlan(interface, uplink.tag, &group)
+        : clinux_open_vlan(interface, uplink.tag, nil)
+      guard descriptor >= 0 else { throw failure(-descriptor) }
+      opened.append(DetourSockets([descriptor], idleRings: rings))
     }
     return opened
   }
@@ -102,33 +121,45 @@ struct DetourReader: BitwiseCopyable {
 final class SegmentQueue: @unchecked Sendable {
   private let sockets: DetourSockets
   private let ring: RingMemory<XDPDescriptor>
+  private let isUplink: Bool
   private let sender: UnsafeMutablePointer<SegmentBacking.Sender>
 
   init(_ request: PortRequest, _ sockets: DetourSockets, joinsUDP: Bool) throws(MemoryError) {
     self.sockets = sockets
+    isUplink = request.vlanRole == .uplink
     ring = try RingMemory(capacity: UMEM.ringCapacity, name: "weft-tx")
     let isUnderlay = request.kind == .underlay
     // By the other lane's socket: none sees a frame of its own again, as a container that bridges
     // would bring it back.
     let exit = SegmentOutbox.Exit(
       descriptor: sockets.descriptors[isUnderlay ? 1 : 0],
-      interface: Int32(clamping: request.interfaceIndex), isUnderlay: isUnderlay, joinsUDP: joinsUDP
-    )
+      interface: Int32(clamping: request.interfaceIndex), isUnderlay: isUnderlay,
+      joinsUDP: joinsUDP, tag: request.tag)
     unsafe sender = .allocate(capacity: 1)
     unsafe sender.initialize(
-      to: SegmentBacking.Sender(ring: ring.consumerHalf(), exit: exit, outbox: sockets.outbox))
+      to: SegmentBacking.Sender(
+        ring: ring.consumerHalf(), exit: exit, outbox: sockets.outbox,
+        reader: isUplink ? sockets.reader : nil))
   }
 
   deinit { unsafe sender.deinitialize(count: 1).deallocate() }
+
+  /// What an uplink's socket had no room for; the detour's losses are no single port's.
+  func kernelDrops() -> KernelDrops {
+    var drops = KernelDrops()
+    if isUplink { drops.receiveDropped = sockets.droppedCount(of: 0) }
+    return drops
+  }
 
   /// The queue as the worker shall see it; taken once.
   func queue(_ request: PortRequest, counters: CounterBlock) -> PortQueue {
     var rings = sockets.idleRings.socketHalf()
     rings.transmit = ring.producerHalf()
-    let options = PortQueue.Options(
+    var options = PortQueue.Options(
       port: request.port, kind: request.kind,
       backing: .segments(unsafe SegmentBacking(sender: sender)),
       frameLengthMax: min(request.frameLengthMax, Frame.lengthMax), fillTarget: 0)
+    options.vlanRole = request.vlanRole
     return PortQueue(options, rings: rings, counters: counters)
   }
 }
@@ -141,9 +172,19 @@ public struct SegmentBacking: BitwiseCopyable, @unchecked Sendable {
     var ring: ConsumerRing<XDPDescriptor>
     let exit: SegmentOutbox.Exit
     let outbox: UnsafeMutablePointer<SegmentOutbox>
+    let reader: DetourReader?
   }
 
   fileprivate let sender: UnsafeMutablePointer<Sender>
+
+  /// Where frames come from, in one lane; nil if they come by the detour.
+  var reader: DetourReader? { unsafe sender.pointee.reader }
+
+  /// What becomes readable then.
+  var descriptor: CInt? {
+    guard case .some = reader else { return nil }
+    return unsafe sender.pointee.exit.descriptor
+  }
 
   /// As `SegmentOutbox.send`.
   func send(memory: inout FrameMemory) -> (calls: Int, lost: UInt64) {

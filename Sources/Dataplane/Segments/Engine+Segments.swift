@@ -75,7 +75,10 @@ extension Engine {
   public func openSegments(_ request: PortRequest) throws(EngineFailure) {
     closeAbandoned()
     if let silent = abandoned.withLock({ $0.first?.worker }) { throw .workerSilent(silent) }
-    let detour = detour.withLock { $0 }
+    var detour = detour.withLock { $0 }
+    if request.vlanRole == .uplink {
+      detour.sockets = try DetourSockets.open(uplink: request, workerCount: workerCount)
+    }
     guard !detour.sockets.isEmpty else { throw EngineFailure("the engine has no detour") }
     var request = request
     request.queues = QueueCounts(receive: workerCount, transmit: workerCount)

@@ -11,7 +11,8 @@ internal import XDP
 /// Nothing is copied here: a message's vectors point into the chunks.
 ///
 /// Proof of safety: descriptors were written by this worker and lie in its memory. `gather` begins
-/// a message only while there is room for it and for the most vectors that one can have.
+/// a message only while there is room for it and for the most vectors that one can have. A tag
+/// takes four bytes of the headroom that every frame has for outer headers.
 @safe
 struct SegmentOutbox: ~Copyable {
   /// Where frames go.
@@ -22,6 +23,8 @@ struct SegmentOutbox: ~Copyable {
     let isUnderlay: Bool
     /// Whether the kernel takes large segments of UDP.
     let joinsUDP: Bool
+    /// The VLAN whose tag frames get; 0 for none.
+    let tag: UInt16
   }
 
   private static var vectorCountMax: Int { 512 }
@@ -85,6 +88,7 @@ struct SegmentOutbox: ~Copyable {
         message.frame_count = UInt32(truncatingIfNeeded: run.count)
         place &+= run.count &- 1
       }
+      if exit.tag != 0 { push(exit.tag, into: first, &message, &memory) }
       while ring.upcoming[place].options != 0, place &+ 1 < ready {
         place &+= 1
         append(Self.piece(ring, place), from: 0, memory)
@@ -95,6 +99,23 @@ struct SegmentOutbox: ~Copyable {
       messageCount &+= 1
     }
     return place
+  }
+
+  /// Puts a tag behind the addresses of a message's first piece (IEEE 802.1Q, clause 9).
+  private mutating func push(
+    _ tag: UInt16, into first: Frame, _ message: inout clinux_sent_segment,
+    _ memory: inout FrameMemory
+  ) {
+    let start = first.address &- 4
+    unsafe vectors[Int(message.first_vector) &+ 1] = iovec(
+      iov_base: memory.base + Int(start), iov_len: Int(first.length) &+ 4)
+    var head = memory.mutableBytes(at: start, length: 16)
+    for place in 0..<12 { head[place] = head[place &+ 4] }
+    head.store(EtherType.vlan.rawValue, at: 12)
+    head.store(tag, at: 14)
+    guard message.offloads.kind != 0 else { return }
+    message.offloads.header_length &+= 4
+    message.offloads.checksum_start &+= 4
   }
 
   private mutating func append(_ piece: Frame, from offset: Int, _ memory: borrowing FrameMemory) {

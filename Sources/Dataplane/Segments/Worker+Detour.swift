@@ -24,6 +24,21 @@ extension Worker {
     return drawn
   }
 
+  /// Serves an uplink, which has a socket of its own, or a port with faults.
+  @inline(never)
+  mutating func serveApart(_ slot: UInt16, snapshot: ForwardingSnapshot) -> Int {
+    guard let own = ports.ownReader(of: slot) else { return serveFaulty(slot, snapshot: snapshot) }
+    var drawn = 0
+    own.refill(0)
+    while drawn < Worker.laneFramesMax, own.nextPort(0) != nil {
+      let drawing = own.draw(0, into: &batch, memory: &memory)
+      drawn &+= max(batch.count, 1)
+      ports.noteBusy(slot)
+      carry(drawing, of: slot, snapshot: snapshot)
+    }
+    return drawn
+  }
+
   private mutating func carry(
     _ drawing: SegmentInbox.Drawing, of slot: UInt16, snapshot: ForwardingSnapshot
   ) {

@@ -158,6 +158,18 @@ struct Tracer: ~Copyable {
     }
   }
 
+  /// Notes where frames of a VLAN go.
+  mutating func noteVLAN(_ batch: borrowing Batch) {
+    noteDrops(batch, in: .lookUp)
+    for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isAlive {
+      records[row].finding = .group
+      guard let location = batch.verdicts[row].location else { continue }
+      records[row].finding = .station
+      records[row].destination = location
+      records[row].exit = location.port
+    }
+  }
+
   /// Notes which frames leave for an endpoint, before they get outer headers.
   mutating func noteLookUp(_ batch: borrowing Batch) {
     noteDrops(batch, in: .lookUp)

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Forwarding
+public import Inet
+
+/// The containers of each VLAN by their hardware addresses, under the VLAN's uplink.
+public typealias VLANTable = [PortIndex: [MACAddress: PortIndex]]
+
+extension ForwardingModel {
+  /// These VLANs exist from the next commit on, and no others.
+  ///
+  /// Nothing is learned there: whoever is no container is behind the uplink.
+  public mutating func setVLANs(_ table: VLANTable) {
+    var wanted: [UInt64: PortIndex] = [:]
+    for (uplink, members) in table {
+      for (place, member) in members.sorted(by: { $0.value.number < $1.value.number }).enumerated()
+      {
+        wanted[SnapshotKey.uplink(of: member.value)] = uplink
+        wanted[SnapshotKey.member(member.key, of: uplink)] = member.value
+        wanted[SnapshotKey.member(at: UInt16(place), of: uplink)] = member.value
+      }
+    }
+    // They share a table with the names of peers, and are written with those.
+    for key in mesh.names.keys.filter(SnapshotKey.isOfVLAN) + wanted.keys {
+      let value = wanted[key].map { EndpointIndex($0.number) }
+      guard mesh.names[key] != value else { continue }
+      mesh.names[key] = value
+      mesh.pendingNames.insert(key)
+    }
+  }
+}
