@@ -362,7 +362,7 @@ let upperTests: [Target] = [
   tests("TidyTests", [], settings: quick),
   tests(
     "IntegrationTests", ["ControlAPI", "Inet", "Mesh", "Sealing"],
-    resources: [.copy("esp_peer.py")]),
+    resources: [.copy("esp_peer.py"), .copy("vlan_host.py")]),
 ]
 
 /// What the fuzzer runs; `FuzzTests` replays its corpora.

@@ -109,7 +109,7 @@ extension Conductor {
 
   /// Hands all addresses over to others and gives out no more; nil if nobody is there.
   mutating func leaveRing() throws(ControlPlaneError) -> PeerReference? {
-    guard containers.ports.isEmpty else {
+    guard containers.all.values.allSatisfy({ $0.vlan != nil }) else {
       throw .alreadyAttached(
         "containers of this host are attached with addresses; detach them first, `weft ps` lists"
           + " them")

@@ -108,7 +108,9 @@ extension Conductor {
       throw .request(
         RequestError("several are called \(text)", field: "container", accepted: "an address"))
     }
-    return containers.ports.filter { containers.namespacePath(of: $0) == path }
+    return containers.ports.filter {
+      containers.namespacePath(of: $0) == path && containers.all[$0]?.vlan == nil
+    }
   }
 
   /// Throws if a service is in the way of another one, of the cluster or of this host.

@@ -12,6 +12,7 @@ extension Conductor {
     _ endpoint: DockerEndpoint, _ request: AttachRequest.Validated
   ) throws(ControlPlaneError) {
     guard containers.port(behind: endpoint.hostEnd) == nil else { return }
+    if let vlan = request.vlan { return _ = try attach(request, to: vlan, for: endpoint) }
     // It is in no namespace yet, so that all others are others.
     try containers.all.check(request, in: .max)
     if let own = request.addresses.first(where: { hostPort.addresses.contains($0.address) }) {

@@ -38,6 +38,7 @@ extension Conductor {
       drops: DropReason.allCases.map {
         DropReport(reason: $0.identifier, sentence: $0.sentence, frames: sum.dropped($0))
       })
+    report.problems += vlans.problems
     report.fastPath = surroundings.engine.kernelTable?.report
     report.frames.received += report.fastPath?.carried ?? 0
     report.frames.sent += report.fastPath?.carried ?? 0
@@ -101,7 +102,7 @@ extension Conductor {
   /// The names of what records of a trace know by number.
   var traceNames: TraceNames {
     var ports: [PortIndex: TraceNames.Port] = [:]
-    for port in ownPorts + containers.ports {
+    for port in ownPorts + containers.ports + vlans.ports {
       ports[port] = TraceNames.Port(
         interface: interfaceName(of: port), kind: port.kind,
         netns: containers.namespacePath(of: port))
@@ -148,12 +149,12 @@ extension Conductor {
     switch port {
     case .host: hostPort.interfaceName
     case .underlay, .sockets: underlay.interfaceName(of: port)
-    default: containers.interfaceName(of: port)
+    default: vlans.name(of: port) ?? containers.interfaceName(of: port)
     }
   }
 
   private func portReports() -> [PortReport] {
-    (ownPorts + containers.ports).compactMap { port in
+    (ownPorts + containers.ports + vlans.ports).compactMap { port in
       surroundings.engine.status(of: port).map {
         PortReport(port, $0, interface: interfaceName(of: port))
       }
@@ -167,7 +168,7 @@ extension PortIndex {
     switch self {
     case .host: .host
     case .underlay, .sockets: .underlay
-    default: .container
+    default: PortIndex.uplinks.contains(number) ? .uplink : .container
     }
   }
 }

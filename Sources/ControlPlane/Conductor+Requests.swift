@@ -81,7 +81,11 @@ extension Conductor {
   ) throws(ControlPlaneError) -> PortIndex {
     let occupant = Isolation.Occupant(
       mac: preparation.mac, addresses: request.addresses, isIsolated: request.isIsolated)
-    pass(.occupant(preparation.port, occupant))
+    if let vlan = request.vlan {
+      pass(.onVLAN(preparation.port, VLANMember(vlan: vlan, mac: preparation.mac)))
+    } else {
+      pass(.occupant(preparation.port, occupant))
+    }
     var outbox = Outbox()
     defer { pass(&outbox) }
     do throws(ControlPlaneError) { return try containers.finish(preparation, &outbox) } catch {
@@ -106,7 +110,7 @@ extension Conductor {
     }
   }
 
-  private func attached(_ port: PortIndex) throws(ControlPlaneError) -> AttachmentReport {
+  func attached(_ port: PortIndex) throws(ControlPlaneError) -> AttachmentReport {
     guard let report = attachmentReport(of: port) else {
       throw .notAttached("the container, which went away meanwhile,")
     }

@@ -56,7 +56,10 @@ struct Conductor: ~Copyable {
   var underlay: Underlay
   var hostPort: HostPort
   var containers: Containers
-  var isolation: Isolation
+  /// The two that keep containers apart.
+  private var fences: (vlans: VLANs, isolation: Isolation)
+  var vlans: VLANs { fences.vlans }
+  var isolation: Isolation { fences.isolation }
   var endpoints: Endpoints
   /// Nil without a mesh in the configuration.
   var peers: Peers?
@@ -78,7 +81,7 @@ struct Conductor: ~Copyable {
     underlay = Underlay(options, surroundings)
     hostPort = HostPort(options, random: random, surroundings)
     containers = Containers(options, random: random, surroundings)
-    isolation = Isolation(options)
+    fences = (VLANs(surroundings), Isolation(options))
     endpoints = Endpoints(surroundings)
     if let allocation = options.allocation, allocation.obstacle == nil, let mesh = options.mesh,
       let name = mesh.name
@@ -104,7 +107,8 @@ struct Conductor: ~Copyable {
     underlay.hear(event, at: now, &outbox)
     hostPort.hear(event, at: now, &outbox)
     containers.hear(event, at: now, &outbox)
-    isolation.hear(event, at: now, &outbox)
+    fences.vlans.hear(event, at: now, &outbox)
+    fences.isolation.hear(event, at: now, &outbox)
     endpoints.hear(event, at: now, &outbox)
     peers?.hear(event, at: now, &outbox)
     addresses?.hear(event, at: now, &outbox)
@@ -240,6 +244,7 @@ struct Conductor: ~Copyable {
     var left: [(what: String, problem: String)] = []
     if !keepsAttachments { left += containers.removeAll() }
     left += surroundings.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }
+    fences.vlans.end()
     do { try underlay.end() } catch { left.append(("neighbours", "\(error)")) }
     if !keepsHostPair {
       do { try hostPort.remove() } catch { left.append(("weft0", "\(error)")) }

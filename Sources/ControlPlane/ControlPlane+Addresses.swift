@@ -145,6 +145,10 @@ extension ControlPlane {
     if isStopping { throw .stopping }
     let valid: AttachRequest.Validated
     do { valid = try request.validated() } catch { throw .request(error) }
+    if let vlan = valid.vlan {
+      defer { settle() }
+      return try conductor.attach(valid, to: vlan)
+    }
     try conductor.checkNames(valid.names ?? [])
     conductor.lookAtHolders(of: valid)
     let holder = conductor.holder(of: valid)

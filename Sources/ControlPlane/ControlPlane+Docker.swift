@@ -30,6 +30,11 @@ extension ControlPlane {
     try conductor.checkNames(hostnames)
   }
 
+  /// Throws if no container could be put on a VLAN now.
+  package func check(_ vlan: VLAN) throws(ControlPlaneError) {
+    _ = try conductor.vlans.parent(of: vlan)
+  }
+
   /// Whether one of the host's interfaces has an address whose subnet reaches into this one.
   package func hasRoute(into subnet: IPv4Prefix) -> Bool {
     let own = (try? surroundings.host.addresses(of: nil)) ?? []

@@ -87,6 +87,14 @@ enum Event {
   /// The segment is to be asked who has these addresses.
   case askFor([IPv4Address])
 
+  // MARK: For VLANs, and from them
+
+  /// A container is on a VLAN, until `occupant` says that nobody is behind its port. It is never
+  /// told of as `attached` or as an occupant.
+  case onVLAN(PortIndex, VLANMember)
+  /// These VLANs have containers, and no others.
+  case vlans(VLANTable)
+
   // MARK: For isolation, and from it
 
   /// Who is behind a port, or with nil nobody; told before a frame of theirs can pass.
@@ -248,7 +256,7 @@ extension PortIndex {
   package static let underlay = PortIndex(1)
   /// The kernel's UDP sockets.
   static let sockets = PortIndex(2000)
-  /// Ports that containers may have; those above 2000 are nobody's.
+  /// Ports that containers may have; above 2000 are only `uplinks`.
   static let containers: Range<UInt16> = 2..<2000
 }
 

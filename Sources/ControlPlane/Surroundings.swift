@@ -24,15 +24,16 @@ struct Surroundings: Sendable {
   /// that is nil, of the host end's MTU.
   func openPort(
     _ port: PortIndex, on link: Link, mtu: Int? = nil, choosingModeBy source: PortModeSource,
-    isRetry: Bool = false
+    isRetry: Bool = false, vlan: VLAN? = nil
   ) throws(ControlPlaneError) {
     let queues: QueueCounts
     do { queues = try host.queues(of: link) } catch { throw .host(error) }
-    let request = PortRequest(
+    var request = PortRequest(
       port: port, kind: .station, interface: link.name,
       interfaceIndex: UInt32(link.index.rawValue), queues: queues, recount: recount(link),
       frameLengthMax: min((mtu ?? link.mtu) + 18, engine.frameLengthMax), modeSource: source,
       isRetry: isRetry)
+    if vlan != nil { request.vlanRole = .member }
     do { try engine.openPort(request) } catch { throw .engine(error) }
   }
 

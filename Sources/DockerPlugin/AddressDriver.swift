@@ -119,7 +119,8 @@ struct AddressDriver: Sendable {
     if pool.asker == .manager {
       guard SwarmAddresses.subnet(of: holder) == pool.subnet else { return }
     } else if holder != keeper(pool) {
-      let used = await service.attachments().flatMap(\.addresses).map(\.address)
+      let used = await service.attachments().filter { $0.vlan == nil }.flatMap(\.addresses).map(
+        \.address)
       guard HolderReport.isDockers(holder), !used.contains(address) else { return }
     }
     _ = try await patiently { try await service.release(address, of: holder) }

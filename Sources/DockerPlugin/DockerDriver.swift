@@ -66,7 +66,7 @@ package struct DockerDriver: Sendable {
     case "NetworkDriver.DeleteNetwork": try await networks.delete(network: read())
     case "NetworkDriver.CreateEndpoint": return try await networks.create(endpoint: read())
     case "NetworkDriver.EndpointOperInfo": return DockerAnswer.Value()
-    case "NetworkDriver.Join": return try await networks.join(read())
+    case "NetworkDriver.Join": return try await networks.join(read(), in: scope)
     case "NetworkDriver.DeleteEndpoint": try await networks.delete(endpoint: read())
     case "NetworkDriver.FreeNetwork", "NetworkDriver.Leave", "NetworkDriver.DiscoverNew",
       "NetworkDriver.DiscoverDelete", "NetworkDriver.ProgramExternalConnectivity",

@@ -44,6 +44,8 @@ enum DockerRequest {
   struct Network: Decodable {
     struct Family: Decodable {
       let AddressSpace: String?
+      /// With the length of the prefix.
+      let Gateway: String?
       let Pool: String
     }
 
@@ -175,8 +177,8 @@ enum DockerAnswer {
 
     let InterfaceName: Names
     let StaticRoutes: [Route]
-    /// What is elsewhere goes by Docker's own bridge.
-    let Gateway = ""
-    let DisableGatewayService = false
+    /// What is elsewhere goes by Docker's own bridge, but from a VLAN.
+    var Gateway: String = ""
+    var DisableGatewayService: Bool = false
   }
 }

@@ -29,6 +29,9 @@ package protocol DockerService: ControlService {
   /// Says which labels the container has that some paths lead to, once it has its names.
   func introduce(_ namespaces: [String], labels: [String: String]) async
 
+  /// Throws if no container could be put on a VLAN now.
+  func check(_ vlan: VLAN) async throws(ServiceError)
+
   /// Makes the record of a network durable, or with nil removes it.
   func keep(network: DockerRecords.Network?, as identifier: String) async throws(ServiceError)
 
@@ -50,6 +53,10 @@ package struct DockerRecords: Sendable {
     let isSwarms: Bool
     /// Whether its containers are isolated; nil in records from before there was a choice.
     var isIsolated: Bool?
+    /// Its VLAN, like `eth1.100`; nil on the overlay.
+    var vlan: String?
+    /// That VLAN's router.
+    var gateway: IPv4Address?
   }
 
   /// What somebody has chosen for a container by `weft attach` and `weft detach`.

@@ -138,7 +138,8 @@ package actor DockerWatch {
   }
 
   private func addresses(in namespace: String?) async -> [IPv4Prefix] {
-    await service.attachments().filter { $0.netns == namespace }.flatMap(\.addresses)
+    await service.attachments().filter { $0.netns == namespace && $0.vlan == nil }.flatMap(
+      \.addresses)
   }
 
   private func attach(

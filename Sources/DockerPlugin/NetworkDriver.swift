@@ -26,14 +26,16 @@ actor NetworkDriver {
     self.networks = networks
   }
 
-  /// The subnets of all networks.
-  var subnets: [IPv4Prefix] { networks.values.map(\.subnet) }
+  /// The subnets of all networks on the overlay.
+  var subnets: [IPv4Prefix] { networks.values.filter { $0.vlan == nil }.map(\.subnet) }
 
   // MARK: Networks
 
   /// A swarm has a new network; its nodes get the options that are given back.
   func allocate(_ request: DockerRequest.SwarmNetwork) throws -> DockerAnswer.Options {
-    _ = try Self.choices(request.Options ?? [:])
+    if try VLAN(options: request.Options ?? [:]) == nil {
+      _ = try Self.choices(request.Options ?? [:])
+    }
     return DockerAnswer.Options(Options: request.Options ?? [:])
   }
 
@@ -44,7 +46,13 @@ actor NetworkDriver {
     guard let pools = request.IPv4Data, pools.count == 1, let subnet = IPv4Prefix(pools[0].Pool)
     else { throw ServiceError(.invalidRequest, "a network of Weft has one subnet of IPv4") }
     let hasOurAddresses = pools[0].AddressSpace == DockerAnswer.AddressSpaces.local
-    guard hasOurAddresses || scope == .global else {
+    let vlan = try VLAN(options: request.Options?.given ?? [:])
+    guard vlan == nil || !hasOurAddresses else {
+      throw ServiceError(
+        .invalidRequest,
+        "Weft gives out no addresses of a VLAN: give each host an --ip-range, and no --ipam-driver")
+    }
+    guard hasOurAddresses || scope == .global || vlan != nil else {
       throw ServiceError(
         .invalidRequest,
         "Docker itself would give the same addresses on each host: have Weft give them,"
@@ -53,12 +61,18 @@ actor NetworkDriver {
     guard networks.count < Self.countMax else {
       throw ServiceError(.unavailable, "there are \(Self.countMax) networks; remove one first")
     }
-    try subnet.checkApart(from: subnets)
-    let choices = try Self.choices(request.Options?.given ?? [:])
-    let network = DockerRecords.Network(
+    if let vlan { try await service.check(vlan) } else { try subnet.checkApart(from: subnets) }
+    let choices =
+      vlan == nil
+      ? try Self.choices(request.Options?.given ?? [:]) : (hasMulticast: false, isIsolated: false)
+    var network = DockerRecords.Network(
       subnet: subnet, isInternal: request.Options?.isInternal ?? false,
       hasMulticast: choices.hasMulticast,
       isSwarms: hasOurAddresses && scope == .global, isIsolated: choices.isIsolated)
+    network.vlan = vlan?.description
+    if vlan != nil, !network.isInternal {
+      network.gateway = pools[0].Gateway.flatMap { IPv4Prefix($0)?.address }
+    }
     try await service.keep(network: network, as: request.NetworkID)
     networks[request.NetworkID] = network
   }
@@ -74,7 +88,8 @@ actor NetworkDriver {
       else {
         throw ServiceError(
           .invalidRequest,
-          "there is no option \(key)=\(value); give multicast=false or isolated=false")
+          "there is no option \(key)=\(value); give multicast=false or isolated=false, or vlan"
+            + " and parent")
       }
       if key == "isolated" { isIsolated = flag } else { hasMulticast = flag }
     }
@@ -92,7 +107,7 @@ actor NetworkDriver {
   func forget(_ identifier: String) async throws(ServiceError) {
     guard let gone = networks.removeValue(forKey: identifier) else { return }
     // Docker gives them back only to a weftd that runs at that moment.
-    if !networks.values.contains(where: { $0.subnet == gone.subnet }) {
+    if gone.vlan == nil, !subnets.contains(gone.subnet) {
       _ = try? await service.release(nil, of: AddressDriver.keeper(of: gone.subnet))
     }
     try await service.keep(network: nil, as: identifier)
@@ -115,7 +130,9 @@ actor NetworkDriver {
     return DockerAnswer.Endpoint(Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
   }
 
-  func join(_ request: DockerRequest.Endpoint) async throws -> DockerAnswer.Join {
+  func join(
+    _ request: DockerRequest.Endpoint, in scope: DockerDriver.Scope
+  ) async throws -> DockerAnswer.Join {
     guard let interface = interfaces[request.endpointID] else {
       throw ServiceError(
         .notFound,
@@ -123,11 +140,20 @@ actor NetworkDriver {
     }
     // Without its record, as with a new store, a network is a plain one.
     let network = request.networkID.flatMap { networks[$0] }
+    if let network, network.vlan != nil { return try await join(request, interface, on: network) }
+    // But not one with addresses of Docker's making: that is a VLAN.
+    if network == nil, scope != .global,
+      await service.allocation()?.range.covers(interface.address) != true
+    {
+      throw ServiceError(.notFound, "weftd does not know this network: remove and create it again")
+    }
     var routes = try await routes(of: network)
     // A route that the container has already, by another network, would end its start.
     for other in await service.attachments()
-    where other.netns == request.sandboxKey && other.mac != interface.mac {
-      let its = networks.values.first { other.addresses.contains(where: $0.subnet.covers) }
+    where other.netns == request.sandboxKey && other.mac != interface.mac && other.vlan == nil {
+      let its = networks.values.first {
+        $0.vlan == nil && other.addresses.contains(where: $0.subnet.covers)
+      }
       let taken = try await self.routes(of: its)
       routes.removeAll(where: taken.contains)
     }
@@ -140,6 +166,19 @@ actor NetworkDriver {
     return DockerAnswer.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
+  }
+
+  /// A container on a VLAN has that network's router, and no bridge of Docker's beside it.
+  private func join(
+    _ request: DockerRequest.Endpoint, _ interface: Interface, on network: DockerRecords.Network
+  ) async throws -> DockerAnswer.Join {
+    var wanted = AttachRequest(
+      netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac)
+    wanted.parent = network.vlan
+    let made = try await service.join(request.endpointID, wanted, isSwarms: false)
+    return DockerAnswer.Join(
+      InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix), StaticRoutes: [],
+      Gateway: network.gateway?.description ?? "", DisableGatewayService: true)
   }
 
   /// Where a network's containers send by its interface, beside its subnet.
@@ -163,5 +202,26 @@ actor NetworkDriver {
   func delete(endpoint request: DockerRequest.Endpoint) async throws {
     interfaces[request.endpointID] = nil
     try await service.leave(request.endpointID)
+  }
+}
+
+extension VLAN {
+  /// The one that a network's options name; nil if they name none.
+  fileprivate init?(options: [String: String]) throws {
+    guard options["vlan"] != nil || options["parent"] != nil else { return nil }
+    var request = AttachRequest()
+    for (key, value) in options where !key.hasPrefix("com.docker.") {
+      if key == "parent" {
+        request.parent = value
+      } else if key == "vlan", let number = Int32(value) {
+        request.vlan = number
+      } else {
+        throw ServiceError(
+          .invalidRequest,
+          "a VLAN has no option \(key)=\(value); give only two, like vlan=100 and parent=eth1")
+      }
+    }
+    guard let vlan = try request.validatedVLAN() else { return nil }
+    self = vlan
   }
 }

@@ -14,7 +14,9 @@ package import Inet
 /// are written as `%` and two hexadecimal digits. An alias has one spelling: what would be written
 /// otherwise is not read.
 ///
-/// Where isolation was chosen it is version 2, `weft2`, and ends with `iso=1` or `iso=0`.
+/// Where isolation was chosen it is version 2, `weft2`, and ends with `iso=1` or `iso=0`. On a
+/// VLAN it is version 3 and ends like `vlan=eth1.100`, so no earlier program takes it for a member
+/// of the overlay.
 package struct AttachmentRecord: Hashable, Sendable {
   /// Why an alias is not a record.
   package enum DecodingError: Error, Hashable, Sendable {
@@ -31,7 +33,7 @@ package struct AttachmentRecord: Hashable, Sendable {
 
   private static let family = "weft"
   /// The number of words in each version.
-  private static let wordCounts: [Substring: Int] = ["1": 6, "2": 7]
+  private static let wordCounts: [Substring: Int] = ["1": 6, "2": 7, "3": 7]
 
   /// The interface's name inside of the container.
   package internal(set) var containerInterface: String
@@ -46,13 +48,16 @@ package struct AttachmentRecord: Hashable, Sendable {
   package let namespacePath: String
   /// Whether it is to be isolated; nil leaves that to the configuration.
   package let isIsolated: Bool?
+  /// Its VLAN; nil on the overlay.
+  package let vlan: VLAN?
 
   /// Describes an attachment.
   package init(
     containerInterface: String, mac: MACAddress, addresses: [IPv4Prefix], namespaceInode: UInt64,
-    namespacePath: String, isIsolated: Bool? = nil
+    namespacePath: String, isIsolated: Bool? = nil, vlan: VLAN? = nil
   ) {
-    self.isIsolated = isIsolated
+    self.isIsolated = vlan == nil ? isIsolated : nil
+    self.vlan = vlan
     self.containerInterface = containerInterface
     self.mac = mac
     self.addresses = addresses
@@ -86,14 +91,17 @@ package struct AttachmentRecord: Hashable, Sendable {
     namespaceInode = try value(words[3], "ns") { UInt64($0) }
     addresses = try Self.addresses(try field(words[4], "ip"))
     namespacePath = try unescaped(try field(words[5], "path"), "path")
-    isIsolated = wordCount > 6 ? words[6] == "iso=1" : nil
+    isIsolated = version == "2" ? words[6] == "iso=1" : nil
+    vlan = version == "3" ? VLAN(try unescaped(try field(words[6], "vlan"), "vlan")) : nil
     try check(against: alias)
   }
 
   private var spelling: String {
-    let choice = isIsolated.map { " iso=\($0 ? 1 : 0)" } ?? ""
+    var (version, choice) = (1, "")
+    if let isIsolated { (version, choice) = (2, " iso=\(isIsolated ? 1 : 0)") }
+    if let vlan { (version, choice) = (3, " vlan=\(escaped(vlan.description))") }
     let addresses = addresses.map(\.description).joined(separator: ",")
-    return "\(Self.family)\(choice.isEmpty ? 1 : 2) if=\(escaped(containerInterface)) mac=\(mac) "
+    return "\(Self.family)\(version) if=\(escaped(containerInterface)) mac=\(mac) "
       + "ns=\(namespaceInode) ip=\(addresses) path=\(escaped(namespacePath))\(choice)"
   }
 

@@ -30,6 +30,8 @@ package struct AttachSpecification: Hashable, Sendable {
   package var keepsOffloads: Bool = false
   /// As in `AttachmentRecord`.
   package var isIsolated: Bool?
+  /// As in `AttachmentRecord`.
+  package var vlan: VLAN?
   /// Whether the container sends multicast by it, unless it has another interface for that.
   package var hasMulticastRoute: Bool = true
 
@@ -167,8 +169,9 @@ package struct ContainerInterface: Hashable, Sendable {
       try netlink.number(of: namespace) == presence.hostEnd.peerNamespace
     {
       inode = namespace.identity.inode
+      let settings = PreparedInterface.settings(of: name, on: record.vlan)
       try? namespace.run { () throws(HostNetworkError) in
-        for (setting, value) in PreparedInterface.settings(of: name) {
+        for (setting, value) in settings {
           try KernelSetting(setting).set(value)
         }
       }
@@ -176,7 +179,7 @@ package struct ContainerInterface: Hashable, Sendable {
     let record = AttachmentRecord(
       containerInterface: name, mac: presence.containerEnd.mac ?? record.mac,
       addresses: presence.addresses, namespaceInode: inode, namespacePath: record.namespacePath,
-      isIsolated: record.isIsolated)
+      isIsolated: record.isIsolated, vlan: record.vlan)
     try netlink.write(record, to: hostEndIndex)
     return ContainerInterface(hostEnd: presence.hostEnd, record: record)
   }

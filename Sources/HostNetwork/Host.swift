@@ -18,6 +18,8 @@ package protocol Host: Sendable {
   func addresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [IPv4Prefix]
   /// The queues that an interface uses.
   func queues(of link: Link) throws(HostNetworkError) -> QueueCounts
+  /// Has an interface take frames of a VLAN.
+  func receive(vlan number: UInt16, on link: Link) throws(HostNetworkError) -> VLANReception
 
   // MARK: Ways to other hosts
 
@@ -216,6 +218,12 @@ package final class KernelHost: Host {
     on link: Link
   ) throws(HostNetworkError) -> any AddressListener {
     try AddressWatch(on: link)
+  }
+
+  package func receive(
+    vlan number: UInt16, on link: Link
+  ) throws(HostNetworkError) -> VLANReception {
+    try VLANReception(number, on: link)
   }
 
   package func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64 {

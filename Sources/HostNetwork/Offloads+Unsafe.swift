@@ -87,6 +87,16 @@ package struct Offloads: ~Copyable {
     }
   }
 
+  /// Whether a feature is on, by the kernel's name for it.
+  borrowing func isOn(_ feature: String, at interface: String) throws(HostNetworkError) -> Bool {
+    guard let place = try featureNames(interface).firstIndex(of: feature) else { return false }
+    let number = descriptor.rawValue
+    let result = try shimCall("ethtool", subject: interface) {
+      unsafe clinux_ethtool_is_on(number, interface, UInt32(place))
+    }
+    return result != 0
+  }
+
   /// The name of the driver, such as `veth`.
   package borrowing func driver(_ interface: String) throws(HostNetworkError) -> String {
     try checkInterfaceName(interface)

@@ -29,7 +29,8 @@ package struct PreparedInterface: ~Copyable {
       containerInterface: specification.interfaceName, mac: mac,
       addresses: specification.addresses,
       namespaceInode: isAwaited ? 0 : namespace.identity.inode,
-      namespacePath: specification.namespacePath, isIsolated: specification.isIsolated)
+      namespacePath: specification.namespacePath, isIsolated: specification.isIsolated,
+      vlan: specification.vlan)
     // Before anything is made: it may be too long.
     _ = try record.encoded()
     if !isAwaited { try Self.refuseTwice(specification, in: namespace) }
@@ -122,7 +123,7 @@ package struct PreparedInterface: ~Copyable {
     let name = record.containerInterface
     var netlink = try NetlinkSocket()
     let link = try netlink.existingLink(named: name)
-    for (setting, value) in settings(of: name) {
+    for (setting, value) in settings(of: name, on: record.vlan) {
       try KernelSetting(setting).set(value)
     }
     for prefix in record.addresses {
@@ -139,11 +140,11 @@ package struct PreparedInterface: ~Copyable {
   }
 
   /// Settings of the container's end: addresses move between hosts, so a neighbour that is gone
-  /// must be noticed within seconds; routers of the segment are none of the container's business;
+  /// must be noticed within seconds; routers of the overlay are none of the container's business;
   /// and removing one address must not take others of its subnet along.
-  static func settings(of name: String) -> [(String, String)] {
+  static func settings(of name: String, on vlan: VLAN?) -> [(String, String)] {
     [
-      ("net/ipv6/conf/\(name)/accept_ra", "0"),
+      ("net/ipv6/conf/\(name)/accept_ra", vlan == nil ? "0" : "1"),
       ("net/ipv4/conf/\(name)/promote_secondaries", "1"),
       ("net/ipv4/neigh/\(name)/base_reachable_time_ms", "5000"),
       ("net/ipv4/neigh/\(name)/delay_first_probe_time", "2"),

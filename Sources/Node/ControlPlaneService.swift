@@ -205,6 +205,10 @@ struct ControlPlaneService: DockerService {
     do { try await control.checkNames(hostnames) } catch { throw serviceError(error) }
   }
 
+  func check(_ vlan: VLAN) async throws(ServiceError) {
+    do { try await control.check(vlan) } catch { throw serviceError(error) }
+  }
+
   func keep(network: DockerRecords.Network?, as identifier: String) async throws(ServiceError) {
     let change = StoreChange(.dockerNetwork, identifier, network)
     do { try await control.keep(record: change) } catch { throw serviceError(error) }

@@ -31,6 +31,11 @@ package struct AttachRequest: StrictRequest {
   package var isolated: Bool?
   /// Whether it sends multicast by the overlay; nil: it does.
   package var multicastRoute: Bool?
+  /// The VLAN that it is to be on instead of the overlay; then it gets only addresses that are
+  /// named.
+  package var vlan: Int32?
+  /// The host's interface to that VLAN.
+  package var parent: String?
 
   /// Seconds to wait unless something else is asked for: less than `weft` waits for an answer.
   package static let usualWaitSeconds: Int32 = 20
@@ -83,13 +88,15 @@ package struct AttachRequest: StrictRequest {
     ),
     (name: "labels", accepted: Labels.accepted),
     (name: "pod", accepted: "namespace/name, of at most 317 bytes"),
-    (name: "gateway", accepted: "the address of a router on the overlay like 10.32.0.1"),
+    (name: "gateway", accepted: "the address of a router like 10.32.0.1"),
     (name: "isolated", accepted: "true or false"),
     (name: "multicast_route", accepted: "true or false"),
+    (name: "vlan", accepted: "the number of a VLAN, 1 to 4094"),
+    (name: "parent", accepted: "the host's interface that carries the VLAN's tags, like eth1"),
   ]
 
   private enum CodingKeys: String, CodingKey {
-    case netns, pid, addresses, mac, interface, names, gateway, isolated
+    case netns, pid, addresses, mac, interface, names, gateway, isolated, vlan, parent
     case multicastRoute = "multicast_route"
     case waitSeconds = "wait_seconds"
     case labels, pod
@@ -111,6 +118,8 @@ package struct AttachRequest: StrictRequest {
     gateway = try container.decodeIfPresent(IPv4Address.self, forKey: .gateway)
     isolated = try container.decodeIfPresent(Bool.self, forKey: .isolated)
     multicastRoute = try container.decodeIfPresent(Bool.self, forKey: .multicastRoute)
+    vlan = try container.decodeNumber(Int32.self, forKey: .vlan, of: Self.self)
+    parent = try container.decodeIfPresent(String.self, forKey: .parent)
   }
 }
 
@@ -137,6 +146,8 @@ extension AttachRequest {
     package var isIsolated: Bool?
     /// Whether it sends multicast by the overlay.
     package var hasMulticastRoute: Bool = true
+    /// Its VLAN; nil for the overlay.
+    package var vlan: VLAN?
   }
 
   /// Checks everything that can be known from the request alone.
@@ -177,10 +188,37 @@ extension AttachRequest {
         "\(gateway) is not the address of one router", field: "gateway",
         accepted: Self.accepted("gateway"))
     }
+    let vlan = try validatedVLAN()
     return Validated(
-      namespace: namespace, addresses: typed, subnets: subnets, mac: mac, interface: interface,
+      namespace: namespace, addresses: typed, subnets: vlan == nil ? subnets : [], mac: mac,
+      interface: interface ?? vlan.map { "vlan\($0.number)" },
       patience: .seconds(wait), names: names, gateway: gateway, isIsolated: isolated,
-      hasMulticastRoute: multicastRoute ?? true)
+      hasMulticastRoute: multicastRoute ?? (vlan == nil), vlan: vlan)
+  }
+
+  /// The VLAN that it names, if any; throws if it also wants what only the overlay has.
+  package func validatedVLAN() throws(RequestError) -> VLAN? {
+    guard vlan != nil || parent != nil else { return nil }
+    guard let parent, InterfaceName.isValid(parent) else {
+      throw RequestError(
+        "the VLAN has no usable parent", field: "parent", accepted: Self.accepted("parent"))
+    }
+    // Docker's macvlan has both in one word.
+    guard let found = vlan.map({ VLAN(Int($0), on: parent) }) ?? VLAN(parent) else {
+      throw RequestError(
+        vlan.map { "there is no VLAN \($0)" } ?? "\(parent) is given without a VLAN",
+        field: "vlan", accepted: Self.accepted("vlan"))
+    }
+    guard addresses.allSatisfy({ if case .address = $0 { true } else { false } }) else {
+      throw RequestError(
+        "Weft gives out no addresses of a VLAN", field: "addresses",
+        accepted: "one like 192.168.100.7/24, or none for a client of DHCP")
+    }
+    guard names?.isEmpty ?? true, labels?.isEmpty ?? true, pod == nil, isolated != true else {
+      throw RequestError(
+        "names, labels and isolation are the overlay's", accepted: "none of them for a VLAN")
+    }
+    return found
   }
 }
 

@@ -2,7 +2,7 @@
 
 package import Inet
 
-/// One container on the overlay.
+/// One container on the overlay, or on a VLAN.
 package struct AttachmentReport: Codable, Sendable, Equatable {
   /// Whether the container's frames can flow.
   package enum State: String, Codable, Sendable {
@@ -39,6 +39,10 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var labels: [String: String]?
   /// In the answer to the attach of a container of Docker, its first process; nil elsewhere.
   package var pid: Int32?
+  /// The number of its VLAN; nil on the overlay.
+  package var vlan: UInt16?
+  /// The host's interface to that VLAN.
+  package var parent: String?
 
   /// Describes one attachment.
   package init(
@@ -59,5 +63,6 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     case labels
     case hostInterface = "host_interface"
     case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
+    case vlan, parent
   }
 }

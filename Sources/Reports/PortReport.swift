@@ -23,6 +23,8 @@ package struct PortReport: Codable, Sendable, Equatable {
     case container
     /// The host itself, through `weft0`.
     case host
+    /// A VLAN on the wire.
+    case uplink
   }
 
   /// The port's number, as in the MAC table and the logs.

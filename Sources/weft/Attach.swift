@@ -14,6 +14,8 @@ struct Attach: ParsableCommand {
         [--name <name> ... | --without-dns] [--resolver] [--wait <seconds>] [--socket <path>] \
         [--json] [<address> ...]
       weft attach [--name <name> ... | --without-dns] [--json] [<address> ...] <container>
+      weft attach (--netns <path> | --pid <n>) --vlan <n> --parent <name> [--gateway <ip>] \
+        [<address> ...]
       """,
     discussion: """
       Makes a veth pair with one end in the container's network namespace and prints the \
@@ -32,6 +34,9 @@ struct Attach: ParsableCommand {
 
       A container of Docker has its own names, and the same addresses again after each start.
 
+      With --vlan it is on that VLAN instead of the overlay. It gets the addresses that are named, \
+      or none, for a client of DHCP.
+
       Other hosts may have to agree first; 'weft status ipam' says whom weftd waits for.
 
       EXAMPLES
@@ -45,6 +50,7 @@ struct Attach: ParsableCommand {
         weft attach --netns c1 net:default net:10.40.0.0/24
         weft attach --pid 4242 10.32.0.2/12 192.168.7.2/24
         weft attach --netns c2 --interface eth1 10.32.0.3/12
+        weft attach --netns c3 --vlan 100 --parent eth1 192.168.100.7/24
 
       EXIT CODES
         0     attached
@@ -113,6 +119,22 @@ struct Attach: ParsableCommand {
     transform: HostsFile.entry)
   var addedHosts: [String] = []
 
+  @Option(help: ArgumentHelp("Put it on this VLAN, 1 to 4094.", valueName: "n"))
+  var vlan: Int32?
+
+  @Option(help: ArgumentHelp("The host's interface that carries that VLAN.", valueName: "name"))
+  var parent: String?
+
+  @Option(
+    help: ArgumentHelp("Its default route, unless it has one.", valueName: "ip"),
+    transform: { text in
+      guard let address = IPv4Address(text) else {
+        throw ValidationError("'\(text)' is not an address: give one like 192.168.100.1")
+      }
+      return address
+    })
+  var gateway: IPv4Address?
+
   @Argument(
     help: ArgumentHelp(
       "Up to eight addresses, or subnets to get one of; none for the default subnet.",
@@ -131,6 +153,7 @@ struct Attach: ParsableCommand {
       netns: namespace.netns, pid: namespace.pid, addresses: addresses, mac: mac,
       interface: interface, waitSeconds: wait, names: chosenNames, isolated: isolation,
       multicastRoute: noMulticastRoute ? false : nil)
+    (plain.vlan, plain.parent, plain.gateway) = (vlan, parent, gateway)
     var docker = container.map {
       DockerAttachRequest(container: $0, addresses: addresses, names: chosenNames)
     }
@@ -150,7 +173,14 @@ struct Attach: ParsableCommand {
       guard mac == nil, interface == nil, wait == nil, !resolver else {
         throw ValidationError("--mac, --interface, --wait and --resolver need --netns or --pid")
       }
+      guard vlan == nil, parent == nil, gateway == nil else {
+        throw ValidationError(
+          "--vlan, --parent and --gateway need --netns or --pid; or use `docker network connect`")
+      }
       return try Reading.check(docker.check)
+    }
+    guard parent == nil || !resolver else {
+      throw ValidationError("weftd answers no queries on a VLAN: leave --resolver out")
     }
     try Reading.check(request.validated)
     if resolver || writesHosts { try ContainerFiles.check(namespace) }

@@ -10,7 +10,8 @@ struct Detach: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Take addresses, or the whole interface, from a container.",
     usage: """
-      weft detach (--netns <path> | --pid <n>) [--socket <path>] [--json] [<address> ...]
+      weft detach (--netns <path> | --pid <n>) [--interface <name>] [--socket <path>] [--json] \
+        [<address> ...]
       weft detach [--socket <path>] [--json] [<address> ...] <container>
       """,
     discussion: """
@@ -32,6 +33,9 @@ struct Detach: ParsableCommand {
 
   @OptionGroup var namespace: NamespaceOptions
 
+  @Option(help: ArgumentHelp("Only from this interface of the container.", valueName: "name"))
+  var interface: String?
+
   @Argument(
     help: ArgumentHelp(
       "The addresses to take away, or their subnets like net:default; none for all.",
@@ -47,13 +51,16 @@ struct Detach: ParsableCommand {
   }
 
   private func request() throws -> DetachRequest {
-    var request = DetachRequest(netns: namespace.netns, pid: namespace.pid)
+    var request = DetachRequest(netns: namespace.netns, pid: namespace.pid, interface: interface)
     request.arguments = try words.map(Reading.heldOrSubnet)
     return request
   }
 
   func validate() throws {
-    if let docker = try dockerRequest() { return try Reading.check(docker.check) }
+    if let docker = try dockerRequest() {
+      guard interface == nil else { throw ValidationError("--interface needs --netns or --pid") }
+      return try Reading.check(docker.check)
+    }
     try Reading.check(request().validated)
   }
 

@@ -16,6 +16,9 @@ extension IdleHost {
   package func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {
     QueueCounts(receive: 1, transmit: 1)
   }
+  package func receive(vlan: UInt16, on link: Link) throws(HostNetworkError) -> VLANReception {
+    throw absent
+  }
   package func nextHop(
     for address: IPv4Address, through index: InterfaceIndex
   ) throws(HostNetworkError) -> NextHopState { .unresolved(.noRoute) }

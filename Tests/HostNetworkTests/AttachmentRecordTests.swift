@@ -29,6 +29,15 @@ import Testing
     }
   }
 
+  @Test func version3NamesAVLAN() throws {
+    let plain = Self.text.replacing("weft1", with: "weft3")
+    let record = try AttachmentRecord(decoding: "\(plain) vlan=bond0.7.100")
+    #expect(record.vlan == VLAN(100, on: "bond0.7") && record.isIsolated == nil)
+    for end in ["", " iso=1", " vlan=eth1", " vlan=.1", " vlan=a.0", " vlan=a.4095", " vlan=a.01"] {
+      #expect((try? AttachmentRecord(decoding: plain + end)) == nil, "\(end)")
+    }
+  }
+
   @Test func recordIsWrittenAsDocumented() throws {
     #expect(try record().encoded() == Self.text)
     #expect(try AttachmentRecord(decoding: Self.text) == record())
@@ -61,8 +70,8 @@ import Testing
   }
 
   @Test func laterVersionIsNamed() {
-    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("3")) {
-      _ = try AttachmentRecord(decoding: "weft3 whatever")
+    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("4")) {
+      _ = try AttachmentRecord(decoding: "weft4 whatever")
     }
   }
 

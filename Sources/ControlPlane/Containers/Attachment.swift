@@ -50,6 +50,8 @@ struct Attachment {
   private(set) var lostCount = 0
   /// When the port may be opened again for another one.
   private var mtuPauseEnd: UInt64 = 0
+  /// The hardware address that a container on a VLAN was found with last.
+  private var ownMAC: MACAddress?
 
   init(_ interface: ContainerInterface, at port: PortIndex) {
     self.interface = interface
@@ -108,9 +110,22 @@ struct Attachment {
     return trouble
   }
 
+  /// Nil on the overlay.
+  var vlan: VLAN? { interface.record.vlan }
+
+  /// Tells if a container on a VLAN has given itself another hardware address.
+  mutating func follow(_ mac: MACAddress?, _ outbox: inout Outbox) {
+    guard vlan != nil, mac != ownMAC ?? interface.record.mac else { return }
+    ownMAC = mac
+    tell(&outbox)
+  }
+
   /// Tells that it is there, or has other addresses.
   func tell(_ outbox: inout Outbox) {
     let record = interface.record
+    if let vlan {
+      return outbox.tell(.onVLAN(port, VLANMember(vlan: vlan, mac: ownMAC ?? record.mac)))
+    }
     let occupant = Isolation.Occupant(
       mac: record.mac, addresses: record.addresses, isIsolated: record.isIsolated)
     outbox.tell(.occupant(port, occupant))
@@ -123,9 +138,9 @@ struct Attachment {
       && (name == nil || name == interface.record.containerInterface)
   }
 
-  /// Whether the container was given an address.
-  func has(_ address: IPv4Address) -> Bool {
-    interface.record.addresses.contains { $0.address == address }
+  /// Whether the container was given an address on a VLAN, or else on the overlay.
+  func has(_ address: IPv4Address, on network: VLAN? = nil) -> Bool {
+    vlan == network && interface.record.addresses.contains { $0.address == address }
   }
 
   /// Whether Docker moved the interface into its container, and back when that ends.
@@ -141,10 +156,12 @@ struct Attachment {
 
   var report: AttachmentReport {
     let record = interface.record
-    return AttachmentReport(
+    var report = AttachmentReport(
       hostInterface: interface.hostEnd, interface: record.containerInterface,
       netns: record.namespacePath, mac: record.mac, addresses: record.addresses,
       state: trouble == nil ? .attached : .down, detail: trouble ?? "")
+    (report.vlan, report.parent) = (vlan?.number, vlan?.parent)
+    return report
   }
 
   var metadata: Logger.Metadata {

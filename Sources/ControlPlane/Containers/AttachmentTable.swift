@@ -13,8 +13,8 @@ extension [PortIndex: Attachment] {
   }
 
   /// A container's port; nil if it has no such interface.
-  func port(in namespace: UInt64, interface: String?) -> PortIndex? {
-    values.first { $0.matches(namespace, interface) }?.port
+  func port(in namespace: UInt64, interface: String?, on vlan: VLAN? = nil) -> PortIndex? {
+    values.first { $0.matches(namespace, interface) && $0.vlan == vlan }?.port
   }
 
   /// Ports of containers that a new interface, or new addresses, could get into conflict with: they
@@ -22,7 +22,7 @@ extension [PortIndex: Attachment] {
   func ports(concernedBy request: AttachRequest.Validated, in namespace: UInt64) -> [PortIndex] {
     values.filter { attachment in
       attachment.matches(namespace, request.interface)
-        || request.addresses.contains { attachment.has($0.address) }
+        || request.addresses.contains { attachment.has($0.address, on: request.vlan) }
         || attachment.interface.record.mac == request.mac
     }.map(\.port)
   }
@@ -32,9 +32,11 @@ extension [PortIndex: Attachment] {
   func check(
     _ request: AttachRequest.Validated, in namespace: UInt64
   ) throws(ControlPlaneError) {
-    let others = values.filter { !$0.matches(namespace, request.interface) }
+    let others = values.filter {
+      $0.vlan == request.vlan && !$0.matches(namespace, request.interface)
+    }
     for address in request.addresses.map(\.address) {
-      if let holder = others.first(where: { $0.has(address) }) {
+      if let holder = others.first(where: { $0.has(address, on: request.vlan) }) {
         throw .alreadyAttached(
           "\(address) is in use: \(holder.place) has it; give another address, or detach that one")
       }

@@ -39,6 +39,7 @@ struct ContainerMaker {
       mtu: mtu, queueCount: surroundings.engine.workerCount,
       hostEnd: AttachmentListing.hostEndName(UInt32.random(in: .min ... .max, using: &random)))
     specification.mac = mac
+    specification.vlan = request.vlan
     specification.gateway = request.gateway
     specification.isIsolated = request.isIsolated
     specification.hasMulticastRoute = request.hasMulticastRoute
@@ -57,7 +58,7 @@ struct ContainerMaker {
       let cookie = UInt64.random(in: .min ... .max, using: &random)
       try surroundings.openPort(
         port, on: container.hostEnd,
-        choosingModeBy: sender.map { .tested($0, cookie: cookie) } ?? .driver)
+        choosingModeBy: sender.map { .tested($0, cookie: cookie) } ?? .driver, vlan: request.vlan)
     } catch {
       container.discard()
       throw error

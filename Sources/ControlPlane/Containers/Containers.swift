@@ -213,6 +213,7 @@ struct Containers: Part {
     let trouble =
       serve(&attachment, on: presence.hostEnd, at: now, &outbox) ?? findings.trouble ?? unrecorded
     attachment.finishFrames(surroundings)
+    attachment.follow(presence.containerEnd.mac, &outbox)
     if trouble != attachment.trouble {
       attachment.trouble = trouble
       surroundings.logger.notice(
@@ -248,13 +249,13 @@ struct Containers: Part {
     do {
       try surroundings.openPort(
         port, on: hostEnd, mtu: attachment.mtu, choosingModeBy: .present,
-        isRetry: attachment.trouble != nil)
+        isRetry: attachment.trouble != nil, vlan: attachment.vlan)
     } catch {
       return error.description
     }
     attachment.isOpen = true
     attachment.servedMTU = attachment.mtu
-    outbox.tell(.portOpened(port, receivesFloods: true))
+    outbox.tell(.portOpened(port, receivesFloods: attachment.vlan == nil))
     return nil
   }
 
@@ -302,6 +303,7 @@ struct Containers: Part {
     attachments[port] = nil
     conflicts.noteEnd(of: attachment.interface.record.mac, now: now.seconds)
     outbox.tell(.occupant(port, nil))
+    guard attachment.vlan == nil else { return }
     outbox.tell(.detached(attachment.report, isWanted: departure == .detach))
   }
 
@@ -361,10 +363,10 @@ struct Containers: Part {
 
   /// Makes a container's pair and opens its port while both ends are down.
   mutating func prepare(
-    _ request: AttachRequest.Validated, for endpoint: DockerEndpoint? = nil
+    _ request: AttachRequest.Validated, for endpoint: DockerEndpoint? = nil, mtu: Int? = nil
   ) throws(ControlPlaneError) -> ContainerMaker.Preparation {
     guard let port = attachments.freePort else { throw .tablesFull }
-    return try maker.prepare(request, at: port, mtu: overlayMTU, for: endpoint)
+    return try maker.prepare(request, at: port, mtu: mtu ?? overlayMTU, for: endpoint)
   }
 
   /// Gives a prepared pair up.
@@ -377,7 +379,7 @@ struct Containers: Part {
     let attachment = try maker.finish(preparation)
     let port = attachment.port
     attachments[port] = attachment
-    outbox.tell(.portOpened(port, receivesFloods: true))
+    outbox.tell(.portOpened(port, receivesFloods: attachment.vlan == nil))
     attachment.tell(&outbox)
     return port
   }
@@ -455,8 +457,8 @@ extension Containers {
   /// All of them, by port.
   var all: [PortIndex: Attachment] { attachments }
 
-  /// The longest packet that some container may send.
-  var longestMTU: Int { attachments.values.map(\.mtu).max() ?? 0 }
+  /// The longest packet that some container may send on the overlay.
+  var longestMTU: Int { attachments.values.filter { $0.vlan == nil }.map(\.mtu).max() ?? 0 }
 
   /// What was lost since the start: attachments, and addresses.
   var lossCounts: (attachments: UInt64, addresses: UInt64) {

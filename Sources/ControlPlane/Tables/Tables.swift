@@ -70,6 +70,7 @@ struct Tables: Part, ~Copyable {
     // Who has the port has closed it. Stations that were seen behind it until now are refused, as
     // nothing has its index yet.
     case .portClosing: learn(at: now)
+    case .vlans(let table): model.setVLANs(table)
     case .workersReported: learn(at: now)
     case .endpoints(let routes): follow(routes, at: now)
     case .picture(let picture): follow(picture, at: now)

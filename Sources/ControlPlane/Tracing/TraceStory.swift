@@ -37,11 +37,16 @@ struct TraceNames: Sendable {
     return TraceNames.text(named.interface, named.kind, named.netns)
   }
 
+  /// The number of an uplink's VLAN; nil for other ports.
+  func vlan(at port: PortIndex) -> UInt16? {
+    ports[port].flatMap { $0.kind == .uplink ? VLAN($0.interface)?.number : nil }
+  }
+
   /// A port for people: its interface, and what is behind it in brackets.
   static func text(_ interface: String, _ kind: PortReport.Kind, _ netns: String?) -> String {
     switch kind {
     case .host: "\(interface) (host)"
-    case .underlay: interface
+    case .underlay, .uplink: interface
     case .container: netns.map { "\(interface) (\(ContainerNamespace.label($0)))" } ?? interface
     }
   }
@@ -87,6 +92,7 @@ struct TraceStory {
     }
     let last = record.drop == nil ? TraceStage.end : record.dropStage
     if record.isUnderlay { say(.open, opened) }
+    if let vlan = names.vlan(at: record.port) { say(.open, "tag of VLAN \(vlan) taken off") }
     if last.isAtOrAfter(.parse) { say(.parse, parsed) }
     if record.acquaintance != .notAsked { say(.learn, learned) }
     if record.replica.bits != 0 {
@@ -98,6 +104,7 @@ struct TraceStory {
       steps.append(TraceReport.Step(stage: "filter", text: "refused by \(name)"))
     }
     if record.isForEndpoint { say(.encapsulate, encapsulated) }
+    if let vlan = names.vlan(at: record.exit) { say(.encapsulate, "tag of VLAN \(vlan)") }
     say(.end, ended)
     return steps
   }

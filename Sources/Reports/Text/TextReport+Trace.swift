@@ -17,7 +17,7 @@ extension TextReport {
     let name = TextTable.printable(frame.port)
     let behind =
       switch frame.kind {
-      case .underlay: ""
+      case .underlay, .uplink: ""
       case .host: " (host)"
       case .container:
         frame.netns.map { " (\(TextTable.printable(ContainerNamespace.label($0))))" } ?? ""

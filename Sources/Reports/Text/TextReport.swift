@@ -22,6 +22,7 @@ package enum TextReport {
     var table = TextTable([.left, .left, .left], separator: " ")
     for attachment in attachments {
       var last = attachment.addresses.map(\.description)
+      if let vlan = attachment.vlan { last.append("vlan:\(attachment.parent ?? "").\(vlan)") }
       if attachment.state == .down {
         last.append(attachment.detail.isEmpty ? "down" : "down: \(attachment.detail)")
       }
