@@ -161,7 +161,7 @@ extension Worker {
     answers.take()
     counters.add(1, to: WorkerCounter.generated.rawValue)
     let receiver = long.way.receiver
-    if snapshot.hasFilter {
+    if snapshot.hasFilter, !snapshot.isOnVLAN(origin) {
       translate(error: answer, from: receiver, to: origin, snapshot: snapshot)
     }
     let isRelayed = origin.isPeer && receiver.isPeer

@@ -96,3 +96,12 @@ extension Worker {
     send(frame, to: waiting, row: row, snapshot: snapshot)
   }
 }
+
+extension ForwardingSnapshot {
+  /// Whether it is a port of a VLAN, whose addresses mean nothing to the overlay's connections.
+  func isOnVLAN(_ location: Location) -> Bool {
+    guard !location.isEndpoint else { return false }
+    return PortIndex.uplinks.contains(location.port.number)
+      || port(under: SnapshotKey.uplink(of: location.port)) != nil
+  }
+}
