@@ -65,12 +65,17 @@ extension Conductor {
 
   /// Says who a container is that was just attached; those of Docker wait for its word.
   mutating func introduce(_ report: AttachmentReport, as request: AttachRequest) {
-    guard !report.isDockers, let port = containers.port(behind: report.hostInterface) else {
-      return
+    guard !report.isDockers else { return }
+    // All its interfaces have the same labels, or a further one would be a way around policies.
+    let own = containers.port(behind: report.hostInterface).flatMap { containers.all[$0] }
+    guard let namespace = own?.interface.record.namespaceInode else { return }
+    let ports = containers.all.filter { $1.matches(namespace) && !$1.isDockers }.keys
+    var (labels, pod) = (request.labels ?? [:], request.pod)
+    for known in ports.map(cluster.directory.badge) {
+      labels.merge(known.labels ?? [:]) { given, _ in given }
+      pod = pod ?? known.pod
     }
-    let before = cluster.directory.badge(at: port)
-    let labels = Labels.usable((before.labels ?? [:]).merging(request.labels ?? [:]) { $1 })
-    pass(.introduced(port, Badge(labels: labels, pod: request.pod ?? before.pod)))
+    for port in ports { pass(.introduced(port, Badge(labels: Labels.usable(labels), pod: pod))) }
   }
 
   /// Changes the labels of a container, at each of its interfaces; returns all that it has.
