@@ -120,12 +120,12 @@ extension Conductor {
           + " API")
     }
     if addresses != nil { _ = try hide([]) }
-    // Services stay. Every host answers ARP for their addresses, so that nobody else gets them.
-    for report in cluster.balancer.reports {
-      _ = try release(nil, of: HolderReport.service(report.service.name))
-    }
     let heir = try withAddresses { (addresses, now, outbox) throws(ControlPlaneError) in
-      try addresses.leave(at: now, &outbox)
+      // The heirs hold the addresses of services from now on.
+      for one in addresses.holders where one.holder.hasPrefix(HolderReport.service("")) {
+        _ = addresses.release(nil, of: one.holder, at: now, &outbox)
+      }
+      return try addresses.leave(at: now, &outbox)
     }
     guard let heir else { return nil }
     return reference(to: heir)

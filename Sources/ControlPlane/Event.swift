@@ -124,10 +124,8 @@ enum Event {
   case health(Health)
   /// The packet filter is to lead into services here, and nowhere else.
   case entrances([Entrance])
-  /// These names, without the domain, are those of services.
-  case serviceNames([String: IPv4Address])
-  /// A service is gone, whose address may be held on this host.
-  case unheld(IPv4Address, holder: String)
+  /// The addresses of all services, by their names.
+  case serviceAddresses([String: IPv4Prefix])
   /// A service needs the host to have an address in a subnet.
   case exposureWanted(IPv4Prefix)
 

@@ -68,6 +68,15 @@ import Testing
     return settle(&conductor)[number]
   }
 
+  @Test func addressOfAServiceIsKeptByWhoeverMightGiveItOut() throws {
+    var conductor = try conductor(try options())
+    #expect(try obtain(for: "one", &conductor) == "10.32.0.1/12")
+    conductor.pass(.serviceAddresses(["web": try #require(IPv4Prefix("10.32.0.2/12"))]))
+    #expect(try obtain(for: "two", &conductor) == "10.32.0.3/12")
+    conductor.pass(.serviceAddresses([:]))
+    #expect(try obtain(for: "three", &conductor) == "10.32.0.2/12")
+  }
+
   @Test func nobodySeesAnAddressBeforeItIsWrittenDown() throws {
     var conductor = try conductor(try options())
     let number = try conductor.numberForAddress()

@@ -28,6 +28,8 @@ struct Addresses: Part {
   private var refusals: [IPv4Address: String] = [:]
   /// What the host itself had on the overlay when weftd stopped; nil once it has that again.
   private var exposed: [IPv4Prefix]?
+  /// The addresses of the services of all hosts, by name.
+  private var services: [String: IPv4Prefix] = [:]
   /// Whether containers' addresses are claimed.
   ///
   /// Only once somebody wanted one to be found, here or elsewhere: before that the range needs no
@@ -104,7 +106,11 @@ struct Addresses: Part {
     case .hostAddresses(let prefixes):
       follow(
         Tenants.Tenant(holder: HolderReport.host, addresses: prefixes), behind: "weft0", at: now)
-    case .unheld(let address, let holder): _ = release(address, of: holder, at: now, &outbox)
+    case .serviceAddresses(let all):
+      for (name, prefix) in services where all[name] != prefix {
+        _ = release(prefix.address, of: HolderReport.service(name), at: now, &outbox)
+      }
+      services = all
     case .saved(let problem): noteSaved(problem, at: now, &outbox)
     case .second:
       if let exposed {
@@ -116,6 +122,11 @@ struct Addresses: Part {
     case .minute: claimAgain(at: now)
     case .due: if let deadline, deadline <= now { allocator.tick(at: now.time) }
     default: return
+    }
+    // A service outlives the host where it was made, whose addresses may have come to this one.
+    for (name, prefix) in services where allocator.isFree(prefix.address) {
+      guard !orders.values.contains(where: { $0.claimed == prefix.address }) else { continue }
+      claim([prefix], of: HolderReport.service(name), at: now)
     }
     settle(at: now, &outbox)
   }

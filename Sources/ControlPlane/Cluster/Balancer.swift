@@ -14,7 +14,7 @@ struct Balancer: Part {
   private var services: [BalancedServiceReport] = []
   private var gateway: MACAddress?
   private var plan: ServicePlan = ServicePlan(ClusterView(), [], gateway: nil)
-  private var addresses: [String: IPv4Address] = [:]
+  private var addresses: [String: IPv4Prefix] = [:]
   /// Subnets in which the host has asked for an address in this minute.
   private var asked: Set<IPv4Prefix> = []
 
@@ -32,12 +32,9 @@ struct Balancer: Part {
     for subnet in plan.unexposed.values where asked.insert(subnet).inserted {
       outbox.tell(.exposureWanted(subnet))
     }
-    var current: [String: IPv4Address] = [:]
-    for service in view.services { current[service.name] = service.prefix?.address }
-    for (name, address) in addresses where current[name] != address {
-      outbox.tell(.unheld(address, holder: HolderReport.service(name)))
-    }
-    if current != addresses { outbox.tell(.serviceNames(current)) }
+    var current: [String: IPv4Prefix] = [:]
+    for service in view.services { current[service.name] = service.prefix }
+    if current != addresses { outbox.tell(.serviceAddresses(current)) }
     addresses = current
   }
 }
@@ -68,6 +65,6 @@ extension Balancer {
 }
 
 extension HolderReport {
-  /// Who holds the address of a service, on the host where it was made.
+  /// Who holds the address of a service, on the host whose part of the range it is in.
   static func service(_ name: String) -> String { "weft:service:\(name)" }
 }

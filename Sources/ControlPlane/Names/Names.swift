@@ -122,7 +122,7 @@ struct Names: Part {
     case .namesWanted(let names):
       let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }
       return outbox.tell(.namesKnown(Dictionary(uniqueKeysWithValues: known)))
-    case .serviceNames(let names): registry.setOverrides(names)
+    case .serviceAddresses(let all): registry.setOverrides(all.mapValues(\.address))
     case .configured: removeThoseGone()
     case .nameServer(let note): condition.note(note, surroundings.logger)
     case .minute:

@@ -137,6 +137,9 @@ extension AddressAllocator {
   /// Everything that is held here, in the order of addresses.
   public var held: [HeldAddress] { holdings.all }
 
+  /// Whether this peer might give an address out.
+  public func isFree(_ address: IPv4Address) -> Bool { free.contains(address.bits) }
+
   /// What a holder has, in the order of addresses.
   public func addresses(of holder: String) -> [IPv4Prefix] { holdings.addresses(of: holder) }
 
