@@ -88,7 +88,8 @@ extension RealHosts {
         try Talk.expectProgress(stream)
       }
       #expect(Set(knocks.output.split(separator: "\n").dropLast()) == ["silence"])
-      #expect(try scene.a.order("label one") == "app=web")
+      let further = try scene.a.order("attach --netns \(scene.one.namespace.path) --interface e1")
+      #expect(try scene.a.order("policy test \(further) db 80").contains("admitted"))
     }
 
     @Test(.timeLimit(.minutes(5)), arguments: ["automatic", "engine"])
@@ -102,6 +103,43 @@ extension RealHosts {
         try eventually("its address is given back", within: .seconds(20)) {
           try !scene.b.call("GET", "/ip").contains("service:shop")
         }
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func hostTakesThePlaceOfKubeProxy() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
+        let (host, outside, talk) = (try bed.addHost(1), try bed.addStranger(3), Talk())
+        try host.start()
+        let pod = try bed.attachByItself(1, to: host)
+        try pod.namespace.ip("route add default via \(try host.order("expose"))")
+        try host.namespace.ip("route add default via 192.0.2.3")
+        try outside.ip("route add 10.97.0.1 via 192.0.2.1")
+        try talk.serve("pod", in: pod.namespace)
+        try talk.serve("far", in: outside)
+        let state = """
+          {"pods": [], "namespaces": {}, "policies": [], "replaces_proxy": true, "services": [
+           {"name": "a/b", "cluster_ip": "10.96.0.1", "external_ips": ["10.97.0.1"],
+            "affinity": false, "internal_local": false, "external_local": true, "ports": [
+            {"transport": "TCP", "port": 9, "endpoints": []},
+            {"transport": "TCP", "port": 8, "node_port": 88, "endpoints": [
+             {"address": "\(pod.address):80", "ready": true, "terminating": false, "local": true},
+             {"address": "192.0.2.3:81", "ready": true, "terminating": false, "local": false}]}]}]}
+          """
+        let put = "curl -fsS --noproxy * --unix-socket \(host.socket) -X PUT weft/kubernetes -d"
+        try host.namespace.run(words(put) + [state])
+        try Talk.expect("far pod", host.namespace, "tcp 10.96.0.1 8", count: 20)
+        try Talk.expect("refused", host.namespace, "tcp 10.96.0.1 9")
+        host.kill()
+        try host.start()
+        try Talk.expect("far pod", pod.namespace, "tcp 10.96.0.1 8", count: 20)
+        // The pod sees who comes from outside, so its policy holds for them.
+        for (block, answer, count) in [("192.0.2.3/32", "pod", 9), ("192.0.2.4/32", "silence", 1)] {
+          try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: \(block)}}]}]")
+          for target in ["tcp 192.0.2.1 88", "tcp 10.97.0.1 8"] {
+            try Talk.expect(answer, outside, target, count: count)
+          }
+        }
+        withExtendedLifetime(talk) {}
       }
     }
 
