@@ -28,7 +28,8 @@ import Testing
           b"
       spec:
         podSelector: {matchLabels: {'on': no, v: "1",}}  # comment
-      status: {}
+      status: {folded: in flow
+        style}
     kind: List
     ...
     ---
@@ -55,6 +56,7 @@ import Testing
   @Test(arguments: [
     ("  ingress:", "  ingres:", "13: spec.ingres is no known field"),
     ("- to:", "- from:", "29: spec.egress[0].from is no known field"),
+    ("apiV", "```yaml\napiV", "1: a fence"),
     ("kind: NetworkPolicy", "kind: Pod", "2: kind is 'Pod'"),
     ("role: db", "role: 1", "9: spec.podSelector.matchLabels.role is the number 1"),
     ("role: db", "role:db", "8: spec.podSelector.matchLabels is 'role:db'"),
@@ -67,7 +69,7 @@ import Testing
     ("  egress:", "  ingress:", "28: 'ingress' comes twice"),
     ("  egress:", "\tegress:", "28: a tabulator"), ("  egress:", " egress:", "28: this line"),
     ("name: db", "name: &a db", "4: anchors"), ("name: db", "name: “db”", "4: there are typo"),
-    ("name: db", "name: 'db", "4: the quote"), ("name: db", "name: [db", "5: the [ of line 4"),
+    ("name: db", "name: 'db", "4: the quote"), ("name: db", "name: [db", "6: the [ of line 4"),
     ("name: db", "name: {{ .Name }}", "4: a bracket"), ("name: db", "name: a: b", "4: a list or"),
   ])
   func mistakeIsNamedWithItsLine(_ good: String, _ bad: String, _ message: String) {

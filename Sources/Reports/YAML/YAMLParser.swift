@@ -32,6 +32,9 @@ struct YAMLParser {
       try scanner.skip()
     }
     guard !scanner.isAtEnd else { return nil }
+    if scanner.isAt("`/") {
+      throw scanner.error("a fence of Markdown or a // comment is no YAML", "comments after #")
+    }
     let isJSON = scanner.current == "{"
     let node = try block(beyond: -1, followsKey: false)
     // jq prints one object after another.
@@ -133,9 +136,7 @@ struct YAMLParser {
     try scanner.skip(inFlow: true)
     let (line, opening) = (scanner.line, scanner.current)
     guard scanner.isAt("[{") else {
-      let (isQuoted, text) = (scanner.isAt("'\""), try word(inFlow: true))
-      return YAMLNode(
-        line: line, content: .scalar(isQuoted ? .text(text) : Self.value(ofPlain: text)))
+      return YAMLNode(line: line, content: .scalar(try flowScalar()))
     }
     let closing: Unicode.Scalar = opening == "[" ? "]" : "}"
     var (items, members): ([YAMLNode], [String: YAMLNode]) = ([], [:])
@@ -156,6 +157,18 @@ struct YAMLParser {
     }
     scanner.advance()
     return YAMLNode(line: line, content: opening == "[" ? .list(items) : .mapping(members))
+  }
+
+  private mutating func flowScalar() throws(YAMLError) -> JSONValue {
+    let isQuoted = scanner.isAt("'\"")
+    var text = try word(inFlow: true)
+    if isQuoted { return .text(text) }
+    try scanner.skip(inFlow: true)
+    while scanner.column >= 0, !scanner.isAt(",:[]{}") {
+      text += " " + scanner.plain(inFlow: true)
+      try scanner.skip(inFlow: true)
+    }
+    return Self.value(ofPlain: text)
   }
 
   /// `[port: 80]` is short for `[{port: 80}]`.
