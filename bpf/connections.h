@@ -70,7 +70,8 @@ __attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed) {
   __u64 hash = (addresses ^ seed) * 0x9e3779b97f4a7c15;
   hash = (hash ^ hash >> 32 ^ tag >> 24) * 0xd6e8feb86659fd93;
   hash = (hash ^ hash >> 32) * 0x9e3779b97f4a7c15;
-  __u32 reach = 0;
+  // Or the compiler drops the other bound of the loop, without which Linux 6.1 sees no end to it.
+  volatile __u32 reach = 0;
   for (__u32 step = 0; step < 32 && step <= reach; step++) {
     __u32 slot = ((hash >> 46) + step * (hash >> 28 | 1)) % CPROGRAMS_CONNECTION_COUNT;
     volatile struct cprograms_connection* entry = find(&connections_1, slot);
