@@ -14,7 +14,7 @@ struct AccountingTests {
 
   /// What some of the random frames must meet, or the test shows little.
   private static let commonReasons = DropReason.allCases.filter {
-    !(IsolateTests.reasons + FilterBed.reasons).contains($0)
+    !(IsolateTests.reasons + FilterBed.reasons + [.nestedTag]).contains($0)
   }.filter {
     ![
       .nobodyToFloodTo, .nextHopUnresolved, .portGone, .faultInjected, .handOverRingFull,

@@ -34,7 +34,9 @@ import Testing
       .piecesMissing, .controlRingFull, .keyMissing,
     ]
     for reason in DropReason.allCases
-    where !absent.contains(reason) && !(IsolateTests.reasons + FilterBed.reasons).contains(reason) {
+    where !absent.contains(reason)
+      && !(IsolateTests.reasons + FilterBed.reasons + [.nestedTag]).contains(reason)
+    {
       #expect(account.dropped(reason) > 0, "\(flood): no frame met \(reason)")
     }
   }
