@@ -45,10 +45,11 @@ final class Capture {
   /// One line of fields for each frame that passes the filter; only the outermost of each field.
   func frames(_ filter: String, fields: [String] = ["frame.number"]) throws -> [String] {
     let options = ["ip", "udp", "tcp"].flatMap { ["-o", "\($0).check_checksum:TRUE"] }
+    // Or a transfer's random bytes are read as the protocol that has its client's random port.
+    let ports = ["udp.port==4789,vxlan", "tcp.port==5001,data"].flatMap { ["-d", $0] }
     let shown = ["-T", "fields", "-E", "occurrence=f"] + fields.flatMap { ["-e", $0] }
     let output = try run(
-      ["tshark", "-n", "-r", file.path, "-d", "udp.port==4789,vxlan"] + options
-        + ["-Y", filter] + shown,
+      ["tshark", "-n", "-r", file.path] + ports + options + ["-Y", filter] + shown,
       limit: .seconds(40))
     return output.split(separator: "\n").map(String.init)
   }
