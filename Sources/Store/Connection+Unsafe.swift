@@ -14,8 +14,8 @@ final class Connection {
   private var statements: [String: OpaquePointer] = unsafe [:]
   private let claim: FileClaim?
 
-  /// The largest value that is read or written, in bytes.
-  private static let valueMax: Int32 = 32 << 20
+  /// The largest row that is read or written, in bytes: a record with its key.
+  private static let valueMax: Int32 = Int32(StoreChange.recordMax + 4 * StoreChange.textMax)
 
   /// Opens a file that exists, and keeps the claim on it until it is closed.
   ///

@@ -48,6 +48,13 @@ import Testing
     #expect(try StoreFile(path: folder()).contents().held == (0..<2000).map { HeldAddress($0) })
   }
 
+  @Test func stateOfALargeClusterIsKept() throws {
+    let (file, key) = (try StoreFile(path: folder()), RecordKey(kind: "kubernetes", name: "state"))
+    let json = String(repeating: "1", count: 33 << 20)
+    try file.write([.record(key, json: json)])
+    #expect(try file.contents().records[key]?.utf8.count == 33 << 20)
+  }
+
   @Test func savesThatWaitShareOneTransaction() throws {
     let writer = StoreWriter(try StoreFile(path: folder()))
     let gate = Gate(writer)
