@@ -10,7 +10,8 @@ enum Command {
     usage: weft-kube prepare | follow | ready | --version | --help
 
       prepare   writes the file of weftd, and installs weft-cni on the host
-      follow    tells weftd of nodes, pods, policies and services, until it is stopped
+      follow    tells weftd of nodes, pods, policies and services, until it is stopped;
+                installs the list of plugins once weftd knows them
       ready     ends with 0 if weftd gives out addresses
 
     It runs in the pods of configs/kubernetes/weft.yaml. Its settings are in the environment;
@@ -56,7 +57,7 @@ enum Command {
     Log.info(
       "wrote \(settings.daemonFile): peer \(cluster.peer(of: name).name), \(nodes.count) nodes,"
         + (isEncrypted ? " encrypted" : " not encrypted"))
-    try Installation(settings).run()
+    try Installation(settings).installProgram()
   }
 
   private static func follow(_ settings: Settings) throws(KubeError) {
@@ -66,11 +67,13 @@ enum Command {
     var watch = Watch<ClusterNode>(server)
     let client = ControlClient(socketPath: settings.socket)
     var (follower, courier) = (Follower(options, cluster, server, client), Courier { .now })
+    var installation = Installation(settings)
     while true {
       let progress = [watch.advance(at: .now), mirror.advance(at: .now)]
       courier.attend(to: mirror, daemon: Host.identity(ofFile: settings.socket)) {
         try client.set($0)
       }
+      installation.attend(to: courier, at: .now)
       if let nodes = watch.objects { follower.attend(to: nodes, at: .now) }
       if !progress.contains(true) { Host.sleep(.milliseconds(50)) }
     }

@@ -17,6 +17,9 @@ struct Courier {
 
   init(clock: @escaping () -> ContinuousClock.Instant) { self.clock = clock }
 
+  /// Whether weftd has the state, on its disk too.
+  var hasDelivered: Bool { delivered != nil }
+
   /// Delivers if that is due; `daemon` tells one start of weftd from another, nil: it is away.
   mutating func attend(
     to mirror: ClusterMirror, daemon: [Int]?, send: (ClusterState) throws -> Void

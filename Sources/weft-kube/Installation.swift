@@ -10,6 +10,9 @@ struct Installation {
   private let list: String
   private let programFolder: String
   private let listFolder: String
+  private var hasList: Bool = false
+  /// When a list that could not be written is tried again.
+  private var next: ContinuousClock.Instant?
 
   init(_ settings: Settings) {
     program = settings["WEFT_CNI_PROGRAM"] ?? "/usr/bin/weft-cni"
@@ -18,11 +21,22 @@ struct Installation {
     listFolder = settings["WEFT_CNI_CONF_DIR"] ?? "/host/cni/net.d"
   }
 
-  /// The list comes last: with it the runtime begins to call the program.
-  func run() throws(KubeError) {
+  /// The runtime does not call it before there is the list.
+  func installProgram() throws(KubeError) {
     try copy(program, to: "\(programFolder)/weft-cni", mode: 0o755)
-    try copy(list, to: "\(listFolder)/\(Self.listName)", mode: 0o644)
     for problem in problems { Log.warning(problem) }
+  }
+
+  /// Installs the list once weftd knows the policies: a pod that started sooner would be open.
+  mutating func attend(to courier: Courier, at now: ContinuousClock.Instant) {
+    guard !hasList, courier.hasDelivered, now >= next ?? now else { return }
+    do {
+      try copy(list, to: "\(listFolder)/\(Self.listName)", mode: 0o644)
+      hasList = true
+    } catch {
+      Log.warning("\(error); a new node gets no pods until then")
+      next = now + .seconds(30)
+    }
   }
 
   /// What else on the host keeps pods from getting their network.

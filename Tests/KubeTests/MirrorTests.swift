@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import Inet
 import Reports
 import Testing
@@ -150,6 +151,27 @@ private func pod(
     #expect(sent == [1, 3])
     attend(after: 0, daemon: 2)
     #expect(sent == [1, 3, 3])
+  }
+
+  @Test func listOfPluginsComesOnlyAfterThePolicies() throws {
+    let (stage, files) = (Stage(), FileManager.default)
+    let folder = files.temporaryDirectory.path + "/weft-\(UUID())"
+    try files.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    defer { try? files.removeItem(atPath: folder) }
+    var installation = Installation(
+      Settings([
+        "WEFT_CNI_PROGRAM": #filePath, "WEFT_CNI_LIST": #filePath, "WEFT_CNI_BIN_DIR": folder,
+        "WEFT_CNI_CONF_DIR": folder,
+      ]))
+    try installation.installProgram()
+    var courier = Courier { stage.now }
+    for isHeard in [false, true] {
+      courier.attend(to: try stage.mirror(), daemon: [1]) { _ in
+        if !isHeard { throw KubeError("away") }
+      }
+      installation.attend(to: courier, at: stage.now)
+      #expect(files.fileExists(atPath: folder + "/10-weft.conflist") == isHeard)
+    }
   }
 
   @Test func clusterIPOfTheServerIsRefusedWithoutKubeProxy() {

@@ -65,10 +65,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
           envFrom: &settings
             - configMapRef: {name: weft, optional: true}
-          securityContext:
+          securityContext: &modest
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
-            # The folder of plugins is not root's on every host.
+            # The folders of CNI are not root's on every host.
             capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
             seLinuxOptions: {type: spc_t}
           terminationMessagePolicy: FallbackToLogsOnError
@@ -76,7 +76,7 @@ spec:
             - {name: config, mountPath: /etc/weft}
             - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
             - {name: cni-programs, mountPath: /host/cni/bin}
-            - {name: cni-lists, mountPath: /host/cni/net.d}
+            - {name: cni-lists, mountPath: /host/cni/net.d, readOnly: true}
       containers:
         - name: weftd
           image: *image
@@ -103,16 +103,13 @@ spec:
           command: [weft-kube, follow]
           env: *node
           envFrom: *settings
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-            seLinuxOptions: {type: spc_t}
+          securityContext: *modest
           resources:
             requests: {cpu: 10m, memory: 32Mi}
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: socket, mountPath: /run/weft}
+            - {name: cni-lists, mountPath: /host/cni/net.d}
       volumes:
         - {name: config, emptyDir: {}}
         # Mode 0400: weftd takes no password that others can read.
