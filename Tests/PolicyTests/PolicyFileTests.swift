@@ -87,6 +87,12 @@ import Testing
     }
   }
 
+  @Test func floodOfValuesIsNotKept() {
+    let flood = "[" + String(repeating: ",", count: 200_001)
+    let error = #expect(throws: RequestError.self) { try policies(flood) }
+    #expect(error?.description.contains("too many values") == true)
+  }
+
   @Test(arguments: fixedSeeds)
   func damagedFileIsRefusedOrCanBeWrittenAgain(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)

@@ -33,7 +33,8 @@ private struct Field {
   var given: Field? { isGiven ? self : nil }
 
   subscript(key: String) -> Field {
-    let step = String(key.cited.dropFirst().dropLast())
+    let isPlain = key.utf8.count <= 64 && key.utf8.allSatisfy { 97...122 ~= $0 | 0x20 }
+    let step = isPlain ? key : String(key.cited.dropFirst().dropLast())
     return Field(value: value[key], path: path.isEmpty ? step : "\(path).\(step)")
   }
 

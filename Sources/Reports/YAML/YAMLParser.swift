@@ -6,9 +6,12 @@
 struct YAMLParser {
   /// Lists and mappings inside each other at most; a policy in a list needs 12.
   static let depthMax: Int = 32
+  /// Values of a file at most, as two bytes may become 600; a policy has some 30.
+  static let valueCountMax: Int = 200_000
 
   private var scanner: YAMLScanner
   private var depth: Int = 0
+  private var valueCount: Int = 0
 
   /// All documents of a file that are not empty.
   static func documents(of bytes: [UInt8]) throws(YAMLError) -> [YAMLNode] {
@@ -46,6 +49,10 @@ struct YAMLParser {
     depth += 1
     guard depth <= Self.depthMax else {
       throw scanner.error("this is nested too deeply", "\(Self.depthMax) levels at most")
+    }
+    valueCount += 1
+    guard valueCount <= Self.valueCountMax else {
+      throw scanner.error("there are too many values", "up to \(Self.valueCountMax) at a time")
     }
   }
 
