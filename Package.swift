@@ -370,7 +370,7 @@ let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
     "CLinux", "ControlPlane", "Dataplane", "DataplaneTestSupport", "Forwarding", "Gob",
-    "HostNetwork", "Inet", "Mesh", "Node", "Reports", "Sealing", "TestSupport", "Wire",
+    "HostNetwork", "Inet", "Mesh", "Node", "Reports", "Routing", "Sealing", "TestSupport", "Wire",
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common + usual)
 

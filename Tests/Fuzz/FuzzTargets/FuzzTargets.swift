@@ -51,6 +51,10 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case gob
   /// What peers tell each other: features, envelopes and topology.
   case topology
+  /// A file of policies in YAML or JSON, and the filters that come of it.
+  case policy
+  /// What hosts tell each other of policies, services and containers, and what comes of it.
+  case directory
 
   /// Tries the bytes.
   package func run(_ bytes: [UInt8]) throws {
@@ -71,6 +75,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .link: try FuzzTarget.link(bytes)
     case .gob: try FuzzTarget.gob(bytes)
     case .topology: try FuzzTarget.topology(bytes)
+    case .policy: try FuzzTarget.policy(bytes)
+    case .directory: try FuzzTarget.directory(bytes)
     }
   }
 }

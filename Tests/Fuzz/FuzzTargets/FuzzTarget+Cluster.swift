@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Reports
+import Routing
+
+@testable import ControlPlane
+
+extension FuzzTarget {
+  /// A file is refused in printable words, or means the same to weftd, which gets it as JSON.
+  static func policy(_ bytes: [UInt8]) throws {
+    var view = ClusterView()
+    do throws(RequestError) { view.policies = try PolicyFile.read(bytes, name: "file") } catch {
+      return try hold(
+        error.description.utf8.allSatisfy { 0x20...0x7E ~= $0 }, "a message can be printed")
+    }
+    let again = try PolicyFile.read(Document.body(view.policies).utf8, name: "body")
+    try hold(again == view.policies, "policies are the same in JSON")
+    try follow(view)
+  }
+
+  /// A message is refused, or can be passed on and leaves the same in whichever order it is heard.
+  static func directory(_ bytes: [UInt8]) throws {
+    guard let heard = Document.read(bytes) else { return }
+    try hold(Document.read(Document.payload(heard)) == heard, "documents are passed on unchanged")
+    var (one, other, view) = (Documents(), Documents(), ClusterView())
+    for document in heard where one.isNews(document) { _ = one.put(document) }
+    for document in heard.reversed() where other.isNews(document) { _ = other.put(document) }
+    try hold(
+      one.all == other.all && one.policies == other.policies && one.services == other.services
+        && one.rosters == other.rosters && one.unreadable == other.unreadable, "hosts agree")
+    (view.policies, view.services) = (Array(one.policies.values), Array(one.services.values))
+    for roster in one.rosters.values { view.add(roster, isLocal: false, isReachable: true) }
+    try follow(view)
+  }
+
+  /// Makes filters and frontends as a host with one container does.
+  private static func follow(_ heard: ClusterView) throws {
+    let db = Member(
+      mac: MACAddress(bits: 2), addresses: [IPv4Address(bits: 0x0A20_0002)], names: ["db"],
+      labels: ["app": "db"])
+    var view = heard
+    view.own = Roster(addresses: [IPv4Address(bits: 0x0A20_0001)], members: [db])
+    view.add(view.own, isLocal: true, isReachable: true)
+    var judge = Judge(view, namePort: 53)
+    for one in view.inhabitants.values {
+      let filter = judge.filter(of: one.member, host: one.home.addresses)
+      for case let last? in [filter.ingress.last, filter.egress.last] {
+        try hold(last == FilterRule(last.name, admits: false), "what is not admitted is refused")
+      }
+    }
+    let frontends = ServicePlan(view, view.replicas(), gateway: MACAddress(bits: 4)).frontends
+    let places = Set(frontends.map { "\($0.address) \($0.isUDP)" })
+    try hold(places.count == frontends.count, "an address and port has one frontend")
+  }
+}
