@@ -40,11 +40,6 @@ struct Census {
     }
   }
 
-  /// The first that has an address.
-  func workload(at address: IPv4Address) -> Workload? {
-    workloads.first { $0.addresses.contains(address) }
-  }
-
   /// The addresses that peers of a policy in the namespace `home` stand for.
   mutating func addresses(of peers: [NetworkPolicy.Peer], from home: String) -> AddressRanges {
     let each = peers.map { peer -> AddressRanges in

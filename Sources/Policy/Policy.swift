@@ -2,6 +2,5 @@
 
 // What network policies mean for each port, as pure values.
 //
-// `PolicyCompiler` makes the `PortFilter` of a workload, and explains a connection by the same
-// filters. `Census` finds the workloads that a selector chooses. `AddressRanges` keeps their
-// addresses short.
+// `PolicyCompiler` makes the `PortFilter` of a workload. `Census` finds the workloads that a
+// selector chooses. `AddressRanges` keeps their addresses short.

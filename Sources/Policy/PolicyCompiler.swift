@@ -52,25 +52,6 @@ package struct PolicyCompiler: Sendable {
     return PortFilter(ingress: ingress, egress: rules(.egress, of: workload, by: own))
   }
 
-  /// What happens to a new connection; `host` has the addresses of the server's host.
-  ///
-  /// An address that no workload has is not isolated.
-  package mutating func verdict(
-    from client: IPv4Address, to server: IPv4Address, transport: UInt8, port: UInt16,
-    host: [IPv4Address] = []
-  ) -> PolicyVerdict {
-    let ends = [client, server].map { address -> PortFilter in
-      // What a workload sends to itself never comes to its port.
-      guard let workload = census.workload(at: address),
-        ![client, server].allSatisfy(workload.addresses.contains)
-      else { return PortFilter() }
-      return filter(of: workload, host: host)
-    }
-    return PolicyVerdict(
-      egress: .init(by: ends[0].egress, peer: server, transport: transport, port: port),
-      ingress: .init(by: ends[1].ingress, peer: client, transport: transport, port: port))
-  }
-
   private mutating func rules(
     _ direction: Direction, of workload: Workload, by own: [Int]
   ) -> [FilterRule] {

@@ -33,33 +33,40 @@ struct NinePods {
 
   private let text: String
   private let specification: Specification
-  private var compiler: PolicyCompiler
+  /// For each of the addresses.
+  private let filters: [PortFilter]
   private let wiring: Wiring
 
   init(_ text: String, on wiring: Wiring) throws {
     self.wiring = wiring
     self.text = text
-    specification = Specification(
-      policies: try YAMLParser.documents(of: Array(text.utf8)).map(\.value), pods: Self.pods,
-      namespaces: Self.namespaces)
+    let documents = try YAMLParser.documents(of: Array(text.utf8)).map(\.value)
+    specification = Specification(policies: documents, pods: Self.pods, namespaces: Self.namespaces)
     var compiler = PolicyCompiler(
-      policies: try policies(text), workloads: Self.pods, namespaces: Self.namespaces)
-    wiring.set(Self.pods.map { compiler.filter(of: $0) })
-    self.compiler = compiler
+      policies: try documents.map { try NetworkPolicy(checking: $0) }, workloads: Self.pods,
+      namespaces: Self.namespaces)
+    let own = Self.pods.map { compiler.filter(of: $0) }
+    wiring.set(own)
+    filters = own + Self.addresses.dropFirst(own.count).map { _ in PortFilter() }
   }
 
   /// Asks model, compiler and worker about all pairs; returns how many were admitted and refused.
-  mutating func probe(_ ports: () -> [(PortTransport, UInt16)]) throws -> SIMD2<Int> {
+  func probe(_ ports: () -> [(PortTransport, UInt16)]) throws -> SIMD2<Int> {
     var counts = SIMD2<Int>()
+    let ingress = Self.addresses.map { specification.rules(of: $0, "Ingress") }
     for (from, client) in Self.addresses.enumerated() {
+      let egress = specification.rules(of: client, "Egress")
       for (to, server) in Self.addresses.enumerated() where server != client {
         for (transport, port) in ports() {
           let connection = Specification.Connection(
             client: client, server: server, transport: transport.rawValue, port: port)
-          let verdict = compiler.verdict(
-            from: client, to: server, transport: transport.number, port: port)
-          guard verdict.egress.admits == specification.allows(connection, "Egress"),
-            verdict.ingress.admits == specification.allows(connection, "Ingress"),
+          let number = transport.number
+          let verdict = PolicyVerdict(
+            egress: .init(by: filters[from].egress, peer: server, transport: number, port: port),
+            ingress: .init(by: filters[to].ingress, peer: client, transport: number, port: port))
+          guard verdict.egress.admits == specification.allows(connection, with: server, by: egress),
+            verdict.ingress.admits
+              == specification.allows(connection, with: client, by: ingress[to]),
             try wiring.connects(from, to, transport, port) == verdict.admits
           else { throw Disagreement(description: "\(connection): \(verdict) by\n\(text)") }
           counts[verdict.admits ? 0 : 1] += 1

@@ -7,9 +7,11 @@ import Reports
 ///
 /// It reads untyped JSON, and knows neither `NetworkPolicy` nor anything of the compiler.
 struct Specification {
-  var policies: [JSONValue]
-  var pods: [Workload]
-  var namespaces: [String: [String: String]]
+  private let policies: [JSONValue]
+  private let pods: [IPv4Address: Workload]
+  private let namespaces: [String: [String: String]]
+
+  typealias Rule = (peers: [JSONValue], ports: [JSONValue], namespace: String)
 
   struct Connection {
     let client: IPv4Address
@@ -18,14 +20,16 @@ struct Specification {
     let port: UInt16
   }
 
-  /// Whether the ingress of the server allows it, or the egress of the client.
-  func allows(_ connection: Connection, _ type: String) -> Bool {
-    let (own, other, rules, peers) =
-      type == "Ingress"
-      ? (connection.server, connection.client, "ingress", "from")
-      : (connection.client, connection.server, "egress", "to")
-    guard let subject = pod(own) else { return true }
-    var isIsolated = false
+  init(policies: [JSONValue], pods: [Workload], namespaces: [String: [String: String]]) {
+    (self.policies, self.namespaces) = (policies, namespaces)
+    self.pods = Dictionary(uniqueKeysWithValues: pods.map { ($0.addresses[0], $0) })
+  }
+
+  /// The rules of ingress or egress that are about an address; nil if it is not isolated.
+  func rules(of own: IPv4Address, _ type: String) -> [Rule]? {
+    let (rules, peers) = type == "Ingress" ? ("ingress", "from") : ("egress", "to")
+    guard let subject = pods[own] else { return nil }
+    var found: [Rule]?
     for policy in policies
     where policy["metadata"]["namespace"].string ?? "default" == subject.namespace {
       let spec = policy["spec"]
@@ -34,20 +38,23 @@ struct Specification {
         types = spec["egress"].elements.isEmpty ? ["Ingress"] : ["Ingress", "Egress"]
       }
       guard types.contains(type), matches(spec["podSelector"], subject.labels) else { continue }
-      isIsolated = true
+      found = found ?? []
       for rule in spec[rules].elements {
-        let (peers, ports) = (rule[peers].elements, rule["ports"].elements)
-        let hasPeer = peers.isEmpty || peers.contains { matches($0, other, subject.namespace) }
-        if hasPeer, ports.isEmpty || ports.contains(where: { matches($0, connection) }) {
-          return true
-        }
+        found?.append((rule[peers].elements, rule["ports"].elements, subject.namespace))
       }
     }
-    return !isIsolated
+    return found
   }
 
-  private func pod(_ address: IPv4Address) -> Workload? {
-    pods.first { $0.addresses[0] == address }
+  /// Whether the rules of one end allow a connection with the other.
+  func allows(_ connection: Connection, with other: IPv4Address, by rules: [Rule]?) -> Bool {
+    guard let rules else { return true }
+    return rules.contains { peers, ports, home in
+      guard ports.isEmpty || ports.contains(where: { matches($0, connection) }) else {
+        return false
+      }
+      return peers.isEmpty || peers.contains { matches($0, other, home) }
+    }
   }
 
   private func matches(_ selector: JSONValue, _ labels: [String: String]) -> Bool {
@@ -70,7 +77,7 @@ struct Specification {
       let has = { (cidr: JSONValue) in IPv4Prefix(cidr.string ?? "")?.contains(address) == true }
       return has(block["cidr"]) && !block["except"].elements.contains(where: has)
     }
-    guard let pod = pod(address), matches(peer["podSelector"], pod.labels) else { return false }
+    guard let pod = pods[address], matches(peer["podSelector"], pod.labels) else { return false }
     guard peer["namespaceSelector"] != .null else { return pod.namespace == home }
     var labels = namespaces[pod.namespace] ?? [:]
     labels["kubernetes.io/metadata.name"] = pod.namespace
@@ -83,7 +90,7 @@ struct Specification {
     case (.integer(let first), .integer(let last)): return first...last ~= Int128(connection.port)
     case (.integer(let only), _): return only == connection.port
     case (.text(let name), _):
-      return (pod(connection.server)?.ports ?? []).contains {
+      return (pods[connection.server]?.ports ?? []).contains {
         ($0.name, $0.transport.rawValue, $0.port) == (name, connection.transport, connection.port)
       }
     default: return true

@@ -67,7 +67,7 @@ let firstExample: String = """
   }
 
   @Test func firstExampleAdmitsWhatItsTextSays() throws {
-    var cluster = try NinePods(firstExample, on: wiring)
+    let cluster = try NinePods(firstExample, on: wiring)
     // Of the 22 pairs with db, 6 clients and 8 servers have one port each.
     #expect(try cluster.probe { both(6379, 5978) }[1] == 22 * 4 - 6 - 8)
   }
@@ -79,7 +79,7 @@ let firstExample: String = """
     ("egress: [{}]", 33), ("egress: []", 33),
   ])
   func defaultPoliciesIsolateTheirNamespace(_ spec: String, _ refused: Int) throws {
-    var cluster = try NinePods(
+    let cluster = try NinePods(
       "{metadata: {name: p}, spec: {podSelector: {}, \(spec)}}", on: wiring)
     #expect(try cluster.probe { both(80) }[1] == 2 * refused)
   }
@@ -88,7 +88,7 @@ let firstExample: String = """
   func everyCombinationIsAsSpecified(_ subjects: String, _ types: String) throws {
     for peers in Self.peers {
       for ports in Self.ports {
-        var cluster = try NinePods(
+        let cluster = try NinePods(
           """
           metadata: {name: p}
           spec:
@@ -108,7 +108,7 @@ let firstExample: String = """
     let author = Author(seed: seed)
     var counts = SIMD2<Int>()
     for _ in 0..<1000 / fixedSeeds.count {
-      var cluster = try NinePods(author.file(), on: wiring)
+      let cluster = try NinePods(author.file(), on: wiring)
       counts &+= try cluster.probe { [(author.pick(.tcp, .udp, .sctp), author.pick(80, 81, 82))] }
     }
     #expect(counts.min() > counts.max() / 10, "seed \(seed) tries too little of one outcome")

@@ -26,27 +26,29 @@ final class Talk {
     while True: signal.pause()
     """
 
+  /// Started some hundred times: without `site` and `socket` that takes half the time.
   private static let client: String = """
-    import socket, sys, time
+    import _socket as s, sys, time
     kind, host, port, count, patience = sys.argv[1:]
     for _ in range(int(count)):
-        with socket.socket(type=socket.SOCK_DGRAM if kind == "udp" else socket.SOCK_STREAM) as one:
-            one.settimeout(float(patience))
-            try:
-                one.connect((host, int(port)))
-                while one.send(b"?\\n"):
-                    print(one.recv(99).decode().strip(), flush=True)
-                    if kind != "stream": break
-                    time.sleep(0.01)
-            except ConnectionRefusedError: print("refused", flush=True)
-            except OSError: print("silence", flush=True)
+        one = s.socket(s.AF_INET, s.SOCK_DGRAM if kind == "udp" else s.SOCK_STREAM)
+        one.settimeout(float(patience))
+        try:
+            one.connect((host, int(port)))
+            while one.send(b"?\\n"):
+                print(one.recv(99).decode().strip(), flush=True)
+                if kind != "stream": break
+                time.sleep(0.01)
+        except ConnectionRefusedError: print("refused", flush=True)
+        except OSError: print("silence", flush=True)
+        one.close()
     """
 
   deinit { for process in processes { process.stop(with: SIGKILL) } }
 
   @discardableResult
   func serve(_ name: String, in namespace: TestNamespace) throws -> RunningProcess {
-    let process = try namespace.start(["/usr/bin/python3", "-c", Self.server, name])
+    let process = try namespace.start(["/usr/bin/python3", "-Sc", Self.server, name])
     processes.append(process)
     try process.expect("ready", within: .seconds(30))
     return process
@@ -54,7 +56,7 @@ final class Talk {
 
   /// Starts a client with `tcp|udp|stream HOST PORT COUNT SECONDS`; it prints each answer.
   func start(_ line: String, in namespace: TestNamespace) throws -> RunningProcess {
-    let process = try namespace.start(["/usr/bin/python3", "-c", Self.client] + words(line))
+    let process = try namespace.start(["/usr/bin/python3", "-Sc", Self.client] + words(line))
     processes.append(process)
     try Self.expectProgress(process)
     return process
@@ -71,7 +73,7 @@ final class Talk {
     _ client: TestNamespace, _ target: String, count: Int = 1, patience: Double = 10
   ) throws -> [String: Int] {
     let arguments = words("\(target) \(count) \(patience)")
-    let lines = try client.run(["/usr/bin/python3", "-c", Self.client] + arguments)
+    let lines = try client.run(["/usr/bin/python3", "-Sc", Self.client] + arguments)
     return lines.split(separator: "\n").reduce(into: [:]) { $0[String($1), default: 0] += 1 }
   }
 
