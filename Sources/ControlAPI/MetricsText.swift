@@ -23,6 +23,7 @@ struct MetricsText {
     metrics.writeRings(of: status)
     if let tables = status.tables { metrics.write(tables) }
     if let filter = status.filter { metrics.write(filter) }
+    if let cluster = status.cluster { metrics.write(cluster) }
     if let gossip { metrics.write(gossip) }
     if let mesh = status.mesh { metrics.write(mesh, connections) }
     metrics.writeSecurity(of: connections)
@@ -154,6 +155,16 @@ struct MetricsText {
     counter(
       "weft_filter_refused_frames_total", "Frames that a rule refused; the 100 busiest rules.",
       filter.ranking.prefix(100).map { Sample($0.value, [("rule", $0.key)]) })
+  }
+
+  private mutating func write(_ cluster: ClusterReport) {
+    var samples: [Sample] = []
+    for (name, counts) in cluster.replicas.sorted(by: { $0.key < $1.key }) {
+      for state in BalancedServiceReport.State.allCases.map(\.rawValue) {
+        samples.append(Sample(UInt64(counts[state] ?? 0), [("name", name), ("state", state)]))
+      }
+    }
+    gauge("weft_service_replicas", "Replicas of a service on all hosts, by health.", samples)
   }
 
   private mutating func write(_ tables: TableReport) {

@@ -42,7 +42,8 @@ struct ClusterParts {
   var report: ClusterReport? {
     guard policies.count + balancer.count > 0 else { return nil }
     return ClusterReport(
-      policies: policies.count, restricted: policies.restrictedCount, services: balancer.count)
+      policies: policies.count, restricted: policies.restrictedCount, services: balancer.count,
+      own: balancer.reports)
   }
 }
 

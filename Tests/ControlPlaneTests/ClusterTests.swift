@@ -114,6 +114,7 @@ import Testing
     }
     let again = try ClusterHost(2, disk: b.disk, finding: [4])
     #expect(again.parts.balancer.reports[0].replicas.map(\.state) == [.up, .failing])
+    #expect(again.parts.report?.replicas == ["web": ["up": 1, "failing": 1]])
   }
 
   @Test func podIsKnownByItsNameAndNotByAnAddressThatAnotherOneHad() throws {
@@ -136,6 +137,30 @@ import Testing
     state.replacesProxy = true
     host.pass(.kubernetes(state))
     #expect(host.entrances.map(\.port) == [80, 99])
+  }
+
+  @Test func podIsNoContainerOfTheDefaultNamespaceToAHostOutside() throws {
+    let (outside, node) = (try ClusterHost(1), try ClusterHost(2))
+    let own = #"{"metadata":{"name":"own"},"spec":{"ingress":[{"from":[{"podSelector":{}}]}]}}"#
+    try outside.write(.policy, "default/own", own)
+    outside.arrive(2, labels: [:], pod: "podman/podman")
+    node.pass(.kubernetes(ClusterState()))
+    node.arrive(3, labels: [:])
+    node.arrive(4, labels: [:], pod: "other/job")
+    node.meet(outside)
+    let peers = outside.filters.last?[PortIndex(2)]?.ingress[1].peers
+    #expect(peers?.map(\.description) == ["10.32.0.2...10.32.0.3"])
+  }
+
+  @Test func hostWithoutNamesSaysThatAPolicyNeedsThem() throws {
+    var (view, outbox, policies) = (ClusterView(), Outbox(), Policies(.plain))
+    let now = PlayedClock().now
+    for (selector, count) in [("", 0), ("matchNames: [db]", 1)] {
+      view.policies = try PolicyFile.read(
+        "{metadata: {name: p}, spec: {podSelector: {\(selector)}}}".utf8, name: "test")
+      policies.hear(.cluster(view, []), at: now, &outbox)
+      #expect(policies.problems(at: now).count == count)
+    }
   }
 
   @Test func badGossipIsRefusedOrBounded() throws {

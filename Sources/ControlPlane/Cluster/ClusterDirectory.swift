@@ -173,6 +173,7 @@ struct ClusterDirectory: Part {
       return outbox.tell(.cluster(ClusterView(), []))
     }
     base.ports = members
+    base.own.isNode = base.kubernetes == nil ? nil : true
     base.own.members = base.ports.values.filter { $0.labels != nil }
       .sorted { $0.mac.bits < $1.mac.bits }
     agenda.roster.isWanted = base.own != documents.rosters[name]

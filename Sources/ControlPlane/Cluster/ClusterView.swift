@@ -25,6 +25,8 @@ struct Roster: Codable, Equatable {
   var addresses: [IPv4Address] = []
   var members: [Member] = []
   var health: Health = [:]
+  /// True for a node of Kubernetes; elsewhere podman, too, calls its containers pods.
+  var isNode: Bool?
 }
 
 /// All that policies and services follow from; empty while there are none.

@@ -28,7 +28,7 @@ struct Judge {
       pod.addresses.removeAll { view.inhabitants[$0] != nil }
       if !pod.addresses.isEmpty { workloads.append(pod) }
     }
-    for (address, one) in view.inhabitants {
+    for (address, one) in view.inhabitants where !isForeignPod(one) {
       let own = one.member.addresses.filter { view.inhabitants[$0]?.member == one.member }
       guard address == own.first, var workload = workload(of: one.member) else { continue }
       workload.addresses = own
@@ -49,6 +49,11 @@ struct Judge {
     return Workload(
       names: member.names + member.names.map { $0 + view.suffix }, labels: labels,
       addresses: member.addresses)
+  }
+
+  /// A host outside of Kubernetes knows no labels of pods, which would so pass a `NotIn`.
+  private func isForeignPod(_ one: ClusterView.Inhabitant) -> Bool {
+    view.kubernetes == nil && one.home.isNode == true && one.member.pod != nil
   }
 
   /// One that an earlier version attached is known by its address alone.
@@ -102,7 +107,7 @@ struct Judge {
   ) -> PolicyAnswer {
     let ends = [client, server.address].map { address -> PortFilter in
       guard client != server.address else { return PortFilter() }
-      if let one = view.inhabitants[address] {
+      if let one = view.inhabitants[address], !isForeignPod(one) {
         return filter(of: one.member, host: one.home.addresses)
       }
       return podsByAddress[address].map { compiler.filter(of: $0) } ?? PortFilter()

@@ -74,7 +74,11 @@ extension Policies {
     }
     let long = told.filter { max($1.ingress.count, $1.egress.count) > FilterRule.countMax }.keys.map
     { "\(title($0)) has more than \(FilterRule.countMax) rules, and the rest admit nobody" }
-    return (closed + long).sorted()
+    let byName = view.policies.first { namePort == nil && $0.spec.podSelector?.matchNames != nil }
+    let blind = byName.map {
+      ["\($0.fullName) chooses by name, and this host gives no names; set dns.domain"]
+    }
+    return (closed + long + (blind ?? [])).sorted()
   }
 
   /// What would become of each connection that a question may mean.

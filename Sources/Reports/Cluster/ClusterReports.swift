@@ -47,7 +47,7 @@ package struct PolicyAnswer: Codable, Equatable, Sendable {
 /// A service of all hosts, and its replicas.
 package struct BalancedServiceReport: Codable, Equatable, Sendable {
   /// How a replica is; only those in the best state but `failing` get new connections.
-  package enum State: String, Codable, Sendable {
+  package enum State: String, Codable, CaseIterable, Sendable {
     /// It has passed its check, or there is none.
     case up
     /// Its first check has not ended.
@@ -95,12 +95,19 @@ package struct ClusterReport: Codable, Equatable, Sendable {
   package let restricted: Int
   /// Services.
   package let services: Int
+  /// For each of Weft's own services, how many replicas are in each state that some are in.
+  package let replicas: [String: [String: Int]]
 
   /// Puts the numbers together.
-  package init(policies: Int, restricted: Int, services: Int) {
+  package init(policies: Int, restricted: Int, services: Int, own: [BalancedServiceReport]) {
     self.policies = policies
     self.restricted = restricted
     self.services = services
+    replicas = own.reduce(into: [:]) { all, one in
+      all[one.service.name] = one.replicas.reduce(into: [:]) {
+        $0[$1.state.rawValue, default: 0] += 1
+      }
+    }
   }
 }
 
