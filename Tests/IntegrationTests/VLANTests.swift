@@ -53,6 +53,8 @@ extension RealHosts {
         relay.stop()
         relay = try connect(host, to: plain)
         try plain.pingUntilAnswered(one)
+        try expectAddress(of: two, passesTo: one, at: host)
+        try one.pingUntilAnswered(plain)
         try host.detach(other)
         #expect(try host.status().port("eth1.200") == nil)
       }
@@ -137,6 +139,20 @@ extension RealHosts {
       try host.attach(client)
       _ = try host.ask(words("detach --netns \(client.namespace.path) --interface vlan100"))
       #expect(try client.namespace.interfaces() == ["ethwe"])
+    }
+
+    /// Who takes a hardware address that is in use is told of, and gets it once it is free.
+    private func expectAddress(
+      of holder: TestContainer, passesTo heir: TestContainer, at host: TestHost
+    ) throws {
+      let address = try mac(of: holder)
+      try heir.namespace.ip("link set vlan100 address \(address)")
+      try eventually("the status names the address") {
+        try host.status().problems.contains { $0.contains(address) }
+      }
+      try host.detach(holder)
+      #expect(try !host.status().problems.contains { $0.contains(address) })
+      #expect("\(try host.ask(["ps"]))".contains(address))
     }
 
     private func expectTrace(at host: TestHost, of traffic: () throws -> Void) throws {

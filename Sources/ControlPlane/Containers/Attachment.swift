@@ -158,7 +158,7 @@ struct Attachment {
     let record = interface.record
     var report = AttachmentReport(
       hostInterface: interface.hostEnd, interface: record.containerInterface,
-      netns: record.namespacePath, mac: record.mac, addresses: record.addresses,
+      netns: record.namespacePath, mac: ownMAC ?? record.mac, addresses: record.addresses,
       state: trouble == nil ? .attached : .down, detail: trouble ?? "")
     (report.vlan, report.parent) = (vlan?.number, vlan?.parent)
     return report

@@ -9,6 +9,9 @@ internal import Reports
 /// One VLAN's containers, and its port at the parent, which may go and come.
 struct VLANUplink {
   let port: PortIndex
+  /// The address that each container has; two may have given themselves the same.
+  private(set) var claims: [PortIndex: MACAddress] = [:]
+  /// Who is served at each address.
   private(set) var members: [MACAddress: PortIndex] = [:]
   /// What is wrong, and what to do; nil if nothing is.
   private(set) var trouble: String?
@@ -24,6 +27,11 @@ struct VLANUplink {
   }
 
   var isOpen: Bool { served != nil }
+
+  /// The claims that are not served, in the order of ports.
+  var waiting: [(key: PortIndex, value: MACAddress)] {
+    claims.filter { members[$1] != $0 }.sorted { $0.key.number < $1.key.number }
+  }
 
   /// The interface of a VLAN; throws if there is none that can carry it.
   static func parent(of vlan: VLAN, _ surroundings: Surroundings) throws(ControlPlaneError) -> Link
@@ -46,11 +54,12 @@ struct VLANUplink {
 
   /// The container at a port has this address, or with nil is gone; the last one closes the port.
   ///
-  /// It does not get an address that another one has.
+  /// If another one has that address, it is off the VLAN until that ends.
   mutating func set(_ mac: MACAddress?, at member: PortIndex) {
-    if let mac, members[mac] != nil { return }
+    guard claims[member] != mac else { return }
+    claims[member] = mac
     members = members.filter { $1 != member }
-    if let mac { members[mac] = member }
+    for (port, mac) in waiting where members[mac] == nil { members[mac] = port }
     if members.isEmpty { close() } else { look() }
   }
 

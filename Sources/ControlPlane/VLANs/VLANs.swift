@@ -31,9 +31,7 @@ struct VLANs: Part {
       uplinks[member.vlan]?.set(member.mac, at: port)
       tell(&outbox)
     case .occupant(let port, nil):
-      guard let vlan = uplinks.first(where: { $1.members.values.contains(port) })?.key else {
-        return
-      }
+      guard let vlan = uplinks.first(where: { $1.claims[port] != nil })?.key else { return }
       uplinks[vlan]?.set(nil, at: port)
       if uplinks[vlan]?.members.isEmpty == true { uplinks[vlan] = nil }
       tell(&outbox)
@@ -89,7 +87,15 @@ struct VLANs: Part {
 
   /// What keeps frames from the wire, and what to do.
   var problems: [String] {
-    uplinks.compactMap { vlan, uplink in uplink.trouble.map { "VLAN \(vlan.number): \($0)" } }
-      .sorted()
+    var texts: Set<String> = []
+    for (vlan, uplink) in uplinks {
+      if let trouble = uplink.trouble { texts.insert("VLAN \(vlan.number): \(trouble)") }
+      for (_, mac) in uplink.waiting {
+        texts.insert(
+          "VLAN \(vlan.number): several containers have the MAC address \(mac), and only one is"
+            + " served; give each its own, `weft ps` lists them")
+      }
+    }
+    return texts.sorted()
   }
 }
