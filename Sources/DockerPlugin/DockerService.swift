@@ -39,6 +39,15 @@ package protocol DockerService: ControlService {
   func keep(container: DockerRecords.Container?, as identifier: String) async throws(ServiceError)
 }
 
+extension DockerService {
+  /// As `release`, but a host that gives out no addresses just has none to take back.
+  func takeBack(_ address: IPv4Address?, of holder: String) async throws(ServiceError) {
+    do { _ = try await release(address, of: holder) } catch {
+      guard error.kind == .notFound else { throw error }
+    }
+  }
+}
+
 /// What is in the store for Docker; the names of fields are stored.
 package struct DockerRecords: Sendable {
   /// A network of one of our drivers.

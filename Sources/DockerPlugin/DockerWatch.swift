@@ -88,7 +88,10 @@ package actor DockerWatch {
     if case .changed(let identifier) = news { return [Self.short(identifier)] }
     // Docker removes a network also if its driver does not answer.
     for network in await networks.identifiers where try await !engine.hasNetwork(network) {
-      try? await networks.forget(network)
+      do { try await networks.forget(network) } catch {
+        logger.warning(
+          "network", metadata: ["network": "\(network)", "problem": "\(error.message)"])
+      }
     }
     let holding = await service.holders().compactMap { DockerName.container(linkedBy: $0.holder) }
     return Set(try await engine.running().map(Self.short) + holding)
@@ -200,17 +203,10 @@ package actor DockerWatch {
       $0.hasPrefix(short) && $0.count == 64
     }
     for holder in [links.path(short)] + named {
-      try await release(nil, of: holder)
+      try await service.takeBack(nil, of: holder)
     }
     try await record(nil, of: short)
     known[short] = nil
-  }
-
-  private func release(_ address: IPv4Address?, of holder: String) async throws(ServiceError) {
-    do { _ = try await service.release(address, of: holder) } catch {
-      // A host that gives out no addresses has none to take back.
-      guard error.kind == .notFound else { throw error }
-    }
   }
 
   private func record(
@@ -313,7 +309,7 @@ extension DockerWatch {
       for prefix in meant {
         _ = try? await service.removeNames(
           NameRequest(container: container.Id, addresses: [prefix.address]))
-        try await release(prefix.address, of: path)
+        try await service.takeBack(prefix.address, of: path)
       }
       return taken
     }

@@ -104,11 +104,13 @@ actor NetworkDriver {
   var identifiers: [String] { Array(networks.keys) }
 
   /// A network is gone.
+  ///
+  /// If this throws its record stays in the store, so that the next start tries again.
   func forget(_ identifier: String) async throws(ServiceError) {
     guard let gone = networks.removeValue(forKey: identifier) else { return }
     // Docker gives them back only to a weftd that runs at that moment.
     if gone.vlan == nil, !subnets.contains(gone.subnet) {
-      _ = try? await service.release(nil, of: AddressDriver.keeper(of: gone.subnet))
+      try await service.takeBack(nil, of: AddressDriver.keeper(of: gone.subnet))
     }
     try await service.keep(network: nil, as: identifier)
   }
@@ -141,10 +143,8 @@ actor NetworkDriver {
     // Without its record, as with a new store, a network is a plain one.
     let network = request.networkID.flatMap { networks[$0] }
     if let network, network.vlan != nil { return try await join(request, interface, on: network) }
-    // But not one with addresses of Docker's making: that is a VLAN.
-    if network == nil, scope != .global,
-      await service.allocation()?.range.covers(interface.address) != true
-    {
+    // But not one with Docker's own addresses: that is a VLAN, whose subnet may be in our range.
+    if network == nil, scope != .global, await !hasOurAddress(interface) {
       throw ServiceError(.notFound, "weftd does not know this network: remove and create it again")
     }
     var routes = try await routes(of: network)
@@ -166,6 +166,11 @@ actor NetworkDriver {
     return DockerAnswer.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
+  }
+
+  private func hasOurAddress(_ interface: Interface) async -> Bool {
+    let own = await service.holders().first { $0.holder == HolderReport.docker(interface.mac) }
+    return own?.addresses.contains { $0.address == interface.address.address } ?? false
   }
 
   /// A container on a VLAN has that network's router, and no bridge of Docker's beside it.

@@ -199,12 +199,13 @@ extension AttachRequest {
   /// The VLAN that it names, if any; throws if it also wants what only the overlay has.
   package func validatedVLAN() throws(RequestError) -> VLAN? {
     guard vlan != nil || parent != nil else { return nil }
-    guard let parent, InterfaceName.isValid(parent) else {
+    // Docker's macvlan has both in one word, which may be longer than an interface's name.
+    let joined = vlan == nil ? parent.flatMap { VLAN($0) } : nil
+    guard let parent, InterfaceName.isValid(joined?.parent ?? parent) else {
       throw RequestError(
         "the VLAN has no usable parent", field: "parent", accepted: Self.accepted("parent"))
     }
-    // Docker's macvlan has both in one word.
-    guard let found = vlan.map({ VLAN(Int($0), on: parent) }) ?? VLAN(parent) else {
+    guard let found = vlan.map({ VLAN(Int($0), on: parent) }) ?? joined else {
       throw RequestError(
         vlan.map { "there is no VLAN \($0)" } ?? "\(parent) is given without a VLAN",
         field: "vlan", accepted: Self.accepted("vlan"))
