@@ -11,11 +11,11 @@ struct Attach: ParsableCommand {
     abstract: "Give a container an interface with addresses in the overlay.",
     usage: """
       weft attach (--netns <path> | --pid <n>) [--mac <mac>] [--interface <name>]
-        [--name <name> ... | --without-dns] [--resolver] [--wait <seconds>] [--socket <path>] \
-        [--json] [<address> ...]
+        [--name <name> ... | --without-dns] [--resolver] [--wait <seconds>]
+        [--socket <path>] [--json] [<address> ...]
       weft attach [--name <name> ... | --without-dns] [--json] [<address> ...] <container>
-      weft attach (--netns <path> | --pid <n>) --vlan <n> --parent <name> [--gateway <ip>] \
-        [<address> ...]
+      weft attach (--netns <path> | --pid <n>) --vlan <n> --parent <name>
+        [--gateway <ip>] [<address> ...]
       """,
     discussion: """
       Makes a veth pair with one end in the container's network namespace and prints the \
