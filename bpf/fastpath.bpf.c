@@ -40,7 +40,7 @@ struct outer {
   };
   union {
     struct udphdr udp;
-    /// The SPI of ESP.
+    /// The SPI of ESP, or both ports of UDP.
     __be32 security;
   };
   __be32 flags;
@@ -54,6 +54,12 @@ enum {
   INNER_LENGTH_MAX = 65499,
   /// How long a source stays on a way that one packet needed, so that its frames keep their order.
   ORDER_NANOSECONDS = 1000000000,
+  /// The same for a stream that has had a segment in a queue.
+  QUEUE_NANOSECONDS = 100000000,
+  /// Bytes of the shortest frame that may be one of many to join (RFC 9293, section 3.7.1).
+  JOINED_LENGTH_MIN = 536,
+  /// `BPF_F_ADJ_ROOM_DECAP_L4_UDP`; kernels that do not know it refuse it, and change nothing.
+  ENDS_TUNNEL = 1 << 10,
   /// No verdict: the frame is as it was, and is the engine's.
   NOT_CARRIED = TC_ACT_UNSPEC,
 };
@@ -144,9 +150,7 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   struct cprograms_way* way = find(&ways, location);
   __u32 interface = interface_for(underlay, frames->longest + CPROGRAMS_OUTER_LENGTH);
   __u32 length = buffer->len;
-  // The engine has a SYN ask for segments that fit.
-  if (!way || !interface || frames->is_syn || frames->longest > way->length_max ||
-      length > INNER_LENGTH_MAX)
+  if (!way || !interface || frames->longest > way->length_max || length > INNER_LENGTH_MAX)
     return NOT_CARRIED;
   struct {
     struct outer outer;
@@ -210,12 +214,17 @@ int weft_station(struct __sk_buff* buffer) {
 SEC("tc")
 int weft_detour(struct __sk_buff* buffer) { return TC_ACT_STOLEN; }
 
-/// Takes the outer headers off a packet that is no large segment; 0 if that is done.
-static __always_inline int strip(struct __sk_buff* buffer) {
+/// What `strip` has made of a packet.
+enum stripping { STRIPPED, UNCHANGED, SPOILED };
+
+/// Takes the outer headers off a packet; off a large segment only where the kernel can.
+static __always_inline enum stripping strip(struct __sk_buff* buffer) {
   __u16 inner[ETH_HLEN / 2];
-  return load(buffer, CPROGRAMS_OUTER_LENGTH, inner, ETH_HLEN) ||
-         bpf_skb_adjust_room(buffer, -CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, 0) ||
-         bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0);
+  __u64 flags = buffer->gso_size ? ENDS_TUNNEL | BPF_F_ADJ_ROOM_FIXED_GSO : 0;
+  if (load(buffer, CPROGRAMS_OUTER_LENGTH, inner, ETH_HLEN) ||
+      bpf_skb_adjust_room(buffer, -CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, flags))
+    return UNCHANGED;
+  return bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0) ? SPOILED : STRIPPED;
 }
 
 /// Counts frames that `weft_opened` is to see.
@@ -228,7 +237,7 @@ static __always_inline void expect(const struct segments* frames, __u32 underlay
 /// Has a segment of TCP joined with those that follow.
 static __always_inline int join(struct __sk_buff* buffer, const struct segments* frames,
                                 const struct cprograms_lease* terms) {
-  if (strip(buffer))
+  if (strip(buffer) != STRIPPED)
     return miss(buffer, terms->underlay);
   expect(frames, terms->underlay);
   // Or the engine would take it as well.
@@ -245,11 +254,20 @@ struct judged {
 /// clock and need no look-up: `weft_opened` finds their receiver anew.
 MAP(last_joined, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, struct judged);
 
+/// Until when segments of a stream may wait in gate or joiner, by the end of its outer source port.
+MAP(queue_ends, BPF_MAP_TYPE_ARRAY, 0, 1024, __u32, __u64);
+
 static __always_inline int is_same(const struct judged* left, const struct judged* right) {
   __u64 difference = 0;
   for (int index = 0; index < 9; index++)
     difference |= left->words[index] ^ right->words[index];
   return !difference;
+}
+
+/// Writes once in a tick of the clock, so that other processors keep the line in their caches.
+static __always_inline void set_time(__u64* place, __u64 time) {
+  if (*place != time)
+    *place = time;
 }
 
 static __always_inline int is_for_us(const struct outer* outer) {
@@ -267,13 +285,12 @@ static __always_inline int open_outer(struct __sk_buff* buffer, const struct out
     return NOT_CARRIED;
   struct segments frames = {};
   enum shape shape = measure(buffer, CPROGRAMS_OUTER_LENGTH, &frames);
-  int is_plain = shape == SHAPE_KNOWN && !frames.is_syn &&
-                 bpf_ntohs(outer->udp.len) == length - sizeof outer->ip;
+  int is_plain = shape == SHAPE_KNOWN && bpf_ntohs(outer->udp.len) == length - sizeof outer->ip;
   int is_segment = is_plain && frames.protocol == IPPROTO_TCP && !buffer->gso_size;
   struct flow flow = flow_of(buffer, CPROGRAMS_OUTER_LENGTH, &frames);
   struct judged this = {{now, (__u64)outer->ip.saddr << 32 | outer->ip.daddr,
-                         (__u64)outer->network << 32 | outer->udp.dest, frames.source,
-                         frames.destination, frames.sender, length << 1 | frames.is_ipv6,
+                         (__u64)outer->network << 32 | outer->security, frames.source,
+                         frames.destination, frames.sender, frames.longest << 1 | frames.is_ipv6,
                          flow.addresses, (__u64)flow.ports << 32 | flow.flags}};
   if (is_segment && is_same(&this, last))
     return join(buffer, &frames, terms);
@@ -290,19 +307,27 @@ static __always_inline int open_outer(struct __sk_buff* buffer, const struct out
   __u32 to = location_of(frames.destination), interface = container_for(to, &frames);
   if (!interface || !passes(&flow, &frames, to, INGRESS))
     return NOT_CARRIED;
-  // Only the kernel's VXLAN opens a large segment, and nothing of its stream is to overtake it.
+  __u64* queue_end = find(&queue_ends, bpf_ntohs(outer->udp.source) % 1024);
+  if (!queue_end)
+    return NOT_CARRIED;
+  // A source that sends large segments has joined what can be.
   if (buffer->gso_size)
-    source->large_end = now + ORDER_NANOSECONDS;
-  if (is_segment && now >= source->large_end) {
+    set_time(&source->large_end, now + ORDER_NANOSECONDS);
+  int may_join = is_segment && now >= source->large_end;
+  int waits = is_segment && (now < *queue_end || (may_join && frames.bytes >= JOINED_LENGTH_MIN));
+  // A packet that is stripped here stays one of IPv4 to the kernel.
+  enum stripping result = waits || frames.is_ipv6 ? UNCHANGED : strip(buffer);
+  if (frames.protocol == IPPROTO_TCP && !frames.is_ipv6)
+    set_time(queue_end, result == UNCHANGED ? now + QUEUE_NANOSECONDS : 0);
+  if (result == UNCHANGED && may_join) {
     *last = this;
     return join(buffer, &frames, terms);
   }
-  // A packet that is stripped here stays one of IPv4 to the kernel.
-  if (frames.protocol == IPPROTO_TCP || frames.is_ipv6) {
+  if (result == UNCHANGED) {
     expect(&frames, terms->underlay);
     return bpf_redirect_peer(source->opener, 0);
   }
-  if (strip(buffer) || translate(buffer, &flow, &frames))
+  if (result == SPOILED || translate(buffer, &flow, &frames))
     return miss(buffer, terms->underlay);
   count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
   return deliver(buffer, interface);

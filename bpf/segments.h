@@ -12,12 +12,11 @@ struct segments {
   /// The stations, as `MACAddress.bits`.
   __u64 source;
   __u64 destination;
-  /// Frames that it stands for, all their bytes, and the bytes of the longest.
+  /// Frames that it stands for, all their bytes, and the bytes of the longest. A SYN is as long as
+  /// the segments that it asks for, so that the engine gets those which it has to clamp.
   __u32 count;
   __u32 bytes;
   __u32 longest;
-  /// Whether it opens a connection of TCP.
-  __u32 is_syn;
   /// Whether it is IPv6, and what follows IP's header.
   __u16 is_ipv6;
   __u16 protocol;
@@ -70,7 +69,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
   } else {
     return SHAPE_OTHER;
   }
-  *found = (struct segments){station_at(&words[3]), station_at(words), 1, length, length, 0};
+  *found = (struct segments){station_at(&words[3]), station_at(words), 1, length, length};
   found->is_ipv6 = words[6] == bpf_htons(ETH_P_IPV6);
   found->protocol = protocol;
   found->sender = station_at(&words[11]) << 16 | bpf_ntohs(words[14]);
@@ -84,8 +83,16 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
     __u16 tcp;
     if (load(buffer, start + headers + 12, &tcp, sizeof tcp))
       return SHAPE_OTHER;
+    if (bpf_ntohs(tcp) & 2) {
+      // Every common stack has the segment size as its first option (RFC 9293, section 3.2).
+      __u16 option[2];
+      if (size || bpf_skb_load_bytes(buffer, start + headers + 20, option, sizeof option) ||
+          option[0] != bpf_htons(0x0204))
+        return SHAPE_OTHER;
+      __u32 asked = headers + 20 + bpf_ntohs(option[1]);
+      found->longest = asked > length ? asked : length;
+    }
     headers += (bpf_ntohs(tcp) >> 12) * 4;
-    found->is_syn = bpf_ntohs(tcp) & 2;
   } else if (size) {
     // What is large and not TCP may be a container's own tunnel, with headers that nobody tells.
     return SHAPE_OTHER;
