@@ -32,6 +32,9 @@ struct MetricsText {
     metrics.counter(
       "weft_frames_carried_total", "Frames that the kernel carried on the fast path.",
       status.fastPath.map { [Sample($0.carried)] } ?? [])
+    metrics.counter(
+      "weft_detour_drops_total", "Containers' frames without room on their way to the workers.",
+      status.fastPath.map { [Sample($0.lost)] } ?? [])
     return metrics.output.text
   }
 

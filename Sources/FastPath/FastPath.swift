@@ -36,10 +36,10 @@ package final class FastPath: ForwardingEngine {
   /// Whether the underlay is read by AF_XDP all the same.
   let isUnderlayOnXDP: Bool
 
-  /// Loads the programs and tries all that ports of segments need of the kernel.
-  package init(beside engine: any SegmentEngine, isUnderlayOnXDP: Bool) throws(EngineFailure) {
-    let programs: TrafficPrograms
-    do { programs = try TrafficPrograms() } catch { throw EngineFailure("\(error)") }
+  /// Tries all that ports of segments need of the kernel.
+  package init(
+    _ programs: TrafficPrograms, beside engine: any SegmentEngine, isUnderlayOnXDP: Bool
+  ) throws(EngineFailure) {
     let detour = try Detour(programs, engine)
     self.engine = engine
     self.programs = programs

@@ -3,14 +3,14 @@
 import CPrograms
 import CTraffic
 import Glibc
-import HostNetwork
+package import HostNetwork
 
 /// The programs of `bpf/fastpath.bpf.c`, loaded, with their maps.
 ///
 /// Sound: the object is only read after `init`, and closed once, with this value. A `KernelMap` is
 /// made only where the kernel's sizes of keys and values are those of its types.
 @safe
-final class TrafficPrograms: @unchecked Sendable {
+package final class TrafficPrograms: @unchecked Sendable {
   /// A program, by its name.
   enum Program: String {
     case station = "weft_station"
@@ -39,7 +39,7 @@ final class TrafficPrograms: @unchecked Sendable {
   private static let silence: Void = ctraffic_silence()
 
   /// Has the kernel check and load them.
-  init() throws(HostNetworkError) {
+  package init() throws(HostNetworkError) {
     _ = Self.silence
     let file = unsafe cprograms_fastpath()
     let opened = unsafe bpf_object__open_mem(file.bytes, Int(file.size), nil)

@@ -78,27 +78,29 @@ package struct Daemon: Sendable {
   ///
   /// Whatever happens, nothing is left behind that a file in the configuration did not ask to
   /// keep.
-  package func run() async throws(DaemonError) {
+  package func run(replacing predecessor: Predecessor? = nil) async throws(DaemonError) {
     configuration.remarks.log(to: logger)
     warnIfNoCoreIsLeft()
     let shortage = Daemon.shortageOfFiles(
       limit: Machine.raiseOpenFileLimit(), workers: cores.count,
       cores: cores.count + coresLeft.count)
     if let shortage { throw DaemonError(.unavailable, shortage) }
-    let claim = try claimHost()
+    let claim = ClaimHolder(after: predecessor)
+    if predecessor == nil { try claim.take() }
     defer { withExtendedLifetime(claim) {} }
     let hostProblems = HostProblems(logger: logger, clock: { .now }) { [configuration, cores] in
       HostFacts(configuration, workerCount: cores.count, wallClock: time(nil)).findings
     }
     var found = Findings(hostProblems: hostProblems)
-    let control = try await startControlPlane(&found)
+    let control = try await startControlPlane(&found, claim)
     logger.notice("workers", metadata: ["count": "\(cores.count)", "cores": "\(coreList)"])
     let side = SideServers(configuration, control, found, logger: logger)
     let server = ControlServer(
       side.service, socketPath: configuration.api.socket, logger: logger
     ) { [logger, configuration] in
       logger.notice("ready", metadata: ["socket": "\(configuration.api.socket)"])
-      ServiceManager.notify("READY=1")
+      // packaging/upgrade waits for this status.
+      ServiceManager.notify("READY=1\nSTATUS=process \(getpid()) serves")
     }
     var group = ServiceGroupConfiguration(
       services: [server, reloader(control), hostProblems] + side.all,
@@ -151,22 +153,6 @@ package struct Daemon: Sendable {
     return quiet
   }
 
-  private func claimHost() throws(DaemonError) -> ClaimHolder {
-    do {
-      guard let claim = try HostClaim() else {
-        throw DaemonError(
-          .unavailable,
-          "another weftd serves this host's network; stop it first, or start this one in a network"
-            + " namespace of its own")
-      }
-      return ClaimHolder(claim)
-    } catch let error as DaemonError {
-      throw error
-    } catch {
-      throw DaemonError(.unavailable, "\(error)")
-    }
-  }
-
   /// What the start finds for others than the control plane.
   struct Findings {
     var records: DockerRecords = DockerRecords()
@@ -176,11 +162,18 @@ package struct Daemon: Sendable {
   }
 
   /// The engine, with the kernel beside it if that is wanted and can be.
-  private func datapath(_ engine: Engine, _ found: inout Findings) -> any ForwardingEngine {
+  ///
+  /// The host is claimed as late as can be: a predecessor serves until then.
+  private func datapath(
+    _ engine: Engine, _ found: inout Findings, _ claim: ClaimHolder
+  ) throws(DaemonError) -> any ForwardingEngine {
+    let programs = configuration.datapath == .engine ? nil : Result { try TrafficPrograms() }
+    try claim.take()
     FastPath.removeLeftovers(underlay: configuration.underlay.interface)
-    guard configuration.datapath != .engine else { return engine }
+    guard let programs else { return engine }
     do {
-      return try FastPath(beside: engine, isUnderlayOnXDP: configuration.underlay.mode == .xdp)
+      return try FastPath(
+        programs.get(), beside: engine, isUnderlayOnXDP: configuration.underlay.mode == .xdp)
     } catch {
       found.fastPathObstacle = "this kernel cannot carry frames: \(error)"
       logger.warning("no fast path", metadata: ["problem": "\(error)"])
@@ -188,8 +181,9 @@ package struct Daemon: Sendable {
     }
   }
 
-  private func startControlPlane(_ found: inout Findings) async throws(DaemonError) -> ControlPlane
-  {
+  private func startControlPlane(
+    _ found: inout Findings, _ claim: ClaimHolder
+  ) async throws(DaemonError) -> ControlPlane {
     let started: ControlPlane
     do {
       let memory = try SnapshotMemory(
@@ -198,7 +192,7 @@ package struct Daemon: Sendable {
       limits.stationCountMax = ControlPlane.stationCountMax
       let model = try ForwardingModel(
         memory: memory, seed: UInt64.random(in: .min ... .max), options: limits)
-      let engine = datapath(try Engine(options: engineOptions, snapshot: memory), &found)
+      let engine = try datapath(Engine(options: engineOptions, snapshot: memory), &found, claim)
       model.tracker.place =
         engine.kernelTable?.connectionPlace ?? .file(configuration.api.socket + ".connections-1")
       var options = controlOptions(configuration)
@@ -274,10 +268,28 @@ package struct Daemon: Sendable {
 }
 
 /// Keeps the claim on the host for as long as the daemon runs.
-private final class ClaimHolder: Sendable {
-  private let claim: HostClaim
+private final class ClaimHolder {
+  private let predecessor: Predecessor?
+  private var claim: HostClaim?
+  private var isHeld: Bool = false
 
-  init(_ claim: consuming HostClaim) { self.claim = claim }
+  init(after predecessor: Predecessor?) { self.predecessor = predecessor }
+
+  /// Ends the predecessor and claims the host, unless that is done.
+  func take() throws(DaemonError) {
+    if isHeld { return }
+    try predecessor?.end()
+    let found: HostClaim?
+    do { found = try HostClaim() } catch { throw DaemonError(.unavailable, "\(error)") }
+    guard let taken = consume found else {
+      throw DaemonError(
+        .unavailable,
+        "another weftd serves this host's network; stop it first, or start this one in a network"
+          + " namespace of its own")
+    }
+    claim = consume taken
+    isHeld = true
+  }
 }
 
 extension Engine: SegmentEngine {}

@@ -58,6 +58,12 @@ struct Weftd: ParsableCommand {
   @Option(help: ArgumentHelp("Check this file, report every error, exit.", valueName: "file"))
   var check: String?
 
+  @Option(
+    help: ArgumentHelp(
+      "Get ready, then stop this weftd and take its place: a restart with a shorter pause.",
+      valueName: "pid"))
+  var replace: Int32?
+
   /// What `weft` has no means to do itself: `doctor FILE`, or a step of taking Weave Net over.
   @Option(parsing: .remaining, help: .private)
   var errand: [String] = []
@@ -72,6 +78,7 @@ struct Weftd: ParsableCommand {
     guard (config == nil) != (check == nil) || errand.count >= 2 else {
       throw ValidationError("give either --config FILE or --check FILE")
     }
+    if replace != nil, config == nil { throw ValidationError("--replace needs --config FILE") }
   }
 
   func run() throws {
@@ -129,15 +136,17 @@ struct Weftd: ParsableCommand {
       configuration: configuration, file: file, machine: machine, logger: logger,
       threshold: threshold)
     daemon.leaveCoresToWorkers(machine)
-    try wait(for: daemon)
+    try wait(for: daemon, replacing: replace.map { try Predecessor(process: $0) })
   }
 
   /// Runs the daemon to its end; only from here on are there other threads.
-  private func wait(for daemon: Daemon) throws {
+  private func wait(for daemon: Daemon, replacing predecessor: Predecessor?) throws {
     let done = DispatchSemaphore(value: 0)
     let outcome = Mutex<DaemonError?>(nil)
     Task {
-      do throws(DaemonError) { try await daemon.run() } catch { outcome.withLock { $0 = error } }
+      do throws(DaemonError) { try await daemon.run(replacing: predecessor) } catch {
+        outcome.withLock { $0 = error }
+      }
       done.signal()
     }
     done.wait()
