@@ -63,6 +63,42 @@ extension RealHosts {
       }
     }
 
+    /// Nobody listens, so each try is a SYN and a reset.
+    @Test(.timeLimit(.minutes(5))) func onlySYNsThatAskForTooMuchPassAWorker() throws {
+      try Self.run(containers: 1) { bed in
+        let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
+        try Self.waitUntilCarried(one, far, by: bed.a, bed.b)
+        for (size, carried) in [(1410, 2), (1411, 1)] {
+          try one.namespace.ip("route replace \(far.address) dev ethwe advmss \(size)")
+          let before = try bed.a.carried()
+          _ = try attempt(one.namespace.command(words("nc -nz -w 10 \(far.address) 9")))
+          #expect(try bed.a.carried() - before == carried, "segments of \(size) B")
+        }
+        #expect(try bed.b.namespace.run("cat /sys/class/net/weft-far/statistics/tx_bytes") == "0\n")
+      }
+    }
+
+    /// One that the kernel still took for a tunnel's would be dropped where it has to be cut.
+    @Test(.timeLimit(.minutes(5))) func aContainerCanRouteLargeSegmentsOn() throws {
+      try Self.run(containers: 1) { bed in
+        let (one, far, behind) = (bed.containersOfA[0], bed.containersOfB[0], try TestContainer(9))
+        try bed.a.namespace.run("ethtool -K eth0 tx on tso on gso on")
+        behind.address = "10.33.0.2"
+        try far.namespace.ip(
+          "link add out up type veth peer name in netns \(behind.namespace.name)")
+        try far.namespace.ip("address add 10.33.0.1/24 dev out")
+        try far.namespace.finishFrames(of: "out")
+        try far.namespace.run("sysctl net.ipv4.ip_forward=1")
+        try behind.namespace.ip("address add \(behind.prefix) dev in")
+        try behind.namespace.ip("link set dev in up")
+        try behind.namespace.ip("route add default via 10.33.0.1")
+        try one.namespace.ip("route add \(behind.address) via \(far.address)")
+        try Self.expectCarriedStream(one, behind, by: bed.b)
+        #expect(try far.namespace.run("cat /sys/class/net/out/statistics/tx_dropped") == "0\n")
+        #expect(try behind.count(of: "TcpInCsumErrors") == 0)
+      }
+    }
+
     @Test(.timeLimit(.minutes(5))) func nothingGoesToWhereAStationIsNoMore() throws {
       try Self.run(containers: 1) { bed in
         let (one, mac) = (bed.containersOfA[0], "02:00:00:00:00:50")
