@@ -47,6 +47,8 @@ struct PathSearch: Sendable {
   private var likely: [Int] = []
   /// Whether `highestGood` was tested rather than assumed.
   private var isProven = false
+  /// Whether no test has been answered yet, so that what is used is a guess.
+  private var isGuessing: Bool = true
   private var tryCount = 0
   /// When the next search is due if no check calls for one before; nil: one is under way.
   private var nextSearch: MeshInstant?
@@ -151,17 +153,25 @@ struct PathSearch: Sendable {
     guard length == candidate else { return nil }
     highestGood = candidate
     isProven = true
+    isGuessing = false
     mtu = max(mtu, candidate)
     return testNext(now: now)
   }
 
   /// Time has come: for another test of the candidate, for the next candidate, for a check of what
   /// is used, for a new search.
-  mutating func advance(now: MeshInstant) -> Int? {
+  ///
+  /// `isAnswering` if the other end has answered a test of another kind. Then a guess is given up
+  /// early, as short frames share its datagrams and are lost with them. It is not ruled out.
+  mutating func advance(now: MeshInstant, isAnswering: Bool = false) -> Int? {
     guard nextDeadline.isDue(now) else { return nil }
     guard let candidate else { return check(now: now) }
     if let claim, claim.doubted == candidate, tryCount >= Self.doubtCountMax {
       mtu = min(mtu, claim.length)
+    }
+    if isGuessing, isAnswering, mtu > highestGood, tryCount >= Self.doubtCountMax {
+      mtu = highestGood
+      return testNext(now: now)
     }
     guard tryCount >= Self.tryCountMax else { return test(candidate, now: now) }
     lowestBad = candidate

@@ -161,7 +161,7 @@ struct SleeveLink: Sendable {
     if pulse.beatAt.isDue(now) { effects += heartbeat(now: now) }
     if fragmentation.advance(now: now) { effects.append(fragmentationTest) }
     effects += send(exchange?.advance(now: now))
-    return effects + lengthTest(search.advance(now: now))
+    return effects + lengthTest(search.advance(now: now, isAnswering: fragmentation.isPassed))
   }
 
   // MARK: Keys

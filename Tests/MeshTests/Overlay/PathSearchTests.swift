@@ -65,6 +65,18 @@ import Testing
     }
   }
 
+  /// If the first tests were lost by chance, the whole length is found all the same.
+  @Test(arguments: [1400, 1500]) func firstGuessIsNotUsedForLong(later: Int) throws {
+    var pair = try pair(underlayMTU: 1500, isSealed: false)
+    pair.pathMTU = 1400
+    pair.confirmBoth()
+    pair.run(until: .milliseconds(500))
+    for end in pair.ends { #expect(1300...1372 ~= (end.sleeveLink?.datagramLengthMax ?? 0)) }
+    pair.pathMTU = later
+    pair.run(until: .seconds(30))
+    for end in pair.ends { #expect(end.sleeveLink?.datagramLengthMax == later - 28) }
+  }
+
   @Test func pathWithoutAnyAnswerKeepsTheLeast() throws {
     var overlay = try overlaySwitch(isOutbound: true, remoteOverlays: ["sleeve"])
     _ = overlay.confirm(now: moment(.zero))
