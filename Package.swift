@@ -15,7 +15,7 @@ let strict: [SwiftSetting] = [
 ]
 
 /// With `WEFT_STAMPS=1` readers of snapshots check every page that they touch
-/// (`Sources/Tables/PageStamps+Unsafe.swift`).
+/// (`Sources/Shared/Tables/PageStamps+Unsafe.swift`).
 let stamps: [SwiftSetting] =
   Context.environment["WEFT_STAMPS"] == "1" ? [.define("WEFT_STAMPS")] : []
 
@@ -99,19 +99,38 @@ let noAccessChecks: [SwiftSetting] = [
 
 let usual: [SwiftSetting] = haste > 0 ? unoptimised : []
 
+/// The folders of `Sources`, one for each plane, with the modules that are not the control plane's.
+let folders: [String: [String]] = [
+  "Programs": ["Node", "pktbench", "weft", "weft-cni", "weft-kube", "weftd"],
+  "Data": ["Dataplane", "XDP"],
+  "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Wire"],
+]
+
+func path(of module: String) -> String {
+  "Sources/\(folders.first { $0.value.contains(module) }?.key ?? "Control")/\(module)"
+}
+
+/// A module in C, which needs these libraries of the system.
+func shim(_ name: String, linking libraries: [String] = []) -> Target {
+  .target(
+    name: name, path: "Sources/C/\(name)", linkerSettings: libraries.map { .linkedLibrary($0) })
+}
+
 /// Modules in the order of `docs/architecture.md`; a module imports only from layers below it, or
 /// from its own layer where the architecture allows it.
 func module(
   _ name: String, _ dependencies: [Target.Dependency] = [], settings: [SwiftSetting] = usual
 ) -> Target {
-  .target(name: name, dependencies: dependencies, swiftSettings: common + settings)
+  .target(
+    name: name, dependencies: dependencies, path: path(of: name), swiftSettings: common + settings)
 }
 
 func program(
   _ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []
 ) -> Target {
   .executableTarget(
-    name: name, dependencies: dependencies, swiftSettings: common + usual, linkerSettings: linking)
+    name: name, dependencies: dependencies, path: path(of: name), swiftSettings: common + usual,
+    linkerSettings: linking)
 }
 
 /// For a program that is copied to hosts of any kind, which have none of its libraries.
@@ -166,20 +185,19 @@ let cipherLibraries = ["sodium"]
 
 let lowerLayers: [Target] = [
   // Layer 0: C shims and the embedded BPF objects.
-  .target(
-    name: "CXDP", linkerSettings: [.linkedLibrary("xdp"), .linkedLibrary("bpf")]),
-  .target(name: "CLinux", linkerSettings: [.linkedLibrary("mnl")]),
-  .target(name: "CPrograms"),
-  .target(name: "CSurvey"),
-  .target(name: "CTraffic", linkerSettings: [.linkedLibrary("bpf")]),
-  .target(name: "CCurl", linkerSettings: [.linkedLibrary("curl")]),
-  .target(name: "CNetfilter", linkerSettings: [.linkedLibrary("nftables")]),
-  .target(name: "CIntrinsics"),
-  .target(name: "CSodium", linkerSettings: [.linkedLibrary("sodium")]),
-  .systemLibrary(name: "CSQLite"),
-  .target(name: "CCiphers", linkerSettings: cipherLibraries.map { .linkedLibrary($0) }),
+  shim("CXDP", linking: ["xdp", "bpf"]),
+  shim("CLinux", linking: ["mnl"]),
+  shim("CPrograms"),
+  shim("CSurvey"),
+  shim("CTraffic", linking: ["bpf"]),
+  shim("CCurl", linking: ["curl"]),
+  shim("CNetfilter", linking: ["nftables"]),
+  shim("CIntrinsics"),
+  shim("CSodium", linking: ["sodium"]),
+  .systemLibrary(name: "CSQLite", path: "Sources/C/CSQLite"),
+  shim("CCiphers", linking: cipherLibraries),
   // What pktbench compares tables and sealing with.
-  .target(name: "CProbe", linkerSettings: [.linkedLibrary("sodium")]),
+  shim("CProbe", linking: ["sodium"]),
 
   // Layer 1: values, views and tables that both planes know.
   module("Inet", settings: quick),
@@ -252,7 +270,7 @@ let upperLayers: [Target] = [
     ]),
 
   // Layer 6: programs.
-  .target(name: "CLaboratory"),
+  shim("CLaboratory"),
   program("weftd", ["HostNetwork", "Node", arguments, logging]),
   program("weft", ["ControlClient", "Inet", "Reports", arguments]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
@@ -381,7 +399,7 @@ let configuration = Target.target(
     "ControlPlane", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Reports", "Sealing",
     logging,
   ],
-  path: "Sources/Node/Configuration", swiftSettings: common + usual)
+  path: "Sources/Programs/Node/Configuration", swiftSettings: common + usual)
 
 /// It has no `main`, so it links only with `--sanitize fuzzer`.
 let fuzzer = Target.executableTarget(

@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 #
-# Builds the BPF objects that Sources/CPrograms embeds, with the compiler of the Swift toolchain:
+# Builds the BPF objects that Sources/C/CPrograms embeds, with the compiler of the Swift toolchain:
 # .swift-version pins it, and the bytes do not depend on the folder they are built in.
 #
 #   make -C bpf                 rewrites the committed objects
 #   make -C bpf OUTPUT=folder   builds them elsewhere (bpf/check does)
 #   SWIFT_CLANG=path            the clang of another toolchain; its llvm-objcopy stands beside it
 
-OUTPUT ?= ../Sources/CPrograms/objects
+OUTPUT ?= ../Sources/C/CPrograms/objects
 
 # The toolchain says where its runtime is: lib/swift, two folders below the root with bin.
 TOOLCHAIN := $(shell swiftc -print-target-info \
@@ -20,11 +20,11 @@ LLVM_OBJCOPY ?= $(dir $(SWIFT_CLANG))llvm-objcopy
 HOST := $(shell $(SWIFT_CLANG) -print-target-triple | sed 's,-[^-]*-linux-,-linux-,')
 
 FLAGS := -target bpf -mcpu=v3 -std=gnu17 -O2 -g -Wall -Werror \
-	-I ../Sources/CPrograms/include -idirafter /usr/include/$(HOST) \
+	-I ../Sources/C/CPrograms/include -idirafter /usr/include/$(HOST) \
 	-ffile-prefix-map=$(CURDIR)=. -fdebug-compilation-dir=.
 
 OBJECTS := $(patsubst %.bpf.c,$(OUTPUT)/%.o,$(wildcard *.bpf.c))
-HEADERS := $(wildcard *.h ../Sources/CPrograms/include/cprograms_layout.h)
+HEADERS := $(wildcard *.h ../Sources/C/CPrograms/include/cprograms_layout.h)
 
 all: $(OBJECTS)
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// Connections that a worker's `Checkpoint` has admitted. The kernel reads the workers' own table
+// Connections that a worker's `Conntrack` has admitted. The kernel reads the workers' own table
 // and leaves its marks there, but never enters or judges one.
 #pragma once
 

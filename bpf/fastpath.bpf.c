@@ -275,7 +275,7 @@ static __always_inline int is_for_us(const struct outer* outer) {
   return !!bpf_map_lookup_elem(&addresses, &address);
 }
 
-/// Carries a packet that `OpenStage` would take and that is for a container.
+/// Carries a packet that `DecapStage` would take and that is for a container.
 static __always_inline int open_outer(struct __sk_buff* buffer, const struct outer* outer,
                                       const struct cprograms_lease* terms, __u64 now) {
   __u32 length = buffer->len - ETH_HLEN;

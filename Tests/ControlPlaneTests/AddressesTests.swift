@@ -27,8 +27,8 @@ import Testing
     return options
   }
 
-  private func conductor(_ options: ControlPlane.Options) throws -> Conductor {
-    try Conductor(options, Surroundings(engine: Engine(), clock: clock))
+  private func dispatcher(_ options: ControlPlane.Options) throws -> Dispatcher {
+    try Dispatcher(options, Surroundings(engine: Engine(), clock: clock))
   }
 
   private func report(
@@ -43,57 +43,57 @@ import Testing
   }
 
   /// Lets the disk write what there is; returns answers to requests.
-  private func settle(_ conductor: inout Conductor) -> [UInt64: String] {
+  private func settle(_ dispatcher: inout Dispatcher) -> [UInt64: String] {
     var answers: [UInt64: String] = [:]
-    var errands = conductor.takeErrands()
-    while !errands.isEmpty {
-      for errand in errands {
-        switch errand {
-        case .save(_, isAwaited: true): conductor.pass(.saved(problem: nil))
+    var effects = dispatcher.takeEffects()
+    while !effects.isEmpty {
+      for effect in effects {
+        switch effect {
+        case .save(_, isAwaited: true): dispatcher.pass(.saved(problem: nil))
         case .grant(let number, .success(let grant)): answers[number] = "\(grant.address)"
         case .grant(let number, .failure(let error)): answers[number] = "\(error)"
         default: break
         }
       }
-      errands = conductor.takeErrands()
+      effects = dispatcher.takeEffects()
     }
     return answers
   }
 
   private func obtain(
-    _ wish: AddressArgument = .defaultSubnet, for holder: String, _ conductor: inout Conductor
+    _ wish: AddressArgument = .defaultSubnet, for holder: String, _ dispatcher: inout Dispatcher
   ) throws -> String? {
-    let number = try conductor.numberForAddress()
-    try conductor.order(number, wish, for: holder)
-    return settle(&conductor)[number]
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.order(number, wish, for: holder)
+    return settle(&dispatcher)[number]
   }
 
   @Test func addressOfAServiceIsKeptByWhoeverMightGiveItOut() throws {
-    var conductor = try conductor(try options())
-    #expect(try obtain(for: "one", &conductor) == "10.32.0.1/12")
-    conductor.pass(.serviceAddresses(["web": try #require(IPv4Prefix("10.32.0.2/12"))]))
-    #expect(try obtain(for: "two", &conductor) == "10.32.0.3/12")
-    conductor.pass(.serviceAddresses([:]))
-    #expect(try obtain(for: "three", &conductor) == "10.32.0.2/12")
+    var dispatcher = try dispatcher(try options())
+    #expect(try obtain(for: "one", &dispatcher) == "10.32.0.1/12")
+    dispatcher.pass(.serviceAddresses(["web": try #require(IPv4Prefix("10.32.0.2/12"))]))
+    #expect(try obtain(for: "two", &dispatcher) == "10.32.0.3/12")
+    dispatcher.pass(.serviceAddresses([:]))
+    #expect(try obtain(for: "three", &dispatcher) == "10.32.0.2/12")
   }
 
   @Test func nobodySeesAnAddressBeforeItIsWrittenDown() throws {
-    var conductor = try conductor(try options())
-    let number = try conductor.numberForAddress()
-    try conductor.order(number, .defaultSubnet, for: path)
-    for errand in conductor.takeErrands() {
-      if case .grant = errand { Issue.record("it is not durable") }
+    var dispatcher = try dispatcher(try options())
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.order(number, .defaultSubnet, for: path)
+    for effect in dispatcher.takeEffects() {
+      if case .grant = effect { Issue.record("it is not durable") }
     }
-    conductor.pass(.saved(problem: nil))
-    #expect(settle(&conductor)[number] == "10.32.0.1/12")
+    dispatcher.pass(.saved(problem: nil))
+    #expect(settle(&dispatcher)[number] == "10.32.0.1/12")
   }
 
   @Test func nobodyHearsOfAVersionBeforeItIsWrittenDown() throws {
-    var conductor = try conductor(try options())
-    for holder in ["one", "other"] { _ = try obtain(for: holder, &conductor) }
+    var dispatcher = try dispatcher(try options())
+    for holder in ["one", "other"] { _ = try obtain(for: holder, &dispatcher) }
     func says(upon event: Event) -> Bool {
       var outbox = Outbox()
-      conductor.addresses?.hear(event, at: MeshInstant(nanoseconds: 1), &outbox)
+      dispatcher.addresses?.hear(event, at: MeshInstant(nanoseconds: 1), &outbox)
       while let told = outbox.next() { if case .say = told { return true } }
       return false
     }
@@ -102,60 +102,60 @@ import Testing
   }
 
   @Test func containerThatEndedKeepsItsAddressForAWhile() throws {
-    var conductor = try conductor(try options())
-    #expect(try obtain(for: path, &conductor) == "10.32.0.1/12")
-    conductor.pass(.attached(try report("10.32.0.1/12")))
-    conductor.pass(.detached(try report("10.32.0.1/12"), isWanted: false))
-    #expect(try obtain(for: "other", &conductor) == "10.32.0.2/12")
-    #expect(try obtain(for: path, &conductor) == "10.32.0.1/12", "it has come back")
-    conductor.pass(.attached(try report("10.32.0.1/12")))
-    conductor.pass(.detached(try report("10.32.0.1/12"), isWanted: false))
+    var dispatcher = try dispatcher(try options())
+    #expect(try obtain(for: path, &dispatcher) == "10.32.0.1/12")
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    dispatcher.pass(.detached(try report("10.32.0.1/12"), isWanted: false))
+    #expect(try obtain(for: "other", &dispatcher) == "10.32.0.2/12")
+    #expect(try obtain(for: path, &dispatcher) == "10.32.0.1/12", "it has come back")
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    dispatcher.pass(.detached(try report("10.32.0.1/12"), isWanted: false))
     clock.advance(by: .seconds(31))
-    conductor.pass(.second)
-    #expect(try obtain(for: "third", &conductor) == "10.32.0.1/12")
+    dispatcher.pass(.second)
+    #expect(try obtain(for: "third", &dispatcher) == "10.32.0.1/12")
   }
 
   @Test func detachFreesAtOnce() throws {
-    var conductor = try conductor(try options())
-    _ = try obtain(for: path, &conductor)
-    conductor.pass(.attached(try report("10.32.0.1/12")))
-    conductor.pass(.detached(try report("10.32.0.1/12"), isWanted: true))
-    #expect(try obtain(for: "other", &conductor) == "10.32.0.1/12")
+    var dispatcher = try dispatcher(try options())
+    _ = try obtain(for: path, &dispatcher)
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    dispatcher.pass(.detached(try report("10.32.0.1/12"), isWanted: true))
+    #expect(try obtain(for: "other", &dispatcher) == "10.32.0.1/12")
   }
 
   @Test func typedAddressesAreClaimedOnceTheRangeIsDivided() throws {
-    var conductor = try conductor(try options())
-    conductor.pass(.attached(try report("10.32.0.1/12")))
-    #expect(conductor.allocationReport()?.phase == .idle, "typing one divides nothing")
-    #expect(try obtain(for: "other", &conductor) == "10.32.0.2/12")
-    #expect(conductor.addresses?.addresses(of: path).map(\.description) == ["10.32.0.1/12"])
-    conductor.pass(.attached(try report()))
-    #expect(conductor.addresses?.addresses(of: path) == [], "somebody took it off")
+    var dispatcher = try dispatcher(try options())
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    #expect(dispatcher.allocationReport()?.phase == .idle, "typing one divides nothing")
+    #expect(try obtain(for: "other", &dispatcher) == "10.32.0.2/12")
+    #expect(dispatcher.addresses?.addresses(of: path).map(\.description) == ["10.32.0.1/12"])
+    dispatcher.pass(.attached(try report()))
+    #expect(dispatcher.addresses?.addresses(of: path) == [], "somebody took it off")
   }
 
   @Test func typedAddressOfAContainerThatHasGoneIsTheNextOnes() throws {
-    var conductor = try conductor(try options())
-    _ = try obtain(for: "anybody", &conductor)
-    conductor.pass(.attached(try report("10.32.0.5/12")))
-    conductor.pass(.detached(try report("10.32.0.5/12"), isWanted: false))
+    var dispatcher = try dispatcher(try options())
+    _ = try obtain(for: "anybody", &dispatcher)
+    dispatcher.pass(.attached(try report("10.32.0.5/12")))
+    dispatcher.pass(.detached(try report("10.32.0.5/12"), isWanted: false))
     let typed = try #require(IPv4Prefix("10.32.0.5/12"))
-    #expect(try obtain(.address(typed), for: "/proc/7/ns/net", &conductor) == "10.32.0.5/12")
+    #expect(try obtain(.address(typed), for: "/proc/7/ns/net", &dispatcher) == "10.32.0.5/12")
   }
 
   @Test func whatTheHostItselfWasGivenIsGivenToNobodyElse() throws {
-    var conductor = try conductor(try options())
-    conductor.pass(.hostAddresses([try #require(IPv4Prefix("10.32.0.1/12"))]))
-    #expect(try obtain(for: path, &conductor) == "10.32.0.2/12")
+    var dispatcher = try dispatcher(try options())
+    dispatcher.pass(.hostAddresses([try #require(IPv4Prefix("10.32.0.1/12"))]))
+    #expect(try obtain(for: path, &dispatcher) == "10.32.0.2/12")
   }
 
   @Test func claimThatWaitsEndsWithItsContainer() throws {
-    var conductor = try conductor(try options(start: .consensus(peerCount: 3)))
-    let number = try conductor.numberForAddress()
-    try conductor.order(number, .defaultSubnet, for: "somebody")
-    conductor.pass(.attached(try report("10.32.0.5/12")))
-    #expect(conductor.allocationReport()?.waiting.count == 2)
-    conductor.pass(.detached(try report("10.32.0.5/12"), isWanted: true))
-    #expect(conductor.allocationReport()?.waiting.map(\.holder) == ["somebody"])
+    var dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.order(number, .defaultSubnet, for: "somebody")
+    dispatcher.pass(.attached(try report("10.32.0.5/12")))
+    #expect(dispatcher.allocationReport()?.waiting.count == 2)
+    dispatcher.pass(.detached(try report("10.32.0.5/12"), isWanted: true))
+    #expect(dispatcher.allocationReport()?.waiting.map(\.holder) == ["somebody"])
   }
 
   @Test func addressesComeInTheOrderOfTheArguments() throws {
@@ -177,37 +177,37 @@ import Testing
   }
 
   @Test func requestThatIsGivenUpLeavesNothing() throws {
-    var conductor = try conductor(try options())
-    let number = try conductor.numberForAddress()
-    try conductor.order(number, .defaultSubnet, for: path)
-    _ = conductor.cancel(number)
-    #expect(settle(&conductor)[number] == nil)
-    #expect(conductor.addresses?.holders == [])
+    var dispatcher = try dispatcher(try options())
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.order(number, .defaultSubnet, for: path)
+    _ = dispatcher.cancel(number)
+    #expect(settle(&dispatcher)[number] == nil)
+    #expect(dispatcher.addresses?.holders == [])
   }
 
   @Test func whoWaitsIsToldWhatFor() throws {
-    var conductor = try conductor(try options(start: .consensus(peerCount: 3)))
-    let number = try conductor.numberForAddress()
-    try conductor.order(number, .defaultSubnet, for: path)
-    #expect(settle(&conductor).isEmpty)
-    #expect(conductor.allocationReport()?.waiting.map(\.holder) == [path])
-    #expect(conductor.cancel(number).contains("1 of 2"))
+    var dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.order(number, .defaultSubnet, for: path)
+    #expect(settle(&dispatcher).isEmpty)
+    #expect(dispatcher.allocationReport()?.waiting.map(\.holder) == [path])
+    #expect(dispatcher.cancel(number).contains("1 of 2"))
   }
 
   @Test func withoutAMeshTheMessageSaysWhatToAdd() throws {
-    var conductor = try conductor(.plain)
-    let error = #expect(throws: ControlPlaneError.self) { try conductor.numberForAddress() }
+    var dispatcher = try dispatcher(.plain)
+    let error = #expect(throws: ControlPlaneError.self) { try dispatcher.numberForAddress() }
     #expect(error?.description.contains("[mesh]") == true)
   }
 
   @Test func savedRowsAreReadForEver() throws {
     // As version 1 of the store has them; what is released is never changed.
-    var conductor = try conductor(try options())
-    let number = try conductor.numberForAddress()
-    try conductor.order(number, .defaultSubnet, for: path)
+    var dispatcher = try dispatcher(try options())
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.order(number, .defaultSubnet, for: path)
     var rows: [String: String] = [:]
-    for errand in conductor.takeErrands() {
-      guard case .save(let changes, _) = errand else { continue }
+    for effect in dispatcher.takeEffects() {
+      guard case .save(let changes, _) = effect else { continue }
       for case .ring(let key, let row?) in changes {
         rows[key] = String(decoding: row, as: UTF8.self)
       }

@@ -17,44 +17,44 @@ import Testing
   private let log = RecordingLog()
   private let settings = FaultSettings(seed: 7, loss: 100_000)
 
-  private func conductor() throws -> Conductor {
+  private func dispatcher() throws -> Dispatcher {
     var options = ControlPlane.Options.plain
     options.underlay = "wan"
-    return try Conductor(options, Surroundings(engine: engine, log: log))
+    return try Dispatcher(options, Surroundings(engine: engine, log: log))
   }
 
   @Test func onlyThePortThatIsNamedIsMadeBad() throws {
-    var conductor = try conductor()
-    conductor.pass(.faults([PortFault(interface: "weft0", settings: settings)]))
+    var dispatcher = try dispatcher()
+    dispatcher.pass(.faults([PortFault(interface: "weft0", settings: settings)]))
     #expect(engine.faults == [PortIndex(0): settings])
-    conductor.pass(.faults([PortFault(interface: "wan", settings: settings)]))
+    dispatcher.pass(.faults([PortFault(interface: "wan", settings: settings)]))
     #expect(engine.faults == [PortIndex(1): settings])
-    conductor.pass(.faults([PortFault(interface: "containers", settings: settings)]))
+    dispatcher.pass(.faults([PortFault(interface: "containers", settings: settings)]))
     #expect(engine.faults == [:])
   }
 
   @Test func whatIsOnIsWarnedOfAndWhatStaysIsNotSetAgain() throws {
-    var conductor = try conductor()
+    var dispatcher = try dispatcher()
     let faults = [PortFault(interface: "wan", settings: settings)]
-    conductor.pass(.faults(faults))
-    conductor.pass(.faults(faults))
+    dispatcher.pass(.faults(faults))
+    dispatcher.pass(.faults(faults))
     #expect(engine.callCount == 1)
     #expect(log.lines == ["warning faults on purpose loss 10 %, seed 7 wan"])
-    conductor.pass(.faults([]))
+    dispatcher.pass(.faults([]))
     #expect(engine.callCount == 2)
     #expect(log.lines.last == "notice faults off wan")
   }
 
   @Test func ratesOfZeroAreNoFaults() throws {
-    var conductor = try conductor()
-    conductor.pass(.faults([PortFault(interface: "wan", settings: FaultSettings(seed: 7))]))
+    var dispatcher = try dispatcher()
+    dispatcher.pass(.faults([PortFault(interface: "wan", settings: FaultSettings(seed: 7))]))
     #expect(engine.callCount == 0 && log.lines.isEmpty)
   }
 
   @Test func refusalIsLogged() throws {
     engine.refuse()
-    var conductor = try conductor()
-    conductor.pass(.faults([PortFault(interface: "wan", settings: settings)]))
+    var dispatcher = try dispatcher()
+    dispatcher.pass(.faults([PortFault(interface: "wan", settings: settings)]))
     #expect(log.lines == ["error faults wan worker 0 does not answer"])
     #expect(engine.faults == [:])
   }

@@ -36,16 +36,16 @@ import Testing
   ) {
     var options = ControlPlane.Options.plain
     options.endpoints = first
-    var conductor = try Conductor(options, Surroundings(engine: Engine(), host: Host()))
-    conductor.pass(.configured(options))
-    let before = Dictionary(conductor.tables.names.endpoints.map { ($0.value, $0.key) }) { $1 }
+    var dispatcher = try Dispatcher(options, Surroundings(engine: Engine(), host: Host()))
+    dispatcher.pass(.configured(options))
+    let before = Dictionary(dispatcher.tables.names.endpoints.map { ($0.value, $0.key) }) { $1 }
     options.endpoints = second
-    conductor.reload(options)
-    let reports = conductor.statusReport(startedAt: PlayedClock().now).endpoints
+    dispatcher.reload(options)
+    let reports = dispatcher.statusReport(startedAt: PlayedClock().now).endpoints
     #expect(reports.map(\.address) == second.map(\.address), "in the file's order")
     #expect(reports.map(\.port) == second.map(\.port))
     #expect(reports.allSatisfy { $0.state == .resolved })
-    return (before, Dictionary(conductor.tables.names.endpoints.map { ($0.value, $0.key) }) { $1 })
+    return (before, Dictionary(dispatcher.tables.names.endpoints.map { ($0.value, $0.key) }) { $1 })
   }
 
   @Test func whatIsTheSameIsLeftAloneInWhateverOrder() throws {

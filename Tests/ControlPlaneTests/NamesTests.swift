@@ -18,9 +18,9 @@ import Testing
   private let clock = PlayedClock()
   private let peer = PeerName(bits: 0x0200_0000_000B)
 
-  private func conductor(
+  private func dispatcher(
     targets: [String] = [], saved: [StoredName] = []
-  ) throws -> Conductor {
+  ) throws -> Dispatcher {
     var mesh = ControlPlane.MeshOptions(nickname: "h")
     mesh.name = PeerName(bits: 0x0200_0000_000A)
     mesh.targets = targets
@@ -29,7 +29,7 @@ import Testing
     options.names = ControlPlane.NameOptions()
     var state = StoredState()
     state.names = saved
-    return try Conductor(
+    return try Dispatcher(
       options, saved: ControlPlane.Saved(state, from: "store"),
       Surroundings(engine: Engine(), clock: clock))
   }
@@ -43,14 +43,14 @@ import Testing
       state: .attached)
   }
 
-  private func lookUp(_ text: String, _ conductor: borrowing Conductor) -> [String] {
-    conductor.names?.lookUp(text) ?? ["no names"]
+  private func lookUp(_ text: String, _ dispatcher: borrowing Dispatcher) -> [String] {
+    dispatcher.names?.lookUp(text) ?? ["no names"]
   }
 
   /// What is to be written down since the last call.
-  private func notes(_ conductor: inout Conductor) -> [StoreChange] {
-    conductor.takeErrands().flatMap { errand in
-      if case .save(let changes, isAwaited: false) = errand { changes } else { [StoreChange]() }
+  private func notes(_ dispatcher: inout Dispatcher) -> [StoreChange] {
+    dispatcher.takeEffects().flatMap { effect in
+      if case .save(let changes, isAwaited: false) = effect { changes } else { [StoreChange]() }
     }
   }
 
@@ -59,37 +59,37 @@ import Testing
   }
 
   @Test func containerHasTheNameOfItsNamespaceAsLongAsItIsThere() throws {
-    var conductor = try conductor()
-    conductor.pass(.attached(try report("10.32.0.1/12")))
-    try conductor.giveNames(nil, to: try report("10.32.0.1/12"))
-    #expect(lookUp("c1", conductor) == ["10.32.0.1"])
-    #expect(lookUp("C1.weave.local", conductor) == ["10.32.0.1"])
-    #expect(lookUp("10.32.0.1", conductor) == ["c1.weave.local."])
+    var dispatcher = try dispatcher()
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    try dispatcher.giveNames(nil, to: try report("10.32.0.1/12"))
+    #expect(lookUp("c1", dispatcher) == ["10.32.0.1"])
+    #expect(lookUp("C1.weave.local", dispatcher) == ["10.32.0.1"])
+    #expect(lookUp("10.32.0.1", dispatcher) == ["c1.weave.local."])
     let stored = name("c1.weave.local.", "/run/netns/c1", "10.32.0.1")
-    #expect(notes(&conductor) == [.named(stored)])
-    conductor.pass(.attached(try report("10.32.0.1/12", "10.40.0.1/24")))
+    #expect(notes(&dispatcher) == [.named(stored)])
+    dispatcher.pass(.attached(try report("10.32.0.1/12", "10.40.0.1/24")))
     var second = try report("10.32.0.1/12", "10.40.0.1/24")
     second.granted = [read("10.40.0.1/24")]
-    try conductor.giveNames(nil, to: second)
-    #expect(Set(lookUp("c1", conductor)) == ["10.32.0.1", "10.40.0.1"])
-    conductor.pass(.attached(try report("10.40.0.1/24")))
-    #expect(lookUp("c1", conductor) == ["10.40.0.1"])
-    conductor.pass(.detached(try report("10.40.0.1/24"), isWanted: false))
-    #expect(lookUp("c1", conductor) == [])
-    #expect(notes(&conductor).count == 3)
+    try dispatcher.giveNames(nil, to: second)
+    #expect(Set(lookUp("c1", dispatcher)) == ["10.32.0.1", "10.40.0.1"])
+    dispatcher.pass(.attached(try report("10.40.0.1/24")))
+    #expect(lookUp("c1", dispatcher) == ["10.40.0.1"])
+    dispatcher.pass(.detached(try report("10.40.0.1/24"), isWanted: false))
+    #expect(lookUp("c1", dispatcher) == [])
+    #expect(notes(&dispatcher).count == 3)
   }
 
   @Test func whoSaysNamesHasThoseAndNoOthers() throws {
-    var conductor = try conductor()
-    conductor.pass(.attached(try report("10.32.0.1/12")))
-    try conductor.giveNames(["db", "a.b.weave.local"], to: try report("10.32.0.1/12"))
-    #expect(lookUp("db", conductor) == ["10.32.0.1"] && lookUp("c1", conductor) == [])
-    #expect(lookUp("a.b.weave.local.", conductor) == ["10.32.0.1"])
-    conductor.pass(.attached(try report("10.32.0.2/12", netns: "/run/netns/c2")))
-    try conductor.giveNames([], to: try report("10.32.0.2/12", netns: "/run/netns/c2"))
-    #expect(lookUp("c2", conductor) == [])
+    var dispatcher = try dispatcher()
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    try dispatcher.giveNames(["db", "a.b.weave.local"], to: try report("10.32.0.1/12"))
+    #expect(lookUp("db", dispatcher) == ["10.32.0.1"] && lookUp("c1", dispatcher) == [])
+    #expect(lookUp("a.b.weave.local.", dispatcher) == ["10.32.0.1"])
+    dispatcher.pass(.attached(try report("10.32.0.2/12", netns: "/run/netns/c2")))
+    try dispatcher.giveNames([], to: try report("10.32.0.2/12", netns: "/run/netns/c2"))
+    #expect(lookUp("c2", dispatcher) == [])
     for wrong in ["www.example.org", "", ".", "a..b", String(repeating: "x", count: 64)] {
-      #expect(throws: ControlPlaneError.self, "\(wrong)") { try conductor.checkNames([wrong]) }
+      #expect(throws: ControlPlaneError.self, "\(wrong)") { try dispatcher.checkNames([wrong]) }
     }
   }
 
@@ -99,59 +99,59 @@ import Testing
       name("c9.weave.local.", "/run/netns/c9", "10.32.0.9")
     )
     let machine = name("printer.weave.local.", "weave:extern", "192.0.2.7")
-    var conductor = try conductor(saved: [here, gone, machine])
-    #expect(lookUp("c9", conductor) == ["10.32.0.9"], "nobody has been looked for yet")
-    conductor.pass(.attached(try report("10.32.0.1/12")))
-    conductor.pass(.configured(.plain))
-    #expect(lookUp("c9", conductor) == [])
-    #expect(lookUp("db", conductor) == ["10.32.0.1"])
-    #expect(lookUp("printer", conductor) == ["192.0.2.7"])
-    #expect(notes(&conductor) == [.unnamed(gone)])
+    var dispatcher = try dispatcher(saved: [here, gone, machine])
+    #expect(lookUp("c9", dispatcher) == ["10.32.0.9"], "nobody has been looked for yet")
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    dispatcher.pass(.configured(.plain))
+    #expect(lookUp("c9", dispatcher) == [])
+    #expect(lookUp("db", dispatcher) == ["10.32.0.1"])
+    #expect(lookUp("printer", dispatcher) == ["192.0.2.7"])
+    #expect(notes(&dispatcher) == [.unnamed(gone)])
   }
 
   @Test func requestsNameContainersByTheirNamespaceToo() throws {
-    var conductor = try conductor()
-    conductor.pass(.attached(try report("10.32.0.1/12")))
-    let added = try conductor.addNames(NameRequest(hostname: "web", container: "c1"))
+    var dispatcher = try dispatcher()
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    let added = try dispatcher.addNames(NameRequest(hostname: "web", container: "c1"))
     #expect(added.map(\.container) == ["/run/netns/c1"])
-    _ = try conductor.addNames(NameRequest(container: "c1"))
-    #expect(lookUp("web", conductor) == ["10.32.0.1"] && lookUp("c1", conductor) == ["10.32.0.1"])
-    _ = try conductor.addNames(NameRequest(hostname: "web", addresses: [read("192.0.2.7")]))
-    #expect(conductor.namesReport(withRemoved: false)?.entries?.count == 3)
-    #expect(try conductor.removeNames(NameRequest(hostname: "web", container: "c1")) == 1)
-    #expect(lookUp("web", conductor) == ["192.0.2.7"])
+    _ = try dispatcher.addNames(NameRequest(container: "c1"))
+    #expect(lookUp("web", dispatcher) == ["10.32.0.1"] && lookUp("c1", dispatcher) == ["10.32.0.1"])
+    _ = try dispatcher.addNames(NameRequest(hostname: "web", addresses: [read("192.0.2.7")]))
+    #expect(dispatcher.namesReport(withRemoved: false)?.entries?.count == 3)
+    #expect(try dispatcher.removeNames(NameRequest(hostname: "web", container: "c1")) == 1)
+    #expect(lookUp("web", dispatcher) == ["192.0.2.7"])
     #expect(throws: ControlPlaneError.self, "c2 is not attached") {
-      try conductor.addNames(NameRequest(hostname: "x", container: "c2"))
+      try dispatcher.addNames(NameRequest(hostname: "x", container: "c2"))
     }
   }
 
   @Test func peersTellOfTheirContainersUntilTheyAreForgotten() throws {
     var other = NameRegistry(name: peer, random: SeededGenerator(seed: 1))
     try other.add("c7.weave.local", read("10.32.0.7"), for: "c7")
-    var conductor = try conductor(targets: ["host-b"])
-    #expect(conductor.namesReport(withRemoved: false)?.isComplete == false)
-    conductor.pass(.peersFound([peer]))
-    let now = Int64(conductor.surroundings.wallClock())
+    var dispatcher = try dispatcher(targets: ["host-b"])
+    #expect(dispatcher.namesReport(withRemoved: false)?.isComplete == false)
+    dispatcher.pass(.peersFound([peer]))
+    let now = Int64(dispatcher.surroundings.wallClock())
     for payload in other.state(of: .names, wallClock: now) {
-      conductor.pass(
+      dispatcher.pass(
         .heard(
           GossipMessage(
             payload, on: GossipChannel("nameserver"), by: .gossip, source: peer, neighbour: peer)))
     }
-    #expect(lookUp("c7", conductor) == ["10.32.0.7"])
+    #expect(lookUp("c7", dispatcher) == ["10.32.0.7"])
     clock.advance(by: .seconds(1))
-    conductor.pass(.due)
-    #expect(conductor.namesReport(withRemoved: false)?.isComplete == true)
-    conductor.pass(.peersForgotten([peer]))
-    #expect(lookUp("c7", conductor) == [])
+    dispatcher.pass(.due)
+    #expect(dispatcher.namesReport(withRemoved: false)?.isComplete == true)
+    dispatcher.pass(.peersForgotten([peer]))
+    #expect(lookUp("c7", dispatcher) == [])
   }
 
   @Test func balancingIsWrittenDownAndHolds() throws {
-    var conductor = try conductor()
+    var dispatcher = try dispatcher()
     let address: IPv4Address = read("10.32.0.1")
-    try conductor.balance(
+    try dispatcher.balance(
       BalanceRequest(hostname: "web", balancing: .weighted, weights: [address: 3]))
-    let changes = notes(&conductor)
+    let changes = notes(&dispatcher)
     #expect(changes.count == 2)
     var state = StoredState()
     for case .rule(let rule) in changes { state.rules.append(rule) }

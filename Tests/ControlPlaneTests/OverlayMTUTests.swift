@@ -13,8 +13,8 @@ import Testing
   func statusIsGivenWhateverIsLeft(mtu: Int, reported: UInt32) throws {
     var options = ControlPlane.Options.plain
     options.overlayMTU = mtu
-    var conductor = try Conductor(options, Surroundings(engine: Engine()))
-    _ = try conductor.underlay.find()
-    #expect(conductor.statusReport(startedAt: PlayedClock().now).overlayMTU == reported)
+    var dispatcher = try Dispatcher(options, Surroundings(engine: Engine()))
+    _ = try dispatcher.underlay.find()
+    #expect(dispatcher.statusReport(startedAt: PlayedClock().now).overlayMTU == reported)
   }
 }

@@ -90,39 +90,39 @@ import Testing
   @Test func meshFollowsANameToItsNewAddress() throws {
     let clock = PlayedClock()
     let transport = RecordingTransport()
-    var conductor = try Conductor(.plain, Surroundings(engine: Engine(), clock: clock))
-    try conductor.startMesh(with: transport)
-    try conductor.connect(["host-b"], isReplacing: false)
-    #expect(conductor.lookUps() == ["host-b"])
-    conductor.pass(.nameAnswered("host-b", [address(1).address]))
+    var dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine(), clock: clock))
+    try dispatcher.startMesh(with: transport)
+    try dispatcher.connect(["host-b"], isReplacing: false)
+    #expect(dispatcher.lookUps() == ["host-b"])
+    dispatcher.pass(.nameAnswered("host-b", [address(1).address]))
     let first = try #require(transport.dials.first)
     #expect(first.remote == address(1))
-    conductor.pass(.mesh(.dialFailed(first.link, reason: "nobody is there")))
+    dispatcher.pass(.mesh(.dialFailed(first.link, reason: "nobody is there")))
     // Nobody names the peer again: the next dial, some seconds later, finds out.
     for _ in 0..<100 where transport.dials.count == 1 {
       clock.advance(by: .seconds(1))
-      conductor.pass(.due)
-      for name in conductor.lookUps() {
-        conductor.pass(.nameAnswered(name, [address(2).address]))
+      dispatcher.pass(.due)
+      for name in dispatcher.lookUps() {
+        dispatcher.pass(.nameAnswered(name, [address(2).address]))
       }
     }
     #expect(transport.dials.map(\.remote) == [address(1), address(2)])
-    #expect(conductor.meshReport()?.targets == ["host-b"])
+    #expect(dispatcher.meshReport()?.targets == ["host-b"])
   }
 
   @Test func dialDoesNotWaitForeverForTheResolver() throws {
     let clock = PlayedClock()
     let transport = RecordingTransport()
-    var conductor = try Conductor(.plain, Surroundings(engine: Engine(), clock: clock))
-    try conductor.startMesh(with: transport)
-    try conductor.connect(["host-b"], isReplacing: false)
-    conductor.pass(.nameAnswered("host-b", [address(1).address]))
+    var dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine(), clock: clock))
+    try dispatcher.startMesh(with: transport)
+    try dispatcher.connect(["host-b"], isReplacing: false)
+    dispatcher.pass(.nameAnswered("host-b", [address(1).address]))
     let first = try #require(transport.dials.first)
-    conductor.pass(.mesh(.dialFailed(first.link, reason: "nobody is there")))
-    _ = conductor.lookUps()
+    dispatcher.pass(.mesh(.dialFailed(first.link, reason: "nobody is there")))
+    _ = dispatcher.lookUps()
     for _ in 0..<100 where transport.dials.count == 1 {
       clock.advance(by: .seconds(1))
-      conductor.pass(.due)
+      dispatcher.pass(.due)
     }
     #expect(transport.dials.map(\.remote) == [address(1), address(1)])
   }

@@ -53,7 +53,7 @@ extension Surroundings {
   }
 }
 
-extension Conductor {
+extension Dispatcher {
   /// All parts, on a host without a kernel.
   init(
     _ options: ControlPlane.Options, saved: ControlPlane.Saved = ControlPlane.Saved(),

@@ -25,7 +25,7 @@ final class RecordingTransport: MeshTransport {
   func stop() {}
 }
 
-extension Conductor {
+extension Dispatcher {
   /// Begins a mesh that was not configured.
   mutating func startMesh(
     with transport: RecordingTransport, targets: [String] = []
@@ -42,8 +42,8 @@ extension Conductor {
 
   /// The names that are to be looked up since the last call.
   mutating func lookUps() -> [String] {
-    takeErrands().flatMap { errand in
-      if case .lookUp(let names) = errand { names } else { [String]() }
+    takeEffects().flatMap { effect in
+      if case .lookUp(let names) = effect { names } else { [String]() }
     }
   }
 }

@@ -20,26 +20,26 @@ import Testing
 
   @Test func peersAreDialledAtOnceWhenTheHostGetsAnAddress() throws {
     let transport = RecordingTransport()
-    var conductor = try Conductor(.plain, Surroundings(engine: Engine()))
-    try conductor.startMesh(with: transport, targets: ["192.0.2.1"])
+    var dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine()))
+    try dispatcher.startMesh(with: transport, targets: ["192.0.2.1"])
     let first = try #require(transport.dials.first)
-    conductor.pass(.mesh(.closed(first.link, reason: "no route")))
-    conductor.pass(.reachable)
+    dispatcher.pass(.mesh(.closed(first.link, reason: "no route")))
+    dispatcher.pass(.reachable)
     #expect(transport.dials.count == 2)
-    conductor.pass(.reachable)
+    dispatcher.pass(.reachable)
     #expect(transport.dials.count == 2, "it is being dialled")
   }
 
   @Test func peersThatWereNamedSinceStayUnlessTheFileNamesOthers() throws {
-    var conductor = try Conductor(.plain, Surroundings(engine: Engine()))
-    try conductor.startMesh(with: RecordingTransport(), targets: ["192.0.2.1"])
-    try conductor.connect(["192.0.2.9"], isReplacing: false)
-    conductor.reload(options(["192.0.2.1"]))
-    #expect(conductor.meshReport()?.targets.sorted() == ["192.0.2.1", "192.0.2.9"])
-    try conductor.forget(["192.0.2.1"])
-    conductor.reload(options(["192.0.2.1"]))
-    #expect(conductor.meshReport()?.targets == ["192.0.2.9"])
-    conductor.reload(options(["192.0.2.2"]))
-    #expect(conductor.meshReport()?.targets == ["192.0.2.2"])
+    var dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine()))
+    try dispatcher.startMesh(with: RecordingTransport(), targets: ["192.0.2.1"])
+    try dispatcher.connect(["192.0.2.9"], isReplacing: false)
+    dispatcher.reload(options(["192.0.2.1"]))
+    #expect(dispatcher.meshReport()?.targets.sorted() == ["192.0.2.1", "192.0.2.9"])
+    try dispatcher.forget(["192.0.2.1"])
+    dispatcher.reload(options(["192.0.2.1"]))
+    #expect(dispatcher.meshReport()?.targets == ["192.0.2.9"])
+    dispatcher.reload(options(["192.0.2.2"]))
+    #expect(dispatcher.meshReport()?.targets == ["192.0.2.2"])
   }
 }

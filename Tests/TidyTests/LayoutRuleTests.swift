@@ -14,14 +14,14 @@ import Testing
     ("Wire", "Glibc", true), ("XDP", "CXDP", true),
   ])
   func importsAreJudgedByLayerAndSide(_ module: String, _ other: String, _ isAllowed: Bool) {
-    let file = RepositoryFile("Sources/\(module)/A.swift", "\npackage import \(other)\n")
+    let file = RepositoryFile("Sources/Any/\(module)/A.swift", "\npackage import \(other)\n")
     let found = LayerRules.importsGoDownwards(file)
     #expect(found.isEmpty == isAllowed, "\(found)")
     #expect(found.allSatisfy { $0.line == 2 })
   }
 
   @Test func strangeModulesAreFound() {
-    let file = RepositoryFile("Sources/Gadget/Gadget.swift", "")
+    let file = RepositoryFile("Sources/Data/Gadget/Gadget.swift", "")
     #expect(LayerRules.importsGoDownwards(file).count == 1)
   }
 
@@ -33,7 +33,7 @@ import Testing
     ("@preconcurrency public import Foundation", "Wire", false),
   ])
   func librariesAreJudgedByLayer(_ line: String, _ module: String, _ isAllowed: Bool) {
-    let file = RepositoryFile("Sources/\(module)/A.swift", line)
+    let file = RepositoryFile("Sources/Any/\(module)/A.swift", line)
     #expect(LayerRules.librariesStayAbove(file).isEmpty == isAllowed)
   }
 
@@ -43,15 +43,15 @@ import Testing
     ("ControlClient", "FoundationEssentials", true), ("weftd", "Foundation", true),
   ])
   func whatMakesWeftLargeIsFound(_ module: String, _ other: String, _ isAllowed: Bool) {
-    let file = RepositoryFile("Sources/\(module)/A.swift", "import \(other)\n")
+    let file = RepositoryFile("Sources/Any/\(module)/A.swift", "import \(other)\n")
     #expect(LayerRules.clientStaysSmall(file).isEmpty == isAllowed)
   }
 
   @Test func waitingInLowLayersIsFound() {
     let text = "func f() async {}\nactor A {}\nlet x = await y\nlet actors = 1 // await\n"
-    let low = RepositoryFile("Sources/Dataplane/A.swift", text)
+    let low = RepositoryFile("Sources/Data/Dataplane/A.swift", text)
     #expect(LayerRules.lowLayersNeverWait(low).map(\.line) == [1, 2, 3])
-    let high = RepositoryFile("Sources/Node/A.swift", text)
+    let high = RepositoryFile("Sources/Programs/Node/A.swift", text)
     #expect(LayerRules.lowLayersNeverWait(high).isEmpty)
   }
 
@@ -73,26 +73,28 @@ import Testing
     let licence = "// SPDX-License-Identifier: Apache-2.0\n"
     let paragraph = String(repeating: "// What this module is for, in words.\n", count: 4)
     let files = [
-      RepositoryFile("Sources/Wire/Wire.swift", licence + "\n" + paragraph),
-      RepositoryFile("Sources/weftd/Weftd.swift", licence + "\nimport Node\n\n" + paragraph),
-      RepositoryFile("Sources/CXDP/include/CXDP.h", licence + "#pragma once\n" + paragraph),
+      RepositoryFile("Sources/Shared/Wire/Wire.swift", licence + "\n" + paragraph),
       RepositoryFile(
-        "Sources/CLinux/include/CLinux.h", licence + "#pragma once\n#include \"a.h\"\n"),
-      RepositoryFile("Sources/Inet/Inet.swift", licence + "\n// Addresses.\n"),
-      RepositoryFile("Sources/XDP/XDP.swift", licence + "struct S {}\n" + paragraph),
-      RepositoryFile("Sources/Tables/A.swift", licence + paragraph),
+        "Sources/Programs/weftd/Weftd.swift", licence + "\nimport Node\n\n" + paragraph),
+      RepositoryFile("Sources/C/CXDP/include/CXDP.h", licence + "#pragma once\n" + paragraph),
+      RepositoryFile(
+        "Sources/C/CLinux/include/CLinux.h", licence + "#pragma once\n#include \"a.h\"\n"),
+      RepositoryFile("Sources/Shared/Inet/Inet.swift", licence + "\n// Addresses.\n"),
+      RepositoryFile("Sources/Data/XDP/XDP.swift", licence + "struct S {}\n" + paragraph),
+      RepositoryFile("Sources/Shared/Tables/A.swift", licence + paragraph),
     ]
     #expect(
       LayoutRules.modulesWithoutOpening(files).map(\.path) == [
-        "Sources/CLinux/include/CLinux.h", "Sources/Inet/Inet.swift", "Sources/Tables/Tables.swift",
-        "Sources/XDP/XDP.swift",
+        "Sources/C/CLinux/include/CLinux.h", "Sources/Shared/Inet/Inet.swift",
+        "Sources/Shared/Tables/Tables.swift",
+        "Sources/Data/XDP/XDP.swift",
       ])
   }
 
   @Test func emptyNamesAreFound() {
     let rule = LayoutRules.namesSayWhatIsInside
-    #expect(rule(RepositoryFile("Sources/Wire/Utils/A.swift", "")).count == 1)
-    #expect(rule(RepositoryFile("Sources/Wire/Helpers.swift", "")).isEmpty)
+    #expect(rule(RepositoryFile("Sources/Shared/Wire/Utils/A.swift", "")).count == 1)
+    #expect(rule(RepositoryFile("Sources/Shared/Wire/Helpers.swift", "")).isEmpty)
     #expect(rule(RepositoryFile("Sources/Commons/A.swift", "")).isEmpty)
   }
 

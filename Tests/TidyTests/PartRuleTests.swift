@@ -34,7 +34,7 @@ import Testing
       }
 
       """
-    let file = RepositoryFile("Sources/ControlPlane/Names.swift", text)
+    let file = RepositoryFile("Sources/Control/ControlPlane/Names.swift", text)
     #expect(PartRules.parts(in: file) == ["Names"])
     #expect(PartRules.types(in: file).map { $0.properties.map(\.name) } == [["a", "b", "c"]])
     let findings = PartRules.findings(file, allParts: ["Names", "Tables"])

@@ -20,8 +20,8 @@ struct RepositoryFile: Sendable {
   /// The folders on the way to it.
   var folders: [String] { path.split(separator: "/").dropLast().map(String.init) }
 
-  /// The module it belongs to, if it is in `Sources`.
-  var module: String? { folders.first == "Sources" && folders.count > 1 ? folders[1] : nil }
+  /// The module it belongs to, if it is in a folder of `Sources`.
+  var module: String? { folders.first == "Sources" && folders.count > 2 ? folders[2] : nil }
 
   var isTest: Bool { folders.first == "Tests" }
 

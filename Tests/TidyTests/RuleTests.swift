@@ -6,18 +6,19 @@ import Testing
 @Suite struct RuleTests {
   @Test func longFilesAreFound() {
     let text = String(repeating: "x\n", count: 501)
-    #expect(lines(SizeRules.fileLength, "Sources/Wire/A.swift", text) == [501])
-    #expect(lines(SizeRules.fileLength, "Sources/Wire/A.swift", String(text.dropLast(2))) == [])
+    #expect(lines(SizeRules.fileLength, "Sources/Shared/Wire/A.swift", text) == [501])
+    #expect(
+      lines(SizeRules.fileLength, "Sources/Shared/Wire/A.swift", String(text.dropLast(2))) == [])
     #expect(lines(SizeRules.fileLength, "Tests/WireTests/FrameTable.swift", text) == [])
-    #expect(lines(SizeRules.fileLength, "Sources/Wire/FrameTable.swift", text) == [501])
+    #expect(lines(SizeRules.fileLength, "Sources/Shared/Wire/FrameTable.swift", text) == [501])
   }
 
   @Test func longFunctionsAreFound() {
     let body = String(repeating: "  x()\n", count: 59)
     let text = "struct S {\nfunc f() {\n\(body)}\nfunc g() {}\n}\n"
-    #expect(lines(SizeRules.functionLength, "Sources/Wire/A.swift", text) == [2])
+    #expect(lines(SizeRules.functionLength, "Sources/Shared/Wire/A.swift", text) == [2])
     let shorter = text.replacing("{\n  x()\n", with: "{\n", maxReplacements: 1)
-    #expect(lines(SizeRules.functionLength, "Sources/Wire/A.swift", shorter) == [])
+    #expect(lines(SizeRules.functionLength, "Sources/Shared/Wire/A.swift", shorter) == [])
   }
 
   @Test func longLinesAreFoundByCharactersNotBytes() {
@@ -39,10 +40,10 @@ import Testing
   func unsafeCodeIsFound(_ line: String) {
     let text = "let a = 1\n\(line)\n"
     let rule = SafetyRules.unsafeOnlyWhereItIsNamed
-    #expect(lines(rule, "Sources/XDP/UMEM.swift", text) == [2])
-    #expect(lines(rule, "Sources/Node/Node+Unsafe.swift", text) == [2])
-    #expect(lines(rule, "Sources/Dataplane/WorkerRing.swift", text) == [2])
-    #expect(lines(rule, "Sources/XDP/UMEM+Unsafe.swift", text) == [])
+    #expect(lines(rule, "Sources/Data/XDP/UMEM.swift", text) == [2])
+    #expect(lines(rule, "Sources/Programs/Node/Node+Unsafe.swift", text) == [2])
+    #expect(lines(rule, "Sources/Data/Dataplane/WorkerRing.swift", text) == [2])
+    #expect(lines(rule, "Sources/Data/XDP/UMEM+Unsafe.swift", text) == [])
     #expect(lines(rule, "Tests/XDPTests/UMEMTests.swift", text) == [])
   }
 
@@ -51,7 +52,7 @@ import Testing
     "@safe struct S {}", "func unsafeties() {}",
   ])
   func whatOnlySoundsUnsafeIsNot(_ line: String) {
-    #expect(lines(SafetyRules.unsafeOnlyWhereItIsNamed, "Sources/Wire/A.swift", line) == [])
+    #expect(lines(SafetyRules.unsafeOnlyWhereItIsNamed, "Sources/Shared/Wire/A.swift", line) == [])
   }
 
   @Test(arguments: [
@@ -60,7 +61,7 @@ import Testing
   ])
   func forceIsFound(_ line: String) {
     let rule = SafetyRules.nothingEndsTheProcess
-    #expect(lines(rule, "Sources/Wire/A.swift", "\n\(line)") == [2])
+    #expect(lines(rule, "Sources/Shared/Wire/A.swift", "\n\(line)") == [2])
     #expect(lines(rule, "Tests/WireTests/A.swift", "\n\(line)") == [])
   }
 
@@ -68,7 +69,7 @@ import Testing
     "!x", "a != b", "a!=b", "(!x)", "[!x]", "x && !y", "\"x!\"", "// x!", "a !== b",
   ])
   func negationIsNotForce(_ line: String) {
-    #expect(lines(SafetyRules.nothingEndsTheProcess, "Sources/Wire/A.swift", line) == [])
+    #expect(lines(SafetyRules.nothingEndsTheProcess, "Sources/Shared/Wire/A.swift", line) == [])
   }
 
   @Test(arguments: [
@@ -107,10 +108,10 @@ import Testing
   @Test func missingLicencesAreFound() {
     let mark = "SPDX-License-Identifier: "
     let rule = TextRules.licenceComesFirst
-    #expect(lines(rule, "Sources/Wire/A.swift", "import Inet\n") == [1])
-    #expect(lines(rule, "Sources/Wire/A.swift", "\n// \(mark)Apache-2.0\n") == [1])
-    #expect(lines(rule, "Sources/Wire/A.swift", "// \(mark)MIT\n") == [1])
-    #expect(lines(rule, "Sources/Wire/A.swift", "// \(mark)Apache-2.0\n") == [])
+    #expect(lines(rule, "Sources/Shared/Wire/A.swift", "import Inet\n") == [1])
+    #expect(lines(rule, "Sources/Shared/Wire/A.swift", "\n// \(mark)Apache-2.0\n") == [1])
+    #expect(lines(rule, "Sources/Shared/Wire/A.swift", "// \(mark)MIT\n") == [1])
+    #expect(lines(rule, "Sources/Shared/Wire/A.swift", "// \(mark)Apache-2.0\n") == [])
     #expect(lines(rule, "Package.swift", "// tools\n// \(mark)Apache-2.0\n") == [])
     #expect(lines(rule, ".ci/run", "#!/bin/bash\n# \(mark)Apache-2.0\n") == [])
     #expect(lines(rule, ".ci/run", "#!/bin/bash\nset -e\n") == [1])
@@ -118,8 +119,8 @@ import Testing
     #expect(lines(rule, "bpf/a.c", "// \(mark)Apache-2.0\n") == [1])
     #expect(lines(rule, "docs/a.md", "# A\n") == [])
     let both = "// \(mark)Apache-2.0 OR GPL-2.0-only OR BSD-2-Clause\n"
-    #expect(lines(rule, "Sources/CPrograms/include/layout.h", both) == [])
-    #expect(lines(rule, "Sources/CXDP/include/layout.h", both) == [1])
+    #expect(lines(rule, "Sources/C/CPrograms/include/layout.h", both) == [])
+    #expect(lines(rule, "Sources/C/CXDP/include/layout.h", both) == [1])
   }
 
   private func lines(_ rule: Rule, _ path: String, _ text: String) -> [Int] {

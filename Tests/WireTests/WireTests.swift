@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Each file mirrors one of `Sources/Wire` and has the same five parts: a golden frame decoded,
-// encoded back, random values round trip, truncations, random bytes.
+// Each file mirrors one of `Sources/Shared/Wire` and has the same five parts: a golden frame
+// decoded, encoded back, random values round trip, truncations, random bytes.
 //
 // Views cannot leave a function, so each file starts with one that reads every field of a view
 // into the value. It also calls every accessor, so that a trap in any of them would show.

@@ -41,7 +41,7 @@ private struct OpenWork: ~Copyable, Workload {
   mutating func prepare() { scene.reset(origin: Location(Fabric.underlay)) }
 
   mutating func run() {
-    OpenStage.process(&scene.batch, memory: scene.memory, snapshot: scene.snapshot)
+    DecapStage.process(&scene.batch, memory: scene.memory, snapshot: scene.snapshot)
   }
 
   var isAsExpected: Bool {

@@ -42,9 +42,9 @@ extension FuzzTarget {
     var view = heard
     view.own = Roster(addresses: [IPv4Address(bits: 0x0A20_0001)], members: [db])
     view.add(view.own, isLocal: true, isReachable: true)
-    var judge = Judge(view, namePort: 53)
+    var evaluator = PolicyEvaluator(view, namePort: 53)
     for one in view.inhabitants.values {
-      let filter = judge.filter(of: one.member, host: one.home.addresses)
+      let filter = evaluator.filter(of: one.member, host: one.home.addresses)
       for case let last? in [filter.ingress.last, filter.egress.last] {
         try hold(last == FilterRule(last.name, admits: false), "what is not admitted is refused")
       }

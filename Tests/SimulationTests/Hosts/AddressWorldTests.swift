@@ -73,14 +73,14 @@ private final class AddressStory {
     default:
       let own = given.filter { $0.value.host == machine.number }.keys.sorted()
       guard let address = own.randomElement(using: &world.random) else { return }
-      _ = try? daemon.conductor.release(
+      _ = try? daemon.dispatcher.release(
         address, of: given.removeValue(forKey: address)?.holder ?? "")
       world.settle(machine)
     }
   }
 
   private func ask(_ machine: HostWorld.Machine) {
-    guard let daemon = machine.daemon, let number = try? daemon.conductor.numberForAddress() else {
+    guard let daemon = machine.daemon, let number = try? daemon.dispatcher.numberForAddress() else {
       return world.fail("host \(machine.number) gives out no addresses")
     }
     holderCount += 1
@@ -89,7 +89,7 @@ private final class AddressStory {
       guard let other = given.updateValue(owner, forKey: address) else { return }
       world.fail("\(address) is given to \(owner), and \(other) has it")
     }
-    try? daemon.conductor.order(number, .defaultSubnet, for: owner.holder)
+    try? daemon.dispatcher.order(number, .defaultSubnet, for: owner.holder)
     world.settle(machine)
   }
 
@@ -97,14 +97,14 @@ private final class AddressStory {
     machine.skew = chance(20_000) - 10_000
     world.start(machine)
     for (address, owner) in given where owner.host == machine.number {
-      let held = machine.daemon?.conductor.addresses?.addresses(of: owner.holder).map(\.address)
+      let held = machine.daemon?.dispatcher.addresses?.addresses(of: owner.holder).map(\.address)
       if held != [address] { world.fail("\(owner) has lost \(address)") }
     }
   }
 
   /// A host burns, and another with an empty disk and a new name takes its place.
   private func replace(_ machine: HostWorld.Machine) {
-    guard world.machines.allSatisfy({ $0.daemon?.conductor.addresses?.hasRing == true }),
+    guard world.machines.allSatisfy({ $0.daemon?.dispatcher.addresses?.hasRing == true }),
       let name = machine.options.mesh?.name
     else { return }
     world.kill(machine, isDark: true)
@@ -119,7 +119,7 @@ private final class AddressStory {
 
   /// It is refused while the host has not noticed that they are gone.
   private func removeGone(on machine: HostWorld.Machine) {
-    for name in gone { _ = try? machine.daemon?.conductor.takeOver("\(name)") }
+    for name in gone { _ = try? machine.daemon?.dispatcher.takeOver("\(name)") }
     world.settle(machine)
   }
 
@@ -132,7 +132,7 @@ private final class AddressStory {
     world.pass(.seconds(50))
     for machine in world.machines { removeGone(on: machine) }
     world.pass(.seconds(10))
-    let reports = world.machines.compactMap { $0.daemon?.conductor.allocationReport() }
+    let reports = world.machines.compactMap { $0.daemon?.dispatcher.allocationReport() }
     if let wrong = reports.first(where: { $0.unreachableCount > 0 || !$0.problems.isEmpty }) {
       return world.fail("\(wrong.unreachableCount) are unreachable: \(wrong.problems)")
     }
@@ -145,6 +145,6 @@ private final class AddressStory {
 
   /// Also by those whose answer, or whose release, a crash has cut off.
   private var held: [IPv4Prefix] {
-    world.machines.flatMap { $0.daemon?.conductor.addresses?.holders.flatMap(\.addresses) ?? [] }
+    world.machines.flatMap { $0.daemon?.dispatcher.addresses?.holders.flatMap(\.addresses) ?? [] }
   }
 }

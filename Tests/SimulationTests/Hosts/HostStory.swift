@@ -174,7 +174,7 @@ extension HostWorld {
       container.host.map { machines[$0].daemon != nil } ?? false
     }
     for machine in living {
-      guard let names = machine.daemon?.conductor.names else { continue }
+      guard let names = machine.daemon?.dispatcher.names else { continue }
       for container in containers {
         let isThere = present.contains { $0.number == container.number }
         let known = names.lookUp("c\(container.number)")
@@ -195,7 +195,7 @@ extension HostWorld {
   }
 
   private func pageCount(of machine: Machine) -> Int {
-    PlayedEngine.pageCount - (machine.daemon?.conductor.tables.freePageCount ?? 0)
+    PlayedEngine.pageCount - (machine.daemon?.dispatcher.tables.freePageCount ?? 0)
   }
 
   /// What there was of everything, in words.

@@ -58,9 +58,9 @@ extension HostWorld {
   func findAddress(for container: Int, on machine: Machine, of daemon: Daemon) {
     containers[container].isExpected = true
     do {
-      let number = try daemon.conductor.numberForAddress()
+      let number = try daemon.dispatcher.numberForAddress()
       daemon.orders[number] = container
-      try daemon.conductor.order(number, .defaultSubnet, for: PlayedHost.path(of: container))
+      try daemon.dispatcher.order(number, .defaultSubnet, for: PlayedHost.path(of: container))
     } catch {
       fail("container \(container) cannot ask host \(machine.number) for an address: \(error)")
     }
@@ -68,8 +68,8 @@ extension HostWorld {
   }
 
   /// Does what a control plane wants done beside it.
-  func run(_ errand: Conductor.Errand, on machine: Machine, of daemon: Daemon) {
-    switch errand {
+  func run(_ effect: Dispatcher.Effect, on machine: Machine, of daemon: Daemon) {
+    switch effect {
     case .lookUp, .hearRouters, .enforce, .check, .expose: break
     case .save(let changes, let isAwaited):
       after(.microseconds(random.number(below: 3000))) { world in

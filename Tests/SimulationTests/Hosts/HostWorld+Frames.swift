@@ -70,9 +70,9 @@ extension HostWorld {
         netns: PlayedHost.path(of: container), addresses: [.address(address)],
         mac: containers[container].mac
       ).validated()
-      let report = try daemon.conductor.attach(
+      let report = try daemon.dispatcher.attach(
         request, allocated: isAllocated ? [address] : [], isRetry: false)
-      try daemon.conductor.giveNames(["c\(container)"], to: report)
+      try daemon.dispatcher.giveNames(["c\(container)"], to: report)
     } catch {
       fail("container \(container) cannot be attached to host \(machine.number): \(error)")
     }
@@ -85,7 +85,7 @@ extension HostWorld {
     log.note("container \(container) \(suddenly ? "ends" : "leaves") on host \(machine.number)")
     if !suddenly, let daemon = machine.daemon {
       do {
-        _ = try daemon.conductor.detach(DetachRequest(netns: PlayedHost.path(of: container)))
+        _ = try daemon.dispatcher.detach(DetachRequest(netns: PlayedHost.path(of: container)))
       } catch {
         fail("container \(container) cannot be detached from host \(machine.number): \(error)")
       }

@@ -49,7 +49,7 @@ final class HostWorld {
   /// Control plane, tables and workers of a host.
   final class Daemon {
     let engine: PlayedEngine
-    var conductor: Conductor
+    var dispatcher: Dispatcher
     /// When its parts are told that a deadline is reached.
     var deadlineAt: MeshInstant?
     var isBreathDue = false
@@ -60,9 +60,9 @@ final class HostWorld {
     /// What its workers had to tell when the control plane last heard of them.
     var newsCount: UInt64 = 0
 
-    init(_ engine: PlayedEngine, _ conductor: consuming Conductor) {
+    init(_ engine: PlayedEngine, _ dispatcher: consuming Dispatcher) {
       self.engine = engine
-      self.conductor = conductor
+      self.dispatcher = dispatcher
     }
   }
 
@@ -170,13 +170,13 @@ final class HostWorld {
         wallClock: { [clock, skew = machine.skew] in 1_700_000_000 + skew + Int(clock.seconds) })
       let daemon = Daemon(
         engine,
-        Conductor(
+        Dispatcher(
           machine.options, model: model, saved: try machine.disk.contents,
           random: SeededGenerator(seed: random.next()),
           surroundings))
       machine.daemon = daemon
       let transport = PlayedTransport(self, machine.number, machine.incarnation)
-      try daemon.conductor.start(
+      try daemon.dispatcher.start(
         after: try machine.disk.contents.targets, random: SeededGenerator(seed: random.next())
       ) { _ in transport }
       settle(machine)
@@ -224,16 +224,16 @@ final class HostWorld {
   /// Has a host's control plane hear something.
   func tell(_ event: Event, to machine: Machine) {
     guard let daemon = machine.daemon else { return }
-    daemon.conductor.pass(event)
+    daemon.dispatcher.pass(event)
     settle(machine)
   }
 
   /// Does what is left to do after the control plane did something.
   func settle(_ machine: Machine) {
     guard let daemon = machine.daemon else { return }
-    for errand in daemon.conductor.takeErrands() { run(errand, on: machine, of: daemon) }
+    for effect in daemon.dispatcher.takeEffects() { run(effect, on: machine, of: daemon) }
     if let error = log.firstError { fail(error) }
-    if let deadline = daemon.conductor.deadline,
+    if let deadline = daemon.dispatcher.deadline,
       daemon.deadlineAt.map({ deadline < $0 }) ?? true
     {
       let at = max(deadline, now.advanced(by: .microseconds(100)))

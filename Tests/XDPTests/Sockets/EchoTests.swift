@@ -55,7 +55,7 @@ import XDP
       try makePairs(queues: 1)
       let umem = try UMEM(memory: MappedMemory(length: 64 * 4096, name: "weft-test"))
       let near = try TestSocket(umem: umem, "left", chunks: 0..<24)
-      let socket = try PacketSocket(
+      let socket = try XDPSocket(
         umem: umem, options: .init(interface: "right", queue: 0, ringCapacity: 16))
       let programs = [try PortProgram("left"), try PortProgram("right")]
       try programs[0].set([near])

@@ -38,7 +38,7 @@ import XDP
       #expect(long?.number == ENODEV)
       for capacity: UInt32 in [0, 12] {
         let error = #expect(throws: XDPError.self) {
-          _ = try PacketSocket(
+          _ = try XDPSocket(
             umem: umem, options: .init(interface: "left", queue: 0, ringCapacity: capacity))
         }
         #expect(error?.number == EINVAL)
@@ -75,7 +75,7 @@ import XDP
           case "no interface": _ = try open(umem, "nowhere")
           case "no queue": _ = try open(umem, "left", queue: 5)
           default:
-            _ = try PacketSocket(
+            _ = try XDPSocket(
               umem: umem, options: .init(interface: "left", queue: 0, ringCapacity: 12))
           }
         }
@@ -116,7 +116,7 @@ import XDP
       let first = try open(umem, "left")
       // The kernel frees a queue a moment after close.
       for _ in 0..<5 {
-        var second: PacketSocket?
+        var second: XDPSocket?
         #expect(
           eventually {
             second = try? open(umem, "right")
@@ -213,8 +213,8 @@ private func makeUMEM() throws -> UMEM {
 
 private func open(
   _ umem: UMEM, _ interface: String, queue: UInt32 = 0, zeroCopy: Bool = false
-) throws -> PacketSocket {
-  try PacketSocket(
+) throws -> XDPSocket {
+  try XDPSocket(
     umem: umem,
     options: .init(interface: interface, queue: queue, ringCapacity: 16, zeroCopy: zeroCopy))
 }

@@ -51,4 +51,4 @@ final class TwoPrograms {
 }
 
 /// Asks the kernel to send what is on a socket's TX ring.
-func wake(_ socket: PacketSocket) { _ = cxdp_wakeup(socket.descriptor) }
+func wake(_ socket: XDPSocket) { _ = cxdp_wakeup(socket.descriptor) }

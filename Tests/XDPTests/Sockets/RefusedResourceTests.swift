@@ -51,17 +51,17 @@ struct RefusedResourceTests {
         try makePair()
         let limits = try DescriptorLimit()
         let umem = try UMEM(memory: try MappedMemory(length: 16 * 4096, name: "weft-test"))
-        let options = PacketSocket.Options(interface: "left", queue: 0, ringCapacity: 16)
-        let socket = try PacketSocket(umem: umem, options: options)
+        let options = XDPSocket.Options(interface: "left", queue: 0, ringCapacity: 16)
+        let socket = try XDPSocket(umem: umem, options: options)
         // The memory's own file has the one number that is left.
         try limits.allow(1)
         socket.close()
         let error = #expect(throws: XDPError.self) {
-          _ = try PacketSocket(umem: umem, options: options)
+          _ = try XDPSocket(umem: umem, options: options)
         }
         #expect(error?.number == EMFILE, "\(String(describing: error))")
         try limits.lift()
-        #expect(eventually { (try? PacketSocket(umem: umem, options: options)) != nil })
+        #expect(eventually { (try? XDPSocket(umem: umem, options: options)) != nil })
       }
     }
   }

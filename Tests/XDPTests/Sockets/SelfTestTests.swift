@@ -238,7 +238,7 @@ private final class SelfTestBench: TestFrameSending {
     let umem = try UMEM(memory: MappedMemory(length: 16 * 4096, name: "weft-test"))
     let isFree = eventually {
       guard
-        let socket = try? PacketSocket(
+        let socket = try? XDPSocket(
           umem: umem, options: .init(interface: "left", queue: 0, ringCapacity: 64))
       else { return false }
       socket.close()

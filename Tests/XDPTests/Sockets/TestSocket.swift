@@ -9,7 +9,7 @@ import XDP
 ///
 /// It knows which chunk is where and expects every chunk back exactly once.
 final class TestSocket {
-  let socket: PacketSocket
+  let socket: XDPSocket
   private let memory: MappedMemory
   private var rings: SocketRings
   private var free: [UInt64]
@@ -20,7 +20,7 @@ final class TestSocket {
   init(
     umem: UMEM, _ interface: String, queue: UInt32 = 0, chunks: Range<Int>, capacity: UInt32 = 64
   ) throws {
-    socket = try PacketSocket(
+    socket = try XDPSocket(
       umem: umem, options: .init(interface: interface, queue: queue, ringCapacity: capacity))
     memory = umem.memory
     rings = socket.socketHalf()

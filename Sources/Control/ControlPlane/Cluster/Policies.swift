@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Mesh
+internal import Policy
+internal import Reports
+internal import Routing
+
+/// Which connections each container may open and accept.
+///
+/// Owns the filters. They follow from the view of the cluster alone.
+struct Policies: Part {
+  /// Connections that one question is answered for at most.
+  private static let answerCountMax: Int = 1024
+
+  /// Where this host answers queries for names; nil if it does not.
+  private let namePort: UInt16?
+  private var view: ClusterView = ClusterView()
+  private var told: [PortIndex: PortFilter] = [:]
+  /// Since when containers have been closed because it is not known who they are.
+  private var unknown: [PortIndex: MeshInstant] = [:]
+
+  init(_ options: ControlPlane.Options) { namePort = options.names?.port }
+
+  mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    guard case .cluster(let view, _) = event else { return }
+    self.view = view
+    var filters: [PortIndex: PortFilter] = [:]
+    let before = unknown
+    unknown = [:]
+    if count > 0 {
+      var evaluator = PolicyEvaluator(view, namePort: namePort)
+      for (port, member) in view.ports {
+        let filter = evaluator.filter(of: member, host: view.own.addresses)
+        guard filter != PortFilter() else { continue }
+        filters[port] = filter
+        if evaluator.workload(of: member) == nil { unknown[port] = before[port] ?? now }
+      }
+    }
+    if filters != told { outbox.tell(.filters(filters)) }
+    told = filters
+  }
+}
+
+// MARK: - Reports
+
+extension Policies {
+  /// How many there are.
+  var count: Int { view.policies.count + (view.kubernetes?.policies.count ?? 0) }
+
+  /// Containers of this host that have a filter.
+  var restrictedCount: Int { told.count }
+
+  /// All policies.
+  var reports: [PolicyReport] {
+    let workloads = Dictionary(
+      grouping: PolicyEvaluator(view, namePort: nil).workloads, by: \.namespace)
+    func report(_ policy: NetworkPolicy, _ source: PolicyReport.Source) -> PolicyReport {
+      let subjects = workloads[policy.namespace]?.count(where: policy.selects) ?? 0
+      return PolicyReport(policy, source: source, subjects: subjects)
+    }
+    return view.policies.map { report($0, .weft) }
+      + (view.kubernetes?.policies ?? []).map { report($0, .kubernetes) }
+  }
+
+  /// What is wrong, and what to do.
+  func problems(at now: MeshInstant) -> [String] {
+    func title(_ port: PortIndex) -> String {
+      "the container \(view.ports[port]?.addresses.first?.description ?? "without an address")"
+    }
+    let closed = unknown.filter { $0.value.duration(to: now) > .seconds(10) }.keys.map {
+      "\(title($0)) is closed, as its labels are not known; see whether Docker or weft-kube is"
+        + " heard, or attach it again"
+    }
+    let long = told.filter { max($1.ingress.count, $1.egress.count) > FilterRule.countMax }.keys.map
+    { "\(title($0)) has more than \(FilterRule.countMax) rules, and the rest admit nobody" }
+    let byName = view.policies.first { namePort == nil && $0.spec.podSelector?.matchNames != nil }
+    let blind = byName.map {
+      ["\($0.fullName) chooses by name, and this host gives no names; set dns.domain"]
+    }
+    return (closed + long + (blind ?? [])).sorted()
+  }
+
+  /// What would become of each connection that a question may mean.
+  func answers(
+    to question: PolicyQuestion, frontends: [Frontend]
+  ) throws(RequestError) -> [PolicyAnswer] {
+    let (transport, port) = try question.numbers()
+    var evaluator = PolicyEvaluator(view, namePort: namePort)
+    let clients = try evaluator.addresses(of: question.from, field: "from")
+    let service = view.services.first { $0.name == view.short(question.to) }?.prefix
+    var servers = service.map { [$0.address] } ?? []
+    if servers.isEmpty { servers = try evaluator.addresses(of: question.to, field: "to") }
+    let targets = servers.flatMap { address -> [SocketAddress] in
+      let target = SocketAddress(address, port: port)
+      let frontend = frontends.first { $0.address == target && transport == ($0.isUDP ? 17 : 6) }
+      return frontend?.replicas.map(\.address) ?? (service == nil ? [target] : [])
+    }
+    guard 1...Self.answerCountMax ~= clients.count * targets.count else {
+      throw RequestError(
+        targets.isEmpty ? "the service has no replica at that port" : "too many have these names",
+        accepted: "the address of a container")
+    }
+    return clients.flatMap { client in
+      targets.map { evaluator.answer(from: client, to: $0, transport: transport) }
+    }
+  }
+}

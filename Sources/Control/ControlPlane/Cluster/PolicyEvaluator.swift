@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Policy
+internal import Reports
+internal import Routing
+
+/// What the policies of one view mean for containers: the compiler's rules, and Weft's own.
+struct PolicyEvaluator {
+  private let view: ClusterView
+  private let namePort: UInt16?
+  private let policies: [NetworkPolicy]
+  private var podsByName: [String: Workload] = [:]
+  private var podsByAddress: [IPv4Address: Workload] = [:]
+  private var compiler: PolicyCompiler = PolicyCompiler(policies: [], workloads: [])
+  /// Containers and pods of all hosts; no address comes twice.
+  private(set) var workloads: [Workload] = []
+
+  /// `namePort` is where hosts answer queries for names.
+  init(_ view: ClusterView, namePort: UInt16?) {
+    self.view = view
+    self.namePort = namePort
+    policies = view.policies + (view.kubernetes?.policies ?? [])
+    // A host knows sooner than the API server who has an address.
+    for var pod in view.kubernetes?.pods ?? [] {
+      podsByName[pod.fullName] = pod
+      for address in pod.addresses { podsByAddress[address] = pod }
+      pod.addresses.removeAll { view.inhabitants[$0] != nil }
+      if !pod.addresses.isEmpty { workloads.append(pod) }
+    }
+    for (address, one) in view.inhabitants where !isForeignPod(one) {
+      let own = one.member.addresses.filter { view.inhabitants[$0]?.member == one.member }
+      guard address == own.first, var workload = workload(of: one.member) else { continue }
+      workload.addresses = own
+      workloads.append(workload)
+    }
+    compiler = PolicyCompiler(
+      policies: policies, workloads: workloads, namespaces: view.kubernetes?.namespaces ?? [:])
+  }
+
+  /// Who a container is; nil while that is not known.
+  func workload(of member: Member) -> Workload? {
+    guard let labels = member.labels else { return nil }
+    if var pod = pod(of: member) {
+      pod.addresses = member.addresses
+      return pod
+    }
+    guard member.pod == nil || view.kubernetes == nil else { return nil }
+    return Workload(
+      names: member.names + member.names.map { $0 + view.suffix }, labels: labels,
+      addresses: member.addresses)
+  }
+
+  /// A host outside of Kubernetes knows no labels of pods, which would so pass a `NotIn`.
+  private func isForeignPod(_ one: ClusterView.Inhabitant) -> Bool {
+    view.kubernetes == nil && one.home.isNode == true && one.member.pod != nil
+  }
+
+  /// One that an earlier version attached is known by its address alone.
+  private func pod(of member: Member) -> Workload? {
+    if let name = member.pod { return podsByName[name] }
+    return member.addresses.first.flatMap { podsByAddress[$0] }
+  }
+
+  /// The filter of a container whose host has the addresses `host`.
+  mutating func filter(of member: Member, host: [IPv4Address]) -> PortFilter {
+    let peers = host.sorted().map { $0...$0 }
+    var filter =
+      workload(of: member).map { compiler.filter(of: $0, host: host) } ?? closed(member, but: peers)
+    // Pods ask other pods, and Kubernetes has no such exception.
+    if let namePort, !filter.egress.isEmpty, !peers.isEmpty, view.kubernetes == nil {
+      let ports = [PortTransport.udp, .tcp].map {
+        FilterRule.Ports(transport: $0.number, range: namePort...namePort)
+      }
+      let rule = FilterRule("names at own host", admits: true, peers: peers, ports: ports)
+      filter.egress.insert(rule, at: 0)
+    }
+    return filter
+  }
+
+  /// Closes each direction in which some policy may turn out to be about a container.
+  private func closed(_ member: Member, but host: [ClosedRange<IPv4Address>]) -> PortFilter {
+    let possible = policies.filter { member.pod?.hasPrefix("\($0.namespace)/") ?? true }
+    let refusal = FilterRule("labels not yet known", admits: false)
+    let own = host.isEmpty ? [] : [FilterRule(PolicyCompiler.hostRule, admits: true, peers: host)]
+    return PortFilter(
+      ingress: possible.contains { $0.isolates(.ingress) } ? own + [refusal] : [],
+      egress: possible.contains { $0.isolates(.egress) } ? [refusal] : [])
+  }
+
+  /// What somebody means in a field of a question.
+  func addresses(of text: String, field: String) throws(RequestError) -> [IPv4Address] {
+    if let address = IPv4Address(text) { return [address] }
+    let name = view.short(text)
+    let found = workloads.filter { $0.names.contains(name) || $0.fullName == name }
+    guard !found.isEmpty else {
+      throw RequestError(
+        "nobody is called '\(TextTable.printable(String(text.prefix(128))))'", field: field,
+        accepted: PolicyQuestion.accepted(field))
+    }
+    return found.flatMap(\.addresses).sorted()
+  }
+
+  /// What the filters at both ends say to a connection.
+  mutating func answer(
+    from client: IPv4Address, to server: SocketAddress, transport: UInt8
+  ) -> PolicyAnswer {
+    let ends = [client, server.address].map { address -> PortFilter in
+      guard client != server.address else { return PortFilter() }
+      if let one = view.inhabitants[address], !isForeignPod(one) {
+        return filter(of: one.member, host: one.home.addresses)
+      }
+      return podsByAddress[address].map { compiler.filter(of: $0) } ?? PortFilter()
+    }
+    let port = server.port
+    let verdict = PolicyVerdict(
+      egress: .init(by: ends[0].egress, peer: server.address, transport: transport, port: port),
+      ingress: .init(by: ends[1].ingress, peer: client, transport: transport, port: port))
+    return PolicyAnswer(from: client, to: server, verdict: verdict)
+  }
+}

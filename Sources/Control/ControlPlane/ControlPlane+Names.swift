@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+package import Reports
+
+// Names for whoever asks: what is done is on the disk when the answer comes.
+extension ControlPlane {
+  /// Gives a container names and labels once it is attached; that it has no name is no reason to
+  /// take it down.
+  func introduce(_ report: AttachmentReport, as request: AttachRequest) async {
+    do throws(ControlPlaneError) {
+      try await keep { () throws(ControlPlaneError) in
+        try dispatcher.giveNames(request.names, to: report)
+        dispatcher.introduce(report, as: request)
+      }
+    } catch {
+      surroundings.logger.warning(
+        "no name", metadata: ["interface": "\(report.hostInterface)", "problem": "\(error)"])
+    }
+  }
+
+  /// Gives a container, or a machine that is none, a name for some addresses; returns what it has.
+  package func addNames(
+    _ request: NameRequest
+  ) async throws(ControlPlaneError) -> [NameReport] {
+    try await keep { () throws(ControlPlaneError) in try dispatcher.addNames(request) }
+  }
+
+  /// Takes names from this host that fit all that a request says; returns their number.
+  package func removeNames(_ request: NameRequest) async throws(ControlPlaneError) -> Int {
+    try await keep { () throws(ControlPlaneError) in try dispatcher.removeNames(request) }
+  }
+
+  /// Chooses how a name is balanced on all hosts.
+  package func balance(_ request: BalanceRequest) async throws(ControlPlaneError) {
+    try await keep { () throws(ControlPlaneError) in try dispatcher.balance(request) }
+  }
+
+  /// The addresses of a name, or the name of an address; empty if there is none.
+  package func lookUp(_ text: String) throws(ControlPlaneError) -> [String] {
+    guard let names = dispatcher.names else { throw .noNames }
+    return names.lookUp(text)
+  }
+
+  /// How names are served, without the names themselves; nil if none are kept.
+  package func namesOverview() -> NamesReport? { dispatcher.names?.report }
+
+  /// All names, and if `withRemoved` those that were removed lately; nil if none are kept.
+  package func namesReport(withRemoved: Bool) -> NamesReport? {
+    dispatcher.namesReport(withRemoved: withRemoved)
+  }
+}

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+internal import HostNetwork
+internal import Inet
+package import Reports
+
+// Ports of the host that lead elsewhere. What is done is on the disk and in the packet filter when
+// the answer comes.
+extension ControlPlane {
+  /// All services, by name.
+  package func serviceReports() -> [ServiceReport] { dispatcher.firewall?.services ?? [] }
+
+  /// Has a port lead to a target; the host gets an address on the overlay if it has none.
+  package func add(_ request: ServiceRequest) async throws(ControlPlaneError) -> ServiceReport {
+    let service = try await resolved(request)
+    try dispatcher.withFirewall { (firewall, _) throws(ControlPlaneError) in
+      try firewall.check(service)
+    }
+    for other in balancedServices().map(\.service) where other.collides(with: service) {
+      throw .serviceInTheWay("the service \(other.name) of all hosts has that name or port")
+    }
+    // The rule would take its clients away, such as the operator from sshd.
+    if packetFilter?.isTaken(port: service.port, isUDP: service.transport == .udp) == true {
+      throw .serviceInTheWay(
+        "a program of this host has port \(service.port), as `ss -lntup` shows; give another one")
+    }
+    if dispatcher.hostPort.exposedAddresses.isEmpty { _ = try await expose(ExposeRequest()) }
+    try await changeFirewall { (firewall, outbox) throws(ControlPlaneError) in
+      try firewall.check(service)
+      firewall.set(service, called: service.name, &outbox)
+    }
+    try await nameImports()
+    return try working(service.name)
+  }
+
+  /// Has new connections of a service go to another target; those that run stay where they are.
+  package func bind(
+    _ name: String, to target: ServiceTarget
+  ) async throws(ControlPlaneError) -> ServiceReport {
+    var request = try service(called: name).service
+    request.target = target
+    let target = try await resolved(request).target
+    // It may have been removed while the resolver was asked.
+    var service = try service(called: name).service
+    service.target = target
+    try await changeFirewall { firewall, outbox in firewall.set(service, called: name, &outbox) }
+    return try working(name)
+  }
+
+  /// Closes a service's port; returns what it was.
+  package func removeService(_ name: String) async throws(ControlPlaneError) -> ServiceReport {
+    let report = try service(called: name)
+    try await changeFirewall { firewall, outbox in firewall.set(nil, called: name, &outbox) }
+    if report.service.direction == .import, dispatcher.names != nil {
+      _ = try await removeNames(NameRequest(hostname: name, container: HolderReport.host))
+    }
+    return report
+  }
+
+  private func service(called name: String) throws(ControlPlaneError) -> ServiceReport {
+    guard let report = serviceReports().first(where: { $0.service.name == name }) else {
+      throw .noService(name)
+    }
+    return report
+  }
+
+  private func working(_ name: String) throws(ControlPlaneError) -> ServiceReport {
+    if let failure = dispatcher.firewall?.failure {
+      throw .noFirewall("\(failure). The service is kept until `weft service rm \(name)`")
+    }
+    return try service(called: name)
+  }
+
+  /// An import with the address that its target has now; an export follows its target's name.
+  private func resolved(_ request: ServiceRequest) async throws(ControlPlaneError) -> ServiceRequest
+  {
+    let name = request.target.host
+    guard IPv4Address(name) == nil else { return request }
+    guard request.direction == .import else {
+      try dispatcher.checkNames([name])
+      return request
+    }
+    let addresses = await withCheckedContinuation { [host = surroundings.host] continuation in
+      DispatchQueue.global().async { continuation.resume(returning: host.addresses(ofName: name)) }
+    }
+    guard let address = addresses.first(where: \.isUnicast) else {
+      throw .request(
+        RequestError(
+          "this host's resolver has no address of another machine for \(name)", field: "target",
+          accepted: ServiceTarget.accepted))
+    }
+    var service = request
+    service.target.host = "\(address)"
+    return service
+  }
+
+  /// Lets containers find each import by its name, at the host's addresses.
+  func nameImports() async throws(ControlPlaneError) {
+    let names = serviceReports().map(\.service).filter { $0.direction == .import }.map(\.name)
+    guard dispatcher.names != nil, !names.isEmpty else { return }
+    try await keep { () throws(ControlPlaneError) in
+      for name in names {
+        _ = try dispatcher.addNames(NameRequest(hostname: name, container: HolderReport.host))
+      }
+    }
+  }
+
+  /// Changes what is wanted of the packet filter; returns when that is durable, and holds or has
+  /// failed.
+  func changeFirewall(
+    _ body: (inout Firewall, inout Outbox) throws(ControlPlaneError) -> Void
+  ) async throws(ControlPlaneError) {
+    try await keep { () throws(ControlPlaneError) in try dispatcher.withFirewall(body) }
+    try dispatcher.withFirewall { firewall, outbox in
+      if !firewall.isTold { firewall.look(&outbox) }
+    }
+    settle()
+    await awaitPacketFilter()
+  }
+
+  /// Returns when the packet filter has done what it was told, after 10 s at most.
+  func awaitPacketFilter() async {
+    for _ in 0..<2000 {
+      guard dispatcher.firewall?.isLooking == true, !isStopping,
+        (try? await Task.sleep(for: .milliseconds(5))) != nil
+      else { return }
+    }
+  }
+}
+
+extension Dispatcher {
+  /// Runs something with the firewall, and what follows from it.
+  fileprivate mutating func withFirewall(
+    _ body: (inout Firewall, inout Outbox) throws(ControlPlaneError) -> Void
+  ) throws(ControlPlaneError) {
+    guard var changed = firewall else {
+      throw .noFirewall(
+        "this weftd leaves the packet filter alone; set firewall.enabled = true and restart it")
+    }
+    var outbox = Outbox()
+    try body(&changed, &outbox)
+    firewall = changed
+    pass(&outbox)
+  }
+}

@@ -1,0 +1,340 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Reports
+internal import Dispatch
+internal import Forwarding
+package import HostNetwork
+package import Inet
+package import Logging
+package import Mesh
+internal import NameServer
+package import Routing
+package import Store
+package import Transport
+
+// Decides where frames go, and is the one place that does.
+//
+// `ControlPlane` is an actor on an executor of its own: requests from the API, hints from the
+// workers, the kernel's news and the mesh's messages arrive there one after the other. Each becomes
+// an `Event`, which the parts of the control plane hear in one fixed order (`Dispatcher`). Each
+// part is a value with private state in a folder of its own: `Underlay/`, `Containers/`, `Peers/`,
+// `Isolation/`, `Addresses/`, `Names/`, `Cluster/`, `Firewall/`, and `Tables/`, which alone writes
+// the model. The host's network is asked through `Host`, the data plane through `ForwardingEngine`;
+// who makes the control plane hands both in. What the API says about all of it is in the module
+// `Reports`.
+
+/// The control plane of one host.
+package actor ControlPlane {
+  nonisolated let executor: SerialQueueExecutor
+  var dispatcher: Dispatcher
+  let surroundings: Surroundings
+  private let store: StoreWriter?
+  private let beginning: Beginning
+  private var monitors: HostMonitors
+  private var listening: Listening = Listening()
+  /// Nil if it is left alone.
+  let packetFilter: (any PacketFilter)?
+  private(set) var isStopping = false
+  var isTracing = false
+  /// Who waits for an address.
+  var waiting: Waiting = [:]
+
+  /// What wakes the actor between its start and its end.
+  private struct Listening {
+    var sources: [any DispatchSourceProtocol] = []
+    var timer: DeadlineTimer?
+    /// Hears what routers say of packets that are too long; nil if it may not, or without a mesh.
+    var watcher: PathMTUWatcher?
+  }
+
+  /// What the start needs.
+  private struct Beginning {
+    let random: any RandomNumberGenerator & Sendable
+    let openTransport: TransportOpening
+    let time: MeshInstant
+    /// Whom the mesh was to be connected with when weftd stopped.
+    let targets: StoredTargets
+  }
+
+  /// When it was made.
+  var startedAt: MeshInstant { beginning.time }
+
+  /// Stations the forwarding tables hold at most.
+  package static let stationCountMax = Tables.stationCountMax
+
+  /// A control plane that has touched nothing yet; `start()` does.
+  ///
+  /// It begins with what was `saved`, and keeps in `store` what has to be there after a crash; it
+  /// needs one if it gives out addresses. `wallClock` tells the seconds since 1970.
+  package init(
+    options: Options, host: any Host, engine: any ForwardingEngine,
+    model: consuming ForwardingModel, store: StoreWriter? = nil,
+    saved: Saved = Saved(), packetFilter: (any PacketFilter)? = nil, logger: Logger,
+    random: any RandomNumberGenerator & Sendable, openTransport: @escaping TransportOpening,
+    clock: @escaping @Sendable () -> MeshInstant, wallClock: @escaping @Sendable () -> Int
+  ) throws(ControlPlaneError) {
+    do { monitors = try HostMonitors() } catch { throw .host(error) }
+    executor = SerialQueueExecutor(label: "weft.control")
+    surroundings = Surroundings(
+      host: host, engine: engine, logger: logger, clock: clock, wallClock: wallClock)
+    var options = options
+    options.hasFirewall = packetFilter != nil
+    self.packetFilter = packetFilter
+    dispatcher = Dispatcher(options, model: model, saved: saved, random: random, surroundings)
+    self.store = store
+    beginning = Beginning(
+      random: random, openTransport: openTransport, time: clock(), targets: saved.targets)
+  }
+
+  // MARK: Start and stop
+
+  /// Takes the host's network up, and listens to it.
+  ///
+  /// If it throws, everything it made is taken down again and the host is as before.
+  package func start() async throws(ControlPlaneError) {
+    do throws(ControlPlaneError) {
+      try dispatcher.start(after: beginning.targets, random: beginning.random) { address throws in
+        try self.beginning.openTransport(address) { [weak self] input in
+          self?.enqueue { $0.pass(.mesh(input)) }
+        }
+      }
+    } catch {
+      await abandon()
+      throw error
+    }
+    watch()
+    answerNames()
+    settle()
+  }
+
+  /// Starts the server that answers queries for names; without it all the rest works.
+  private func answerNames() {
+    guard let options = dispatcher.options.names, let table = dispatcher.names?.table else {
+      return
+    }
+    var server = NameServer.Options(resolverFile: options.resolverFile)
+    server.port = options.port
+    do throws(NameServerError) {
+      dispatcher.names?.begin(
+        try NameServer(server, table: table) { [weak self] note in
+          self?.enqueue { $0.pass(.nameServer(note)) }
+        })
+    } catch {
+      dispatcher.names?.noteFailure(error)
+    }
+  }
+
+  /// Takes everything down, in the opposite order; containers as the configuration says.
+  package func stop() async {
+    let keepsAttachments = dispatcher.options.keepsAttachments
+    await end(
+      keepsAttachments: keepsAttachments,
+      keepsHostPair: keepsAttachments
+        && (!dispatcher.containers.isEmpty || dispatcher.hostPort.wasReused))
+  }
+
+  /// Gives a start up that cannot serve: what it made goes, what it found stays as it was.
+  package func abandon() async {
+    await end(keepsAttachments: true, keepsHostPair: dispatcher.hostPort.wasReused)
+  }
+
+  private func end(keepsAttachments: Bool, keepsHostPair: Bool) async {
+    guard !isStopping else { return }
+    isStopping = true
+    for source in listening.sources { source.cancel() }
+    listening.sources = []
+    listening.timer?.cancel()
+    listening.watcher?.stop()
+    for continuation in waiting.values { continuation.resume(returning: .failure(.stopping)) }
+    waiting = [:]
+    dispatcher.stop(keepsAttachments: keepsAttachments, keepsHostPair: keepsHostPair)
+    if !keepsHostPair, dispatcher.firewall?.hasRules == true, let packetFilter {
+      await withCheckedContinuation { continuation in
+        packetFilter.enforce(FirewallRules()) { _ in continuation.resume() }
+      }
+    }
+    guard let store else { return }
+    // Elsewhere, as what is still written is told on this actor's queue.
+    await withCheckedContinuation { continuation in
+      DispatchQueue.global().async {
+        store.close()
+        continuation.resume()
+      }
+    }
+  }
+
+  /// Takes over what can be changed while frames pass (`Dispatcher.reload`).
+  package func reload(_ wanted: Options) {
+    guard !isStopping else { return }
+    dispatcher.reload(wanted)
+    settle()
+  }
+
+  // MARK: Events
+
+  /// Listens to workers, to the kernel and to the clock; all of it on the actor's own queue.
+  private func watch() {
+    let queue = executor.queue
+    let timer = DeadlineTimer(on: queue) { [weak self] in
+      self?.assumeIsolated { $0.pass(.due) }
+    }
+    listening.timer = timer
+    let hints = DispatchSource.makeReadSource(
+      fileDescriptor: surroundings.engine.hintEvent, queue: queue)
+    hints.setEventHandler {
+      self.assumeIsolated {
+        $0.surroundings.engine.clearHintEvent()
+        $0.pass(.workersReported)
+      }
+    }
+    let news = DispatchSource.makeReadSource(fileDescriptor: monitors.hostDescriptor, queue: queue)
+    news.setEventHandler { self.assumeIsolated { $0.takeHostNews() } }
+    let containerNews = DispatchSource.makeReadSource(
+      fileDescriptor: monitors.containerDescriptor, queue: queue)
+    containerNews.setEventHandler { self.assumeIsolated { $0.takeContainerNews() } }
+    let second = DispatchSource.makeTimerSource(queue: queue)
+    second.schedule(deadline: .now() + 1, repeating: 1, leeway: .milliseconds(100))
+    second.setEventHandler { self.assumeIsolated { $0.tick() } }
+    let minute = DispatchSource.makeTimerSource(queue: queue)
+    minute.schedule(deadline: .now() + 60, repeating: 60, leeway: .seconds(1))
+    minute.setEventHandler { self.assumeIsolated { $0.pass(.minute) } }
+    listening.sources = [hints, news, containerNews, second, minute]
+    for source in listening.sources { source.activate() }
+  }
+
+  private func takeHostNews() {
+    let events = monitors.hostEvents(surroundings.logger)
+    if !events.isEmpty { pass(.hostChanged(events)) }
+  }
+
+  private func takeContainerNews() {
+    let events = monitors.containerEvents(surroundings.logger)
+    if !events.isEmpty { pass(.containersChanged(events)) }
+  }
+
+  private func tick() {
+    dispatcher.measureLoads()
+    pass(.second)
+  }
+
+  /// Has the parts hear an event, unless all is over.
+  private func pass(_ event: Event) {
+    guard !isStopping else { return }
+    dispatcher.pass(event)
+    settle()
+  }
+
+  /// Does what is left to do after events: effects, and a timer for the parts' next deadline.
+  func settle() {
+    for effect in dispatcher.takeEffects() { run(effect) }
+    listening.timer?.set(dispatcher.deadline, now: surroundings.clock())
+  }
+
+  private func run(_ effect: Dispatcher.Effect) {
+    switch effect {
+    case .lookUp(let names): lookUp(names)
+    case .hearRouters(let ports): hearRouters(ports)
+    case .save(let changes, let isAwaited): save(changes, isAwaited: isAwaited)
+    case .enforce(let rules):
+      guard !isStopping else { return }
+      packetFilter?.enforce(rules) { [weak self] findings in
+        self?.enqueue { $0.pass(.enforced(findings)) }
+      }
+    case .check(let key, let probe):
+      probe.run { [weak self] hasPassed in
+        self?.enqueue { $0.pass(.checked(key, hasPassed: hasPassed)) }
+      }
+    case .expose(let subnet): Task { await expose(forServicesIn: subnet) }
+    case .grant(let number, let result):
+      waiting.removeValue(forKey: number)?.resume(returning: result)
+    }
+  }
+
+  /// Runs a change, does what is left to do after it, and returns once all that is to be kept of it
+  /// is on the disk.
+  func keep<Value: Sendable>(
+    _ body: () throws(ControlPlaneError) -> Value
+  ) async throws(ControlPlaneError) -> Value {
+    if isStopping { throw .stopping }
+    settle()
+    let value: Value
+    do throws(ControlPlaneError) { value = try body() } catch {
+      settle()
+      throw error
+    }
+    var changes: [StoreChange] = []
+    for effect in dispatcher.takeEffects() {
+      if case .save(let more, isAwaited: false) = effect { changes += more } else { run(effect) }
+    }
+    listening.timer?.set(dispatcher.deadline, now: surroundings.clock())
+    guard let store else {
+      // Without a mesh there is no store, and nothing is promised to last.
+      guard changes.isEmpty || dispatcher.options.mesh == nil else {
+        throw .notSaved("the store could not be opened; the log of weftd says why")
+      }
+      return value
+    }
+    // Also without changes: the same may have been wanted before, and not be written yet.
+    let result = await withCheckedContinuation { continuation in
+      store.save(changes, areLasting: true) { continuation.resume(returning: $0) }
+    }
+    if case .failure(let error) = result { throw .notSaved(error.description) }
+    return value
+  }
+
+  /// Runs something on the actor's queue, after what is there.
+  nonisolated func enqueue(_ body: @escaping @Sendable (isolated ControlPlane) -> Void) {
+    executor.queue.async { self.assumeIsolated(body) }
+  }
+
+  /// Has changes written, by whoever may wait for the disk.
+  private func save(_ changes: [StoreChange], isAwaited: Bool) {
+    guard let store else { return }
+    store.save(changes, areLasting: !isAwaited) {
+      [weak self, logger = surroundings.logger] result in
+      switch result {
+      case .success:
+        // On this thread, if nothing else is on the queue: somebody waits, and waking another one
+        // takes a fifth of the time that the disk takes.
+        if isAwaited, let self {
+          self.executor.queue.sync { self.assumeIsolated { $0.pass(.saved(problem: nil)) } }
+        }
+      // It may be told before `save` returns, and so on the actor's queue.
+      case .failure(let error) where isAwaited:
+        self?.enqueue { $0.pass(.saved(problem: error.description)) }
+      case .failure(let error):
+        logger.error("not saved", metadata: ["problem": "\(error)"])
+      }
+    }
+  }
+
+  /// Has the resolver asked for names, on threads that may wait.
+  private func lookUp(_ names: [String]) {
+    let host = surroundings.host
+    for name in names {
+      DispatchQueue.global().async { [weak self] in
+        let addresses = PeerTarget(name).map { host.addresses(ofName: $0.host) } ?? []
+        self?.enqueue { $0.pass(.nameAnswered(name, addresses)) }
+      }
+    }
+  }
+
+  /// Listens to routers; without the privilege to do so, paths are found out by tests alone.
+  private func hearRouters(_ ports: Set<UInt16>) {
+    guard dispatcher.options.mesh != nil else { return }
+    if let watcher = listening.watcher { return watcher.setPorts(ports) }
+    do throws(TransportError) {
+      listening.watcher = try PathMTUWatcher(ports: ports) { [weak self] complaint in
+        let input = MeshInput.datagramTooLong(
+          destination: complaint.destination, pathMTU: complaint.pathMTU)
+        self?.enqueue { $0.pass(.mesh(input)) }
+      }
+    } catch {
+      surroundings.logger.warning("routers are not heard", metadata: ["problem": "\(error)"])
+    }
+  }
+}
+
+/// Opens the mesh's sockets at an address; what arrives goes to the closure.
+package typealias TransportOpening =
+  @Sendable (SocketAddress, @escaping @Sendable (MeshInput) -> Void) throws -> any MeshTransport

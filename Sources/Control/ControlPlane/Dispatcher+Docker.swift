@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import HostNetwork
+internal import Inet
+internal import Reports
+
+// Containers whose interfaces Docker moves.
+extension Dispatcher {
+  /// Makes the interface of an endpoint, which is on the switch already and waits for its
+  /// container; nothing happens if it is there.
+  mutating func join(
+    _ endpoint: DockerEndpoint, _ request: AttachRequest.Validated
+  ) throws(ControlPlaneError) {
+    guard containers.port(behind: endpoint.hostEnd) == nil else { return }
+    if let vlan = request.vlan { return _ = try attach(request, to: vlan, for: endpoint) }
+    // It is in no namespace yet, so that all others are others.
+    try containers.all.check(request, in: .max)
+    if let own = request.addresses.first(where: { hostPort.addresses.contains($0.address) }) {
+      throw .alreadyAttached("\(own.address) is in use: this host has it itself, on weft0")
+    }
+    let preparation = try containers.prepare(request, for: endpoint)
+    _ = try finish(preparation, for: request)
+  }
+
+  /// Deletes the interface of an endpoint, wherever it is; nothing happens if it is gone.
+  mutating func leave(_ endpoint: DockerEndpoint) throws(ControlPlaneError) {
+    guard let port = containers.port(behind: endpoint.hostEnd) else { return }
+    var outbox = Outbox()
+    _ = try containers.detach([], at: port, &outbox)
+    pass(&outbox)
+    try containers.confirmDetached(port)
+  }
+}

@@ -1,0 +1,218 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Reports
+internal import Forwarding
+internal import HostNetwork
+internal import Inet
+internal import Mesh
+internal import Routing
+
+// What people see, put together from what each part says of itself.
+extension Dispatcher {
+  /// Everything there is to know at once.
+  func statusReport(startedAt start: MeshInstant) -> StatusReport {
+    let now = surroundings.clock()
+    let workers = surroundings.engine.workers()
+    let account = workers.map { FrameAccount(values: $0.counters) }
+    let sum = account.dropFirst().reduce(account.first ?? .none) { $0 + $1 }
+    let (underlayReport, underlayProblems) = underlay.report(longestMTU: containers.longestMTU)
+    let lossCounts = containers.lossCounts
+    var report = StatusReport(
+      version: Version.text, hostName: options.hostName,
+      uptimeSeconds: UInt64(start.duration(to: now).components.seconds),
+      problems: underlayProblems + [hostPort.report].compactMap(\.self) + addressProblems
+        + (peers?.problems(at: now) ?? []) + (allocationReport()?.problems ?? [])
+        + (names?.report.problems ?? []) + firewallProblems,
+      underlay: underlayReport, overlayMTU: UInt32(clamping: underlay.overlayMTU),
+      workers: workers.enumerated().map { index, worker in
+        WorkerReport(index, worker, loadPercent: loads.percent(of: index))
+      },
+      ports: portReports(), endpoints: endpoints.reports(underlay: interfaceName(of: .underlay)),
+      macs: tables.macCountReport(), budget: BudgetReport(surroundings.engine.budget()),
+      mesh: meshReport().map { MeshSummaryReport($0) }, allocation: allocationReport(),
+      names: names?.report,
+      losses: LossReport(
+        attachments: lossCounts.attachments, addresses: lossCounts.addresses,
+        underlay: underlay.interruptionCount),
+      frames: FrameReport(sum),
+      drops: DropReason.allCases.map {
+        DropReport(reason: $0.identifier, sentence: $0.sentence, frames: sum.dropped($0))
+      })
+    report.problems += vlans.problems
+    report.fastPath = surroundings.engine.kernelTable?.report
+    report.frames.received += report.fastPath?.carried ?? 0
+    report.frames.sent += report.fastPath?.carried ?? 0
+    report.filter = tables.filterReport
+    report.cluster = cluster.report
+    report.problems += clusterProblems
+    report.tables = tables.report(of: workers, at: now)
+    return report
+  }
+
+  /// Every attachment, by host interface in order of attaching.
+  func attachmentReports() -> [AttachmentReport] {
+    containers.ports.compactMap { attachmentReport(of: $0) }
+  }
+
+  /// The attachment at a port; nil if there is none.
+  func attachmentReport(of port: PortIndex) -> AttachmentReport? {
+    var report = containers.report(of: port)
+    report?.isolated = isolation.isIsolated(port)
+    report?.labels = cluster.directory.badge(at: port).labels.flatMap { $0.isEmpty ? nil : $0 }
+    return report
+  }
+
+  /// Where every known station is.
+  func macReports() -> [MACReport] {
+    let names = tables.names
+    return tables.stations(at: surroundings.clock()).compactMap { station in
+      guard station.location.isEndpoint else {
+        return MACReport(
+          mac: station.mac, port: interfaceName(of: station.location.port),
+          ageSeconds: station.ageSeconds)
+      }
+      if let peer = names.peers[station.location.endpoint] {
+        return MACReport(mac: station.mac, peer: peer, ageSeconds: station.ageSeconds)
+      }
+      guard let endpoint = names.endpoints[station.location.endpoint] else { return nil }
+      return MACReport(
+        mac: station.mac, endpoint: endpoint.address, network: endpoint.network,
+        ageSeconds: station.ageSeconds)
+    }
+  }
+
+  /// What people see of the mesh; nil if there is none.
+  func meshReport() -> MeshReport? {
+    guard var report = peers?.report(at: surroundings.clock(), isKnown: { tables.knows($0) }) else {
+      return nil
+    }
+    guard surroundings.engine.status(of: .underlay)?.mode == .segments else { return report }
+    let obstacle = surroundings.engine.kernelTable?.obstacle
+    for (place, connection) in report.connections.enumerated() where connection.underlay == "xdp" {
+      let hasWay = connection.peer.map { tables.hasKernelWay(to: $0) } ?? false
+      let reason =
+        obstacle
+        ?? (hasWay ? nil : "the kernel carries only VXLAN in clear, of hosts with a fast path")
+      report.connections[place].underlay = reason == nil ? "kernel" : "segments"
+      report.connections[place].underlayReason = reason ?? ""
+    }
+    return report
+  }
+
+  /// The names of what records of a trace know by number.
+  var traceNames: TraceNames {
+    var ports: [PortIndex: TraceNames.Port] = [:]
+    for port in ownPorts + containers.ports + vlans.ports {
+      ports[port] = TraceNames.Port(
+        interface: interfaceName(of: port), kind: port.kind,
+        netns: containers.namespacePath(of: port))
+    }
+    let names = tables.names
+    let bySleeve = peers?.peersBySleeve ?? []
+    return TraceNames(
+      ports: ports,
+      endpoints: names.endpoints.mapValues { name in
+        TraceNames.Endpoint(
+          address: name.address, network: name.network, port: endpoints.port(of: name) ?? 0)
+      },
+      peers: names.peers.mapValues(\.description),
+      sleevePeers: Set(names.peers.filter { bySleeve.contains($0.value) }.keys),
+      rules: tables.ruleNames)
+  }
+
+  /// Where a station is, for people.
+  func place(of mac: MACAddress) -> String {
+    if let own = containers.place(of: mac) { return "which is \(own)" }
+    guard let location = tables.location(of: mac, at: surroundings.clock()) else {
+      return "somewhere on the overlay"
+    }
+    guard location.isEndpoint else { return "behind \(interfaceName(of: location.port))" }
+    let names = tables.names
+    if let peer = names.peers[location.endpoint] {
+      return "on host \(peers?.title(of: peer) ?? "\(peer)")"
+    }
+    return names.endpoints[location.endpoint].map { "on host \($0.address)" } ?? "on another host"
+  }
+
+  private var firewallProblems: [String] { firewall?.problems ?? [] }
+
+  private var addressProblems: [String] {
+    containers.rivals.map { address, holder, mac in
+      "\(address) is used twice: \(holder) has it, and \(mac), \(place(of: mac)):"
+        + " detach one of the two"
+    }
+  }
+
+  private var ownPorts: [PortIndex] { [.host, .underlay, .sockets] }
+
+  private func interfaceName(of port: PortIndex) -> String {
+    switch port {
+    case .host: hostPort.interfaceName
+    case .underlay, .sockets: underlay.interfaceName(of: port)
+    default: vlans.name(of: port) ?? containers.interfaceName(of: port)
+    }
+  }
+
+  private func portReports() -> [PortReport] {
+    (ownPorts + containers.ports + vlans.ports).compactMap { port in
+      surroundings.engine.status(of: port).map {
+        PortReport(port, $0, interface: interfaceName(of: port))
+      }
+    }
+  }
+}
+
+extension PortIndex {
+  /// What is behind it.
+  fileprivate var kind: PortReport.Kind {
+    switch self {
+    case .host: .host
+    case .underlay, .sockets: .underlay
+    default: PortIndex.uplinks.contains(number) ? .uplink : .container
+    }
+  }
+}
+
+extension PortReport {
+  fileprivate init(_ port: PortIndex, _ status: PortStatus, interface: String) {
+    func value(_ counter: PortCounter) -> UInt64 { status.counters[counter.rawValue] }
+    self.init(
+      index: UInt32(port.number), interface: interface, kind: port.kind,
+      mode: ProgramMode(status.mode), reason: status.reason, zeroCopy: status.zeroCopy,
+      queues: UInt32(status.queueCount),
+      receivedFrames: value(.receivedFrames), receivedBytes: value(.receivedBytes),
+      sentFrames: value(.sentFrames), sentBytes: value(.sentBytes),
+      kernelDrops: KernelDropReport(status.kernelDrops),
+      faults: status.faults.map(FaultReport.init))
+  }
+}
+
+extension WorkerReport {
+  fileprivate init(_ index: Int, _ worker: WorkerStatus, loadPercent: Double) {
+    func value(_ counter: WorkerCounter) -> UInt64 { worker.counters[counter.rawValue] }
+    self.init(
+      index: UInt32(index), core: UInt32(worker.core),
+      idle: worker.isSpinning ? .spin : .adaptive,
+      state: worker.isSleeping ? .sleeping : .running, breaths: value(.breaths),
+      idleBreaths: value(.idleBreaths), loadPercent: loadPercent, framesFree: value(.framesFree),
+      framesTotal: UInt64(worker.frameCount),
+      frames: FrameReport(FrameAccount(values: worker.counters)))
+  }
+}
+
+extension FrameReport {
+  fileprivate init(_ account: FrameAccount) {
+    self.init(
+      received: account.received, generated: account.generated, copied: account.copied,
+      sent: account.sent, punted: account.punted, dropped: account.dropped.reduce(0, +),
+      merged: account.merged, held: account.held, takenOver: account.takenOver,
+      handedOver: account.handedOver)
+  }
+}
+
+extension FrameAccount {
+  /// The account of no worker.
+  fileprivate static var none: FrameAccount {
+    FrameAccount(values: Array(repeating: 0, count: WorkerCounter.blockCount))
+  }
+}

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import HostNetwork
+internal import IPAM
+internal import Inet
+internal import Logging
+internal import Mesh
+internal import Routing
+internal import Store
+internal import Transport
+
+/// Has the parts of the control plane hear every event, one after the other in one fixed order, and
+/// publishes once what came of it.
+///
+/// What a part tells is the next event for all of them, ahead of everything else. It knows nothing
+/// of queues, threads and real clocks, so that whole hosts can run in a played world.
+struct Dispatcher: ~Copyable {
+  /// What whoever runs this is to do beside it, as it may take long.
+  enum Effect {
+    /// Ask the resolver for these names; the answers are `Event.nameAnswered`.
+    case lookUp([String])
+    /// Hear what routers say of packets from these UDP ports.
+    case hearRouters(Set<UInt16>)
+    /// Make these changes durable, all or none; what comes of it is `Event.saved` if that
+    /// `isAwaited`.
+    case save([StoreChange], isAwaited: Bool)
+    /// Tell who asked for an address, by the request's number.
+    case grant(UInt64, Result<Addresses.Grant, ControlPlaneError>)
+    /// Have the packet filter hold these rules; what comes of it is `Event.enforced`.
+    case enforce(FirewallRules)
+    /// Check a replica; what comes of it is `Event.checked`.
+    case check(String, HealthProbe)
+    /// Give the host an address in a subnet.
+    case expose(IPv4Prefix)
+  }
+
+  /// What belongs to no part.
+  private struct Own {
+    var options: ControlPlane.Options
+    let surroundings: Surroundings
+    var loads: WorkerLoads = WorkerLoads()
+    var effects: [Effect] = []
+  }
+
+  private var own: Own
+
+  /// What parts work with.
+  var surroundings: Surroundings { own.surroundings }
+  /// What the configuration said at the start.
+  var options: ControlPlane.Options { own.options }
+  /// How busy the workers were in the last second.
+  var loads: WorkerLoads { own.loads }
+
+  // The parts, in the order in which they hear of things. Tables come last: they publish.
+  var underlay: Underlay
+  var hostPort: HostPort
+  var containers: Containers
+  /// The two that keep containers apart.
+  private var fences: (vlans: VLANs, isolation: Isolation)
+  var vlans: VLANs { fences.vlans }
+  var isolation: Isolation { fences.isolation }
+  var endpoints: Endpoints
+  /// Nil without a mesh in the configuration.
+  var peers: Peers?
+  /// Nil if this host gives out no addresses.
+  var addresses: Addresses?
+  /// Nil if containers have no names.
+  var names: Names?
+  var cluster: ClusterParts
+  /// Nil if the packet filter is left alone.
+  var firewall: Firewall?
+  var tables: Tables
+
+  /// Parts that have touched nothing yet; `start` does.
+  init(
+    _ options: ControlPlane.Options, model: consuming ForwardingModel, saved: ControlPlane.Saved,
+    random: any RandomNumberGenerator & Sendable, _ surroundings: Surroundings
+  ) {
+    own = Own(options: options, surroundings: surroundings)
+    underlay = Underlay(options, surroundings)
+    hostPort = HostPort(options, random: random, surroundings)
+    containers = Containers(options, random: random, surroundings)
+    fences = (VLANs(surroundings), Isolation(options))
+    endpoints = Endpoints(surroundings)
+    if let allocation = options.allocation, allocation.obstacle == nil, let mesh = options.mesh,
+      let name = mesh.name
+    {
+      addresses = Addresses(
+        allocation, name: name, nickname: mesh.nickname, saved: saved.addresses, random: random,
+        surroundings)
+    }
+    if let names = options.names, let mesh = options.mesh, let name = mesh.name {
+      self.names = Names(
+        names, name: name,
+        // Who has divided the range with others is dialled by them, if it does not dial.
+        hasNeighbours: !mesh.targets.isEmpty || !saved.targets.wanted.isEmpty
+          || !saved.addresses.rows.isEmpty, saved: saved.names,
+        random: random, surroundings)
+    }
+    cluster = ClusterParts(options, saved: saved, surroundings)
+    if options.hasFirewall { firewall = Firewall(saved: saved.firewall, surroundings) }
+    tables = Tables(model, surroundings)
+  }
+
+  private mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    underlay.hear(event, at: now, &outbox)
+    hostPort.hear(event, at: now, &outbox)
+    containers.hear(event, at: now, &outbox)
+    fences.vlans.hear(event, at: now, &outbox)
+    fences.isolation.hear(event, at: now, &outbox)
+    endpoints.hear(event, at: now, &outbox)
+    peers?.hear(event, at: now, &outbox)
+    addresses?.hear(event, at: now, &outbox)
+    names?.hear(event, at: now, &outbox)
+    cluster.hear(event, at: now, &outbox)
+    firewall?.hear(event, at: now, &outbox)
+    tables.hear(event, at: now, &outbox)
+  }
+
+  /// The channels of gossip that parts own.
+  private var channels: Set<GossipChannel> {
+    Set(
+      Underlay.channels + HostPort.channels + Containers.channels + Endpoints.channels
+        + (addresses == nil ? [] : Addresses.channels) + (names == nil ? [] : Names.channels)
+        + ClusterDirectory.channels + Tables.channels)
+  }
+
+  /// When the parts want to hear `Event.due`; nil: not by themselves.
+  var deadline: MeshInstant? {
+    [peers?.deadline, addresses?.deadline, names?.deadline, cluster.directory.deadline]
+      .compactMap(\.self).min()
+  }
+
+  /// Brings an event, and all that follows from it, to an end.
+  mutating func pass(_ event: Event) {
+    var outbox = Outbox()
+    outbox.tell(event)
+    pass(&outbox)
+  }
+
+  /// Brings what a part had to say to an end.
+  mutating func pass(_ outbox: inout Outbox) {
+    let now = surroundings.clock()
+    repeat {
+      while let event = outbox.next() {
+        switch event {
+        case .lookUp(let names): own.effects.append(.lookUp(names))
+        case .udpPorts(let ports): own.effects.append(.hearRouters(ports))
+        case .save(let changes): own.effects.append(.save(changes, isAwaited: true))
+        case .note(let changes): own.effects.append(.save(changes, isAwaited: false))
+        case .granted(let number, let result): own.effects.append(.grant(number, result))
+        case .enforce(let rules): own.effects.append(.enforce(rules))
+        case .check(let key, let probe): own.effects.append(.check(key, probe))
+        case .exposureWanted(let subnet): own.effects.append(.expose(subnet))
+        default: hear(event, at: now, &outbox)
+        }
+      }
+      tables.publish()
+    } while outbox.published()
+  }
+
+  /// What is to be done since the last call.
+  mutating func takeEffects() -> [Effect] {
+    defer { own.effects = [] }
+    return own.effects
+  }
+
+  /// Notes how busy the workers were since the last call.
+  mutating func measureLoads() { own.loads.measure(surroundings.engine.workers()) }
+
+  // MARK: Start and stop
+
+  /// Takes the host's network up: the host's own interface, the way to the others, what a
+  /// predecessor left, endpoints, the mesh.
+  ///
+  /// What of the underlay is not there yet, as at boot, is waited for. `targets` are whom the mesh
+  /// was to be connected with when weftd stopped.
+  mutating func start(
+    after targets: StoredTargets, random: any RandomNumberGenerator & Sendable,
+    openTransport: (SocketAddress) throws -> any MeshTransport
+  ) throws(ControlPlaneError) {
+    let now = surroundings.clock()
+    var outbox = Outbox()
+    tables.hold()
+    let found = try underlay.find()
+    try hostPort.open(overlayMTU: underlay.overlayMTU, &outbox)
+    if hostPort.wasReused { firewall?.takeOver() }
+    try underlay.begin(on: found, at: now, &outbox)
+    pass(&outbox)
+    containers.takeOver(&outbox)
+    outbox.tell(.configured(options))
+    pass(&outbox)
+    guard !tables.isShortOfEndpoints else { throw .tablesFull }
+    if let mesh = options.mesh, let name = mesh.name {
+      try startMesh(mesh, name: name, after: targets, random: random, openTransport)
+    }
+    // Hardware addresses that a predecessor asked for go now.
+    pass(.minute)
+  }
+
+  mutating func startMesh(
+    _ mesh: ControlPlane.MeshOptions, name: PeerName, after targets: StoredTargets,
+    random: any RandomNumberGenerator & Sendable,
+    _ openTransport: (SocketAddress) throws -> any MeshTransport
+  ) throws(ControlPlaneError) {
+    let transport: any MeshTransport
+    do {
+      transport = try openTransport(SocketAddress(mesh.listenAddress, port: mesh.port))
+    } catch {
+      throw .mesh("\(error)")
+    }
+    peers = Peers(
+      mesh, name: name, vxlanPort: options.vxlanPort, facts: underlay.facts,
+      channels: channels, transport: transport,
+      random: random, surroundings)
+    surroundings.logger.info(
+      "mesh",
+      metadata: [
+        "name": "\(name)", "port": "\(mesh.port)", "encrypted": "\(mesh.password != nil)",
+      ])
+    var outbox = Outbox()
+    peers?.begin(after: targets, at: own.surroundings.clock(), &outbox)
+    pass(&outbox)
+  }
+
+  /// Takes over what can be changed while frames pass: endpoints, the mesh's peers, passwords and
+  /// age of keys, the MTU of containers attached from now on, what a stop does with attachments.
+  ///
+  /// Endpoints that stay as they are lose no frame; all changes are in one snapshot.
+  mutating func reload(_ wanted: ControlPlane.Options) {
+    own.options.keepsAttachments = wanted.keepsAttachments
+    var outbox = Outbox()
+    outbox.tell(.faults(wanted.faults))
+    outbox.tell(.configured(wanted))
+    pass(&outbox)
+  }
+
+  /// Takes everything down, in the opposite order; each step is done whatever happens to others.
+  mutating func stop(keepsAttachments: Bool, keepsHostPair: Bool) {
+    names?.end()
+    peers?.end()
+    peers = nil
+    var left: [(what: String, problem: String)] = []
+    if !keepsAttachments { left += containers.removeAll() }
+    left += surroundings.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }
+    fences.vlans.end()
+    do { try underlay.end() } catch { left.append(("neighbours", "\(error)")) }
+    if !keepsHostPair {
+      do { try hostPort.remove() } catch { left.append(("weft0", "\(error)")) }
+    }
+    for (what, problem) in left {
+      surroundings.logger.error(
+        "left behind", metadata: ["what": "\(what)", "problem": "\(problem)"])
+    }
+    surroundings.logger.info(
+      "stopped", metadata: ["attachments": "\(keepsAttachments ? "kept" : "removed")"])
+  }
+}

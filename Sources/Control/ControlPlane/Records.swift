@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import FoundationEssentials
+internal import Reports
+package import Store
+
+/// What records of the store are about; the words are stored.
+package enum RecordKind: String, Sendable {
+  /// A `ServiceRequest`, by its name.
+  case service
+  /// `false`, by an address of the host that was exposed without masquerade.
+  case masquerade
+  /// A network of Docker, by its identifier.
+  case dockerNetwork = "docker network"
+  /// What a container of Docker is to have at each start, by its short identifier.
+  case dockerContainer = "docker container"
+  /// A `Document`, by its key.
+  case document
+  /// A `Badge`, by the hardware address of a container of this host.
+  case labels
+  /// The last `ClusterState`.
+  case kubernetes
+}
+
+extension StoredState {
+  /// All records of a kind, by name; one that means nothing is an error of the store at `path`.
+  package func records<Value: Decodable>(
+    _ kind: RecordKind, from path: String
+  ) throws(StoreError) -> [String: Value] {
+    var values: [String: Value] = [:]
+    for (key, json) in records where key.kind == kind.rawValue {
+      do { values[key.name] = try JSONForm.decode(Value.self, from: Data(json.utf8)) } catch {
+        throw .damaged(path, "the \(key.kind) \"\(key.name)\" cannot be read")
+      }
+    }
+    return values
+  }
+}
+
+extension StoreChange {
+  /// Writes a record, or with nil removes it.
+  package init(_ kind: RecordKind, _ name: String, _ value: (some Encodable)?) {
+    // The store refuses an empty text, so that what cannot be written is not taken for removed.
+    let json = value.map { String(decoding: (try? JSONForm.compact($0)) ?? Data(), as: UTF8.self) }
+    self = .record(RecordKey(kind: kind.rawValue, name: name), json: json)
+  }
+}
+
+extension ControlPlane {
+  /// Makes a change durable for somebody who keeps records beside the control plane.
+  package func keep(record: StoreChange) async throws(ControlPlaneError) {
+    try await keep { dispatcher.pass(.note([record])) }
+  }
+}

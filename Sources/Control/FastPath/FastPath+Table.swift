@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CPrograms
+package import ControlPlane
+import Dispatch
+package import Forwarding
+import HostNetwork
+package import Inet
+package import Reports
+package import Routing
+import Synchronization
+
+extension FastPath: KernelTable {
+  /// How long the table holds without a word of the daemon.
+  private static let leaseNanoseconds: UInt64 = 10_000_000_000
+  static let offReason: String = "workers carry all, as datapath is \"segments\""
+
+  package func setStation(_ mac: MACAddress, at location: Location?) {
+    programs.stations[mac.bits] = location.map { cprograms_station(location: $0.bits, is_seen: 0) }
+  }
+
+  package func takeMark(of mac: MACAddress) -> Bool {
+    guard let station = programs.stations[mac.bits], station.is_seen != 0 else { return false }
+    setStation(mac, at: Location(bits: station.location))
+    return true
+  }
+
+  package func setWays(_ wanted: [Location: KernelWay]) { ways.withLock { $0.set(wanted) } }
+
+  package func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules) {
+    func patterns(_ prefixes: [IPv4Prefix]) -> cprograms_patterns {
+      cprograms_patterns(
+        prefixes.map { .init(value: UInt64($0.address.bits), mask: UInt64($0.mask)) })
+    }
+    let all = [IPv4Prefix(IPv4Address(bits: 0), clamping: 0)]
+    programs.guardTerms[0] = cprograms_guard_terms(
+      subnets: patterns(rules.subnets.count > CPROGRAMS_PATTERN_COUNT ? all : rules.subnets),
+      ipv6_prefixes: cprograms_patterns(
+        rules.ipv6Prefixes.map { .init(value: $0.bits, mask: $0.mask) }))
+    for port in Set(rules.ports.keys).union(before.ports.keys)
+    where rules.ports[port] != before.ports[port] {
+      let identity = rules.ports[port]
+      programs.guards[UInt32(port.number)] = cprograms_guard(
+        station: identity?.mac.bits ?? 0, addresses: patterns(identity?.addresses ?? []))
+    }
+  }
+
+  package var connectionPlace: WordMemory.Place { .kernel(programs.connections.descriptor) }
+
+  package func setTracking(_ terms: TrackingTerms, insteadOf before: TrackingTerms) {
+    for port in terms.ports.symmetricDifference(before.ports) {
+      programs.filtered[UInt32(port.number)] = terms.ports.contains(port) ? 1 : 0
+    }
+    func held(_ all: Set<UInt64>) -> Set<UInt64> { all.count > CPROGRAMS_TARGET_COUNT ? [] : all }
+    let (old, new, map) = (held(before.targets), held(terms.targets), programs.targets)
+    for key in old.subtracting(new) { map[key] = nil }
+    for key in new.subtracting(old) { map[key] = 1 }
+    programs.tracking[0] = cprograms_tracking(
+      seed: terms.seed, version: UInt32(truncatingIfNeeded: terms.version),
+      target_count: UInt32(clamping: terms.targets.count))
+  }
+
+  package func setCarrying(_ isCarrying: Bool) { writeLease { $0.isOff = !isCarrying } }
+
+  package func renew() {
+    writeLease { terms in
+      guard !terms.detour.isIntact else { return }
+      do throws(EngineFailure) {
+        (terms.detour, terms.trouble) = (try PuntPath(programs, engine), nil)
+      } catch {
+        terms.trouble = "no frame reaches the workers, as weft-near cannot be made again: \(error)"
+      }
+    }
+    ways.withLock { $0.mend() }
+  }
+
+  /// By the kernel's own clock, as that is what the programs compare it with.
+  func writeLease(_ change: (inout Terms) -> Void = { _ in }) {
+    terms.withLock { terms in
+      change(&terms)
+      programs.lease[0] = cprograms_lease(
+        end: DispatchTime.now().uptimeNanoseconds + Self.leaseNanoseconds,
+        underlay: UInt32(PortIndex.underlay.number),
+        is_paused: terms.isOff || terms.isTraced ? 1 : 0,
+        detour: UInt32(terms.detour.near.rawValue), joiner: UInt32(terms.detour.far.rawValue))
+    }
+  }
+
+  package var sendsTrains: Bool { !isUnderlayOnXDP && terms.withLock { $0.detour.takesUDP } }
+
+  package var obstacle: String? {
+    if let reason = terms.withLock({ $0.trouble ?? ($0.isOff ? Self.offReason : nil) }) {
+      return reason
+    }
+    guard ports.withLock({ $0.isCarried(.underlay) }) else {
+      return "frames of other hosts pass the engine: the underlay is used through sockets or"
+        + " AF_XDP, or has faults on purpose"
+    }
+    return ways.withLock { $0.trouble }
+  }
+
+  package var report: FastPathReport {
+    let obstacle = obstacle
+    return FastPathReport(
+      carried: ports.withLock { $0.carriedCount }, lost: engine.detourDrops(of: .station),
+      hosts: obstacle == nil ? ways.withLock { $0.hosts } : [], reason: obstacle ?? "")
+  }
+}

@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlPlane
+import Dispatch
+package import Forwarding
+import HostNetwork
+package import Inet
+package import Sealing
+import Synchronization
+
+// Has the kernel carry frames between stations that the engine has found (docs/fast-path.md).
+//
+// `FastPath` stands where the engine would, and hands on to it all that is not about ports. A port
+// gets one of the `TrafficPrograms`, which sends what it does not carry on the `PuntPath`.
+// `CarriedPorts` and `CarriedPaths` keep those programs' maps, and the `DecapDevice` takes outer
+// headers off. `FastPath+Table` is the side that the control plane's tables see.
+
+/// The engine, with the kernel beside it.
+package final class FastPath: ForwardingEngine {
+  /// What the programs' lease says.
+  struct Terms {
+    var detour: PuntPath
+    /// Why there is no detour any more; nil if there is one.
+    var trouble: String?
+    /// Whether the configuration has the workers carry all frames.
+    var isOff: Bool = false
+    /// Whether they do for now, as somebody traces them.
+    var isTraced: Bool = false
+  }
+
+  let engine: any SegmentEngine
+  let programs: TrafficPrograms
+  let ports: Mutex<CarriedPorts>
+  let ways: Mutex<CarriedPaths>
+  let terms: Mutex<Terms>
+  /// Whether the underlay is read by AF_XDP all the same.
+  let isUnderlayOnXDP: Bool
+
+  /// Tries all that ports of segments need of the kernel.
+  package init(
+    _ programs: TrafficPrograms, beside engine: any SegmentEngine, isUnderlayOnXDP: Bool
+  ) throws(EngineFailure) {
+    let detour = try PuntPath(programs, engine)
+    self.engine = engine
+    self.programs = programs
+    self.isUnderlayOnXDP = isUnderlayOnXDP
+    ports = Mutex(CarriedPorts(programs))
+    ways = Mutex(CarriedPaths(programs))
+    terms = Mutex(Terms(detour: detour))
+    writeLease()
+  }
+
+  /// Takes a predecessor's filter off the underlay's interface, and its detour away.
+  ///
+  /// Containers' filters stay: they let nothing into the host, and XDP comes before them.
+  package static func removeLeftovers(underlay: String?) {
+    if let underlay { removeFilter(from: underlay) }
+    PuntPath.remove()
+  }
+
+  /// Takes our filter off an interface, if both are there.
+  package static func removeFilter(from interface: String) {
+    guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: interface) else {
+      return
+    }
+    TrafficPrograms.detach(from: link.index.rawValue)
+  }
+
+  package var kernelTable: (any KernelTable)? { self }
+
+  // MARK: Ports
+
+  package func openPort(_ request: PortRequest) throws(EngineFailure) {
+    guard let request = forSegments(request) else { return try engine.openPort(request) }
+    try engine.openSegments(request)
+    if request.kind == .underlay {
+      ways.withLock {
+        $0.setAddresses(request.overlayAddresses)
+        $0.setAssociations(request.securityAssociations)
+      }
+    }
+    do throws(HostNetworkError) {
+      try ports.withLock { (ports) throws(HostNetworkError) in try ports.open(request) }
+    } catch {
+      _ = closePort(request.port, keepsProgram: true)
+      throw EngineFailure("the fast path: \(error); datapath = \"engine\" does without it")
+    }
+  }
+
+  /// Nil for a port that is read by AF_XDP: the host's own, and one with an XDP program, which
+  /// would take all frames first.
+  private func forSegments(_ wanted: PortRequest) -> PortRequest? {
+    // An uplink has sockets of its own, and no program.
+    guard wanted.vlanRole != .uplink else { return nil }
+    guard wanted.port != .host, wanted.kind == .station || !isUnderlayOnXDP else { return nil }
+    guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: wanted.interface)
+    else { return wanted }
+    // A packet socket gives the room of a tag to no frame without one.
+    var request = wanted
+    request.frameLengthMax = min(wanted.frameLengthMax, link.mtu + 14)
+    return link.program == nil ? request : nil
+  }
+
+  package func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure] {
+    ports.withLock { _ = $0.close(port) }
+    return engine.closePort(port, keepsProgram: keepsProgram)
+  }
+
+  package func setSecurityAssociations(
+    _ associations: Set<SecurityAssociation>, port: PortIndex
+  ) throws(EngineFailure) {
+    guard engine.status(of: port)?.mode == .segments else {
+      return try engine.setSecurityAssociations(associations, port: port)
+    }
+    ways.withLock { $0.setAssociations(associations) }
+  }
+
+  package func setOverlayAddresses(
+    _ addresses: [SocketAddress], port: PortIndex
+  ) throws(EngineFailure) {
+    try engine.setOverlayAddresses(addresses, port: port)
+    ways.withLock { $0.setAddresses(addresses) }
+  }
+
+  package func setFaults(_ settings: FaultSettings?, port: PortIndex) throws(EngineFailure) {
+    try engine.setFaults(settings, port: port)
+    ports.withLock { $0.setCarried(settings == nil, port: port) }
+  }
+
+  package func status(of port: PortIndex) -> PortStatus? {
+    guard let own = engine.status(of: port) else { return nil }
+    var status = ports.withLock { $0.status(own, of: port) }
+    guard status.mode == .segments, !PortIndex.uplinks.contains(port.number) else { return status }
+    if terms.withLock({ $0.isOff }) { status.reason = Self.offReason }
+    if port == .underlay {
+      status.kernelDrops.receiveDropped +=
+        engine.detourDrops(of: .underlay) + ways.withLock { $0.lostCount }
+    }
+    return status
+  }
+
+  package func startTrace(_ filter: TraceFilter, count: Int) throws(EngineFailure) {
+    try engine.startTrace(filter, count: count)
+    writeLease { $0.isTraced = true }
+  }
+
+  package func stopTrace() {
+    engine.stopTrace()
+    writeLease { $0.isTraced = false }
+  }
+
+  package func stop(keepsPrograms: Bool) -> [EngineFailure] {
+    let kept = ports.withLock { $0.closeAll() }.filter { keepsPrograms && $0 != .underlay }
+    // Each of these waits for the kernel some 15 ms, while kept containers wait for a successor.
+    let ending = DispatchGroup()
+    for end in engine.puntPathClosers + [{ @Sendable in PuntPath.remove() }] {
+      DispatchQueue(label: "weft.stop").async(group: ending, execute: end)
+    }
+    let failures = engine.stop(keepsPrograms: keepsPrograms)
+    ending.wait()
+    // Else the kernel deletes the decap device, a moment after this process.
+    if kept.isEmpty { ways.withLock { $0.end() } }
+    return failures
+  }
+}
+
+// MARK: - The engine's alone
+
+extension FastPath {
+  package var hintEvent: Int32 { engine.hintEvent }
+  package var workerCount: Int { engine.workerCount }
+  package var frameLengthMax: Int { engine.frameLengthMax }
+  package var underlayFrameLengthMax: Int { engine.underlayFrameLengthMax }
+  package var ticks: UInt64 { engine.ticks }
+  package var traceLostCount: UInt64 { engine.traceLostCount }
+
+  package func clearHintEvent() { engine.clearHintEvent() }
+  package func takeHints(_ body: (Hint) -> Void) { engine.takeHints(body) }
+  package func takeControlFrames(_ body: (ControlFrame) -> Void) { engine.takeControlFrames(body) }
+  package func takeTrace(_ body: (TraceRecord) -> Void) { engine.takeTrace(body) }
+  package func order(_ orders: [ControlOrder]) -> Bool { engine.order(orders) }
+  package func addKey(_ key: FrameKey) -> UInt16? { engine.addKey(key) }
+  package func removeKey(_ place: UInt16) { engine.removeKey(place) }
+  package func counts(ofKey place: UInt16) -> KeyCounts { engine.counts(ofKey: place) }
+  package func workers() -> [WorkerStatus] { engine.workers() }
+  package func budget() -> MemoryBudget { engine.budget() }
+
+  package func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {
+    try engine.openSockets(request)
+  }
+
+  package func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
+    try engine.addUDPPort(udpPort, port: port)
+  }
+
+  package func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
+    try engine.removeUDPPort(udpPort, port: port)
+  }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlPlane
+package import Forwarding
+import Glibc
+import HostNetwork
+
+/// An engine that has ports of segments.
+package protocol SegmentEngine: ForwardingEngine {
+  /// Has the workers read what is sent out of an interface with the mark of a port; returns whether
+  /// that may be large segments of UDP.
+  func openPuntPath(at interface: Int32, underlay: PortIndex) throws(EngineFailure) -> Bool
+  /// Each ends one socket there, from any thread.
+  var puntPathClosers: [@Sendable () -> Void] { get }
+  /// Opens a port whose frames come that way.
+  func openSegments(_ request: PortRequest) throws(EngineFailure)
+  /// Frames and large segments for which the detour had no room.
+  func detourDrops(of kind: PortKind) -> UInt64
+}
+
+/// The veth pair by which frames of all ports come to the engine, which sees them leave its near
+/// end.
+///
+/// That end has just those offloads that the engine finishes, so the kernel finishes all others.
+/// In the other direction the pair joins segments that the kernel carries.
+struct PuntPath: Sendable {
+  /// Where frames for the engine are sent.
+  let near: InterfaceIndex
+  /// Where segments are sent that are to be joined.
+  let far: InterfaceIndex
+  /// Whether the engine takes and sends large segments of UDP.
+  let takesUDP: Bool
+
+  private static let names: (near: String, far: String) = ("weft-near", "weft-far")
+  private static let offloads: Set<String> = [
+    "tx-checksum-ip-generic", "tx-tcp-segmentation", "tx-tcp6-segmentation",
+    "tx-tcp-ecn-segmentation",
+  ]
+
+  /// Makes a new pair: a killed predecessor's filters lead to the old one, with its numbers of
+  /// ports.
+  init(_ programs: TrafficPrograms, _ engine: any SegmentEngine) throws(EngineFailure) {
+    Self.remove()
+    do {
+      var netlink = try NetlinkSocket()
+      var options = VethOptions(name: Self.names.near, peerName: Self.names.far)
+      options.mtu = Int(UInt16.max)
+      // One core at a time joins what a queue has.
+      options.queueCount = min(max(sysconf(Int32(_SC_NPROCESSORS_ONLN)), 1), 64)
+      let ends = try [netlink.createVethPair(options), netlink.existingLink(named: Self.names.far)]
+      (near, far) = (ends[0].index, ends[1].index)
+      try programs.attach(.detour, to: far.rawValue, named: Self.names.far)
+      try programs.attach(.opened, to: near.rawValue, named: Self.names.near)
+      try Offloads().joinSegments(from: Self.names.far, at: Self.names.near)
+      for end in ends {
+        try netlink.silence(end)
+        try netlink.change(end.index, .up)
+      }
+      takesUDP = try engine.openPuntPath(at: near.rawValue, underlay: .underlay)
+      let kept = Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : [])
+      try Offloads().finishFrames(of: Self.names.near) { kept.contains($0) }
+    } catch {
+      Self.remove()
+      throw EngineFailure("\(error)")
+    }
+  }
+
+  /// Whether it is as it was left.
+  var isIntact: Bool {
+    guard var netlink = try? NetlinkSocket() else { return true }
+    return (try? netlink.link(at: near))?.hasCarrier == true
+      && [near, far].allSatisfy { TrafficPrograms.isAttached(to: $0.rawValue) }
+  }
+
+  /// Deletes the pair, if there is one.
+  static func remove() {
+    guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: names.near) else {
+      return
+    }
+    _ = try? netlink.deleteLink(link.index)
+  }
+}

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CSurvey
+internal import Glibc
+
+/// Questions to the kernel that change nothing on the host.
+package enum KernelSurvey {
+  /// Whether something keeps the clock right; nil if this process may not ask.
+  package static var isClockKept: Bool? {
+    let answer: Int32 = csurvey_clock_is_kept()
+    return answer < 0 ? nil : answer == 1
+  }
+
+  /// Throws unless there are sockets of AF_XDP.
+  package static func tryXDPSocket() throws(HostNetworkError) {
+    try shimCall("socket", subject: "AF_XDP") { csurvey_try_packet_socket() }
+  }
+
+  /// Throws unless a veth pair can be made, in a namespace that goes at once.
+  package static func tryPair() throws(HostNetworkError) {
+    try NetworkNamespace.make().run { () throws(HostNetworkError) in
+      var netlink: NetlinkSocket = try NetlinkSocket()
+      _ = try netlink.createVethPair(VethOptions(name: "one", peerName: "other"))
+    }
+  }
+
+  /// What `nft --json list` prints of something.
+  package static func filterListing(of subject: String) throws(HostNetworkError) -> String {
+    try Netfilter.run("list \(subject)")
+  }
+
+  /// The words of each line of a file of the kernel, up to 32 MiB; none if it cannot be read.
+  package static func lines(of path: String) -> [[String]] {
+    guard let file = try? FileDescriptor.open(path, flags: O_RDONLY) else { return [] }
+    var text: String = ""
+    while text.utf8.count < 32 << 20, let piece = try? file.read(limit: 8192, subject: path),
+      !piece.isEmpty
+    { text += piece }
+    return text.utf8.split(separator: 10).map { line in
+      line.split { $0 <= 32 }.map { String(decoding: $0, as: UTF8.self) }
+    }
+  }
+}

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Wire
+
+// Finds the connection of a frame of any kind, and gives the frame the ends that the entry says.
+extension Conntrack {
+  /// Nil if the frame goes on to the MAC address that it has afterwards.
+  @inline(never)
+  func pass(_ frame: Frame, _ memory: inout FrameMemory, isFlooded: Bool = false) -> Verdict? {
+    let type = memory.bytes(of: frame).loadUInt16(at: 12)
+    if type == 0x0806 { return direction == .egress ? answerARP(frame, &memory) : nil }
+    guard type == 0x0800, let ends = FlowEnds(memory.bytes(of: frame), at: EthernetHeader.length)
+    else { return judgeAlone(nil) }
+    let receiver = memory.bytes(of: frame).loadMACAddress(at: 0)
+    let key = key(from: ends.source, to: ends.destination, ends.transport)
+    // Keys name no port, and the entry would be another station's.
+    if isFlooded, !receiver.isMulticast, tables.isBystander(port, of: receiver) {
+      return judgeAlone(ends.isLater ? nil : key)
+    }
+    if ends.isLater {
+      guard let first = connections.find(fragmentKey(of: ends), direction) else {
+        return receiver == FilterTables.frontendMAC ? .drop(.noReplica) : judgeAlone(nil)
+      }
+      if !ends.hasMore, !isFlooded { connections.remove(first) }
+      return translate(frame, ends, by: first, &memory)
+    }
+    if ends.isError, let about = translateError(frame, &memory) { return turn(about) }
+
+    let isNoEcho = ends.transport == IPProtocol.icmp && key.ports >> 32 == 0
+    guard !receiver.isMulticast, !isNoEcho || receiver == FilterTables.frontendMAC else {
+      let verdict = judgeAlone(key)
+      if verdict == nil, ends.hasMore, tables.isFiltered(port) { expectFragments(ends, as: nil) }
+      return verdict
+    }
+    switch decide(ends, receiver: receiver) {
+    case .untracked: return nil
+    case .ended(let verdict): return verdict
+    case .admitted(let connection):
+      // Of a hairpin both directions are sent by the station.
+      let isAnswer = connection.has(Flag.hairpin) && !connection.has(Flag.openedHere)
+      let marks = Mark.of(tcpFlags: ends.tcpFlags, isAnswer ? .ingress : direction)
+      connections.mark(connection.slot, marks)
+      if ends.hasMore { expectFragments(ends, as: connection) }
+      return translate(frame, ends, by: connection, &memory)
+    }
+  }
+
+  /// For what belongs to no connection.
+  private func judgeAlone(_ key: ConnectionKey?) -> Verdict? {
+    let rule = tables.refusal(of: key, direction, at: port)
+    return rule == 0 ? nil : .refuse(by: rule)
+  }
+
+  private func turn(_ connection: Connection) -> Verdict? {
+    connection.has(Flag.hairpin) ? .forward(Location(port)) : nil
+  }
+
+  private func translate(
+    _ frame: Frame, _ ends: FlowEnds, by connection: Connection, _ memory: inout FrameMemory
+  ) -> Verdict? {
+    guard connection.has(Flag.translated) else { return nil }
+    let unfinished = direction == .ingress ? unfinishedChecksum(of: frame, &memory) : nil
+    let new = direction == .egress ? connection.translation : connection.translation.reversed
+    var bytes = memory.mutableBytes(at: frame.address, length: Int(frame.headLength))
+    ends.rewrite(&bytes, source: new.local, destination: new.remote)
+    if let unfinished {
+      // It stays so, by which later stages know a segment that they may cut.
+      let change = UInt64(~ends.source.address.bits) &+ UInt64(new.local.address.bits)
+      let sum = InternetChecksum.fold(UInt64(unfinished.pseudoSum) &+ change)
+      bytes.store(sum, at: unfinished.place)
+    }
+    if direction == .egress { bytes.store(connection.receiver, at: 0) }
+    if connection.has(Flag.hairpin) { bytes.store(FilterTables.frontendMAC, at: 6) }
+    return turn(connection)
+  }
+
+  /// Nil if the frame's checksum is right as it stands, even if it looks unfinished.
+  private func unfinishedChecksum(
+    of frame: Frame, _ memory: inout FrameMemory
+  ) -> UnfinishedChecksum? {
+    guard memory.mayBeUnfinished(frame) else { return nil }
+    let found = UnfinishedChecksum(memory.bytes(of: frame), frameLength: Int(frame.length))
+    return memory.finishChecksum(of: frame) ? found : nil
+  }
+
+  /// Translates an error of ICMP with what it quotes (RFC 5508, section 4.2); returns the admitted
+  /// connection that it is about, and else leaves the frame alone.
+  func translateError(_ frame: Frame, _ memory: inout FrameMemory) -> Connection? {
+    guard let ends = FlowEnds(memory.bytes(of: frame), at: EthernetHeader.length), ends.isError,
+      let quoted = FlowEnds(memory.bytes(of: frame), at: ends.payload &+ 8, isQuoted: true),
+      quoted.source.address == ends.destination.address,
+      let about = connections.find(
+        key(from: quoted.destination, to: quoted.source, quoted.transport), direction),
+      admits(about)
+    else { return nil }
+    guard about.has(Flag.translated) else { return about }
+    _ = translate(frame, ends, by: about, &memory)
+    let new = direction == .egress ? about.translation : about.translation.reversed
+    var bytes = memory.mutableBytes(at: frame.address, length: Int(frame.headLength))
+    quoted.rewrite(&bytes, source: new.remote, destination: new.local, within: ends)
+    return about
+  }
+
+  // MARK: Fragments
+
+  private func fragmentKey(of ends: FlowEnds) -> ConnectionKey {
+    key(
+      from: SocketAddress(ends.source.address, port: ends.identification),
+      to: SocketAddress(ends.destination.address, port: 0x100 | UInt16(ends.transport)),
+      ConnectionKey.fragments)
+  }
+
+  /// Has the later fragments of a packet, which show no ports, follow the first one.
+  private func expectFragments(_ ends: FlowEnds, as first: Connection?) {
+    let key = fragmentKey(of: ends)
+    if let old = connections.find(key, direction) { connections.remove(old) }
+    let flags = (first?.flags ?? 0) & (Flag.translated | Flag.hairpin) | Flag.passes(direction)
+    _ = connections.insert(
+      Connection(
+        key, as: first?.translation ?? key, flags: flags,
+        receiver: first?.receiver ?? MACAddress(bits: 0)))
+  }
+
+  // MARK: ARP
+
+  /// Turns a request for a frontend's address into its reply (RFC 826).
+  private func answerARP(_ frame: Frame, _ memory: inout FrameMemory) -> Verdict? {
+    guard frame.length >= 42 else { return nil }
+    var bytes = memory.mutableBytes(at: frame.address, length: 42)
+    let asker = bytes.span.loadMACAddress(at: 22)
+    let (own, sought) = (bytes.span.loadIPv4Address(at: 28), bytes.span.loadIPv4Address(at: 38))
+    guard bytes.span.loadUInt64(at: 14) == 0x0001_0800_0604_0001, own != sought,
+      tables.target(SocketAddress(sought, port: 0), transport: 0) != 0
+    else { return nil }
+    bytes.store(asker, at: 0)
+    bytes.store(FilterTables.frontendMAC, at: 6)
+    bytes.store(UInt16(2), at: 20)
+    bytes.store(FilterTables.frontendMAC, at: 22)
+    bytes.store(sought, at: 28)
+    bytes.store(asker, at: 32)
+    bytes.store(own, at: 38)
+    return .forward(Location(port))
+  }
+}

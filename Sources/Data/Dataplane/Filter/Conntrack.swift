@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Wire
+
+/// One direction of one port: decides which connections pass, and enters them in the table.
+///
+/// `bpf/connections.h` lets the kernel carry only what has its entry, or needs none.
+struct Conntrack: BitwiseCopyable {
+  typealias Flag = Connection.Flag
+  typealias Mark = Connection.Mark
+
+  /// What becomes of a frame.
+  enum Decision: BitwiseCopyable {
+    /// It passes as it is.
+    case untracked
+    /// It passes as an entry says.
+    case admitted(Connection)
+    /// It does not pass.
+    case ended(Verdict)
+  }
+
+  let tables: FilterTables
+  let port: PortIndex
+  let direction: FlowDirection
+
+  /// Other ports that are tried for a client whose own one is in use with its replica.
+  private static var portTryCount: UInt64 { 16 }
+
+  var connections: ConnectionTable { tables.connections }
+
+  func key(
+    from source: SocketAddress, to destination: SocketAddress, _ transport: UInt8
+  ) -> ConnectionKey {
+    let key = ConnectionKey(local: source, remote: destination, transport: transport)
+    return direction == .egress ? key : key.reversed
+  }
+
+  /// Decides about a packet that goes to one station, `receiver`.
+  func decide(_ ends: FlowEnds, receiver: MACAddress) -> Decision {
+    let key = key(from: ends.source, to: ends.destination, ends.transport)
+    let isRunning = ends.transport == IPProtocol.tcp && !ends.isOpening
+    guard let known = connections.find(key, direction) else {
+      // It began before its address was a frontend, and somebody else answers it.
+      return open(key, receiver, isBalanced: !isRunning || receiver == FilterTables.frontendMAC)
+    }
+    let stamp = tables.stamp(of: port)
+    if known.flags & Flag.stamp == stamp, !ends.isOpening { return .admitted(known) }
+
+    let (real, opening) = origin(of: known)
+    let marks = known.marks | (connections.partner(of: known)?.marks ?? Mark.closed)
+    let isNew = ends.isOpening && (opening != direction || marks & Mark.closed != 0)
+    let mayMove = !isRunning && direction == .egress && opening == .egress
+    if isNew || mayMove && !tables.isCurrent(known) { return open(key, receiver, insteadOf: known) }
+    let rule = known.has(Flag.hairpin) ? 0 : tables.refusal(of: real, opening, at: port)
+    if rule != 0, !isRunning, marks & Mark.answered != Mark.answered {
+      return open(key, receiver, insteadOf: known)
+    }
+    connections.stamp(known, rule == 0 ? stamp : stamp &- 1)
+    if rule == 0 { return .admitted(known) }
+    // It stays, or the next frame of its other end would pass for the first of a new one. Where no
+    // SYN tells a new one from it, that is not for ever.
+    if isRunning { connections.mark(known.slot, Mark.seen) }
+    return refuse(real, opening, by: rule)
+  }
+
+  /// Whether the rules of now admit a connection that is in the table.
+  func admits(_ known: Connection) -> Bool {
+    let (real, opening) = origin(of: known)
+    return known.has(Flag.hairpin) || tables.refusal(of: real, opening, at: port) == 0
+  }
+
+  /// What the rules are asked about a connection: who is really at its other end, and who began.
+  private func origin(of known: Connection) -> (ConnectionKey, FlowDirection) {
+    (
+      direction == .egress ? known.translation : known.key,
+      known.has(Flag.openedHere) ? .egress : .ingress
+    )
+  }
+
+  private func refuse(_ key: ConnectionKey, _ opening: FlowDirection, by rule: UInt16) -> Decision {
+    connections.countRefusal(by: rule, of: opening == .egress ? key : key.reversed)
+    return .ended(.refuse(by: rule))
+  }
+
+  /// Decides about the first packet that is seen of a connection.
+  private func open(
+    _ key: ConnectionKey, _ receiver: MACAddress, insteadOf old: Connection? = nil,
+    isBalanced: Bool = true
+  ) -> Decision {
+    var target = direction == .egress ? tables.target(key.remote, transport: key.transport) : 0
+    if !isBalanced { target = min(target, 1) }
+    var (real, receiver) = (key, receiver)
+    if target > 1, let replica = tables.replica(of: target, for: key) {
+      real = ConnectionKey(local: key.local, remote: replica.address, transport: key.transport)
+      receiver = replica.mac
+    } else if target > 1 || receiver == FilterTables.frontendMAC {
+      return .ended(.drop(.noReplica))
+    }
+    let isHairpin = target > 1 && real.remote.address == key.local.address
+    let rule = isHairpin ? 0 : tables.refusal(of: real, direction, at: port)
+    guard rule == 0 else { return refuse(real, direction, by: rule) }
+    if let old { connections.remove(old) }
+    // Who goes to a replica directly is tracked as well, as the answers look like a service's.
+    let isNeeded = target > 1 || tables.isFiltered(port)
+    guard isNeeded || target == 1 || connections.find(key, .ingress) != nil else {
+      return .untracked
+    }
+    if let entered = enter(key, to: real.remote, at: receiver, isHairpin: isHairpin) {
+      return .admitted(entered)
+    }
+    return isNeeded ? .ended(.drop(.connectionTableFull)) : .untracked
+  }
+
+  /// Makes the entries of a connection; nil without room.
+  private func enter(
+    _ key: ConnectionKey, to remote: SocketAddress, at receiver: MACAddress, isHairpin: Bool
+  ) -> Connection? {
+    var flags = tables.stamp(of: port) | Flag.passes(.egress)
+    if direction == .egress { flags |= Flag.openedHere }
+    let rival = direction == .egress ? connections.find(key, .ingress) : nil
+    if remote == key.remote, rival?.has(Flag.translated) != true {
+      // Another worker has just entered it.
+      if let rival { return rival }
+      flags |= Flag.passes(.ingress)
+      return connections.insert(Connection(key, as: key, flags: flags, receiver: receiver))
+    }
+    flags |= Flag.translated | (isHairpin ? Flag.hairpin : 0)
+    let address = isHairpin ? key.remote.address : key.local.address
+    for turn in 0..<Self.portTryCount {
+      let own = turn == 0 ? key.local.port : UInt16(key.hash(seed: turn) >> 48) | 0x8000
+      let translation = ConnectionKey(
+        local: SocketAddress(address, port: own), remote: remote, transport: key.transport)
+      let forth = Connection(key, as: translation, flags: flags, receiver: receiver)
+      guard connections.rival(of: forth.inverse) == nil else { continue }
+      guard let back = connections.insert(forth.inverse) else { return nil }
+      if let entered = connections.insert(forth) { return entered }
+      connections.remove(back)
+      break
+    }
+    return nil
+  }
+}

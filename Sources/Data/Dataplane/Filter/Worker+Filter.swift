@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Tables
+internal import Telemetry
+internal import Wire
+
+/// What the filter stage has read of a frame of TCP or UDP while its entry is fetched.
+struct FilterRow: BitwiseCopyable {
+  var key: ConnectionKey = ConnectionKey(addresses: 0, ports: 0)
+  var hash: UInt64 = 0
+  /// The marks that it leaves; 0 if it needs more than a look at its entry.
+  var marks: UInt64 = 0
+}
+
+// The filter stage (docs/filter.md). Most frames are of a connection that has its entry and is not
+// translated. Those are passed here; a `Conntrack` sees to all others.
+extension Worker {
+  /// Filters a batch that a station has sent; runs before look up.
+  @inline(never)
+  mutating func filterEgress(snapshot: ForwardingSnapshot) {
+    let (tables, port) = (snapshot.filter, Location(bits: batch.origins[0]).port)
+    guard tables.hasFrontends || tables.isFiltered(port) else { return }
+    let (connections, stamp) = (tables.connections, tables.stamp(of: port))
+    readRows(.egress, connections)
+    for row in batch.rows where batch.verdicts[row].isByAddress {
+      if isAdmitted(row, .egress, stamp: stamp, connections) { continue }
+      passEgress(row, at: port, snapshot: snapshot)
+    }
+  }
+
+  /// Filters the frames that go to one station each; runs after look up.
+  @inline(never)
+  mutating func filterIngress(snapshot: ForwardingSnapshot) {
+    let tables = snapshot.filter
+    // Frames in a row mostly go to one port.
+    var (last, stamp, isWatched, isRead): (Verdict, UInt64, Bool, Bool) = (.flood, 0, false, false)
+    for row in batch.rows where batch.verdicts[row].isForPort {
+      let port = Location(bits: batch.verdicts[row].bits).port
+      if batch.verdicts[row] != last {
+        (last, stamp) = (batch.verdicts[row], tables.stamp(of: port))
+        // What goes back to its own port has been turned round there.
+        isWatched =
+          last.bits != batch.origins[row] && (tables.hasFrontends || tables.isFiltered(port))
+        if isWatched, !isRead { readRows(.ingress, tables.connections) }
+        isRead = isRead || isWatched
+      }
+      if !isWatched || isAdmitted(row, .ingress, stamp: stamp, tables.connections) { continue }
+      let conntrack = Conntrack(tables: tables, port: port, direction: .ingress)
+      if let verdict = conntrack.pass(batch.frames[row], &memory) { batch.verdicts[row] = verdict }
+    }
+  }
+
+  /// Filters a flood's frame for one port; false if it is dropped.
+  @inline(never)
+  mutating func filterFlooded(
+    _ frame: Frame, to port: PortIndex, snapshot: ForwardingSnapshot
+  ) -> Bool {
+    let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .ingress)
+    guard let reason = conntrack.pass(frame, &memory, isFlooded: true)?.dropReason else {
+      return true
+    }
+    drop(frame, reason)
+    return false
+  }
+
+  /// Has an error that a worker made in the name of `speaker` quote what `listener` has sent.
+  mutating func translate(
+    error: Frame, from speaker: Location, to listener: Location, snapshot: ForwardingSnapshot
+  ) {
+    if !speaker.isEndpoint {
+      _ = Conntrack(tables: snapshot.filter, port: speaker.port, direction: .egress)
+        .translateError(error, &memory)
+    }
+    guard !listener.isEndpoint else { return }
+    _ = Conntrack(tables: snapshot.filter, port: listener.port, direction: .ingress)
+      .translateError(error, &memory)
+  }
+
+  /// Reads the keys of the whole batch; the memory answers for one while the next is being read.
+  @inline(__always)
+  private mutating func readRows(_ direction: FlowDirection, _ connections: ConnectionTable) {
+    let seed = connections.seed
+    for row in batch.rows {
+      let frame = batch.frames[row]
+      filterRows[row].marks = 0
+      guard frame.length >= 48, batch.verdicts[row].isAlive,
+        memory.word(of: frame, at: 12) & 0xFF_FFFF == 0x45_0008
+      else { continue }
+      // The protocol, and what only fragments have.
+      let kind = memory.word(of: frame, at: 20) & 0xFF00_FF3F
+      let flags = kind == 6 << 24 ? UInt8(memory.word(of: frame, at: 40) >> 56) : 16
+      guard kind == 6 << 24 || kind == 17 << 24, flags & 2 == 0 else { continue }
+      var addresses = memory.word(of: frame, at: 26).byteSwapped
+      var ports = UInt32(truncatingIfNeeded: memory.word(of: frame, at: 34)).byteSwapped
+      if direction == .ingress {
+        addresses = addresses << 32 | addresses >> 32
+        ports = ports << 16 | ports >> 16
+      }
+      let key = ConnectionKey(addresses: addresses, ports: UInt64(ports) << 32 | kind)
+      let hash = key.hash(seed: seed)
+      connections.prefetch(hash)
+      filterRows[row] = FilterRow(
+        key: key, hash: hash, marks: Connection.Mark.of(tcpFlags: flags, direction))
+    }
+  }
+
+  @inline(__always)
+  private mutating func isAdmitted(
+    _ row: Int, _ direction: FlowDirection, stamp: UInt64, _ connections: ConnectionTable
+  ) -> Bool {
+    let read = filterRows[row]
+    guard read.marks != 0,
+      let (slot, flags) = connections.locate(read.key, hash: read.hash, direction),
+      flags & (Connection.Flag.translated | Connection.Flag.stamp) == stamp
+    else { return false }
+    connections.mark(slot, read.marks)
+    return true
+  }
+
+  @inline(never)
+  private mutating func passEgress(_ row: Int, at port: PortIndex, snapshot: ForwardingSnapshot) {
+    let frame = batch.frames[row]
+    let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .egress)
+    if let verdict = conntrack.pass(frame, &memory) {
+      batch.verdicts[row] = verdict
+      if verdict == .drop(.noReplica) { tellUnreachable(frame, at: port) }
+      return
+    }
+    let receiver = SnapshotKey.station(memory.bytes(of: frame).loadMACAddress(at: 0))
+    batch.destinationKeys[row] = receiver
+    batch.destinationHomes[row] = snapshot.stations.home(of: receiver)
+  }
+
+  /// So a client fails at once; one answer for each frame makes no more of them.
+  private mutating func tellUnreachable(_ frame: Frame, at port: PortIndex) {
+    var beginning = [128 of UInt8](repeating: 0)
+    var bytes = beginning.mutableSpan
+    let length = memory.read(frame, from: 0, into: &bytes)
+    guard var answer = memory.takeChain(length: 128) else { return }
+    var target = memory.mutableBytes(at: answer.address, length: 128)
+    let written = writePortUnreachable(
+      to: beginning.span.extracting(first: length), frameLength: Int(frame.length), into: &target)
+    guard let written else { return memory.give(answer) }
+    answer.length = UInt32(truncatingIfNeeded: written)
+    counters.add(1, to: WorkerCounter.generated.rawValue)
+    send(answer, to: port)
+  }
+}

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlPlane
+internal import FoundationEssentials
+internal import Glibc
+internal import HostNetwork
+internal import Inet
+internal import Reports
+internal import XDP
+
+/// weftd's part of `weft doctor`: `HostFacts`, and what a daemon that runs has shown already.
+package struct Examination {
+  /// What weftd needs, by the kernel's numbers; `CAP_SYS_ADMIN` stands for those of BPF.
+  private static let capabilities: KeyValuePairs<String, Int> = [
+    "CAP_NET_BIND_SERVICE": 10, "CAP_NET_BROADCAST": 11, "CAP_NET_ADMIN": 12, "CAP_NET_RAW": 13,
+    "CAP_SYS_PTRACE": 19, "CAP_SYS_ADMIN": 21,
+  ]
+  private static let lockingCapability: Int = 14
+
+  private let machine: Machine
+  private var found: [HostFinding] = []
+
+  /// The JSON of all findings, on one line, for a host with this configuration file.
+  package static func report(of path: String) throws -> String {
+    var examination: Examination = Examination(machine: try Machine())
+    try examination.run(path)
+    return String(decoding: try JSONForm.compact(examination.found), as: UTF8.self)
+  }
+
+  private init(machine: Machine) { self.machine = machine }
+
+  private mutating func run(_ path: String) throws {
+    let configuration: Configuration = try read(path)
+    let underlay: Configuration.Underlay = configuration.underlay
+    let queues: Int? =
+      underlay.mode == .socket ? nil : underlay.interface.flatMap(machine.queueCount)
+    let cores: [Int] =
+      configuration.workers.cores ?? Daemon.usualCores(of: machine.cores, queueCount: queues)
+    let facts: HostFacts = HostFacts(configuration, workerCount: cores.count, wallClock: time(nil))
+    found += facts.findings
+    tryFeatures(needsFilter: configuration.hasFirewall)
+    guard !HostClaim.isTaken else { return add(.ports, .ok, "weftd has them") }
+    if let link = machine.links.first(where: { $0.isNamed(underlay.interface) }),
+      link.program != nil
+    {
+      add(
+        .interface, .note, "\(link.name) has another XDP program, so frames take the sockets",
+        "end its owner; `ip link show \(link.name)` names the program")
+    }
+    for port in facts.ports { lookForOwner(of: port, at: configuration.mesh.listenAddress) }
+    lookAtLimits(workers: cores.count, bytes: cores.count * configuration.workers.frames * 4096)
+  }
+
+  private mutating func add(
+    _ check: HostFinding.Check, _ level: HostFinding.Level, _ text: String, _ advice: String = ""
+  ) { found.append(HostFinding(check, level, text, advice: advice)) }
+
+  /// A file with mistakes does not keep the rest from being looked at.
+  private mutating func read(_ path: String) throws -> Configuration {
+    do throws(DaemonError) {
+      let file: ConfigurationFile = ConfigurationFile(path: path, machine: machine)
+      let configuration: Configuration = try file.read(isServed: true, waits: false)
+      for remark in configuration.remarks { add(.configuration, .note, remark.description) }
+      if let obstacle = configuration.allocationOptions(on: MachineFacts(machine))?.obstacle {
+        add(.configuration, .problem, obstacle)
+      }
+      if found.isEmpty { add(.configuration, .ok, path) }
+      return configuration
+    } catch {
+      for line in error.description.split(separator: "\n") {
+        add(.configuration, .problem, String(line))
+      }
+    }
+    return try (try? Configuration.load(path: path)) ?? .parse(text: "[mesh]", file: path)
+  }
+
+  private mutating func tryFeatures(needsFilter: Bool) {
+    var working: [String] = []
+    func attempt(_ name: String, _ option: String, _ work: () throws -> Void) {
+      do {
+        try work()
+        working.append(name)
+      } catch {
+        add(.kernel, .problem, "no \(name): \(error)", "it takes a kernel with \(option)")
+      }
+    }
+    attempt("AF_XDP", "CONFIG_XDP_SOCKETS") { try KernelSurvey.tryXDPSocket() }
+    attempt("XDP programs", "CONFIG_BPF_SYSCALL") { _ = try XDPProgram(.port) }
+    attempt("veth pairs", "CONFIG_VETH") { try KernelSurvey.tryPair() }
+    if needsFilter {
+      attempt("nftables", "CONFIG_NF_TABLES") { _ = try KernelSurvey.filterListing(of: "tables") }
+    }
+    if !working.isEmpty { add(.kernel, .ok, working.joined(separator: ", ")) }
+    if HostFacts.number("net/core/bpf_jit_enable") == 0 {
+      add(.kernel, .note, "XDP programs are interpreted", "run: sysctl net.core.bpf_jit_enable=1")
+    }
+  }
+
+  private mutating func lookForOwner(of port: InputFilter.Port, at address: IPv4Address) {
+    let sockets: [[String]] = ["", "6"].flatMap {
+      KernelSurvey.lines(of: "/proc/net/\(port.kind)\($0)")
+    }
+    let taker: [String]? = sockets.first { fields in
+      guard fields.count > 9, port.kind == "udp" || fields[3] == "0A",
+        UInt16(fields[1].suffix(4), radix: 16) == port.number,
+        let bits = UInt32(fields[1].dropLast(5), radix: 16)
+      else { return false }
+      return bits == 0 || address.bits == 0 || UInt32(bigEndian: bits) == address.bits
+    }
+    guard let taker else { return add(.ports, .ok, "\(port) is free") }
+    if let process = Processes.owner(ofSocket: taker[9]) {
+      let owner: String = "\(Processes.name(of: process)), process \(process)"
+      add(.ports, .problem, "\(port) is in use by \(owner)", "end it, or give Weft another port")
+    } else {
+      add(
+        .ports, .problem, "\(port) is in use",
+        MachineFacts.leftover(at: port.number, among: machine.links.map(\.name))
+          ?? "give Weft another port; `ip -d link show type vxlan` may show who has this one")
+    }
+  }
+
+  /// Those of a daemon that is started from here; a unit has its own.
+  private mutating func lookAtLimits(workers: Int, bytes: Int) {
+    func value(_ file: String, _ words: String...) -> String {
+      KernelSurvey.lines(of: file).first { $0.starts(with: words) }?.dropFirst(words.count).first
+        ?? ""
+    }
+    let before: Int = found.count
+    let files: Int = Machine.raiseOpenFileLimit()
+    if let text = Daemon.shortageOfFiles(limit: files, workers: workers, cores: machine.cores.count)
+    {
+      add(.limits, .problem, text)
+    }
+    let held: UInt64 = UInt64(value("/proc/self/status", "CapEff:"), radix: 16) ?? .max
+    let missing: [String] = Self.capabilities.filter { held >> $0.value & 1 == 0 }.map(\.key)
+    if !missing.isEmpty {
+      add(.limits, .problem, "no \(missing.joined(separator: ", "))", "grant that to weftd")
+    }
+    let need: String = "frames take \(bytes >> 20) MiB"
+    if held >> Self.lockingCapability & 1 == 0,
+      let locked = Int(value("/proc/self/limits", "Max", "locked", "memory")), locked < bytes
+    {
+      add(
+        .limits, .problem, "\(need), and \(locked >> 20) MiB may be locked",
+        "grant CAP_IPC_LOCK, or raise the limit (LimitMEMLOCK=, ulimit -l)")
+    }
+    if let free = Int(value("/proc/meminfo", "MemAvailable:")), free < bytes >> 10 {
+      add(.limits, .problem, "\(need), and \(free >> 10) MiB are free", "lower workers.frames")
+    }
+    if found.count == before { add(.limits, .ok, "\(files) open files; \(need)") }
+  }
+}
