@@ -13,7 +13,7 @@ struct DropReasonTests {
   // Frames in pieces, and what is to be sealed, are in tests of their own.
   @Test(
     arguments: DropReason.allCases.filter {
-      ![.piecesMissing, .keyMissing].contains($0)
+      ![.piecesMissing, .keyMissing, .descriptorInvalid, .linkDown].contains($0)
     })
   func dropIsCountedUnderItsReasonAloneAndTheChunkComesBack(reason: DropReason) throws {
     let (bridge, count) = try provoked(reason)
@@ -33,7 +33,7 @@ struct DropReasonTests {
     case .frameTooShort, .sourceNotStation, .samePort, .splitHorizon: try refused(reason)
     case .nobodyToFloodTo, .nextHopUnresolved, .tooLongForUnderlay, .tooLongForPort, .portGone:
       try undeliverable(reason)
-    case .transmitRingFull, .noFrameForCopy: try crowded(reason)
+    case .transmitRingFull, .noFrameForCopy, .descriptorInvalid, .linkDown: try crowded(reason)
     case .handOverRingFull: try unwanted()
     case .faultInjected: try lost()
     case .nestedTag: (try VLANSwitchTests.provoked(), 1)

@@ -13,6 +13,7 @@ extension ProgramMode {
       case .generic: .generic
       case .sockets: .sockets
       case .segments: .segments
+      case .memif: .memif
       }
   }
 }

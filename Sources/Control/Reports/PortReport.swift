@@ -11,6 +11,8 @@ package enum ProgramMode: String, Codable, Sendable {
   case sockets
   /// No XDP program: through a program of tc and packet sockets, with large segments.
   case segments
+  /// No program: through memory that a client shares with the daemon.
+  case memif
 }
 
 /// One port of the switch.

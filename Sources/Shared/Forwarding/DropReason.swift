@@ -86,6 +86,10 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case connectionTableFull
   /// It goes to a service's address, and no replica is behind that port.
   case noReplica
+  /// A client of memif described a buffer that is not in its memory, or a frame that is too long.
+  case descriptorInvalid
+  /// The port it goes to has no client.
+  case linkDown
 
   /// What happened, for a person.
   public var sentence: String {
@@ -130,6 +134,8 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .policyRefused: "a policy refuses its connection"
     case .connectionTableFull: "it opens a connection, and the table of connections is full"
     case .noReplica: "it goes to a service's address, and no replica is behind that port"
+    case .descriptorInvalid: "a memif client described a buffer that cannot be used"
+    case .linkDown: "the port it goes to has no client"
     }
   }
 

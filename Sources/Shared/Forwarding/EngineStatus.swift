@@ -34,6 +34,8 @@ public struct PortStatus: Sendable, Equatable {
   public var kernelDrops: KernelDrops
   /// What is done to its frames on purpose; nil if nothing.
   public var faults: FaultSettings?
+  /// False while nobody is at its other end, as before a client of memif has connected.
+  public var isLinkUp: Bool = true
 
   /// Describes a port.
   public init(

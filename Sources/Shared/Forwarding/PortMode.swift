@@ -22,6 +22,8 @@ public enum PortMode: String, Sendable {
   case sockets
   /// Through a program of tc and packet sockets, as large segments where there are some.
   case segments
+  /// Through memory that a client shares with us.
+  case memif
 }
 
 /// What decides in which mode a port's program runs, unless the configuration does.

@@ -10,7 +10,21 @@ public enum PortKind: BitwiseCopyable, Sendable, Equatable {
   case station
 }
 
-/// A port on an interface, to be opened.
+/// What moves a port's frames.
+///
+/// The engine duplicates descriptors; those named here stay the caller's to close.
+public enum PortDriver: Sendable, Equatable {
+  /// AF_XDP sockets on the queues of the request's interface.
+  case afXDP
+  /// Packet sockets: frames leave by the request's interface and come by the punt path, or, for the
+  /// uplink of a VLAN, by that interface too.
+  case afPacket
+  /// Shared memory of a client that connects to this listening socket (`AF_UNIX`,
+  /// `SOCK_SEQPACKET`). The request's interface is only a name, and its index is 0.
+  case memif(listener: Int32)
+}
+
+/// A port, to be opened.
 public struct PortRequest: Sendable {
   /// The index everybody will know it by.
   public var port: PortIndex
@@ -41,6 +55,13 @@ public struct PortRequest: Sendable {
   public var vlanRole: VLANRole = .outside
   /// The number in the tags of an uplink; 0 for other ports.
   public var tag: UInt16 = 0
+  /// What moves its frames.
+  public var driver: PortDriver = .afXDP
+  /// For an underlay that the kernel does not see: the descriptor of a tap (`IFF_NO_PI`, not
+  /// blocking) that stands for it. The tap gets all that is not for `overlayAddresses` or
+  /// `securityAssociations`, and what the host sends into it leaves by the port. The engine
+  /// duplicates the descriptor.
+  public var tap: Int32?
 
   /// Gathers what a port is.
   public init(
