@@ -129,7 +129,7 @@ struct CarriedPaths {
       programs.ways[location.bits] = cprograms_way(outer: bytes, lengthMax: path.innerLengthMax)
       programs.sources[Self.key(way)] = decapDevice.map {
         cprograms_source(
-          location: location.bits, decapDevice: UInt32($0.gate.rawValue), pause_end: 0, large_end: 0
+          location: location.bits, opener: UInt32($0.gate.rawValue), pause_end: 0, large_end: 0
         )
       }
     }
