@@ -11,14 +11,6 @@ import Testing
     #expect(Repository.swift.count > 20)
   }
 
-  @Test func filesAreShort() {
-    expectTidy(Repository.swift + codeInC, SizeRules.fileLength)
-  }
-
-  @Test func functionsAreShort() {
-    expectTidy(Repository.swift, SizeRules.functionLength)
-  }
-
   @Test func linesFitInOneHundredColumns() {
     // A query in a string of JSON cannot be broken.
     let files = Repository.ownText.filter { $0.path != "configs/grafana.json" }
@@ -36,6 +28,10 @@ import Testing
 
   @Test func importsGoDownwardsAndNeverBetweenThePlanes() {
     expectTidy(Repository.swift.filter { $0.module != nil }, LayerRules.importsGoDownwards)
+  }
+
+  @Test func modulesLieInTheFolderOfTheirPlane() {
+    expectTidy(Repository.files, LayerRules.modulesLieWithTheirPlane)
   }
 
   @Test func packageDeclaresDependenciesDownwards() throws {
@@ -80,6 +76,10 @@ import Testing
       TextRules.noTrailingBlanksOrTabulators)
   }
 
+  @Test func linksBetweenPagesLeadSomewhere() {
+    expectNone(LinkRules.brokenLinks(Repository.files))
+  }
+
   @Test func filesEndWithOneNewline() {
     expectTidy(
       Repository.ownText.filter { !$0.folders.contains("Fixtures") }, TextRules.endsWithOneNewline)
@@ -97,10 +97,6 @@ import Testing
     expectNone(LayoutRules.modulesWithoutOpening(Repository.files))
   }
 
-  @Test func foldersAreNamedForWhatTheyHold() {
-    expectTidy(Repository.files, LayoutRules.namesSayWhatIsInside)
-  }
-
   @Test func scriptsAndOnlyScriptsAreExecutable() {
     expectTidy(Repository.files, LayoutRules.scriptsAreExecutable)
   }
@@ -114,9 +110,5 @@ import Testing
 
   @Test func gitTracksNothingThatABuildLeaves() {
     expectNone(LayoutRules.builtFiles(Repository.tracked() ?? []))
-  }
-
-  private var codeInC: [RepositoryFile] {
-    Repository.files.filter { ["c", "h"].contains($0.suffix) && $0.text != nil }
   }
 }

@@ -71,6 +71,26 @@ enum LayerRules {
     }
   }
 
+  /// The folder of `Sources` in which a module lies; nil if it has no place.
+  static func folder(of module: String) -> String? {
+    guard let place = places[module] else { return nil }
+    switch place.side {
+    case .control: return "Control"
+    case .data: return "Data"
+    case .shared: return ["C", "Shared"].dropFirst(place.layer).first ?? "Programs"
+    }
+  }
+
+  static let modulesLieWithTheirPlane: Rule = { file in
+    guard file.folders.first == "Sources" else { return [] }
+    guard let module = file.module, let folder = folder(of: module) else {
+      let advice = "put it into Sources/PLANE/MODULE, and the module into LayerRules.places"
+      return [Finding(path: file.path, line: 1, advice: advice)]
+    }
+    guard file.folders[1] != folder else { return [] }
+    return [Finding(path: file.path, line: 1, advice: "\(module) belongs into Sources/\(folder)")]
+  }
+
   /// Libraries that only the upper layers know.
   static let librariesStayAbove: Rule = { file in
     guard let layer = file.module.flatMap({ places[$0]?.layer }), file.isSwift else { return [] }

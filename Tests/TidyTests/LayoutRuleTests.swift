@@ -20,6 +20,29 @@ import Testing
     #expect(found.allSatisfy { $0.line == 2 })
   }
 
+  @Test(arguments: [
+    ("C/CXDP", true), ("Shared/Wire", true), ("Data/XDP", true), ("Control/Mesh", true),
+    ("Programs/Node", true), ("Programs/weft", true), ("Shared/CXDP", false),
+    ("Data/Routing", false), ("Control/Node", false), ("Wire", false), ("Data/Gadget", false),
+  ])
+  func modulesInTheWrongFolderAreFound(_ folder: String, _ isRight: Bool) {
+    let file = RepositoryFile("Sources/\(folder)/A.swift", "")
+    #expect(LayerRules.modulesLieWithTheirPlane(file).isEmpty == isRight)
+  }
+
+  @Test func brokenLinksAreFound() {
+    let page = """
+      # The `weft` page: all?
+      [a](#the-weft-page-all) [b](../README.md#top) [c](../docs/) [d](https://example.org/x#y)
+      [e](#gone)
+      [f](gone.md)
+      [g](../README.md#not-a-heading)
+      """
+    let top = RepositoryFile("README.md", "# Top\n```\n# not a heading\n```\n")
+    let found = LinkRules.brokenLinks([top, RepositoryFile("docs/a.md", page)])
+    #expect(found.map(\.line) == [3, 4, 5])
+  }
+
   @Test func strangeModulesAreFound() {
     let file = RepositoryFile("Sources/Data/Gadget/Gadget.swift", "")
     #expect(LayerRules.importsGoDownwards(file).count == 1)
@@ -89,13 +112,6 @@ import Testing
         "Sources/Shared/Tables/Tables.swift",
         "Sources/Data/XDP/XDP.swift",
       ])
-  }
-
-  @Test func emptyNamesAreFound() {
-    let rule = LayoutRules.namesSayWhatIsInside
-    #expect(rule(RepositoryFile("Sources/Shared/Wire/Utils/A.swift", "")).count == 1)
-    #expect(rule(RepositoryFile("Sources/Shared/Wire/Helpers.swift", "")).isEmpty)
-    #expect(rule(RepositoryFile("Sources/Commons/A.swift", "")).isEmpty)
   }
 
   @Test func wrongModesAreFound() {

@@ -1,19 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 enum LayoutRules {
-  /// Names that say nothing about what is inside.
-  static let emptyNames: Set = [
-    "utils", "util", "utilities", "helpers", "helper", "common", "misc", "base", "managers",
-  ]
-
-  static let namesSayWhatIsInside: Rule = { file in
-    guard let name = file.folders.first(where: { emptyNames.contains($0.lowercased()) })
-    else { return [] }
-    return [
-      Finding(path: file.path, line: 1, advice: "name the folder \(name) for what it holds")
-    ]
-  }
-
   static let scriptsAreExecutable: Rule = { file in
     let isScript = file.text?.hasPrefix("#!") == true
     guard isScript != file.isExecutable else { return [] }

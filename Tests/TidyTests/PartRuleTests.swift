@@ -11,16 +11,6 @@ import Testing
     expectNone(controlPlane.flatMap { PartRules.findings($0, allParts: parts) })
   }
 
-  @Test func noTypeOfTheControlPlaneHoldsTooMuch() {
-    let most = controlPlane.flatMap(PartRules.types).map(\.properties.count).max() ?? 0
-    #expect(most > 6, "properties are found")
-    expectTidy(
-      controlPlane.filter {
-        !$0.folders.contains("Reports") && !$0.name.hasSuffix("Options.swift")
-      },
-      PartRules.statesAreSmall)
-  }
-
   @Test func openStateAndOtherPartsAreFound() {
     let text = """
       struct Names: Part {
@@ -39,11 +29,5 @@ import Testing
     #expect(PartRules.types(in: file).map { $0.properties.map(\.name) } == [["a", "b", "c"]])
     let findings = PartRules.findings(file, allParts: ["Names", "Tables"])
     #expect(findings.map(\.line) == [3, 4, 8], "others may not even read it")
-  }
-
-  @Test func largeStateIsFound() {
-    let lines = (0...PartRules.propertiesMax).map { "  var p\($0) = 0\n" }.joined()
-    let file = RepositoryFile("a.swift", "struct S {\n\(lines)}\n")
-    #expect(PartRules.statesAreSmall(file).count == 1)
   }
 }

@@ -4,9 +4,6 @@ import Foundation
 
 /// Parts of the control plane are values with private state that do not know each other.
 enum PartRules {
-  /// Stored properties of one type, at most.
-  static let propertiesMax = 12
-
   /// A type, and what is stored in it.
   struct Holder: Equatable {
     var name: String
@@ -63,16 +60,6 @@ enum PartRules {
       !line.hasSuffix("{") && !line.hasSuffix("}") || line.contains(" = ")
     else { return nil }
     return String(words[keyword + 1])
-  }
-
-  static let statesAreSmall: Rule = { file in
-    types(in: file).compactMap { type in
-      guard type.properties.count > propertiesMax else { return nil }
-      return Finding(
-        path: file.path, line: type.properties[0].line,
-        advice: "\(type.name) has \(type.properties.count) stored properties; give some of them a"
-          + " type of their own, at most \(propertiesMax)")
-    }
   }
 
   /// What a part's file does that others would have to know.

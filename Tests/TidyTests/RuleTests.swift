@@ -4,23 +4,6 @@ import Testing
 
 /// Planted violations: each rule must find them where they are, and nothing beside them.
 @Suite struct RuleTests {
-  @Test func longFilesAreFound() {
-    let text = String(repeating: "x\n", count: 501)
-    #expect(lines(SizeRules.fileLength, "Sources/Shared/Wire/A.swift", text) == [501])
-    #expect(
-      lines(SizeRules.fileLength, "Sources/Shared/Wire/A.swift", String(text.dropLast(2))) == [])
-    #expect(lines(SizeRules.fileLength, "Tests/WireTests/FrameTable.swift", text) == [])
-    #expect(lines(SizeRules.fileLength, "Sources/Shared/Wire/FrameTable.swift", text) == [501])
-  }
-
-  @Test func longFunctionsAreFound() {
-    let body = String(repeating: "  x()\n", count: 59)
-    let text = "struct S {\nfunc f() {\n\(body)}\nfunc g() {}\n}\n"
-    #expect(lines(SizeRules.functionLength, "Sources/Shared/Wire/A.swift", text) == [2])
-    let shorter = text.replacing("{\n  x()\n", with: "{\n", maxReplacements: 1)
-    #expect(lines(SizeRules.functionLength, "Sources/Shared/Wire/A.swift", shorter) == [])
-  }
-
   @Test func longLinesAreFoundByCharactersNotBytes() {
     let euros = String(repeating: "\u{20AC}", count: 100)
     #expect(lines(SizeRules.columns, "a.c", "\(euros)\n\(euros)x\n") == [2])

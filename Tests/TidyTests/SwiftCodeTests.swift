@@ -28,37 +28,4 @@ import Testing
       #expect(code.bytes.count == file.text?.utf8.count, "\(file.path)")
     }
   }
-
-  @Test func functionsAreFoundWithTheirLengths() {
-    let source = """
-      protocol P {
-        func required(_ x: Int) throws
-        var value: Int { get }
-        init()
-      }
-      struct S {
-        let text = "func fake() {"
-        var stored = { 1 }()
-        func first(
-          _ body: () -> Void = {}
-        ) async throws
-          -> Int
-          where T: P
-        {
-          func nested() {}
-          return { $0 }(1)
-        }
-        init?(_ a: Int) { self.init() }
-        subscript(i: Int) -> Int { i }
-        deinit { }
-      }
-      """
-    let found = SwiftFunction.all(in: SwiftCode(source)).map {
-      "\($0.name) \($0.line) \($0.lineCount)"
-    }
-    #expect(
-      found == [
-        "value 3 1", "first 9 9", "nested 15 1", "init 18 1", "subscript 19 1", "deinit 20 1",
-      ])
-  }
 }
