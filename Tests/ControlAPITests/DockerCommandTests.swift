@@ -4,7 +4,7 @@ import Foundation
 import Reports
 import Testing
 
-/// What `weft` does to Docker's files; `.ci/docker` has a real Docker read them.
+/// What `weft` does to Docker's files; `Tests/Clients/docker` has a real Docker read them.
 @Suite final class DockerCommandTests {
   private let folder = FileManager.default.temporaryDirectory.appending(path: "weft-\(UUID())").path
 

@@ -6,7 +6,7 @@ import Inet
 import Reports
 import Testing
 
-/// What `weft doctor` makes of hosts that tests cannot have; `.ci/launch` has real ones.
+/// What `weft doctor` makes of hosts that tests cannot have; `Tests/Clients/launch` has real ones.
 @Suite struct HostFindingTests {
   private func complaints(_ change: (inout HostFacts) throws -> Void) throws -> [String] {
     let text = "datapath = 'engine'\n[mesh]"

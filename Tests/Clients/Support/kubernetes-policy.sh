@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=bash disable=SC2154
 #
-# The part of .ci/kubernetes that is about NetworkPolicy, and about Services without kube-proxy.
+# The part of `kubernetes` that is about NetworkPolicy, and about Services without kube-proxy.
 # Pods are called NAMESPACE-ROLE, and tell each client their name and its address.
 
 nine=({red,green,blue}-{db,web,job})
@@ -71,7 +71,7 @@ ask() {
 }
 
 # answers WHO CLIENT WAY
-answers() { within 40 says "^$1( |\$)" ask "${@:2}"; }
+answers() { within 40 prints "^$1( |\$)" ask "${@:2}"; }
 
 row_is() {
   local pod all=() found
@@ -147,11 +147,11 @@ blue-job  ... .xx .xx .xx ... .xx .xx .xx xxx
 END
   say "a pod's own node reaches it, and no other"
   answers red-db a "TCP:${ip[red-db]}:80"
-  says nobody ask b "TCP:${ip[red-db]}:80"
+  expect nobody ask b "TCP:${ip[red-db]}:80"
   say "a new pod's first connections are already decided by its labels"
   add_echo blue-new b "sh /row ${ip[red-web]}; echo"
   await_echo blue-new
-  says '^ \.xx$' kube -n blue logs blue-new
+  expect '^ \.xx$' kube -n blue logs blue-new
   say "labels of pods and of namespaces count as they change"
   kube -n red label pod red-job role=web --overwrite >/dev/null
   kube label namespace green team- >/dev/null
@@ -167,15 +167,15 @@ END
 try_policy_commands() {
   local name
   say "weft explains a connection, and reads what kubectl prints"
-  says 'red/db ingress\[0\]' on a weft policy test red/red-web red/red-db 80
-  says 'egress isolated by blue/out' on b weft policy test blue/blue-job red/red-web 80
+  expect 'red/db ingress\[0\]' on a weft policy test red/red-web red/red-db 80
+  expect 'egress isolated by blue/out' on b weft policy test blue/blue-job red/red-web 80
   kube get networkpolicies -A -o yaml | on a weft policy apply - >/dev/null
   for name in red/db green/all blue/out; do on a weft policy rm "$name" >/dev/null; done
   say "a weftd that was killed keeps its policies, and hears what has changed meanwhile"
   on a kill -KILL "$(on a pgrep -x weftd)"
   kube label namespace green team=green >/dev/null
   answers red-db green-db "TCP:${ip[red-db]}:81"
-  says nobody ask red-job "TCP:${ip[red-db]}:80"
+  expect nobody ask red-job "TCP:${ip[red-db]}:80"
 }
 
 try_policy_through_service() {
@@ -184,7 +184,7 @@ try_policy_through_service() {
   for way in {TCP,UDP}:10.96.0.81:8; do answers "red-db ${ip[red-web]}" red-web "$way"; done
   for pod in red-job blue-web; do
     for way in {TCP,UDP}:10.96.0.81:8 "TCP:${address[b]}:30081"; do
-      says nobody ask "$pod" "$way"
+      expect nobody ask "$pod" "$way"
     done
   done
   # As docs/kubernetes.md warns: what the pod's own node passes on counts as that node's.
@@ -195,7 +195,7 @@ try_without_proxy() {
   local machine client way
   say "kube-proxy is left out"
   for machine in a b; do
-    crash "$machine" kube-proxy
+    end "$machine" kube-proxy KILL
     on "$machine" kube-proxy --cleanup >/dev/null 2>&1 || true
     if on "$machine" iptables -t nat -S | grep KUBE-SVC; then fail "kube-proxy's rules stay"; fi
   done
@@ -213,17 +213,17 @@ try_without_proxy() {
   done
   say "pods reach the API server, which is outside of the overlay"
   for client in red-db red-web; do
-    within 20 says '400' kube -n red exec "$client" -- busybox timeout 3 wget -O - 10.96.0.1:443
+    within 20 prints '400' kube -n red exec "$client" -- busybox timeout 3 wget -O - 10.96.0.1:443
   done
   say "a local Service answers only where its pod is, and shows the client"
   add_service blue-web 83 'externalTrafficPolicy: Local'
   answers "blue-web ${address[a]}" a "TCP:${address[b]}:30083"
-  says nobody ask b "TCP:${address[a]}:30083"
+  expect nobody ask b "TCP:${address[a]}:30083"
   say "endpoints come and go, and so do Services and policies"
   kube -n blue label pod blue-db role=web --overwrite >/dev/null
   answers blue-db red-db TCP:10.96.0.82:8
   kube -n blue delete pod blue-web >/dev/null
-  for client in red-db red-db a a; do says blue-db ask "$client" TCP:10.96.0.82:8; done
+  for client in red-db red-db a a; do expect blue-db ask "$client" TCP:10.96.0.82:8; done
   kube -n blue delete service s82 >/dev/null
   for client in red-db a; do answers nobody "$client" TCP:10.96.0.82:8; done
   kube -n red delete networkpolicy db >/dev/null

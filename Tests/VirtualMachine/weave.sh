@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=dash
 #
-# The part of .ci/vm-guest for `.ci/vm weave`: two clusters of three routers of Weave Net with their
+# The part of `guest` for `run weave`: two clusters of three routers of Weave Net with their
 # fast datapath, p1 to p3 plain and s1 to s3 sealed. Some hosts become Weft and exchange traffic
 # with the routers; then the others follow. Host p2 has the kernel carry its streams.
 

@@ -1,0 +1,374 @@
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash disable=SC2154
+#
+# The machinery of .ci/run, which lists the steps: running them, counting tests, and ending all that
+# was started.
+
+totals=.build/test-totals
+# Process groups that an interrupt ends: the step that runs, and builds and the step vm beside it.
+child=
+beside=
+machine=
+
+# Swift's crash reporter can hold the output open for ever after a crash; errors are shown anyway.
+export SWIFT_BACKTRACE=${SWIFT_BACKTRACE:-enable=no}
+
+# --- What steps are made of ----------------------------------------------------------------------
+
+# Docker's programs for tests, unpacked into .build: installed, Docker would change the host's
+# firewall.
+unpack_docker() {
+  local folder=.build/docker package
+  if command -v dockerd >/dev/null || [[ -x $folder/usr/sbin/dockerd ]]; then return; fi
+  mkdir -p "$folder"
+  if ! (cd "$folder" && apt-get -q download docker.io containerd runc); then
+    echo "Docker's packages cannot be had; its tests are skipped"
+    return
+  fi
+  for package in "$folder"/*.deb; do dpkg-deb -x "$package" "$folder"; done
+  rm -f "$folder"/*.deb
+}
+
+# Runs one lane's tests; those of a name have a process of their own.
+lane() {
+  local lane=$1 tests
+  shift
+  for tests in "$@"; do
+    built_tests "${tests%%[^A-Za-z]*}-$lane" --filter "^$tests" --no-parallel
+  done
+}
+
+# Builds what later steps test; those say what is wrong if one does not build.
+step_beside() {
+  local step
+  for step in "${later_steps[@]}"; do
+    if [[ " $WEFT_LATER " == *" $step "* ]]; then "build_$step" || true; fi
+  done
+}
+
+build_sanitize() {
+  build_sanitized address
+  build_sanitized thread
+}
+
+# Tests for one sanitizer: those that it has something to say about.
+build_sanitized() {
+  with_part "$1" swift build --build-tests --sanitize "$1" --scratch-path ".build-${1:0:1}san" \
+    -debug-info-format "${WEFT_SYMBOLS:-none}"
+}
+
+# Runs a command for the part of the package that a sanitizer watches.
+with_part() {
+  local part=unsafe
+  if [[ $1 == thread ]]; then part=threads; fi
+  shift
+  WEFT_PART=$part WEFT_STAMPS=1 "$@"
+}
+
+# The address sanitizer watches as well. `--sanitize` alone would take only one of the two.
+build_fuzz() {
+  WEFT_PART=fuzzing swift build -c release --product Fuzzer --scratch-path .build-fuzz \
+    --sanitize fuzzer -Xswiftc -sanitize=fuzzer,address -Xcc -fsanitize=address \
+    -Xswiftc -use-ld=lld -Xswiftc -assert-config -Xswiftc Debug
+}
+
+# Runs one fuzz target and shows what came of it. What it learns stays in .build-fuzz, what it
+# finds too.
+fuzz() {
+  local target=$1 corpus=Tests/Fuzz/Corpora/$1 dictionary=Tests/Fuzz/Dictionaries/$1.dict
+  local seconds=8 length=2048 findings=.build-fuzz/findings learned=.build-fuzz/learned/$1
+  local log=$findings/$1.log status=0 options=()
+  if [[ -n ${WEFT_SOAK-} ]]; then seconds=180; fi
+  if [[ $target == worker ]]; then length=4096; fi
+  if [[ -e $dictionary ]]; then options=(-dict="$dictionary"); fi
+  mkdir -p "$findings" "$learned"
+  # What CI tries follows from a seed, and from the seconds; a soak tries something else each time.
+  if [[ -z ${WEFT_SOAK-} ]]; then options+=(-seed=1); fi
+  # Seconds to judge an input are for a busy machine; all take milliseconds.
+  SWIFT_DETERMINISTIC_HASHING=1 WEFT_FUZZ_TARGET=$target ASAN_OPTIONS=detect_leaks=0 \
+    .build-fuzz/release/Fuzzer \
+    -max_total_time="${WEFT_FUZZ_SECONDS:-$seconds}" -max_len="$length" -rss_limit_mb=1024 \
+    -timeout=60 -print_final_stats=1 "${options[@]}" -artifact_prefix="$findings/$target-" \
+    "$learned" "$corpus" >"$log" 2>&1 || status=$?
+  if ((status == 0)); then
+    echo "$target: $(awk '/^stat::number_of_executed/ { print $2 }' "$log") inputs," \
+      "$(grep -o 'cov: .* corp: [0-9]*' "$log" | tail -n 1)"
+    return
+  fi
+  echo "== $target failed; the whole log is $log" >&2
+  grep -aE 'broken promise|ERROR|Fatal error|SUMMARY|Test unit written' "$log" >&2 || true
+  tail -n 20 "$log" >&2
+  return "$status"
+}
+
+# Tests with a sanitizer in a build folder of its own: .build-asan or .build-tsan.
+sanitized() {
+  local sanitizer=$1 name=$1-$2
+  shift 2
+  with_part "$sanitizer" swift_test "$name" --skip-build --sanitize "$sanitizer" \
+    --scratch-path ".build-${sanitizer:0:1}san" --skip '\.MachineCodeTests' "$@"
+}
+
+# Files of the repository that match, or all, with a NUL after each. Another user's checkout is
+# read as well.
+files() {
+  if git -c safe.directory='*' rev-parse --git-dir >/dev/null 2>&1; then
+    git -c safe.directory='*' ls-files -z --cached --others --exclude-standard -- "$@" |
+      while IFS= read -r -d '' file; do
+        if [[ -f $file ]]; then printf '%s\0' "$file"; fi
+      done
+  elif (($# == 0)); then
+    find . -path './.build*' -prune -o -type f -print0
+  else
+    local pattern
+    for pattern in "$@"; do
+      find . -path './.build*' -prune -o -type f -name "$pattern" -print0
+    done
+  fi
+}
+
+joined() {
+  local IFS='|'
+  echo "$*"
+}
+
+# Runs tests by the package manager.
+swift_test() {
+  local name=$1
+  shift
+  counted "$name" swift test --xunit-output "$scratch/$name.xml" "$@"
+}
+
+# Runs tests of .build by themselves: of the package manager only one can run at a time, and it
+# takes seconds to begin.
+built_tests() {
+  local name=$1
+  shift
+  NO_COLOR=1 counted "$name" .build/release/weftPackageTests.xctest \
+    --testing-library swift-testing --xunit-output "$scratch/$name-swift-testing.xml" "$@"
+}
+
+# Runs a command that tests something, shows its output and notes how many tests there were. A
+# failure shows in the numbers, so that later tests run all the same.
+counted() {
+  local name=$1 log=$scratch/$1.log status=0 shown tee counts
+  shift
+  # Not a plain pipe, which would wait for whoever inherited it and not only for the tests.
+  exec {shown}> >(exec tee "$log")
+  tee=$!
+  "$@" >&"$shown" 2>&1 || status=$?
+  exec {shown}>&-
+  timeout 10 tail --pid="$tee" -f /dev/null || true
+  counts=$(.ci/count-tests "$scratch/$name-swift-testing.xml" "$log" "$status")
+  # A filter that matches nothing, because something was renamed, would look like success.
+  if [[ $counts == "0 0 "* ]]; then
+    echo ".ci/run: $name: no test ran" >&2
+    counts="0 1 ${counts##* }"
+  fi
+  echo "$name $counts" >>"$scratch/counts"
+  if [[ $counts != *" 0 "* ]]; then note_failures "$name" "$log"; fi
+  echo "== $name: $(spelled "$counts")"
+}
+
+# Keeps what the end of the whole run says about failures, which may be all that is left of its
+# output.
+note_failures() {
+  grep -aE -A 12 '^✘ .* recorded an issue' "$2" | cut -c 1-300 | head -n 60 |
+    sed "s/^/$1: /" >>"$scratch/failures" || true
+}
+
+no_failures() {
+  awk '{ failed += $3 } END { exit failed > 0 }' "$scratch/counts"
+}
+
+# "12 0 1" as people read it.
+spelled() {
+  local passed failed skipped
+  read -r passed failed skipped <<<"$1"
+  echo "$passed passed, $failed failed, $skipped skipped"
+}
+
+# The sum over all runs of tests; a step that failed otherwise is one failure, as a last line
+# without any would look like success.
+sum() {
+  local status=$1 counts=/dev/null
+  if [[ -e $scratch/counts ]]; then counts=$scratch/counts; fi
+  awk -v status="$status" '
+    { passed += $2; failed += $3; skipped += $4 }
+    END {
+      if (status != 0 && failed == 0) failed = 1
+      print passed + 0, failed + 0, skipped + 0
+    }' "$counts"
+}
+
+# --- Running them --------------------------------------------------------------------------------
+
+# Runs a command in a process group of its own, so that an interrupt reaches all that it started
+# and nothing else, and waits for it.
+guarded() {
+  local status=0
+  set -m
+  "$@" &
+  child=$!
+  set +m
+  wait "$child" || status=$?
+  child=
+  return "$status"
+}
+
+# Begins to build for those of these steps that have a folder of their own. A build seldom keeps
+# all cores busy, and tests of real hosts mostly wait; at the lowest priority it disturbs neither.
+build_beside() {
+  local step later=()
+  for step in "$@"; do
+    if [[ " ${later_steps[*]} " == *" $step "* ]]; then later+=("$step"); fi
+  done
+  if ((${#later[@]} == 0 || $# == 1)); then return; fi
+  set -m
+  WEFT_LATER="${later[*]}" nice -n 19 "$root/.ci/run" --step beside "$scratch" \
+    >"$scratch/beside.log" 2>&1 &
+  beside=$!
+  set +m
+}
+
+# Begins the step vm early: it leaves a core free, and so do the steps before it.
+start_machine() {
+  set -m
+  "$root/.ci/run" --step vm "$scratch" >"$scratch/vm.log" 2>&1 &
+  machine=$!
+  set +m
+}
+
+# Seconds that everything took which this process has waited for, on all cores together.
+processor_time() {
+  local fields
+  read -ra fields <<<"$(sed 's/.*) //' "/proc/$$/stat")"
+  echo $(((fields[13] + fields[14]) / $(getconf CLK_TCK)))
+}
+
+run_step() {
+  local step=$1 started=$SECONDS before status=0
+  before=$(processor_time)
+  echo "== $step"
+  if [[ -n $beside && " ${later_steps[*]} " == *" $step "* ]]; then
+    wait "$beside" || true
+    beside=
+  fi
+  if [[ $step == vm && -n $machine ]]; then
+    wait "$machine" || status=$?
+    machine=
+    cat "$scratch/vm.log"
+  else
+    # A process of its own, because bash forgets `set -e` in whatever is followed by ||.
+    guarded "$root/.ci/run" --step "$step" "$scratch" || status=$?
+  fi
+  if ((status == 0)); then
+    echo "== $step: done in $((SECONDS - started)) s," \
+      "with $(($(processor_time) - before)) s of processor time"
+  else
+    echo "== $step: failed after $((SECONDS - started)) s" >&2
+  fi
+  return "$status"
+}
+
+# Ends a process group: politely, so that it can remove its namespaces, and after a while by force.
+end_group() {
+  if [[ -z $1 ]]; then return; fi
+  kill -INT -- "-$1" 2>/dev/null || true
+  timeout 20 tail --pid="$1" -f /dev/null || true
+  kill -KILL -- "-$1" 2>/dev/null || true
+}
+
+interrupted() {
+  trap '' INT TERM
+  end_group "$beside"
+  end_group "$machine"
+  end_group "$child"
+  exit 130
+}
+
+help() {
+  echo "steps:"
+  sed -nE '/^# [a-z]+: /{ N; s/^# ([a-z]+): (.*)\nstep_.*/  \1\t\2/p; }' "$root/.ci/run"
+  echo "without a step: everything"
+}
+
+run_steps() {
+  local step has_tests=
+  for step in "$@"; do
+    if ! declare -F "step_$step" >/dev/null; then
+      echo ".ci/run: there is no step \"$step\"" >&2
+      help >&2
+      return 2
+    fi
+    if [[ $step =~ ^(test|clients|sanitize|hostile|bench)$ ]]; then has_tests=yes; fi
+  done
+  local status=0
+  for step in "$@"; do
+    # Not before all packages are there.
+    if [[ $step == compile && -z $beside ]]; then build_beside "$@"; fi
+    if [[ $step == clients && " $* " == *" compile "*" clients "*" vm "* ]]; then start_machine; fi
+    run_step "$step" || { status=$?; break; }
+  done
+  end_group "$beside"
+  end_group "$machine"
+  beside=
+  machine=
+  if [[ -e $scratch/failures ]]; then cat "$scratch/failures" >&2; fi
+  if [[ -n $has_tests ]]; then
+    mkdir -p .build
+    sum "$status" >"$totals"
+    spelled "$(<"$totals")"
+  fi
+  return "$status"
+}
+
+# The tree that is checked out, if nothing is changed in it; nothing else is remembered as green.
+clean_tree() {
+  local git=(git -c 'safe.directory=*')
+  [[ -n $("${git[@]}" status --porcelain 2>&1) ]] || "${git[@]}" rev-parse 'HEAD^{tree}'
+}
+
+run_everything() {
+  local status=0 counts tree
+  tree=$(clean_tree)
+  rm -f "$totals"
+  # Make itself may be among what is missing.
+  run_step install || status=$?
+  # In one run with the tests, beside which the sanitizers' builds are made.
+  if ((status == 0)); then
+    guarded make --no-print-directory test MORE_STEPS='sanitize vm' || status=$?
+  fi
+  if [[ -e $totals ]]; then echo "all $(<"$totals")" >"$scratch/counts"; fi
+  if ((status == 0)); then guarded make --no-print-directory demo || status=$?; fi
+  counts=$(sum "$status")
+  if ((status == 0)) && [[ -n $tree && $(clean_tree) == "$tree" ]]; then
+    echo "$tree" >.build/passed
+  fi
+  spelled "$counts"
+  return "$status"
+}
+
+main() {
+  if [[ ${1-} == --step ]]; then
+    scratch=$3
+    trap 'exit 130' INT TERM
+    "step_$2"
+    exit
+  fi
+  if [[ ${1-} == --fuzz ]]; then
+    scratch=$3
+    fuzz "$2" && touch "$scratch/fuzzed-$2"
+    exit
+  fi
+
+  scratch=$(mktemp -d)
+  trap 'rm -rf "$scratch"' EXIT
+  trap interrupted INT TERM
+
+  case ${1-} in
+    '') run_everything ;;
+    help) help ;;
+    *) run_steps "$@" ;;
+  esac
+}

@@ -1,0 +1,22 @@
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash disable=SC2154
+#
+# Docker on the machines of hosts.sh: the system's, or that which `.ci/run install` has unpacked.
+
+PATH=$top/.build/docker/usr/sbin:$top/.build/docker/usr/bin:$PATH
+
+start_dockerd() {
+  start "$1" dockerd --storage-driver vfs --exec-opt native.cgroupdriver=cgroupfs \
+    --cgroup-parent "/$group"
+  eventually on "$1" docker version
+}
+
+# Gives a machine's Docker the image `box`, of busybox.
+import_box() {
+  if [[ ! -e $scratch/image.tar ]]; then
+    install -D /bin/busybox "$scratch/image/bin/busybox"
+    "$scratch/image/bin/busybox" --install "$scratch/image/bin"
+    tar -C "$scratch/image" -cf "$scratch/image.tar" .
+  fi
+  on "$1" docker import "$scratch/image.tar" box >/dev/null
+}

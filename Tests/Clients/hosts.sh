@@ -1,0 +1,262 @@
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash
+#
+# Hosts in namespaces, for the scripts of this folder. Nothing leads out of them, and all that runs
+# in them ends with the script. A script takes one of two kinds:
+#
+# - `enter_sandbox`, then `make_host`: a host is a network namespace with a weftd. All share files
+#   and processes with the script, which makes them cheap and easy to look into.
+# - `begin_machines`, then `make_machine`: a machine has its own network, mounts and processes, for
+#   programs that take a host for theirs, such as `weft launch`, Docker and a kubelet.
+#
+# Who reads this file is at the top of the checkout afterwards, with the programs of .build/release
+# or WEFT_BIN_DIR in its PATH.
+
+title=${0##*/}
+script=$(realpath "$0")
+top=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
+cd "$top" || exit
+programs=$(realpath -m "${WEFT_BIN_DIR:-.build/release}")
+PATH=$programs:$PATH:/usr/sbin
+unset WEFT_SOCKET WEFT_PASSWORD WEAVE_PASSWORD WEAVE_HTTP_ADDR DOCKER_HOST DOCKER_CONTEXT
+
+scratch=             # a folder for files and logs, which goes with the script
+group=weft-$title-$$ # control groups of this name, or of it and a dash and more, go with it, too
+declare -A daemon=() # by host, its weftd
+declare -A first=()  # by machine, its first process
+declare -A keeper=() # by machine, who started that
+
+# What a script may set otherwise.
+patience=60    # seconds for which `eventually` tries
+pause=0.05     # seconds between two tries
+environment=() # arguments of env for commands on machines
+disk=          # if set, a machine's files are in $scratch/NAME; else in its own memory
+init=(bash -c 'sleep 7200 & wait') # a machine's first process; this one reaps orphans
+more_logs() { :; }                 # shows what else explains a failure
+
+# --- Checking ------------------------------------------------------------------------------------
+
+say() { echo "== $SECONDS s: $*"; }
+
+fail() {
+  echo "$title: FAIL: $*" >&2
+  exit 1
+}
+
+# within SECONDS COMMAND...: tries until it succeeds. What it printed last is in $scratch/last.
+within() {
+  local end=$((SECONDS + $1))
+  until "${@:2}" >"$scratch/last" 2>&1; do
+    ((SECONDS < end)) || fail "not within $1 s: ${*:2}: $(tail -n 40 "$scratch/last")"
+    sleep "$pause"
+  done
+}
+
+eventually() { within "$patience" "$@"; }
+
+# prints PATTERN COMMAND...: whether what it prints matches, however it ends.
+prints() {
+  local text
+  text=$("${@:2}" 2>&1) || true
+  [[ $text =~ $1 ]] || { echo "$text" && false; }
+}
+
+# expect PATTERN COMMAND...: fails unless it prints that.
+expect() { prints "$@" >&2 || fail "'${*:2}' does not print '$1'"; }
+
+# need TOOL...: fails without root, Weft's programs or one of these.
+need() {
+  local tool
+  ((EUID == 0)) || fail "it makes namespaces: run it as root"
+  [[ -x $programs/weft && -x $programs/weftd ]] || fail "$programs lacks programs: run make build"
+  for tool in "$@"; do
+    command -v "$tool" >/dev/null || fail "$tool is missing: run WEFT_SOAK=1 .ci/run install"
+  done
+}
+
+# --- Both kinds ----------------------------------------------------------------------------------
+
+# on NAME COMMAND...: runs it on a machine, or in the network namespace of a host or a container.
+on() {
+  if [[ -v first[$1] ]]; then
+    nsenter --target "${first[$1]}" --net --mount --pid --uts --ipc -- \
+      timeout --foreground 300 env "${environment[@]}" "${@:2}"
+  else
+    WEFT_SOCKET=/run/$1.sock nsenter "--net=/run/netns/$1" "${@:2}"
+  fi
+}
+
+# plug NAME NUMBER: its eth0 is up, at 192.0.2.NUMBER.
+plug() { on "$1" sh -ec "ip address add 192.0.2.$2/24 dev eth0; ip link set eth0 up"; }
+
+# Their eth0 sends complete frames, as over a wire: a veth would leave checksums and GSO undone.
+no_offloads() {
+  local name
+  for name in "$@"; do on "$name" ethtool -K eth0 tx off tso off gso off >/dev/null; done
+}
+
+# cover FOLDER STORE: what is written to the folder goes to the store. Only with mounts of our own.
+cover() {
+  mkdir -p "$2$1"/{upper,spare}
+  mount -n -t overlay overlay "$1" -o "lowerdir=$1,upperdir=$2$1/upper,workdir=$2$1/spare"
+}
+
+# own_etc STORE: an /etc without this machine's identity, name servers and networks.
+own_etc() {
+  cover /etc "$1" || return
+  rm -rf /etc/{cni,containers,docker,machine-id,netns,resolv.conf,weft}
+  : >/etc/resolv.conf
+  tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
+}
+
+forget_proxies() { unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY; }
+
+# show_logs STATUS: after a failure, but not after an interrupt.
+show_logs() {
+  if (($1 == 0 || $1 >= 128)); then return; fi
+  { tail -n 20 "$scratch"/*.log || true; more_logs || true; } 2>/dev/null | cut -c -300 >&2
+}
+
+# --- Hosts ---------------------------------------------------------------------------------------
+
+is_in_sandbox() { (($$ == 1)) && [[ ${WEFT_SANDBOX-} == "$title" ]]; }
+
+# enter_sandbox ARGUMENT...: starts the script again with these, in namespaces that end with it.
+# There /run, which is $scratch, and /etc are its own, and the bridge `wire` joins its hosts.
+enter_sandbox() {
+  if ! is_in_sandbox; then
+    need curl ip jq
+    WEFT_SANDBOX=$title exec unshare --net --mount-proc --pid --kill-child "$script" "$@"
+  fi
+  forget_proxies
+  mount -n -t tmpfs tmpfs /run
+  scratch=/run
+  trap 'show_logs $?' EXIT
+  trap 'exit 130' INT TERM HUP
+  own_etc /run/covers
+  ip link add wire up type bridge
+  # Or the bridge drops damaged packets.
+  sysctl -qe net.bridge.bridge-nf-call-iptables=0
+}
+
+# add_to_wire NUMBER: a network namespace of that name, at 192.0.2.NUMBER and 02:00:00:00:01:NUMBER.
+add_to_wire() {
+  ip netns add "$1"
+  ip link add "to$1" up master wire type veth \
+    peer name eth0 address "$(printf 02:00:00:00:01:%02x "$1")" netns "/run/netns/$1"
+  on "$1" ip link set lo up
+  plug "$1" "$1"
+}
+
+# make_host NUMBER LINE...: the same with a weftd, whose file /run/NUMBER.toml begins with these.
+make_host() {
+  add_to_wire "$1"
+  printf '%s\n' "${@:2}" '[underlay]' 'interface = "eth0"' '[store]' "path = '/run/$1.db'" \
+    '[api]' "socket = '/run/$1.sock'" 'address = "127.0.0.1:6784"' '[metrics]' >"/run/$1.toml"
+  ip netns exec "$1" weftd --config "/run/$1.toml" 2>"/run/$1.log" &
+  daemon[$1]=$!
+  eventually on "$1" curl -sSf --fail-early 127.0.0.1:678{2,4}/status
+}
+
+# signal HOST SIGNAL: for its weftd.
+signal() { kill "-$2" "${daemon[$1]}"; }
+
+# --- Machines ------------------------------------------------------------------------------------
+
+# begin_machines TOOL...: before the first machine; the script needs these tools.
+begin_machines() {
+  need ethtool ip jq pgrep "$@"
+  forget_proxies
+  scratch=$(mktemp -d -t "weft-$title.XXXXXX")
+  trap remove_machines EXIT
+  trap 'exit 130' INT TERM HUP
+}
+
+# boot_machine HOME HOSTNAME DISK PROGRAMS INIT...: the first process of new namespaces.
+boot_machine() {
+  local home=$1 folder
+  hostname "$2"
+  ip link set lo up
+  mkdir "$home"
+  [[ -n $3 ]] || mount -n -t tmpfs -o mode=755 tmpfs "$home"
+  mkdir -p "$home"/{groups,var/lib,var/log}
+  mount -n --rbind /sys/fs/cgroup "$home/groups"
+  mount -n -t sysfs sysfs /sys
+  mount -n --move "$home/groups" /sys/fs/cgroup
+  own_etc "$home"
+  cover /opt "$home"
+  mount -n -t tmpfs tmpfs /dev/shm
+  mount -n -t tmpfs -o mode=755 tmpfs /run
+  # For users who may not enter the checkout.
+  mkdir /run/programs
+  mount -n --bind "$4" /run/programs
+  for folder in /var/lib /var/log; do mount -n --bind "$home$folder" "$folder"; done
+  touch "$home.ready"
+  exec "${@:5}"
+}
+
+# make_machine NAME [HOSTNAME]: its /etc, /opt, /run, /var/lib and /var/log are its own.
+make_machine() {
+  unshare --net --mount --pid --uts --ipc --kill-child --mount-proc \
+    bash -ec "$(declare -f cover own_etc boot_machine); boot_machine \"\$@\"" boot \
+    "$scratch/$1" "${2-host-$1}" "$disk" "$programs" "${init[@]}" >"$scratch/$1-boot.log" 2>&1 &
+  keeper[$1]=$!
+  eventually test -e "$scratch/$1.ready"
+  first[$1]=$(pgrep -P "${keeper[$1]}")
+}
+
+# join_machines MACHINE MACHINE: by a veth pair, as 192.0.2.1 and 192.0.2.2.
+join_machines() {
+  nsenter --target "${first[$1]}" --net ip link add eth0 type veth peer eth0 netns "${first[$2]}"
+  plug "$1" 1
+  plug "$2" 2
+}
+
+# start MACHINE PROGRAM ARGUMENT...: a daemon, which writes to $scratch/MACHINE-PROGRAM.log.
+start() {
+  # shellcheck disable=SC2016
+  on "$1" setsid --fork sh -c 'echo $$ >"/run/$0.test"; exec "$0" "$@"' "${@:2}" \
+    >>"$scratch/$1-$2.log" 2>&1
+}
+
+# end MACHINE PROGRAM SIGNAL: ends a daemon of `start`, and waits until it is gone.
+end() {
+  local id
+  id=$(on "$1" cat "/run/$2.test")
+  on "$1" kill "-$3" "$id"
+  eventually on "$1" test ! -e "/proc/$id"
+}
+
+# Ends a machine with all that runs on it.
+power_off() {
+  kill -KILL "${first[$1]:-${keeper[$1]}}"
+  wait "${keeper[$1]}" || true
+  unset "first[$1]" "keeper[$1]"
+} 2>/dev/null
+
+# A control group can go only a moment after its last process.
+remove_groups() {
+  local folders
+  for _ in {1..300}; do
+    mapfile -t folders < <(
+      find /sys/fs/cgroup -maxdepth 2 -type d '(' -name "$group" -o -name "$group-*" ')'
+    )
+    ((${#folders[@]} > 0)) || return 0
+    find "${folders[@]}" -depth -type d -delete || sleep 0.1
+  done
+} 2>/dev/null
+
+remove_machines() {
+  local result=$? name
+  trap '' INT TERM HUP ERR
+  set +e
+  show_logs "$result"
+  for name in "${!keeper[@]}"; do power_off "$name"; done
+  {
+    for name in $(jobs -p); do kill "$name"; done
+    wait
+  } 2>/dev/null
+  remove_groups
+  rm -rf -- "$scratch"
+  exit "$result"
+}
