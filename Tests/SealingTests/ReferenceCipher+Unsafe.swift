@@ -88,7 +88,7 @@ struct RawCipher {
 
   private func withExpandedKey<Result>(_ body: (UnsafeRawPointer) -> Result) -> Result {
     unsafe withUnsafeTemporaryAllocation(
-      byteCount: Int(CCIPHERS_AES256GCM_KEY_LENGTH), alignment: 64
+      byteCount: Int(CCIPHERS_KEY_ROOM), alignment: 64
     ) { memory in
       let expanded = unsafe memory.baseAddress.unsafelyUnwrapped
       unsafe cciphers_aes256gcm_expand(key, expanded)

@@ -13,16 +13,48 @@
 #include <intel-ipsec-mb.h>
 #include <pthread.h>
 
-_Static_assert(sizeof(struct gcm_key_data) == CCIPHERS_AES256GCM_KEY_LENGTH,
-               "the expanded key has the length that is promised");
-
 enum { tag_length = 16 };
 
 /// Filled in once and never freed: threads may use it as long as the process lives. NULL where the
-/// processor lacks what the library needs, which is AES-NI among others.
+/// processor lacks what the library needs, which is AES-NI among others, or the library is refused.
 static IMB_MGR* library;
+static uint32_t refused_version;
+
+/// Whether a version is one of `CCIPHERS_KNOWN_RELEASES`, at any level of patches.
+///
+/// The table of functions and the contexts are laid out by the header that we are built with.
+/// Before a release is added here, see that its header has the same offsets and sizes for them.
+static bool is_known(uint32_t version) {
+  return (version >= IMB_VERSION(1, 3, 0) && version < IMB_VERSION(1, 6, 0)) ||
+         (version >= IMB_VERSION(2, 0, 0) && version < IMB_VERSION(2, 1, 0));
+}
+
+/// Whether the library leaves all behind `CCIPHERS_KEY_ROOM` alone when it expands a key.
+///
+/// It has no call that tells the size, and its header may be another version's.
+static bool key_fits(IMB_MGR* manager) {
+  enum { untouched = 0xA5 };
+  const uint8_t key[32] = {1};
+  _Alignas(64) uint8_t trial[8 * CCIPHERS_KEY_ROOM];
+  memset(trial, untouched, sizeof trial);
+  IMB_AES256_GCM_PRE(manager, key, (void*)trial);
+  for (size_t offset = CCIPHERS_KEY_ROOM; offset < sizeof trial; offset++)
+    if (trial[offset] != untouched)
+      return false;
+  return true;
+}
+
+static bool has_aes(const IMB_MGR* manager) {
+  const uint64_t needed = IMB_FEATURE_AESNI | IMB_FEATURE_PCLMULQDQ;
+  return (manager->features & needed) == needed;
+}
 
 static void prepare(void) {
+  const uint32_t version = imb_get_version();
+  if (!is_known(version) || !is_known(IMB_VERSION_NUM)) {
+    refused_version = is_known(version) ? IMB_VERSION_NUM : version;
+    return;
+  }
   IMB_MGR* manager = alloc_mb_mgr(0);
   if (manager == NULL)
     return;
@@ -32,14 +64,27 @@ static void prepare(void) {
     free_mb_mgr(manager);
     return;
   }
+  if (has_aes(manager) && !key_fits(manager)) {
+    refused_version = version;
+    free_mb_mgr(manager);
+    return;
+  }
   library = manager;
 }
 
-bool cciphers_has_aes(void) {
+static void load(void) {
   static pthread_once_t once = PTHREAD_ONCE_INIT;
   pthread_once(&once, prepare);
-  const uint64_t needed = IMB_FEATURE_AESNI | IMB_FEATURE_PCLMULQDQ;
-  return library != NULL && (library->features & needed) == needed;
+}
+
+bool cciphers_has_aes(void) {
+  load();
+  return library != NULL && has_aes(library);
+}
+
+uint32_t cciphers_refused_version(void) {
+  load();
+  return refused_version;
 }
 
 /// Zeroes memory in a way that the compiler does not leave out, without a call where it is short.
@@ -117,6 +162,8 @@ bool cciphers_chacha20poly1305_open(const uint8_t* key, const uint8_t* nonce,
 #else
 
 bool cciphers_has_aes(void) { return false; }
+
+uint32_t cciphers_refused_version(void) { return 0; }
 
 // Nobody may call these three where there is no AES, and nothing may leave in clear if somebody
 // does.

@@ -22,9 +22,17 @@ public enum CipherSuite: UInt8, CaseIterable, Sendable, BitwiseCopyable {
 }
 
 extension CipherSuite {
-  /// Whether this machine can seal with it: `aes256gcm` takes a processor with AES, the others are
-  /// never missing.
+  /// Whether this machine can seal with it: `aes256gcm` takes a processor with AES and a library
+  /// without a `libraryProblem`, the others are never missing.
   public var isAvailable: Bool { self != .aes256gcm || cciphers_has_aes() }
+
+  /// Why the libipsec-mb that was loaded is not used; nil unless it is refused.
+  public static var libraryProblem: String? {
+    let version: UInt32 = cciphers_refused_version()
+    guard version != 0 else { return nil }
+    return "libipsec-mb \(version >> 16).\(version >> 8 & 0xFF).\(version & 0xFF) is not used, as"
+      + " Weft knows only the memory layout of releases \(CCIPHERS_KNOWN_RELEASES)"
+  }
 
   /// Those that are available here, the best first.
   public static var available: [CipherSuite] {

@@ -12,9 +12,9 @@ internal import Glibc
 @safe
 struct KeyTable: BitwiseCopyable {
   /// Bytes of all records, whole pages of them.
-  static let recordsLength = FrameKeys.capacity * KeySlot.recordLength
+  static var recordsLength: Int { FrameKeys.capacity * KeySlot.recordLength }
   /// Bytes of the table.
-  static let length = recordsLength + FrameKeys.capacity * KeySlot.windowsLength
+  static var length: Int { recordsLength + FrameKeys.capacity * KeySlot.windowsLength }
 
   private let base: UnsafeMutableRawPointer
 
@@ -44,18 +44,19 @@ struct KeyTable: BitwiseCopyable {
 ///
 /// Why this is sound: `KeyTable` makes slots only of numbers within the table, and the table has
 /// `recordLength` bytes for the record and `windowsLength` for the windows of each. Offsets below
-/// stay within these, and words are at multiples of their size.
+/// stay within these, and words are at multiples of their size. A library whose expanded key needs
+/// more than `CCIPHERS_KEY_ROOM` is not used.
 @safe
 struct KeySlot: BitwiseCopyable {
   /// Whole cache lines.
-  static let recordLength = 1152
+  static var recordLength: Int { wordsOffset + 64 }
   /// One window for each kind of datagram; ESP has one kind.
   static let windowsLength = 2 * SharedReplayWindow.length
 
   private static let saltOffset = 8
   private static let keyOffset = 64
-  private static let keyLength = 1008
-  private static let wordsOffset = 1088
+  private static var keyLength: Int { Int(CCIPHERS_KEY_ROOM) }
+  private static var wordsOffset: Int { keyOffset + keyLength }
 
   /// The words that workers write.
   private enum Word: Int {

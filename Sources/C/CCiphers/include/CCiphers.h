@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // AES-256-GCM and ChaCha20-Poly1305 as Intel's library for IPsec has them, which uses what the
-// processor has of wide registers. Where it is of no use, on a processor without AES or another
-// architecture, there is no AES-256-GCM, and ChaCha20-Poly1305 is libsodium's.
+// processor has of wide registers. Where it is of no use, on a processor without AES, on another
+// architecture or in a version that is not known, there is no AES-256-GCM, and ChaCha20-Poly1305 is
+// libsodium's.
 //
 // Texts are sealed and opened where they are. A nonce has 12 bytes, a tag 16. All functions must be
 // called after `cciphers_has_aes` has returned in this process, those of AES after it has returned
@@ -15,8 +16,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/// Bytes of an expanded key of AES-256-GCM, to be aligned to 64.
-#define CCIPHERS_AES256GCM_KEY_LENGTH 1008
+/// Bytes that callers set aside for an expanded key of AES-256-GCM, aligned to 64.
+///
+/// How many the library takes depends on its version and on the processor, and versions with one
+/// soname differ. So that is measured when it is loaded, and one that takes more is not used.
+#define CCIPHERS_KEY_ROOM 1536
+
+/// The releases of the library that are used, for people.
+#define CCIPHERS_KNOWN_RELEASES "1.3, 1.4, 1.5 or 2.0"
 
 /// Whether AES-256-GCM can be had: the processor has instructions for AES and for GCM's
 /// multiplication, and the library is of use here.
@@ -24,7 +31,11 @@
 /// The first call loads the library's functions for this processor.
 bool cciphers_has_aes(void);
 
-/// Expands a key of 32 bytes into memory of the caller's.
+/// The version of the library, as `major << 16 | minor << 8 | patch`, if it is not used because it
+/// is not known or needs more than `CCIPHERS_KEY_ROOM`; else 0.
+uint32_t cciphers_refused_version(void);
+
+/// Expands a key of 32 bytes into `CCIPHERS_KEY_ROOM` bytes of the caller's.
 void cciphers_aes256gcm_expand(const uint8_t* key, void* expanded);
 
 /// Encrypts a text and writes its tag.

@@ -76,7 +76,7 @@ extension Configuration {
     if let cipher = mesh.cipher, !cipher.isAvailable {
       issues.add(
         line: origin.cipherLine, key: ConfigurationSettings.cipher.key.dottedName,
-        "this processor lacks what \(cipher.name) needs",
+        CipherSuite.libraryProblem ?? "this processor lacks what \(cipher.name) needs",
         accepted: (["auto"] + CipherSuite.available.map(\.name)).map { "\"\($0)\"" }
           .joined(separator: ", "))
     }

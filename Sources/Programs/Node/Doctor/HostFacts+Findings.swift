@@ -12,7 +12,18 @@ extension HostFacts {
   /// What follows from the facts.
   var findings: [HostFinding] {
     let card: [HostFinding] = interface.map { [queues(of: $0), offloads(of: $0)] } ?? []
-    return Array([[kernel, way], card, paths, firewall, [reversePath, clock], limits].joined())
+    return ciphers
+      + Array([[kernel, way], card, paths, firewall, [reversePath, clock], limits].joined())
+  }
+
+  private var ciphers: [HostFinding] {
+    guard let cipherProblem, configuration.mesh.password != nil else { return [] }
+    return [
+      HostFinding(
+        .configuration, .problem,
+        "\(cipherProblem): there is no aes256gcm and no ESP, and encryption is slower",
+        advice: "install one of those, or a newer Weft")
+    ]
   }
 
   private var usesSockets: Bool {

@@ -5,6 +5,7 @@ internal import Forwarding
 internal import HostNetwork
 internal import Inet
 internal import Reports
+internal import Sealing
 
 /// How the host is, as far as `weft doctor` and the daemon both ask; `findings` judges it.
 struct HostFacts {
@@ -35,6 +36,8 @@ struct HostFacts {
   /// Seconds since 1970.
   var wallClock: Int = 0
   var isClockKept: Bool?
+  /// Why the library of ciphers is not used; nil if it is.
+  var cipherProblem: String?
   /// Tables of the kernel that drop packets when they are full.
   var tables: [(name: String, count: Int, limit: Int, setting: String)] = []
 }
@@ -45,6 +48,7 @@ extension HostFacts {
     self.init(configuration: configuration, workerCount: workerCount, wallClock: wallClock)
     release = (try? KernelSetting("kernel/osrelease").value()) ?? ""
     isClockKept = KernelSurvey.isClockKept
+    cipherProblem = CipherSuite.libraryProblem
     try? lookAtNetwork()
     filter = try? InputFilter(interface: interface?.name)
     hasLegacyFilter = KernelSurvey.lines(of: "/proc/net/ip_tables_names").contains(["filter"])
