@@ -16,6 +16,9 @@ extension IdleHost {
   package func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {
     QueueCounts(receive: 1, transmit: 1)
   }
+  package func setOtherName(
+    _ name: String, isGiven: Bool, of index: InterfaceIndex
+  ) throws(HostNetworkError) {}
   package func receive(vlan: UInt16, on link: Link) throws(HostNetworkError) -> VLANReception {
     throw absent
   }

@@ -117,6 +117,18 @@ import Testing
     #expect(again.parts.report?.replicas == ["web": ["up": 1, "failing": 1]])
   }
 
+  @Test func podThatIsHeldGetsItsRulesBackFromKubernetes() throws {
+    let host = try ClusterHost(1, finding: [2])
+    host.pass(.held([PortIndex(2): [.ingress]]))
+    #expect(host.rules(2) == ["own host", "rules not known"])
+    var state = ClusterState()
+    state.pods = [Workload(names: ["db"], labels: ["app": "db"], addresses: [read("10.32.0.2")])]
+    state.policies = try PolicyFile.read(policy.utf8, name: "test")
+    host.pass(.kubernetes(state))
+    #expect(host.rules(2).last == "ingress isolated by default/db")
+    #expect(host.parts.directory.badge(at: PortIndex(2)).pod == "default/db")
+  }
+
   @Test func podIsKnownByItsNameAndNotByAnAddressThatAnotherOneHad() throws {
     let host = try ClusterHost(1)
     var state = ClusterState()

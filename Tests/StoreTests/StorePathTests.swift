@@ -100,6 +100,23 @@ import Testing
   }
 
   @Test(.enabled(if: isRoot, rootComment))
+  func storeOnAReadOnlyDiskIsReadWithItsLog() async throws {
+    let (closed, crashed) = (folder("a?b#c%41.db"), folder("crashed.db"))
+    let found = try await withDisk(on: folder.path, size: 1 << 20) { [folder] in
+      do {
+        let store = try StoreFile(path: closed)
+        try store.write([.held(1), .held(2)])
+        for ending in ["", "-wal"] { try write(bytes(of: closed + ending), to: crashed + ending) }
+        withExtendedLifetime(store) {}
+      }
+      try makeReadOnly(folder.path)
+      #expect(throws: StoreError.self) { try StoreFile.contents(ofReadOnly: folder("none.db")) }
+      return try [closed, crashed].map { try StoreFile.contents(ofReadOnly: $0).held }
+    }
+    #expect(found == Array(repeating: [HeldAddress(1), HeldAddress(2)], count: 2))
+  }
+
+  @Test(.enabled(if: isRoot, rootComment))
   func fileAndFolderOfSomebodyElseAreNamed() async throws {
     try StoreFile(path: folder()).write([.held(1)])
     chmodding(folder.path, 0o755)

@@ -15,23 +15,30 @@ struct SavedCluster {
   var documents: [String: Document] = [:]
   /// By hardware address.
   var badges: [String: Badge] = [:]
+  /// By hardware address.
+  var restrictions: [String: [FilterDirection]] = [:]
   var kubernetes: ClusterState?
+  /// Why the store cannot be written; nil if it can.
+  var failure: String?
 }
 
 /// The parts for what holds on all hosts, in the order in which they hear of things.
 struct ClusterParts {
+  var restrictions: Restrictions
   var directory: ClusterDirectory
   var policies: Policies
   var balancer: Balancer = Balancer()
   var checks: Checks
 
   init(_ options: ControlPlane.Options, saved: ControlPlane.Saved, _ surroundings: Surroundings) {
+    restrictions = Restrictions(options, saved: saved.cluster, surroundings)
     directory = ClusterDirectory(options, saved: saved, surroundings)
     policies = Policies(options)
     checks = Checks(surroundings)
   }
 
   mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    restrictions.hear(event, at: now, &outbox)
     directory.hear(event, at: now, &outbox)
     policies.hear(event, at: now, &outbox)
     balancer.hear(event, at: now, &outbox)
@@ -51,7 +58,8 @@ struct ClusterParts {
 extension Dispatcher {
   /// What is wrong with them.
   var clusterProblems: [String] {
-    cluster.directory.problems + cluster.policies.problems(at: surroundings.clock())
+    cluster.restrictions.problems + cluster.directory.problems
+      + cluster.policies.problems(at: surroundings.clock())
       + cluster.balancer.problems(hasFirewall: firewall != nil)
   }
 

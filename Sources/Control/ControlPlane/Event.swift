@@ -116,6 +116,10 @@ enum Event {
   case directoryDue
   /// That view, and the replicas of its services.
   case cluster(ClusterView, [BalancedServiceReport])
+  /// These ports stay closed in these directions, as their rules cannot be known; no others do.
+  case held([PortIndex: Set<FilterDirection>])
+  /// Policies restrict these of them again, in these directions.
+  case rulesKnown([PortIndex: Set<FilterDirection>])
   /// A replica is to be checked, by its key in `Health`.
   case check(String, HealthProbe)
   /// What came of that.
@@ -124,6 +128,8 @@ enum Event {
   case health(Health)
   /// The packet filter is to lead into services here, and nowhere else.
   case entrances([Entrance])
+  /// These addresses, in order, are to see the clients that come from outside, and no others.
+  case localPods([IPv4Address])
   /// The addresses of all services, by their names.
   case serviceAddresses([String: IPv4Prefix])
   /// A service needs the host to have an address in a subnet.

@@ -18,6 +18,9 @@ package enum RecordKind: String, Sendable {
   case document
   /// A `Badge`, by the hardware address of a container of this host.
   case labels
+  /// The directions in which a container is restricted by what the store has, by its hardware
+  /// address.
+  case restriction
   /// The last `ClusterState`.
   case kubernetes
 }

@@ -18,6 +18,9 @@ package protocol Host: Sendable {
   func addresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [IPv4Prefix]
   /// The queues that an interface uses.
   func queues(of link: Link) throws(HostNetworkError) -> QueueCounts
+  /// Gives an interface another name (altname) or takes it away, unless it is so or is gone.
+  func setOtherName(
+    _ name: String, isGiven: Bool, of index: InterfaceIndex) throws(HostNetworkError)
   /// Has an interface take frames of a VLAN.
   func receive(vlan number: UInt16, on link: Link) throws(HostNetworkError) -> VLANReception
 
@@ -161,6 +164,14 @@ package final class KernelHost: Host {
 
   package func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {
     try queueCounter.counts(of: link)
+  }
+
+  package func setOtherName(
+    _ name: String, isGiven: Bool, of index: InterfaceIndex
+  ) throws(HostNetworkError) {
+    try asking { (netlink) throws(HostNetworkError) in
+      try netlink.setOtherName(name, isGiven: isGiven, of: index)
+    }
   }
 
   package func nextHop(

@@ -104,6 +104,18 @@ extension NetlinkSocket {
     try request(message, call: "RTM_SETLINK", subject: "interface \(index)")
   }
 
+  /// Gives an interface another name that it is found by (altname), or takes it away; nothing
+  /// happens if it is so, or if the interface is gone.
+  package mutating func setOtherName(
+    _ name: String, isGiven: Bool, of index: InterfaceIndex
+  ) throws(HostNetworkError) {
+    guard let link = try link(at: index), link.otherNames.contains(name) != isGiven else { return }
+    var message = NetlinkMessage(
+      type: isGiven ? RTM_NEWLINKPROP : RTM_DELLINKPROP, header: linkHeader(index))
+    message.nest(IFLA_PROP_LIST) { $0.append(IFLA_ALT_IFNAME, name: name) }
+    try request(message, call: isGiven ? "RTM_NEWLINKPROP" : "RTM_DELLINKPROP", subject: link.name)
+  }
+
   /// Takes an interface out of IP: no ARP, no IPv6 address, no IPv6 at all.
   ///
   /// For the ends that the data plane owns: the host must not speak on them.

@@ -17,13 +17,31 @@ final class Connection {
   /// The largest row that is read or written, in bytes: a record with its key.
   private static let valueMax: Int32 = Int32(StoreChange.recordMax + 4 * StoreChange.textMax)
 
+  /// What a connection may do with its file.
+  enum Access {
+    /// Read and write it.
+    case write
+    /// Read it and its log, without a lock, which takes a descriptor that can write.
+    case readWithLog
+    /// Read it alone, and make no log.
+    case readAlone
+  }
+
   /// Opens a file that exists, and keeps the claim on it until it is closed.
   ///
   /// Closing leaves the log of changes (`-wal`) as it is, until `finishesLog` is set.
-  init(path: String, holding claim: FileClaim? = nil) throws(SQLiteFailure) {
+  init(
+    path: String, holding claim: FileClaim? = nil, access: Access = .write
+  ) throws(SQLiteFailure) {
     var opened: OpaquePointer?
-    let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE
-    let code = unsafe sqlite3_open_v2(path, &opened, flags, nil)
+    let (name, mode): (String, Int32) =
+      switch access {
+      case .write: (path, SQLITE_OPEN_READWRITE)
+      case .readWithLog: (Self.uri(path, "vfs=unix-none"), SQLITE_OPEN_READONLY | SQLITE_OPEN_URI)
+      case .readAlone: (Self.uri(path, "immutable=1"), SQLITE_OPEN_READONLY | SQLITE_OPEN_URI)
+      }
+    let flags = mode | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE
+    let code = unsafe sqlite3_open_v2(name, &opened, flags, nil)
     guard code == SQLITE_OK, let database = unsafe opened else {
       let failure = unsafe SQLiteFailure(code, of: opened)
       unsafe sqlite3_close_v2(opened)
@@ -35,6 +53,12 @@ final class Connection {
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_DEFENSIVE, 1)
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0)
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+  }
+
+  /// An absolute path with a parameter, every byte of the path escaped.
+  private static func uri(_ path: String, _ parameter: String) -> String {
+    let bytes = path.utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }
+    return "file:\(bytes.joined())?\(parameter)"
   }
 
   deinit {

@@ -83,9 +83,11 @@ enum FileSystem {
     try check(fsync(descriptor))
   }
 
-  /// The first bytes of a file, which must be open to writing.
-  static func beginning(of path: String, count: Int) throws(SystemFailure) -> [UInt8] {
-    try read(path, O_RDWR, count: count)
+  /// The first bytes of a file, which must be open to writing if it is `forWriting`.
+  static func beginning(
+    of path: String, count: Int, forWriting: Bool
+  ) throws(SystemFailure) -> [UInt8] {
+    try read(path, forWriting ? O_RDWR : O_RDONLY, count: count)
   }
 
   /// The process that has a lock on any of these bytes, and its name; nil if there is none.

@@ -106,6 +106,32 @@ public final class StoreFile {
     try place.explaining { () throws(SQLiteFailure) in try database.contents() }
   }
 
+  /// Reads everything of a store that cannot be written, with its log, and changes nothing.
+  ///
+  /// It takes no lock, so it is for a store that nobody else can write either. One of an earlier
+  /// schema is refused, as it would have to be migrated.
+  public static func contents(ofReadOnly path: String) throws(StoreError) -> StoredState {
+    let (place, known) = (try StorePlace(path), Schema.current.version)
+    guard let claim = FileClaim(try place.identity(of: place.file)) else {
+      throw .inUse(path, by: "this process, \(getpid())")
+    }
+    try place.checkHeader(known: known, forWriting: false)
+    let hasLog = ((try? FileSystem.status(of: "\(place.file)-wal"))?.size ?? 0) > 0
+    let (database, version) = try place.explaining { () throws(SQLiteFailure) in
+      let database = try Connection(
+        path: place.file, holding: claim, access: hasLog ? .readWithLog : .readAlone)
+      // The log's index is then kept in memory, and not in a file.
+      try database.run("PRAGMA locking_mode=EXCLUSIVE")
+      return (database, try database.version())
+    }
+    guard version <= known else { throw .newer(path, version: version, known: known) }
+    guard version == known else { throw .readOnly(path, "its schema has to be migrated") }
+    return try place.explaining { () throws(SQLiteFailure) in
+      try database.check()
+      return try database.contents()
+    }
+  }
+
   /// Makes all of these changes, in their order, or none; they are on the disk when this returns.
   ///
   /// After `StoreError.failed` nobody knows what the disk has kept: the changes may be there after

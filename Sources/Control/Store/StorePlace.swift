@@ -114,9 +114,9 @@ extension StorePlace {
   }
 
   /// Refuses a file that is no store, or one that this version does not know, by its first bytes.
-  func checkHeader(known: Int) throws(StoreError) {
+  func checkHeader(known: Int, forWriting: Bool = true) throws(StoreError) {
     let header = try reaching { () throws(SystemFailure) in
-      try FileSystem.beginning(of: file, count: 100)
+      try FileSystem.beginning(of: file, count: 100, forWriting: forWriting)
     }
     guard !header.isEmpty else { throw .damaged(path, "it is empty") }
     guard header.starts(with: "SQLite format 3\0".utf8) else { throw .foreign(path) }

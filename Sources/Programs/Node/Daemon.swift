@@ -199,8 +199,7 @@ package struct Daemon: Sendable {
       let kept = openStore(for: &options, &found.records)
       started = try ControlPlane(
         options: options, host: try KernelHost(), engine: engine, model: model,
-        store: kept?.writer,
-        saved: kept?.contents ?? ControlPlane.Saved(isKnown: options.mesh == nil),
+        store: kept.writer, saved: kept.contents,
         packetFilter: configuration.hasFirewall ? KernelPacketFilter() : nil, logger: logger,
         random: SystemRandomNumberGenerator(),
         openTransport: Daemon.transport(
@@ -221,23 +220,36 @@ package struct Daemon: Sendable {
     return started
   }
 
-  /// Opens what survived the last run; if that is not possible no addresses are given out, and the
-  /// options say why.
+  /// Opens what survived the last run.
+  ///
+  /// If it cannot be written no addresses are given out, and the options say why. It is still read
+  /// if that can be, so that policies hold as they did.
   private func openStore(
     for options: inout ControlPlane.Options, _ records: inout DockerRecords
-  ) -> (writer: StoreWriter, contents: ControlPlane.Saved)? {
-    guard options.mesh != nil else { return nil }
+  ) -> (writer: StoreWriter?, contents: ControlPlane.Saved) {
+    guard options.mesh != nil else { return (nil, ControlPlane.Saved()) }
+    let path = configuration.storePath
+    func take(_ stored: StoredState) throws(StoreError) -> ControlPlane.Saved {
+      let contents = try ControlPlane.Saved(stored, from: path)
+      records.networks = try stored.records(.dockerNetwork, from: path)
+      records.containers = try stored.records(.dockerContainer, from: path)
+      return contents
+    }
     do throws(StoreError) {
-      let file = try StoreFile(path: configuration.storePath)
-      let stored = try file.contents()
-      let contents = try ControlPlane.Saved(stored, from: file.path)
-      records.networks = try stored.records(.dockerNetwork, from: file.path)
-      records.containers = try stored.records(.dockerContainer, from: file.path)
+      let file = try StoreFile(path: path)
+      let contents = try take(file.contents())
       return (StoreWriter(file), contents)
     } catch {
       logger.error("nothing is kept", metadata: ["problem": "\(error)"])
       options.allocation?.obstacle = error.description
-      return nil
+      var contents = ControlPlane.Saved(isKnown: false)
+      switch error {
+      case .readOnly, .full:
+        contents = (try? take(StoreFile.contents(ofReadOnly: path))) ?? contents
+      default: break
+      }
+      contents.noteFailure(error)
+      return (nil, contents)
     }
   }
 

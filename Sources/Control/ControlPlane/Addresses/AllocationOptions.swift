@@ -9,11 +9,15 @@ extension ControlPlane {
     package var settings: AddressAllocator.Settings
     /// Why this host gives out none all the same; nil if it does.
     package var obstacle: String?
+    /// Whether the range may be somebody else's network; a store that fails later changes nothing
+    /// about that.
+    let isRangeInDoubt: Bool
 
     /// Puts options together.
     package init(settings: AddressAllocator.Settings, obstacle: String? = nil) {
       self.settings = settings
       self.obstacle = obstacle
+      isRangeInDoubt = obstacle != nil
     }
   }
 }

@@ -40,6 +40,9 @@ extension ControlPlane {
     /// Nothing, as on a new host; or as nothing can be read.
     package init(isKnown: Bool = true) { names.isKnown = isKnown }
 
+    /// Notes why nothing is kept from now on, for the status.
+    package mutating func noteFailure(_ error: StoreError) { cluster.failure = error.description }
+
     /// Takes what the store at `path` holds.
     package init(_ stored: StoredState, from path: String) throws(StoreError) {
       addresses = try SavedAddresses(stored, from: path)
@@ -50,7 +53,8 @@ extension ControlPlane {
         masquerades: try stored.records(.masquerade, from: path))
       cluster = SavedCluster(
         documents: try stored.records(.document, from: path),
-        badges: try stored.records(.labels, from: path))
+        badges: try stored.records(.labels, from: path),
+        restrictions: try stored.records(.restriction, from: path))
       let states: [String: ClusterState] = try stored.records(.kubernetes, from: path)
       cluster.kubernetes = states[SavedCluster.stateName]
     }

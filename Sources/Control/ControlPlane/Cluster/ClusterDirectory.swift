@@ -70,6 +70,9 @@ struct ClusterDirectory: Part {
     case .overlayAddresses(let addresses): base.own.addresses = addresses
     case .health(let health): base.own.health = health
     case .kubernetes(let state) where state != base.kubernetes: base.kubernetes = state
+    case .held(let held):
+      for port in held.keys where base.held[port] == nil { residents.doubt(port) }
+      base.held = held
     case .configured where !residents.isComplete: residents.complete(&outbox)
     default: return follow(event, at: now, &outbox)
     }
@@ -172,6 +175,9 @@ struct ClusterDirectory: Part {
       try? write(.host, ["\(name)": ""], &outbox)
       return outbox.tell(.cluster(ClusterView(), []))
     }
+    if let pods = base.kubernetes?.pods {
+      residents.recognise(base.held.keys, among: pods, &outbox)
+    }
     base.ports = members
     base.own.isNode = base.kubernetes == nil ? nil : true
     base.own.members = base.ports.values.filter { $0.labels != nil }
@@ -223,7 +229,7 @@ extension ClusterDirectory {
   /// Whether anybody needs to know of containers.
   var isAwake: Bool {
     agenda.vigil > 0 || base.kubernetes != nil || !documents.policies.isEmpty
-      || !documents.services.isEmpty
+      || !documents.services.isEmpty || !base.held.isEmpty
   }
 
   /// Whether every host of the mesh has told of its containers.

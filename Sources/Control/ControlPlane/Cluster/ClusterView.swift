@@ -49,6 +49,8 @@ struct ClusterView {
   var kubernetes: ClusterState?
   /// This host's containers.
   var ports: [PortIndex: Member] = [:]
+  /// Those of them that stay closed in some directions, as their rules cannot be known.
+  var held: [PortIndex: Set<FilterDirection>] = [:]
   /// What this host says.
   var own: Roster = Roster()
   /// What follows a short name, such as `.weave.local`.

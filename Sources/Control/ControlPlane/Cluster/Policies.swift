@@ -29,17 +29,25 @@ struct Policies: Part {
     var filters: [PortIndex: PortFilter] = [:]
     let before = unknown
     unknown = [:]
-    if count > 0 {
+    var known: [PortIndex: Set<FilterDirection>] = [:]
+    if count > 0 || !view.held.isEmpty {
       var evaluator = PolicyEvaluator(view, namePort: namePort)
       for (port, member) in view.ports {
-        let filter = evaluator.filter(of: member, host: view.own.addresses)
+        let held = view.held[port] ?? []
+        let filter = evaluator.filter(of: member, host: view.own.addresses, held: held)
         guard filter != PortFilter() else { continue }
         filters[port] = filter
-        if evaluator.workload(of: member) == nil { unknown[port] = before[port] ?? now }
+        if !held.isEmpty {
+          let again = held.intersection(evaluator.restrictedDirections(of: member))
+          if !again.isEmpty { known[port] = again }
+        } else if evaluator.workload(of: member) == nil {
+          unknown[port] = before[port] ?? now
+        }
       }
     }
     if filters != told { outbox.tell(.filters(filters)) }
     told = filters
+    if !known.isEmpty { outbox.tell(.rulesKnown(known)) }
   }
 }
 

@@ -63,10 +63,18 @@ struct PolicyEvaluator {
   }
 
   /// The filter of a container whose host has the addresses `host`.
-  mutating func filter(of member: Member, host: [IPv4Address]) -> PortFilter {
+  ///
+  /// It is closed in those of the directions `held` in which no policy restricts it.
+  mutating func filter(
+    of member: Member, host: [IPv4Address], held: Set<FilterDirection> = []
+  ) -> PortFilter {
     let peers = host.sorted().map { $0...$0 }
     var filter =
-      workload(of: member).map { compiler.filter(of: $0, host: host) } ?? closed(member, but: peers)
+      workload(of: member).map { compiler.filter(of: $0, host: host) }
+      ?? Self.closed(possibleDirections(of: member), as: "labels not yet known", but: peers)
+    let fallback = Self.closed(held, as: "rules not known", but: peers)
+    if filter.ingress.isEmpty { filter.ingress = fallback.ingress }
+    if filter.egress.isEmpty { filter.egress = fallback.egress }
     // Pods ask other pods, and Kubernetes has no such exception.
     if let namePort, !filter.egress.isEmpty, !peers.isEmpty, view.kubernetes == nil {
       let ports = [PortTransport.udp, .tcp].map {
@@ -78,14 +86,29 @@ struct PolicyEvaluator {
     return filter
   }
 
-  /// Closes each direction in which some policy may turn out to be about a container.
-  private func closed(_ member: Member, but host: [ClosedRange<IPv4Address>]) -> PortFilter {
+  /// The directions in which policies restrict a container; none while it is not known who it is.
+  mutating func restrictedDirections(of member: Member) -> Set<FilterDirection> {
+    workload(of: member).map { compiler.filter(of: $0).directions } ?? []
+  }
+
+  /// The directions in which some policy may turn out to be about a container.
+  private func possibleDirections(of member: Member) -> Set<FilterDirection> {
     let possible = policies.filter { member.pod?.hasPrefix("\($0.namespace)/") ?? true }
-    let refusal = FilterRule("labels not yet known", admits: false)
+    var directions: Set<FilterDirection> = []
+    if possible.contains(where: { $0.isolates(.ingress) }) { directions.insert(.ingress) }
+    if possible.contains(where: { $0.isolates(.egress) }) { directions.insert(.egress) }
+    return directions
+  }
+
+  /// Refuses all in some directions by a rule with a name, except what the own host opens.
+  private static func closed(
+    _ directions: Set<FilterDirection>, as name: String, but host: [ClosedRange<IPv4Address>]
+  ) -> PortFilter {
+    let refusal = FilterRule(name, admits: false)
     let own = host.isEmpty ? [] : [FilterRule(PolicyCompiler.hostRule, admits: true, peers: host)]
     return PortFilter(
-      ingress: possible.contains { $0.isolates(.ingress) } ? own + [refusal] : [],
-      egress: possible.contains { $0.isolates(.egress) } ? [refusal] : [])
+      ingress: directions.contains(.ingress) ? own + [refusal] : [],
+      egress: directions.contains(.egress) ? [refusal] : [])
   }
 
   /// What somebody means in a field of a question.
@@ -107,6 +130,11 @@ struct PolicyEvaluator {
   ) -> PolicyAnswer {
     let ends = [client, server.address].map { address -> PortFilter in
       guard client != server.address else { return PortFilter() }
+      if let held = view.held.first(where: {
+        view.ports[$0.key]?.addresses.contains(address) == true
+      }), let member = view.ports[held.key] {
+        return filter(of: member, host: view.own.addresses, held: held.value)
+      }
       if let one = view.inhabitants[address], !isForeignPod(one) {
         return filter(of: one.member, host: one.home.addresses)
       }

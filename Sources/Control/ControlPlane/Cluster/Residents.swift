@@ -3,6 +3,7 @@
 internal import DNS
 internal import Forwarding
 internal import Inet
+internal import Reports
 internal import Routing
 internal import Store
 
@@ -70,6 +71,26 @@ struct Residents {
     guard !stored.isEmpty else { return }
     let present = Set(identities.values.map { "\($0.mac)" })
     for key in stored.keys where !present.contains(key) { store(nil, as: key, &outbox) }
+  }
+
+  /// The store does not know the container at a port: that it has no badge there says nothing.
+  mutating func doubt(_ port: PortIndex) {
+    guard let identity = identities[port], stored["\(identity.mac)"] == nil else { return }
+    badges[port] = Badge()
+  }
+
+  /// Finds out by their addresses which pods those of some ports are that are unknown.
+  ///
+  /// They are no newcomers, whose address the API server may still show for an earlier pod.
+  mutating func recognise(
+    _ ports: some Sequence<PortIndex>, among pods: [Workload], _ outbox: inout Outbox
+  ) {
+    for port in ports where badge(at: port).labels == nil {
+      guard let address = identities[port]?.addresses.first?.address,
+        let pod = pods.first(where: { $0.addresses.contains(address) })
+      else { continue }
+      set(Badge(labels: [:], pod: pod.fullName), at: port, &outbox)
+    }
   }
 
   private mutating func store(_ badge: Badge?, as key: String, _ outbox: inout Outbox) {

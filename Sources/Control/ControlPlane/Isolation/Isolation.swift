@@ -27,7 +27,7 @@ struct Isolation: Part {
   private static let subnetCountMax: Int = 1024
 
   private var options: IsolationOptions
-  /// What hosts give out; nil if this one does not, as the range may be somebody else's network.
+  /// What hosts give out; nil if the range may be somebody else's network.
   private let range: IPv4Prefix?
   private var occupants: [PortIndex: Occupant] = [:]
   private var told: IsolationRules = IsolationRules()
@@ -36,7 +36,7 @@ struct Isolation: Part {
 
   init(_ options: ControlPlane.Options) {
     self.options = options.isolation
-    range = options.allocation.flatMap { $0.obstacle == nil ? $0.settings.range : nil }
+    range = options.allocation.flatMap { $0.isRangeInDoubt ? nil : $0.settings.range }
   }
 
   mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
