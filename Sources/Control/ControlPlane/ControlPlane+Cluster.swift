@@ -70,6 +70,18 @@ extension ControlPlane {
     }
   }
 
+  /// Returns when a new pod sees its clients from outside, after 10 s at most: until then they
+  /// would pass for its node.
+  func awaitPacketFilter(for report: AttachmentReport) async {
+    for _ in 0..<2000 {
+      let isPending = report.addresses.contains {
+        dispatcher.firewall?.isPending(pod: $0.address) == true
+      }
+      guard isPending, !isStopping, (try? await Task.sleep(for: .milliseconds(5))) != nil
+      else { return }
+    }
+  }
+
   // MARK: Labels
 
   /// Changes the labels of a container; returns all that it has.

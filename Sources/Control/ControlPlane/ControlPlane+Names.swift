@@ -17,6 +17,7 @@ extension ControlPlane {
       surroundings.logger.warning(
         "no name", metadata: ["interface": "\(report.hostInterface)", "problem": "\(error)"])
     }
+    await awaitPacketFilter(for: report)
   }
 
   /// Gives a container, or a machine that is none, a name for some addresses; returns what it has.

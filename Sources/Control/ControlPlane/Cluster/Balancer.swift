@@ -29,6 +29,7 @@ struct Balancer: Part {
     plan = ServicePlan(view, services, gateway: gateway)
     if plan.frontends != before.frontends { outbox.tell(.frontends(plan.frontends)) }
     if plan.entrances != before.entrances { outbox.tell(.entrances(plan.entrances)) }
+    if plan.localPods != before.localPods { outbox.tell(.localPods(plan.localPods)) }
     for subnet in plan.unexposed.values where asked.insert(subnet).inserted {
       outbox.tell(.exposureWanted(subnet))
     }

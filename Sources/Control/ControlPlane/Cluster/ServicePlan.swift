@@ -13,6 +13,8 @@ struct ServicePlan {
   private(set) var frontends: [Frontend] = []
   /// For the packet filter.
   private(set) var entrances: [Entrance] = []
+  /// The addresses of this node's pods, in order; the packet filter hides no outsider from them.
+  private(set) var localPods: [IPv4Address] = []
   /// The services for which the host needs an address that it has not, with their subnets.
   private(set) var unexposed: [String: IPv4Prefix] = [:]
   /// The services that have lost an address or port to another one, made at the same time.
@@ -27,8 +29,14 @@ struct ServicePlan {
     self.view = view
     self.gateway = gateway
     for report in services { add(report) }
+    let pods = Set(view.kubernetes?.pods.flatMap(\.addresses) ?? [])
+    localPods = view.ports.filter { port, member in
+      // One that is held may be a pod: that was lost with its rules.
+      if view.held[port]?.contains(.ingress) == true { return true }
+      if view.kubernetes != nil, member.pod != nil { return true }
+      return member.addresses.contains(where: pods.contains)
+    }.flatMap(\.value.addresses).sorted()
     guard let state = view.kubernetes else { return }
-    let pods = Set(state.pods.flatMap(\.addresses))
     for service in state.services {
       for port in service.ports where port.transport != .sctp {
         addFrontends(port, of: service, pods: pods)

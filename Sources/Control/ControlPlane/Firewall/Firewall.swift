@@ -34,6 +34,8 @@ struct Firewall: Part {
   private var targets: [String: [IPv4Address]] = [:]
   /// Where it leads into the services of all hosts.
   private var entrances: [Entrance] = []
+  /// This node's pods, and those that the packet filter is known to have.
+  private var pods: (wanted: [IPv4Address], enforced: [IPv4Address]) = ([], [])
   /// What the packet filter was told last; nil while a predecessor's rules may be there.
   private var told: FirewallRules? = FirewallRules()
   /// Looks that have not ended.
@@ -62,6 +64,9 @@ struct Firewall: Part {
       entrances = all
       // They may change faster than they can be written.
       guard openCount == 0 else { return }
+    case .localPods(let addresses):
+      pods.wanted = addresses
+      guard openCount == 0 else { return }
     case .namesKnown(let known): targets = known
     case .second:
       askForTargets(&outbox)
@@ -70,7 +75,7 @@ struct Firewall: Part {
       return
     case .enforced(let found):
       note(found)
-      guard told?.entrances != entrances else { return }
+      guard told?.entrances != entrances || told?.localPods != pods.wanted else { return }
     default: return
     }
     if let told, told != rules { look(&outbox) }
@@ -92,6 +97,7 @@ struct Firewall: Part {
 
   private mutating func note(_ found: FirewallFindings) {
     openCount -= 1
+    if openCount == 0 { pods.enforced = told?.localPods ?? [] }
     let known = problems
     findings = found
     if found.wasChanged { logger.warning("somebody changed the table ip weft; it is mended") }
@@ -108,6 +114,7 @@ struct Firewall: Part {
     }
     rules.unrouted = isolated
     rules.entrances = entrances
+    rules.localPods = pods.wanted
     rules.redirections = services.map { report in
       FirewallRules.Redirection(
         port: report.service.port, isUDP: report.service.transport == .udp,
@@ -166,6 +173,11 @@ extension Firewall {
 
   /// Whether a look has not ended.
   var isLooking: Bool { openCount > 0 }
+
+  /// Whether a pod of this node has an address for which the rules are still to be written.
+  func isPending(pod address: IPv4Address) -> Bool {
+    (told == nil || isLooking) && pods.wanted.contains(address) && !pods.enforced.contains(address)
+  }
 
   /// Why the rules do not hold; nil if they do.
   var failure: String? {

@@ -41,6 +41,12 @@ package struct Entrance: Equatable, Sendable {
 
   fileprivate var transport: String { isUDP ? "udp" : "tcp" }
 
+  /// What matches a translated connection whose client asked for it.
+  fileprivate var asked: String {
+    "ct status dnat meta l4proto \(transport) ct original proto-dst \(port)"
+      + (address.map { " ct original ip daddr \($0)" } ?? "")
+  }
+
   /// Each rule takes its share of what those before it have left.
   fileprivate var rules: [String] {
     var rest = targets.values.reduce(0) { $0 + Int($1) }
@@ -87,13 +93,20 @@ extension [Entrance] {
     return Self.match("ct status dnat \(Self.socket)", Set(targets).sorted())
   }
 
+  /// What matches the connections that have entered and go to one of `addresses`.
+  ///
+  /// It goes by what the client asked for, as others may lead to the same target. There is a rule
+  /// for each, as libnftables 1.0.6 cannot list a set that is keyed by the original port and more.
+  func entered(towards addresses: Set<IPv4Address>) -> [String] {
+    flatMap { one in
+      let targets = Set(one.targets.keys.map(\.address)).intersection(addresses).sorted()
+      return Self.match("\(one.asked) ip daddr", targets.map(\.description))
+    }
+  }
+
   /// The rules that leave connections from outside their sources.
   var exemptions: [String] {
-    filter(\.keepsSource).map { one in
-      "iifname != \"\(FirewallRules.interface)\" ct status dnat meta l4proto \(one.transport)"
-        + " ct original proto-dst \(one.port)"
-        + " \(one.address.map { "ct original ip daddr \($0) " } ?? "")return"
-    }
+    filter(\.keepsSource).map { "\(FirewallRules.fromOutside) \($0.asked) return" }
   }
 
   private static func match(_ start: String, _ elements: [String]) -> [String] {

@@ -49,6 +49,8 @@ package struct FirewallRules: Equatable, Sendable {
   package var redirections: [Redirection] = []
   /// Where it leads into the services of all hosts; no two have one key.
   package var entrances: [Entrance] = []
+  /// This node's pods, in order: they answer through it, so they can see who comes from outside.
+  package var localPods: [IPv4Address] = []
   /// Subnets among which the host is no router; none is within another.
   package var unrouted: [IPv4Prefix] = []
   /// The bridges of Docker's networks that there are, `br-` and twelve hexadecimal digits.
@@ -68,6 +70,9 @@ extension FirewallRules {
   static let interface: String = "weft0"
   /// Our table, with its family.
   static let table: String = "ip weft"
+
+  /// What comes neither from the overlay nor from the host itself.
+  static let fromOutside: String = "iifname != \"\(interface)\" fib saddr type != local"
 
   private static let entering: String = "oifname \"\(interface)\""
   private static let leaving: String = "iifname \"\(interface)\""
@@ -89,7 +94,33 @@ extension FirewallRules {
     let text = chains.map { name, hook, rules in
       "chain \(name) {\ntype \(hook);\n\(rules.joined(separator: "\n"))\n}\n"
     }
-    return "\(removal)table \(Self.table) {\n\(entrances.chains.joined())\(text.joined())}\n"
+    let others = entrances.chains + [podChain]
+    return "\(removal)table \(Self.table) {\n\((others + text).joined())}\n"
+  }
+
+  /// Leaves a connection from outside to a pod of this node its source, or the pod would take it
+  /// for its node's, which every policy admits.
+  ///
+  /// What kube-proxy or portmap has translated they masquerade themselves if they need to. What
+  /// this table has translated goes on to its usual rules.
+  private var podChain: String {
+    guard !localPods.isEmpty else { return "" }
+    let pods = Set(localPods)
+    var ours = entrances.filter { !$0.keepsSource }
+    for one in redirections {
+      var entrance = Entrance(nil, port: one.port, isUDP: one.isUDP)
+      for target in one.targets {
+        entrance.targets[SocketAddress(target, port: one.targetPort)] = 1
+      }
+      ours.append(entrance)
+    }
+    let rules = ours.entered(towards: pods).map { "\($0) return" } + ["accept"]
+    return "chain pods {\n\(rules.joined(separator: "\n"))\n}\n"
+  }
+
+  private var podJumps: [String] {
+    guard !localPods.isEmpty else { return [] }
+    return ["\(Self.entering) ip daddr \(Self.set(localPods)) \(Self.fromOutside) jump pods"]
   }
 
   /// Containers on Docker's bridges, as those of other networks are, reach services and no more.
@@ -127,7 +158,7 @@ extension FirewallRules {
     // The narrowest first: a container knows the host only by an address of its own subnet, and
     // `masquerade` takes the first that fits.
     let ordered = exposures.sorted { $0.prefix.length > $1.prefix.length }
-    var rules = ["ip daddr 224.0.0.0/4 return"] + entrances.exemptions
+    var rules = ["ip daddr 224.0.0.0/4 return"] + entrances.exemptions + podJumps
     for one in ordered {
       let inwards = "\(Self.entering) ip daddr \(one.subnet)"
       let strangers = one.masquerades ? ["ip saddr != \(one.subnet)"] : []
