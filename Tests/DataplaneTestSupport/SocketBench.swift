@@ -16,8 +16,6 @@ package final class SocketBench {
     package var address = IPv4Address(bits: 0)
     /// Chunks of the worker.
     package var frameCount = 1024
-    /// Entries of the rings, and chunks on the fill ring.
-    package var ringCapacity: UInt32 = 128
     /// Whether the kernel joins and cuts.
     package var hasSegmentation = true
 
@@ -28,7 +26,7 @@ package final class SocketBench {
   /// What the bench is made of.
   package let options: Options
   /// The port.
-  package let port: SocketPort
+  package let port: UDPQueueOwner
   /// The worker's frames.
   package var memory: FrameMemory
   private let ends: WorkerEnds
@@ -41,17 +39,12 @@ package final class SocketBench {
     self.options = options
     ends = try WorkerEnds(frameCount: options.frameCount)
     memory = FrameMemory(memory: ends.frames)
-    var wanted = SocketPort.Options(port: PortIndex(3), address: options.address)
-    wanted.ringCapacity = options.ringCapacity
+    var wanted = UDPQueueOwner.Options(port: PortIndex(3), address: options.address)
     wanted.hasSegmentation = options.hasSegmentation
-    port = try SocketPort(wanted, frames: ends.frames)
+    port = try UDPQueueOwner(wanted)
     for udpPort in options.udpPorts { try port.open(udpPort) }
-    ends.ports.fill(
-      0,
-      with: port.queue(
-        frameLengthMax: Frame.lengthMax, fillTarget: options.ringCapacity,
-        counters: ends.portCounters(slot: 0)))
-    ends.ports.start(0)
+    ends.ports.fill(0, with: port.queue(for: 0, of: ends))
+    ends.ports.start(0, memory: &memory)
     _ = exhale()
   }
 
@@ -62,13 +55,13 @@ package final class SocketBench {
 
   /// Whether every chunk is where it belongs while nothing happens.
   package var isAtRest: Bool {
-    memory.freeCount == options.frameCount - Int(options.ringCapacity)
+    memory.freeCount == options.frameCount
   }
 
   /// Datagrams that were lost on their way in, that the kernel would not send, and that found a
   /// queue full.
   package var losses: (receiveDropped: UInt64, transmitInvalid: UInt64, transmitDropped: UInt64) {
-    let drops = port.kernelDrops()
+    let drops = port.kernelDrops
     return (drops.receiveDropped, drops.transmitInvalid, drops.transmitDropped)
   }
 
@@ -110,11 +103,11 @@ package final class SocketBench {
     return bytes
   }
 
-  /// Puts a frame on the TX ring; false if there is no room or no chunk for it.
+  /// Puts a frame into the queue; false if there is no room or no chunk for it.
   package func put(_ bytes: [UInt8]) -> Bool {
     guard let frame = memory.takeChain(length: bytes.count) else { return false }
     memory.scatter(bytes.span, into: frame, at: 0)
-    if ends.ports.send(frame, 0, memory: &memory) { return true }
+    if ends.ports.send(frame, 0, memory: &memory) == nil { return true }
     memory.give(frame)
     return false
   }

@@ -94,7 +94,7 @@ struct FillTargetTests {
     bridge.worker.breathe(times: 2)
     #expect(try chunks(bridge) == 1024)
     #expect(bridge.ends.ports.pendingCount == 0, "a ring that can be full is finished")
-    for _ in 0..<6 { bridge.ends.ports.lowerFillTargets() }
+    for _ in 0..<6 { bridge.ends.ports.age(memory: &bridge.worker.memory) }
     for _ in 0..<1024 { try burst(bridge, of: 1) }
     #expect(try chunks(bridge) == first)
   }
@@ -177,7 +177,7 @@ struct FillTargetTests {
 
   /// Chunks that port 0 wants on its fill ring.
   private func target(_ bridge: MemorySwitch) -> UInt32 {
-    unsafe bridge.ends.ports.queues[0].fillTarget
+    bridge.ports[port(0)]?.fillTarget ?? 0
   }
 
   /// Chunks on port 0's rings, all of them on its fill ring after a burst.

@@ -63,7 +63,7 @@ struct PiecesOnRingTests {
     bench.give([(256, 100, true), (256, 100, false)])
     while bench.memory.take() != nil {}
     #expect(bench.receive().isEmpty)
-    #expect(bench.queue.takeBroken() == 1 && bench.memory.freeCount == 2)
+    #expect(bench.takeBroken() == 1 && bench.memory.freeCount == 2)
   }
 
   @Test func frameWithoutEndIsGivenBackAsItComes() throws {
@@ -90,7 +90,7 @@ struct PiecesOnRingTests {
 /// A queue over memory whose RX ring the test writes, chunk after chunk.
 private final class Bench {
   var memory: FrameMemory
-  var queue: PortQueue
+  private var queue: AFXDPQueue
   private let ends: WorkerEnds
   private let rings: MemoryRings
   private var kernel: KernelRings
@@ -105,11 +105,16 @@ private final class Bench {
     self.rings = rings
     memory = FrameMemory(memory: ends.frames)
     kernel = rings.kernelHalf()
-    queue = PortQueue(
-      PortQueue.Options(
-        port: PortIndex(0), kind: .station, backing: .memory, frameLengthMax: Frame.lengthMax,
-        fillTarget: 0),
-      rings: rings.socketHalf(), counters: ends.portCounters(slot: 0))
+    queue = AFXDPQueue(
+      rings: rings.socketHalf(), descriptor: -1, kind: .station, frameLengthMax: Frame.lengthMax,
+      fillTarget: 0)
+  }
+
+  /// The frames that were counted as missing pieces since the last call.
+  func takeBroken() -> Int {
+    let index = WorkerCounter.index(of: .piecesMissing)
+    defer { ends.counters.set(0, at: index) }
+    return Int(ends.counters.value(at: index))
   }
 
   /// Puts pieces with these starts and lengths on the ring; each byte is the number of its chunk.
@@ -138,7 +143,8 @@ private final class Bench {
   /// A batch's frames.
   func receive() -> [Frame] {
     var batch = Batch()
-    queue.receive(into: &batch, memory: &memory)
+    let losses = LossCounter(worker: ends.counters, port: ends.portCounters(slot: 0))
+    _ = queue.receive(into: &batch, memory: &memory, losses: losses)
     let frames = batch.rows.map { batch.frames[$0] }
     received += frames
     return frames
@@ -158,6 +164,6 @@ private final class Bench {
     for frame in received { memory.give(frame) }
     received = []
     #expect(memory.freeCount == Bench.chunkCount)
-    #expect(queue.takeBroken() == broken)
+    #expect(takeBroken() == broken)
   }
 }

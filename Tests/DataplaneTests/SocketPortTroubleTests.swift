@@ -12,8 +12,7 @@ import Testing
 struct SocketPortTroubleTests {
   @Test func datagramWaitsForChunksAndIsNotLost() throws {
     var options = SocketBench.Options()
-    options.frameCount = 20
-    options.ringCapacity = 16
+    options.frameCount = 19
     let bench = try SocketBench(options)
     let plain = try PlainSocket()
     let held = (0..<3).compactMap { _ in bench.memory.take() }
@@ -29,7 +28,6 @@ struct SocketPortTroubleTests {
   @Test func datagramForWhichThereAreNeverEnoughChunksIsGivenUpAndCounted() throws {
     var options = SocketBench.Options()
     options.frameCount = 12
-    options.ringCapacity = 8
     let bench = try SocketBench(options)
     let plain = try PlainSocket()
     #expect(plain.send([UInt8](repeating: 7, count: 65_507), to: bench.udpPort))
@@ -43,7 +41,6 @@ struct SocketPortTroubleTests {
   @Test func workerDoesNotSleepWhileADatagramWaitsForChunks() throws {
     var options = SocketBench.Options()
     options.frameCount = 12
-    options.ringCapacity = 8
     let bench = try SocketBench(options)
     #expect(try PlainSocket().send([UInt8](repeating: 7, count: 60_000), to: bench.udpPort))
     for _ in 0..<200 { #expect(bench.breathe() == 0) }
@@ -130,19 +127,19 @@ struct SocketPortTroubleTests {
     let plain = try PlainSocket()
     let any = IPv4Address(bits: 0)
     let error = #expect(throws: EngineFailure.self) {
-      try SocketPort.requireFree(plain.udpPort, any)
+      try UDPQueueOwner.requireFree(plain.udpPort, any)
     }
     let text = error?.description ?? ""
     #expect(text.hasPrefix("UDP port \(plain.udpPort) of 0.0.0.0 cannot be bound: Address already"))
     #expect(text.contains("another weftd or Weave's router"))
     let ours = try SocketBench()
-    #expect(throws: EngineFailure.self) { try SocketPort.requireFree(ours.udpPort, any) }
-    try SocketPort.requireFree(try PlainSocket.freePort(), any)
+    #expect(throws: EngineFailure.self) { try UDPQueueOwner.requireFree(ours.udpPort, any) }
+    try UDPQueueOwner.requireFree(try PlainSocket.freePort(), any)
   }
 
   @Test func noMoreUDPPortsThanThereArePlacesFor() throws {
     let bench = try SocketBench()
-    for _ in 1..<SocketPort.udpPortCountMax { try bench.port.open(try PlainSocket.freePort()) }
+    for _ in 1..<UDPQueueOwner.udpPortCountMax { try bench.port.open(try PlainSocket.freePort()) }
     #expect(throws: EngineFailure.tooManyUDPPorts(limit: 32)) {
       try bench.port.open(try PlainSocket.freePort())
     }

@@ -2,9 +2,9 @@
 
 import Forwarding
 import Glibc
+import Tables
 import Telemetry
 import Testing
-import XDP
 
 @testable import Dataplane
 
@@ -16,18 +16,18 @@ struct WatchedPortTests {
     // The worker looks by itself every 256 breaths, of which these are not as many.
     bench.breathe(times: 8)
     var now = PortTable.settleTicks
-    table.settle(at: now)
+    table.settle(at: now, memory: &bench.worker.memory)
     #expect(table.watchedCount == 2 && !bench.isPolled(9))
     for round in 1...3 {
       try bench.arrive(at: 9)
       bench.breathe(times: 8)
       #expect(bench.isPolled(9) && bench.receivedCount == UInt64(round))
       bench.clear(9)
-      table.settle(at: now + 1)
-      table.settle(at: now + PortTable.settleTicks - 1)
+      table.settle(at: now + 1, memory: &bench.worker.memory)
+      table.settle(at: now + PortTable.settleTicks - 1, memory: &bench.worker.memory)
       #expect(table.watchedCount == (round == 1 ? 1 : 2), "it is too early")
       now += PortTable.settleTicks
-      table.settle(at: now)
+      table.settle(at: now, memory: &bench.worker.memory)
       #expect(table.watchedCount == 2 && bench.isPolled(9), "another one goes in its place")
     }
   }
@@ -39,24 +39,20 @@ private final class WatchedPorts {
   let ends: WorkerEnds
   private let snapshots: SnapshotMemory
   private let ports: [WatchedPort]
-  private var worker: Worker
+  var worker: Worker
 
   init(count: Int) throws {
     snapshots = try SnapshotMemory(pageCount: 64, entryCountMax: 64)
     let writer = try SnapshotWriter(memory: snapshots, seed: 1)
     #expect(writer.generation > 0)
     ends = try WorkerEnds(frameCount: 1024)
-    ports = try (0..<count).map { _ in try WatchedPort() }
+    let frames = ends.frames
+    ports = try (0..<count).map { try WatchedPort(slot: UInt16($0), frames: frames) }
     worker = ends.makeWorker(snapshot: snapshots, index: 0, hintEvent: -1)
-    for slot in 0..<UInt16(count) {
-      let options = PortQueue.Options(
-        port: PortIndex(slot), kind: .station, backing: .socket(ports[Int(slot)].readEnd),
-        frameLengthMax: 1514, fillTarget: 8)
-      let counters = ends.portCounters(slot: slot)
+    for port in ports.map(\.memory) {
       ends.ports.fill(
-        slot,
-        with: PortQueue(options, rings: ports[Int(slot)].rings.socketHalf(), counters: counters))
-      ends.ports.start(slot)
+        port.slot, with: port.queue(frameLengthMax: 1514, fillTarget: 8, counters: ends))
+      ends.ports.start(port.slot, memory: &worker.memory)
     }
   }
 
@@ -71,7 +67,7 @@ private final class WatchedPorts {
   /// A frame too short for anybody arrives, and the kernel says so.
   func arrive(at slot: Int) throws {
     let bytes = [UInt8](repeating: 0, count: 10)
-    let hasArrived = ports[slot].kernel.receive(bytes.span, in: ends.frames)
+    let hasArrived = ports[slot].memory.arrive(bytes.span)
     try #require(hasArrived)
     #expect(unsafe write(ports[slot].writeEnd, bytes, 1) == 1)
   }
@@ -86,15 +82,15 @@ private final class WatchedPorts {
 private final class WatchedPort {
   let readEnd: CInt
   let writeEnd: CInt
-  let rings: MemoryRings
-  var kernel: KernelRings
+  let memory: MemoryPort
 
-  init() throws {
+  init(slot: UInt16, frames: MappedMemory) throws {
     var ends: [CInt] = [-1, -1]
     try #require(unsafe pipe(&ends) == 0)
     (readEnd, writeEnd) = (ends[0], ends[1])
-    rings = try MemoryRings(capacity: 64)
-    kernel = rings.kernelHalf()
+    memory = try MemoryPort(
+      port: PortIndex(slot), kind: .station, slot: slot, ringCapacity: 64, frames: frames)
+    memory.descriptor = readEnd
   }
 
   deinit {

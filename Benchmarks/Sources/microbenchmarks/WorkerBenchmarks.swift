@@ -101,10 +101,15 @@ private struct Breath: ~Copyable, Workload {
     if let tracking = options.tracking { connections = try Connections(tracking, &fabric) }
     let ends = try WorkerEnds(frameCount: 2048)
     let indices = [Fabric.firstPort, Fabric.secondPort, Fabric.underlay]
-    ports = try indices.map { try MemoryPort(port: $0, frames: ends.frames) }
+    ports = try indices.map { index in
+      try MemoryPort(
+        port: index, kind: index == Fabric.underlay ? .underlay : .station, slot: index.number,
+        ringCapacity: 256, frames: ends.frames)
+    }
     var commands = ends.commandEnd()
     for (index, port) in zip(indices, ports) {
-      ends.ports.fill(index.number, with: port.queue(counters: ends))
+      ends.ports.fill(
+        index.number, with: port.queue(frameLengthMax: 1600, fillTarget: 128, counters: ends))
       _ = commands.append(WorkerCommand(.startQueue, slot: index.number))
     }
     commands.publish()
@@ -132,7 +137,7 @@ private struct Breath: ~Copyable, Workload {
   mutating func prepare() {
     for port in ports { port.transmit() }
     connections?.address(&arriving)
-    entrance.arrive(arriving)
+    for frame in arriving { _ = entrance.arrive(frame.span) }
   }
 
   mutating func run() { drawnCount = worker.breathe() }

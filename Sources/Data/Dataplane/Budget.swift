@@ -264,12 +264,7 @@ extension Budget {
 extension Engine {
   /// What the engine holds now and may hold, added up.
   public func budget() -> MemoryBudget {
-    let open = portsWithChunks.map { (kind: $0.request.kind, queueCount: $0.queues.count) }
-    return Budget(
-      options: options, ports: open,
-      snapshotBytes: snapshot.pages.length + wholePages(snapshot.entryCountMax),
-      longFrameFill: longFrameFill
-    ).told
+    fillRingBudget(snapshotBytes: snapshot.pages.length + wholePages(snapshot.entryCountMax)).told
   }
 }
 

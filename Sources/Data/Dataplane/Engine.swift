@@ -46,15 +46,12 @@ public final class Engine: Sendable {
   let snapshot: SnapshotMemory
   /// What seals and opens; records in the snapshot name places in it.
   let keys = FrameKeys()
-  let hosts: [WorkerHost]
+  let pool: WorkerPool
+  var hosts: [WorkerHost] { pool.hosts }
   /// Signalled by workers after new hints; poll it for reading, then `clearHintEvent()`.
   public let hintEvent: CInt
-  let ports = Mutex<[PortIndex: OpenPort]>([:])
-  let detour: Mutex<OpenPuntPath> = Mutex(OpenPuntPath())
-  /// What the first self test found the cheaper mode; nil before.
-  let cheaperMode = Mutex<AttachMode?>(nil)
-  /// Queues whose worker did not answer when they were to be closed; it may still use their rings.
-  let abandoned = Mutex<[OpenPort.Queue]>([])
+  let ports = Mutex<[PortIndex: any PortDevice]>([:])
+  let puntPath: Mutex<OpenPuntPath> = Mutex(OpenPuntPath())
   private let isStopped = Mutex(false)
 
   /// Maps memory and starts the workers.
@@ -84,7 +81,7 @@ public final class Engine: Sendable {
       for event in events { close(event) }
       throw error
     }
-    self.hosts = hosts
+    pool = WorkerPool(hosts)
   }
 
   /// Makes event counters; all of them or none.

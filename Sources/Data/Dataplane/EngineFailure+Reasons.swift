@@ -31,6 +31,11 @@ extension EngineFailure {
     EngineFailure("making an event counter failed: \(errorText(number))\(advice(number))")
   }
 
+  /// The kernel refused another descriptor of something that is open.
+  static func descriptor(of what: String, number: CInt) -> EngineFailure {
+    EngineFailure("\(what) cannot be kept open: \(errorText(number))\(advice(number))")
+  }
+
   /// No memory for frames, rings or counters.
   public static func memory(_ error: MemoryError) -> EngineFailure {
     EngineFailure(error.description, mayFollowAttach: true)

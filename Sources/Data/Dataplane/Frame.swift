@@ -72,6 +72,9 @@ public struct Batch: ~Copyable {
   public var origins = [64 of UInt32](repeating: 0)
   /// Network identifiers of frames that came over the mesh, and of no others.
   public var networks = [64 of VirtualNetwork](repeating: VirtualNetwork(bits: 0))
+  /// What is still to be done with the frame in row 0 if it is a GSO packet, which makes a batch by
+  /// itself; nil of other frames, which are finished.
+  var offload: Offload?
   /// Frames that are relayed to other peers.
   public var relayCount = 0
   /// Packets of ESP and datagrams of sleeve, which are opened together.

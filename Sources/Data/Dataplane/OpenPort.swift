@@ -1,137 +1,166 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Forwarding
-internal import Inet
 internal import Synchronization
-internal import XDP
+internal import Telemetry
 
-/// The engine's record of an open port.
+/// The queues of an open port as the workers serve them, whatever their driver.
+///
+/// Queue *q* is with worker *q* mod *W*. Queues may come and go while the port is open, and from
+/// another thread than the engine's: counters and faults outlast them.
 final class OpenPort: Sendable {
+  /// A queue in a worker's slot.
   struct Queue: Sendable {
     let number: UInt32
     let worker: Int
     let slot: UInt16
-    let socket: QueueSocket
+    let owner: any QueueOwner
+  }
+
+  private struct State {
+    var queues: [Queue] = []
+    /// Workers that were told where else the port's frames go.
+    var redirected: Set<Int> = []
+    /// What queues that are gone have counted, by `PortCounter`.
+    var counted: [UInt64] = PortCounter.allCases.map { _ in 0 }
+    var faults: FaultSettings?
+    var modeSource: PortModeSource
   }
 
   let request: PortRequest
-  /// Its XDP program; nil if it is a port of UDP sockets or of segments.
-  let program: PortProgram?
-  let queues: [Queue]
-  let faults = Mutex<FaultSettings?>(nil)
+  let pool: WorkerPool
+  private let hostRole: PortQueue.HostRole
+  private let state: Mutex<State>
 
-  init(_ request: PortRequest, program: PortProgram?, queues: [Queue]) {
-    // A test's sender has sockets in a container's namespace, which would outlive the container.
+  /// A port without queues.
+  init(_ request: PortRequest, pool: WorkerPool, hostRole: PortQueue.HostRole = .none) {
+    state = Mutex(State(modeSource: request.modeSource))
     var request = request
     request.modeSource = .driver
     self.request = request
-    self.program = program
-    self.queues = queues
+    self.pool = pool
+    self.hostRole = hostRole
   }
 
-  /// How its frames come to us.
-  var mode: PortMode {
-    if case .segments? = queues.first?.socket { return .segments }
-    guard let program else { return .sockets }
-    return program.mode == .native ? .native : .generic
-  }
-
-  /// Why so, in a sentence.
-  var reason: String {
-    if let program { return program.reason }
-    if request.vlanRole == .uplink { return "VLAN \(request.tag) on \(request.interface)" }
-    if mode == .segments { return "" }
-    let udpPorts = sockets.first?.udpPorts ?? []
-    let list = udpPorts.map(String.init).joined(separator: ", ")
-    let address = sockets.first.map { $0.options.address.description } ?? ""
-    return "UDP \(udpPorts.count == 1 ? "port" : "ports") \(list) of \(address)"
-  }
-
-  /// Its parts, if it is a port of UDP sockets.
-  var sockets: [SocketPort] {
-    queues.compactMap { queue in
-      if case .datagrams(let socket) = queue.socket { socket } else { nil }
-    }
-  }
-}
-
-/// What stands behind the rings of a queue, as its owner sees it.
-enum QueueSocket: Sendable {
-  case packet(XDPSocket)
-  case datagrams(SocketPort)
-  case segments(SegmentQueue)
-
-  /// Whether the driver reads and writes the frames in place.
-  var isZeroCopy: Bool {
-    if case .packet(let socket) = self { socket.isZeroCopy } else { false }
-  }
-
-  /// What the kernel counted against it.
-  func kernelDrops() -> KernelDrops {
-    switch self {
-    case .packet(let socket): socket.kernelDrops()
-    case .datagrams(let socket): socket.kernelDrops()
-    case .segments(let queue): queue.kernelDrops()
+  /// The request's, once: a test's sender has sockets in a container's namespace, which must not
+  /// outlive the container.
+  func takeModeSource() -> PortModeSource {
+    state.withLock { state in
+      defer { state.modeSource = .driver }
+      return state.modeSource
     }
   }
 
-  func close() {
-    switch self {
-    case .packet(let socket): socket.close()
-    case .datagrams(let socket): socket.close()
-    case .segments: break
+  var queues: [Queue] { state.withLock { $0.queues } }
+
+  // MARK: Starting and stopping
+
+  /// Has the next worker serve one more queue.
+  func add(_ owner: any QueueOwner) throws(EngineFailure) {
+    try state.withLock { state throws(EngineFailure) in
+      let number = state.queues.count
+      let host = pool.hosts[number % pool.hosts.count]
+      guard let slot = host.takeSlot() else { throw .tooManyPorts(limit: PortTable.capacity) }
+      var capabilities = owner.capabilities
+      capabilities.frameLengthMax = min(capabilities.frameLengthMax, request.frameLengthMax)
+      host.ends.ports.fill(
+        slot,
+        with: PortQueue(
+          owner.driver, capabilities, port: request.port, kind: request.kind,
+          vlanRole: request.vlanRole, hostRole: hostRole, slot: slot, of: host.ends))
+      let queue = Queue(number: UInt32(number), worker: host.index, slot: slot, owner: owner)
+      try pool.start(queue)
+      state.queues.append(queue)
+      if let faults = state.faults { try apply(faults, to: queue) }
     }
   }
-}
 
-/// The XDP program of a port, on its interface until it is detached once.
-final class PortProgram: Sendable {
-  let program: XDPProgram
-  let mode: AttachMode
-  let reason: String
-  /// The kernel's number of the program.
-  let identifier: UInt32
-  private let attachment: Mutex<Slot>
-
-  private struct Slot: ~Copyable {
-    var attachment: Attachment?
-  }
-
-  /// Attaches a program to a port's interface: to the underlay for as long as this process lives,
-  /// to a station's for as long as the interface does.
-  init(
-    _ program: consuming XDPProgram, for request: PortRequest, _ settled: SettledMode
-  ) throws(EngineFailure) {
-    let made: Attachment
-    do {
-      made = try program.attach(
-        interfaceIndex: request.interfaceIndex, requested: settled.mode,
-        lifetime: request.kind == .underlay ? .withProcess : .withDevice)
-    } catch {
-      throw .attach(error)
-    }
-    mode = made.mode
-    reason = settled.reason(of: made)
-    identifier = made.programIdentifier
-    attachment = Mutex(Slot(attachment: made))
-    self.program = program
-  }
-
-  /// Detaches; gives why it could not.
-  ///
-  /// That the program or the interface is gone already, or that somebody put another program there,
-  /// is no error.
-  func detach() -> EngineFailure? {
-    attachment.withLock { slot in
-      guard let attachment = slot.attachment.take() else { return nil }
-      do throws(AttachError) {
-        try attachment.detach()
-      } catch .noInterface, .foreignProgram {
-        return nil
-      } catch {
-        return .attach(error)
+  /// Has workers without a queue to send by hand the port's frames to one that has.
+  func connectWorkers() throws(EngineFailure) {
+    try state.withLock { state throws(EngineFailure) in
+      let senders: [Int] = state.queues.filter(\.owner.capabilities.sends).map(\.worker)
+      for host in pool.hosts where !senders.contains(host.index) && !senders.isEmpty {
+        try redirect(host, to: UInt16(senders[host.index % senders.count]), &state)
       }
-      return nil
     }
+  }
+
+  /// Has all workers drop the port's frames as `linkDown`, until it has queues again.
+  func takeLinkDown() throws(EngineFailure) {
+    try state.withLock { state throws(EngineFailure) in
+      for host in pool.hosts { try redirect(host, to: PortTable.noCarrier, &state) }
+    }
+  }
+
+  private func redirect(
+    _ host: WorkerHost, to carrier: UInt16, _ state: inout State
+  ) throws(EngineFailure) {
+    state.redirected.insert(host.index)
+    try host.command(WorkerCommand(.startHandingOver, slot: carrier, port: request.port))
+  }
+
+  /// Takes the queues from their workers and closes them; gives what could not be done.
+  func removeQueues() -> [EngineFailure] {
+    state.withLock { state in
+      defer { state.queues = [] }
+      return pool.close(state.queues, adding: &state.counted)
+    }
+  }
+
+  /// Has the workers forget the port; gives what could not be done.
+  func stop() -> [EngineFailure] {
+    var errors: [EngineFailure] = []
+    let redirected: Set<Int> = state.withLock { state in
+      defer { state.redirected = [] }
+      return state.redirected
+    }
+    for worker in redirected.sorted() {
+      do {
+        try pool.hosts[worker].command(WorkerCommand(.stopHandingOver, port: request.port))
+      } catch {
+        errors.append(error)
+      }
+    }
+    return errors + removeQueues()
+  }
+
+  // MARK: Counters and faults
+
+  /// Adds what is known of the queues.
+  func complete(_ status: inout PortStatus) {
+    state.withLock { state in
+      status.queueCount = state.queues.count
+      status.zeroCopy =
+        !state.queues.isEmpty && state.queues.allSatisfy(\.owner.capabilities.isZeroCopy)
+      status.faults = state.faults
+      status.counters = state.counted
+      for queue in state.queues {
+        pool.addCounters(of: queue, to: &status.counters)
+        status.kernelDrops.add(queue.owner.kernelDrops)
+      }
+    }
+    status.kernelDrops.transmitDropped += status.counters[PortCounter.droppedFrames.rawValue]
+  }
+
+  /// Makes the port bad, or good again with nil.
+  func setFaults(_ settings: FaultSettings?) throws(EngineFailure) {
+    let asked = settings ?? FaultSettings(seed: 0)
+    try state.withLock { state throws(EngineFailure) in
+      guard !asked.isNone || state.faults != nil else { return }
+      // Noted first where it adds faults and last where it takes them away, so that a port with any
+      // is never taken for a good one, and a failure can be tried again.
+      if !asked.isNone { state.faults = asked }
+      for queue in state.queues { try apply(asked, to: queue) }
+      if asked.isNone { state.faults = nil }
+    }
+  }
+
+  private func apply(_ faults: FaultSettings, to queue: Queue) throws(EngineFailure) {
+    let host = pool.hosts[queue.worker]
+    // A worker that has a command before it may be reading what is about to be written.
+    guard host.hasAnswered else { throw .workerSilent(queue.worker) }
+    host.ends.ports.setFaults(
+      faults.derived(for: request.port, queue: queue.number), slot: queue.slot)
+    try host.command(WorkerCommand(.setFaults, slot: queue.slot))
   }
 }

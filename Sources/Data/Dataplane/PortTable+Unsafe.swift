@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
-internal import Forwarding
+public import Forwarding
 internal import Glibc
 internal import Telemetry
 
@@ -11,9 +11,9 @@ internal import Telemetry
 /// then tells the engine by the command's completion. So each slot has one owner at any time, and
 /// the worker's loop allocates nothing when a port comes or goes.
 ///
-/// The worker keeps two lists of the slots it serves. It looks at the RX rings of those that are
+/// The worker keeps two lists of the slots it serves. It looks at those that are
 /// polled; the kernel tells it, through `poller`, when one of the others has something. What is
-/// pending has something to hand to the kernel or to take back. So a breath costs nothing for the
+/// pending is flushed when the breath ends. So a breath costs nothing for the
 /// ports that are silent, however many there are.
 ///
 /// Proof of safety: all arrays have `capacity` elements and live as long as this value, which the
@@ -30,11 +30,13 @@ public final class PortTable: @unchecked Sendable {
   /// Set in what stands for a port whose frames another worker carries; that worker's number is in
   /// the low bits.
   static let carrierBit: UInt16 = 0x8000
+  /// In the place of that number: the port's link is down.
+  static let noCarrier: UInt16 = 0x7FFE
 
   let queues: UnsafeMutablePointer<PortQueue>
   // Only the worker touches the lists and what follows from them.
   private let polled: UnsafeMutablePointer<UInt16>
-  /// Slots whose RX rings a breath looks at.
+  /// Slots that a breath looks at.
   private(set) var polledCount = 0
   private let pending: UnsafeMutablePointer<UInt16>
   private(set) var pendingCount = 0
@@ -48,7 +50,9 @@ public final class PortTable: @unchecked Sendable {
   let poller: CInt
   private let ready: UnsafeMutablePointer<UInt32>
   /// Written by the engine before the command `startPuntPath`, and read by the worker in it.
-  var detour: PuntReader?
+  var puntPath: PuntReader?
+  /// The slot of the underlay's tap, or `none`.
+  private(set) var tapSlot: UInt16 = PortTable.none
   /// By port: the slot to send through, or who carries its frames.
   private let transmit: UnsafeMutablePointer<UInt16>
   // By slot, untouched in those without faults; see Faults/.
@@ -116,28 +120,19 @@ public final class PortTable: @unchecked Sendable {
   /// Starts serving a filled slot.
   ///
   /// The worker's side.
-  public func start(_ slot: UInt16) {
+  public func start(_ slot: UInt16, memory: inout FrameMemory) {
     let queue = unsafe queues + Int(slot)
     unsafe served[servedCount] = slot
     servedCount += 1
-    switch unsafe queue.pointee.backing {
-    case .segments(let socket) where socket.descriptor == nil: break
-    default: poll(slot)
-    }
+    unsafe queue.pointee.driver.notice(.started(slot: slot), memory: &memory)
+    if unsafe queue.pointee.capabilities.receives { poll(slot) }
+    if case .tap = unsafe queue.pointee.hostRole { tapSlot = slot }
     markPending(slot)
     let port = Int(unsafe queue.pointee.port.number)
-    guard unsafe queue.pointee.sends && transmit[port] >= PortTable.capacity else { return }
+    guard unsafe queue.pointee.capabilities.sends && transmit[port] >= PortTable.capacity else {
+      return
+    }
     unsafe transmit[port] = slot
-  }
-
-  /// Starts serving a filled slot, with few chunks if few of the worker's are left.
-  ///
-  /// They are on the fill ring when this returns: whoever gave the command may be told before the
-  /// breath ends, and frames that come from then on need them.
-  func start(_ slot: UInt16, memory: inout FrameMemory) {
-    unsafe queues[Int(slot)].startModestly(free: memory.freeCount, of: memory.chunkCount)
-    unsafe queues[Int(slot)].replenish(slot: slot, memory: &memory)
-    start(slot)
   }
 
   /// Stops serving a slot.
@@ -147,6 +142,7 @@ public final class PortTable: @unchecked Sendable {
     guard let place = (0..<servedCount).first(where: { unsafe served[$0] == slot }) else { return }
     servedCount -= 1
     unsafe served[place] = served[servedCount]
+    if slot == tapSlot { tapSlot = PortTable.none }
     let queue = unsafe queues + Int(slot)
     if unsafe queue.pointee.isPolled {
       leavePolled((0..<polledCount).first { unsafe polled[$0] == slot } ?? 0)
@@ -160,12 +156,12 @@ public final class PortTable: @unchecked Sendable {
     guard unsafe transmit[Int(port.number)] == slot else { return }
     let other = (0..<servedCount).first {
       let queue = unsafe queues + Int(served[$0])
-      return unsafe queue.pointee.port == port && queue.pointee.sends
+      return unsafe queue.pointee.port == port && queue.pointee.capabilities.sends
     }
     unsafe transmit[Int(port.number)] = other.map { unsafe served[$0] } ?? PortTable.none
   }
 
-  /// Has a breath look at the slot's RX ring.
+  /// Has a breath look at the slot.
   private func poll(_ slot: UInt16) {
     unsafe queues[Int(slot)].isPolled = true
     unsafe polled[polledCount] = slot
@@ -179,51 +175,74 @@ public final class PortTable: @unchecked Sendable {
   }
 
   private func unwatch(_ slot: UInt16) {
-    guard let descriptor = unsafe queues[Int(slot)].backing.descriptor else { return }
+    guard let descriptor = unsafe queues[Int(slot)].capabilities.descriptor else { return }
     _ = clinux_poller_remove(poller, descriptor)
     watchedCount -= 1
   }
 
   /// Polls the slots again of which the kernel says that something has come.
-  func pollReady() {
+  func pollReady(memory: inout FrameMemory) {
     guard watchedCount > 0 else { return }
     let count = unsafe clinux_poller_ready(poller, ready, CInt(PortTable.readyCountMax))
     for index in 0..<max(Int(count), 0) {
       let slot = UInt16(truncatingIfNeeded: unsafe ready[index])
-      // The detour only wakes the worker, which reads it in every breath.
+      // The punt path only wakes the worker, which reads it in every breath.
       guard slot != PortTable.none else { continue }
       unwatch(slot)
       poll(slot)
+      notify(slot, of: .polled, memory: &memory)
     }
+  }
+
+  private func notify(_ slot: UInt16, of event: QueueEvent, memory: inout FrameMemory) {
+    unsafe queues[Int(slot)].driver.notice(event, memory: &memory)
   }
 
   /// Leaves slots to the kernel's watch that received nothing for `settleTicks`, but for a few;
   /// `ticks` is the time.
-  func settle(at ticks: UInt64) {
+  func settle(at ticks: UInt64, memory: inout FrameMemory) {
     guard ticks &- settledTicks >= PortTable.settleTicks else { return }
     settledTicks = ticks
     var place = polledCount - 1
     while place >= 0 {
       let wasQuiet = unsafe queues[Int(polled[place])].settle()
-      if wasQuiet && polledCount > PortTable.polledCountMin { watch(place) }
+      if wasQuiet && polledCount > PortTable.polledCountMin { watch(place, memory: &memory) }
       place -= 1
     }
   }
 
-  /// Lowers the fill targets of slots that were granted more than bursts have used since the last
-  /// call.
-  func lowerFillTargets() {
-    for place in 0..<servedCount { unsafe queues[Int(served[place])].lowerFillTarget() }
+  /// Tells all queues that seconds have passed.
+  func age(memory: inout FrameMemory) {
+    for place in 0..<servedCount { notify(unsafe served[place], of: .aged, memory: &memory) }
   }
 
   /// Leaves a polled slot to the kernel's watch, if it can be.
-  private func watch(_ place: Int) {
+  private func watch(_ place: Int, memory: inout FrameMemory) {
     let slot = unsafe polled[place]
-    guard let descriptor = unsafe queues[Int(slot)].backing.descriptor, !hasFaults(slot),
-      clinux_poller_add(poller, descriptor, UInt32(slot)) == 0
+    guard let descriptor = unsafe queues[Int(slot)].capabilities.descriptor, !hasFaults(slot)
     else { return }
+    notify(slot, of: .watched, memory: &memory)
+    // After the call, by when a sender that did not see the request for interrupts has been seen.
+    guard clinux_poller_add(poller, descriptor, UInt32(slot)) == 0,
+      unsafe queues[Int(slot)].driver.isQuiet
+    else {
+      _ = clinux_poller_remove(poller, descriptor)
+      return notify(slot, of: .polled, memory: &memory)
+    }
     leavePolled(place)
     watchedCount += 1
+  }
+
+  /// Has the polled slots tell of frames by their descriptors, or no longer.
+  func setSleeping(_ isSleeping: Bool, memory: inout FrameMemory) {
+    for place in 0..<polledCount {
+      notify(polledSlot(place), of: isSleeping ? .watched : .polled, memory: &memory)
+    }
+  }
+
+  /// Whether no polled slot has a frame that its descriptor does not tell of.
+  var isQuiet: Bool {
+    (0..<polledCount).allSatisfy { unsafe queues[Int(polledSlot($0))].driver.isQuiet }
   }
 
   /// Slots that stay polled even when they are silent: looking at so few costs less than a call.
@@ -256,13 +275,11 @@ extension PortTable {
   @inline(__always)
   func vlanRole(of slot: UInt16) -> VLANRole { unsafe queues[Int(slot)].vlanRole }
 
-  /// The socket of an uplink; nil for other ports.
-  func ownReader(of slot: UInt16) -> PuntReader? {
-    if case .segments(let socket) = unsafe queues[Int(slot)].backing { socket.reader } else { nil }
-  }
+  func hostRole(of slot: UInt16) -> PortQueue.HostRole { unsafe queues[Int(slot)].hostRole }
 
-  /// Keeps a slot from the kernel's watch, which does not know of frames that were read ahead.
-  func noteBusy(_ slot: UInt16) { unsafe queues[Int(slot)].wasBusy = true }
+  func driver(of slot: UInt16) -> QueueDriver { unsafe queues[Int(slot)].driver }
+
+  func losses(of slot: UInt16) -> LossCounter { unsafe queues[Int(slot)].losses }
 
   /// Draws a batch from a slot that is served.
   ///
@@ -274,37 +291,42 @@ extension PortTable {
     markPending(slot)
   }
 
-  /// Counts what came by the detour for a slot that is served.
-  func noteReceived(_ slot: UInt16, frames: UInt64, bytes: UInt64) {
-    unsafe queues[Int(slot)].counters.add(frames, to: PortCounter.receivedFrames.rawValue)
-    unsafe queues[Int(slot)].counters.add(bytes, to: PortCounter.receivedBytes.rawValue)
+  /// Counts frames of a slot that is served, which its driver has not counted.
+  func noteReceived(_ transfer: Transfer, at slot: UInt16) {
+    unsafe queues[Int(slot)].noteReceived(transfer)
     // A frame that a fault keeps goes on in a breath that looks at its port.
     guard hasFaults(slot), unsafe !queues[Int(slot)].isPolled else { return }
     unwatch(slot)
     poll(slot)
   }
 
-  /// Puts a frame on the TX ring of a slot that is served; false if it is full.
+  /// Sends a frame through a slot that is served, or says why not.
   ///
   /// The worker's side.
   @inline(__always)
-  public func send(_ frame: Frame, _ slot: UInt16, memory: inout FrameMemory) -> Bool {
-    let isSent = unsafe queues[Int(slot)].send(frame, slot: slot, memory: &memory)
-    if isSent { markPending(slot) }
-    return isSent
+  public func send(_ frame: Frame, _ slot: UInt16, memory: inout FrameMemory) -> DropReason? {
+    markPending(slot)
+    return unsafe queues[Int(slot)].send(frame, memory: &memory)
   }
 
-  /// Puts the frames from row `first` on that go the same way on the TX ring of a slot that is
-  /// served; returns how many it took.
+  /// Sends the frames from row `first` on that go the same way through a slot that is served;
+  /// returns how many it took.
   ///
   /// The worker's side.
   @inline(__always)
   public func send(
     _ batch: inout Batch, from first: Int, _ slot: UInt16, memory: inout FrameMemory
   ) -> Int {
-    let count = unsafe queues[Int(slot)].send(&batch, from: first, slot: slot, memory: &memory)
-    if count > 0 { markPending(slot) }
-    return count
+    markPending(slot)
+    return unsafe queues[Int(slot)].send(&batch, from: first, memory: &memory)
+  }
+
+  /// Sends a GSO packet in one piece through a slot that is served; false if it cannot take it so.
+  func send(
+    _ packet: Frame, as offload: Offload, _ slot: UInt16, memory: inout FrameMemory
+  ) -> Bool {
+    markPending(slot)
+    return unsafe queues[Int(slot)].send(packet, as: offload, memory: &memory)
   }
 
   @inline(__always)
@@ -321,7 +343,7 @@ extension PortTable {
     unsafe pending[place] = pending[pendingCount]
   }
 
-  /// Flushes TX, takes completions back and tops the fill ring up, for every pending slot.
+  /// Flushes every pending slot.
   ///
   /// Those that are finished are pending no more. The worker's side.
   @inline(__always)
@@ -329,14 +351,15 @@ extension PortTable {
     var result = Exhalation()
     var place = pendingCount &- 1
     while place >= 0 {
-      let slot = unsafe pending[place]
-      let queue = unsafe queues + Int(slot)
-      result.wakeups &+= unsafe queue.pointee.flush(memory: &memory)
-      unsafe queue.pointee.complete(memory: &memory)
-      unsafe queue.pointee.replenish(slot: slot, memory: &memory)
-      result.isOwing = unsafe result.isOwing || queue.pointee.owesWakeup
-      result.brokenCount &+= unsafe queue.pointee.takeBroken()
-      if unsafe !queue.pointee.isUnfinished { leavePending(place) }
+      let queue = unsafe queues + Int(pending[place])
+      let flush = unsafe queue.pointee.driver.flush(memory: &memory)
+      if flush.calls > 0 {
+        result.wakeups &+= flush.calls
+        unsafe queue.pointee.counters.add(
+          flush.droppedCount, to: PortCounter.droppedFrames.rawValue)
+      }
+      result.isOwing = result.isOwing || flush.isOwing
+      if !flush.isUnfinished { leavePending(place) }
       place &-= 1
     }
     return result
@@ -351,7 +374,7 @@ extension PortTable {
     var count = 2
     for place in 0..<polledCount {
       let slot = Int(polledSlot(place))
-      guard let descriptor = unsafe queues[slot].backing.descriptor else { continue }
+      guard let descriptor = unsafe queues[slot].capabilities.descriptor else { continue }
       unsafe waiting[count] = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
       count += 1
     }
@@ -359,12 +382,10 @@ extension PortTable {
   }
 }
 
-/// What came of handing everything to the kernel.
+/// What came of flushing all queues.
 public struct Exhalation {
   /// System calls that made the kernel send.
   public var wakeups = 0
-  /// The kernel stopped before some TX ring was empty, and is to be called again.
+  /// Some queue has to be flushed again before the worker may sleep.
   public var isOwing = false
-  /// Frames received whose pieces do not make a frame.
-  public var brokenCount = 0
 }

@@ -31,6 +31,22 @@ public struct Verdict: BitwiseCopyable, Sendable, Equatable {
     @inline(__always) get { Verdict(bits: floodBit) }
   }
 
+  /// To all other ports of the VLAN that has this uplink, and never onto the overlay.
+  static func flood(on uplink: PortIndex) -> Verdict {
+    Verdict(bits: floodBit | vlanBit | UInt32(uplink.number))
+  }
+
+  private static var vlanBit: UInt32 { 1 << 16 }
+
+  /// Whether it goes to everybody, on the overlay or on a VLAN.
+  @inline(__always)
+  var isFlood: Bool { bits & Verdict.floodBit != 0 }
+
+  /// The uplink of the VLAN on which a flood stays; nil for one on the overlay.
+  var floodedUplink: PortIndex? {
+    bits & Verdict.vlanBit != 0 ? PortIndex(UInt16(truncatingIfNeeded: bits)) : nil
+  }
+
   /// To one station.
   @inline(__always)
   public static func forward(_ location: Location) -> Verdict { Verdict(bits: location.bits) }

@@ -4,10 +4,10 @@ internal import Forwarding
 internal import Tables
 internal import Wire
 
-/// Finishes checksums that hosts next to us left to a network card (`UnfinishedChecksum`).
+/// Finishes checksums that hosts next to us left to a NIC (`UnfinishedChecksum`).
 ///
 /// A kernel's VXLAN device does so if its packets go to a veth or to a virtual machine of the same
-/// host: there no card comes between, and what says so travels beside the packet, where neither an
+/// host: there no NIC comes between, and what says so travels beside the packet, where neither an
 /// XDP program nor a UDP socket sees it. Containers would drop such frames.
 ///
 /// Most hosts never get one. So there is a look at each frame that opens a TCP connection, at the
@@ -89,7 +89,7 @@ extension FrameMemory {
   }
 
   /// The sum of a frame's bytes in `range`, which begins in its head.
-  private func sum(of frame: Frame, _ range: Range<Int>) -> UInt64 {
+  func sum(of frame: Frame, _ range: Range<Int>) -> UInt64 {
     var piece = firstPiece(of: frame)
     var skipped = UInt32(truncatingIfNeeded: range.lowerBound)
     var left = UInt32(truncatingIfNeeded: range.count)
@@ -98,7 +98,7 @@ extension FrameMemory {
     repeat {
       let count = min(piece.length &- skipped, left)
       let part = InternetChecksum.fold(
-        InternetChecksum.sum(bytes(of: Frame(address: piece.address &+ skipped, length: count))))
+        longSum(bytes(of: Frame(address: piece.address &+ skipped, length: count))))
       // Behind an odd number of bytes each word's two have changed places (RFC 1071, section 2).
       sum &+= UInt64(isOdd ? part.byteSwapped : part)
       isOdd = isOdd != (count & 1 == 1)

@@ -47,7 +47,7 @@ extension Worker {
     return count
   }
 
-  /// Carries out one frame's verdict; afterwards the frame is the kernel's, or a part of an open
+  /// Carries out one frame's verdict; afterwards the frame is a driver's, or a part of an open
   /// datagram, or waits to be sealed, or its chunk is free.
   @inline(__always)
   mutating func dispose(_ index: Int, snapshot: ForwardingSnapshot) {
@@ -57,7 +57,7 @@ extension Worker {
       send(frame, to: Location(bits: verdict.bits).port, row: index, snapshot: snapshot)
     } else if let reason = verdict.dropReason {
       drop(frame, reason)
-    } else if verdict == .flood {
+    } else if verdict.isFlood {
       flood(frame, row: index, snapshot: snapshot)
     } else {
       disposeOther(frame, row: index, snapshot: snapshot)
@@ -136,7 +136,9 @@ extension Worker {
   private mutating func sendElsewhere(_ frame: Frame, to port: PortIndex) {
     let carrier = ports.slot(for: port)
     guard carrier != PortTable.none else { return drop(frame, .portGone) }
-    handOver(frame, to: Int(carrier & ~PortTable.carrierBit), port: port)
+    let worker = carrier & ~PortTable.carrierBit
+    guard worker != PortTable.noCarrier else { return drop(frame, .linkDown) }
+    handOver(frame, to: Int(worker), port: port)
   }
 
   @inline(__always)
@@ -144,7 +146,7 @@ extension Worker {
     guard frame.length <= ports.frameLengthMax(of: slot) else {
       return drop(frame, .tooLongForPort)
     }
-    guard ports.send(frame, slot, memory: &memory) else { return drop(frame, .transmitRingFull) }
+    if let reason = ports.send(frame, slot, memory: &memory) { return drop(frame, reason) }
     counters.add(1, to: WorkerCounter.sent.rawValue)
   }
 }

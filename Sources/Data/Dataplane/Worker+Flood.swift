@@ -17,6 +17,9 @@ extension Worker {
     guard MACAddress(bits: batch.destinationKeys[row]).bits & ~15 != 0x0180_C200_0000 else {
       return drop(frame, .linkLocal)
     }
+    if let uplink = batch.verdicts[row].floodedUplink {
+      return flood(frame, row: row, on: uplink, snapshot: snapshot)
+    }
     let origin = Location(bits: batch.origins[row])
     let hasGuards = snapshot.hasGuards
     var waiting: Location?
@@ -42,6 +45,26 @@ extension Worker {
     }
     guard let receiver = waiting else { return drop(frame, .nobodyToFloodTo) }
     deliver(frame, to: receiver, row: row, snapshot: snapshot)
+  }
+
+  /// Sends a frame to all other ports of a VLAN, which no filter of the overlay is about.
+  @inline(never)
+  private mutating func flood(
+    _ frame: Frame, row: Int, on uplink: PortIndex, snapshot: ForwardingSnapshot
+  ) {
+    let origin = Location(bits: batch.origins[row]).port
+    var waiting: PortIndex? = origin == uplink ? nil : uplink
+    var place: UInt16 = 0
+    while let next = snapshot.port(under: SnapshotKey.member(at: place, of: uplink)) {
+      place &+= 1
+      guard next != origin else { continue }
+      if let waiting, let copy = countedCopy(of: frame) {
+        send(copy, to: waiting, row: row, snapshot: snapshot)
+      }
+      waiting = next
+    }
+    guard let waiting else { return drop(frame, .nobodyToFloodTo) }
+    send(frame, to: waiting, row: row, snapshot: snapshot)
   }
 
   /// Passes the flood of another peer on along that peer's tree, after the port that is `waiting`
@@ -79,12 +102,17 @@ extension Worker {
   private mutating func sendCopy(
     of frame: Frame, to receiver: Location, row: Int, snapshot: ForwardingSnapshot
   ) {
-    counters.add(1, to: WorkerCounter.copied.rawValue)
-    guard let copy = memory.copy(frame) else {
-      counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
-      return
-    }
+    guard let copy = countedCopy(of: frame) else { return }
     deliver(copy, to: receiver, row: row, snapshot: snapshot)
+  }
+
+  /// Nil if no chunk is left, which is that copy's end.
+  @inline(__always)
+  private mutating func countedCopy(of frame: Frame) -> Frame? {
+    counters.add(1, to: WorkerCounter.copied.rawValue)
+    if let copy = memory.copy(frame) { return copy }
+    counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
+    return nil
   }
 
   private mutating func deliver(

@@ -28,8 +28,8 @@ public struct Worker: ~Copyable {
   /// Ways to the other workers and back (HandOver/).
   var desk: HandOverDesk
 
-  /// Where frames of all ports of segments come from; nil if there can be none (Segments/).
-  private var detour: PuntReader?
+  /// Where frames of ports with packet sockets come from; nil if there can be none.
+  private var puntPath: PuntReader?
   /// Reports to the control plane.
   var controlFrames: ProducerRing<ControlFrame>
   /// Reports appended since they were last published.
@@ -55,6 +55,8 @@ public struct Worker: ~Copyable {
   var orders: ConsumerRing<ControlOrder>
   /// Commands carried out, for whoever waits for one.
   let commandsDone: CounterBlock
+  /// Counts what comes from a port that is not open.
+  let strayLosses: LossCounter
   var isStopping = false
   var tracer: Tracer
   /// What may still be told to senders of frames that are too long.
@@ -78,6 +80,7 @@ public struct Worker: ~Copyable {
     self.hintEvent = hintEvent
     commands = ends.commands.consumerHalf()
     commandsDone = ends.commandsDone
+    strayLosses = LossCounter(worker: ends.counters, port: ends.strayCounters)
     tracer = Tracer(desk: ends.trace, worker: index)
     packer = SleevePacker(worker: index)
     controlFrames = ends.controlFrames.producerHalf()
@@ -91,7 +94,7 @@ public struct Worker: ~Copyable {
   public var framesFree: Int { memory.freeCount }
 
   /// One breath: for every queue draw a batch, let the stages decide, dispose of every frame once;
-  /// then hand everything to the kernel.
+  /// then flush the queues.
   ///
   /// Returns the number of frames drawn.
   public mutating func breathe() -> Int {
@@ -101,11 +104,11 @@ public struct Worker: ~Copyable {
     breathNumber &+= 1
     // They count as drawn, so that the worker does not sleep while there are more of them.
     if orders.refreshedReadyCount() > 0 { drawn = takeOrders(snapshot: snapshot) }
-    if breathNumber & Worker.pollReadyMask == 0 { ports.pollReady() }
+    if breathNumber & Worker.pollReadyMask == 0 { pollReady() }
     for place in 0..<ports.polledCount {
       drawn &+= serve(ports.polledSlot(place), snapshot: snapshot)
     }
-    if let detour { drawn &+= serve(detour, snapshot: snapshot) }
+    if let puntPath { drawn &+= serve(puntPath, snapshot: snapshot) }
     if desk.peerCount > 0 { drawn &+= takeOver() }
     let isOwing = exhale()
     if breathNumber & Worker.settleMask == 0 { settle() }
@@ -135,46 +138,48 @@ public struct Worker: ~Copyable {
     return drawn
   }
 
-  /// Carries the batch through the stages to its frames' ends, and then those that were in its
-  /// datagrams of sleeve.
-  @inline(__always)
-  mutating func carry(_ slot: UInt16, snapshot: ForwardingSnapshot) {
-    guard case .outside = ports.vlanRole(of: slot) else { return carryOnVLAN(slot, snapshot) }
-    guard !tracer.isArmed else { return carryTraced(slot, snapshot: snapshot) }
-    decide(slot, snapshot: snapshot)
-    disposeAll(snapshot: snapshot)
-    if datagrams.count > 0 { unpackAll(slot, snapshot: snapshot) }
+  /// Carries a batch to its end that needs more than the stages; returns the number of frames
+  /// drawn.
+  ///
+  /// It may be a GSO packet, or of a port with faults, or of an underlay with a tap.
+  @inline(never)
+  mutating func serveApart(_ slot: UInt16, snapshot: ForwardingSnapshot) -> Int {
+    if let offload = batch.offload { return serve(offload, of: slot, snapshot: snapshot) }
+    var drawn = 0
+    switch ports.hostRole(of: slot) {
+    case .none: break
+    case .tap: return passFromHost(slot)
+    case .tapped: drawn = passToHost(snapshot: snapshot)
+    }
+    guard !ports.hasFaults(slot) else { return drawn &+ serveFaulty(slot, snapshot: snapshot) }
+    guard batch.count > 0 else { return drawn }
+    drawn &+= batch.count
+    counters.begin()
+    counters.add(UInt64(batch.count), to: WorkerCounter.received.rawValue)
+    carry(slot, snapshot: snapshot)
+    counters.end()
+    return drawn
   }
 
-  /// Runs the stages over the batch; `carryTraced` runs the same ones.
+  /// Looks at the ports again of which the kernel says that something has come.
   @inline(__always)
-  private mutating func decide(_ slot: UInt16, snapshot: ForwardingSnapshot) {
-    batch.begin(from: Location(ports.port(of: slot)))
-    let isFromUnderlay = ports.isUnderlay(slot)
-    if isFromUnderlay {
-      DecapStage.process(&batch, memory: memory, snapshot: snapshot)
-      if batch.sealedCount > 0 { decryptAll(snapshot: snapshot) }
-    }
-    decideOpened(isFromUnderlay: isFromUnderlay, snapshot: snapshot)
+  mutating func pollReady() { ports.pollReady(memory: &memory) }
+
+  /// Asks ports and other workers to wake this one; false if it must not sleep, as a frame is
+  /// there.
+  mutating func fallAsleep() -> Bool {
+    ports.setSleeping(true, memory: &memory)
+    let mayFall = desk.fallAsleep()
+    // A sender without a memory barrier, as DPDK's memif is, may have missed the request while its
+    // frame is not to be seen yet.
+    for _ in 0..<IdlePolicy.pausesMax { cintrinsics_pause() }
+    return mayFall && ports.isQuiet
   }
 
-  /// Runs the stages from the point on where every frame is what stations see.
-  @inline(__always)
-  mutating func decideOpened(isFromUnderlay: Bool, snapshot: ForwardingSnapshot) {
-    ParseStage.process(&batch, memory: memory, snapshot: snapshot)
-    if snapshot.hasGuards, !isFromUnderlay {
-      IsolateStage.admit(&batch, memory: memory, snapshot: snapshot)
-    }
-    LearnStage.process(&batch, snapshot: snapshot, reader: reader, hints: &hints)
-    if snapshot.hasFilter, !isFromUnderlay { filterEgress(snapshot: snapshot) }
-    LookUpStage.process(&batch, snapshot: snapshot)
-    if snapshot.hasGuards { IsolateStage.confine(&batch, memory: memory, snapshot: snapshot) }
-    if snapshot.hasFilter { filterIngress(snapshot: snapshot) }
-    if isFromUnderlay { mendArrivals() }
-    EncapsulateStage.process(&batch, memory: &memory, snapshot: snapshot)
-    if batch.relayCount > 0 {
-      RelayStage.process(&batch, memory: &memory, snapshot: snapshot)
-    }
+  /// Ends what `fallAsleep` began.
+  mutating func wakeUp() {
+    desk.wakeUp()
+    ports.setSleeping(false, memory: &memory)
   }
 
   /// Breaths from one look at the ports that the kernel watches to the next, less one.
@@ -188,32 +193,19 @@ public struct Worker: ~Copyable {
 
   @inline(never)
   private mutating func settle() {
-    ports.settle(at: cintrinsics_ticks())
-    if breathNumber & Worker.fillMask == 0 { ports.lowerFillTargets() }
+    ports.settle(at: cintrinsics_ticks(), memory: &memory)
+    if breathNumber & Worker.fillMask == 0 { ports.age(memory: &memory) }
   }
 
-  /// Publishes TX and what goes to other workers, takes completed chunks back and tops the fill
-  /// rings up.
-  ///
-  /// True if a queue owes a wakeup because the kernel stopped early.
+  /// Flushes the queues and publishes what goes to other workers; true if a queue is owing.
   @inline(__always)
   private mutating func exhale() -> Bool {
     let exhalation = ports.exhale(memory: &memory)
     desk.publish()
-    if exhalation.brokenCount > 0 { noteBroken(exhalation.brokenCount) }
     if exhalation.wakeups > 0 {
       counters.add(UInt64(exhalation.wakeups), to: WorkerCounter.wakeups.rawValue)
     }
     return exhalation.isOwing
-  }
-
-  /// Notes frames that a queue received in pieces that do not make a frame.
-  @inline(never)
-  private mutating func noteBroken(_ count: Int) {
-    counters.begin()
-    counters.add(UInt64(count), to: WorkerCounter.received.rawValue)
-    counters.add(UInt64(count), to: WorkerCounter.index(of: .piecesMissing))
-    counters.end()
   }
 
   @inline(__always)
@@ -239,7 +231,7 @@ public struct Worker: ~Copyable {
       case .stopHandingOver: ports.setCarrier(nil, of: command.port)
       case .reclaimQueue: _ = memory.reclaim(from: command.slot)
       case .setFaults: ports.applyFaults(command.slot)
-      case .startPuntPath: detour = ports.detour
+      case .startPuntPath: puntPath = ports.puntPath
       case .startTrace: tracer.arm()
       case .stopTrace: tracer.disarm()
       case .stop: isStopping = true

@@ -40,7 +40,7 @@ public final class WorkerEnds: Sendable {
     trace = try TraceDesk()
     let worker = CounterBlock.wordCount(for: WorkerCounter.blockCount)
     let done = CounterBlock.wordCount(for: 1)
-    let words = worker + done + PortTable.capacity * WorkerEnds.portWords
+    let words = worker + done + (PortTable.capacity + 1) * WorkerEnds.portWords
     counterMemory = try MappedMemory(length: words * 8, name: "weft-counters")
     counters = counterMemory.counters(atWord: 0, count: WorkerCounter.blockCount)
     commandsDone = counterMemory.counters(atWord: worker, count: 1)
@@ -52,8 +52,15 @@ public final class WorkerEnds: Sendable {
   /// The counters of the queue in a slot (`PortCounter`).
   public func portCounters(slot: UInt16) -> CounterBlock {
     precondition(slot < PortTable.capacity, "a slot of the table")
-    return counterMemory.counters(
-      atWord: firstPortWord + Int(slot) * WorkerEnds.portWords, count: PortCounter.allCases.count)
+    return portCounters(at: Int(slot))
+  }
+
+  /// Counters for frames of ports that are not open, which nobody reads.
+  var strayCounters: CounterBlock { portCounters(at: PortTable.capacity) }
+
+  private func portCounters(at place: Int) -> CounterBlock {
+    counterMemory.counters(
+      atWord: firstPortWord + place * WorkerEnds.portWords, count: PortCounter.allCases.count)
   }
 
   /// The worker itself; made once.

@@ -19,6 +19,8 @@ final class WorkerHost: Sendable {
   let event: CInt
   private let isMultiPiece: Bool
   private let state: Mutex<State>
+  /// Held from a command to its answer, as drivers give some from threads of their own.
+  private let commanding: Mutex<Void> = Mutex(())
 
   struct State: ~Copyable {
     var commands: ProducerRing<WorkerCommand>
@@ -96,15 +98,12 @@ final class WorkerHost: Sendable {
 
   func giveSlot(_ slot: UInt16) { state.withLock { $0.freeSlots.append(slot) } }
 
-  /// The counters of a slot that nobody serves, all 0.
-  func freshCounters(of slot: UInt16) -> CounterBlock {
-    let counters = ends.portCounters(slot: slot)
-    for counter in PortCounter.allCases { counters.set(0, at: counter.rawValue) }
-    return counters
-  }
-
   /// Gives the worker a command and waits until it is carried out.
   func command(_ command: WorkerCommand) throws(EngineFailure) {
+    try commanding.withLock { _ throws(EngineFailure) in try carryOut(command) }
+  }
+
+  private func carryOut(_ command: WorkerCommand) throws(EngineFailure) {
     let wanted: UInt64? = state.withLock { state in
       guard state.commands.append(command) else { return nil }
       state.commands.publish()
@@ -123,7 +122,7 @@ final class WorkerHost: Sendable {
 
   /// Whether the worker has carried out every command.
   var hasAnswered: Bool {
-    state.withLock { ends.commandsDone.value(at: 0) >= $0.issued }
+    commanding.withLock { _ in state.withLock { ends.commandsDone.value(at: 0) >= $0.issued } }
   }
 
   func takeHints(_ body: (Hint) -> Void) {

@@ -83,11 +83,11 @@ final class WorkerThread: @unchecked Sendable {
     let count = unsafe box.worker.ports.fill(box.waiting, first: box.commandEvent)
     box.worker.counters.add(1, to: WorkerCounter.sleeps.rawValue)
     box.worker.reader.goOffline()
-    let mayFall = box.worker.desk.fallAsleep()
+    let mayFall = box.worker.fallAsleep()
     let ready = mayFall ? unsafe poll(box.waiting.baseAddress, nfds_t(count), 1000) : 0
-    box.worker.desk.wakeUp()
+    box.worker.wakeUp()
     box.worker.reader.goOnline()
-    if ready > 0, unsafe box.waiting[1].revents != 0 { box.worker.ports.pollReady() }
+    if ready > 0, unsafe box.waiting[1].revents != 0 { box.worker.pollReady() }
     if ready > 0, unsafe box.waiting[0].revents != 0 { clinux_event_clear(box.commandEvent) }
   }
 }

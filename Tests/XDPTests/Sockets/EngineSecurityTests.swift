@@ -36,8 +36,7 @@ struct EngineSecurityTests {
   }
 
   private func associations(_ engine: Engine) throws -> Set<SecurityAssociation>? {
-    let open = engine.ports.withLock { $0[port] }
-    return try open?.program?.program.securityAssociations()
+    try (engine.device(of: port) as? AFXDPDevice)?.program.program.securityAssociations()
   }
 
   @Test(.timeLimit(.minutes(5))) func openUnderlayTakesWhatItIsTold() async throws {

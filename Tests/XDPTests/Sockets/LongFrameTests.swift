@@ -146,9 +146,8 @@ private final class LongFrameLab: Sendable {
 
   /// Whether the first port's socket takes frames in several pieces.
   var isMultiPiece: Bool? {
-    let queue = engine.ports.withLock { $0[PortIndex(0)]?.queues.first }
-    guard case .packet(let socket) = queue?.socket else { return nil }
-    return socket.isMultiPiece
+    (engine.device(of: PortIndex(0))?.port.queues.first?.owner as? AFXDPQueueOwner)?.socket
+      .isMultiPiece
   }
 
   /// All that was received was sent, nothing is under way, and every chunk comes back.
@@ -159,9 +158,10 @@ private final class LongFrameLab: Sendable {
     #expect(account.isBalanced && account.received == count)
     for number in 0...1 {
       #expect(engine.status(of: PortIndex(UInt16(number)))?.kernelDrops.transmitInvalid == 0)
-      let slot = engine.ports.withLock { $0[PortIndex(UInt16(number))]?.queues[0].slot }
-      let queues = unsafe engine.hosts[0].ends.ports.queues
-      let isComplete = eventually { unsafe queues[Int(slot ?? 0)].inFlight == 0 }
+      let driver = engine.device(of: PortIndex(UInt16(number)))?.port.queues[0].owner.driver
+      let isComplete = eventually {
+        if case .afXDP(let handle) = driver { handle.queue.inFlight == 0 } else { false }
+      }
       #expect(isComplete, "each piece is completed once")
       #expect(engine.closePort(PortIndex(UInt16(number))) == [])
     }

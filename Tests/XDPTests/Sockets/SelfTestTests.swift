@@ -13,25 +13,22 @@ import XDP
 /// How the mode of a port is found with test frames, on a real veth pair.
 @Suite(.enabled(if: isRoot, rootComment)) struct SelfTestTests {
   @Test(.timeLimit(.minutes(5)), arguments: [1, 3])
-  func vethCarriesTestFramesInBothModes(queues: Int) async throws {
+  func vethCarriesTestFramesInNativeMode(queues: Int) async throws {
     try await inNewNamespace {
       let bench = try SelfTestBench(queues: queues)
       defer { bench.engine.stop() }
       try bench.open()
       let state = try #require(bench.engine.status(of: bench.port))
-      #expect(state.mode == .native || state.mode == .generic)
-      #expect(state.reason.hasPrefix("\(state.mode): carried "), "\(state.reason)")
-      #expect(state.reason.contains("µs a frame, "), "both modes: \(state.reason)")
-      #expect(!state.reason.contains("refused"), "\(state.reason)")
-      #expect(bench.sentCount <= 1000)
+      #expect(state.mode == .native)
+      #expect(state.reason == "native: carried 64 of 64 test frames")
+      #expect(bench.sentCount == 64)
       // The port knows nothing of the test.
       #expect(state.kernelDrops.missed == 0)
       #expect(state.counters.allSatisfy { $0 == 0 })
       let there = try attached(bench.interfaceIndex)
       #expect(there.id == state.programIdentifier)
-      #expect(there.mode == (state.mode == .native ? CXDP_MODE_NATIVE : CXDP_MODE_GENERIC))
-      // Both ends are down between one mode and the other.
-      #expect(bench.beginnings > 1 && bench.ends == bench.beginnings)
+      #expect(there.mode == CXDP_MODE_NATIVE)
+      #expect(bench.beginnings == 1 && bench.ends == 1)
     }
   }
 
@@ -50,32 +47,6 @@ import XDP
     }
   }
 
-  @Test(.timeLimit(.minutes(5))) func modesAreComparedAtTheFirstPortOnly() async throws {
-    try await inNewNamespace {
-      let bench = try SelfTestBench()
-      defer { bench.engine.stop() }
-      try bench.open()
-      let first = try #require(bench.engine.status(of: bench.port))
-      let sent = bench.sentCount
-      #expect(sent > 128)
-      bench.engine.closePort(bench.port)
-      try bench.open()
-      let second = try #require(bench.engine.status(of: bench.port))
-      #expect(second.mode == first.mode)
-      #expect(
-        second.reason.hasPrefix("\(first.mode): the cheaper at the first port; carried 64 of 64"),
-        "\(second.reason)")
-      #expect(bench.sentCount == sent + 64)
-
-      // What was found there does not hold where frames get lost.
-      bench.engine.closePort(bench.port)
-      bench.lossy.withLock { $0 = first.mode == .native ? CXDP_MODE_NATIVE : CXDP_MODE_GENERIC }
-      try bench.open()
-      #expect(
-        bench.engine.status(of: bench.port)?.mode == (first.mode == .native ? .generic : .native))
-    }
-  }
-
   @Test(.timeLimit(.minutes(5))) func modeWhoseFramesAreLostIsNotTaken() async throws {
     try await inNewNamespace {
       let bench = try SelfTestBench()
@@ -86,6 +57,8 @@ import XDP
       #expect(state.mode == .generic)
       #expect(state.reason.hasPrefix("generic: carried 64 of 64 test frames"), "\(state.reason)")
       #expect(state.reason.hasSuffix("; native carried 0 of 32"), "\(state.reason)")
+      // Both ends are down between one mode and the other.
+      #expect(bench.beginnings == 2 && bench.ends == 2)
     }
   }
 

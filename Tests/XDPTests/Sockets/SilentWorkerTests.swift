@@ -77,5 +77,5 @@ private let isHeld = Atomic<Bool>(false)
 private let isSilent = Atomic<Bool>(false)
 
 extension Engine {
-  fileprivate var abandonedCount: Int { abandoned.withLock { $0.count } }
+  fileprivate var abandonedCount: Int { pool.abandoned.withLock { $0.count } }
 }

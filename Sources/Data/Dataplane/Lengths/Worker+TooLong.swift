@@ -17,7 +17,7 @@ internal import XDP
 ///   dropped.
 /// - Anything else goes by sleeve in such a datagram, or is dropped.
 ///
-/// Before all that, data of TCP is cut that a host next to us left to a network card: its sender
+/// Before all that, data of TCP is cut that a host next to us left to a NIC: its sender
 /// never made a packet so long.
 ///
 /// IPv6 can rely on 1280 bytes on every link (RFC 8200, section 5): where less fits, and where
@@ -37,7 +37,7 @@ extension Worker {
     let long = LongFrame(
       frame: frame, limit: limit,
       way: Way(receiver: receiver, entry: origin.isPeer ? origin.endpoint : nil),
-      isFlood: packet.isForGroup || batch.verdicts[row] == .flood)
+      isFlood: packet.isForGroup || batch.verdicts[row].isFlood)
     if packet.kind != .other, packet.offset &+ packet.length <= limit {
       var whole = frame
       memory.truncate(&whole, to: packet.offset &+ packet.length)
@@ -122,20 +122,21 @@ extension Worker {
 
   // MARK: Segments of TCP
 
-  /// Cuts a frame that was left to a network card, with the books as for fragments; false, with
+  /// Cuts a frame that was left to a NIC, counted as fragments are; false, with
   /// nothing done, if it is none.
   private mutating func sendSegments(of long: LongFrame, snapshot: ForwardingSnapshot) -> Bool {
     let frame = long.frame
-    let plan = TCPSegmentation(
-      memory.bytes(of: frame), frameLength: Int(frame.length), mtu: long.pieceMTU)
-    guard let plan else { return false }
-    guard memory.freeCount >= plan.count else {
+    let offload = Offload(
+      unfinished: memory.bytes(of: frame), frameLength: Int(frame.length),
+      limit: min(long.limit, UMEM.frameLengthMax))
+    guard let offload else { return false }
+    guard memory.freeCount >= offload.segmentCount else {
       drop(frame, .noFrameForCopy)
       return true
     }
-    counters.add(UInt64(plan.count &- 1), to: WorkerCounter.copied.rawValue)
-    for piece in 0..<plan.count {
-      guard let segment = memory.segment(plan, piece, of: frame) else {
+    counters.add(UInt64(offload.segmentCount &- 1), to: WorkerCounter.copied.rawValue)
+    for number in 0..<offload.segmentCount {
+      guard let segment = memory.segment(number, of: frame, offload) else {
         counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
         continue
       }
@@ -243,20 +244,6 @@ extension Worker {
 }
 
 extension FrameMemory {
-  /// Makes a piece of a frame's data a frame of its own; nil if there is no chunk for it.
-  mutating func segment(
-    _ plan: borrowing TCPSegmentation, _ piece: Int, of frame: Frame
-  ) -> Frame? {
-    guard let segment = takeChain(length: plan.length(of: piece)) else { return nil }
-    var header = mutableBytes(at: segment.address, length: plan.headerLength)
-    plan.writeHeader(of: piece, into: &header)
-    let data = plan.payload(of: piece)
-    copyBytes(
-      of: frame, from: data.lowerBound, count: data.count, into: segment, at: plan.headerLength)
-    _ = finishChecksum(of: segment)
-    return segment
-  }
-
   /// Makes a piece of a frame's packet a frame of its own; nil if there is no chunk for it.
   mutating func fragment(
     _ plan: borrowing IPv4Fragmentation, _ piece: Int, of frame: Frame

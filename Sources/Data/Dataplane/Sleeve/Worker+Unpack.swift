@@ -165,11 +165,9 @@ extension Worker {
   private mutating func carryRows(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     guard batch.count > 0 else { return }
     if tracer.isArmed {
-      tracer.begin(batch, port: ports.port(of: slot), isUnderlay: true, memory: memory)
-      traceOpened(isFromUnderlay: true, snapshot: snapshot)
+      carryUnpacked(slot, Traced.self, snapshot: snapshot)
     } else {
-      decideOpened(isFromUnderlay: true, snapshot: snapshot)
-      disposeAll(snapshot: snapshot)
+      carryUnpacked(slot, Unobserved.self, snapshot: snapshot)
     }
     batch.count = 0
     batch.relayCount = 0

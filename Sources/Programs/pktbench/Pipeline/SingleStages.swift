@@ -41,7 +41,7 @@ struct SingleStages: ~Copyable {
     batches = [8 of Batch] { _ in Batch() }
     bursts = PipelineStage.allCases.map { _ in [] }
     reader.goOnline()
-    for port in [pipeline.input, pipeline.output] { ports.start(port.slot) }
+    for port in [pipeline.input, pipeline.output] { ports.start(port.slot, memory: &memory) }
     exhale()
   }
 

@@ -95,7 +95,7 @@ final class ReplaySwitch {
     var commands = ends.commandEnd()
     for port in ports {
       let slot = port.options.port.number
-      ends.ports.fill(slot, with: port.queue(counters: ends.portCounters(slot: slot)))
+      ends.ports.fill(slot, with: port.queue(counters: ends))
       var wanted = [WorkerCommand(.startQueue, slot: slot)]
       if let faults {
         ends.ports.setFaults(faults.derived(for: port.options.port, queue: 0), slot: slot)

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import Forwarding
+internal import Wire
+
+/// What one packet socket received, and how it becomes frames that the stages know.
+///
+/// A message is a frame of any port, with the port's mark beside it. It may lack its checksum,
+/// which is finished while it is copied into chunks, or be a GSO packet. That stays whole if all of
+/// its segments would be judged alike; otherwise it is cut here.
+///
+/// Proof of safety: `buffers` has `messageCountMax` times `stride` bytes and `messages` as many
+/// entries, as long as this value lives; the kernel tells at most what a buffer holds. All else
+/// goes through spans.
+@safe
+struct PacketInbox: ~Copyable {
+  private static var messageCountMax: Int { 32 }
+  /// Messages of one call after large ones, so that they are still in the cache when they are cut.
+  private static var largeCountMax: Int { 4 }
+  /// Room for the longest frame; no multiple of a page, so that buffers share no sets of the cache.
+  private static var stride: Int { (1 << 16) &+ 192 }
+  /// Looks that found nothing, after which only every fourth breath looks.
+  private static var emptyLooksMax: UInt32 { 16 }
+
+  let descriptor: CInt
+  /// Whether its frames are the underlay's, whose checksums of UDP no stage reads.
+  private let isUnderlay: Bool
+  private let buffers: UnsafeMutablePointer<UInt8>
+  private let messages: UnsafeMutablePointer<clinux_received_segment>
+  private var messageCount: Int = 0
+  /// The message that is next, and its segment.
+  private var message: Int = 0
+  private var segment: Int = 0
+  private var wasLarge: Bool = false
+  private var emptyLooks: UInt32 = 0
+
+  init(descriptor: CInt, isUnderlay: Bool) {
+    self.descriptor = descriptor
+    self.isUnderlay = isUnderlay
+    unsafe buffers = .allocate(capacity: Self.messageCountMax * Self.stride)
+    unsafe messages = .allocate(capacity: Self.messageCountMax)
+  }
+
+  deinit {
+    unsafe buffers.deallocate()
+    unsafe messages.deallocate()
+  }
+
+  /// Asks the socket for more, if all was drawn.
+  mutating func refill() {
+    guard message == messageCount else { return }
+    emptyLooks &+= 1
+    guard emptyLooks <= Self.emptyLooksMax || emptyLooks & 3 == 0 else { return }
+    let wanted = wasLarge || emptyLooks > 1 ? Self.largeCountMax : Self.messageCountMax
+    let count = unsafe clinux_receive_segments(
+      descriptor, buffers, Self.stride, messages, UInt32(truncatingIfNeeded: wanted))
+    guard count > 0 else { return }
+    (message, messageCount, wasLarge, emptyLooks) = (0, min(Int(count), wanted), false, 0)
+  }
+
+  /// Has the next `refill` look.
+  mutating func wake() { emptyLooks = 0 }
+
+  /// Whether all was drawn that the socket gave.
+  var isEmpty: Bool { message == messageCount }
+
+  /// The port of the next frame; nil if there is none.
+  var nextPort: PortIndex? {
+    message < messageCount ? PortIndex(mark: unsafe messages[message].mark) : nil
+  }
+
+  /// Fills the batch with the next frames, as long as they are of one port; returns their bytes.
+  mutating func draw(
+    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+  ) -> UInt64 {
+    let port = nextPort
+    batch.count = 0
+    while port != nil, nextPort == port, batch.count < Batch.capacity, case nil = batch.offload {
+      let current = unsafe messages[message]
+      let buffer = unsafe UnsafeBufferPointer(
+        start: buffers + message &* Self.stride, count: min(Int(current.length), Self.stride))
+      guard draw(unsafe buffer.span, current.offloads, &batch, &memory, losses) else { break }
+      message &+= 1
+    }
+    var bytes: UInt64 = 0
+    for row in batch.rows { bytes &+= UInt64(batch.frames[row].length) }
+    return bytes
+  }
+
+  /// Draws a message with its `virtio_net_hdr`; false if some of it is left for the next batch.
+  mutating func draw(
+    _ bytes: Span<UInt8>, _ header: clinux_offloads, _ batch: inout Batch,
+    _ memory: inout FrameMemory, _ losses: LossCounter
+  ) -> Bool {
+    guard header.kind != 0 else {
+      Self.drawFrame(bytes, header, &batch, &memory, losses)
+      return true
+    }
+    wasLarge = true
+    let plain = SegmentLayout(plain: bytes)
+    // What a NIC has joined comes with its checksums verified, and without their place.
+    let layout =
+      header.flags & 1 == 0
+      ? plain
+      : SegmentLayout(
+        bytes, transport: Int(header.checksum_start), isUDP: header.kind == CLINUX_SEGMENTS_UDP)
+    guard let layout,
+      let offload = Offload(layout, segmentSize: Int(header.size), packetLength: bytes.count)
+    else {
+      losses.add(1, .piecesMissing)
+      return true
+    }
+    // Behind other headers than the stages read, each segment could be something else to them.
+    guard !isUnderlay, layout == plain, offload.segmentCount > 1, bytes[0] & 1 == 0 else {
+      return cut(bytes, offload, &batch, &memory, losses)
+    }
+    guard batch.count == 0 else { return false }
+    guard let packet = memory.takeChain(length: bytes.count) else {
+      losses.add(offload.segmentCount, .noFrameForCopy)
+      return true
+    }
+    memory.scatter(bytes, into: packet, at: 0)
+    batch.append(packet)
+    batch.offload = offload
+    return true
+  }
+
+  /// Draws a frame that stands for itself.
+  private static func drawFrame(
+    _ bytes: Span<UInt8>, _ header: clinux_offloads, _ batch: inout Batch,
+    _ memory: inout FrameMemory, _ losses: LossCounter
+  ) {
+    let (isOpen, start) = (header.flags & 1 != 0, Int(header.checksum_start))
+    let place = start &+ Int(header.checksum_offset)
+    guard 1...Frame.lengthMax ~= bytes.count,
+      !isOpen || place &+ 2 <= min(bytes.count, Int(Frame.surelyWholeLengthMax))
+    else { return losses.add(1, .piecesMissing) }
+    guard let frame = memory.takeChain(length: bytes.count) else {
+      return losses.add(1, .noFrameForCopy)
+    }
+    memory.scatter(bytes, into: frame, at: 0)
+    batch.append(frame)
+    guard isOpen else { return }
+    var head = memory.mutableBytes(at: frame.address, length: place &+ 2)
+    head.store(finishedChecksum(of: longSum(bytes.extracting(droppingFirst: start))), at: place)
+  }
+
+  /// Draws the segments of a GSO packet; false if the batch is full before its end.
+  private mutating func cut(
+    _ bytes: Span<UInt8>, _ offload: Offload, _ batch: inout Batch, _ memory: inout FrameMemory,
+    _ losses: LossCounter
+  ) -> Bool {
+    while segment < offload.segmentCount {
+      guard batch.count < Batch.capacity else { return false }
+      if let frame = memory.segment(segment, of: bytes, offload, isSummed: !isUnderlay) {
+        batch.append(frame)
+      } else {
+        losses.add(1, .noFrameForCopy)
+      }
+      segment &+= 1
+    }
+    segment = 0
+    return true
+  }
+}

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Synchronization
+
+/// How the workers' chunks are shared among fill rings.
+extension Engine {
+  /// Chunks that a queue's fill ring begins with while there are plenty.
+  func firstFill(of request: PortRequest, on host: WorkerHost) -> Int {
+    let all = options.frameCount
+    let more = longFrameFill(of: request)
+    guard request.kind == .underlay else {
+      return FrameBudget.stationFill(free: all, of: all) + more
+    }
+    let own = (request.queues.receive - host.index + workerCount - 1) / workerCount
+    return FrameBudget.underlayFill(queueCount: own, of: all) + more
+  }
+
+  /// Chunks on the fill ring of a port's queue besides, as its frames have several pieces.
+  private func longFrameFill(of request: PortRequest) -> Int {
+    FrameBudget.longFrameFill(frameLengthMax: min(request.frameLengthMax, frameLengthMax))
+  }
+
+  /// What the open ports with fill rings hold, and one more if there is a request for it.
+  func fillRingBudget(adding wanted: PortRequest? = nil, snapshotBytes: Int = 0) -> Budget {
+    let open: [OpenPort] = ports.withLock { $0.values.compactMap { ($0 as? AFXDPDevice)?.port } }
+    var all: [(request: PortRequest, queueCount: Int)] = open.map { ($0.request, $0.queues.count) }
+    if let wanted { all.append((wanted, wanted.queues.receive)) }
+    let longFill: Int = all.reduce(0) { sum, port in
+      sum + longFrameFill(of: port.request) * ((port.queueCount + workerCount - 1) / workerCount)
+    }
+    return Budget(
+      options: options, ports: all.map { (kind: $0.request.kind, queueCount: $0.queueCount) },
+      snapshotBytes: snapshotBytes, longFrameFill: longFill)
+  }
+
+  /// Throws if a worker would have too few chunks left with one more port.
+  func requireChunks(for request: PortRequest) throws(EngineFailure) {
+    let budget = fillRingBudget(adding: request)
+    guard !budget.frames.isSound else { return }
+    throw .tooFewChunks(portCount: budget.kernel.portCount - 1, chunkCount: options.frameCount)
+  }
+}

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import XDP
+
+/// In which mode a port's program is to be attached, and what there is to say about it.
+struct SettledMode: Equatable, Sendable {
+  /// What to ask the kernel for.
+  var mode: XDPMode
+  /// Why, in a sentence; nil if only the attachment will tell.
+  var reason: String?
+  /// What to add to what the attachment tells.
+  var remark: String?
+
+  /// The sentence for the status page.
+  func reason(of attachment: borrowing Attachment) -> String {
+    let text = reason ?? attachment.reason
+    return remark.map { "\(text); \($0)" } ?? text
+  }
+}
+
+extension Engine {
+  /// Finds the mode for a port that is about to be opened, by test frames where that is possible.
+  ///
+  /// Nothing of a test is left behind but, if it succeeds, a program that drops all frames until
+  /// the port's own takes its place.
+  func settledMode(
+    of request: PortRequest, _ source: PortModeSource
+  ) throws(EngineFailure) -> SettledMode {
+    let wanted = request.kind == .underlay ? options.underlayMode : options.stationMode
+    switch source {
+    case .driver:
+      let remark = request.kind == .underlay ? "not tested" : nil
+      guard request.needsNative else { return SettledMode(mode: wanted, remark: remark) }
+      guard wanted != .generic else { throw .genericUnfit(interface: request.interface) }
+      return SettledMode(
+        mode: .native, reason: "native: supported by the driver", remark: remark)
+    case .present:
+      return try presentMode(of: request, wanted)
+    case .tested(let sender, let cookie):
+      var trial = try ModeTrial(
+        request, wanted, by: sender, cookie: cookie, frameLengthMax: frameLengthMax)
+      return try trial.run()
+    }
+  }
+
+  private func presentMode(
+    of request: PortRequest, _ wanted: XDPMode
+  ) throws(EngineFailure) -> SettledMode {
+    let remark = "not tested, as frames of others may be under way"
+    guard wanted == .automatic else { return SettledMode(mode: wanted, remark: remark) }
+    let found: AttachMode?
+    do { found = try Attachment.ownMode(interfaceIndex: request.interfaceIndex) } catch {
+      throw .attach(error)
+    }
+    guard let found else { return SettledMode(mode: .automatic, remark: remark) }
+    return SettledMode(
+      mode: found == .native ? .native : .generic,
+      reason: "\(found): as the program that was there; \(remark)")
+  }
+}

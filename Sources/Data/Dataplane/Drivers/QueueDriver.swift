@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+
+// The one place that knows all drivers. A new one is a folder beside this file with a `PortDevice`
+// and a `WorkerQueue`, and a line in each `switch` here.
+
+extension Engine {
+  /// Opens a port with the driver that its request names.
+  func makeDevice(for port: OpenPort) throws(EngineFailure) -> any PortDevice {
+    switch port.request.driver {
+    case .afXDP: try AFXDPDevice(port, engine: self)
+    case .afPacket: try AFPacketDevice(port, engine: self)
+    case .memif: throw EngineFailure("this engine has no driver for memif")
+    }
+  }
+}
+
+/// The worker's half of any driver; its functions are those of `WorkerQueue`.
+///
+/// A batch pays one jump for it, where a call through the protocol would count references.
+enum QueueDriver: BitwiseCopyable, Sendable {
+  case afXDP(QueueHandle<AFXDPQueue>)
+  case afPacket(QueueHandle<AFPacketQueue>)
+  case udp(QueueHandle<UDPQueue>)
+  case tap(QueueHandle<TapQueue>)
+
+  @inline(__always)
+  func receive(into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter) -> UInt64? {
+    switch self {
+    case .afXDP(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
+    case .afPacket(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
+    case .udp(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
+    case .tap(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
+    }
+  }
+
+  @inline(__always)
+  func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
+    switch self {
+    case .afXDP(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
+    case .afPacket(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
+    case .udp(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
+    case .tap(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
+    }
+  }
+
+  @inline(__always)
+  func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
+    switch self {
+    case .afXDP(let handle): handle.queue.transmit(frame, memory: &memory)
+    case .afPacket(let handle): handle.queue.transmit(frame, memory: &memory)
+    case .udp(let handle): handle.queue.transmit(frame, memory: &memory)
+    case .tap(let handle): handle.queue.transmit(frame, memory: &memory)
+    }
+  }
+
+  /// Takes a GSO packet over; only for a queue that says that it can.
+  func transmit(_ packet: Frame, as offload: Offload, memory: inout FrameMemory) {
+    guard case .afPacket(let handle) = self else { return assertionFailure("it takes GSO") }
+    handle.queue.transmit(packet, as: offload, memory: &memory)
+  }
+
+  @inline(__always)
+  func flush(memory: inout FrameMemory) -> Flush {
+    switch self {
+    case .afXDP(let handle): handle.queue.flush(memory: &memory)
+    case .afPacket(let handle): handle.queue.flush(memory: &memory)
+    case .udp(let handle): handle.queue.flush(memory: &memory)
+    case .tap(let handle): handle.queue.flush(memory: &memory)
+    }
+  }
+
+  @inline(never)
+  func notice(_ event: QueueEvent, memory: inout FrameMemory) {
+    switch self {
+    case .afXDP(let handle): handle.queue.notice(event, memory: &memory)
+    case .afPacket(let handle): handle.queue.notice(event, memory: &memory)
+    case .udp(let handle): handle.queue.notice(event, memory: &memory)
+    case .tap(let handle): handle.queue.notice(event, memory: &memory)
+    }
+  }
+
+  var isQuiet: Bool {
+    switch self {
+    case .afXDP(let handle): handle.queue.isQuiet
+    case .afPacket(let handle): handle.queue.isQuiet
+    case .udp(let handle): handle.queue.isQuiet
+    case .tap(let handle): handle.queue.isQuiet
+    }
+  }
+}

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CIntrinsics
+internal import Forwarding
+internal import Glibc
+internal import Inet
+
+/// The addresses and UDP ports of the overlay, which one thread changes while workers read them.
+///
+/// Proof of safety: `words` has `countMax` elements as long as this object lives, which outlives
+/// all queues; each access is one aligned word.
+@safe
+final class OverlayAddressTable: @unchecked Sendable {
+  static var countMax: Int { 1024 }
+  /// Each is a `key`, or 0.
+  fileprivate let words: UnsafeMutablePointer<UInt64>
+
+  init() {
+    unsafe words = .allocate(capacity: Self.countMax)
+    unsafe words.initialize(repeating: 0, count: Self.countMax)
+  }
+
+  deinit { unsafe words.deallocate() }
+
+  /// An address and a port as they follow each other in a packet, but for the source port between.
+  private static func key(of address: SocketAddress) -> UInt64 {
+    UInt64(address.address.bits.byteSwapped) | UInt64(address.port.byteSwapped) << 48
+  }
+
+  /// Replaces all; those that stay are in force all the time.
+  func set(_ addresses: [SocketAddress]) throws(EngineFailure) {
+    var missing: Set<UInt64> = Set(addresses.map(Self.key))
+    guard missing.count <= Self.countMax else {
+      throw EngineFailure(
+        "the overlay has \(missing.count) addresses and ports, and a tap takes \(Self.countMax); give"
+          + " the underlay fewer addresses")
+    }
+    let free = (0..<Self.countMax).filter { missing.remove(unsafe words[$0]) == nil }
+    for place in free {
+      unsafe cintrinsics_store_relaxed_64(words + place, missing.popFirst() ?? 0)
+    }
+  }
+}
+
+/// A worker's queue of the tap that stands for an underlay; a system call for each frame.
+///
+/// Proof of safety: `buffer` has `Frame.lengthMax` bytes, and no more are read or gathered.
+@safe
+struct TapQueue: ~Copyable, WorkerQueue {
+  private let descriptor: CInt
+  private let addresses: UnsafePointer<UInt64>
+  private let buffer: UnsafeMutableRawPointer
+  /// Looks since a frame came; few of them ask the kernel, which costs as much as ten frames.
+  private var emptyLooks: UInt32 = 0
+  private var done: Flush = Flush()
+
+  /// A queue that `addresses` outlives.
+  init(descriptor: CInt, addresses: OverlayAddressTable) {
+    self.descriptor = descriptor
+    unsafe self.addresses = UnsafePointer(addresses.words)
+    unsafe buffer = .allocate(byteCount: Frame.lengthMax, alignment: 64)
+  }
+
+  deinit { unsafe buffer.deallocate() }
+
+  /// Whether it is a key of the `OverlayAddressTable`.
+  func isOverlayAddress(_ key: UInt64) -> Bool {
+    for place in 0..<OverlayAddressTable.countMax
+    where unsafe cintrinsics_load_relaxed_64(addresses + place) == key {
+      return key != 0
+    }
+    return false
+  }
+
+  @inline(never)
+  mutating func receive(
+    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+  ) -> UInt64? {
+    batch.count = 0
+    emptyLooks &+= 1
+    guard emptyLooks & 63 == 1 else { return nil }
+    var bytes: UInt64 = 0
+    for _ in 0..<Batch.capacity {
+      let length = unsafe read(descriptor, buffer, Frame.lengthMax)
+      guard length > 0 else { break }
+      emptyLooks = 0
+      guard length <= Frame.lengthMax, let frame = memory.takeChain(length: length) else {
+        losses.add(1, .noFrameForCopy)
+        continue
+      }
+      unsafe memory.scatter(buffer, count: length, into: frame, at: 0)
+      batch.append(frame)
+      bytes &+= UInt64(frame.length)
+    }
+    return emptyLooks == 0 ? bytes : nil
+  }
+
+  /// Frames come one by one.
+  mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
+    Transfer()
+  }
+
+  @inline(never)
+  mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
+    let length = Int(frame.length)
+    guard length <= Frame.lengthMax else { return .tooLongForPort }
+    unsafe memory.gather(frame, from: 0, count: length, into: buffer)
+    done.calls &+= 1
+    guard unsafe write(descriptor, buffer, length) == length else { return .linkDown }
+    // The host may have answered by now.
+    emptyLooks = 0
+    memory.give(frame)
+    return nil
+  }
+
+  mutating func flush(memory: inout FrameMemory) -> Flush {
+    defer { done = Flush() }
+    return done
+  }
+
+  mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {
+    if case .polled = event { emptyLooks = 0 }
+  }
+}

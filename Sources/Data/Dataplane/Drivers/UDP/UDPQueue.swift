@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+
+/// A worker's queue of an underlay that is the kernel's UDP sockets.
+///
+/// Its frames are whole outer packets, as those of any underlay: it puts headers in front of what
+/// it receives, and takes them off what it sends.
+struct UDPQueue: ~Copyable, WorkerQueue {
+  var sockets: UDPSockets = UDPSockets()
+  private var inbox: UDPInbox
+  private var outbox: UDPOutbox
+  private var waiting: FrameQueue = FrameQueue()
+  private var slot: UInt16 = 0
+  /// Frames at the end of `waiting` that came in this breath.
+  private var newCount: Int = 0
+
+  init(inbox: consuming UDPInbox, outbox: consuming UDPOutbox) {
+    self.inbox = inbox
+    self.outbox = outbox
+  }
+
+  @inline(never)
+  mutating func receive(
+    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+  ) -> UInt64? {
+    inbox.receive(from: sockets, into: &batch, memory: &memory)
+  }
+
+  mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
+    let transfer = waiting.append(run, of: batch)
+    newCount &+= transfer.count
+    return transfer
+  }
+
+  mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
+    if let reason = waiting.append(frame) { return reason }
+    newCount &+= 1
+    return nil
+  }
+
+  @inline(never)
+  mutating func flush(memory: inout FrameMemory) -> Flush {
+    // What the kernel does not take at once may still be here when the queue is closed.
+    for place in (waiting.count &- newCount)..<waiting.count {
+      var piece = memory.firstPiece(of: waiting[place])
+      repeat { memory.setOwner(of: piece.address, slot) } while memory.advance(&piece)
+    }
+    newCount = 0
+    let calls = outbox.transmit(from: &waiting, through: &sockets, memory: &memory)
+    let isOwing = outbox.isOwing || inbox.isStarved
+    return Flush(calls: calls, isOwing: isOwing, isUnfinished: isOwing)
+  }
+
+  mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {
+    if case .started(let slot) = event { self.slot = slot }
+    if case .polled = event { inbox.wake() }
+  }
+
+  var isQuiet: Bool { inbox.isEmpty }
+}

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Wire
+
+/// Cuts GSO packets, wherever they are; nothing else does.
+extension FrameMemory {
+  /// Makes a segment of a packet in this memory a frame of its own; nil without a chunk for it.
+  mutating func segment(_ number: Int, of packet: Frame, _ offload: Offload) -> Frame? {
+    let (header, data) = (offload.layout.headerLength, offload.data(of: number))
+    guard let frame = takeChain(length: header &+ data.count) else { return nil }
+    copyBytes(of: packet, from: 0, count: header, into: frame, at: 0)
+    copyBytes(
+      of: packet, from: header &+ data.lowerBound, count: data.count, into: frame, at: header)
+    finish(frame, as: number, offload, isSummed: true)
+    return frame
+  }
+
+  /// The same for a packet elsewhere; without `isSummed` it is UDP that says it has no checksum.
+  mutating func segment(
+    _ number: Int, of packet: Span<UInt8>, _ offload: Offload, isSummed: Bool
+  ) -> Frame? {
+    let (header, data) = (offload.layout.headerLength, offload.data(of: number))
+    guard let frame = takeChain(length: header &+ data.count) else { return nil }
+    scatter(packet.extracting(first: header), into: frame, at: 0)
+    scatter(packet.extracting(droppingFirst: header).extracting(data), into: frame, at: header)
+    finish(frame, as: number, offload, isSummed: isSummed)
+    return frame
+  }
+
+  /// Makes the packet's headers, which a frame has, those of one segment.
+  private mutating func finish(_ frame: Frame, as number: Int, _ offload: Offload, isSummed: Bool) {
+    let layout = offload.layout
+    var head = mutableBytes(at: frame.address, length: layout.headerLength)
+    layout.cut(&head, piece: number, data: offload.data(of: number), of: offload.dataLength)
+    let covered = layout.transport..<Int(frame.length)
+    let checksum: UInt16 = isSummed ? finishedChecksum(of: sum(of: frame, covered)) : 0
+    var field = mutableBytes(at: frame.address, length: layout.headerLength)
+    field.store(checksum, at: layout.checksumPlace)
+  }
+}
+
+/// The checksum of bytes with this sum; never 0, which to UDP means none (RFC 768).
+func finishedChecksum(of sum: UInt64) -> UInt16 {
+  let checksum = ~InternetChecksum.fold(sum)
+  return checksum == 0 ? .max : checksum
+}

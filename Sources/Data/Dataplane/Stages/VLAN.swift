@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Wire
+
+/// Finds where frames of a VLAN go, in the place of all stages that know the overlay
+/// (docs/vlan.md).
+///
+/// They have no tag here: an uplink's driver takes it off and puts it in.
+enum VLANStage {
+  /// Runs over a batch of a member or an uplink, after parse.
+  @inline(never)
+  static func process(
+    _ batch: inout Batch, _ role: VLANRole, memory: borrowing FrameMemory,
+    snapshot: ForwardingSnapshot
+  ) {
+    let port = Location(bits: batch.origins[0]).port
+    var uplink: PortIndex? = port
+    if case .member = role { uplink = snapshot.uplink(of: Location(port)) }
+    for row in batch.rows where batch.verdicts[row].isByAddress {
+      batch.verdicts[row] = verdict(
+        on: memory.bytes(of: batch.frames[row]), from: port, uplink: uplink, snapshot)
+    }
+  }
+
+  private static func verdict(
+    on bytes: Span<UInt8>, from port: PortIndex, uplink: PortIndex?, _ snapshot: ForwardingSnapshot
+  ) -> Verdict {
+    guard let uplink else { return .drop(.portGone) }
+    let (receiver, sender) = (bytes.loadMACAddress(at: 0), bytes.loadMACAddress(at: 6))
+    // A switch that takes ours off, as that of its native VLAN, would go by the next one.
+    let type = bytes.loadUInt16(at: 12)
+    if type == 0x8100 || type == 0x88A8 || type == 0x9100 { return .drop(.nestedTag) }
+    guard receiver.isMulticast else {
+      let next = snapshot.port(under: SnapshotKey.member(receiver, of: uplink)) ?? uplink
+      return next == port ? .drop(.samePort) : .forward(Location(next))
+    }
+    // Some switches send a flood back; its sender would take itself for a rival.
+    let isEcho =
+      port == uplink && snapshot.port(under: SnapshotKey.member(sender, of: uplink)) != nil
+    return isEcho ? .drop(.samePort) : .flood(on: uplink)
+  }
+}
+
+extension ForwardingSnapshot {
+  /// The uplink of a member of a VLAN; nil for all others.
+  func uplink(of member: Location) -> PortIndex? {
+    member.isEndpoint ? nil : port(under: SnapshotKey.uplink(of: member.port))
+  }
+
+  /// Whether it is a port of a VLAN, whose addresses mean nothing to the overlay's connections.
+  func isOnVLAN(_ location: Location) -> Bool {
+    !location.isEndpoint && PortIndex.uplinks.contains(location.port.number)
+      || uplink(of: location) != nil
+  }
+}
