@@ -82,6 +82,38 @@ public struct FrameMemory: ~Copyable {
     give(frame.address)
   }
 
+  /// Gives each frame of a batch a free chunk, of which there are enough; the frames have their
+  /// lengths already, at most `Frame.surelyWholeLengthMax`.
+  ///
+  /// Frames that all began at the same place of a page would share one set of the first-level
+  /// cache, which has 8 or 12 lines, and each stage would miss it. So those that have room begin at
+  /// one of 32 places.
+  @inline(__always)
+  mutating func takeChunks(for batch: inout Batch) {
+    let (numbers, free) = unsafe (self.free, freeCount)
+    precondition(batch.count <= free, "a chunk for each frame")
+    for row in batch.rows {
+      let chunk = unsafe numbers[free &- 1 &- row]
+      let lines = batch.frames[row].length <= 1600 ? chunk & 31 : 0
+      batch.frames[row].address =
+        chunk &* UInt32(UMEM.chunkLength) &+ UInt32(UMEM.headroom) &+ lines &* 64
+    }
+    freeCount = free &- batch.count
+  }
+
+  /// Makes the chunks of these rows free, whose frames are each in one.
+  @inline(__always)
+  mutating func giveChunks(of batch: borrowing Batch, _ rows: Range<Int>) {
+    let (numbers, owners, free) = unsafe (self.free, owner, freeCount)
+    precondition(rows.count <= chunkCount &- free, "a chunk is given back once")
+    for row in rows {
+      let chunk = batch.frames[row].address / UInt32(UMEM.chunkLength)
+      unsafe owners[Int(chunk)] = FrameMemory.nobody
+      unsafe numbers[free &+ row &- rows.lowerBound] = chunk
+    }
+    freeCount = free &+ rows.count
+  }
+
   /// Puts up to `count` free chunks on a fill ring of the queue in `slot`, as far as there are some
   /// and the ring has room.
   @inline(__always)
