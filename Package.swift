@@ -50,7 +50,7 @@ enum Part: String {
       "PacketKind.swift",
     ],
     "ForwardingTests": ["Author.swift", "PublicationLoadTests.swift"],
-    "DataplaneTests": ["EngineStartTests.swift", "HandOverTests.swift"],
+    "DataplaneTests": ["EngineStartTests.swift", "HandOverTests.swift", "MemifEngineTests.swift"],
   ]
 }
 
@@ -193,6 +193,7 @@ let lowerLayers: [Target] = [
   shim("CCurl", linking: ["curl"]),
   shim("CNetfilter", linking: ["nftables"]),
   shim("CIntrinsics"),
+  shim("CMemif"),
   shim("CSodium", linking: ["sodium"]),
   .systemLibrary(name: "CSQLite", path: "Sources/C/CSQLite"),
   shim("CCiphers", linking: cipherLibraries),
@@ -223,7 +224,8 @@ let lowerLayers: [Target] = [
   module(
     "Dataplane",
     [
-      "CIntrinsics", "CLinux", "CXDP", "Forwarding", "Inet", "Sealing", "Tables", "Telemetry",
+      "CIntrinsics", "CLinux", "CMemif", "CXDP", "Forwarding", "Inet", "Sealing", "Tables",
+      "Telemetry",
       "Wire", "XDP",
     ], settings: quick + noAccessChecks),
 ]
@@ -297,7 +299,8 @@ let testSupport: [Target] = [
   .target(
     name: "DataplaneTestSupport",
     dependencies: [
-      "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry",
+      "CLinux", "CMemif", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables",
+      "Telemetry",
       "TestSupport", "XDP",
     ],
     path: "Tests/DataplaneTestSupport", swiftSettings: common + quick),

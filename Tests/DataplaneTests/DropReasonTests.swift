@@ -10,7 +10,7 @@ import Testing
 
 /// Every reason for which a worker drops frames.
 struct DropReasonTests {
-  // Frames in pieces, and what is to be sealed, are in tests of their own.
+  // Frames in pieces, what is to be sealed, and ports of memif are in tests of their own.
   @Test(
     arguments: DropReason.allCases.filter {
       ![.piecesMissing, .keyMissing, .descriptorInvalid, .linkDown].contains($0)
@@ -33,7 +33,8 @@ struct DropReasonTests {
     case .frameTooShort, .sourceNotStation, .samePort, .splitHorizon: try refused(reason)
     case .nobodyToFloodTo, .nextHopUnresolved, .tooLongForUnderlay, .tooLongForPort, .portGone:
       try undeliverable(reason)
-    case .transmitRingFull, .noFrameForCopy, .descriptorInvalid, .linkDown: try crowded(reason)
+    case .transmitRingFull, .noFrameForCopy: try crowded(reason)
+    case .descriptorInvalid, .linkDown: throw MemorySwitchError.missing
     case .handOverRingFull: try unwanted()
     case .faultInjected: try lost()
     case .nestedTag: (try VLANSwitchTests.provoked(), 1)

@@ -20,7 +20,7 @@ enum LayerRules {
         0, .shared,
         [
           "CXDP", "CSQLite", "CSodium", "CCiphers", "CLinux", "CPrograms", "CIntrinsics",
-          "CLaboratory", "CProbe", "CCurl", "CNetfilter", "CTraffic", "CSurvey",
+          "CLaboratory", "CProbe", "CCurl", "CNetfilter", "CTraffic", "CSurvey", "CMemif",
         ]
       ),
       (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing"]),

@@ -37,6 +37,10 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case overlay
   /// A worker with ports of both kinds, and the books it keeps.
   case worker
+  /// What a packet socket receives: GSO packets, and frames without their checksum.
+  case gso
+  /// The messages and the rings of a client of memif.
+  case memif
   /// The TOML reader.
   case toml
   /// A whole configuration file.
@@ -68,6 +72,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .sealing: try FuzzTarget.sealing(bytes)
     case .overlay: try FuzzTarget.overlay(bytes)
     case .worker: try FuzzTarget.worker(bytes)
+    case .gso: try FuzzTarget.gso(bytes)
+    case .memif: try FuzzTarget.memif(bytes)
     case .toml: try FuzzTarget.toml(bytes)
     case .configuration: try FuzzTarget.configuration(bytes)
     case .netlink: try FuzzTarget.netlink(bytes)

@@ -11,7 +11,7 @@ extension Engine {
     switch port.request.driver {
     case .afXDP: try AFXDPDevice(port, engine: self)
     case .afPacket: try AFPacketDevice(port, engine: self)
-    case .memif: throw EngineFailure("this engine has no driver for memif")
+    case .memif(let listener): try MemifDevice(port, listener: listener)
     }
   }
 }
@@ -23,6 +23,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
   case afXDP(QueueHandle<AFXDPQueue>)
   case afPacket(QueueHandle<AFPacketQueue>)
   case udp(QueueHandle<UDPQueue>)
+  case memif(QueueHandle<MemifQueue>)
   case tap(QueueHandle<TapQueue>)
 
   @inline(__always)
@@ -31,6 +32,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afXDP(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     case .afPacket(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     case .udp(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
+    case .memif(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     case .tap(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     }
   }
@@ -41,6 +43,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afXDP(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     case .afPacket(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     case .udp(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
+    case .memif(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     case .tap(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     }
   }
@@ -51,6 +54,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afXDP(let handle): handle.queue.transmit(frame, memory: &memory)
     case .afPacket(let handle): handle.queue.transmit(frame, memory: &memory)
     case .udp(let handle): handle.queue.transmit(frame, memory: &memory)
+    case .memif(let handle): handle.queue.transmit(frame, memory: &memory)
     case .tap(let handle): handle.queue.transmit(frame, memory: &memory)
     }
   }
@@ -67,6 +71,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afXDP(let handle): handle.queue.flush(memory: &memory)
     case .afPacket(let handle): handle.queue.flush(memory: &memory)
     case .udp(let handle): handle.queue.flush(memory: &memory)
+    case .memif(let handle): handle.queue.flush(memory: &memory)
     case .tap(let handle): handle.queue.flush(memory: &memory)
     }
   }
@@ -77,6 +82,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afXDP(let handle): handle.queue.notice(event, memory: &memory)
     case .afPacket(let handle): handle.queue.notice(event, memory: &memory)
     case .udp(let handle): handle.queue.notice(event, memory: &memory)
+    case .memif(let handle): handle.queue.notice(event, memory: &memory)
     case .tap(let handle): handle.queue.notice(event, memory: &memory)
     }
   }
@@ -86,6 +92,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afXDP(let handle): handle.queue.isQuiet
     case .afPacket(let handle): handle.queue.isQuiet
     case .udp(let handle): handle.queue.isQuiet
+    case .memif(let handle): handle.queue.isQuiet
     case .tap(let handle): handle.queue.isQuiet
     }
   }

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Seals cannot be asked of a client: DPDK's files of huge pages have none, and a hole can be
+// punched into a sealed one. So a missing page is met in a handler of SIGBUS.
+
+#define _GNU_SOURCE
+#include "CMemif.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+/// Regions of all clients: 16 for each of the 2048 ports that a worker has.
+#define WATCHED_MAX 32768
+
+/// A mapped region. Places are changed under `lock`, and read by the handler without it.
+static struct watched {
+  /// 0 while the place is free; written last, and taken away first.
+  _Atomic uintptr_t base;
+  _Atomic size_t length;
+  _Atomic int alarm;
+  _Atomic bool is_lost;
+} watched[WATCHED_MAX];
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct sigaction former;
+
+static void on_bus_error(int number, siginfo_t* info, void* context) {
+  int saved = errno;
+  // Only the kernel's signals have an address.
+  for (struct watched* one = watched; info->si_code > 0 && one < watched + WATCHED_MAX; one++) {
+    uintptr_t base = one->base;
+    size_t length = one->length;
+    if (!base || (uintptr_t)info->si_addr - base >= length || one->base != base)
+      continue;
+    if (mmap((void*)base, length, PROT_READ | PROT_WRITE,
+             MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0) == MAP_FAILED)
+      break;
+    one->is_lost = true;
+    (void)!write(one->alarm, &(uint64_t){1}, sizeof(uint64_t));
+    errno = saved;
+    return;
+  }
+  // None of ours: it has the effect that it would have had.
+  sigaction(number, &former, NULL);
+  if (info->si_code <= 0)
+    raise(number);
+}
+
+/// Has the handler see to a region; false if there is no place for it.
+static bool watch(struct cmemif_region* region, int alarm) {
+  pthread_mutex_lock(&lock);
+  struct sigaction action = {.sa_sigaction = on_bus_error, .sa_flags = SA_SIGINFO | SA_ONSTACK};
+  struct sigaction present;
+  sigaction(SIGBUS, &action, &present);
+  if (present.sa_sigaction != on_bus_error)
+    former = present;
+  unsigned place = 0;
+  while (place < WATCHED_MAX && watched[place].base)
+    place++;
+  if (place < WATCHED_MAX) {
+    watched[place].length = region->length;
+    watched[place].alarm = alarm;
+    watched[place].is_lost = false;
+    watched[place].base = (uintptr_t)region->base;
+  }
+  pthread_mutex_unlock(&lock);
+  region->place = place;
+  return place < WATCHED_MAX;
+}
+
+int cmemif_map(int descriptor, size_t length, int alarm, struct cmemif_region* region) {
+  struct statfs system;
+  struct stat file;
+  // Only those two have seals to be asked for, and that question goes to no file system.
+  if (fcntl(descriptor, F_GET_SEALS) < 0)
+    return -EMEDIUMTYPE;
+  if (fstatfs(descriptor, &system) || fstat(descriptor, &file))
+    return -errno;
+  if (length == 0 || length > (uint64_t)file.st_size)
+    return -ERANGE;
+  region->is_huge = system.f_type == HUGETLBFS_MAGIC;
+  size_t page = region->is_huge ? (size_t)system.f_bsize : (size_t)getpagesize();
+  region->length = (length + page - 1) / page * page;
+  region->base =
+      mmap(NULL, region->length, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, descriptor, 0);
+  if (region->base == MAP_FAILED)
+    return -errno;
+  if (watch(region, alarm))
+    return 0;
+  munmap(region->base, region->length);
+  return -ENOMEM;
+}
+
+bool cmemif_is_lost(const struct cmemif_region* region) { return watched[region->place].is_lost; }
+
+void cmemif_unmap(const struct cmemif_region* region) {
+  pthread_mutex_lock(&lock);
+  watched[region->place].base = 0;
+  pthread_mutex_unlock(&lock);
+  munmap(region->base, region->length);
+}

@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import CMemif
+internal import Forwarding
+internal import Glibc
+internal import Synchronization
+
+/// The thread of one port of memif: takes clients, one at a time, and has the workers serve each
+/// for as long as it stays and makes sense.
+///
+/// A port has a thread to itself, asleep but for a handshake, so that no client can keep another
+/// port's from connecting.
+///
+/// Proof of safety: the object is retained for the thread and released by it; pointers do not leave
+/// the calls that they are made for.
+@safe
+final class MemifServer: Sendable {
+  /// A connection, and what was said over it.
+  private struct Client {
+    let connection: CInt
+    var session: MemifSession
+  }
+
+  /// What the port's status tells.
+  struct Condition {
+    var isLinkUp: Bool = false
+    var sentence: String = "waiting for a client"
+  }
+
+  let condition: Mutex<Condition> = Mutex(Condition())
+  private let port: OpenPort
+  private let listener: CInt
+  private let stopEvent: CInt
+  private let thread: Mutex<UInt64?> = Mutex(nil)
+
+  /// Between one client and the next, so that one which comes and goes cannot keep workers busy.
+  private static var pauseMilliseconds: CInt { 10 }
+
+  /// Serves a listening socket, which stays the caller's.
+  init(_ port: OpenPort, listener given: CInt) throws(EngineFailure) {
+    self.port = port
+    listener = fcntl(given, F_DUPFD_CLOEXEC, 0)
+    let number = errno
+    stopEvent = clinux_event()
+    guard listener >= 0 else { throw .descriptor(of: "the socket of memif", number: number) }
+    guard stopEvent >= 0 else { throw .event(number: -stopEvent) }
+    _ = fcntl(listener, F_SETFL, fcntl(listener, F_GETFL) | O_NONBLOCK)
+    var started: UInt64 = 0
+    let context = unsafe Unmanaged.passRetained(self).toOpaque()
+    let result = unsafe clinux_start_thread(
+      "weft-memif", &started,
+      { context in
+        guard let context = unsafe context else { return }
+        unsafe Unmanaged<MemifServer>.fromOpaque(context).takeRetainedValue().run()
+      }, context)
+    guard result == 0 else {
+      unsafe Unmanaged<MemifServer>.fromOpaque(context).release()
+      throw .thread(for: port.request.interface, number: -result)
+    }
+    thread.withLock { $0 = started }
+  }
+
+  deinit {
+    for descriptor in [listener, stopEvent] where descriptor >= 0 { close(descriptor) }
+  }
+
+  /// Tells the client that the port is closed, and ends the thread.
+  func stop() {
+    guard let running = thread.withLock({ $0.take() }) else { return }
+    signal(stopEvent)
+    clinux_join_thread(running)
+  }
+
+  private func run() {
+    var client: Client?
+    while true {
+      let watched = [stopEvent, client?.session.memory.alarm, client?.connection, listener]
+      let ready = Self.wait(for: watched.map { $0 ?? -1 })
+      if ready[0] { return end(&client, MemifRefusal("the port is closed")) }
+      if ready[1] {
+        end(&client, client?.session.trouble)
+      } else if ready[2] {
+        converse(&client)
+      } else if ready[3] {
+        accept(&client)
+      }
+    }
+  }
+
+  /// Which descriptors are readable or ended; waits for one, for ever without a limit.
+  private static func wait(for descriptors: [CInt], milliseconds: CInt = -1) -> [Bool] {
+    var waiting = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+    _ = unsafe poll(&waiting, nfds_t(descriptors.count), milliseconds)
+    return waiting.map { $0.revents != 0 }
+  }
+
+  private func pause() { _ = Self.wait(for: [stopEvent], milliseconds: Self.pauseMilliseconds) }
+
+  /// A newcomer takes the place of a client that has not finished its handshake, and of no other.
+  private func accept(_ client: inout Client?) {
+    let connection = cmemif_accept(listener)
+    guard connection >= 0 else { return pause() }
+    guard client?.session.isConnected != true else {
+      Self.refuse(
+        connection, MemifRefusal("the port has a client already, and takes one at a time"))
+      return pause()
+    }
+    end(&client, MemifRefusal("another one came before it had connected"))
+    do {
+      client = Client(
+        connection: connection, session: try MemifSession(interface: port.request.interface))
+      Self.send(.hello, to: connection)
+    } catch {
+      Self.refuse(connection, error)
+      pause()
+    }
+  }
+
+  /// Hears and answers one message.
+  private func converse(_ client: inout Client?) {
+    guard let connection = client?.connection else { return }
+    var bytes = [UInt8](repeating: 0, count: MemifMessage.length)
+    var descriptor: CInt = -1
+    let length = unsafe cmemif_receive(connection, &bytes, MemifMessage.length, &descriptor)
+    defer { if descriptor >= 0 { close(descriptor) } }
+    guard length != -EAGAIN else { return }
+    do throws(MemifRefusal) {
+      guard length != -EMSGSIZE else { throw MemifRefusal("a message of more than 128 bytes") }
+      guard length > 0 else { return end(&client, nil) }
+      let message = try MemifMessage(Array(bytes.prefix(Int(length))))
+      let reply = try client?.session.hear(message, descriptor: descriptor < 0 ? nil : descriptor)
+      guard let reply, let session = client?.session else { return end(&client, nil) }
+      if session.isConnected { try start(session) }
+      Self.send(reply, to: connection)
+    } catch {
+      end(&client, error)
+    }
+  }
+
+  private func start(_ session: MemifSession) throws(MemifRefusal) {
+    do {
+      try port.pool.requireAnswers()
+      for queue in session.makeQueues() { try port.add(queue) }
+      try port.connectWorkers()
+    } catch {
+      throw MemifRefusal(error.description)
+    }
+    let name: String = session.name.flatMap { $0.isEmpty ? nil : $0 } ?? "a client"
+    condition.withLock { $0 = Condition(isLinkUp: true, sentence: "connected to \(name)") }
+  }
+
+  /// Takes a client's rings from the workers and ends its connection; without a refusal it has
+  /// left.
+  private func end(_ client: inout Client?, _ refusal: MemifRefusal?) {
+    guard let ended = client.take() else { return }
+    if ended.session.isConnected {
+      // A worker that does not answer keeps its queue, and with that the memory.
+      try? port.takeLinkDown()
+      _ = port.removeQueues()
+    }
+    let fate: String = refusal.map { "was cut off: \($0.sentence)" } ?? "left"
+    // Who only looks whether anybody listens is no client.
+    if refusal != nil || ended.session.name != nil {
+      condition.withLock { $0 = Condition(sentence: "waiting for a client; the last one \(fate)") }
+    }
+    Self.refuse(ended.connection, refusal)
+    pause()
+  }
+
+  private static func refuse(_ connection: CInt, _ refusal: MemifRefusal?) {
+    if let refusal { send(.disconnect(reason: refusal.sentence), to: connection) }
+    close(connection)
+  }
+
+  /// A client that does not read gets no further with its handshake; one that is gone is noticed.
+  private static func send(_ reply: MemifReply, to connection: CInt) {
+    _ = unsafe cmemif_send(connection, reply.bytes, MemifMessage.length, -1)
+  }
+}

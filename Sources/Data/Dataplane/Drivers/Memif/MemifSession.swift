@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+
+/// One client from its greeting on: checks what it says, and makes queues of what it hands over.
+///
+/// It has no socket, so that tests and the fuzzer can speak for a client.
+struct MemifSession {
+  let memory: MemifMemory
+  /// What the client calls its program; nil before it has said so.
+  private(set) var name: String?
+  private(set) var isConnected: Bool = false
+  private let interface: String
+
+  /// A client of the port with this name.
+  init(interface: String) throws(MemifRefusal) {
+    self.interface = interface
+    memory = try MemifMemory()
+  }
+
+  /// The answer to a message; nil if the client leaves.
+  ///
+  /// The descriptor stays the caller's.
+  mutating func hear(_ message: MemifMessage, descriptor: CInt?) throws(MemifRefusal) -> MemifReply?
+  {
+    switch (message, descriptor) {
+    case (.disconnect, _): return nil
+    case _ where isConnected:
+      throw MemifRefusal("a message after CONNECT; connect anew for changes")
+    case (.initialise(let version, let interface, let mode, let name), _) where self.name == nil:
+      self.name = name
+      try Self.check(version: version, interface: interface, mode: mode)
+    case _ where name == nil, (.initialise, _):
+      throw MemifRefusal("INIT has to be the first message, and no other")
+    case (.addRegion(let index, let length), let file?):
+      try memory.addRegion(index, length: length, file: file)
+    case (.addRing(let ring), let event?): try memory.addRing(ring, event: event)
+    case (.addRegion, nil), (.addRing, nil):
+      throw MemifRefusal(
+        "a region or a ring without its descriptor, or weftd has too many open files")
+    case (.connect, _):
+      guard !memory.fromClient.isEmpty, !memory.toClient.isEmpty else {
+        throw MemifRefusal("CONNECT without a ring in each direction")
+      }
+      isConnected = true
+      return .connected(interface: interface)
+    }
+    return .acknowledge
+  }
+
+  private static func check(version: UInt16, interface: UInt32, mode: UInt8) throws(MemifRefusal) {
+    guard version == MemifMessage.version else {
+      throw MemifRefusal("version \(version >> 8).\(version & 255) of memif; use 2.0")
+    }
+    guard interface == 0 else {
+      throw MemifRefusal(
+        "interface id \(interface); each port has a socket of its own, so use id 0")
+    }
+    guard mode == 0 else { throw MemifRefusal("mode \(mode); use the mode for Ethernet") }
+  }
+
+  /// Queue *q* has the rings with index *q*.
+  func makeQueues() -> [MemifQueueOwner] {
+    (0..<max(memory.fromClient.count, memory.toClient.count)).map {
+      MemifQueueOwner($0, of: memory)
+    }
+  }
+
+  /// Why the client is cut off when its memory's alarm was signalled.
+  var trouble: MemifRefusal {
+    MemifRefusal(
+      memory.isLost
+        ? "its memory shrank, or a huge page of it could not be had"
+        : "a ring makes no sense: its head, a frame without end, or a buffer outside of its memory")
+  }
+}
+
+/// One queue of a client.
+final class MemifQueueOwner: QueueOwner {
+  let capabilities: QueueCapabilities
+  private let client: MemifMemory
+  private let memory: QueueMemory<MemifQueue>
+
+  fileprivate init(_ number: Int, of client: MemifMemory) {
+    let event: CInt? = client.fromClient.dropFirst(number).first?.event
+    self.client = client
+    capabilities = QueueCapabilities(
+      descriptor: event, receives: event != nil, sends: number < client.toClient.count)
+    memory = QueueMemory(MemifQueue(number, of: client))
+  }
+
+  var driver: QueueDriver { .memif(memory.handle) }
+}

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+@testable import Dataplane
+package import Forwarding
+import Inet
+import Routing
+
+/// A `MemorySwitch` whose port 5 has a client of memif, with neither socket nor thread.
+///
+/// Station 5 is behind it, and station 1 behind port 1.
+package final class MemifBench {
+  /// The client's port.
+  package static let port: PortIndex = PortIndex(5)
+
+  /// The switch.
+  package let bridge: MemorySwitch
+  private var session: MemifSession
+  private var queues: [MemifQueueOwner] = []
+
+  /// A port whose client has said nothing yet.
+  package init(frameCount: Int = 1024) throws {
+    var options = MemorySwitch.Options()
+    (options.frameLengthMax, options.frameCount) = (Frame.lengthMax - 50, frameCount)
+    (options.stationPortCount, options.fillTarget) = (2, UInt32(frameCount / 8))
+    bridge = try MemorySwitch(options)
+    session = try MemifSession(interface: "test")
+    bridge.model.addPort(Self.port, receivesFloods: true)
+    bridge.learn(1, at: behind(port: 1))
+    bridge.learn(5, at: behind(port: 5))
+  }
+
+  /// Hears messages, and serves the client's queues once it is connected; returns why it was
+  /// refused, if it was.
+  package func hear(_ messages: [MemifClient.Message]) -> String? {
+    do {
+      for (bytes, descriptor) in messages {
+        guard try session.hear(MemifMessage(bytes), descriptor: descriptor) != nil else {
+          return "it left"
+        }
+      }
+    } catch {
+      return error.sentence
+    }
+    guard session.isConnected else { return "it did not connect" }
+    queues = session.makeQueues()
+    for (queue, slot) in zip(queues, UInt16(100)...) {
+      bridge.ends.ports.fill(
+        slot,
+        with: PortQueue(
+          queue.driver, queue.capabilities, port: Self.port, kind: .station, slot: slot,
+          of: bridge.ends))
+      bridge.command(WorkerCommand(.startQueue, slot: slot))
+    }
+    return nil
+  }
+
+  /// Why the client would be cut off now; nil if it would not.
+  package var trouble: String? {
+    MemifClient.isSignalled(session.memory.alarm) ? session.trouble.sentence : nil
+  }
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CLinux
+@testable import Dataplane
+package import Forwarding
+
+/// What the kernel says beside a message of a packet socket (`struct virtio_net_hdr`).
+package struct OffloadHeader {
+  /// Bit 0: the checksum is unfinished.
+  package var flags: UInt8 = 1
+  /// 0 for a frame, 1 for TCP over IPv4, 4 over IPv6, 5 for UDP.
+  package var kind: UInt8 = 1
+  /// Bytes of data in each segment.
+  package var size: UInt16 = 1000
+  /// Where the checksum's bytes begin.
+  package var start: UInt16 = 34
+  /// Where among them it is.
+  package var offset: UInt16 = 16
+
+  /// That of TCP over IPv4 without options.
+  package init() {}
+}
+
+extension MemorySwitch {
+  /// A message of a packet socket comes to a port, as by the punt path; returns what left, by port.
+  package func pass(
+    _ bytes: [UInt8], _ header: OffloadHeader, into port: PortIndex
+  ) -> [PortIndex: [[UInt8]]] {
+    let told = clinux_offloads(
+      flags: header.flags, kind: header.kind, header_length: 0, size: header.size,
+      checksum_start: header.start, checksum_offset: header.offset)
+    let slot = ends.ports.slot(for: port)
+    var inbox = PacketInbox(descriptor: -1, isUnderlay: port == Self.underlay)
+    var left: [PortIndex: [[UInt8]]] = [:]
+    var isDrawn = false
+    while !isDrawn {
+      isDrawn = worker.serve(bytes, told, from: &inbox, at: slot)
+      worker.breathe(times: 1)
+      left.merge(drain(), uniquingKeysWith: +)
+      worker.breathe(times: 1)
+    }
+    return left
+  }
+}
+
+extension Worker {
+  fileprivate mutating func serve(
+    _ bytes: [UInt8], _ header: clinux_offloads, from inbox: inout PacketInbox, at slot: UInt16
+  ) -> Bool {
+    batch.count = 0
+    let losses = ports.losses(of: slot)
+    let isDrawn = inbox.draw(bytes.span, header, &batch, &memory, losses)
+    let snapshot = reader.refresh()
+    _ = serveApart(slot, snapshot: snapshot)
+    return isDrawn
+  }
+}

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import DataplaneTestSupport
+import Forwarding
+import Foundation
+import Inet
+import Routing
+import TestSupport
+import Testing
+
+@testable import Dataplane
+
+/// Ports of memif in an engine with threads: clients that come, go and do harm.
+@Suite(.serialized) struct MemifEngineTests {
+  @Test func clientComesAndGoesAndCountersStay() throws {
+    let bench = try Bench(portCount: 2)
+    let sender = try bench.connect(0)
+    for round in 1...3 {
+      sender.send(frame(from: 10, to: 11))
+      #expect(bench.eventually { bench.dropped(.linkDown) == round })
+      let receiver = try bench.connect(1)
+      #expect(bench.status(1)?.reason == "connected to test?", "no escape reaches a terminal")
+      #expect(try MemifClient().connect(to: bench.listeners[1])?.contains("already") == true)
+      bench.expectPassing(from: sender, 10, to: receiver, 11)
+      receiver.leave()
+      #expect(bench.eventually { bench.status(1)?.isLinkUp == false })
+      #expect(bench.status(1)?.reason == "waiting for a client; the last one left")
+      #expect(bench.status(1)?.counters[PortCounter.sentFrames.rawValue] == UInt64(round))
+    }
+    #expect(bench.engine.closePort(port(0)).isEmpty)
+    #expect(sender.hear() == "the port is closed")
+  }
+
+  @Test func clientThatStallsInItsHandshakeMakesRoom() throws {
+    let bench = try Bench(portCount: 1)
+    let stalled = try MemifClient()
+    #expect(stalled.connect(to: bench.listeners[0], saying: Array(stalled.handshake[..<2])) == nil)
+    _ = try bench.connect(0)
+    #expect(stalled.hear() == "another one came before it had connected")
+  }
+
+  @Test func allQueuesAreServedByFewerWorkersAndReachOneRing() throws {
+    let bench = try Bench(portCount: 2, workerCount: 2)
+    let (sender, receiver) = (try bench.connect(0, sending: 5), try bench.connect(1))
+    #expect(bench.status(0)?.queueCount == 5)
+    for ring in 0..<5 { bench.expectPassing(from: sender, 10, to: receiver, 11, ring: ring) }
+    #expect(bench.eventually { bench.account.handedOver == 2 && bench.account.isBalanced })
+  }
+
+  @Test func silentPortsAreLeftToInterruptsAndWakeTheWorker() throws {
+    let bench = try Bench(portCount: 12, idle: .spin)
+    let clients = try (0..<12).map { try bench.connect($0) }
+    #expect(bench.eventually { clients.count { $0.isAskedForInterrupts() } == 4 })
+    for (number, client) in clients.enumerated().dropFirst().reversed() {
+      bench.expectPassing(from: client, 10 + number, to: clients[0], 10)
+    }
+  }
+
+  @Test func sleepingWorkerAsksForInterrupts() throws {
+    let bench = try Bench(portCount: 2)
+    let (sender, receiver) = (try bench.connect(0), try bench.connect(1))
+    for _ in 0..<5 {
+      #expect(bench.eventually { sender.isAskedForInterrupts() })
+      bench.expectPassing(from: sender, 10, to: receiver, 11)
+    }
+  }
+
+  /// It changes descriptors while they are read, and in the end takes its memory away.
+  @Test func harmfulClientCostsOthersNothing() throws {
+    let bench = try Bench(portCount: 3)
+    let (sender, receiver, harmful) = (
+      try bench.connect(0), try bench.connect(1), try bench.connect(2)
+    )
+    for round in 0..<300 {
+      for _ in 0..<20 { harmful.send(frame(from: 12, to: 12)) }
+      for cursor in 0..<UInt16(256) {
+        let wild = [0, 0, 0, 0, 255, 255, UInt8(round & 1) * 255, 0, 0, 240, 255, 255] as [UInt8]
+        harmful.write(wild, at: harmful.offset(ofDescriptor: cursor, ring: 0))
+      }
+      bench.expectPassing(from: sender, 10, to: receiver, 11)
+    }
+    harmful.shrink()
+    sender.send(frame(from: 10, to: 12))
+    #expect(harmful.hear()?.hasPrefix("its memory shrank") == true)
+    #expect(bench.status(2)?.reason.contains("was cut off: its memory shrank") == true)
+    bench.expectPassing(from: sender, 10, to: receiver, 11)
+    bench.expectPassing(from: sender, 10, to: try bench.connect(2), 12)
+    #expect(bench.eventually { bench.account.isBalanced })
+  }
+
+  /// A pair of sockets for datagrams plays the tap, which needs root; integration tests have one.
+  @Test func underlayGivesItsTapAllThatIsNotTheOverlays() throws {
+    let bench = try Bench(portCount: 1)
+    var ends: [CInt] = [-1, -1]
+    let kind = CInt(SOCK_DGRAM.rawValue | SOCK_NONBLOCK.rawValue)
+    try #require(unsafe socketpair(AF_UNIX, kind, 0, &ends) == 0)
+    defer { for end in ends { close(end) } }
+    try bench.open(.underlay, tap: ends[0])
+    let (station, wire) = (try bench.connect(0), try bench.connect(1))
+    let inner = frame(from: 20, to: 10)
+    var otherPort = outer(from: 0, inner)
+    otherPort[37] += 1
+    for frame in [otherPort, outer(from: 0, inner), opaqueFrame(from: 1, to: 2, length: 60)] {
+      wire.send(frame)
+    }
+    #expect(bench.eventually { station.receive() == [inner] })
+    var buffer = [UInt8](repeating: 0, count: 2048)
+    for wanted in [otherPort, opaqueFrame(from: 1, to: 2, length: 60)] {
+      let length = unsafe read(ends[1], &buffer, 2048)
+      #expect(Array(buffer.prefix(max(length, 0))) == wanted)
+    }
+    #expect(unsafe write(ends[1], otherPort, otherPort.count) == otherPort.count)
+    #expect(bench.eventually { wire.receive() == [otherPort] })
+    #expect(bench.eventually { bench.account.sent == 4 && bench.account.isBalanced })
+  }
+}
+
+/// An engine with station 10 + *n* behind port *n*, and one endpoint behind the next port.
+private final class Bench {
+  let engine: Engine
+  private(set) var listeners: [CInt] = []
+  private var model: ForwardingModel
+
+  init(portCount: Int, workerCount: Int = 1, idle: IdleMode = .adaptive) throws {
+    let memory = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
+    model = try ForwardingModel(memory: memory, seed: 1, options: .init())
+    for number in 0..<portCount {
+      model.addPort(port(number), receivesFloods: true)
+      model.learn(
+        Hint(mac: stationMAC(10 + number).bits, location: behind(port: number)), nowSeconds: 0)
+    }
+    model.addPort(port(portCount), receivesFloods: false)
+    _ = model.addEndpoint(
+      address: endpointAddress(0), network: VirtualNetwork(bits: MemorySwitch.network),
+      underlayPort: port(portCount))
+    _ = model.commit()
+    let cores = Array(repeating: 0, count: workerCount)
+    engine = try Engine(
+      options: .init(cores: cores, idle: idle, frameCount: 1024), snapshot: memory)
+    for _ in 0..<portCount { try open(.station) }
+  }
+
+  deinit {
+    engine.stop()
+    for listener in listeners { close(listener) }
+  }
+
+  func open(_ kind: PortKind, tap: CInt? = nil) throws {
+    var request = PortRequest(
+      port: port(listeners.count), kind: kind, interface: "memif", interfaceIndex: 0,
+      queues: QueueCounts(receive: 1, transmit: 1), frameLengthMax: 1514,
+      overlayAddresses: [SocketAddress(MemorySwitch.ownAddress, port: 4789)])
+    let listener = MemifClient.listen()
+    listeners.append(listener)
+    (request.driver, request.tap) = (.memif(listener: listener), tap)
+    try engine.openPort(request)
+  }
+
+  func connect(_ number: Int, sending: Int = 1) throws -> MemifClient {
+    let client = try MemifClient(sending: sending)
+    try #require(client.connect(to: listeners[number]) == nil)
+    client.receive()
+    return client
+  }
+
+  func status(_ number: Int) -> PortStatus? { engine.status(of: port(number)) }
+
+  var account: FrameAccount {
+    let none = FrameAccount(values: Array(repeating: 0, count: WorkerCounter.blockCount))
+    return engine.workers().reduce(none) { $0 + FrameAccount(values: $1.counters) }
+  }
+
+  func dropped(_ reason: DropReason) -> Int { Int(account.dropped(reason)) }
+
+  /// Gives up after a minute.
+  func eventually(_ holds: () -> Bool) -> Bool {
+    for _ in 0..<300_000 {
+      if holds() { return true }
+      usleep(200)
+    }
+    return false
+  }
+
+  func expectPassing(
+    from sender: MemifClient, _ source: Int, to receiver: MemifClient, _ destination: Int,
+    ring: Int = 0
+  ) {
+    let sent = frame(from: source, to: destination)
+    sender.send(sent, ring: ring)
+    #expect(eventually { receiver.receive().contains(sent) })
+  }
+}
