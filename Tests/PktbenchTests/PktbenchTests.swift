@@ -26,7 +26,8 @@ struct PktbenchTests {
   @Test("every scenario has a subcommand with its name and its values")
   func everyScenarioHasASubcommand() throws {
     let names = Pktbench.configuration.subcommands.map { $0.configuration.commandName }
-    #expect(names == Scenarios.all.map { $0.description.name } + ["run", "replay"])
+    #expect(
+      names == Scenarios.all.map { $0.description.name } + ["run", "replay", "load", "serve-load"])
     for scenario in Scenarios.all {
       let description = scenario.description
       #expect(!description.abstract.isEmpty && !description.method.isEmpty)
@@ -55,13 +56,14 @@ struct PktbenchTests {
         ("batch", description.batches != nil), ("peers", description.peers != nil),
         ("wire-mtu", description.wireMTU != nil), ("offloads", description.hasStreams),
         ("encrypted", description.competitorsOfEncrypted != nil),
-        ("against", !description.competitors.isEmpty), ("pairs", true), ("seconds", true),
+        ("against", !description.competitors.isEmpty), ("ports", description.hasMemif),
+        ("pairs", true), ("seconds", true),
       ]
       for (option, isThere) in options {
         #expect(
           help.contains("\n  --\(option) ") == isThere, "--\(option) of \(description.name)")
       }
-      if !description.competitors.contains("testpmd") {
+      if !description.competitors.contains("testpmd"), !description.hasMemif {
         #expect(!help.contains("testpmd"), "\(description.name)")
       }
     }

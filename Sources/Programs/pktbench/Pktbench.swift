@@ -9,6 +9,7 @@
 // (`Interruption`). Results/ is what comes out: a `Report` of `Measure`s. Machine/ says where:
 // `MachineReport`, `ProcessorTimes`. Pipeline/, Table/, Publish/ and Sealing/ have the scenarios
 // that need no network; Live/ has those with a real kernel, on the benches of Laboratory/.
+// Memif/ has whole daemons between ports in shared memory (`MemifComparison`).
 // Replay/ measures nothing: it runs capture files through the switch.
 
 import ArgumentParser
@@ -36,12 +37,14 @@ struct Pktbench: ParsableCommand {
         pktbench pipeline --size 64 --entries 65536    one of them
         pktbench table --entries 65536                 the table beside plain C
         pktbench pipeline --json results.json --quiet  for a script
+        pktbench encap --ports memif                   a whole weftd beside DPDK
         pktbench run Benchmarks/scenarios/pipeline.toml
 
       \(ExitStatus.help)
       """,
     version: Daemon.version,
-    subcommands: Scenarios.all.map { command(for: $0) } + [RunFile.self, Replay.self])
+    subcommands: Scenarios.all.map { command(for: $0) }
+      + [RunFile.self, Replay.self, LoadCommand.self, LoadServer.self])
 
   private static func command<Measured: Scenario>(
     for scenario: Measured.Type

@@ -47,3 +47,7 @@ int64_t claboratory_ping(int descriptor, uint64_t number, uint32_t length);
 
 /// Sends back every datagram until a time; gives how many.
 int64_t claboratory_echo(int descriptor, uint64_t until);
+
+/// Is the load program for ports in shared memory, with our own memif client, until standard input
+/// ends; `load.c` has its commands. A failure ends the process with a sentence.
+void claboratory_serve_load(void);

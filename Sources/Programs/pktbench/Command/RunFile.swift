@@ -24,6 +24,13 @@ struct RunFile: ParsableCommand {
         streams = [1, 4]             # --streams
         both-ways = true             # --both-ways
         tunnel-segmentation = "off"  # --tunnel-segmentation
+        ports = "memif"              # --ports
+        flows = [1, 10000]           # --flows
+        policy = true                # --policy
+        silent = 500                 # --silent
+        client = "own"               # --client
+        weftd = "other/weftd"        # --weftd
+        hold = 10                    # --hold
         against = []                 # --against; an empty list measures ours alone
         pairs = 5                    # --pairs
         seconds = 0.2                # --seconds

@@ -76,6 +76,47 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   var tunnelSegmentation: OnOrOff?
 
   @Option(
+    help: Self.help(
+      "The bare engine on veths, or a whole weftd in shared memory.", "veth|memif",
+      if: Measured.description.hasMemif))
+  var ports: PortChoice?
+
+  @Option(
+    parsing: .upToNextOption,
+    help: Self.help(
+      "With memif: flows that take turns; each is measured.", "count",
+      if: Measured.description.hasMemif))
+  var flows: [Int] = []
+
+  @Flag(
+    help: Self.help(
+      "With memif: a policy has each flow tracked.", nil, if: Measured.description.hasMemif))
+  var policy = false
+
+  @Option(
+    help: Self.help(
+      "With memif: further ports whose clients send nothing.", "count",
+      if: Measured.description.hasMemif))
+  var silent: Int?
+
+  @Option(
+    help: Self.help(
+      "With memif: whose driver sends and counts.", "dpdk|own", if: Measured.description.hasMemif))
+  var client: ClientChoice?
+
+  @Option(
+    help: Self.help(
+      "With memif: another daemon than the one beside this program.", "path",
+      if: Measured.description.hasMemif))
+  var weftd: String?
+
+  @Option(
+    help: Self.help(
+      "With memif: keep ours busy alone for so long, for a profiler.", "seconds",
+      if: Measured.description.hasMemif))
+  var hold: Double?
+
+  @Option(
     parsing: .upToNextOption,
     help: Self.help(
       "Whom to compare with, in turn; none measures ours alone.", "name",
@@ -105,7 +146,10 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
       seconds: seconds,
       streams: StreamWishes(
         hasOffloads: offloads?.isOn, hostCount: hosts, counts: streams.isEmpty ? nil : streams,
-        isBothWays: bothWays ? true : nil, hasTunnelSegmentation: tunnelSegmentation?.isOn))
+        isBothWays: bothWays ? true : nil, hasTunnelSegmentation: tunnelSegmentation?.isOn),
+      memif: MemifWishes(
+        ports: ports, flows: flows.isEmpty ? nil : flows, hasPolicy: policy ? true : nil,
+        silentCount: silent, client: client, program: weftd, holdSeconds: hold))
   }
 }
 
@@ -197,6 +241,8 @@ extension ScenarioDescription {
       "  --pairs    \(accepted("pairs")); usual: \(pairs)",
       "  --seconds  \(accepted("seconds")); usual: \(seconds)",
     ]
+    if hasMemif { lines += [""] + Self.memifValues }
+    let method = hasMemif ? method + "\n\n" + Self.memifMethod : method
     return [method, lines.joined(separator: "\n"), ExitStatus.help].joined(separator: "\n\n")
   }
 }

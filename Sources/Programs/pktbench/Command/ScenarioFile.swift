@@ -10,7 +10,8 @@ struct ScenarioFile {
   /// The keys of a file, which are the options' names.
   static let keys = [
     "scenario", "size", "entries", "batch", "peers", "wire-mtu", "encrypted", "against", "pairs",
-    "seconds", "offloads", "hosts", "streams", "both-ways", "tunnel-segmentation",
+    "seconds", "offloads", "hosts", "streams", "both-ways", "tunnel-segmentation", "ports", "flows",
+    "policy", "silent", "client", "weftd", "hold",
   ]
 
   /// Reads and checks a file; throws every mistake at once, in the order of the lines.
@@ -95,6 +96,14 @@ private struct ScenarioFileReader {
       counts: list("streams", of: "whole numbers") { $0.wholeNumber },
       isBothWays: value("both-ways", "true or false") { $0.flag },
       hasTunnelSegmentation: value("tunnel-segmentation", #""on" or "off""#) { $0.isOn })
+    wishes.memif = MemifWishes(
+      ports: value("ports", #""veth" or "memif""#) { PortChoice(rawValue: $0.name ?? "") },
+      flows: list("flows", of: "whole numbers") { $0.wholeNumber },
+      hasPolicy: value("policy", "true or false") { $0.flag },
+      silentCount: value("silent", "a whole number") { $0.wholeNumber },
+      client: value("client", #""dpdk" or "own""#) { ClientChoice(rawValue: $0.name ?? "") },
+      program: value("weftd", "a path in quotes") { $0.name },
+      holdSeconds: value("hold", "a number") { $0.number })
     return wishes
   }
 

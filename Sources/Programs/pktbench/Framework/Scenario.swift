@@ -50,10 +50,12 @@ struct ScenarioDescription: Sendable {
   var competitorsOfEncrypted: [String]?
   /// Whether it takes `StreamWishes`.
   var hasStreams = false
+  /// Whether it takes `MemifWishes`.
+  var hasMemif = false
   /// Whom it can be compared with.
-  let competitors: [String]
+  var competitors: [String]
   /// Whom it is compared with if nothing is said.
-  let usualCompetitors: [String]
+  var usualCompetitors: [String]
   /// How many pairs are measured if nothing is said; rounds, without a competitor.
   let pairs: Int
   /// How long a side of a pair is measured if nothing is said.

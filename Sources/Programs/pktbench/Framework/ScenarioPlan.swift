@@ -16,6 +16,7 @@ struct ScenarioWishes: Equatable, Sendable {
   var pairs: Int?
   var seconds: Double?
   var streams = StreamWishes()
+  var memif = MemifWishes()
 }
 
 /// What a scenario is to measure: wishes that were checked, and its own values for the rest.
@@ -40,6 +41,8 @@ struct ScenarioPlan: Equatable, Sendable {
   var seconds: Double
   /// Streams through whole daemons; nil if there are none.
   var streams: StreamSetting?
+  /// A whole daemon between ports in shared memory; nil between others.
+  var memif: MemifSetting?
 }
 
 /// Why a wish cannot be granted.
@@ -68,7 +71,7 @@ extension ScenarioDescription {
 
   /// The plan for these wishes; throws everything that is wrong with them at once.
   func plan(for wishes: ScenarioWishes) throws(OptionProblems) -> ScenarioPlan {
-    try over(wireMTU: wishes.wireMTU).checked(wishes)
+    try over(wireMTU: wishes.wireMTU).between(portsOf: wishes).checked(wishes)
   }
 
   /// The same over a wire of another MTU than the usual one, whose longest frames are others.
@@ -119,6 +122,7 @@ extension ScenarioDescription {
         add(option, "\(name) has no such option")
       }
     }
+    problems += memifProblems(wishes)
     let usual =
       wishes.streams.hostCount == 1 ? [StreamRival.kernelBridge.rawValue] : usualCompetitors
     guard problems.isEmpty else { throw OptionProblems(problems: problems) }
@@ -130,7 +134,7 @@ extension ScenarioDescription {
       wireMTU: wishes.wireMTU ?? wireMTU?.fallback.first ?? TwoHosts.usualWireMTU,
       isEncrypted: isEncrypted,
       against: wishes.against ?? others + usual, pairs: pairs, seconds: seconds,
-      streams: hasStreams ? wishes.streamSetting : nil)
+      streams: hasStreams ? wishes.streamSetting : nil, memif: wishes.memifSetting)
   }
 
   /// The numbers that an option of this scenario takes; nil if it has no such option.
@@ -171,7 +175,8 @@ extension ScenarioDescription {
     }
   }
 
-  private func problem(_ numbers: [Int], in setting: NumberSetting) -> String? {
+  /// What is wrong with an option's numbers, if anything is.
+  func problem(_ numbers: [Int], in setting: NumberSetting) -> String? {
     if numbers.isEmpty { return "no number is given" }
     if numbers.count > Self.valuesMax { return "\(numbers.count) numbers are too many" }
     if let number = numbers.first(where: { !setting.range.contains($0) }) {

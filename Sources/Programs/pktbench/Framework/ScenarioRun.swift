@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import Synchronization
 
 /// What a running scenario is given: somebody to tell, and somebody to clean up after it.
@@ -30,6 +31,17 @@ final class ScenarioRun: Sendable {
   /// interrupted; `body` therefore takes it as no error if the thing is not there. It may run on
   /// another thread.
   func atEnd(_ body: @escaping @Sendable () -> Void) { cleanUps.add(body) }
+
+  /// Makes a folder that is gone when the run is over, with a path short enough for sockets.
+  func makeFolder() throws -> String {
+    let folder: String =
+      FileManager.default.temporaryDirectory.path + "/pktbench-"
+      + UUID().uuidString.prefix(13)
+    atEnd { try? FileManager.default.removeItem(atPath: folder) }
+    try FileManager.default.createDirectory(
+      atPath: folder, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
+    return folder
+  }
 
   /// Throws if the user wants the run to end.
   func check() throws(ScenarioError) {

@@ -25,6 +25,14 @@ final class DaemonPair: Sendable {
     return FileManager.default.isExecutableFile(atPath: url.path) ? url : nil
   }
 
+  /// The path of such a program; throws if it is not there.
+  static func path(of name: String) throws(ScenarioError) -> String {
+    guard let program = program(name) else {
+      throw ScenarioError(.unavailable, "\(name) is not beside pktbench; build it, too")
+    }
+    return program.path
+  }
+
   /// Starts both, has them find each other, and attaches `count` containers to the first.
   init(containers count: Int, cores: LaboratoryCores, in run: ScenarioRun) throws {
     let hosts = try TwoHosts("weftd", mtu: 1450)

@@ -57,26 +57,19 @@ final class RoomDaemon: Sendable {
     try side.host.furnish { (netlink) throws(HostNetworkError) in
       try netlink.change(try netlink.index(of: "lo"), .up)
     }
-    let program: String = try options.program ?? RoomDaemon.path(of: "weftd")
+    let program: String = try options.program ?? DaemonPair.path(of: "weftd")
     let process: RoomProcess = try RoomProcess(
       "weftd", [program, "--config", file.path], in: side.host)
     run.atEnd { process.end() }
     self.process = process
-    try wait(until: "answers") {
+    try process.wait(until: "answers", in: run) {
       FileManager.default.fileExists(atPath: folder.path + "/weft.sock")
     }
   }
 
-  private static func path(of name: String) throws(ScenarioError) -> String {
-    guard let program = DaemonPair.program(name) else {
-      throw ScenarioError(.unavailable, "\(name) is not beside pktbench; build it, too")
-    }
-    return program.path
-  }
-
   /// Waits until frames can pass to the other host.
   func awaitPeer() throws {
-    try wait(until: "finds the other one") { try connection() != nil }
+    try process.wait(until: "finds the other one", in: run) { try connection() != nil }
   }
 
   /// How frames pass to the other host; nil if they do not.
@@ -88,7 +81,7 @@ final class RoomDaemon: Sendable {
   /// Its status, once the frames in it add up.
   func balancedStatus() throws -> StatusReport {
     var status: StatusReport = try ask(["status"])
-    try wait(until: "accounts for all frames", or: .failed) {
+    try process.wait(until: "accounts for all frames", or: .failed, in: run) {
       if !status.frames.balanced { status = try ask(["status"]) }
       return status.frames.balanced
     }
@@ -103,19 +96,8 @@ final class RoomDaemon: Sendable {
 
   private func ask<Answer: Decodable>(_ words: [String]) throws -> Answer {
     let options: [String] = ["--json", "--socket", folder.path + "/weft.sock"]
-    let text: String = try host.output(of: [RoomDaemon.path(of: "weft")] + words + options)
+    let text: String = try host.output(of: [DaemonPair.path(of: "weft")] + words + options)
     return try JSONForm.decode(Answer.self, from: Data(text.utf8))
-  }
-
-  private func wait(
-    until deed: String, or status: ExitStatus = .unavailable, _ isDone: () throws -> Bool
-  ) throws {
-    for _ in 0..<600 {
-      if try isDone() { return }
-      try run.wait(seconds: 0.05)
-      guard process.isRunning else { break }
-    }
-    throw ScenarioError(status, "weftd never \(deed); it said last: \(process.lastLines)")
   }
 
   /// Ends it and removes what it left; once more does nothing.

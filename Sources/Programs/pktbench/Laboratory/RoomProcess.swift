@@ -89,6 +89,19 @@ final class RoomProcess: Sendable {
       "\(name) \(process.isRunning ? "does not answer" : "has ended"); it said last: \(lastLines)")
   }
 
+  /// Waits for half a minute at least, or until it ends; `deed` is what it should have done.
+  func wait(
+    until deed: String, or status: ExitStatus = .unavailable, in run: ScenarioRun,
+    _ isDone: () throws -> Bool
+  ) throws {
+    for _ in 0..<600 {
+      if try isDone() { return }
+      try run.wait(seconds: 0.05)
+      guard isRunning else { break }
+    }
+    throw ScenarioError(status, "\(name) never \(deed); it said last: \(lastLines)")
+  }
+
   /// What it said last.
   var lastLines: String {
     text.withLock { $0 }.split(separator: "\n").suffix(3).joined(separator: "; ")

@@ -9,6 +9,6 @@ enum BridgeScenario: Scenario {
     competitor: "kernel-bridge")
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    try LiveComparison(.bridge, plan, in: run).measures()
+    try Way.bridge.measures(plan, in: run)
   }
 }

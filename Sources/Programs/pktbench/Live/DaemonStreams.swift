@@ -27,7 +27,8 @@ struct DaemonStreams {
     }
   }
 
-  private static func otherProgram() throws(ScenarioError) -> String {
+  /// The path of `other-build`.
+  static func otherProgram() throws(ScenarioError) -> String {
     guard let path = ProcessInfo.processInfo.environment[otherBuild],
       FileManager.default.isExecutableFile(atPath: path)
     else {

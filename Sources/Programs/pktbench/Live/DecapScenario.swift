@@ -9,6 +9,6 @@ enum DecapScenario: Scenario {
     competitor: "kernel-vxlan")
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    try LiveComparison(.decap, plan, in: run).measures()
+    try Way.decap.measures(plan, in: run)
   }
 }

@@ -20,6 +20,6 @@ enum EncapScenario: Scenario {
   }()
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    try LiveComparison(.encap, plan, in: run).measures()
+    try Way.encap.measures(plan, in: run)
   }
 }

@@ -64,21 +64,27 @@ enum IdleScenario: Scenario {
     run.report("idle.daemon: two weftd with \(containerCount) containers are set up")
     let daemons = try DaemonPair(containers: containerCount, cores: cores, in: run)
     defer { daemons.end() }
+    var measure = try share(of: daemons.process, named: "idle.daemon", plan, run)
+    measure.entries = containerCount
+    return measure
+  }
+
+  /// The share of a core that all threads of a daemon take.
+  static func share(
+    of daemon: RoomProcess, named name: String, _ plan: ScenarioPlan, _ run: ScenarioRun
+  ) throws -> Measure {
     // What there is to do after a start is done soon.
     try run.wait(seconds: min(2, plan.seconds))
-    var measure = try shares("idle.daemon", plan, run) {
-      let process = "\(daemons.process.identifier)"
+    return try shares(name, plan, run) {
+      let process = "\(daemon.identifier)"
       let before = ThreadTimes(ofProcess: process)
       try run.wait(seconds: plan.seconds)
       let after = ThreadTimes(ofProcess: process)
       guard !before.entries.isEmpty, !after.entries.isEmpty else {
-        throw ScenarioError(
-          .failed, "idle.daemon: weftd has ended; it said last: \(daemons.process.lastLines)")
+        throw ScenarioError(.failed, "\(name): weftd has ended; it said last: \(daemon.lastLines)")
       }
       return after.seconds(since: before)
     }
-    measure.entries = containerCount
-    return measure
   }
 
   /// The share of a core in each round; `sample` gives processor seconds.

@@ -56,6 +56,20 @@ struct Measure: Codable, Equatable, Sendable {
     var rounds: Int
   }
 
+  /// How far the generator's core was from the switch's.
+  struct Cores: Codable, Equatable, Sendable {
+    enum Place: String, Codable, Sendable {
+      case near, far
+    }
+
+    /// Nil if the machine showed one distance only.
+    var place: Place?
+    /// What a cache line took from one to the other.
+    var nanoseconds: Double
+    /// Pairs, or rounds, that were measured at this distance.
+    var pairs: Int
+  }
+
   /// What was measured, like `encap` or `pipeline.stage.lookup`.
   var name: String
   /// Bytes of a frame, without its frame check sequence; nil where there are no frames.
@@ -66,6 +80,18 @@ struct Measure: Codable, Equatable, Sendable {
   var batch: Int?
   /// Peers that packets go to in turn; nil where it does not matter.
   var peers: Int?
+  /// Flows that take turns; nil where their number cannot be chosen.
+  var flows: Int?
+  /// Whose driver sent and counted in shared memory, `dpdk` or `own`; nil with other ports.
+  var client: String?
+  /// Nil where it was not looked at.
+  var cores: Cores?
+  /// The best of the competitor's settings, with which it was measured; nil if it has only one.
+  var theirSetting: String?
+  /// The share of its time in which the generator had nothing to do, from 0 to 1.
+  ///
+  /// Up to 0.05 it was the limit, and that side's rate is a lower bound.
+  var generatorWaiting: Sides?
   /// The competitor's name; nil if ours was measured alone.
   var against: String?
   /// The median of ours, in `unit`.
@@ -101,7 +127,9 @@ struct Measure: Codable, Equatable, Sendable {
     case perCPUSecond = "per_cpu_second"
     case forwarderTime = "forwarder_ns_per_frame"
     case idleBreaths = "idle_breaths"
-    case ratio, range, lost
+    case theirSetting = "their_setting"
+    case generatorWaiting = "generator_waiting"
+    case flows, client, cores, ratio, range, lost
   }
 
   /// Gathers the figures of a measure; the others can be set afterwards.

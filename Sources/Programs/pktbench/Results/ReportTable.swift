@@ -28,6 +28,13 @@ extension Report {
         "", "Where IDLE is above 5 % the generator was the limit: the ratio is a lower bound.",
       ]
     }
+    let waiting: [Double] = measures.compactMap { $0.generatorWaiting }
+      .map { min($0.ours, $0.theirs ?? 1) }
+    if waiting.contains(where: { $0 <= Measure.generatorWaitingMin }) {
+      notes += [
+        "", "Where WAITING is 5 % or less the generator was the limit: that rate is a lower bound.",
+      ]
+    }
     return notes
   }
 }
@@ -36,26 +43,42 @@ extension Measure {
   /// From here on the generator was the limit, not the worker.
   static let idleBreathsMax = 0.05
 
+  /// Up to here it was the limit, too.
+  static let generatorWaitingMin: Double = 0.05
+
   /// A cell for what does not apply.
   fileprivate static let nothing = "-"
 
   fileprivate static let columns: [(title: String, alignment: TextTable.Alignment)] = [
     ("MEASURE", .left), ("SIZE", .right), ("ENTRIES", .right), ("BATCH", .right),
-    ("PEERS", .right), ("AGAINST", .left), ("OURS", .right), ("RANGE", .left), ("THEIRS", .right),
+    ("PEERS", .right), ("FLOWS", .right), ("CLIENT", .left), ("CORES", .left), ("PAIRS", .right),
+    ("AGAINST", .left), ("OURS", .right), ("RANGE", .left), ("THEIRS", .right),
     ("UNIT", .left), ("RATIO", .left),
-    ("PER CPU SECOND", .left), ("FORWARDER NS", .left), ("IDLE", .right), ("LOST", .right),
+    ("PER CPU SECOND", .left), ("FORWARDER NS", .left), ("IDLE", .right), ("WAITING", .left),
+    ("LOST", .right),
   ]
 
   fileprivate var cells: [String] {
     let cells: [String?] = [
       name, size.map { "\($0)" }, entries.map { "\($0)" }, batch.map { "\($0)" },
-      peers.map { "\($0)" }, against, figure(ours),
+      peers.map { "\($0)" }, flows.map { "\($0)" }, client, cores.map(distance),
+      cores.map { "\($0.pairs)" }, against, figure(ours),
       range.map { "\(figure($0.min)) to \(figure($0.max))" }, theirs.map(figure), unit,
       ratio.map { String(format: "%.2f (%.2f to %.2f)", $0.median, $0.min, $0.max) },
       perCPUSecond.map(sides), forwarderTime.map(sides),
-      idleBreaths.map { String(format: "%.1f %%", $0 * 100) }, "\(lost)",
+      idleBreaths.map { String(format: "%.1f %%", $0 * 100) }, generatorWaiting.map(percents),
+      "\(lost)",
     ]
     return cells.map { $0 ?? Measure.nothing }
+  }
+
+  private func distance(_ cores: Cores) -> String {
+    (cores.place.map { "\($0.rawValue), " } ?? "") + "\(Int(cores.nanoseconds)) ns"
+  }
+
+  private func percents(_ sides: Sides) -> String {
+    [sides.ours, sides.theirs].compactMap { $0 }.map { String(format: "%.0f %%", $0 * 100) }
+      .joined(separator: " : ")
   }
 
   private func sides(_ sides: Sides) -> String {

@@ -1,0 +1,322 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The load program's commands, one on each line of standard input. Each is answered with "ok" on a
+// line of its own, and so is the start.
+//
+//     core N                   runs on this core
+//     probe N                  measures the distance to that one, before and after each slice
+//     port N PATH              connects a port by our own memif client
+//     silent PATH              connects one that is never used
+//     traffic WAY SIZE FLOWS   plain, encap, decap or seal; bytes of the inner frame
+//     answer COUNT             the receiver sends a frame back on so many flows
+//     prove                    sends on each flow and compares all that arrives; prints
+//                              "proof LOST WRONG"
+//     run COUNT MICROSECONDS   sends for so many slices of this length; prints for each
+//                              "slice FRAMES NANOSECONDS WAITED LOST WRONG DISTANCE DISTANCE"
+//
+// Frames enter the switch by port 0 and leave it by port 1. With `seal` only the switch's peer can
+// read them. Port 2 is then the peer's underlay and port 3 its container, and this program is the
+// wire between the two hosts. It passes on all but the load, and of that a few frames, which have
+// to come out at port 3.
+
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE
+#endif
+#include "include/CLaboratory.h"
+#include "load_frames.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { ENTRANCE, OUTLET, PEER_UNDERLAY, PEER_CONTAINER, PORTS };
+enum {
+  /// Frames under way at most, so that a switch loses none for lack of room at the sink.
+  WINDOW = 768,
+  /// Of so many bursts one frame is compared; or sent to the peer, which takes this core's time.
+  COMPARED_BURSTS = 64,
+  OPENED_BURSTS = 4096,
+  MILLISECOND = 1000 * 1000,
+  ESP = 50,
+};
+
+static struct load_port* ports[PORTS];
+static struct load_traffic traffic;
+/// Frames that the switch took and gave; that the peer was given and has opened; that were wrong.
+static uint64_t sent, received, relayed, opened, wrong;
+static uint32_t next_flow;
+/// Whether every frame is compared, and then how many of each flow were right.
+static bool is_proving;
+static uint32_t arrivals[LOAD_FLOWS_MAX];
+
+void load_fail(const char* format, ...) {
+  va_list arguments;
+  va_start(arguments, format);
+  vfprintf(stderr, format, arguments);
+  va_end(arguments);
+  fputc('\n', stderr);
+  _exit(1);
+}
+
+uint64_t load_now(void) {
+  struct timespec time;
+  clock_gettime(CLOCK_MONOTONIC, &time);
+  return (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
+}
+
+/// Takes a line from the switch's cache, many at a time; stores would do so one after the other.
+static inline void prefetch_to_write(const uint8_t* line) {
+#ifdef __x86_64__
+  __asm__ volatile("prefetchw %0" : : "m"(*line));
+#else
+  __builtin_prefetch(line, 1);
+#endif
+}
+
+/// Writes the cache lines with headers anew, as a real sender has to. The payload stays.
+static inline void write_heads(uint8_t** buffers, unsigned count, const unsigned length) {
+  for (unsigned index = 0; index < count; index++)
+    for (unsigned line = 0; line < length; line += 64)
+      prefetch_to_write(buffers[index] + line);
+  uint32_t flow = next_flow, flows = traffic.flows;
+  for (unsigned index = 0; index < count; index++) {
+    memcpy(buffers[index], traffic.sent.bytes, length);
+    load_set_flow(&traffic.sent, buffers[index], flow);
+    flow = flow + 1 == flows ? 0 : flow + 1;
+  }
+}
+
+static unsigned generate(unsigned count) {
+  struct load_port* port = ports[ENTRANCE];
+  uint8_t* buffers[LOAD_BURST];
+  if ((int64_t)(sent - received) + count > WINDOW || !port->claim(port, buffers, count))
+    return 0;
+  if (traffic.sent.outer)
+    write_heads(buffers, count, 128);
+  else
+    write_heads(buffers, count, 64);
+  count = port->send(port, count, traffic.sent.length);
+  next_flow = (next_flow + count) % traffic.flows;
+  sent += count;
+  return count;
+}
+
+static bool pass_on(struct load_port* port, const uint8_t* frame, uint32_t length) {
+  uint8_t* buffer;
+  if (length > LOAD_BUFFER || !port->claim(port, &buffer, 1))
+    return false;
+  memcpy(buffer, frame, length);
+  return port->send(port, 1, length) == 1;
+}
+
+static void compare(const uint8_t* frame, uint32_t length) {
+  int flow = load_flow_of(&traffic, frame, length);
+  if (flow < 0)
+    wrong++;
+  else if (is_proving)
+    arrivals[flow]++;
+}
+
+/// Counts by the length alone. What has another one is the host's own, or will be missed.
+static void sink_clear(const uint8_t** frames, const uint32_t* lengths, unsigned count) {
+  static unsigned bursts;
+  unsigned fitting = 0;
+  for (unsigned index = 0; index < count; index++)
+    fitting += lengths[index] == traffic.leaving;
+  received += fitting;
+  if (++bursts % COMPARED_BURSTS != 0 && !is_proving)
+    return;
+  unsigned first = is_proving ? 0 : bursts / COMPARED_BURSTS % count;
+  for (unsigned index = first; index < (is_proving ? count : first + 1); index++)
+    if (lengths[index] == traffic.leaving)
+      compare(frames[index], lengths[index]);
+}
+
+/// Looks into each frame, because one of the mesh's session can be as long as those of the load.
+static void sink_sealed(const uint8_t** frames, const uint32_t* lengths, unsigned count) {
+  static unsigned bursts;
+  bool is_sampled = ++bursts % OPENED_BURSTS == 0;
+  for (unsigned index = 0; index < count; index++)
+    __builtin_prefetch(frames[index]);
+  for (unsigned index = 0; index < count; index++) {
+    bool is_load = lengths[index] == traffic.leaving && frames[index][23] == ESP;
+    received += is_load;
+    if (is_load && !is_proving && !(is_sampled && index == 0))
+      continue;
+    pass_on(ports[PEER_UNDERLAY], frames[index], lengths[index]);
+    relayed += is_load;
+  }
+}
+
+static bool has_peer(void) { return ports[PEER_UNDERLAY] && ports[PEER_CONTAINER]; }
+
+/// Takes a burst from a port, and does with it what is done at that port.
+static inline unsigned take(const int number) {
+  struct load_port* port = ports[number];
+  const uint8_t* frames[LOAD_BURST];
+  uint32_t lengths[LOAD_BURST];
+  unsigned count = port->receive(port, frames, lengths);
+  if (count == 0)
+    return 0;
+  if (number == OUTLET)
+    (has_peer() ? sink_sealed : sink_clear)(frames, lengths, count);
+  for (unsigned index = 0; number == PEER_UNDERLAY && index < count; index++)
+    pass_on(ports[OUTLET], frames[index], lengths[index]);
+  for (unsigned index = 0; number == PEER_CONTAINER && index < count; index++)
+    if (lengths[index] == traffic.expected.length) {
+      opened++;
+      compare(frames[index], lengths[index]);
+    }
+  port->release(port, count);
+  return count;
+}
+
+static unsigned take_from_peer(void) {
+  return has_peer() ? take(PEER_UNDERLAY) + take(PEER_CONTAINER) : 0;
+}
+
+/// Serves all ports without haste: the peer works on this core.
+static void attend(void) {
+  if (take(ENTRANCE) + take(OUTLET) + take_from_peer() == 0)
+    usleep(20);
+}
+
+/// Waits for what is under way; gives how many frames never came, or came twice.
+static uint64_t drain(void) {
+  uint64_t begun = load_now();
+  // At first without a pause, in which the switch's core would halt and could be moved.
+  while (sent != received && load_now() < begun + MILLISECOND)
+    take(OUTLET);
+  while ((sent > received || relayed > opened) && load_now() < begun + 1000 * MILLISECOND)
+    attend();
+  uint64_t lost =
+      (uint64_t)(llabs((int64_t)(sent - received)) + llabs((int64_t)(relayed - opened)));
+  received = sent;
+  opened = relayed;
+  return lost;
+}
+
+static void answer(uint32_t flows) {
+  struct load_frame frame = traffic.answer;
+  for (uint32_t flow = 0; flow < flows; flow++) {
+    load_set_flow(&traffic.answer, frame.bytes, flow);
+    pass_on(ports[has_peer() ? PEER_CONTAINER : OUTLET], frame.bytes, frame.length);
+    for (int turn = 0; flow % 32 == 31 && turn < 3; turn++)
+      attend();
+  }
+  // The switch learns meanwhile.
+  for (uint64_t end = load_now() + 50 * MILLISECOND; load_now() < end;)
+    attend();
+}
+
+static void prove(void) {
+  // Several rings full, so that every descriptor and buffer has been used.
+  uint32_t each = (4 * LOAD_RING + traffic.flows - 1) / traffic.flows;
+  uint64_t end = sent + each * traffic.flows, lost = 0;
+  memset(arrivals, 0, sizeof arrivals);
+  is_proving = true;
+  wrong = next_flow = 0;
+  while (sent < end && lost == 0) {
+    uint64_t before = sent;
+    for (int burst = 0; burst < 4 && sent < end; burst++)
+      generate(end - sent < LOAD_BURST ? (unsigned)(end - sent) : LOAD_BURST);
+    lost = sent == before ? end - sent : drain();
+  }
+  is_proving = false;
+  for (uint32_t flow = 0; flow < traffic.flows && lost + wrong == 0; flow++)
+    wrong += arrivals[flow] != each;
+  printf("proof %" PRIu64 " %" PRIu64 "\n", lost, wrong);
+}
+
+static void run(unsigned slices, uint64_t length) {
+  unsigned distance = load_distance();
+  for (unsigned slice = 0; slice < slices; slice++) {
+    uint64_t first = received, begun = load_now(), now = begun, attended = begun, waited = 0;
+    wrong = 0;
+    while (now < begun + length) {
+      unsigned moved = generate(LOAD_BURST);
+      moved += take(OUTLET);
+      uint64_t before = now;
+      now = load_now();
+      waited += moved ? 0 : now - before;
+      if (now > attended + MILLISECOND) {
+        take_from_peer();
+        attended = now;
+      }
+    }
+    uint64_t frames = received - first, lost = drain();
+    unsigned before = distance;
+    distance = load_distance();
+    printf("slice %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %u %u\n", frames,
+           now - begun, waited, lost, wrong, before, distance);
+  }
+}
+
+static bool set_traffic(const char* way, unsigned size, unsigned flows) {
+  static const char* const ways[] = {"plain", "encap", "decap", "seal"};
+  if (size < 60 || size > LOAD_INNER_MAX || flows < 1 || flows > LOAD_FLOWS_MAX)
+    return false;
+  for (enum load_way index = LOAD_PLAIN; index <= LOAD_SEAL; index++)
+    if (strcmp(way, ways[index]) == 0 && (index == LOAD_SEAL) == has_peer()) {
+      load_make_traffic(&traffic, index, size, flows);
+      next_flow = 0;
+      return true;
+    }
+  return false;
+}
+
+static void carry_out(const char* line) {
+  char text[256];
+  unsigned first, second;
+  bool is_ready = traffic.flows > 0 && ports[ENTRANCE] && ports[OUTLET];
+  if (sscanf(line, "core %u", &first) == 1)
+    load_pin((int)first);
+  else if (sscanf(line, "probe %u", &first) == 1)
+    load_start_probe((int)first);
+  else if (sscanf(line, "port %u %255[^\n]", &first, text) == 2 && first < PORTS)
+    ports[first] = load_connect_memif(text, false);
+  else if (sscanf(line, "silent %255[^\n]", text) == 1)
+    load_connect_memif(text, true);
+  else if (is_ready && sscanf(line, "answer %u", &first) == 1)
+    answer(first);
+  else if (is_ready && strcmp(line, "prove\n") == 0)
+    prove();
+  else if (is_ready && sscanf(line, "run %u %u", &first, &second) == 2)
+    run(first, (uint64_t)second * 1000);
+  else if (sscanf(line, "traffic %255s %u %u", text, &first, &second) != 3 ||
+           !set_traffic(text, first, second))
+    load_fail("this is no command, or none for now: %s", line);
+}
+
+void load_serve(struct load_port* entrance, struct load_port* outlet) {
+  static char output[1 << 16];
+  char line[512];
+  struct rlimit files;
+  ports[ENTRANCE] = entrance;
+  ports[OUTLET] = outlet;
+  if (getrlimit(RLIMIT_NOFILE, &files) == 0)
+    setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
+  // Whoever reads the answers is not woken between two slices; poll sees all that is unread.
+  setvbuf(stdout, output, _IOFBF, sizeof output);
+  setvbuf(stdin, NULL, _IONBF, 0);
+  for (;;) {
+    puts("ok");
+    fflush(stdout);
+    // The two hosts go on talking while other switches are measured.
+    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+    while (has_peer() && ports[OUTLET] && poll(&input, 1, 20) == 0)
+      while (take(OUTLET) + take_from_peer() > 0) {
+      }
+    if (!fgets(line, sizeof line, stdin))
+      return;
+    carry_out(line);
+  }
+}
+
+void claboratory_serve_load(void) { load_serve(NULL, NULL); }

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#include "load_frames.h"
+
+#include <string.h>
+
+enum { OUTER = 50, HEADERS = 42, DISCARD_PORT = 9, VXLAN_PORT = 4789 };
+
+struct end {
+  uint8_t mac[6], address[4];
+};
+
+static const struct end sender = {{2, 0, 0, 0, 0, 1}, {10, 32, 0, 1}};
+static const struct end receiver = {{2, 0, 0, 0, 0, 2}, {10, 32, 0, 2}};
+static const struct end near_host = {{2, 0, 0, 0, 1, 1}, {192, 0, 2, 1}};
+static const struct end far_host = {{2, 0, 0, 0, 1, 2}, {192, 0, 2, 2}};
+
+void load_fill(uint8_t* buffer) {
+  for (int index = 0; index < LOAD_BUFFER; index++)
+    buffer[index] = (uint8_t)(index % 251);
+}
+
+static void put(uint8_t* bytes, uint32_t number) {
+  bytes[0] = (uint8_t)(number >> 8);
+  bytes[1] = (uint8_t)number;
+}
+
+static uint32_t get(const uint8_t* bytes) { return (uint32_t)bytes[0] << 8 | bytes[1]; }
+
+/// RFC 1071, over the IPv4 header of a frame; 0 if it has the right one.
+static uint32_t checksum(const uint8_t* frame) {
+  uint32_t sum = 0;
+  for (int offset = 14; offset < 34; offset += 2)
+    sum += get(frame + offset);
+  return 0xFFFF - (sum % 0xFFFF ?: 0xFFFF);
+}
+
+/// Ethernet, IPv4 and UDP without a checksum.
+static void put_headers(uint8_t* frame, uint32_t length, struct end from, struct end to,
+                        uint32_t source_port, uint32_t port) {
+  static const uint8_t fixed[12] = {8, 0, 0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, 17};
+  memset(frame, 0, HEADERS);
+  memcpy(frame, to.mac, 6);
+  memcpy(frame + 6, from.mac, 6);
+  memcpy(frame + 12, fixed, sizeof fixed);
+  put(frame + 16, length - 14);
+  memcpy(frame + 26, from.address, 4);
+  memcpy(frame + 30, to.address, 4);
+  put(frame + 24, checksum(frame));
+  put(frame + 34, source_port);
+  put(frame + 36, port);
+  put(frame + 38, length - 34);
+}
+
+/// Makes `frame` the inner frame in VXLAN between two hosts.
+static void wrap(struct load_frame* frame, struct end from, struct end to) {
+  static const uint8_t vxlan[8] = {8, 0, 0, 0, 0, 0, 42, 0};
+  memmove(frame->bytes + OUTER, frame->bytes, frame->length);
+  frame->length += OUTER;
+  frame->port += OUTER;
+  frame->outer = OUTER;
+  put_headers(frame->bytes, frame->length, from, to, LOAD_FIRST_PORT, VXLAN_PORT);
+  memcpy(frame->bytes + HEADERS, vxlan, sizeof vxlan);
+}
+
+void load_make_traffic(struct load_traffic* traffic, enum load_way way, uint32_t size,
+                       uint32_t flows) {
+  struct load_frame inner = {.length = size, .port = 34}, answer = {.length = 64, .port = 36};
+  load_fill(inner.bytes);
+  // The payload is what lies in the buffers, behind the headers that are sent.
+  if (way == LOAD_DECAP)
+    memmove(inner.bytes, inner.bytes + OUTER, size);
+  put_headers(inner.bytes, size, sender, receiver, LOAD_FIRST_PORT, DISCARD_PORT);
+  put_headers(answer.bytes, answer.length, receiver, sender, DISCARD_PORT, LOAD_FIRST_PORT);
+  *traffic = (struct load_traffic){inner, inner, answer, way, flows, size};
+  if (way == LOAD_DECAP)
+    wrap(&traffic->sent, far_host, near_host);
+  if (way == LOAD_ENCAP) {
+    wrap(&traffic->expected, near_host, far_host);
+    wrap(&traffic->answer, far_host, near_host);
+    traffic->leaving = size + OUTER;
+  }
+  // Ethernet and IPv4; SPI, number and IV; UDP, VXLAN, frame and trailer, padded; the tag.
+  if (way == LOAD_SEAL)
+    traffic->leaving = 34 + 16 + (16 + size + 2 + 3) / 4 * 4 + 16;
+}
+
+/// Left to the switch: type of service, identification, flags, time to live, UDP's source port.
+static bool has_outer_headers(const uint8_t* frame, const uint8_t* model) {
+  return memcmp(frame, model, 15) == 0 && get(frame + 16) == get(model + 16) &&
+         (get(frame + 20) & 0x3FFF) == 0 && frame[22] > 0 && frame[23] == model[23] &&
+         checksum(frame) == 0 && memcmp(frame + 26, model + 26, 8) == 0 &&
+         memcmp(frame + 36, model + 36, OUTER - 36) == 0;
+}
+
+int load_flow_of(const struct load_traffic* traffic, const uint8_t* frame, uint32_t length) {
+  const struct load_frame* model = &traffic->expected;
+  uint32_t outer = model->outer, rest = model->port + 2;
+  if (length != model->length || (outer && !has_outer_headers(frame, model->bytes)) ||
+      memcmp(frame + outer, model->bytes + outer, model->port - outer) != 0 ||
+      memcmp(frame + rest, model->bytes + rest, length - rest) != 0)
+    return -1;
+  uint32_t flow = get(frame + model->port) - LOAD_FIRST_PORT;
+  return flow < traffic->flows ? (int)flow : -1;
+}

@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A client of memif, protocol 2.0: one region, one ring each way, frames in one buffer each. It
+// polls, and wakes a server that asks for it.
+//
+//     region   ring to the server │ ring to us │ buffers to send │ buffers to receive into
+
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE
+#endif
+#include "load.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+enum { ACK = 1, HELLO, INIT, ADD_REGION, ADD_RING, CONNECT, CONNECTED, DISCONNECT };
+enum { VERSION = 0x0200, COOKIE = 0x3E31F20, NO_INTERRUPTS = 1, TO_SERVER = 1, RING_BITS = 10 };
+_Static_assert(1 << RING_BITS == LOAD_RING, "the server is told the rings' size");
+
+/// All messages have 128 bytes, in the host's byte order and without padding.
+struct __attribute__((packed)) message {
+  uint16_t type;
+  union __attribute__((packed)) {
+    struct __attribute__((packed)) {
+      char name[32];
+      uint16_t oldest, newest, last_region, last_ring_to_client, last_ring_to_server;
+      uint8_t ring_bits;
+    } hello;
+    struct __attribute__((packed)) {
+      uint16_t version;
+      uint32_t interface;
+      uint8_t mode;
+      char secret[24], name[32];
+    } init;
+    struct __attribute__((packed)) {
+      uint16_t index;
+      uint64_t size;
+    } region;
+    struct __attribute__((packed)) {
+      uint16_t flags, index, region;
+      uint32_t offset;
+      uint8_t bits;
+    } ring;
+    struct __attribute__((packed)) {
+      uint32_t code;
+      char reason[96];
+    } disconnect;
+    char name[126];
+  };
+};
+_Static_assert(sizeof(struct message) == 128, "as the protocol has it");
+
+struct descriptor {
+  uint16_t flags, region;
+  uint32_t length, offset, metadata;
+};
+
+/// The client moves `head` of both rings, the server `tail`.
+struct ring {
+  uint32_t cookie;
+  _Atomic uint16_t flags, head;
+  _Alignas(64) _Atomic uint16_t tail;
+  _Alignas(64) struct descriptor descriptors[LOAD_RING];
+};
+
+struct region {
+  struct ring sending, receiving;
+  uint8_t sent[LOAD_RING][LOAD_BUFFER], received[LOAD_RING][LOAD_BUFFER];
+};
+
+struct client {
+  struct load_port port;
+  struct region* region;
+  int interrupt;
+  /// Of the ring to the server: where the next frame goes, and its tail when it was last seen.
+  uint16_t head, tail;
+  /// Of the ring to us: the next frame.
+  uint16_t next;
+};
+
+static bool claim(struct load_port* port, uint8_t** buffers, unsigned count) {
+  struct client* client = (struct client*)port;
+  if ((uint16_t)(client->head - client->tail) + count > LOAD_RING)
+    client->tail = atomic_load_explicit(&client->region->sending.tail, memory_order_acquire);
+  if ((uint16_t)(client->head - client->tail) + count > LOAD_RING)
+    return false;
+  for (unsigned index = 0; index < count; index++)
+    buffers[index] = client->region->sent[(client->head + index) % LOAD_RING];
+  return true;
+}
+
+static unsigned send_claimed(struct load_port* port, unsigned count, uint32_t length) {
+  struct client* client = (struct client*)port;
+  struct ring* ring = &client->region->sending;
+  for (unsigned index = 0; index < count; index++) {
+    unsigned slot = (client->head + index) % LOAD_RING;
+    ring->descriptors[slot] = (struct descriptor){
+        .length = length, .offset = offsetof(struct region, sent) + slot * LOAD_BUFFER};
+  }
+  client->head += count;
+  // In this order for all cores, or a server that goes to sleep meanwhile is not woken.
+  atomic_store(&ring->head, client->head);
+  if (!(atomic_load(&ring->flags) & NO_INTERRUPTS))
+    eventfd_write(client->interrupt, 1);
+  return count;
+}
+
+static unsigned receive(struct load_port* port, const uint8_t** frames, uint32_t* lengths) {
+  struct client* client = (struct client*)port;
+  struct ring* ring = &client->region->receiving;
+  uint16_t ready = atomic_load_explicit(&ring->tail, memory_order_acquire) - client->next;
+  unsigned count = ready < LOAD_BURST ? ready : LOAD_BURST;
+  for (unsigned index = 0; index < count; index++) {
+    unsigned slot = (client->next + index) % LOAD_RING;
+    frames[index] = client->region->received[slot];
+    lengths[index] = ring->descriptors[slot].length;
+  }
+  return count;
+}
+
+/// Offers the next buffers to the server, a whole ring ahead.
+static void release(struct load_port* port, unsigned count) {
+  struct client* client = (struct client*)port;
+  struct ring* ring = &client->region->receiving;
+  for (unsigned index = 0; index < count; index++) {
+    unsigned slot = (client->next + index) % LOAD_RING;
+    ring->descriptors[slot] = (struct descriptor){
+        .length = LOAD_BUFFER, .offset = offsetof(struct region, received) + slot * LOAD_BUFFER};
+  }
+  client->next += count;
+  atomic_store_explicit(&ring->head, (uint16_t)(client->next + LOAD_RING), memory_order_release);
+}
+
+static struct message expect(int channel, const char* path, uint16_t type) {
+  struct message message;
+  ssize_t length = recv(channel, &message, sizeof message, 0);
+  if (length != sizeof message)
+    load_fail("%s: the server does not answer: %s", path,
+              length < 0 ? strerror(errno) : "it has closed the socket");
+  if (message.type == DISCONNECT)
+    load_fail("%s: the server refuses: %.96s", path, message.disconnect.reason);
+  if (message.type != type)
+    load_fail("%s: the server sent message %u instead of %u", path, message.type, type);
+  return message;
+}
+
+/// Sends a message, with a descriptor unless that is -1, and waits for its answer.
+static void ask(int channel, const char* path, struct message message, int file) {
+  _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof file)] = {0};
+  struct iovec part = {&message, sizeof message};
+  struct msghdr header = {.msg_iov = &part, .msg_iovlen = 1};
+  if (file >= 0) {
+    header.msg_control = control;
+    header.msg_controllen = sizeof control;
+    *CMSG_FIRSTHDR(&header) = (struct cmsghdr){
+        .cmsg_len = CMSG_LEN(sizeof file), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+    memcpy(CMSG_DATA(CMSG_FIRSTHDR(&header)), &file, sizeof file);
+  }
+  if (sendmsg(channel, &header, MSG_NOSIGNAL) < 0)
+    load_fail("%s: sendmsg: %s", path, strerror(errno));
+  expect(channel, path, message.type == CONNECT ? CONNECTED : ACK);
+}
+
+static int dial(const char* path) {
+  struct sockaddr_un address = {.sun_family = AF_UNIX};
+  struct timeval limit = {.tv_sec = 20};
+  if (strlen(path) >= sizeof address.sun_path)
+    load_fail("%s: too long for a socket; accepted: %zu bytes", path, sizeof address.sun_path - 1);
+  strcpy(address.sun_path, path);
+  int channel = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+  if (channel < 0 || setsockopt(channel, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit) < 0 ||
+      connect(channel, (struct sockaddr*)&address, sizeof address) < 0)
+    load_fail("%s: no memif server can be reached: %s", path, strerror(errno));
+  return channel;
+}
+
+/// Tells of a ring, and gives the eventfd of its interrupts.
+static int add_ring(int channel, const char* path, uint16_t flags, uint32_t offset) {
+  int interrupt = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+  if (interrupt < 0)
+    load_fail("%s: eventfd: %s", path, strerror(errno));
+  struct message message = {.type = ADD_RING,
+                            .ring = {.flags = flags, .offset = offset, .bits = RING_BITS}};
+  ask(channel, path, message, interrupt);
+  return interrupt;
+}
+
+struct load_port* load_connect_memif(const char* path, bool is_silent) {
+  int file = memfd_create("pktbench", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+  if (file < 0 || ftruncate(file, sizeof(struct region)) < 0 ||
+      fcntl(file, F_ADD_SEALS, F_SEAL_SHRINK) < 0)
+    load_fail("%s: no shared memory: %s", path, strerror(errno));
+  struct region* region = mmap(NULL, sizeof *region, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+  struct client* client = calloc(1, sizeof *client);
+  if (region == MAP_FAILED || !client)
+    load_fail("%s: no memory: %s", path, strerror(errno));
+  *client = (struct client){.port = {claim, send_claimed, receive, release}, .region = region};
+  region->sending.cookie = region->receiving.cookie = COOKIE;
+  region->receiving.flags = NO_INTERRUPTS;
+  // Pages that nobody touches take no memory.
+  for (int slot = 0; slot < LOAD_RING && !is_silent; slot++)
+    load_fill(region->sent[slot]);
+
+  // The socket stays open: its end is the link's.
+  int channel = dial(path);
+  struct message hello = expect(channel, path, HELLO);
+  if (hello.hello.oldest > VERSION || hello.hello.newest < VERSION ||
+      hello.hello.ring_bits < RING_BITS)
+    load_fail("%s: the server lacks version 2.0, or rings of %d", path, LOAD_RING);
+  ask(channel, path, (struct message){INIT, .init = {VERSION, .name = "pktbench"}}, -1);
+  ask(channel, path, (struct message){ADD_REGION, .region.size = sizeof *region}, file);
+  close(file);
+  client->interrupt = add_ring(channel, path, TO_SERVER, offsetof(struct region, sending));
+  close(add_ring(channel, path, 0, offsetof(struct region, receiving)));
+  ask(channel, path, (struct message){CONNECT, .name = "pktbench"}, -1);
+  // Only now, since a server may reset the cursors when it connects.
+  client->next = (uint16_t)-LOAD_RING;
+  release(&client->port, LOAD_RING);
+  return &client->port;
+}

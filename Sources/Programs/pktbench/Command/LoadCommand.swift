@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import CLaboratory
+import Foundation
+import HostNetwork
+
+/// `pktbench load`: sends through a daemon that somebody else has started.
+struct LoadCommand: ParsableCommand {
+  static let configuration: CommandConfiguration = CommandConfiguration(
+    commandName: "load",
+    abstract: "Sends frames through a running weftd, from a memif port into VXLAN on another.",
+    discussion: """
+      It is the client of both sockets, from the first core and without DPDK: a container with \
+      \(LoadProcess.sender.address) and \(LoadProcess.sender.mac), and on the underlay the VXLAN \
+      endpoint \(LoadProcess.farHost.address) with \(LoadProcess.farHost.mac) and network \
+      \(LoadProcess.network), which answers no ARP. The daemon's underlay has to have \
+      \(LoadProcess.nearHost.address) and \(LoadProcess.nearHost.mac), as in \
+      configs/memif-vxlan.toml. A frame that is lost or wrong fails the run.
+
+      \(ExitStatus.help)
+      """)
+
+  @Argument(help: ArgumentHelp("The socket of the container's port.", valueName: "port"))
+  var port: String
+
+  @Argument(help: ArgumentHelp("The socket of the underlay.", valueName: "underlay"))
+  var underlay: String
+
+  @Option(help: ArgumentHelp("Bytes of a frame, without frame check sequence.", valueName: "bytes"))
+  var size: Int = 64
+
+  @Option(help: ArgumentHelp("How long it sends.", valueName: "seconds"))
+  var seconds: Double = 2
+
+  func validate() throws {
+    guard MemifSetting.sizes.range.contains(size) else {
+      throw ValidationError(
+        "--size: \(size) is out of range; accepted: \(MemifSetting.sizes.interval)")
+    }
+    guard ScenarioDescription.secondsRange.contains(seconds) else {
+      throw ValidationError("--seconds: \(seconds) is out of range; accepted: from 0.001 to 60")
+    }
+  }
+
+  func run() throws {
+    let run: ScenarioRun = ScenarioRun()
+    defer { run.cleanUps.run() }
+    do {
+      print(try send(in: run))
+    } catch {
+      let known: ScenarioError = error as? ScenarioError ?? ScenarioError(.failed, "\(error)")
+      ScenarioRunner.complain(known.description)
+      throw ArgumentParser.ExitCode(known.status.rawValue)
+    }
+  }
+
+  private func send(in run: ScenarioRun) throws -> String {
+    guard Machine.isRoot else { throw ScenarioError(.permission, "load needs to be root") }
+    // The load program has a /run of its own.
+    let root: String = "/proc/\(ProcessInfo.processInfo.processIdentifier)/root"
+    let paths: [String] = [port, underlay].map {
+      root + URL(filePath: $0).resolvingSymlinksInPath().path
+    }
+    let load: LoadProcess = try LoadProcess(
+      try LoadClient.own(), at: .init(entrance: paths[0], outlet: paths[1]), of: "weftd",
+      core: try Machine().cores.first ?? 0, in: run)
+    try load.begin(.encap, size: size, flows: 1)
+    let slices: [Slice] = try load.slices(seconds: seconds)
+    let lost: Int = slices.reduce(0) { $0 + $1.lost }
+    guard lost == 0 else { throw ScenarioError(.failed, "\(lost) frames are lost") }
+    try load.prove()
+    return "\(figure(Slice.median(slices) { $0.rate })) frames/s of \(size) bytes from memif into "
+      + "VXLAN; \(slices.reduce(0) { $0 + $1.frames }) frames, none lost"
+  }
+}
+
+/// The load program with our own client, which pktbench starts as a process of its own.
+struct LoadServer: ParsableCommand {
+  static let name: String = "serve-load"
+  static let configuration: CommandConfiguration = CommandConfiguration(
+    commandName: name, shouldDisplay: false)
+
+  func run() { claboratory_serve_load() }
+}

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HostNetwork
+
+/// The load program as it is on this machine: built with DPDK's drivers, or with our own client.
+struct LoadClient: Sendable {
+  let choice: ClientChoice
+  let program: String
+
+  private static let source: String = "Benchmarks/dpdk-load.c"
+  private static let advice: String = "install DPDK's headers (Debian: libdpdk-dev gcc pkg-config)"
+
+  /// The one that is in pktbench itself.
+  static func own() throws(ScenarioError) -> LoadClient {
+    LoadClient(choice: .own, program: try DaemonPair.path(of: "pktbench"))
+  }
+
+  /// The one that is wished for; without a wish DPDK's, or else our own with a warning.
+  static func prepare(_ wish: ClientChoice?, in run: ScenarioRun) throws -> LoadClient {
+    guard wish != .own else { return try own() }
+    do {
+      return try build(in: run)
+    } catch let error as ScenarioError where error.status == .unavailable && wish == nil {
+      // It is to be heard with --quiet, too.
+      ScenarioRunner.complain("the client is NOT DPDK's but our own: \(error)")
+      return try own()
+    }
+  }
+
+  private static func build(in run: ScenarioRun) throws -> LoadClient {
+    let room: Room = try Room("compiler")
+    guard let flags = try? room.output(of: ["pkg-config", "--cflags", "--libs-only-L", "libdpdk"])
+    else { throw ScenarioError(.unavailable, "pkg-config does not know libdpdk; \(advice)") }
+    let root: String = try repository()
+    let shared: [String] = ["load", "load_distance", "load_frames", "load_memif"].map {
+      "\(root)/Sources/C/CLaboratory/\($0).c"
+    }
+    let program: String = try run.makeFolder() + "/dpdk-load"
+    run.report("building \(source)")
+    var command: [String] = ["cc", "-o", program, "\(root)/\(source)"] + shared
+    command += flags.split { $0.isWhitespace }.map { String($0) }
+    command += ["-O3", "-g", "-march=native", "-pthread"]
+    command += ["-lrte_ethdev", "-lrte_mbuf", "-lrte_mempool", "-lrte_eal"]
+    try room.output(of: command)
+    return LoadClient(choice: .dpdk, program: program)
+  }
+
+  /// Weft's sources: above this program, or above the current folder.
+  private static func repository() throws(ScenarioError) -> String {
+    for start in ["/proc/self/exe", "/proc/self/cwd"] {
+      var parts: [Substring] = URL(filePath: start).resolvingSymlinksInPath().path
+        .split(separator: "/")
+      while !parts.isEmpty {
+        let folder: String = "/" + parts.joined(separator: "/")
+        if FileManager.default.fileExists(atPath: "\(folder)/\(source)") { return folder }
+        parts.removeLast()
+      }
+    }
+    throw ScenarioError(.unavailable, "\(source) is not found; start pktbench in Weft's sources")
+  }
+}
+
+/// What all programs of DPDK have in common here.
+enum DPDK {
+  /// No NIC is touched, and huge pages are in no file that could stay behind.
+  static let options: [String] = [
+    "--no-pci", "--no-telemetry", "--iova-mode=va", "--in-memory", "--single-file-segments",
+    "--log-level=error",
+  ]
+
+  /// Of 2 MiB; Open vSwitch takes about 400, each other program about 20.
+  private static let hugePages: Int = 768
+
+  /// Lets the kernel make huge pages on demand until the run ends.
+  ///
+  /// Such pages go back with their process, however it ends; only the limit is set back.
+  static func allowHugePages(in run: ScenarioRun) throws {
+    let limit: KernelSetting = KernelSetting("vm/nr_overcommit_hugepages")
+    guard let before = try limit.value().flatMap({ Int($0) }) else {
+      throw ScenarioError(.unavailable, "DPDK needs huge pages, and this kernel has none")
+    }
+    run.atEnd { _ = try? limit.set("\(before)") }
+    try limit.set("\(before + hugePages)")
+  }
+}

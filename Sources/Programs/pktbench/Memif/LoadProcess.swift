@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The running load program at the ports of one switch; `load.c` of CLaboratory has its commands.
+struct LoadProcess: Sendable {
+  /// The sockets at which frames enter a switch and leave it.
+  struct Sockets: Sendable {
+    var entrance: String
+    var outlet: String
+    /// Whether they speak vhost-user instead of memif.
+    var isVhostUser: Bool = false
+  }
+
+  /// What the switch has to do to a frame.
+  enum Job: String, Sendable {
+    case plain, encap, decap, seal
+
+    init(_ way: Way, isEncrypted: Bool = false) {
+      self =
+        switch way {
+        case .encap: isEncrypted ? .seal : .encap
+        case .decap: .decap
+        case .bridge: .plain
+        }
+    }
+  }
+
+  /// The addresses in its frames, as `load_frames.h` has them.
+  static let sender: (mac: String, address: String) = ("02:00:00:00:00:01", "10.32.0.1")
+  static let receiver: (mac: String, address: String) = ("02:00:00:00:00:02", "10.32.0.2")
+  static let nearHost: (mac: String, address: String) = ("02:00:00:00:01:01", "192.0.2.1")
+  static let farHost: (mac: String, address: String) = ("02:00:00:00:01:02", "192.0.2.2")
+  static let network: Int = 42
+
+  /// The switch, in messages.
+  let name: String
+  private let process: RoomProcess
+  private let run: ScenarioRun
+
+  /// Starts it on a core and has it connect.
+  init(
+    _ client: LoadClient, at sockets: Sockets, of name: String, core: Int, in run: ScenarioRun
+  ) throws {
+    let paths: [String] = [sockets.entrance, sockets.outlet]
+    let devices: [String] = paths.enumerated().map { number, path in
+      sockets.isVhostUser
+        ? "--vdev=net_virtio_user\(number),path=\(path),queue_size=1024"
+        : "--vdev=net_memif\(number),socket-abstract=no,socket=\(path),zero-copy=yes"
+    }
+    let arguments: [String] =
+      client.choice == .own ? [LoadServer.name] : ["-l", "\(core)"] + DPDK.options + devices
+    let process: RoomProcess = try RoomProcess(
+      "the load of \(name)", [client.program] + arguments, in: try Room("load"))
+    run.atEnd { process.end() }
+    (self.name, self.process, self.run) = (name, process, run)
+    _ = try answer()
+    try ask("core \(core)")
+    guard client.choice == .own else { return }
+    for (number, path) in paths.enumerated() { try ask("port \(number) \(path)") }
+  }
+
+  /// Gives a command, and returns the numbers in each line of its answer.
+  ///
+  /// Nothing here runs for the first `seconds`, so that both cores are left alone.
+  @discardableResult
+  func ask(_ command: String, taking seconds: Double = 0) throws -> [[Int]] {
+    try process.say(command)
+    try run.wait(seconds: seconds)
+    return try answer().split(separator: "\n")
+      .filter { $0.hasPrefix("slice ") || $0.hasPrefix("proof ") }
+      .map { line in line.split(separator: " ").compactMap { Int($0) } }
+  }
+
+  private func answer() throws -> String {
+    do {
+      return try process.output(endingWith: "ok\n", seconds: 60)
+    } catch {
+      // ^C reaches the programs, too.
+      try run.wait(seconds: 0.05)
+      throw error
+    }
+  }
+
+  /// Changes to other frames, and brings the switch to where it knows both ends and all flows.
+  func begin(_ job: Job, size: Int, flows: Int) throws {
+    try ask("traffic \(job.rawValue) \(size) \(flows)")
+    // Until the switch is ready, frames are lost.
+    for _ in 0..<8 {
+      try ask("answer 1")
+      if try ask("prove") == [[0, 0]] { break }
+    }
+    try prove()
+    try ask("answer \(flows)")
+  }
+
+  /// Throws unless frames of all flows arrive, each once and right in all bytes.
+  func prove() throws {
+    let proof: [Int] = try ask("prove").first ?? []
+    guard proof.count == 2 else { throw ScenarioError(.failed, "\(name): the load has no proof") }
+    guard proof == [0, 0] else {
+      throw ScenarioError(
+        .failed, "\(name): of the frames that are compared \(proof[0]) are lost, \(proof[1]) wrong")
+    }
+  }
+
+  /// Sends as fast as frames come back; throws if one is wrong.
+  func slices(seconds: Double) throws -> [Slice] {
+    let count: Int = max(1, Int((seconds * 10).rounded()))
+    let microseconds: Int = Int(seconds * 1e6) / count
+    return try ask("run \(count) \(microseconds)", taking: seconds).map { numbers in
+      guard numbers.count == 7, numbers[1] > 0 else {
+        throw ScenarioError(.failed, "\(name): the load says \(numbers) of a slice")
+      }
+      guard numbers[4] == 0 else {
+        throw ScenarioError(.failed, "\(name): \(numbers[4]) frames have arrived wrong")
+      }
+      return Slice(
+        frames: numbers[0], seconds: Double(numbers[1]) / 1e9,
+        waiting: Double(numbers[2]) / Double(numbers[1]), lost: numbers[3],
+        distances: numbers[5...].map { Double($0) })
+    }
+  }
+}

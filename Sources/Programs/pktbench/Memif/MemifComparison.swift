@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// A whole daemon and its competitors between ports in shared memory, in alternating pairs.
+struct MemifComparison {
+  private let plan: ScenarioPlan
+  private let setting: MemifSetting
+  private let bench: MemifBench
+  private let rivals: [MemifRival]
+  private let program: String
+
+  private var run: ScenarioRun { bench.run }
+
+  /// Finds or builds all that it takes; what is missing is told before anything has taken its time.
+  init(_ way: Way, _ plan: ScenarioPlan, _ setting: MemifSetting, in run: ScenarioRun) throws {
+    (self.plan, self.setting) = (plan, setting)
+    let cores: LaboratoryCores = try LaboratoryCores.available()
+    let rivals: [MemifRival] = plan.against.compactMap { MemifRival(rawValue: $0) }
+    let program: String = try setting.program ?? DaemonPair.path(of: "weftd")
+    guard FileManager.default.isExecutableFile(atPath: program) else {
+      throw ScenarioError(.unavailable, "--weftd: \(program) is no program; accepted: a weftd")
+    }
+    if rivals.contains(.openVSwitch) { _ = try OpenVSwitch.root() }
+    if rivals.contains(.testpmd) { try TestpmdSwitch.check() }
+    if rivals.contains(.otherBuild) { _ = try DaemonStreams.otherProgram() }
+    let client: LoadClient = try LoadClient.prepare(
+      rivals.contains(.openVSwitch) ? .dpdk : setting.client, in: run)
+    if client.choice == .dpdk || rivals.contains(.testpmd) { try DPDK.allowHugePages(in: run) }
+    (self.rivals, self.program) = (rivals, URL(filePath: program).path)
+    bench = MemifBench(way: way, client: client, cores: cores, run: run)
+  }
+
+  private var burden: MemifWeft.Burden {
+    .init(
+      isEncrypted: plan.isEncrypted, hasPolicy: setting.hasPolicy, silentCount: setting.silentCount)
+  }
+
+  private var name: String {
+    let parts: [String?] = [
+      bench.way.rawValue, "memif", plan.isEncrypted ? "encrypted" : nil,
+      setting.hasPolicy ? "policy" : nil,
+      setting.silentCount > 0 ? "silent-\(setting.silentCount)" : nil,
+    ]
+    return parts.compactMap { $0 }.joined(separator: ".")
+  }
+
+  /// Every size and number of flows with every competitor, or alone.
+  func measures() throws -> [Measure] {
+    run.report("\(name): starting the switches")
+    let ours: MemifWeft = try MemifWeft("weft", program: program, burden, on: bench)
+    let others: [(any MemifSide)?] = rivals.isEmpty ? [nil] : try rivals.map { try start($0) }
+    var measures: [Measure] = []
+    for size in plan.sizes {
+      for flows in setting.flows {
+        for theirs in others {
+          measures += try compare(ours, with: theirs, size: size, flows: flows)
+        }
+      }
+    }
+    guard setting.silentCount > 0, setting.holdSeconds == nil else { return measures }
+    var idle: Measure = try IdleScenario.share(
+      of: ours.host.process, named: "idle.memif.silent-\(setting.silentCount)", plan, run)
+    idle.client = bench.client.choice.rawValue
+    return measures + [idle]
+  }
+
+  private func start(_ rival: MemifRival) throws -> any MemifSide {
+    switch rival {
+    case .openVSwitch: try OpenVSwitch(on: bench)
+    case .testpmd: try MemifTestpmd(on: bench)
+    case .plain: try MemifWeft(rival.rawValue, program: program, .init(), on: bench)
+    case .otherBuild:
+      try MemifWeft(rival.rawValue, program: DaemonStreams.otherProgram(), burden, on: bench)
+    }
+  }
+
+  /// A measure for each distance that the cores had.
+  private func compare(
+    _ ours: MemifWeft, with theirs: (any MemifSide)?, size: Int, flows: Int
+  ) throws -> [Measure] {
+    let subject: AlternatingPairs.Subject = .init(
+      name: name, size: size, against: theirs?.load.name)
+    run.report(
+      "\(subject.title), \(flows) flows" + (subject.against.map { ", against \($0)" } ?? ""))
+    var chosen: String?
+    if let theirs { chosen = try theirs.awake { try theirs.begin(size: size, flows: flows) } }
+    _ = try ours.begin(size: size, flows: flows)
+    let pairs: [SlicedPair] =
+      try setting.holdSeconds.map { try hold(ours, seconds: $0) } ?? alternate(ours, theirs)
+    try ours.verify(flows: flows)
+    if let theirs { try theirs.awake { try theirs.verify(flows: flows) } }
+    var measures: [Measure] = try LikePairs.sorted(pairs).map { like in
+      var measure: Measure = try like.measure(of: subject)
+      (measure.flows, measure.theirSetting) = (flows, chosen)
+      measure.client = bench.client.choice.rawValue
+      return measure
+    }
+    // Also of the slices that were left out.
+    measures[0].lost = pairs.flatMap { $0.slices }.reduce(0) { $0 + $1.lost }
+    return measures
+  }
+
+  private func alternate(_ ours: MemifWeft, _ theirs: (any MemifSide)?) throws -> [SlicedPair] {
+    var pairs: [SlicedPair] = []
+    while pairs.count < 2 * plan.pairs,
+      !LikePairs.sorted(pairs).contains(where: { $0.pairs.count >= plan.pairs })
+    {
+      let isOursFirst: Bool = pairs.count % 2 == 0
+      var pair: SlicedPair = SlicedPair(ours: isOursFirst ? try sample(ours) : [])
+      pair.theirs = try theirs.map { try sample($0) }
+      if !isOursFirst { pair.ours = try sample(ours) }
+      pairs.append(pair)
+      let sides: [String] = [pair.ours, pair.theirs].compactMap { $0.map(words) }
+      run.report("  \(pairs.count) of \(plan.pairs): " + sides.joined(separator: " : "))
+    }
+    return pairs
+  }
+
+  private func sample(_ side: any MemifSide) throws -> [Slice] {
+    try side.awake {
+      // The other side has had the caches.
+      let warming: [Slice] = try side.load.slices(seconds: min(0.1, plan.seconds))
+      var slices: [Slice] = try side.load.slices(seconds: plan.seconds)
+      if !slices.isEmpty { slices[0].lost += warming.reduce(0) { $0 + $1.lost } }
+      return slices
+    }
+  }
+
+  /// Keeps ours busy for a profiler; each second is a round.
+  private func hold(_ ours: MemifWeft, seconds: Double) throws -> [SlicedPair] {
+    ScenarioRunner.complain(
+      "holding for \(seconds) s: weftd is process \(ours.host.process.identifier), "
+        + "its worker has core \(bench.cores.worker)")
+    return try stride(from: 0, to: seconds, by: 1).map { passed in
+      let slices: [Slice] = try ours.load.slices(seconds: max(0.1, min(1, seconds - passed)))
+      run.report("  " + words(slices))
+      return SlicedPair(ours: slices)
+    }
+  }
+
+  private func words(_ slices: [Slice]) -> String {
+    let rate: Double = Slice.median(slices) { $0.rate }
+    let waiting: Int = Int(Slice.median(slices) { $0.waiting * 100 })
+    let distance: Int = Int(Slice.median(slices) { $0.distances.last ?? 0 })
+    return "\(figure(rate)) frames/s (waiting \(waiting) %, \(distance) ns)"
+  }
+}

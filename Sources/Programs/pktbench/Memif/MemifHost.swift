@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HostNetwork
+import Reports
+
+/// A real `weftd` whose ports and underlay are memif, started from a file in a namespace.
+struct MemifHost {
+  /// A MAC address and an address of IPv4.
+  typealias End = (mac: String, address: String)
+
+  /// What its file says.
+  struct Layout {
+    var program: String
+    var core: Int
+    var underlay: End
+    /// The other host.
+    var nextHop: End
+    /// Its ports, by their names, which are also those of their sockets.
+    var ports: [(name: String, end: End)]
+    var mesh: Mesh = .absent
+  }
+
+  /// Whether it is a peer of a mesh; without a password the other host is a `[[vtep]]`.
+  enum Mesh: Equatable {
+    case absent
+    /// As a policy needs one.
+    case alone
+    case encrypted(dials: Bool)
+  }
+
+  let process: RoomProcess
+  private let layout: Layout
+  private let room: Room
+  private let folder: String
+  private let run: ScenarioRun
+
+  private static let tap: String = "wire0"
+
+  /// Starts it and waits until all its ports are there.
+  init(_ layout: Layout, on bench: MemifBench) throws {
+    let folder: String = try bench.run.makeFolder()
+    let room: Room = try Room("weftd")
+    _ = try room.furnish { (netlink) throws(HostNetworkError) in
+      try netlink.change(try netlink.index(of: "lo"), .up)
+      return try KernelSetting("net/ipv6/conf/default/disable_ipv6").set("1")
+    }
+    _ = FileManager.default.createFile(
+      atPath: folder + "/password", contents: Data("this one is not secret at all".utf8),
+      attributes: [.posixPermissions: 0o600])
+    let file: String = folder + "/weft.toml"
+    try Data(Self.text(of: layout, in: folder).utf8).write(to: URL(filePath: file))
+    process = try bench.start("weftd", [layout.program, "--config", file], in: room)
+    (self.layout, self.room, self.folder, run) = (layout, room, folder, bench.run)
+    try process.wait(until: "opens its ports", in: run) {
+      guard FileManager.default.fileExists(atPath: folder + "/weft.sock") else { return false }
+      return try status().ports.count { $0.mode == .memif } > layout.ports.count
+    }
+    let next: End = layout.nextHop
+    try room.run("ip neighbour replace \(next.address) lladdr \(next.mac) dev \(Self.tap)")
+  }
+
+  private static func text(of layout: Layout, in folder: String) -> String {
+    var lines: [String] = [
+      """
+      [underlay]
+      mode = "memif"
+      memif = "\(folder)/underlay"
+      interface = "\(tap)"
+      address = "\(layout.underlay.address)/24"
+      mac = "\(layout.underlay.mac)"
+      [workers]
+      cores = [\(layout.core)]
+      [api]
+      socket = "\(folder)/weft.sock"
+      [isolation]
+      attachments = "all"
+      subnets = ["10.32.0.0/12"]
+      """
+    ]
+    if layout.mesh != .absent {
+      lines += ["[ipam]", "range = ''", "[mesh]", "name = '\(layout.underlay.mac)'"]
+    }
+    if case .encrypted(let dials) = layout.mesh {
+      lines.append("password_file = '\(folder)/password'")
+      if dials { lines.append("peers = ['\(layout.nextHop.address)']") }
+    } else {
+      lines += [
+        "[[vtep]]", "address = '\(layout.nextHop.address)'", "vni = \(LoadProcess.network)",
+      ]
+    }
+    lines += layout.ports.map { name, end in
+      """
+      [[port]]
+      name = "\(name)"
+      memif = "\(folder)/\(name)"
+      address = "\(end.address)/12"
+      mac = "\(end.mac)"
+      """
+    }
+    return lines.joined(separator: "\n") + "\n"
+  }
+
+  /// The socket of a port, or of the "underlay".
+  func socket(_ name: String) -> String { "\(folder)/\(name)" }
+
+  func status() throws -> StatusReport { try ask(["status"]) }
+
+  /// Whether frames pass to the other host in ESP.
+  func hasESP() throws -> Bool {
+    let connections: [ConnectionReport] = try ask(["status", "connections"])
+    return connections.contains { $0.state == .established && $0.security?.packets == .esp }
+  }
+
+  /// Whether it keeps all its ports to their addresses.
+  func isolatesAll() throws -> Bool {
+    let attachments: [AttachmentReport] = try ask(["ps"])
+    return attachments.count { $0.isolated == true } >= layout.ports.count
+  }
+
+  /// Restricts both directions of all its ports to the load's connections.
+  func applyPolicy() throws {
+    let ends: String = "[{ipBlock: {cidr: 10.32.0.0/12}}]"
+    let policy: String = """
+      apiVersion: networking.k8s.io/v1
+      kind: NetworkPolicy
+      metadata: {name: load}
+      spec:
+        podSelector: {}
+        policyTypes: [Ingress, Egress]
+        ingress:
+          - from: \(ends)
+            ports: [{protocol: UDP, port: 9}]
+        egress:
+          - to: \(ends)
+            ports: [{protocol: UDP, port: 9}]
+
+      """
+    try Data(policy.utf8).write(to: URL(filePath: folder + "/policy.yaml"))
+    _ = try weft(["policy", "apply", folder + "/policy.yaml"])
+  }
+
+  private func weft(_ words: [String]) throws -> String {
+    try room.output(
+      of: [DaemonPair.path(of: "weft")] + words + ["--socket", folder + "/weft.sock"])
+  }
+
+  private func ask<Answer: Decodable>(_ words: [String]) throws -> Answer {
+    try JSONForm.decode(Answer.self, from: Data(try weft(words + ["--json"]).utf8))
+  }
+}

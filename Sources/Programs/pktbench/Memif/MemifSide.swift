@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// A switch between two ports in shared memory, with its load program.
+///
+/// Its programs end with the run.
+protocol MemifSide {
+  var load: LoadProcess { get }
+  /// What never sleeps, and so is stopped while others are measured.
+  var spinner: RoomProcess? { get }
+
+  /// Makes it ready for these frames; gives the setting that it has chosen, if it has several.
+  func begin(size: Int, flows: Int) throws -> String?
+
+  /// Throws unless it has done what it is said to do.
+  func verify(flows: Int) throws
+}
+
+extension MemifSide {
+  func verify(flows: Int) throws { try load.prove() }
+
+  /// Has it on its core for `body`.
+  func awake<Value>(_ body: () throws -> Value) rethrows -> Value {
+    spinner?.resume()
+    defer { spinner?.pause() }
+    return try body()
+  }
+}
+
+/// What the sides of one run share.
+struct MemifBench {
+  let way: Way
+  let client: LoadClient
+  let cores: LaboratoryCores
+  let run: ScenarioRun
+
+  /// Starts the load program for a switch, once that listens.
+  func load(
+    at sockets: LoadProcess.Sockets, of name: String, server: RoomProcess
+  ) throws -> LoadProcess {
+    try server.wait(until: "listens", in: run) {
+      [sockets.entrance, sockets.outlet].allSatisfy { FileManager.default.fileExists(atPath: $0) }
+    }
+    let load: LoadProcess = try LoadProcess(
+      client, at: sockets, of: name, core: cores.generator, in: run)
+    try load.ask("probe \(cores.worker)")
+    return load
+  }
+
+  /// Starts a program that ends with the run.
+  func start(_ name: String, _ command: [String], in room: Room) throws -> RoomProcess {
+    let process: RoomProcess = try RoomProcess(name, command, in: room)
+    run.atEnd { process.end() }
+    return process
+  }
+}
+
+/// DPDK's testpmd as a server of memif, which hands frames on unread.
+struct MemifTestpmd: MemifSide {
+  let load: LoadProcess
+  let spinner: RoomProcess?
+
+  /// Starts it and leaves it stopped.
+  init(on bench: MemifBench) throws {
+    let folder: String = try bench.run.makeFolder()
+    let sockets: LoadProcess.Sockets = .init(entrance: folder + "/in", outlet: folder + "/out")
+    var command: [String] = [
+      "dpdk-testpmd", "-l", "\(bench.cores.generator),\(bench.cores.worker)",
+    ]
+    command += DPDK.options
+    command += [sockets.entrance, sockets.outlet].enumerated().map { number, path in
+      "--vdev=net_memif\(number),role=server,socket-abstract=no,socket=\(path)"
+    }
+    command += [
+      "--", "--interactive", "--auto-start", "--forward-mode=io", "--burst=64",
+      "--total-num-mbufs=8192", "--no-mlockall", "--disable-link-check", "--no-lsc-interrupt",
+    ]
+    let process: RoomProcess = try bench.start("testpmd", command, in: try Room("testpmd"))
+    _ = try process.output(endingWith: "testpmd> ", seconds: 60)
+    load = try bench.load(at: sockets, of: "testpmd", server: process)
+    spinner = process
+    process.pause()
+  }
+
+  func begin(size: Int, flows: Int) throws -> String? {
+    try load.begin(.plain, size: size, flows: flows)
+    return nil
+  }
+}

@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HostNetwork
+
+/// Open vSwitch with DPDK between two ports of vhost-user: a learning bridge, and for VXLAN a
+/// second one for the underlay.
+///
+/// It runs from a folder, so that no service of the machine starts.
+struct OpenVSwitch: MemifSide {
+  /// The variable of the environment that names the folder.
+  static let variable: String = "WEFT_OVS"
+
+  let load: LoadProcess
+  let spinner: RoomProcess?
+  private let tools: Tools
+  private let bench: MemifBench
+
+  private static let daemon: String = "/usr/lib/openvswitch-switch-dpdk/ovs-vswitchd-dpdk"
+  /// Of its exact-match cache (EMC) and its signature-match cache (SMC); the first is its default.
+  private static let settings: [[String]] = [
+    ["emc-insert-inv-prob=100", "smc-enable=false"], ["emc-insert-inv-prob=1", "smc-enable=false"],
+    ["emc-insert-inv-prob=0", "smc-enable=false"], ["emc-insert-inv-prob=0", "smc-enable=true"],
+  ]
+
+  /// Its programs, with their files in a folder of ours.
+  private struct Tools {
+    let root: String
+    let folder: String
+    let room: Room
+
+    func command(_ program: String, _ arguments: [String]) -> [String] {
+      let places: [String] = ["RUN", "LOG", "DB", "SYSCONF"].map { "OVS_\($0)DIR=\(folder)" }
+      return ["env"] + places + [root + program] + arguments
+    }
+
+    /// Changes its database; the words of `lines` have blanks between them and none within.
+    func change(_ lines: [String], then last: [String] = []) throws {
+      let words: [String] = lines.flatMap { $0.split(separator: " ") }.map { String($0) }
+      try room.output(of: command("/usr/bin/ovs-vsctl", ["--timeout=60"] + words + last))
+    }
+
+    func tell(_ words: String...) throws {
+      let options: [String] = ["--timeout=60", "-t", folder + "/control"]
+      try room.output(of: command("/usr/bin/ovs-appctl", options + words))
+    }
+  }
+
+  /// The folder with its files; throws how to get them.
+  static func root() throws(ScenarioError) -> String {
+    guard let root = ProcessInfo.processInfo.environment[variable],
+      FileManager.default.isExecutableFile(atPath: root + daemon)
+    else {
+      throw ScenarioError(
+        .unavailable,
+        "ovs-dpdk: \(variable) names no folder with Open vSwitch; get Debian's packages "
+          + "openvswitch-switch-dpdk, openvswitch-switch and openvswitch-common by apt-get "
+          + "download, unpack each into one folder by dpkg-deb -x, or leave it out of --against")
+    }
+    return URL(filePath: root).path
+  }
+
+  /// Starts it with one thread that polls, and leaves it stopped.
+  init(on bench: MemifBench) throws {
+    let tools: Tools = Tools(
+      root: try Self.root(), folder: try bench.run.makeFolder(), room: try Room("ovs-dpdk"))
+    let process: RoomProcess = try Self.start(tools, on: bench)
+    try Self.connect(tools, way: bench.way)
+    let (near, far): (String, String) = (tools.folder + "/near", tools.folder + "/far")
+    let sockets: LoadProcess.Sockets = .init(
+      entrance: bench.way == .decap ? far : near, outlet: bench.way == .decap ? near : far,
+      isVhostUser: true)
+    load = try bench.load(at: sockets, of: "ovs-dpdk", server: process)
+    (self.tools, self.bench, spinner) = (tools, bench, process)
+    process.pause()
+  }
+
+  private static func start(_ tools: Tools, on bench: MemifBench) throws -> RoomProcess {
+    let (database, socket): (String, String) = (tools.folder + "/db", tools.folder + "/db.sock")
+    let schema: String = tools.root + "/usr/share/openvswitch/vswitch.ovsschema"
+    try tools.room.output(of: tools.command("/usr/bin/ovsdb-tool", ["create", database, schema]))
+    let server: RoomProcess = try bench.start(
+      "ovsdb-server",
+      tools.command("/usr/sbin/ovsdb-server", [database, "--remote=punix:\(socket)"]),
+      in: tools.room)
+    try server.wait(until: "listens", in: bench.run) {
+      FileManager.default.fileExists(atPath: socket)
+    }
+    func mask(_ core: Int) -> String {
+      "\(1 << (core % 4))" + String(repeating: "0", count: core / 4)
+    }
+    try tools.change(
+      [
+        "--retry --no-wait init -- set Open_vSwitch . other_config:dpdk-init=true",
+        "other_config:pmd-cpu-mask=\(mask(bench.cores.worker))",
+        "other_config:dpdk-lcore-mask=\(mask(bench.cores.generator))",
+        // Its flows outlast the time in which it is stopped.
+        "other_config:max-idle=3600000",
+      ], then: ["other_config:dpdk-extra=\"\(DPDK.options.joined(separator: " "))\""])
+    return try bench.start(
+      "ovs-vswitchd",
+      tools.command(daemon, ["unix:\(socket)", "--unixctl=\(tools.folder)/control"]),
+      in: tools.room)
+  }
+
+  private static func connect(_ tools: Tools, way: Way) throws {
+    func bridge(_ name: String) -> String {
+      "-- add-br \(name) -- set bridge \(name) datapath_type=netdev"
+        + " other_config:mac-aging-time=3600"
+    }
+    func port(_ name: String, of bridge: String, type: String = "dpdkvhostuser") -> String {
+      "-- add-port \(bridge) \(name) -- set interface \(name) type=\(type)"
+    }
+    _ = try tools.room.furnish { (_) throws(HostNetworkError) in
+      try KernelSetting("net/ipv6/conf/default/disable_ipv6").set("1")
+    }
+    try tools.change([bridge("inner"), port("near", of: "inner")])
+    guard way != .bridge else { return try tools.change([port("far", of: "inner")]) }
+    let (near, far) = (LoadProcess.nearHost, LoadProcess.farHost)
+    try tools.change([
+      port("tunnel", of: "inner", type: "vxlan"),
+      "options:remote_ip=\(far.address) options:key=\(LoadProcess.network)",
+      bridge("outer"), "other_config:hwaddr=\(near.mac)", port("far", of: "outer"),
+    ])
+    try tools.room.run("ip address add \(near.address)/24 dev outer", "ip link set outer up")
+    try tools.tell("ovs/route/add", "\(far.address)/32", "outer")
+    try tools.tell("tnl/neigh/aging", "3600")
+    try tools.tell("tnl/neigh/set", "outer", far.address, far.mac)
+    try tools.tell("fdb/add", "outer", "far", "0", far.mac)
+  }
+
+  /// Tries each setting twice, and stays with the one that had the best slices.
+  func begin(size: Int, flows: Int) throws -> String? {
+    try load.begin(.init(bench.way), size: size, flows: flows)
+    let order: [Int] = Array(Self.settings.indices)
+    var trials: [[Slice]] = order.map { _ in [] }
+    for number in order + order.reversed() {
+      try choose(Self.settings[number])
+      // The first one fills the caches.
+      trials[number] += try load.slices(seconds: 0.3).dropFirst()
+    }
+    // Settings are compared at one distance, if all were seen at it.
+    let all: [Slice] = trials.flatMap { $0 }
+    let heaps: [[[Slice]]] =
+      LikePairs.limit(all.flatMap { $0.distances }).map { limit in
+        [true, false].map { isNear in
+          trials.map { $0.filter { $0.distances.allSatisfy { ($0 < limit) == isNear } } }
+        }
+      } ?? []
+    let like: [[Slice]] = heaps.first { heap in heap.allSatisfy { !$0.isEmpty } } ?? trials
+    let rates: [Double] = like.map { slices in Slice.median(slices) { $0.rate } }
+    let best: [String] = Self.settings[order.max { rates[$0] < rates[$1] } ?? 0]
+    for (setting, rate) in zip(Self.settings, rates) {
+      bench.run.report("  ovs-dpdk, \(setting.joined(separator: " ")): \(figure(rate)) frames/s")
+    }
+    try choose(best)
+    return best.joined(separator: " ")
+  }
+
+  private func choose(_ setting: [String]) throws {
+    try tools.change(["set Open_vSwitch ."] + setting.map { "other_config:\($0)" })
+  }
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Foundation
+import Testing
+
+@testable import pktbench
+
+private func plan<Measured: Scenario>(
+  _ scenario: Measured.Type, _ line: String
+) throws
+  -> ScenarioPlan
+{
+  let words = line.split(separator: " ").map { String($0) }
+  return try scenario.description.plan(for: ScenarioOptions<Measured>.parse(words).wishes)
+}
+
+private func slice(_ frames: Int, _ distances: Double...) -> Slice {
+  Slice(frames: frames, seconds: 1, waiting: 0.5, lost: 0, distances: distances)
+}
+
+/// What the options of ports in shared memory mean, and how their slices are sorted.
+@Suite struct MemifOptionTests {
+  @Test(arguments: [
+    ("", ["ovs-dpdk", "testpmd"]), ("--client own", ["testpmd"]), ("--encrypted", ["plain"]),
+    ("--policy", ["plain"]), ("--silent 500", ["plain"]), ("--hold 5", []),
+  ])
+  func eachCaseHasItsUsualCompetitors(line: String, against: [String]) throws {
+    let plan = try plan(EncapScenario.self, "--ports memif " + line)
+    #expect(plan.against == against && plan.sizes == [64, 1400] && plan.memif != nil)
+  }
+
+  @Test(arguments: [
+    ("--flows 2", "flows"), ("--ports veth --policy", "policy"), ("--against ovs-dpdk", "against"),
+    ("--ports memif --against kernel-vxlan", "against"), ("--ports memif --flows 0", "flows"),
+    ("--ports memif --silent 1001", "silent"), ("--ports memif --size 1421", "size"),
+    ("--ports memif --hold 0", "hold"), ("--ports memif --hold 1 --against plain", "against"),
+    ("--ports memif --client own --against ovs-dpdk", "client"),
+  ])
+  func whatCannotBeMeasuredIsRefused(line: String, option: String) {
+    let error = #expect(throws: OptionProblems.self) { try plan(EncapScenario.self, line) }
+    #expect(error?.problems.map(\.option) == [option])
+  }
+
+  @Test(arguments: [1.0, 3.0])
+  func twoDistancesAreFoundOnAnyScale(scale: Double) {
+    let near = (0..<30).map { (28 + Double($0 % 5)) * scale }
+    let far = (0..<12).map { (70 + Double($0)) * scale }
+    #expect(LikePairs.limit(far + near) == 70 * scale)
+    #expect(LikePairs.limit(near + [400 * scale]) == nil)
+  }
+
+  @Test func onlyLikeSlicesAreCompared() throws {
+    let pairs = [
+      SlicedPair(ours: [slice(16, 30, 30), slice(99, 30, 150)], theirs: [slice(8, 30, 30)]),
+      SlicedPair(ours: [slice(6, 150, 150)], theirs: [slice(4, 150, 150), slice(8, 30, 30)]),
+      SlicedPair(ours: [slice(16, 30, 30)], theirs: [slice(4, 150, 150)]),
+    ]
+    let measures = try LikePairs.sorted(pairs).map {
+      try $0.measure(of: .init(name: "encap", against: "other"))
+    }
+    #expect(measures.map(\.cores?.place) == [.near, .far])
+    #expect(measures.map(\.ratio?.median) == [2, 1.5])
+    #expect(measures.map(\.ratio?.pairs) == [1, 1])
+  }
+}
