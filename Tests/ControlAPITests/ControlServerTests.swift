@@ -123,7 +123,7 @@ import Testing
         try JSONForm.decode(ErrorReport.self, from: answer)
           == ErrorReport(
             error: "there is no field 'mac'", field: "mac",
-            accepted: "only the fields netns, pid, addresses, interface"))
+            accepted: "only the fields netns, pid, addresses, interface, memif"))
     }
   }
 

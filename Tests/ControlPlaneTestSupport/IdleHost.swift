@@ -67,6 +67,12 @@ extension IdleHost {
     _ interface: ContainerInterface, _ addresses: [IPv4Prefix]?
   ) throws(HostNetworkError) {}
   package func delete(_ interface: ContainerInterface) throws(HostNetworkError) {}
+  package func listen(
+    at name: String, in namespace: String?
+  ) throws(HostNetworkError) -> MemifSocket { throw absent }
+  package func hasSocketFile(at path: String) -> Bool { false }
+  package func removeSocketFile(at path: String) {}
+  package func makeTap(_ options: Tap.Options) throws(HostNetworkError) -> Tap { throw absent }
 }
 
 /// The plainest of them.

@@ -51,7 +51,8 @@ struct RouterReport: Sendable {
     allocation = status.allocation
     self.names = names ?? status.names
     let underlay = status.underlay
-    let means = underlay.method == .xdp ? "AF_XDP" : "UDP sockets"
+    let means =
+      underlay.method == .memif ? "memif" : underlay.method == .xdp ? "AF_XDP" : "UDP sockets"
     interface = "\(underlay.interface ?? "all interfaces") (via \(means))"
     frames = (
       status.frames.received, status.frames.dropped,

@@ -145,25 +145,34 @@ extension ControlPlane {
     if isStopping { throw .stopping }
     let valid: AttachRequest.Validated
     do { valid = try request.validated() } catch { throw .request(error) }
+    try dispatcher.checkNames(valid.names ?? [])
+    let report = try await attach(valid, asked: request.addresses)
+    if valid.vlan == nil { await introduce(report, as: request) }
+    return report
+  }
+
+  /// The same without names and labels; what is granted comes in the order in which it was `asked`.
+  func attach(
+    _ valid: AttachRequest.Validated, asked: [AddressArgument]
+  ) async throws(ControlPlaneError) -> AttachmentReport {
+    if isStopping { throw .stopping }
     if let vlan = valid.vlan {
       defer { settle() }
       return try dispatcher.attach(valid, to: vlan)
     }
-    try dispatcher.checkNames(valid.names ?? [])
+    // Before an address is taken and written down for it.
+    if valid.isConfigured { _ = try surroundings.container(of: valid) }
     dispatcher.lookAtHolders(of: valid)
     let holder = dispatcher.holder(of: valid)
-    let report = try await use(
+    return try await use(
       valid.addresses, valid.subnets, for: holder, patience: valid.patience
     ) { (addresses, allocated) throws(ControlPlaneError) in
       var wanted = valid
       wanted.addresses = addresses
       var report = try await self.attach(wanted, allocated: allocated)
-      report.granted = AddressList.arranged(
-        valid.addresses, allocated, as: request.addresses)
+      report.granted = AddressList.arranged(valid.addresses, allocated, as: asked)
       return report
     }
-    await introduce(report, as: request)
-    return report
   }
 
   /// Gives the host itself addresses on the overlay, and a name for them if there is one; returns

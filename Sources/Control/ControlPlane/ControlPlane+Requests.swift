@@ -66,7 +66,11 @@ extension ControlPlane {
   }
 
   /// Everything there is to know at once.
-  package func statusReport() -> StatusReport { dispatcher.statusReport(startedAt: startedAt) }
+  package func statusReport() -> StatusReport {
+    var report = dispatcher.statusReport(startedAt: startedAt)
+    report.problems += ports.problems
+    return report
+  }
 
   /// Every attachment, by host interface in order of attaching.
   package func attachmentReports() -> [AttachmentReport] { dispatcher.attachmentReports() }

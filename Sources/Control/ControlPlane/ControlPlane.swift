@@ -38,6 +38,8 @@ package actor ControlPlane {
   var isTracing = false
   /// Who waits for an address.
   var waiting: Waiting = [:]
+  /// The ports that the configuration asks for.
+  var ports: ConfiguredPorts = ConfiguredPorts()
 
   /// What wakes the actor between its start and its end.
   private struct Listening {
@@ -105,6 +107,8 @@ package actor ControlPlane {
     watch()
     answerNames()
     settle()
+    ports.adopt(dispatcher.options.ports, host: dispatcher.options.identity)
+    await followPorts(mayWait: false)
   }
 
   /// Starts the server that answers queries for names; without it all the rest works.
@@ -164,10 +168,12 @@ package actor ControlPlane {
   }
 
   /// Takes over what can be changed while frames pass (`Dispatcher.reload`).
-  package func reload(_ wanted: Options) {
+  package func reload(_ wanted: Options) async {
     guard !isStopping else { return }
     dispatcher.reload(wanted)
     settle()
+    ports.adopt(wanted.ports, host: dispatcher.options.identity)
+    await followPorts(mayWait: false)
   }
 
   // MARK: Events
@@ -215,6 +221,7 @@ package actor ControlPlane {
   private func tick() {
     dispatcher.measureLoads()
     pass(.second)
+    lookAtPorts()
   }
 
   /// Has the parts hear an event, unless all is over.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
+package import Reports
 
 extension ControlPlane {
   /// What the configuration says.
@@ -43,6 +44,13 @@ extension ControlPlane {
     package var isKernelCarrying: Bool = true
     /// Which containers are isolated, and how.
     package var isolation: IsolationOptions = IsolationOptions()
+    /// The underlay in shared memory, if `underlayMode` says so.
+    package var memifUnderlay: MemifUnderlay?
+    /// What is to be attached without anybody asking; each passes `validated()`.
+    package var ports: [AttachRequest] = []
+
+    /// What tells this host from others, and stays the same over restarts.
+    var identity: String { "\(hostName) \(mesh?.name.map { "\($0)" } ?? "")" }
 
     package init(
       hostName: String, underlay: String?, underlayMode: UnderlayMode = .automatic,

@@ -79,9 +79,7 @@ extension Dispatcher {
 
   /// Finds out whether containers that have addresses of a request are still there.
   mutating func lookAtHolders(of request: AttachRequest.Validated) {
-    let ports = containers.all.values.filter { attachment in
-      request.addresses.contains { attachment.has($0.address) }
-    }.map(\.port)
+    let ports = request.addresses.compactMap { containers.all.holder(of: $0.address)?.port }
     if !ports.isEmpty { pass(.look(ports)) }
   }
 
@@ -138,7 +136,7 @@ extension Dispatcher {
   /// By what the addresses of the interface are kept that a request is about.
   func holder(of request: AttachRequest.Validated) -> String {
     let path = request.namespace.networkNamespacePath
-    let namespace = try? surroundings.host.containerNamespace(at: path)
+    let namespace = try? surroundings.container(of: request)
     let port = namespace.flatMap { containers.all.port(in: $0, interface: request.interface) }
     if let report = port.flatMap(containers.report(of:)) {
       return addresses?.holder(of: report)

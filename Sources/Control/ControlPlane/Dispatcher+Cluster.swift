@@ -77,7 +77,7 @@ extension Dispatcher {
     guard !report.isDockers else { return }
     // All its interfaces have the same labels, or a further one would be a way around policies.
     let own = containers.port(behind: report.hostInterface).flatMap { containers.all[$0] }
-    guard let namespace = own?.interface.record.namespaceInode else { return }
+    guard let namespace = own?.interface.record.container else { return }
     let ports = containers.all.filter { $1.matches(namespace) && !$1.isDockers }.keys
     var (labels, pod) = (request.labels ?? [:], request.pod)
     for known in ports.map(cluster.directory.badge) {

@@ -25,9 +25,6 @@ extension Dispatcher {
   /// Deletes the interface of an endpoint, wherever it is; nothing happens if it is gone.
   mutating func leave(_ endpoint: DockerEndpoint) throws(ControlPlaneError) {
     guard let port = containers.port(behind: endpoint.hostEnd) else { return }
-    var outbox = Outbox()
-    _ = try containers.detach([], at: port, &outbox)
-    pass(&outbox)
-    try containers.confirmDetached(port)
+    _ = try detach([], at: port)
   }
 }

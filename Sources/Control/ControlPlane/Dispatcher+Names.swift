@@ -33,13 +33,16 @@ extension Dispatcher {
 
   /// Gives a container that was just attached names for the addresses that it was given: those that
   /// were asked for, else those that it has, else that of its network namespace.
+  ///
+  /// With `isReplacing` those that it has count for nothing, and go.
   mutating func giveNames(
-    _ typed: [String]?, to report: AttachmentReport
+    _ typed: [String]?, to report: AttachmentReport, isReplacing: Bool = false
   ) throws(ControlPlaneError) {
     guard names != nil else { return }
     try withNames { (names, outbox) throws(ControlPlaneError) in
       let container = names.container(of: report)
-      var hostnames = names.hostnames(of: container)
+      let before = names.hostnames(of: container)
+      var hostnames = isReplacing ? [] : before
       if let typed {
         hostnames = try names.hostnames(typed)
       } else if hostnames.isEmpty {
@@ -47,6 +50,9 @@ extension Dispatcher {
         // A path, the number of a process or a name with dots is nobody's host name.
         let isName = label.utf8.allSatisfy { !"/. \\".utf8.contains($0) }
         hostnames = isName ? (try? names.hostnames([label])) ?? [] : []
+      }
+      for hostname in before where isReplacing && !hostnames.contains(hostname) {
+        _ = names.remove(hostname, nil, of: container, &outbox)
       }
       let addresses = (report.granted ?? report.addresses).map(\.address)
       for hostname in hostnames {

@@ -86,7 +86,12 @@ extension Dispatcher {
     guard var report = peers?.report(at: surroundings.clock(), isKnown: { tables.knows($0) }) else {
       return nil
     }
-    guard surroundings.engine.status(of: .underlay)?.mode == .segments else { return report }
+    let mode = surroundings.engine.status(of: .underlay)?.mode
+    for (place, connection) in report.connections.enumerated()
+    where mode == .memif && connection.underlay == "xdp" {
+      report.connections[place].underlay = "memif"
+    }
+    guard mode == .segments else { return report }
     let obstacle = surroundings.engine.kernelTable?.obstacle
     for (place, connection) in report.connections.enumerated() where connection.underlay == "xdp" {
       let hasWay = connection.peer.map { tables.hasKernelWay(to: $0) } ?? false

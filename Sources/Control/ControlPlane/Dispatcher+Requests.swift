@@ -18,29 +18,22 @@ extension Dispatcher {
     _ request: AttachRequest.Validated, allocated: [IPv4Prefix] = [], isRetry: Bool
   ) throws(ControlPlaneError) -> AttachmentReport {
     var valid = request
-    let namespace: UInt64
-    do {
-      namespace = try surroundings.host.containerNamespace(
-        at: valid.namespace.networkNamespacePath)
-    } catch {
-      throw .host(error)
-    }
+    let namespace = try surroundings.container(of: valid)
     pass(.look(containers.all.ports(concernedBy: valid, in: namespace)))
-    try checkAllocated(allocated, for: valid, in: namespace)
+    let own = hostPort.addresses
+    try containers.all.check(
+      allocated: allocated, for: valid, in: namespace, host: (own, hostPort.mac))
     try containers.all.check(valid, in: namespace)
     let known = containers.all.port(in: namespace, interface: valid.interface)
-    if let known, let wanted = valid.isIsolated,
-      wanted != containers.all[known]?.interface.record.isIsolated,
-      wanted != isolation.isIsolated(known)
-    {
-      throw .alreadyAttached("the container is attached with another isolation; detach it first")
+    if let known {
+      try containers.all.check(valid, fits: known, isIsolated: isolation.isIsolated(known))
     }
     if !allocated.isEmpty { valid.isIsolated = valid.isIsolated ?? true }
     let present = known.flatMap { containers.report(of: $0)?.addresses } ?? []
     valid.addresses.removeAll { allocated.contains($0) && present.contains($0) }
     if let known, valid.addresses.isEmpty { return try attached(known) }
     let addresses = valid.addresses.map(\.address)
-    if let own = addresses.first(where: hostPort.addresses.contains) {
+    if let own = addresses.first(where: own.contains) {
       throw .alreadyAttached(
         "\(own) is in use: this host has it itself, on weft0; give another address")
     }
@@ -54,7 +47,8 @@ extension Dispatcher {
       try? containers.announce(port)
       return try attached(port)
     }
-    let question = ask(addresses)
+    // A file may have hundreds of ports, and a rival of theirs is found and told of later.
+    let question = valid.isConfigured && allocated.isEmpty ? ask([]) : ask(addresses)
     if isRetry { try checkAnswers(to: question, except: valid.mac) }
     let preparation = try containers.prepare(valid)
     do throws(ControlPlaneError) {
@@ -94,22 +88,6 @@ extension Dispatcher {
     }
   }
 
-  /// Throws if an address was found for a container that this host itself uses: another one will
-  /// do.
-  private func checkAllocated(
-    _ prefixes: [IPv4Prefix], for request: AttachRequest.Validated, in namespace: UInt64
-  ) throws(ControlPlaneError) {
-    let others = containers.all.values.filter { !$0.matches(namespace, request.interface) }
-    for address in prefixes.map(\.address) {
-      let holder = others.first { $0.has(address) }
-      let isOwn = hostPort.addresses.contains(address)
-      guard let mac = holder?.interface.record.mac ?? (isOwn ? hostPort.mac : nil) else { continue }
-      throw .addressTaken(
-        AddressClaim(address: address, mac: mac),
-        "\(address) is in use: \(holder?.place ?? "weft0 of this host") has it")
-    }
-  }
-
   func attached(_ port: PortIndex) throws(ControlPlaneError) -> AttachmentReport {
     guard let report = attachmentReport(of: port) else {
       throw .notAttached("the container, which went away meanwhile,")
@@ -126,24 +104,13 @@ extension Dispatcher {
     let valid: DetachRequest.Validated
     do { valid = try request.validated() } catch { throw .request(error) }
     let path = valid.namespace.networkNamespacePath
-    let ports = containers.all.ports(
-      in: try? surroundings.host.containerNamespace(at: path), path: path
-    ).filter { port in
-      valid.interface == nil || containers.report(of: port)?.interface == valid.interface
-    }
-    guard !ports.isEmpty else { throw .notAttached("\(valid.namespace)") }
+    let meant = try containers.all.addresses(
+      meantBy: request, in: try? surroundings.host.containerNamespace(at: path),
+      at: valid.namespace,
+      defaultSubnet: request.subnets.isEmpty ? nil : allocationReport()?.defaultSubnet)
     var taken: [AttachmentReport] = []
-    let usual = request.subnets.isEmpty ? nil : allocationReport()?.defaultSubnet
-    for port in ports {
-      let meant = (containers.report(of: port)?.addresses ?? []).filter { held in
-        request.subnets.contains { $0.means(held, defaultSubnet: usual) }
-      }
-      if !request.subnets.isEmpty, meant.isEmpty, valid.addresses.isEmpty { continue }
-      var outbox = Outbox()
-      let report = try containers.detach(valid.addresses + meant, at: port, &outbox)
-      pass(&outbox)
-      try containers.confirmDetached(port)
-      if let report { taken.append(report) }
+    for (port, addresses) in meant {
+      if let report = try detach(addresses, at: port) { taken.append(report) }
     }
     guard !taken.isEmpty else {
       throw .notAttached(request.arguments.map(\.description).joined(separator: " "))
@@ -151,11 +118,23 @@ extension Dispatcher {
     return taken
   }
 
+  /// Takes addresses from the container at a port, all if none is named; returns what was taken.
+  mutating func detach(
+    _ addresses: [IPv4Prefix], at port: PortIndex
+  ) throws(ControlPlaneError) -> AttachmentReport? {
+    var outbox = Outbox()
+    let report = try containers.detach(addresses, at: port, &outbox)
+    pass(&outbox)
+    try containers.confirmDetached(port)
+    return report
+  }
+
   // MARK: Addresses that somebody else has
 
   mutating func ask(_ addresses: [IPv4Address]) -> HostPort.Question {
     hostPort.ask(
-      addresses, isAnybodyThere: !endpoints.isEmpty || peers.map { !$0.isAlone } ?? false)
+      addresses,
+      isAnybodyThere: !addresses.isEmpty && (!endpoints.isEmpty || peers?.isAlone == false))
   }
 
   /// Throws if somebody other than `mac` answers for an address.

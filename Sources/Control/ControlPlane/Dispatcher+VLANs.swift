@@ -29,6 +29,7 @@ extension Dispatcher {
     if let known = containers.all.port(
       in: namespace, interface: request.interface, on: request.vlan)
     {
+      try containers.all.check(request, fits: known, isIsolated: false)
       var outbox = Outbox()
       try containers.all.check(request.addresses, areNewAt: known)
       try containers.add(request.addresses, at: known, &outbox)

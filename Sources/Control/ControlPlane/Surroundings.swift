@@ -37,6 +37,31 @@ struct Surroundings: Sendable {
     do { try engine.openPort(request) } catch { throw .engine(error) }
   }
 
+  /// Opens the data plane's port for clients of memif, for packets of up to `mtu` bytes.
+  func openPort(
+    _ port: PortIndex, named name: String, at socket: MemifSocket, mtu: Int
+  ) throws(ControlPlaneError) {
+    var request = PortRequest(
+      port: port, kind: .station, interface: name, interfaceIndex: 0,
+      queues: QueueCounts(receive: 1, transmit: 1),
+      frameLengthMax: min(mtu + 14, engine.frameLengthMax))
+    request.driver = .memif(listener: socket.descriptor)
+    defer { withExtendedLifetime(socket) {} }
+    do { try engine.openPort(request) } catch { throw .engine(error) }
+  }
+
+  /// Removes the file of a memif port's socket, if it has one and is closed.
+  func removeSocket(_ name: String?) {
+    if let name, !MemifSocket.isAbstract(name) { host.removeSocketFile(at: name) }
+  }
+
+  /// What tells the container of a request from all others (`AttachmentRecord.container`).
+  func container(of request: AttachRequest.Validated) throws(ControlPlaneError) -> UInt64 {
+    let path = request.namespace.networkNamespacePath
+    guard request.hasNamespace else { return AttachmentRecord.container(ofSocket: path) }
+    do { return try host.containerNamespace(at: path) } catch { throw .host(error) }
+  }
+
   /// Has whoever opens a port count its queues once more.
   func recount(_ link: Link) -> @Sendable () -> QueueCounts? {
     { [host] in try? host.queues(of: link) }

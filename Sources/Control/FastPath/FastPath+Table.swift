@@ -93,8 +93,8 @@ extension FastPath: KernelTable {
       return reason
     }
     guard ports.withLock({ $0.isCarried(.underlay) }) else {
-      return "frames of other hosts pass the engine: the underlay is used through sockets or"
-        + " AF_XDP, or has faults on purpose"
+      return "frames of other hosts pass the engine: the underlay is used through sockets,"
+        + " AF_XDP or memif, or has faults on purpose"
     }
     return ways.withLock { $0.trouble }
   }

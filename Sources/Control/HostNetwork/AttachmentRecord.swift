@@ -17,6 +17,10 @@ package import Inet
 /// Where isolation was chosen it is version 2, `weft2`, and ends with `iso=1` or `iso=0`. On a
 /// VLAN it is version 3 and ends like `vlan=eth1.100`, so no earlier program takes it for a member
 /// of the overlay.
+///
+/// Version 4 is for what those cannot say. Behind the path it has those that apply of `iso=`,
+/// `vlan=`, `memif=SOCKET` and `file=1`, in this order. A memif port without a container has
+/// `ns=2`, its socket as the path, and nothing behind `memif=`.
 package struct AttachmentRecord: Hashable, Sendable {
   /// Why an alias is not a record.
   package enum DecodingError: Error, Hashable, Sendable {
@@ -33,7 +37,11 @@ package struct AttachmentRecord: Hashable, Sendable {
 
   private static let family = "weft"
   /// The number of words in each version.
-  private static let wordCounts: [Substring: Int] = ["1": 6, "2": 7, "3": 7]
+  private static let wordCounts: [Substring: ClosedRange<Int>] = [
+    "1": 6...6, "2": 7...7, "3": 7...7, "4": 7...9,
+  ]
+  /// Stands for the inode of a memif port that is in no namespace; its path is its socket.
+  static let noNamespace: UInt64 = 2
 
   /// The interface's name inside of the container.
   package internal(set) var containerInterface: String
@@ -50,6 +58,10 @@ package struct AttachmentRecord: Hashable, Sendable {
   package let isIsolated: Bool?
   /// Its VLAN; nil on the overlay.
   package let vlan: VLAN?
+  /// The socket of a memif port (`MemifSocket`); nil if frames pass the pair itself.
+  package var memif: String?
+  /// Whether the configuration file asks for it, and not a request.
+  package var isConfigured: Bool = false
 
   /// Describes an attachment.
   package init(
@@ -68,6 +80,17 @@ package struct AttachmentRecord: Hashable, Sendable {
   /// Whether the interface is still to be moved into its container, by somebody else.
   package var isAwaited: Bool { namespaceInode == 0 }
 
+  /// False for a memif port that is only a socket's file.
+  package var hasNamespace: Bool { memif == nil || namespaceInode != Self.noNamespace }
+
+  /// What tells its container from all others: the inode of its namespace, if it has one.
+  package var container: UInt64 {
+    hasNamespace ? namespaceInode : Self.container(ofSocket: namespacePath)
+  }
+
+  /// The same for a memif port without a namespace; inodes of namespaces have 32 bits.
+  package static func container(ofSocket path: String) -> UInt64 { path.stableHash >> 2 | 1 << 62 }
+
   /// The alias, which is ASCII; throws if the kernel could not keep it.
   package func encoded() throws(HostNetworkError) -> String {
     let text = spelling
@@ -85,14 +108,22 @@ package struct AttachmentRecord: Hashable, Sendable {
     let version = words[0].dropFirst(Self.family.count)
     guard let first = version.utf8.first, 48...57 ~= first else { throw .foreign }
     guard let wordCount = Self.wordCounts[version] else { throw .unknownVersion(String(version)) }
-    guard words.count == wordCount else { throw .damaged(reason: "\(words.count) fields") }
+    guard wordCount ~= words.count else { throw .damaged(reason: "\(words.count) fields") }
     containerInterface = try unescaped(try field(words[1], "if"), "if")
     mac = try value(words[2], "mac") { MACAddress($0) }
     namespaceInode = try value(words[3], "ns") { UInt64($0) }
     addresses = try Self.addresses(try field(words[4], "ip"))
     namespacePath = try unescaped(try field(words[5], "path"), "path")
-    isIsolated = version == "2" ? words[6] == "iso=1" : nil
-    vlan = version == "3" ? VLAN(try unescaped(try field(words[6], "vlan"), "vlan")) : nil
+    // What is unknown, twice or out of order is found by spelling the record again.
+    func optional(_ name: String) throws(DecodingError) -> String? {
+      guard let word = words[6...].first(where: { $0.hasPrefix(name + "=") }) else { return nil }
+      return try unescaped(try field(word, name), name)
+    }
+    let vlan = try optional("vlan").flatMap { VLAN($0) }
+    self.vlan = vlan
+    isIsolated = vlan == nil ? try optional("iso").map { $0 == "1" } : nil
+    memif = try optional("memif").map { [namespacePath] in $0.isEmpty ? namespacePath : $0 }
+    isConfigured = try optional("file") != nil
     try check(against: alias)
   }
 
@@ -100,6 +131,9 @@ package struct AttachmentRecord: Hashable, Sendable {
     var (version, choice) = (1, "")
     if let isIsolated { (version, choice) = (2, " iso=\(isIsolated ? 1 : 0)") }
     if let vlan { (version, choice) = (3, " vlan=\(escaped(vlan.description))") }
+    var more = memif.map { " memif=\($0 == namespacePath ? "" : escaped($0))" } ?? ""
+    if isConfigured { more += " file=1" }
+    if !more.isEmpty { (version, choice) = (4, choice + more) }
     let addresses = addresses.map(\.description).joined(separator: ",")
     return "\(Self.family)\(version) if=\(escaped(containerInterface)) mac=\(mac) "
       + "ns=\(namespaceInode) ip=\(addresses) path=\(escaped(namespacePath))\(choice)"

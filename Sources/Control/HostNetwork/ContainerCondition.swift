@@ -39,6 +39,15 @@ extension NetlinkSocket {
     guard let hostEnd = try link(at: interface.hostEndIndex), hostEnd.kind == "veth" else {
       return .gone
     }
+    if interface.record.memif != nil, hostEnd.isUp {
+      // Nothing takes frames off this end, so they would reach the host itself.
+      var changes = LinkChanges()
+      changes.isUp = false
+      try change(hostEnd.index, changes)
+    }
+    guard interface.record.hasNamespace else {
+      return .present(.init(hostEnd: hostEnd, containerEnd: hostEnd, addresses: []))
+    }
     guard let peer = hostEnd.peer, let namespace = peer.namespace else {
       return interface.record.isAwaited ? .awaited(hostEnd) : .moved
     }
@@ -77,6 +86,7 @@ extension NetlinkSocket {
   /// Whether somebody moved the container's end while nobody watched, as far as that can be told:
   /// not once the container's path is gone.
   package mutating func wasMoved(_ interface: ContainerInterface) throws(HostNetworkError) -> Bool {
+    guard interface.record.hasNamespace else { return false }
     let namespace: NetworkNamespace
     do {
       namespace = try NetworkNamespace(path: interface.record.namespacePath)

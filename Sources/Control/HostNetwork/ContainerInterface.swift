@@ -34,6 +34,10 @@ package struct AttachSpecification: Hashable, Sendable {
   package var vlan: VLAN?
   /// Whether the container sends multicast by it, unless it has another interface for that.
   package var hasMulticastRoute: Bool = true
+  /// As in `AttachmentRecord`; if it is `namespacePath` as well, there is no container.
+  package var memif: String?
+  /// As in `AttachmentRecord`.
+  package var isConfigured: Bool = false
 
   /// Describes an interface of a container.
   package init(
@@ -52,6 +56,9 @@ package struct AttachSpecification: Hashable, Sendable {
 /// The value holds no descriptor and keeps no namespace alive: when the container ends, the kernel
 /// removes the pair. Each change of the interface opens the namespace anew and makes sure it is
 /// still the one of the attachment.
+///
+/// The pair of a memif port stays down. It holds the record, ends with the container, and shows the
+/// container its addresses, which memif cannot tell. Without a container both ends are on the host.
 package struct ContainerInterface: Hashable, Sendable {
   /// The name of the host's end, as it was found last.
   package private(set) var hostEnd: String
@@ -140,6 +147,8 @@ package struct ContainerInterface: Hashable, Sendable {
 
   /// Tells the segment where addresses are: those given, or all of the container's.
   package func announce(_ prefixes: [IPv4Prefix]? = nil) throws(HostNetworkError) {
+    // Only the client sends frames of a memif port.
+    guard record.memif == nil else { return }
     let prefixes = prefixes ?? record.addresses
     let mac = record.mac
     try inside { (_, link) throws(HostNetworkError) in
@@ -212,10 +221,11 @@ package struct ContainerInterface: Hashable, Sendable {
     record = changed
   }
 
-  /// Works on the container's end, in the container.
+  /// Works on the container's end, in the container, if there is one.
   private func inside(
     _ body: @escaping @Sendable (inout NetlinkSocket, Link) throws(HostNetworkError) -> Void
   ) throws(HostNetworkError) {
+    guard record.hasNamespace else { return }
     let namespace = try NetworkNamespace(path: record.namespacePath)
     guard namespace.identity.inode == record.namespaceInode else {
       throw .namespaceReplaced(
@@ -246,8 +256,21 @@ extension MACAddress {
     localStation(generator.next())
   }
 
+  /// Makes such an address of a text, the same one each time (FNV-1a).
+  package static func station(derivedFrom text: String) -> MACAddress {
+    let hash: UInt64 = text.stableHash
+    return localStation(hash ^ hash >> 48)
+  }
+
   /// Makes a number such an address.
   static func localStation(_ bits: UInt64) -> MACAddress {
     MACAddress(bits: bits & ~0x0100_0000_0000 | 0x0200_0000_0000)
+  }
+}
+
+extension String {
+  /// FNV-1a of its UTF-8, which unlike `hashValue` is the same in every process.
+  var stableHash: UInt64 {
+    utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
   }
 }

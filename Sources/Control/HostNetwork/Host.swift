@@ -87,6 +87,17 @@ package protocol Host: Sendable {
   ) throws(HostNetworkError)
   /// Deletes a container's pair, if it is there.
   func delete(_ interface: ContainerInterface) throws(HostNetworkError)
+
+  // MARK: Ports in shared memory
+
+  /// Listens for clients of memif at a name; an abstract one is in the namespace at a path.
+  func listen(at name: String, in namespace: String?) throws(HostNetworkError) -> MemifSocket
+  /// Whether the file of a socket is there.
+  func hasSocketFile(at path: String) -> Bool
+  /// Removes the file of a socket, unless somebody listens there.
+  func removeSocketFile(at path: String)
+  /// Makes a tap with its address, and sets it up.
+  func makeTap(_ options: Tap.Options) throws(HostNetworkError) -> Tap
 }
 
 /// What can be changed of a container's interface.
@@ -294,6 +305,23 @@ package final class KernelHost: Host {
   package func delete(_ interface: ContainerInterface) throws(HostNetworkError) {
     try interface.detach()
   }
+
+  package func listen(
+    at name: String, in namespace: String?
+  ) throws(HostNetworkError) -> MemifSocket {
+    guard let namespace, MemifSocket.isAbstract(name) else {
+      return try MemifSocket(listeningAt: name)
+    }
+    return try NetworkNamespace(path: namespace).run { () throws(HostNetworkError) in
+      try MemifSocket(listeningAt: name)
+    }
+  }
+
+  package func hasSocketFile(at path: String) -> Bool { MemifSocket.hasFile(at: path) }
+
+  package func removeSocketFile(at path: String) { try? MemifSocket.removeStaleFile(at: path) }
+
+  package func makeTap(_ options: Tap.Options) throws(HostNetworkError) -> Tap { try Tap(options) }
 }
 
 /// Holds a pair that only one caller may finish, or discard.

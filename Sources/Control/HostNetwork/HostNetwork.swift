@@ -22,6 +22,8 @@
 //   containers.
 // - `AttachmentRecord`, `PreparedInterface`, `ContainerInterface`, `AttachmentListing`, `HostPair`:
 //   containers and the host on the switch.
+// - `MemifSocket`, `Tap`: where a client of memif connects, and the host's interface to an underlay
+//   that is one.
 // - `TestFrameSender`: frames from the far end of a pair, to see whether they come through.
 // - `AddressWatch`: who else says that it has an address.
 // - `ContainerCondition`: what became of a container's interface.

@@ -81,6 +81,10 @@ package enum HostNetworkError: Error, Equatable, Sendable {
   case aliasTooLong(length: Int, limit: Int)
   /// An offload is still on after it was switched off.
   case offloadStays(interface: String, offload: String)
+  /// Somebody listens at the socket's name already.
+  case socketInUse(name: String)
+  /// A file that is no socket is at the path of one.
+  case notASocket(path: String)
 }
 
 extension HostNetworkError: CustomStringConvertible {
@@ -101,7 +105,7 @@ extension HostNetworkError: CustomStringConvertible {
       "\(what) \(value) is not accepted: give \(accepted.lowerBound) to \(accepted.upperBound)"
     case .aliasTooLong(let length, let limit):
       "the attachment needs \(length) bytes in the interface's alias, which holds \(limit): "
-        + "use fewer addresses or a shorter namespace path"
+        + "use fewer addresses or shorter paths"
     case .offloadStays(let interface, let offload):
       "\(offload) of \(interface) cannot be switched off; frames would leave it incomplete"
     default: descriptionOfNames
@@ -132,6 +136,9 @@ extension HostNetworkError: CustomStringConvertible {
     case .invalidAddress(let prefix):
       "\(prefix) cannot be an interface's address: "
         + "give a unicast address with its prefix length, like 10.32.0.1/12"
+    case .socketInUse(let name):
+      "somebody listens at the socket \(name) already; end that, or give another socket"
+    case .notASocket(let path): "\(path) is there and is no socket; remove it, or give another path"
     case .invalidMAC(let address):
       "\(address) cannot be an interface's address: give a unicast MAC like 02:00:00:00:00:0a"
     default: ""

@@ -21,19 +21,23 @@ package struct PreparedInterface: ~Copyable {
     let mac = specification.mac ?? .randomStation(using: &generator)
     for prefix in specification.addresses { try checkInterfaceAddress(prefix) }
     let isAwaited = specification.isAwaited
+    let hasNamespace = specification.memif != specification.namespacePath
+    let isHere = isAwaited || !hasNamespace
     let namespace = try NetworkNamespace(
-      path: isAwaited ? "/proc/thread-self/ns/net" : specification.namespacePath)
+      path: isHere ? "/proc/thread-self/ns/net" : specification.namespacePath)
     let isOwn = try namespace.isOwn
-    guard isAwaited || !isOwn else { throw .hostNamespace(path: namespace.path) }
-    let record = AttachmentRecord(
+    guard isHere || !isOwn else { throw .hostNamespace(path: namespace.path) }
+    let inode = hasNamespace ? namespace.identity.inode : AttachmentRecord.noNamespace
+    var record = AttachmentRecord(
       containerInterface: specification.interfaceName, mac: mac,
       addresses: specification.addresses,
-      namespaceInode: isAwaited ? 0 : namespace.identity.inode,
+      namespaceInode: isAwaited ? 0 : inode,
       namespacePath: specification.namespacePath, isIsolated: specification.isIsolated,
       vlan: specification.vlan)
+    (record.memif, record.isConfigured) = (specification.memif, specification.isConfigured)
     // Before anything is made: it may be too long.
     _ = try record.encoded()
-    if !isAwaited { try Self.refuseTwice(specification, in: namespace) }
+    if !isHere { try Self.refuseTwice(specification, in: namespace) }
     hostEnd = try Self.makePair(specification, mac, namespace)
     self.record = record
     self.namespace = namespace
@@ -72,6 +76,9 @@ package struct PreparedInterface: ~Copyable {
   ) throws(HostNetworkError) -> Link {
     var options = VethOptions(
       name: specification.hostEnd, peerName: specification.interfaceName)
+    if specification.memif == specification.namespacePath {
+      options.peerName = "weftm" + specification.hostEnd.suffix(8)
+    }
     options.queueCount = specification.queueCount
     options.mtu = specification.mtu
     options.peerMAC = mac
@@ -89,18 +96,22 @@ package struct PreparedInterface: ~Copyable {
   /// Configures the container's end and brings both up; whatever fails, nothing is left behind.
   ///
   /// Inside, the multicast route comes last, since containers that wait for their network take it
-  /// as the sign that all is done.
+  /// as the sign that all is done. Both ends of a memif port stay down.
   package consuming func finish() throws(HostNetworkError) -> ContainerInterface {
     let (hostEnd, record, specification) = (hostEnd, record, specification)
     var netlink = try NetlinkSocket()
     do throws(HostNetworkError) {
-      try netlink.change(hostEnd.index, .up)
-      try namespace.run { () throws(HostNetworkError) in
-        // Tagged frames are the workers' in any case.
-        try Offloads().finishFrames(of: record.containerInterface) {
-          specification.keepsOffloads && !$0.contains("-vlan-")
+      if record.memif == nil {
+        try netlink.change(hostEnd.index, .up)
+        try namespace.run { () throws(HostNetworkError) in
+          // Tagged frames are the workers' in any case.
+          try Offloads().finishFrames(of: record.containerInterface) {
+            specification.keepsOffloads && !$0.contains("-vlan-")
+          }
+          if !record.isAwaited { try Self.configureInside(record, specification) }
         }
-        if !record.isAwaited { try Self.configureInside(record, specification) }
+      } else if record.hasNamespace {
+        try namespace.run { () throws(HostNetworkError) in try Self.showAddresses(of: record) }
       }
       try netlink.write(record, to: hostEnd.index)
     } catch {
@@ -114,6 +125,14 @@ package struct PreparedInterface: ~Copyable {
   package consuming func discard() {
     guard var netlink = try? NetlinkSocket() else { return }
     _ = try? netlink.deleteLink(hostEnd.index)
+  }
+
+  /// Puts a memif port's addresses on the container's end, for its client to read; runs there.
+  private static func showAddresses(of record: AttachmentRecord) throws(HostNetworkError) {
+    var netlink = try NetlinkSocket()
+    let link = try netlink.existingLink(named: record.containerInterface)
+    try KernelSetting("net/ipv4/conf/\(link.name)/promote_secondaries").set("1")
+    for prefix in record.addresses { try netlink.addAddress(prefix, to: link.index) }
   }
 
   /// Runs in the container's namespace.

@@ -3,7 +3,7 @@
 package import Inet
 
 /// The body of `POST /attachments`: give a container an interface with addresses in the overlay.
-package struct AttachRequest: StrictRequest {
+package struct AttachRequest: StrictRequest, Hashable {
   /// Path of the container's network namespace; nil if `pid` names it.
   package var netns: String?
   /// A process in the container's network namespace; nil if `netns` names it.
@@ -36,6 +36,8 @@ package struct AttachRequest: StrictRequest {
   package var vlan: Int32?
   /// The host's interface to that VLAN.
   package var parent: String?
+  /// The socket of a memif port (`MemifName`), which as a path needs no container; nil for a veth.
+  package var memif: String?
 
   /// Seconds to wait unless something else is asked for: less than `weft` waits for an answer.
   package static let usualWaitSeconds: Int32 = 20
@@ -93,13 +95,14 @@ package struct AttachRequest: StrictRequest {
     (name: "multicast_route", accepted: "true or false"),
     (name: "vlan", accepted: "the number of a VLAN, 1 to 4094"),
     (name: "parent", accepted: "the host's interface that carries the VLAN's tags, like eth1"),
+    (name: "memif", accepted: MemifName.accepted),
   ]
 
   private enum CodingKeys: String, CodingKey {
     case netns, pid, addresses, mac, interface, names, gateway, isolated, vlan, parent
     case multicastRoute = "multicast_route"
     case waitSeconds = "wait_seconds"
-    case labels, pod
+    case labels, pod, memif
   }
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
@@ -120,13 +123,14 @@ package struct AttachRequest: StrictRequest {
     multicastRoute = try container.decodeIfPresent(Bool.self, forKey: .multicastRoute)
     vlan = try container.decodeNumber(Int32.self, forKey: .vlan, of: Self.self)
     parent = try container.decodeIfPresent(String.self, forKey: .parent)
+    memif = try container.decodeIfPresent(String.self, forKey: .memif)
   }
 }
 
 extension AttachRequest {
   /// An attach request in which every value has been checked.
   package struct Validated: Equatable, Sendable {
-    /// Where the container's interface goes.
+    /// Where the container's interface goes; the socket of a memif port without a container.
     package let namespace: ContainerNamespace
     /// Different addresses that a host may have in their subnets, eight with `subnets` at most.
     package var addresses: [IPv4Prefix]
@@ -148,11 +152,18 @@ extension AttachRequest {
     package var hasMulticastRoute: Bool = true
     /// Its VLAN; nil for the overlay.
     package var vlan: VLAN?
+    /// The socket of a memif port; nil for a veth.
+    package var memif: String?
+    /// Whether the configuration file asks for it.
+    package var isConfigured: Bool = false
+
+    /// False for a memif port that is only a socket's file.
+    package var hasNamespace: Bool { memif.map { namespace != .path($0) } ?? true }
   }
 
   /// Checks everything that can be known from the request alone.
   package func validated() throws(RequestError) -> Validated {
-    let namespace = try ContainerNamespace(netns: netns, pid: pid, of: Self.self)
+    let namespace = try validatedNamespace()
     guard addresses.count <= Self.addressCountMax else {
       throw RequestError(
         "\(addresses.count) addresses are given", field: "addresses",
@@ -191,9 +202,26 @@ extension AttachRequest {
     let vlan = try validatedVLAN()
     return Validated(
       namespace: namespace, addresses: typed, subnets: vlan == nil ? subnets : [], mac: mac,
-      interface: interface ?? vlan.map { "vlan\($0.number)" },
+      interface: interface ?? vlan.map { "vlan\($0.number)" }
+        ?? memif.map { _ in MemifName.usualInterface },
       patience: .seconds(wait), names: names, gateway: gateway, isIsolated: isolated,
-      hasMulticastRoute: multicastRoute ?? (vlan == nil), vlan: vlan)
+      hasMulticastRoute: multicastRoute ?? (vlan == nil), vlan: vlan, memif: memif)
+  }
+
+  /// The namespace that it names, or else its socket; throws if that is none.
+  private func validatedNamespace() throws(RequestError) -> ContainerNamespace {
+    guard let memif else { return try ContainerNamespace(netns: netns, pid: pid, of: Self.self) }
+    let hasNamespace = netns != nil || pid != nil
+    if let problem = MemifName.problem(of: memif, hasNamespace: hasNamespace) {
+      throw RequestError(
+        "the socket's name \(problem)", field: "memif", accepted: Self.accepted("memif"))
+    }
+    guard vlan == nil, parent == nil else {
+      throw RequestError(
+        "a memif port is on the overlay", field: "vlan", accepted: "either memif or a VLAN")
+    }
+    guard hasNamespace else { return .path(memif) }
+    return try ContainerNamespace(netns: netns, pid: pid, of: Self.self)
   }
 
   /// The VLAN that it names, if any; throws if it also wants what only the overlay has.

@@ -43,6 +43,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var vlan: UInt16?
   /// The host's interface to that VLAN.
   package var parent: String?
+  /// Its socket and client if it is a memif port; without a container `netns` is that socket, too.
+  package var memif: MemifReport?
 
   /// Describes one attachment.
   package init(
@@ -63,6 +65,6 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     case labels
     case hostInterface = "host_interface"
     case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
-    case vlan, parent
+    case vlan, parent, memif
   }
 }

@@ -16,6 +16,8 @@ package struct DetachRequest: StrictRequest {
   package var subnets: [AddressArgument] = []
   /// The name of the interface in the container; nil: all that it has on the overlay.
   package var interface: String?
+  /// The socket of the memif port that it is about; alone, of one without a container.
+  package var memif: String?
 
   /// A request as the user gave it; nothing is checked yet.
   package init(
@@ -37,10 +39,11 @@ package struct DetachRequest: StrictRequest {
       accepted: "up to 8 addresses with their prefix length like 10.32.0.1/12, none for all"
     ),
     (name: "interface", accepted: AttachRequest.accepted("interface")),
+    (name: "memif", accepted: MemifName.accepted),
   ]
 
   private enum CodingKeys: String, CodingKey {
-    case netns, pid, addresses, interface
+    case netns, pid, addresses, interface, memif
   }
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
@@ -51,6 +54,7 @@ package struct DetachRequest: StrictRequest {
     pid = try container.decodeNumber(Int32.self, forKey: .pid, of: Self.self)
     addresses = []
     interface = try container.decodeIfPresent(String.self, forKey: .interface)
+    memif = try container.decodeIfPresent(String.self, forKey: .memif)
     arguments = try container.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
   }
 
@@ -61,6 +65,7 @@ package struct DetachRequest: StrictRequest {
     try container.encodeIfPresent(pid, forKey: .pid)
     try container.encode(arguments, forKey: .addresses)
     try container.encodeIfPresent(interface, forKey: .interface)
+    try container.encodeIfPresent(memif, forKey: .memif)
   }
 
   /// Addresses and subnets together; empty for all.
@@ -86,7 +91,13 @@ extension DetachRequest {
 
   /// Checks everything that can be known from the request alone.
   package func validated() throws(RequestError) -> Validated {
-    let namespace = try ContainerNamespace(netns: netns, pid: pid, of: Self.self)
+    let hasNamespace = netns != nil || pid != nil
+    if let memif, let problem = MemifName.problem(of: memif, hasNamespace: hasNamespace) {
+      throw RequestError(
+        "the socket's name \(problem)", field: "memif", accepted: Self.accepted("memif"))
+    }
+    let namespace = try ContainerNamespace(
+      netns: hasNamespace ? netns : memif, pid: pid, of: Self.self)
     guard arguments.count <= AttachRequest.addressCountMax else {
       throw RequestError(
         "\(arguments.count) addresses are given", field: "addresses",

@@ -24,6 +24,8 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
     case socket
     /// Through a program of tc and packet sockets.
     case segments
+    /// Through memory that a client shares with the daemon.
+    case memif
   }
 
   /// The interface's name; nil if none is configured.

@@ -249,6 +249,7 @@ struct ControlPlaneService: DockerService {
     case .tracing, .serviceInTheWay: ServiceError(.conflict, error.description)
     case .alreadyAttached, .addressTaken: ServiceError(.conflict, error.description)
     case .host(.interfaceExists), .host(.addressExists): ServiceError(.conflict, error.description)
+    case .host(.socketInUse), .host(.notASocket): ServiceError(.conflict, error.description)
     case .host(.namespaceMissing): ServiceError(.notFound, error.description)
     case .host(.notANetworkNamespace), .host(.hostNamespace):
       ServiceError(.invalidRequest, error.description)

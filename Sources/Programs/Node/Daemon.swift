@@ -51,7 +51,7 @@ package struct Daemon: Sendable {
     self.threshold = threshold
     facts = MachineFacts(machine)
     let underlay = configuration.underlay
-    let queueCount = underlay.mode == .socket ? nil : underlay.interface.flatMap(machine.queueCount)
+    let queueCount = underlay.queueCount(on: machine)
     let cores =
       configuration.workers.cores ?? Daemon.usualCores(of: machine.cores, queueCount: queueCount)
     self.cores = cores
@@ -173,7 +173,8 @@ package struct Daemon: Sendable {
     guard let programs else { return engine }
     do {
       return try FastPath(
-        programs.get(), beside: engine, isUnderlayOnXDP: configuration.underlay.mode == .xdp)
+        programs.get(), beside: engine,
+        isUnderlayOnXDP: [.xdp, .memif].contains(configuration.underlay.mode))
     } catch {
       found.fastPathObstacle = "this kernel cannot carry frames: \(error)"
       logger.warning("no fast path", metadata: ["problem": "\(error)"])
@@ -275,6 +276,8 @@ package struct Daemon: Sendable {
       allocation: configuration.allocationOptions(on: facts), names: configuration.nameOptions)
     options.isKernelCarrying = configuration.datapath == .automatic
     options.isolation = configuration.isolation
+    options.memifUnderlay = configuration.underlay.memifOptions
+    options.ports = configuration.ports
     return options
   }
 }

@@ -3,6 +3,7 @@
 import FoundationEssentials
 import ControlClient
 import Inet
+import Reports
 
 /// What this program was asked to do.
 struct Invocation {
@@ -58,6 +59,23 @@ struct Invocation {
       var ips: [String]?
       var mac: String?
       var aliases: [String: [String]]?
+      /// A pod's, from runtimes that know this capability.
+      var annotations: [String: String]?
+
+      private enum CodingKeys: String, CodingKey {
+        case ips, mac, aliases
+        case annotations = "io.kubernetes.cri.pod-annotations"
+      }
+    }
+
+    /// A truth value or a text.
+    struct Choice: Decodable {
+      let text: String
+
+      init(from decoder: any Decoder) throws {
+        let value = try decoder.singleValueContainer()
+        text = try (try? value.decode(Bool.self)).map { "\($0)" } ?? value.decode(String.self)
+      }
     }
 
     struct Arguments: Decodable {
@@ -83,6 +101,8 @@ struct Invocation {
     var socket: String?
     /// Whether containers are kept to their own addresses and subnets; they are without it.
     var isolated: Bool?
+    /// Whether containers get memif ports, or at which abstract socket.
+    var memif: Choice?
   }
 
   let command: Command
@@ -209,6 +229,26 @@ struct Invocation {
 
   /// The version in which answers are written.
   var version: String { configuration.cniVersion ?? "0.3.0" }
+
+  /// The annotation by which a pod chooses as the key `memif` does, and instead of it.
+  static let memifAnnotation: String = "weft.memif"
+
+  /// The socket of the container's memif port; nil if it gets a veth.
+  ///
+  /// Never a file: whoever may write a pod is not to choose paths on the host.
+  func memif() throws(PluginError) -> String? {
+    let annotated = configuration.runtimeConfig?.annotations?[Self.memifAnnotation]
+    guard let text = annotated ?? configuration.memif?.text else { return nil }
+    if let isWanted = Bool(text) { return isWanted ? MemifName.usual : nil }
+    guard text.hasPrefix("@"), MemifName.problem(of: text, hasNamespace: true) == nil else {
+      throw PluginError(
+        .configuration,
+        "\(annotated == nil ? "memif" : "the annotation \(Self.memifAnnotation)") is"
+          + " '\(text.prefix(128))': give true, false, or an abstract socket like"
+          + " \(MemifName.usual)")
+    }
+    return text
+  }
 
   /// The subnet of the configuration; nil if it has none.
   func subnet() throws(PluginError) -> IPv4Prefix? {

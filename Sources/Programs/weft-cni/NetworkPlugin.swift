@@ -39,6 +39,7 @@ struct NetworkPlugin {
 
   private func add() throws(PluginError) -> NetworkResult {
     let (guest, other, mac) = (invocation.guest, try otherPlugin(), try mac())
+    let memif = try invocation.memif()
     var receipt = Receipts.Receipt(netns: invocation.namespace)
     for known in [receipt, receipts.read(guest)] {
       guard let report = try attachment(of: guest, known) else { continue }
@@ -57,6 +58,7 @@ struct NetworkPlugin {
       request.pod = invocation.arguments["K8S_POD_NAMESPACE"].map {
         "\($0)/\(invocation.arguments["K8S_POD_NAME"] ?? "")"
       }
+      request.memif = memif
       mayBeAttached = true
       let report = try asking { () throws(ControlClientError) in try client.attach(request) }
       receipt.mac = report.mac
@@ -80,6 +82,11 @@ struct NetworkPlugin {
     interfaces.append(.init(name: report.hostInterface))
     interfaces.append(
       .init(name: report.interface, mac: "\(report.mac)", sandbox: invocation.namespace))
+    // Earlier versions have neither field.
+    if let memif = report.memif, invocation.version == "1.1.0" {
+      interfaces[interfaces.count - 1].socketPath = memif.socket
+      interfaces[interfaces.count - 1].mtu = memif.mtu
+    }
     result.interfaces = interfaces
     let addresses = NetworkResult.addresses(
       report.granted ?? report.addresses, gateway: home.gateway, interface: interfaces.count - 1,

@@ -16,6 +16,8 @@ struct Attach: ParsableCommand {
       weft attach [--name <name> ... | --without-dns] [--json] [<address> ...] <container>
       weft attach (--netns <path> | --pid <n>) --vlan <n> --parent <name>
         [--gateway <ip>] [<address> ...]
+      weft attach (--netns <path> | --pid <n>) --memif [--mac <mac>] [<address> ...]
+      weft attach --memif-socket <path> [--mac <mac>] [<address> ...]
       """,
     discussion: """
       Makes a veth pair with one end in the container's network namespace and prints the \
@@ -37,6 +39,10 @@ struct Attach: ParsableCommand {
       With --vlan it is on that VLAN instead of the overlay. It gets the addresses that are named, \
       or none, for a client of DHCP.
 
+      With --memif or --memif-socket it is a port in shared memory, for programs of DPDK or VPP. \
+      As memif cannot tell its client who it is, further lines give socket, address, MAC address \
+      and MTU, and DPDK's --vdev argument.
+
       Other hosts may have to agree first; 'weft status ipam' says whom weftd waits for.
 
       EXAMPLES
@@ -51,6 +57,8 @@ struct Attach: ParsableCommand {
         weft attach --pid 4242 10.32.0.2/12 192.168.7.2/24
         weft attach --netns c2 --interface eth1 10.32.0.3/12
         weft attach --netns c3 --vlan 100 --parent eth1 192.168.100.7/24
+        weft attach --netns c4 --memif
+        weft attach --memif-socket /run/weft/fw.sock --name fw 10.32.0.5/12
 
       EXIT CODES
         0     attached
@@ -61,6 +69,7 @@ struct Attach: ParsableCommand {
       """)
 
   @OptionGroup var namespace: NamespaceOptions
+  @OptionGroup var memif: MemifOptions
 
   @Option(
     help: ArgumentHelp("The interface's MAC address; else one is made.", valueName: "mac"),
@@ -154,6 +163,7 @@ struct Attach: ParsableCommand {
       interface: interface, waitSeconds: wait, names: chosenNames, isolated: isolation,
       multicastRoute: noMulticastRoute ? false : nil)
     (plain.vlan, plain.parent, plain.gateway) = (vlan, parent, gateway)
+    plain.memif = memif.socket
     var docker = container.map {
       DockerAttachRequest(container: $0, addresses: addresses, names: chosenNames)
     }
@@ -169,6 +179,12 @@ struct Attach: ParsableCommand {
       throw ValidationError("a container without a name is given one: give --name or --without-dns")
     }
     let (request, docker) = try requests()
+    try memif.check(namespace, container: docker?.container)
+    guard memif.socket == nil || gateway == nil && !resolver && !writesHosts else {
+      throw ValidationError(
+        "the client of a memif port has its own routes and resolver: leave --gateway, --resolver"
+          + " and the options for /etc/hosts out")
+    }
     if let docker {
       guard mac == nil, interface == nil, wait == nil, !resolver else {
         throw ValidationError("--mac, --interface, --wait and --resolver need --netns or --pid")
@@ -199,8 +215,7 @@ struct Attach: ParsableCommand {
     let report = try connection.daemon.ask { client throws(ControlClientError) in
       if let docker { try client.attach(docker: docker) } else { try client.attach(request) }
     }
-    // What was asked for is what is printed: the report lists earlier addresses too.
-    try connection.show({ _ in report }, as: { TextReport.line(of: $0.granted ?? $0.addresses) })
+    try connection.show({ _ in report }, as: TextReport.text(attached:))
     let files = ContainerFiles(pid: report.pid ?? namespace.pid, netns: namespace.netns)
     if let server {
       let servers = server.addresses.filter(\.isContainersServer).map { "nameserver \($0)\n" }

@@ -13,10 +13,14 @@ struct Detach: ParsableCommand {
       weft detach (--netns <path> | --pid <n>) [--interface <name>] [--socket <path>] [--json] \
         [<address> ...]
       weft detach [--socket <path>] [--json] [<address> ...] <container>
+      weft detach --memif-socket <path> [--socket <path>] [--json] [<address> ...]
       """,
     discussion: """
       Without addresses all are taken. The interface goes with the last one. Prints what was \
       taken away, separated by spaces and without prefix lengths. Others can have it then.
+
+      A memif port's client is cut off, and its socket removed. A [[port]] of the configuration \
+      is detached by removing it there.
 
       EXAMPLES
         weft detach net:10.40.0.0/24 web
@@ -32,6 +36,7 @@ struct Detach: ParsableCommand {
       """)
 
   @OptionGroup var namespace: NamespaceOptions
+  @OptionGroup var memif: MemifOptions
 
   @Option(help: ArgumentHelp("Only from this interface of the container.", valueName: "name"))
   var interface: String?
@@ -52,11 +57,13 @@ struct Detach: ParsableCommand {
 
   private func request() throws -> DetachRequest {
     var request = DetachRequest(netns: namespace.netns, pid: namespace.pid, interface: interface)
+    request.memif = memif.socket
     request.arguments = try words.map(Reading.heldOrSubnet)
     return request
   }
 
   func validate() throws {
+    try memif.check(namespace, container: dockerRequest()?.container)
     if let docker = try dockerRequest() {
       guard interface == nil else { throw ValidationError("--interface needs --netns or --pid") }
       return try Reading.check(docker.check)

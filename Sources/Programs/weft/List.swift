@@ -14,7 +14,8 @@ struct List: ParsableCommand {
       One line per container: its identifier in Docker or its network namespace, its MAC \
       address and its addresses. A \
       namespace in /run/netns is shown by its name. A line ends in 'down' and the reason if no \
-      frame passes. Containers whose interface is gone are not listed.
+      frame passes. A memif port shows its socket, and '(no client)' while nobody is connected. \
+      Containers whose interface is gone are not listed.
 
       'weft ps weave:expose' lists the host itself. Who is not on the overlay has no line.
 

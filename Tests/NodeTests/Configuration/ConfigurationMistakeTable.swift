@@ -20,8 +20,8 @@ let mistakeTable: [(String, [String])] = [
   (
     good("mode = \"auto\""),
     [
-      "3: underlay.mode: \"auto\" is not one of its words; accepted: \"automatic\", \"xdp\" or "
-        + "\"socket\""
+      "3: underlay.mode: \"auto\" is not one of its words; accepted: \"automatic\", \"xdp\", "
+        + "\"socket\" or \"memif\""
     ]
   ),
   (
@@ -83,7 +83,7 @@ let mistakeTable: [(String, [String])] = [
     [
       "3: worker: is not a known key; did you mean workers?; accepted: log_level, datapath, "
         + "underlay, workers, overlay, api, attachments, store, mesh, ipam, dns, docker, firewall, "
-        + "isolation, metrics, vtep and fault"
+        + "isolation, metrics, vtep, port and fault"
     ]
   ),
   (

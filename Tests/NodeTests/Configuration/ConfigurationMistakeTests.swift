@@ -13,7 +13,7 @@ import Testing
   @Test(arguments: ConfigurationTable.all.flatMap(\.keys))
   func keyRefusesEveryWrongKindOfValue(_ key: ConfigurationKey) {
     for value in valuesOfWrongType(for: key) + (wrongValuesByKey[key.dottedName] ?? []) {
-      let (text, line) = completeFile.settingValue(of: key, to: value.written)
+      let (text, line) = file(having: key).settingValue(of: key, to: value.written)
       let found = issues(in: text)
       #expect(found.count == 1, "\(key.dottedName) = \(value.written): \(found)")
       for issue in found {
@@ -29,7 +29,7 @@ import Testing
   @Test(arguments: ConfigurationTable.all.flatMap(\.keys))
   func numberWithAUnitAndNoQuotesIsExplained(_ key: ConfigurationKey) {
     for word in ["1450B", "16Ki", "1s", "0.5s", "10%", "spin", "eth0", "1_", "+-1"] {
-      let (text, line) = completeFile.settingValue(of: key, to: word)
+      let (text, line) = file(having: key).settingValue(of: key, to: word)
       let found = issues(in: text)
       #expect(found.count == 1 && found.first?.line == line, "\(found)")
       #expect(found.first?.column == key.name.utf8.count + 4, "\(found)")
@@ -39,7 +39,7 @@ import Testing
 
   @Test(arguments: ConfigurationTable.all.flatMap(\.keys))
   func keyThatStandsTwiceIsASyntaxErrorAtTheSecond(_ key: ConfigurationKey) {
-    let (text, line) = completeFile.settingValue(of: key, to: "1\n\(key.name) = 1")
+    let (text, line) = file(having: key).settingValue(of: key, to: "1\n\(key.name) = 1")
     let found = issues(in: text)
     #expect(found.count == 1 && found.first?.line == line + 1, "\(found)")
     #expect(found.first?.message.contains(key.name) == true, "\(found)")
@@ -49,9 +49,11 @@ import Testing
   func keyWrittenAsASectionIsRefused(_ key: ConfigurationKey) {
     let header = key.dottedName
     for (section, found) in [("[\(header)]", "is a section"), ("[[\(header)]]", "is a list")] {
-      let isList = key.type.hasPrefix("list") && found == "is a list"
-      let text = completeFile.removing(key) + "\(section)\na = 1\n"
-      let issue = issues(in: text).first {
+      // Labels are a section.
+      if key.dottedName == "port.labels" { continue }
+      let isList = key.type.contains("list") && found == "is a list"
+      let text = file(having: key).removing(key) + "\(section)\na = 1\n"
+      let issue = issues(in: text).last {
         $0.key == key.dottedName && $0.message != "is missing"
       }
       #expect(issue != nil, "\(section): \(issues(in: text))")
@@ -85,7 +87,7 @@ import Testing
     var misspelt = key.name
     misspelt.insert("x", at: misspelt.index(after: misspelt.startIndex))
     let found = mistakes(
-      in: completeFile.replacing("\n\(key.name) = ", with: "\n\(misspelt) = ")
+      in: file(having: key).replacing("\n\(key.name) = ", with: "\n\(misspelt) = ")
         .replacingPrefix("\(key.name) = ", with: "\(misspelt) = "))
     #expect(found.contains { $0.contains("\(misspelt): is not a known key; did you mean ") })
     #expect(found.contains { $0.contains("did you mean \(key.name)?") }, "\(found)")
@@ -99,7 +101,7 @@ import Testing
   @Test func oneMistakeInEveryKeyIsReportedAtOnceByLine() {
     var text = completeFile
     var expected: [String] = []
-    for key in ConfigurationTable.all.flatMap(\.keys) {
+    for key in ConfigurationTable.all.flatMap(\.keys) where file(having: key) == completeFile {
       let (changed, line) = text.settingValue(of: key, to: "{ wrong = true }")
       text = changed
       expected.append("x.toml:\(line): \(key.dottedName): is a section, not ")
@@ -148,6 +150,11 @@ import Testing
     #expect(found.count == ConfigurationIssues.countMax + 1)
     #expect(found.last == "x.toml: 4800 more problems are not shown")
   }
+}
+
+/// A good file in which a key stands.
+private func file(having key: ConfigurationKey) -> String {
+  key.table == "port" || memifKeys.contains(key.dottedName) ? fileWithPorts : completeFile
 }
 
 private func issues(in text: String) -> [ConfigurationIssue] {

@@ -54,7 +54,8 @@ import Testing
   @Test func changedFilesChangeEveryPlace() {
     let sections = ConfigurationTable.all.filter(\.isSwitch).map(\.name)
     let names = Set(ConfigurationPlace.all.map(\.name)).subtracting(sections)
-    #expect(Set(changedFiles.map(\.0)) == names)
+    // PortConfigurationTests changes the others.
+    #expect(Set(changedFiles.map(\.0) + memifKeys + ["port"]) == names)
   }
 
   @Test func aMeshThatComesOrGoesWaitsWithAllItsKeys() throws {

@@ -74,12 +74,12 @@ import Testing
       ])
   }
 
-  @Test func completeFileHoldsEveryKey() {
+  @Test func theTwoFilesHoldEveryKey() {
     let keys = ConfigurationTable.all.flatMap(\.keys)
     for key in keys {
-      #expect(completeFile.contains("\(key.name) = "), "\(key.dottedName)")
+      #expect((completeFile + fileWithPorts).contains("\(key.name) = "), "\(key.dottedName)")
     }
-    #expect(keys.count == 58)
+    #expect(keys.count == 74)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -184,7 +184,8 @@ import Testing
   }
 }
 
-/// A good file with every key, none at its default, one vtep with and one without a port.
+/// A good file with every key but those of `fileWithPorts`, none at its default, one vtep with and
+/// one without a port.
 let completeFile = """
   log_level = "trace"
   datapath = "segments"

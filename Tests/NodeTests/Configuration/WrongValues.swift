@@ -41,6 +41,33 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"drv\"", "\"drv\" is not one of its words"),
     .init("\"auto\"", "\"auto\" is not one of its words"),
   ],
+  "underlay.memif": memifSockets + [.init("\"@wire\"", "is abstract")],
+  "underlay.address": text + [
+    .init("\"192.0.2.1\"", "is not an address with a length"),
+    .init("\"192.0.2.0/24\"", "is not the address of a host"),
+  ],
+  "underlay.mac": stations,
+  "underlay.mtu": numbers(576...65521, unit: "B"),
+  "port.name": text + [
+    .init("\"a b\"", "is not a host's name"), .init("\"a..b\"", "is not a host's name"),
+    .init("\"\"", "is not a host's name"), .init("[\"a\", \"a\"]", "is listed twice"),
+  ],
+  "port.netns": text + [.init("\"\"", "is neither"), .init("\"run/c1\"", "is neither")],
+  "port.memif": memifSockets + [.init("\"@\"", "is empty behind the @")],
+  "port.interface": text + [.init("\"eth/0\"", "holds a blank")],
+  "port.address": text + [
+    .init("\"10.32.0.5\"", "is not an address with a length"), .init("[1]", "1 is a number"),
+  ],
+  "port.mac": stations,
+  "port.labels": [
+    .init("{ app = 1 }", "1 is a number"), .init("{ app = \"a b\" }", "'app=a b' is no label"),
+    .init("[\"app\"]", "'app' is no label"),
+  ],
+  "port.isolated": [.init("\"true\"", "write it without quotes")],
+  "port.gateway": text + [.init("\"10.32.0.1/12\"", "is not an IPv4 address")],
+  "port.multicast_route": [.init("\"false\"", "write it without quotes")],
+  "port.vlan": numbers(1...4094, unit: "q"),
+  "port.parent": text + [.init("\"eth1:0\"", "holds a blank")],
   "workers.cores": [
     .init("[]", "the list is empty"), .init("[-1]", "-1 is too small"),
     .init("[1024]", "1024 is too large"), .init("[1, 1]", "core 1 is listed twice"),
@@ -246,6 +273,8 @@ func valuesOfWrongType(for key: ConfigurationKey) -> [WrongValue] {
     switch key.type {
     case "percentage": ["number", "decimal"]
     case "list of texts": ["list of numbers"]
+    case "text or list": ["text", "list of numbers"]
+    case "table of texts": ["section", "list of numbers"]
     default: [key.type]
     }
   return all.filter { !taken.contains($0.type) }.flatMap(\.values)
@@ -257,6 +286,17 @@ private let subnets: [WrongValue] = [
   .init("\"10.40.0.1/24\"", "has bits set behind its prefix; the subnet is 10.40.0.0/24"),
   .init("\"10.40.0.0/31\"", "has fewer than 4 addresses"),
   .init("\"224.0.0.0/8\"", "is not a network that hosts have addresses of"),
+]
+
+private let memifSockets: [WrongValue] = [
+  .init("\"a.sock\"", "is not an absolute path"), .init("\"/run/\"", "names a folder"),
+  .init("\"/run/a,b\"", "holds a blank, a comma"),
+  .init("\"/\(String(repeating: "x", count: 107))\"", "is 108 bytes long"),
+]
+
+private let stations: [WrongValue] = [
+  .init("\"02:00\"", "is not a MAC address"),
+  .init("\"01:00:5e:00:00:01\"", "is not the address of one interface"),
 ]
 
 private let text: [WrongValue] = [

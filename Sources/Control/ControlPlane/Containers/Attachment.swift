@@ -5,6 +5,7 @@ internal import Forwarding
 internal import HostNetwork
 internal import Inet
 internal import Logging
+internal import Mesh
 
 /// A container's interface and the port it hangs on.
 struct Attachment {
@@ -18,6 +19,8 @@ struct Attachment {
     case detach
     /// The pair is deleted, as the container's end is in a namespace that nobody attached.
     case moved
+    /// The pair is deleted, as only our own socket keeps the container's namespace alive.
+    case abandoned
   }
 
   /// What is known of the offloads of the container's end.
@@ -61,16 +64,85 @@ struct Attachment {
   /// Whether the port has to be opened again because the MTU of one of its ends has changed.
   ///
   /// Not again for some seconds: containers change their own as they like, and it takes a moment.
-  mutating func hasOtherMTU(at seconds: UInt64) -> Bool {
+  private mutating func hasOtherMTU(at seconds: UInt64) -> Bool {
     guard mtu != servedMTU, seconds >= mtuPauseEnd else { return false }
     mtuPauseEnd = seconds + Attachment.mtuPauseSeconds
     return true
   }
 
+  /// Makes sure that the port is open, has our program or its socket, and takes frames as long as
+  /// both ends carry; says why it is not open.
+  mutating func serve(
+    on hostEnd: Link, at now: MeshInstant, _ surroundings: Surroundings, _ outbox: inout Outbox
+  ) -> String? {
+    if isOpen {
+      let hasOtherMTU = hasOtherMTU(at: now.seconds)
+      if hasOtherMTU {
+        surroundings.logger.notice(
+          "container's MTU changed", metadata: metadata.merging(["mtu": "\(mtu)"]) { $1 })
+      }
+      guard hasOtherMTU || !isIntact(on: hostEnd, surroundings) else { return nil }
+      isOpen = false
+      departure = .reopen
+      outbox.tell(.portLeft(port))
+      outbox.tellOncePublished(.portClosing(port))
+      return nil
+    }
+    do { try open(on: hostEnd, surroundings) } catch { return error.description }
+    isOpen = true
+    servedMTU = mtu
+    outbox.tell(.portOpened(port, receivesFloods: vlan == nil))
+    return nil
+  }
+
+  /// Whether frames still come to the open port; a client that is connected needs no file.
+  private func isIntact(on hostEnd: Link, _ surroundings: Surroundings) -> Bool {
+    let engine = surroundings.engine
+    guard let memif else {
+      return hostEnd.program?.identifier ?? 0 == engine.status(of: port)?.programIdentifier
+    }
+    return MemifSocket.isAbstract(memif) || surroundings.host.hasSocketFile(at: memif)
+      || engine.status(of: port)?.isLinkUp == true
+  }
+
+  private func open(on hostEnd: Link, _ surroundings: Surroundings) throws(ControlPlaneError) {
+    guard let memif else {
+      return try surroundings.openPort(
+        port, on: hostEnd, mtu: mtu, choosingModeBy: .present, isRetry: trouble != nil, vlan: vlan)
+    }
+    let socket: MemifSocket
+    do {
+      socket = try surroundings.host.listen(at: memif, in: interface.record.namespacePath)
+    } catch {
+      throw .host(error)
+    }
+    try surroundings.openPort(port, named: hostEnd.name, at: socket, mtu: mtu)
+  }
+
+  /// Whether a memif port's container has ended, as far as that can be told.
+  ///
+  /// An abstract socket keeps its namespace alive, and so the pair. The container counts as ended
+  /// when its path leads there no more and no client is connected.
+  func isAbandoned(_ surroundings: Surroundings) -> Bool {
+    guard let memif, MemifSocket.isAbstract(memif) else { return false }
+    let record = interface.record
+    do throws(HostNetworkError) {
+      let found = try surroundings.host.containerNamespace(at: record.namespacePath)
+      if found == record.namespaceInode { return false }
+    } catch {
+      switch error {
+      case .namespaceMissing, .notANetworkNamespace, .hostNamespace: break
+      default: return false
+      }
+    }
+    return surroundings.engine.status(of: port)?.isLinkUp != true
+  }
+
   /// Switches offloads off that a predecessor may have left, as soon as the engine reads the pair
   /// itself; a port without an XDP program is on the fast path, which takes them.
   mutating func finishFrames(_ surroundings: Surroundings) {
-    guard offloads != .fitting, isOpen, surroundings.engine.status(of: port)?.programIdentifier != 0
+    guard offloads != .fitting, isOpen, memif == nil,
+      surroundings.engine.status(of: port)?.programIdentifier != 0
     else { return }
     do {
       try surroundings.host.change(&interface, .finishFrames)
@@ -113,6 +185,9 @@ struct Attachment {
   /// Nil on the overlay.
   var vlan: VLAN? { interface.record.vlan }
 
+  /// The socket of a memif port; nil for a veth.
+  var memif: String? { interface.record.memif }
+
   /// Tells if a container on a VLAN has given itself another hardware address.
   mutating func follow(_ mac: MACAddress?, _ outbox: inout Outbox) {
     guard vlan != nil, mac != ownMAC ?? interface.record.mac else { return }
@@ -134,8 +209,13 @@ struct Attachment {
 
   /// Whether it is in a namespace, by an interface of a name, if one is given.
   func matches(_ inode: UInt64, _ name: String? = nil) -> Bool {
-    interface.record.namespaceInode == inode
+    interface.record.container == inode
       && (name == nil || name == interface.record.containerInterface)
+  }
+
+  /// Whether a request for a namespace is about it; one that names no interface means a veth.
+  func matches(_ inode: UInt64, meantBy name: String?) -> Bool {
+    matches(inode, name) && (name != nil || memif == nil)
   }
 
   /// Whether the container was given an address on a VLAN, or else on the overlay.
@@ -151,7 +231,9 @@ struct Attachment {
 
   /// Where it is, for people.
   var place: String {
-    "\(interface.record.containerInterface) of \(interface.record.namespacePath)"
+    let record = interface.record
+    guard record.hasNamespace else { return "the memif port \(record.namespacePath)" }
+    return "\(record.containerInterface) of \(record.namespacePath)"
   }
 
   var report: AttachmentReport {
@@ -161,6 +243,7 @@ struct Attachment {
       netns: record.namespacePath, mac: ownMAC ?? record.mac, addresses: record.addresses,
       state: trouble == nil ? .attached : .down, detail: trouble ?? "")
     (report.vlan, report.parent) = (vlan?.number, vlan?.parent)
+    report.memif = memif.map { MemifReport(socket: $0, mac: record.mac, mtu: mtu) }
     return report
   }
 

@@ -30,7 +30,11 @@ struct ContainerFindings: Equatable {
 
   init(_ record: AttachmentRecord, _ ends: Ends) {
     mtu = min(ends.hostEndMTU, max(ends.containerEndMTU, ContainerFindings.mtuMin))
-    if ends.containerEnd != record.containerInterface { newName = ends.containerEnd }
+    if record.hasNamespace, ends.containerEnd != record.containerInterface {
+      newName = ends.containerEnd
+    }
+    // The pair of a memif port is down, and only shows addresses that its client has.
+    guard record.memif == nil else { return }
     lostAddresses = record.addresses.filter { !ends.addresses.contains($0) }
     if !ends.isHostEndUp {
       trouble = "\(ends.hostEnd) is down; set it up: ip link set dev \(ends.hostEnd) up"

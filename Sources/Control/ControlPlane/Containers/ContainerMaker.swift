@@ -15,20 +15,23 @@ struct ContainerMaker {
     self.surroundings = surroundings
   }
 
-  /// A container's pair that has an open port and is still down.
+  /// A container's pair that is still down, with an open port or the socket for one.
   struct Preparation {
     let port: PortIndex
     fileprivate let container: any PreparedContainer
     fileprivate let mtu: Int
     /// Its hardware address.
     let mac: MACAddress
+    /// Nil for a veth.
+    fileprivate var socket: MemifSocket?
   }
 
   /// Makes a container's pair and opens its port while both ends are down, so that there is no
   /// moment at which the host would take the container's frames.
   ///
   /// Opening has both up for the moment of a self test, with a program that hands frames to it. The
-  /// container's end waits here if Docker is to move it.
+  /// container's end waits here if Docker is to move it. A memif port only gets its socket, as a
+  /// client would send at once.
   mutating func prepare(
     _ request: AttachRequest.Validated, at port: PortIndex, mtu: Int,
     for endpoint: DockerEndpoint? = nil
@@ -44,11 +47,16 @@ struct ContainerMaker {
     specification.isIsolated = request.isIsolated
     specification.hasMulticastRoute = request.hasMulticastRoute
     specification.keepsOffloads = surroundings.engine.kernelTable != nil
+    specification.isConfigured = request.isConfigured
     if let interface = request.interface { specification.interfaceName = interface }
     if let endpoint {
       specification.isAwaited = true
       specification.hostEnd = endpoint.hostEnd
       specification.interfaceName = endpoint.containerEnd
+    }
+    if let name = request.memif {
+      (specification.memif, specification.queueCount) = (name, 1)
+      return try prepare(specification, at: port, mac: mac, socket: name)
     }
     let container: any PreparedContainer
     do { container = try surroundings.host.prepare(specification) } catch { throw .host(error) }
@@ -66,19 +74,51 @@ struct ContainerMaker {
     return Preparation(port: port, container: container, mtu: mtu, mac: mac)
   }
 
+  private func prepare(
+    _ specification: AttachSpecification, at port: PortIndex, mac: MACAddress, socket name: String
+  ) throws(ControlPlaneError) -> Preparation {
+    let host = surroundings.host
+    let socket: MemifSocket
+    do { socket = try host.listen(at: name, in: specification.namespacePath) } catch {
+      throw .host(error)
+    }
+    do {
+      return Preparation(
+        port: port, container: try host.prepare(specification), mtu: specification.mtu, mac: mac,
+        socket: socket)
+    } catch {
+      socket.withdraw()
+      throw .host(error)
+    }
+  }
+
   /// Gives a prepared pair up.
   func discard(_ preparation: Preparation) {
-    surroundings.closePort(preparation.port, keepsProgram: true)
+    if let socket = preparation.socket {
+      socket.withdraw()
+    } else {
+      surroundings.closePort(preparation.port, keepsProgram: true)
+    }
     preparation.container.discard()
   }
 
-  /// Brings both ends up.
+  /// Brings both ends up, or lets a client of memif connect; what it may send is published.
   func finish(_ preparation: Preparation) throws(ControlPlaneError) -> Attachment {
+    if let socket = preparation.socket {
+      let name = preparation.container.hostEnd.name
+      do {
+        try surroundings.openPort(preparation.port, named: name, at: socket, mtu: preparation.mtu)
+      } catch {
+        discard(preparation)
+        throw error
+      }
+    }
     let interface: ContainerInterface
     do {
       interface = try preparation.container.finish()
     } catch {
       surroundings.closePort(preparation.port, keepsProgram: true)
+      preparation.socket?.withdraw()
       throw .host(error)
     }
     var attachment = Attachment(interface, at: preparation.port)

@@ -160,6 +160,7 @@ struct Containers: Part {
       case .moved: leave(port, attachment.isDockers ? .detach : .moved, &outbox)
       case .awaited(let hostEnd): wait(attachment, on: hostEnd, at: now, &outbox)
       case .arrived(let presence): arrive(attachment, presence, at: now, &outbox)
+      case .present where attachment.isAbandoned(surroundings): leave(port, .abandoned, &outbox)
       case .present(let presence): follow(attachment, presence, at: now, &outbox)
       }
     } catch {
@@ -174,7 +175,7 @@ struct Containers: Part {
     var attachment = attachment
     attachment.mtu = hostEnd.mtu
     attachment.trouble =
-      serve(&attachment, on: hostEnd, at: now, &outbox) ?? "it waits for its container"
+      attachment.serve(on: hostEnd, at: now, surroundings, &outbox) ?? "it waits for its container"
     attachments[attachment.port] = attachment
   }
 
@@ -211,7 +212,8 @@ struct Containers: Part {
     losses.addresses += UInt64(attachment.lostCount - lostBefore)
     attachment.mtu = findings.mtu
     let trouble =
-      serve(&attachment, on: presence.hostEnd, at: now, &outbox) ?? findings.trouble ?? unrecorded
+      attachment.serve(on: presence.hostEnd, at: now, surroundings, &outbox) ?? findings.trouble
+      ?? unrecorded
     attachment.finishFrames(surroundings)
     attachment.follow(presence.containerEnd.mac, &outbox)
     if trouble != attachment.trouble {
@@ -222,41 +224,6 @@ struct Containers: Part {
     }
     attachments[attachment.port] = attachment
     if attachment.lostCount > lostBefore { attachment.tell(&outbox) }
-  }
-
-  /// Makes sure that the port is open, has our program and takes frames as long as both ends carry;
-  /// says why it is not open.
-  private mutating func serve(
-    _ attachment: inout Attachment, on hostEnd: Link, at now: MeshInstant,
-    _ outbox: inout Outbox
-  ) -> String? {
-    let port = attachment.port
-    if attachment.isOpen {
-      let program = surroundings.engine.status(of: port)?.programIdentifier
-      let hasOtherMTU = attachment.hasOtherMTU(at: now.seconds)
-      if hasOtherMTU {
-        surroundings.logger.notice(
-          "container's MTU changed",
-          metadata: attachment.metadata.merging(["mtu": "\(attachment.mtu)"]) { $1 })
-      }
-      guard hostEnd.program?.identifier ?? 0 != program || hasOtherMTU else { return nil }
-      attachment.isOpen = false
-      attachment.departure = .reopen
-      outbox.tell(.portLeft(port))
-      outbox.tellOncePublished(.portClosing(port))
-      return nil
-    }
-    do {
-      try surroundings.openPort(
-        port, on: hostEnd, mtu: attachment.mtu, choosingModeBy: .present,
-        isRetry: attachment.trouble != nil, vlan: attachment.vlan)
-    } catch {
-      return error.description
-    }
-    attachment.isOpen = true
-    attachment.servedMTU = attachment.mtu
-    outbox.tell(.portOpened(port, receivesFloods: attachment.vlan == nil))
-    return nil
   }
 
   private func warn(of attachment: Attachment, _ error: HostNetworkError) {
@@ -289,7 +256,7 @@ struct Containers: Part {
     case .gone:
       surroundings.closePort(port)
       noteLoss(of: attachment, because: "its interface is gone")
-    case .moved, .detach:
+    case .moved, .abandoned, .detach:
       surroundings.closePort(port, keepsProgram: true)
       do {
         try surroundings.host.delete(attachment.interface)
@@ -298,8 +265,11 @@ struct Containers: Part {
       }
       if departure == .moved {
         noteLoss(of: attachment, because: "its interface was moved to another namespace")
+      } else if departure == .abandoned {
+        noteLoss(of: attachment, because: "its namespace is gone from its path, and its client too")
       }
     }
+    surroundings.removeSocket(attachment.memif)
     attachments[port] = nil
     conflicts.noteEnd(of: attachment.interface.record.mac, now: now.seconds)
     outbox.tell(.occupant(port, nil))
@@ -434,6 +404,7 @@ struct Containers: Part {
       for failure in surroundings.engine.closePort(attachment.port, keepsProgram: true) {
         left.append(("a port", "\(failure)"))
       }
+      surroundings.removeSocket(attachment.memif)
       do {
         try surroundings.host.delete(attachment.interface)
       } catch {
@@ -478,7 +449,13 @@ extension Containers {
     attachments[port]?.interface.record.namespacePath
   }
 
-  func report(of port: PortIndex) -> AttachmentReport? { attachments[port]?.report }
+  func report(of port: PortIndex) -> AttachmentReport? {
+    guard var report = attachments[port]?.report else { return nil }
+    if report.memif != nil {
+      report.memif?.connected = surroundings.engine.status(of: port)?.isLinkUp == true
+    }
+    return report
+  }
 
   /// A container by its hardware address, for people.
   func place(of mac: MACAddress) -> String? {

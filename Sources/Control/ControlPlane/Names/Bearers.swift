@@ -46,8 +46,13 @@ struct Bearers {
   /// The identifier of what somebody typed: an identifier, or the name of a network namespace.
   func container(called text: String) -> String {
     let containers = present.values.map(\.container).sorted()
-    return containers.first { $0 == text }
-      ?? containers.first { ContainerNamespace.label($0) == ContainerNamespace.label(text) } ?? text
+    func first(labelled label: String) -> String? {
+      containers.first { ContainerNamespace.label($0) == label }
+    }
+    let label = ContainerNamespace.label(text)
+    // One that has only a memif port is meant without that port's name, too.
+    return containers.first { $0 == text } ?? first(labelled: label)
+      ?? first(labelled: "\(label) \(MemifName.usualInterface)") ?? text
   }
 
   /// The addresses of a container, in their order.

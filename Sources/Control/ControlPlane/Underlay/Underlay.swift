@@ -55,8 +55,9 @@ struct Underlay: Part {
     tellFacts(&outbox)
   }
 
-  /// Has the kernel forget every hardware address that it was asked to keep.
+  /// Has the kernel forget every hardware address that it was asked to keep; the port is closed.
   mutating func end() throws(HostNetworkError) {
+    defer { interface.end() }
     try surroundings.host.forgetNeighbours(except: [], on: nil)
   }
 

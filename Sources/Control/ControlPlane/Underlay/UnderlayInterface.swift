@@ -25,6 +25,8 @@ struct UnderlayInterface {
   private var sealedPackets: Set<SecurityAssociation> = []
   /// Whether the port's program knows them.
   private(set) var areSealedPacketsKnown = true
+  /// The interface itself, if the underlay is a memif port.
+  private var tap: Tap?
 
   /// The interface's own addresses.
   private struct Addresses {
@@ -57,6 +59,7 @@ struct UnderlayInterface {
   mutating func find() throws(ControlPlaneError) -> Link? {
     let found: Link?
     do {
+      try makeTap()
       found = try settings.interface.flatMap { (name) throws(HostNetworkError) in
         try surroundings.host.link(named: name)
       }
@@ -81,6 +84,20 @@ struct UnderlayInterface {
     try open(found, at: now, &outbox)
   }
 
+  /// Makes the interface that stands for a memif port, in the place of one that is gone.
+  private mutating func makeTap() throws(HostNetworkError) {
+    guard let memif = settings.memif, let name = settings.interface else { return }
+    tap = nil
+    tap = try surroundings.host.makeTap(
+      Tap.Options(name: name, address: memif.address, mac: memif.mac, mtu: memif.mtu))
+  }
+
+  /// Removes what stands for a memif port that is closed.
+  mutating func end() {
+    guard tap.take() != nil else { return }
+    surroundings.removeSocket(settings.memif?.socket)
+  }
+
   /// Takes over what a reload can change.
   mutating func adopt(_ settings: UnderlaySettings) {
     if settings.overlayMTU != self.settings.overlayMTU { mtu.ask() }
@@ -101,6 +118,11 @@ struct UnderlayInterface {
     }
     if let interruption = conditionInUse?.interruption(by: found.map(conditionWithQueues)) {
       return close(because: interruption, at: now, &outbox)
+    }
+    if settings.memif != nil, found == nil || tap == nil {
+      // The kernel tells of the new one, which is used then.
+      do { try makeTap() } catch { note(trouble: error.description) }
+      return
     }
     use(found, named: name, at: now, &outbox)
     noteArrival(of: found, &outbox)
@@ -155,16 +177,29 @@ struct UnderlayInterface {
     on found: Link, at now: MeshInstant, _ outbox: inout Outbox
   ) throws(ControlPlaneError) {
     let queues: QueueCounts
-    do { queues = try surroundings.host.queues(of: found) } catch { throw .host(error) }
+    let socket: MemifSocket?
+    do throws(HostNetworkError) {
+      queues = try surroundings.host.queues(of: found)
+      socket = try settings.memif.map { (memif) throws(HostNetworkError) in
+        try surroundings.host.listen(at: memif.socket, in: nil)
+      }
+    } catch {
+      throw .host(error)
+    }
+    defer { withExtendedLifetime(socket) {} }
+    var request = PortRequest(
+      port: .underlay, kind: .underlay, interface: found.name,
+      interfaceIndex: UInt32(found.index.rawValue), queues: queues,
+      recount: surroundings.recount(found), frameLengthMax: found.mtu + 14,
+      overlayAddresses: settings.overlayAddresses(addresses.prefixes, ports: ports),
+      securityAssociations: sealedPackets, isRetry: pause.isRetry,
+      needsNative: settings.mode != .xdp && found.facts.needsNative)
+    if let socket {
+      request.driver = .memif(listener: socket.descriptor)
+      (request.interfaceIndex, request.tap) = (0, tap?.descriptor)
+    }
     do {
-      try surroundings.engine.openPort(
-        PortRequest(
-          port: .underlay, kind: .underlay, interface: found.name,
-          interfaceIndex: UInt32(found.index.rawValue), queues: queues,
-          recount: surroundings.recount(found), frameLengthMax: found.mtu + 14,
-          overlayAddresses: settings.overlayAddresses(addresses.prefixes, ports: ports),
-          securityAssociations: sealedPackets, isRetry: pause.isRetry,
-          needsNative: settings.mode != .xdp && found.facts.needsNative))
+      try surroundings.engine.openPort(request)
     } catch {
       if error.mayFollowAttach { pause.begin(at: now.seconds) }
       throw .engine(error)
@@ -246,7 +281,12 @@ struct UnderlayInterface {
   }
 
   private func isUsable(_ found: Link?) -> Bool {
-    found.map { $0.isUp && $0.hasCarrier && !addresses.prefixes.isEmpty } ?? false
+    found.map { $0.isUp && $0.hasCarrier && !addresses.prefixes.isEmpty } == true && !lacksClient
+  }
+
+  /// Whether it is a memif port that nobody is connected to.
+  private var lacksClient: Bool {
+    settings.memif != nil && surroundings.engine.status(of: .underlay)?.isLinkUp == false
   }
 
   // MARK: What comes in
@@ -349,11 +389,16 @@ extension UnderlayInterface {
     let isServed = status != nil || refusal.socketReason != nil
     let state: UnderlayReport.State =
       if let found {
-        if !found.isUp || !found.hasCarrier { .down } else { isServed ? .up : .closed }
+        if !found.isUp || !found.hasCarrier || lacksClient {
+          .down
+        } else {
+          isServed ? .up : .closed
+        }
       } else {
         settings.interface == nil ? .up : .missing
       }
-    let direct: UnderlayReport.Method = status?.mode == .segments ? .segments : .xdp
+    let direct: UnderlayReport.Method =
+      settings.memif != nil ? .memif : status?.mode == .segments ? .segments : .xdp
     let report = UnderlayReport(
       interface: settings.interface, method: refusal.socketReason == nil ? direct : .socket,
       methodReason: refusal.socketReason ?? "", mode: status.map { ProgramMode($0.mode) },
@@ -372,7 +417,10 @@ extension UnderlayInterface {
         isSealed: settings.isSealed)
     }
     let own = [refusal.trouble, addresses.trouble, settings.listenProblem(surroundings.host)]
-    return own.compactMap(\.self) + (present ?? [])
+    let client = settings.memif.flatMap { memif in
+      lacksClient ? "the underlay has no client; connect one to \(memif.socket)" : nil
+    }
+    return (own + [client]).compactMap(\.self) + (present ?? [])
   }
 
   /// Who has the addresses and the traffic of an interface; nil if that is itself.
@@ -386,6 +434,8 @@ extension UnderlayInterface {
   private var conditionInUse: UnderlayCondition? {
     link.map {
       var condition = condition($0)
+      // A client's queues are not the tap's.
+      guard settings.memif == nil else { return condition }
       let status = surroundings.engine.status(of: .underlay)
       condition.program = status.flatMap { $0.programIdentifier > 0 ? $0.programIdentifier : nil }
       condition.queues = status?.queues

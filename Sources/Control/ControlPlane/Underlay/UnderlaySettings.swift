@@ -9,6 +9,8 @@ struct UnderlaySettings {
   let interface: String?
   /// How it may be used.
   let mode: UnderlayMode
+  /// Nil unless the mode is `memif`.
+  let memif: MemifUnderlay?
   /// Whether frames to other hosts are sealed.
   let isSealed: Bool
   /// What containers get, in bytes; nil: what the underlay's MTU leaves.
@@ -21,6 +23,7 @@ struct UnderlaySettings {
   init(_ options: ControlPlane.Options) {
     interface = options.underlay
     mode = options.underlayMode
+    memif = options.memifUnderlay
     isSealed = options.mesh?.password != nil
     vxlanPort = options.vxlanPort
     meshPort = options.mesh?.port

@@ -23,6 +23,10 @@ package enum TextReport {
     for attachment in attachments {
       var last = attachment.addresses.map(\.description)
       if let vlan = attachment.vlan { last.append("vlan:\(attachment.parent ?? "").\(vlan)") }
+      if let memif = attachment.memif {
+        last.append(memif.socket == attachment.netns ? "memif" : "memif:\(memif.socket)")
+        if !memif.connected, attachment.state == .attached { last.append("(no client)") }
+      }
       if attachment.state == .down {
         last.append(attachment.detail.isEmpty ? "down" : "down: \(attachment.detail)")
       }
@@ -33,6 +37,17 @@ package enum TextReport {
       table.append(cells + [last.joined(separator: " ")])
     }
     return lines(table.lines())
+  }
+
+  /// `weft attach`: the addresses that were asked for; for memif also what its client needs.
+  package static func text(attached report: AttachmentReport) -> String {
+    let granted = line(of: report.granted ?? report.addresses)
+    guard let memif = report.memif else { return granted }
+    return granted
+      + lines([
+        "socket:  \(memif.socket)", "address: \(list(report.addresses))",
+        "mac:     \(report.mac)", "mtu:     \(memif.mtu)", "dpdk:    --vdev=\(memif.vdev)",
+      ])
   }
 
   /// `weft status macs`: one line per learned address.
@@ -96,6 +111,7 @@ extension TextReport {
     func because(_ reason: String) -> String { reason.isEmpty ? "" : " (\(reason))" }
     if underlay.method == .socket { return "sockets" + because(underlay.methodReason) }
     guard let mode = underlay.mode else { return "-" }
+    if mode == .memif { return "memif" + because(underlay.reason) }
     return "\(mode.rawValue), \(underlay.zeroCopy ? "zero-copy" : "copy")"
       + because(underlay.reason)
   }

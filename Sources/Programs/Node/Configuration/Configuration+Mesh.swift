@@ -66,7 +66,9 @@ extension Configuration {
   /// Notes an address to receive at that is another host's, and a port that somebody else has.
   func checkMesh(against machine: MachineFacts, into issues: inout ConfigurationIssues) {
     let address = mesh.listenAddress
-    let isOurs = machine.addresses.values.contains { $0.contains(address) }
+    let isOurs =
+      address == underlay.address?.address
+      || machine.addresses.values.contains { $0.contains(address) }
     if address.bits != 0, !address.isLoopback, !isOurs {
       let key = ConfigurationSettings.listen.key
       issues.add(

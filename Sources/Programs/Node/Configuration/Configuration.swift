@@ -4,6 +4,7 @@ package import ControlPlane
 package import Forwarding
 package import Inet
 package import Logging
+package import Reports
 
 /// What a `weftd` was told to do: one strict TOML file, checked and with its defaults filled in.
 ///
@@ -45,6 +46,8 @@ package struct Configuration: Sendable {
   package var store: String?
   /// Tunnel endpoints that know nothing of Weft.
   package var vteps: [VTEP]
+  /// What is attached at the start, and follows each reload.
+  package var ports: [AttachRequest] = []
   /// Ports that are made bad on purpose.
   package var faults: [PortFault]
 
@@ -73,6 +76,14 @@ package struct Configuration: Sendable {
     package var vxlanPort: UInt16
     /// How the XDP program is attached to `interface`.
     package var xdp: XDPMode
+    /// With the mode `memif`: the path of its socket.
+    package var memif: String?
+    /// With that mode: the tap's address.
+    package var address: IPv4Prefix?
+    /// With that mode: the tap's hardware address; nil: one that follows from `address`.
+    package var mac: MACAddress?
+    /// With that mode: the tap's MTU in bytes; nil: the usual one.
+    package var mtu: Int?
   }
 
   /// The threads that move frames.
@@ -138,6 +149,6 @@ extension Configuration: Equatable {
       && left.docker == right.docker && left.hasFirewall == right.hasFirewall
       && left.isolation == right.isolation
       && left.metrics == right.metrics && left.store == right.store
-      && left.vteps == right.vteps && left.faults == right.faults
+      && left.vteps == right.vteps && left.ports == right.ports && left.faults == right.faults
   }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlPlane
+import Inet
+import Reports
 
 /// Where a key's value is in a `Configuration`, to compare and to copy it.
 ///
@@ -32,6 +34,10 @@ struct ConfigurationPlace: Sendable {
     key(ConfigurationSettings.underlayMode, at: \.underlay.mode),
     key(ConfigurationSettings.vxlanPort, at: \.underlay.vxlanPort),
     key(ConfigurationSettings.xdp, at: \.underlay.xdp),
+    key(ConfigurationSettings.underlayMemif, at: \.underlay.memif),
+    key(ConfigurationSettings.underlayAddress, at: \.underlay.address),
+    key(ConfigurationSettings.underlayMAC, at: \.underlay.mac),
+    key(ConfigurationSettings.underlayMTU, at: \.underlay.mtu),
     key(ConfigurationSettings.cores, at: \.workers.cores),
     key(ConfigurationSettings.idle, at: \.workers.idle),
     key(ConfigurationSettings.frames, at: \.workers.frames),
@@ -86,6 +92,7 @@ struct ConfigurationPlace: Sendable {
       isSame: { ($0.metrics == nil) == ($1.metrics == nil) }, copy: { $1.metrics = $0.metrics }),
     key(ConfigurationSettings.metricsAddress, at: \.metrics),
     sections("vtep", changedBy: .reload, at: \.vteps),
+    sections("port", changedBy: .reload, at: \.ports),
     sections("fault", changedBy: .reload, at: \.faults),
   ]
 

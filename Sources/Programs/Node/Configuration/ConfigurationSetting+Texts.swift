@@ -17,6 +17,19 @@ extension ConfigurationSetting where Value == Bool {
   }
 }
 
+extension ConfigurationSetting where Value == Bool? {
+  /// True or false, which may be left out, with what then holds in words.
+  static func optionalFlag(_ name: ConfigurationKeyName, default fallback: String) -> Self {
+    let flag = ConfigurationSetting<Bool>.flag(name, default: false)
+    return ConfigurationSetting(
+      key: name.key(type: flag.key.type, fallback: fallback, accepted: flag.key.accepted),
+      fallback: .some(nil)
+    ) { node in
+      flag.read(node).map { .some($0) }
+    }
+  }
+}
+
 extension ConfigurationSetting {
   /// Text that may be left out, with what then holds in words; `parse` says what is wrong with it.
   static func optionalText<Wrapped>(

@@ -16,17 +16,20 @@ enum ConfigurationSettings {
   static let datapath: ConfigurationSetting<Configuration.Datapath> = .choice(
     .init(
       table: "", name: "datapath", takesEffect: .reload,
-      meaning: "Who carries frames: the kernel what it can and the workers the rest, with large "
-        + "segments (automatic); the workers all, with large segments (segments); or the workers "
-        + "all, by AF_XDP (engine). A file that asks for XDP by another key means engine. A change "
-        + "from or to engine needs a restart."),
-    default: .automatic, of: Configuration.Datapath.allCases.map { ($0.rawValue, $0) })
+      meaning: "Who carries frames: the kernel what it can and the workers the rest, with GSO "
+        + "packets (automatic); the workers all, by packet sockets with GSO packets (af_packet, or "
+        + "segments); or the workers all, by AF_XDP (af_xdp, or engine). A file that asks for XDP "
+        + "by another key means af_xdp. A change from or to af_xdp needs a restart."),
+    default: .automatic,
+    of: Configuration.Datapath.allCases.map { ($0.rawValue, $0) }
+      + [("af_xdp", .engine), ("af_packet", .segments)])
 
   static let interface = ConfigurationSetting<String?>.optionalText(
     .init(
       table: "underlay", name: "interface", takesEffect: .restart,
       meaning: "The interface that reaches the other hosts; hosts behind others are reached "
-        + "through the kernel's UDP sockets, as all are without this key."),
+        + "through the kernel's UDP sockets, as all are without this key. With the mode memif "
+        + "it is the tap that weftd makes, \(tapName) without this key."),
     default: "none", accepted: "the name of an interface, its own or an altname, 1 to 127 bytes"
   ) { name in interfaceProblem(name).map { .bad($0) } ?? .good(name) }
 
@@ -34,10 +37,11 @@ enum ConfigurationSettings {
     .init(
       table: "underlay", name: "mode", takesEffect: .restart,
       meaning:
-        "Whether packets pass the interface through AF_XDP, past the network stack (xdp), or "
-        + "through the kernel's UDP sockets, without a program on it (socket); automatic takes "
-        + "AF_XDP on a physical or veth interface if it works there, else sockets; with xdp, weftd "
-        + "does not start where it does not work."),
+        "How outer packets pass: on a physical or veth interface as datapath says, so by tc and "
+        + "packet sockets unless that is af_xdp, and through the kernel's UDP sockets on other "
+        + "interfaces or where that fails (automatic); through AF_XDP, or weftd does not start "
+        + "(xdp); through UDP sockets, without a program on the interface (socket); or through "
+        + "memory that a client shares with weftd (memif)."),
     default: .automatic, of: UnderlayMode.allCases.map { ($0.rawValue, $0) })
 
   static let vxlanPort = ConfigurationSetting<UInt16>.number(
@@ -107,8 +111,8 @@ enum ConfigurationSettings {
     .init(
       table: "attachments", name: "xdp", takesEffect: .restart,
       meaning: "Whether the XDP programs of containers' and the host's own ports run in the driver "
-        + "(native) or in the network stack (generic); automatic takes what carries test frames, "
-        + "and of two modes that do the cheaper."),
+        + "(native) or in the network stack (generic); automatic takes native if test frames "
+        + "pass in that mode, else generic."),
     default: .automatic, of: XDPMode.allCases.map { ($0.rawValue, $0) })
 
   static let address = ConfigurationSetting<IPv4Address>.unicastAddress(
@@ -141,6 +145,8 @@ extension ConfigurationTable {
       keys: [
         ConfigurationSettings.interface.key, ConfigurationSettings.underlayMode.key,
         ConfigurationSettings.vxlanPort.key, ConfigurationSettings.xdp.key,
+        ConfigurationSettings.underlayMemif.key, ConfigurationSettings.underlayAddress.key,
+        ConfigurationSettings.underlayMAC.key, ConfigurationSettings.underlayMTU.key,
       ]),
     ConfigurationTable(
       name: "workers", isRepeated: false, meaning: "The threads that move frames.",
@@ -220,6 +226,11 @@ extension ConfigurationTable {
         ConfigurationSettings.port.key,
       ]),
     ConfigurationTable(
+      name: "port", isRepeated: true,
+      meaning: "A port that is attached at the start and follows each reload, as by `weft attach`: "
+        + "a veth into a network namespace, or a memif socket; one section for each.",
+      keys: ConfigurationSettings.portKeys),
+    ConfigurationTable(
       name: "fault", isRepeated: true,
       meaning: "A port whose incoming frames are made bad on purpose, to see what happens then; "
         + "for tests, never for a network that is needed.",
@@ -233,7 +244,7 @@ extension ConfigurationTable {
 }
 
 /// The kernel's rules for an interface's name.
-private func interfaceProblem(_ name: String) -> String? {
+func interfaceProblem(_ name: String) -> String? {
   if name.isEmpty { return "is empty" }
   if name.utf8.count > 127 { return "is \(name.utf8.count) bytes long" }
   if [".", "..", "all", "default"].contains(name) || name.contains("%") {

@@ -74,7 +74,10 @@ extension Configuration {
 
   /// Notes everything that cannot work on this machine; what the reader refused is left out.
   func check(against machine: MachineFacts, into issues: inout ConfigurationIssues) {
-    if let name = underlay.interface { check(interface: name, against: machine, into: &issues) }
+    // Weftd makes the tap of a memif port itself.
+    if let name = underlay.interface, underlay.mode != .memif {
+      check(interface: name, against: machine, into: &issues)
+    }
     for core in workers.cores ?? [] where !machine.cores.contains(core) {
       issues.add(
         line: origin.coreLines[core], key: ConfigurationSettings.cores.key.dottedName,

@@ -32,8 +32,7 @@ package struct Examination {
   private mutating func run(_ path: String) throws {
     let configuration: Configuration = try read(path)
     let underlay: Configuration.Underlay = configuration.underlay
-    let queues: Int? =
-      underlay.mode == .socket ? nil : underlay.interface.flatMap(machine.queueCount)
+    let queues: Int? = underlay.queueCount(on: machine)
     let cores: [Int] =
       configuration.workers.cores ?? Daemon.usualCores(of: machine.cores, queueCount: queues)
     let facts: HostFacts = HostFacts(configuration, workerCount: cores.count, wallClock: time(nil))

@@ -51,6 +51,9 @@ extension HostFacts {
   }
 
   private var way: HostFinding {
+    if let socket = configuration.underlay.memif {
+      return HostFinding(.interface, .ok, "memif at \(socket)")
+    }
     if let interface, !usesSockets || configuration.underlay.mode == .socket {
       return HostFinding(.interface, .ok, "\(interface.name), driver \(interface.driver)")
     }

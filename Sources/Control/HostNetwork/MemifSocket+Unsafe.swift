@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+
+/// The listening socket (`AF_UNIX`, `SOCK_SEQPACKET`) at which a client of memif finds its port.
+///
+/// Its name is an absolute path, or `@` and a name in the abstract namespace of sockets. An
+/// abstract socket keeps its network namespace alive for as long as it is open.
+///
+/// Sound: a name is copied into an address only if it fits, and no pointer outlives the call that
+/// it is made for.
+package final class MemifSocket: Sendable {
+  /// Whoever may write a socket's file may connect: its owner and its group.
+  private static let fileMode: mode_t = 0o660
+  /// Clients that may wait to be accepted; one is served at a time.
+  private static let backlog: Int32 = 8
+
+  private let name: String
+  private let socket: FileDescriptor
+
+  /// The descriptor; valid while the object lives.
+  package var descriptor: Int32 { socket.rawValue }
+
+  /// Listens at a name; an abstract one is in the calling thread's network namespace.
+  ///
+  /// Missing folders are made, and a socket's file that nobody listens at is replaced. Throws
+  /// `socketInUse` or `notASocket` for whatever else has the name.
+  package init(listeningAt name: String) throws(HostNetworkError) {
+    let isFile: Bool = !Self.isAbstract(name)
+    if isFile {
+      try Self.makeFolders(above: name)
+      try Self.removeStaleFile(at: name)
+    }
+    let socket: FileDescriptor = try Self.make(SOCK_SEQPACKET, for: name)
+    let number: Int32 = socket.rawValue
+    // The file is born with this mode, so nobody else connects before it has its own.
+    _ = try systemCall("fchmod", subject: name) { fchmod(number, 0o600) }
+    do throws(HostNetworkError) {
+      try Self.call("bind", at: name) { unsafe bind(number, $0, $1) }
+    } catch .system(let error) where error.errno == EADDRINUSE {
+      throw .socketInUse(name: name)
+    }
+    if isFile {
+      // The folder may be a container's, which could put a link in the file's place.
+      _ = try systemCall("fchmodat", subject: name) {
+        unsafe fchmodat(AT_FDCWD, name, Self.fileMode, AT_SYMLINK_NOFOLLOW)
+      }
+    }
+    _ = try systemCall("listen", subject: name) { listen(number, Self.backlog) }
+    self.name = name
+    self.socket = socket
+  }
+
+  /// Removes its file, if it has one; for a port that did not come to be.
+  package func withdraw() {
+    if !Self.isAbstract(name) { _ = unsafe unlink(name) }
+  }
+
+  /// Whether a name is in the abstract namespace of sockets, and so no file.
+  package static func isAbstract(_ name: String) -> Bool { name.utf8.first == UInt8(ascii: "@") }
+
+  /// Whether something is at a path, be it a link that leads nowhere.
+  static func hasFile(at path: String) -> Bool { type(at: path) != nil }
+
+  /// Removes a socket's file that nobody listens at; throws if anything else is at the path.
+  static func removeStaleFile(at path: String) throws(HostNetworkError) {
+    guard let type = type(at: path) else { return }
+    guard type == S_IFSOCK else { throw .notASocket(path: path) }
+    // A listener does not notice this: the kernel refuses a datagram socket with EPROTOTYPE.
+    let probe: FileDescriptor = try make(SOCK_DGRAM, for: path)
+    let number: Int32 = probe.rawValue
+    do throws(HostNetworkError) {
+      try call("connect", at: path) { unsafe connect(number, $0, $1) }
+    } catch .system(let error) where error.errno == ECONNREFUSED {
+      _ = try systemCall("unlink", subject: path) { unsafe unlink(path) }
+      return
+    } catch .system(let error) where error.errno == EPROTOTYPE {
+      throw .socketInUse(name: path)
+    }
+    _ = consume probe
+    throw .socketInUse(name: path)
+  }
+
+  /// The `S_IFMT` bits of what is at a path, links not followed; nil if nothing is.
+  private static func type(at path: String) -> mode_t? {
+    var status: stat = stat()
+    return unsafe lstat(path, &status) == 0 ? status.st_mode & S_IFMT : nil
+  }
+
+  private static func makeFolders(above path: String) throws(HostNetworkError) {
+    var folder: String = ""
+    for part in path.split(separator: "/").dropLast() {
+      folder += "/\(part)"
+      guard !hasFile(at: folder) else { continue }
+      _ = try systemCall("mkdir", subject: folder) { unsafe mkdir(folder, 0o755) }
+    }
+  }
+
+  private static func make(
+    _ type: __socket_type, for name: String
+  ) throws(HostNetworkError) -> FileDescriptor {
+    let flags: Int32 = Int32(type.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
+    return FileDescriptor(
+      owning: try systemCall("socket", subject: name) { Glibc.socket(AF_UNIX, flags, 0) })
+  }
+
+  /// Makes a call that takes the address of a name.
+  ///
+  /// An abstract address ends with its name, as those of DPDK and libmemif do.
+  @safe
+  private static func call(
+    _ call: String, at name: String, _ body: (UnsafePointer<sockaddr>?, socklen_t) -> Int32
+  ) throws(HostNetworkError) {
+    var path: [UInt8] = Array(name.utf8)
+    var address: sockaddr_un = sockaddr_un()
+    try checkRange(
+      "a socket's name of length", path.count, 2...MemoryLayout.size(ofValue: address.sun_path) - 1)
+    if isAbstract(name) { path[0] = 0 }
+    address.sun_family = sa_family_t(AF_UNIX)
+    unsafe withUnsafeMutableBytes(of: &address.sun_path) { unsafe $0.copyBytes(from: path) }
+    let length: socklen_t = socklen_t(MemoryLayout<sa_family_t>.size + path.count)
+    _ = try systemCall(call, subject: name) {
+      unsafe withUnsafeBytes(of: address) { bytes in
+        unsafe body(bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self), length)
+      }
+    }
+  }
+}
