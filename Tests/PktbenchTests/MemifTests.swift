@@ -15,8 +15,8 @@ private func plan<Measured: Scenario>(
   return try scenario.description.plan(for: ScenarioOptions<Measured>.parse(words).wishes)
 }
 
-private func slice(_ frames: Int, _ distances: Double...) -> Slice {
-  Slice(frames: frames, seconds: 1, waiting: 0.5, lost: 0, distances: distances)
+private func slice(_ frames: Int, _ distances: Double...) -> LoadSlice {
+  LoadSlice(frames: frames, seconds: 1, waiting: 0.5, lost: 0, distances: distances)
 }
 
 /// What the options of ports in shared memory mean, and how their slices are sorted.
@@ -62,5 +62,32 @@ private func slice(_ frames: Int, _ distances: Double...) -> Slice {
     #expect(measures.map(\.cores?.place) == [.near, .far])
     #expect(measures.map(\.ratio?.median) == [2, 1.5])
     #expect(measures.map(\.ratio?.pairs) == [1, 1])
+  }
+}
+
+extension LiveScenarioTests {
+  @Test(arguments: [
+    (Way.encap, "--encrypted --against none", ["encap.memif.encrypted"]),
+    (.decap, "--policy --against plain", ["decap.memif.policy"]),
+    (.bridge, "--silent 8 --against none", ["bridge.memif.silent-8", "idle.memif.silent-8"]),
+  ])
+  func wholeDaemonsCarryEveryFrameOfOurMemifClient(way: Way, line: String, names: [String]) throws {
+    let run = ScenarioRun()
+    defer { run.cleanUps.run() }
+    let common = " --ports memif --client own --size 1400 --flows 100 --pairs 1 --seconds 0.05"
+    let measures = try way.measures(plan(EncapScenario.self, line + common), in: run)
+    #expect(measures.map(\.name) == names)
+    #expect(measures[0].ours > 0 && measures[0].lost == 0 && measures[0].client == "own")
+  }
+
+  @Test func aSwitchThatDoesAnotherJobFailsTheProof() throws {
+    let run = ScenarioRun()
+    defer { run.cleanUps.run() }
+    let bench = MemifBench(
+      way: .encap, client: try .own(), cores: try LaboratoryCores.available(), run: run)
+    let ours = try MemifWeft("weft", program: DaemonPair.path(of: "weftd"), .init(), on: bench)
+    _ = try ours.begin(size: 64, flows: 1)
+    try ours.load.ask("traffic plain 64 1")
+    #expect(throws: ScenarioError.self) { try ours.load.prove() }
   }
 }

@@ -66,11 +66,12 @@ struct LoadCommand: ParsableCommand {
       try LoadClient.own(), at: .init(entrance: paths[0], outlet: paths[1]), of: "weftd",
       core: try Machine().cores.first ?? 0, in: run)
     try load.begin(.encap, size: size, flows: 1)
-    let slices: [Slice] = try load.slices(seconds: seconds)
+    let slices: [LoadSlice] = try load.slices(seconds: seconds)
     let lost: Int = slices.reduce(0) { $0 + $1.lost }
     guard lost == 0 else { throw ScenarioError(.failed, "\(lost) frames are lost") }
     try load.prove()
-    return "\(figure(Slice.median(slices) { $0.rate })) frames/s of \(size) bytes from memif into "
+    return
+      "\(figure(LoadSlice.median(slices) { $0.rate })) frames/s of \(size) bytes from memif into "
       + "VXLAN; \(slices.reduce(0) { $0 + $1.frames }) frames, none lost"
   }
 }

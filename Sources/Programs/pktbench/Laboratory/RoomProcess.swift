@@ -89,12 +89,12 @@ final class RoomProcess: Sendable {
       "\(name) \(process.isRunning ? "does not answer" : "has ended"); it said last: \(lastLines)")
   }
 
-  /// Waits for half a minute at least, or until it ends; `deed` is what it should have done.
+  /// Waits for so many seconds at least, or until it ends; `deed` is what it should have done.
   func wait(
-    until deed: String, or status: ExitStatus = .unavailable, in run: ScenarioRun,
-    _ isDone: () throws -> Bool
+    until deed: String, or status: ExitStatus = .unavailable, seconds: Int = 30,
+    in run: ScenarioRun, _ isDone: () throws -> Bool
   ) throws {
-    for _ in 0..<600 {
+    for _ in 0..<(20 * seconds) {
       if try isDone() { return }
       try run.wait(seconds: 0.05)
       guard isRunning else { break }

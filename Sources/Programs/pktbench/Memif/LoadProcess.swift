@@ -103,7 +103,7 @@ struct LoadProcess: Sendable {
   }
 
   /// Sends as fast as frames come back; throws if one is wrong.
-  func slices(seconds: Double) throws -> [Slice] {
+  func slices(seconds: Double) throws -> [LoadSlice] {
     let count: Int = max(1, Int((seconds * 10).rounded()))
     let microseconds: Int = Int(seconds * 1e6) / count
     return try ask("run \(count) \(microseconds)", taking: seconds).map { numbers in
@@ -113,7 +113,7 @@ struct LoadProcess: Sendable {
       guard numbers[4] == 0 else {
         throw ScenarioError(.failed, "\(name): \(numbers[4]) frames have arrived wrong")
       }
-      return Slice(
+      return LoadSlice(
         frames: numbers[0], seconds: Double(numbers[1]) / 1e9,
         waiting: Double(numbers[2]) / Double(numbers[1]), lost: numbers[3],
         distances: numbers[5...].map { Double($0) })

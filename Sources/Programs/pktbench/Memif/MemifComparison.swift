@@ -117,11 +117,11 @@ struct MemifComparison {
     return pairs
   }
 
-  private func sample(_ side: any MemifSide) throws -> [Slice] {
+  private func sample(_ side: any MemifSide) throws -> [LoadSlice] {
     try side.awake {
       // The other side has had the caches.
-      let warming: [Slice] = try side.load.slices(seconds: min(0.1, plan.seconds))
-      var slices: [Slice] = try side.load.slices(seconds: plan.seconds)
+      let warming: [LoadSlice] = try side.load.slices(seconds: min(0.1, plan.seconds))
+      var slices: [LoadSlice] = try side.load.slices(seconds: plan.seconds)
       if !slices.isEmpty { slices[0].lost += warming.reduce(0) { $0 + $1.lost } }
       return slices
     }
@@ -133,16 +133,16 @@ struct MemifComparison {
       "holding for \(seconds) s: weftd is process \(ours.host.process.identifier), "
         + "its worker has core \(bench.cores.worker)")
     return try stride(from: 0, to: seconds, by: 1).map { passed in
-      let slices: [Slice] = try ours.load.slices(seconds: max(0.1, min(1, seconds - passed)))
+      let slices: [LoadSlice] = try ours.load.slices(seconds: max(0.1, min(1, seconds - passed)))
       run.report("  " + words(slices))
       return SlicedPair(ours: slices)
     }
   }
 
-  private func words(_ slices: [Slice]) -> String {
-    let rate: Double = Slice.median(slices) { $0.rate }
-    let waiting: Int = Int(Slice.median(slices) { $0.waiting * 100 })
-    let distance: Int = Int(Slice.median(slices) { $0.distances.last ?? 0 })
+  private func words(_ slices: [LoadSlice]) -> String {
+    let rate: Double = LoadSlice.median(slices) { $0.rate }
+    let waiting: Int = Int(LoadSlice.median(slices) { $0.waiting * 100 })
+    let distance: Int = Int(LoadSlice.median(slices) { $0.distances.last ?? 0 })
     return "\(figure(rate)) frames/s (waiting \(waiting) %, \(distance) ns)"
   }
 }

@@ -52,7 +52,7 @@ struct MemifHost {
     try Data(Self.text(of: layout, in: folder).utf8).write(to: URL(filePath: file))
     process = try bench.start("weftd", [layout.program, "--config", file], in: room)
     (self.layout, self.room, self.folder, run) = (layout, room, folder, bench.run)
-    try process.wait(until: "opens its ports", in: run) {
+    try process.wait(until: "opens its ports", seconds: 30 + layout.ports.count / 2, in: run) {
       guard FileManager.default.fileExists(atPath: folder + "/weft.sock") else { return false }
       return try status().ports.count { $0.mode == .memif } > layout.ports.count
     }
@@ -112,10 +112,11 @@ struct MemifHost {
     return connections.contains { $0.state == .established && $0.security?.packets == .esp }
   }
 
-  /// Whether it keeps all its ports to their addresses.
-  func isolatesAll() throws -> Bool {
+  /// Whether all its ports have a client, and are kept to their addresses.
+  func arePortsReady() throws -> Bool {
     let attachments: [AttachmentReport] = try ask(["ps"])
-    return attachments.count { $0.isolated == true } >= layout.ports.count
+    return attachments.count { $0.isolated == true && $0.memif?.connected == true }
+      == layout.ports.count
   }
 
   /// Restricts both directions of all its ports to the load's connections.

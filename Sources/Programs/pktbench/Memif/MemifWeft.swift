@@ -64,14 +64,18 @@ struct MemifWeft: MemifSide {
   }
 
   func verify(flows: Int) throws {
+    if burden.hasPolicy {
+      // Entries are counted once a second.
+      try host.process.wait(until: "tracks \(flows) connections", or: .failed, in: bench.run) {
+        try host.status().filter?.entries ?? 0 >= flows
+      }
+    }
     let status: StatusReport = try host.status()
     bench.run.report("  \(load.name): \(account(status))")
     try load.prove()
-    let tracked: UInt64 = status.filter?.entries ?? 0
     let claims: [(holds: Bool, otherwise: String)] = [
-      (try host.isolatesAll(), "not all ports are isolated"),
+      (try host.arePortsReady(), "not all ports are isolated and have a client"),
       (status.macs.count >= 2, "it has not learned both ends, so it floods"),
-      (!burden.hasPolicy || tracked >= flows, "it tracks \(tracked) of \(flows) connections"),
     ]
     if let broken = claims.first(where: { !$0.holds }) {
       throw ScenarioError(.failed, "\(load.name): \(broken.otherwise)")

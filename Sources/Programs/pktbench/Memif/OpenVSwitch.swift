@@ -133,22 +133,22 @@ struct OpenVSwitch: MemifSide {
   func begin(size: Int, flows: Int) throws -> String? {
     try load.begin(.init(bench.way), size: size, flows: flows)
     let order: [Int] = Array(Self.settings.indices)
-    var trials: [[Slice]] = order.map { _ in [] }
+    var trials: [[LoadSlice]] = order.map { _ in [] }
     for number in order + order.reversed() {
       try choose(Self.settings[number])
       // The first one fills the caches.
       trials[number] += try load.slices(seconds: 0.3).dropFirst()
     }
     // Settings are compared at one distance, if all were seen at it.
-    let all: [Slice] = trials.flatMap { $0 }
-    let heaps: [[[Slice]]] =
+    let all: [LoadSlice] = trials.flatMap { $0 }
+    let heaps: [[[LoadSlice]]] =
       LikePairs.limit(all.flatMap { $0.distances }).map { limit in
         [true, false].map { isNear in
           trials.map { $0.filter { $0.distances.allSatisfy { ($0 < limit) == isNear } } }
         }
       } ?? []
-    let like: [[Slice]] = heaps.first { heap in heap.allSatisfy { !$0.isEmpty } } ?? trials
-    let rates: [Double] = like.map { slices in Slice.median(slices) { $0.rate } }
+    let like: [[LoadSlice]] = heaps.first { heap in heap.allSatisfy { !$0.isEmpty } } ?? trials
+    let rates: [Double] = like.map { slices in LoadSlice.median(slices) { $0.rate } }
     let best: [String] = Self.settings[order.max { rates[$0] < rates[$1] } ?? 0]
     for (setting, rate) in zip(Self.settings, rates) {
       bench.run.report("  ovs-dpdk, \(setting.joined(separator: " ")): \(figure(rate)) frames/s")

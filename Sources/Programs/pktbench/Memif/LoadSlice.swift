@@ -3,7 +3,7 @@
 import Glibc
 
 /// What the load program saw in about a tenth of a second.
-struct Slice: Equatable, Sendable {
+struct LoadSlice: Equatable, Sendable {
   var frames: Int
   var seconds: Double
   /// The share of that time in which the generator had nothing to do.
@@ -16,17 +16,17 @@ struct Slice: Equatable, Sendable {
   var rate: Double { Double(frames) / seconds }
 
   /// The median of something that slices have; 0 of none.
-  static func median(_ slices: [Slice], _ figure: (Slice) -> Double) -> Double {
+  static func median(_ slices: [LoadSlice], _ figure: (LoadSlice) -> Double) -> Double {
     Spread(slices.map(figure))?.median ?? 0
   }
 }
 
 /// The slices of ours and of a competitor in one pair; without a competitor theirs are nil.
 struct SlicedPair: Equatable, Sendable {
-  var ours: [Slice]
-  var theirs: [Slice]?
+  var ours: [LoadSlice]
+  var theirs: [LoadSlice]?
 
-  var slices: [Slice] { ours + (theirs ?? []) }
+  var slices: [LoadSlice] { ours + (theirs ?? []) }
 }
 
 /// Pairs in which the two cores were equally far apart.
@@ -48,7 +48,7 @@ struct LikePairs: Equatable, Sendable {
       return unsorted
     }
     let heaps: [LikePairs] = [Measure.Cores.Place.near, .far].map { place in
-      func like(_ slices: [Slice]) -> [Slice] {
+      func like(_ slices: [LoadSlice]) -> [LoadSlice] {
         slices.filter { slice in slice.distances.allSatisfy { ($0 < limit) == (place == .near) } }
       }
       let kept: [SlicedPair] = pairs.map {
@@ -87,17 +87,17 @@ struct LikePairs: Equatable, Sendable {
 
   /// Their figures: a side's rate in a pair is the median of its slices.
   func measure(of subject: AlternatingPairs.Subject) throws(ScenarioError) -> Measure {
-    func sample(_ slices: [Slice]) -> Sample {
+    func sample(_ slices: [LoadSlice]) -> Sample {
       var sample: Sample = Sample(frames: 0, seconds: 0)
-      sample.value = Slice.median(slices) { $0.rate }
+      sample.value = LoadSlice.median(slices) { $0.rate }
       return sample
     }
     var measure: Measure = try AlternatingPairs.measure(
       of: subject, from: pairs.map { .init(ours: sample($0.ours), theirs: $0.theirs.map(sample)) })
-    let theirs: [Slice] = pairs.flatMap { $0.theirs ?? [] }
+    let theirs: [LoadSlice] = pairs.flatMap { $0.theirs ?? [] }
     measure.generatorWaiting = Measure.Sides(
-      ours: Slice.median(pairs.flatMap { $0.ours }) { $0.waiting },
-      theirs: theirs.isEmpty ? nil : Slice.median(theirs) { $0.waiting })
+      ours: LoadSlice.median(pairs.flatMap { $0.ours }) { $0.waiting },
+      theirs: theirs.isEmpty ? nil : LoadSlice.median(theirs) { $0.waiting })
     measure.cores = Spread(pairs.flatMap { $0.slices }.flatMap { $0.distances }).map {
       Measure.Cores(place: place, nanoseconds: $0.median, pairs: pairs.count)
     }
