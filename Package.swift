@@ -232,7 +232,7 @@ let lowerLayers: [Target] = [
 
 let partsOfControlPlane: [Target.Dependency] = [
   "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "NameServer", "Reports", "Routing",
-  "Policy", "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
+  "Policy", "PolicyRules", "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
 ]
 
 let upperLayers: [Target] = [
@@ -241,7 +241,8 @@ let upperLayers: [Target] = [
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("Reports", ["Inet"]),
-  module("Policy", ["Inet", "Reports", "Routing"]),
+  module("Policy", ["Inet", "Reports"]),
+  module("PolicyRules", ["Inet", "Policy", "Reports", "Routing"]),
   module("Store", ["CSQLite", "Inet"], settings: quick),
   module("ControlPlane", partsOfControlPlane),
 
@@ -252,12 +253,12 @@ let upperLayers: [Target] = [
       "CPrograms", "CTraffic", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Reports",
       "Routing", "Sealing", "Wire",
     ]),
-  module("ControlClient", ["Reports"]),
+  module("ControlClient", ["Policy", "Reports"]),
   module(
     "ControlAPI",
     [
-      "ControlClient", "ControlPlane", "Inet", "Mesh", "Reports", httpTypes, hummingbirdCore,
-      lifecycle, logging, nioCore, nioHTTP1, nioPosix,
+      "ControlClient", "ControlPlane", "Inet", "Mesh", "Policy", "Reports", httpTypes,
+      hummingbirdCore, lifecycle, logging, nioCore, nioHTTP1, nioPosix,
     ]),
   module(
     "DockerPlugin", ["ControlAPI", "ControlClient", "Inet", "Reports", logging]),
@@ -265,7 +266,7 @@ let upperLayers: [Target] = [
     "Node",
     [
       "CLinux", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin", "FastPath",
-      "Forwarding", "HostNetwork",
+      "Forwarding", "HostNetwork", "Policy",
       "IPAM", "Inet", "Mesh", "Reports", "Routing", "Sealing", "Store", "Telemetry", "Transport",
       "XDP",
       lifecycle, logging, signals,
@@ -274,9 +275,9 @@ let upperLayers: [Target] = [
   // Layer 6: programs.
   shim("CLaboratory"),
   program("weftd", ["HostNetwork", "Node", arguments, logging]),
-  program("weft", ["ControlClient", "Inet", "Reports", arguments]),
+  program("weft", ["ControlClient", "Inet", "Policy", "Reports", arguments]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
-  program("weft-kube", ["CCurl", "ControlClient", "Inet", "Reports"]),
+  program("weft-kube", ["CCurl", "ControlClient", "Inet", "Policy", "Reports"]),
   program(
     "pktbench",
     [
@@ -355,13 +356,16 @@ let upperTests: [Target] = [
     "ControlPlaneTests",
     [
       "ControlPlane", "ControlPlaneTestSupport", "Forwarding", "HostNetwork", "IPAM", "Inet",
-      "Mesh", "Reports", "Routing", "Store", "Transport", logging,
+      "Mesh", "Policy", "Reports", "Routing", "Store", "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(
     "PolicyTests",
-    ["Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Policy", "Reports", "Routing"]),
-  tests("KubeTests", ["Inet", "Reports", "weft-kube"]),
+    [
+      "Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Policy", "PolicyRules", "Reports",
+      "Routing",
+    ]),
+  tests("KubeTests", ["Inet", "Policy", "Reports", "weft-kube"]),
   tests("ControlClientTests", ["ControlClient", "Reports"]),
   tests(
     "ControlAPITests",
@@ -391,7 +395,8 @@ let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
     "CLinux", "ControlPlane", "Dataplane", "DataplaneTestSupport", "Forwarding", "Gob",
-    "HostNetwork", "Inet", "Mesh", "Node", "Reports", "Routing", "Sealing", "TestSupport", "Wire",
+    "HostNetwork", "Inet", "Mesh", "Node", "Policy", "Reports", "Routing", "Sealing", "TestSupport",
+    "Wire",
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common + usual)
 

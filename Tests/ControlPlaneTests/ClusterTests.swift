@@ -4,6 +4,7 @@ import Forwarding
 import HostNetwork
 import Inet
 import Mesh
+import Policy
 import Reports
 import Routing
 import Store

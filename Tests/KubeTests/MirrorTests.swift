@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Inet
+import Policy
 import Reports
 import Testing
 

@@ -3,6 +3,7 @@
 import FoundationEssentials
 import Inet
 import Policy
+import PolicyRules
 import Reports
 import Routing
 import Testing

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Policy
+import PolicyRules
+import Reports
 import Routing
 
-@testable import Reports
+@testable import Policy
 
 func address(_ text: String) -> IPv4Address { IPv4Address(text) ?? IPv4Address(bits: 0) }
 

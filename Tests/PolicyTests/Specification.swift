@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Policy
 import Reports
 
 /// The text of the specification, asked one connection at a time.

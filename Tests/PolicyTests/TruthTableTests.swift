@@ -2,6 +2,7 @@
 
 import Inet
 import Policy
+import PolicyRules
 import Reports
 import TestSupport
 import Testing

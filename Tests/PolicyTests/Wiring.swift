@@ -3,6 +3,7 @@
 import DataplaneTestSupport
 import Forwarding
 import Inet
+import Policy
 import Reports
 import Routing
 import TestSupport

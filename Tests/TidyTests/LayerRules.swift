@@ -30,7 +30,10 @@ enum LayerRules {
       (3, .data, ["Dataplane"]),
       (
         4, .control,
-        ["ControlPlane", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy"]
+        [
+          "ControlPlane", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
+          "PolicyRules",
+        ]
       ),
       (5, .control, ["ControlAPI", "ControlClient", "DockerPlugin", "FastPath"]),
       (5, .shared, ["Node"]),
@@ -103,7 +106,9 @@ enum LayerRules {
   }
 
   /// What `weft` is made of, which is started for a moment and has to be small.
-  static let partsOfClient: Set = ["ControlClient", "Inet", "Reports", "weft", "weft-cni"]
+  static let partsOfClient: Set = [
+    "ControlClient", "Inet", "Policy", "Reports", "weft", "weft-cni",
+  ]
   private static let librariesOfClient: Set = ["ArgumentParser", "FoundationEssentials", "Glibc"]
 
   static let clientStaysSmall: Rule = { file in

@@ -4,6 +4,7 @@ import FoundationEssentials
 import HTTPTypes
 import HummingbirdCore
 import NIOCore
+package import Policy
 package import Reports
 
 /// What a daemon does about policies, labels and the services of all hosts.

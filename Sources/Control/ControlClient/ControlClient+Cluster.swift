@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Policy
 package import Reports
 
 /// Policies, labels and the services of all hosts.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
-package import Reports
+package import Policy
+import Reports
 
 /// What weft-kube tells.
 extension ControlClient {

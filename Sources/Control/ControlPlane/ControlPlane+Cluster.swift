@@ -4,6 +4,7 @@ internal import HostNetwork
 internal import Inet
 internal import Logging
 internal import Mesh
+package import Policy
 package import Reports
 internal import Store
 

@@ -4,6 +4,7 @@ internal import Forwarding
 internal import HostNetwork
 internal import Inet
 internal import Mesh
+internal import Policy
 internal import Reports
 
 /// What was known of the cluster when weftd stopped.

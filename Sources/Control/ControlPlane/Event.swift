@@ -7,6 +7,7 @@ internal import HostNetwork
 internal import Inet
 internal import Mesh
 internal import NameServer
+internal import Policy
 internal import Routing
 internal import Store
 internal import Transport

@@ -6,9 +6,9 @@ package import Inet
 /// The hardware address of an interface that a host makes anew at each start: always the same, and
 /// no other host's.
 ///
-/// It is drawn from the addresses of the host's network cards together with its name and its
-/// machine-id. Machines that were cloned have the latter two in common, and yet other cards; where
-/// cards of different hosts have one address, as some hypervisors give it to a card that leads
+/// It is drawn from the addresses of the host's NICs together with its name and its
+/// machine-id. Machines that were cloned have the latter two in common, and yet other NICs; where
+/// NICs of different hosts have one address, as some hypervisors give it to a NIC that leads
 /// nowhere, the others or the names differ. The kernel's own choice would be replaced on many
 /// hosts: systemd's, for interfaces that have no address of their own, is drawn from machine-id and
 /// interface name alone, and so the same on all clones.
@@ -20,7 +20,7 @@ package enum HostAddress {
     return draw(from: cards, names: [Machine.hostName, machineID(), name])
   }
 
-  /// The address that follows from those of cards, in any order, and from names.
+  /// The address that follows from those of NICs, in any order, and from names.
   package static func draw(from cards: [MACAddress], names: [String]) -> MACAddress {
     // FNV-1a. Nobody has to be kept from finding two hosts with one address.
     var hash: UInt64 = 0xCBF2_9CE4_8422_2325

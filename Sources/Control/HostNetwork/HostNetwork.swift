@@ -27,4 +27,4 @@
 // - `TestFrameSender`: frames from the far end of a pair, to see whether they come through.
 // - `AddressWatch`: who else says that it has an address.
 // - `ContainerCondition`: what became of a container's interface.
-// - `VLANReception`: what a network card takes of a VLAN.
+// - `VLANReception`: what a NIC takes of a VLAN.

@@ -4,7 +4,7 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// Has a network card take the frames of a VLAN's containers, without being promiscuous.
+/// Has a NIC take the frames of a VLAN's containers, without being promiscuous.
 ///
 /// It lasts as long as this object. The addresses belong to a socket, so they also go with a
 /// process that is killed.
@@ -41,9 +41,9 @@ package final class VLANReception {
     }
   }
 
-  /// Has a card that filters by tags take the VLAN's.
+  /// Has a NIC that filters by tags take the VLAN's.
   ///
-  /// The kernel tells a card only of VLANs that have an interface. So one is made, which stays down
+  /// The kernel tells a NIC only of VLANs that have an interface. So one is made, which stays down
   /// and takes nothing, unless the host has its own.
   package func admitTag() throws(HostNetworkError) {
     guard try Offloads().isOn("rx-vlan-filter", at: parent.name) else { return }
@@ -67,7 +67,7 @@ package final class VLANReception {
     }
   }
 
-  /// Whether the card takes tags off before a program of XDP sees the frame.
+  /// Whether the NIC takes tags off before a program of XDP sees the frame.
   package var hidesTags: Bool {
     (try? Offloads().isOn("rx-vlan-hw-parse", at: parent.name)) == true
   }

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What network policies mean for each port, as pure values.
+// Network policies as people and Kubernetes write them, and what weftd says about them; values
+// only. `weft` and `weft-kube` use this module, so it knows nothing of ports and their rules:
+// `PolicyRules` makes those.
 //
-// `PolicyCompiler` makes the `PortFilter` of a workload. `Census` finds the workloads that a
-// selector chooses. `AddressRanges` keeps their addresses short.
+// `NetworkPolicy` is the model, with `LabelSelector`, and `Workload` is whom it is about.
+// `PolicyFile` reads and checks files, by `YAMLParser`. `ClusterState` is all that a node has to
+// know of its Kubernetes. `PolicyQuestion` asks what would become of a connection; `PolicyAnswer`,
+// with `PolicyVerdict`, and `PolicyReport` are the answers of the API.

@@ -26,6 +26,8 @@
 // numbers since the daemon started, an absent value is a missing key, and nothing in a report can
 // make an encoder fail (shares are clamped to 0…100, so that no NaN gets in).
 //
+// What is about network policies is in `Policy`.
+//
 // `JSONForm` is the one encoder and decoder. In `Text/`, `TextReport` shows reports on terminals,
 // with `TextTable` for the columns, and `WeaveText` as Weave does.
 

@@ -39,7 +39,7 @@ extension StrictRequest {
   }
 
   /// Refuses a body with a key that no field has; the first in alphabetical order is named.
-  static func refuseUnknownFields(_ decoder: any Decoder) throws {
+  package static func refuseUnknownFields(_ decoder: any Decoder) throws {
     let known = Set(fields.map(\.name))
     let given = try decoder.container(keyedBy: AnyKey.self).allKeys.map(\.stringValue)
     guard let unknown = given.filter({ !known.contains($0) }).min() else { return }

@@ -2,6 +2,7 @@
 
 internal import ControlAPI
 internal import ControlPlane
+import Policy
 internal import Reports
 
 extension ControlPlaneService: ClusterControl {

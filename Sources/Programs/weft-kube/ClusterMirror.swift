@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Policy
 import Reports
 
 /// All that policies and services are made of, kept current.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Policy
 import Reports
 
 /// Brings weftd the state of the cluster: when it has changed, and when weftd is a new one.

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import Policy
 import Reports
 
 /// `weft policy`.

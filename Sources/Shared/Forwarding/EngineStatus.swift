@@ -4,7 +4,7 @@
 public struct EngineFailure: Error, Equatable, CustomStringConvertible {
   /// One sentence: what failed and what is accepted.
   public let description: String
-  /// Whether a program may have been attached before it failed, which resets some cards.
+  /// Whether a program may have been attached before it failed, which resets some NICs.
   public let mayFollowAttach: Bool
 
   /// Keeps a sentence.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How a frame is cut whose sender left TCP's segments to a network card, as it did the checksum.
+/// How a frame is cut whose sender left TCP's segments to a NIC, as it did the checksum.
 ///
-/// Linux hands a card up to 64 KiB of a connection as one packet, and says beside it how long
-/// segments are to be; between virtual machines and namespaces no card cuts it. Each piece is a
+/// Linux hands a NIC up to 64 KiB of a connection as one packet, and says beside it how long
+/// segments are to be; between virtual machines and namespaces no NIC cuts it. Each piece is a
 /// frame of its own: headers, which `writeHeader` makes, and a range of the frame's data. Its
 /// checksum is left unfinished (`UnfinishedChecksum`).
 public struct TCPSegmentation: Sendable {
@@ -22,7 +22,7 @@ public struct TCPSegmentation: Sendable {
   /// Plans how to cut a frame of `frameLength` bytes, of which `frame` are the first.
   ///
   /// `mtu` counts what fits behind an Ethernet header without tag. Nil if the frame's checksum is
-  /// finished, as then its sender knows of no card, or if this is no data of TCP, or it fits.
+  /// finished, as then its sender knows of no NIC, or if this is no data of TCP, or it fits.
   public init?(_ frame: Span<UInt8>, frameLength: Int? = nil, mtu: Int) {
     guard let open = UnfinishedChecksum(frame, frameLength: frameLength), !open.isUDP else {
       return nil

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The checksum of a TCP segment or UDP datagram that its sender left to a network card.
+/// The checksum of a TCP segment or UDP datagram that its sender left to a NIC.
 ///
 /// Linux writes the sum of the pseudo header into the field, and says beside the packet that the
-/// rest has to be added (CHECKSUM_PARTIAL). Between virtual machines and namespaces no card does
+/// rest has to be added (CHECKSUM_PARTIAL). Between virtual machines and namespaces no NIC does
 /// it, since nothing can happen to the packet there. Whoever sees the packet alone can only tell by
 /// the field. One in 65,536 of finished checksums looks the same; so it is changed only where it is
 /// wrong as it stands. A finished packet that was damaged on its way is taken for an unfinished one

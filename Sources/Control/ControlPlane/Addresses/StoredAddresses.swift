@@ -3,6 +3,7 @@
 internal import FoundationEssentials
 internal import IPAM
 internal import Inet
+internal import Policy
 internal import Reports
 package import Store
 

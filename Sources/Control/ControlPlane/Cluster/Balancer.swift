@@ -3,6 +3,7 @@
 internal import HostNetwork
 internal import Inet
 internal import Mesh
+internal import Policy
 internal import Reports
 internal import Routing
 

@@ -2,6 +2,7 @@
 
 internal import Forwarding
 internal import Inet
+internal import Policy
 internal import Reports
 
 /// A container's interface, as hosts tell each other of it; the names of its fields are stored.

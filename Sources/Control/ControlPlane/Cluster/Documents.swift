@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import Inet
+internal import Policy
 internal import Reports
 
 /// One thing that all hosts know; the names of its fields are stored.

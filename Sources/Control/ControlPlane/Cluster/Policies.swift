@@ -4,6 +4,7 @@ internal import Forwarding
 internal import Inet
 internal import Mesh
 internal import Policy
+internal import PolicyRules
 internal import Reports
 internal import Routing
 

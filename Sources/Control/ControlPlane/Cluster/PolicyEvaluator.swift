@@ -2,6 +2,7 @@
 
 internal import Inet
 internal import Policy
+internal import PolicyRules
 internal import Reports
 internal import Routing
 

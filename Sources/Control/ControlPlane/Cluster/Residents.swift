@@ -3,6 +3,7 @@
 internal import DNS
 internal import Forwarding
 internal import Inet
+internal import Policy
 internal import Reports
 internal import Routing
 internal import Store

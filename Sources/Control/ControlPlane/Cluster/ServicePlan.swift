@@ -2,6 +2,7 @@
 
 internal import HostNetwork
 internal import Inet
+internal import Policy
 internal import Reports
 internal import Routing
 

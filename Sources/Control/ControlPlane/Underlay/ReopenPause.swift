@@ -3,7 +3,7 @@
 /// How long an interface is left alone whose port could not be opened, or never stayed open: 1, 2,
 /// 4 … 60 seconds.
 ///
-/// Each try attaches a program and takes it off again, which resets some cards.
+/// Each try attaches a program and takes it off again, which resets some NICs.
 struct ReopenPause {
   static let secondsMax: UInt64 = 60
   /// What was open for so long is opened again at once when it is interrupted.

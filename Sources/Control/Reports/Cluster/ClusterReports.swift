@@ -2,48 +2,6 @@
 
 package import Inet
 
-/// A policy, and how many it is about.
-package struct PolicyReport: Codable, Equatable, Sendable {
-  /// Who keeps a policy.
-  package enum Source: String, Codable, Sendable {
-    /// `weft policy apply`.
-    case weft
-    /// The API server.
-    case kubernetes
-  }
-
-  /// What it says.
-  package let policy: NetworkPolicy
-  /// Who keeps it.
-  package let source: Source
-  /// Containers of all hosts that it chooses.
-  package let subjects: Int
-
-  /// Describes a policy.
-  package init(_ policy: NetworkPolicy, source: Source, subjects: Int) {
-    self.policy = policy
-    self.source = source
-    self.subjects = subjects
-  }
-}
-
-/// What would become of one connection that a `PolicyQuestion` may mean.
-package struct PolicyAnswer: Codable, Equatable, Sendable {
-  /// The client.
-  package let from: IPv4Address
-  /// The server.
-  package let to: SocketAddress
-  /// What policies say.
-  package let verdict: PolicyVerdict
-
-  /// Describes a connection.
-  package init(from: IPv4Address, to: SocketAddress, verdict: PolicyVerdict) {
-    self.from = from
-    self.to = to
-    self.verdict = verdict
-  }
-}
-
 /// A service of all hosts, and its replicas.
 package struct BalancedServiceReport: Codable, Equatable, Sendable {
   /// How a replica is; only those in the best state but `failing` get new connections.
@@ -112,36 +70,6 @@ package struct ClusterReport: Codable, Equatable, Sendable {
 }
 
 extension TextReport {
-  /// `weft policy ls`: one line for each policy.
-  package static func text(ofPolicies reports: [PolicyReport]) -> String {
-    let titles = ["NAME", "SOURCE", "SELECTS", "CONTAINERS", "INGRESS", "EGRESS"]
-    var table = TextTable(columns: titles.map { ($0, .left) })
-    for report in reports {
-      let policy = report.policy
-      let rules = NetworkPolicy.Direction.allCases.map { direction -> String in
-        guard policy.isolates(direction) else { return "-" }
-        let count = policy.rules(direction).count
-        return count == 0 ? "closed" : count == 1 ? "1 rule" : "\(count) rules"
-      }
-      let selector = policy.spec.podSelector?.description ?? "all"
-      table.append(
-        [policy.fullName, report.source.rawValue, selector, "\(report.subjects)"] + rules)
-    }
-    return lines(table.lines())
-  }
-
-  /// `weft policy test`: one line for each connection.
-  package static func text(ofAnswers answers: [PolicyAnswer]) -> String {
-    let titles = ["FROM", "TO", "RESULT", "AT THE CLIENT", "AT THE SERVER"]
-    var table = TextTable(columns: titles.map { ($0, .left) })
-    for one in answers {
-      let rules = [one.verdict.egress, one.verdict.ingress].map { $0.rule ?? "no policy" }
-      let result = one.verdict.admits ? "admitted" : "refused"
-      table.append(["\(one.from)", "\(one.to)", result] + rules)
-    }
-    return lines(table.lines())
-  }
-
   /// `weft service ls`: one line for each replica.
   package static func text(ofBalanced reports: [BalancedServiceReport]) -> String {
     let titles = ["NAME", "ADDRESS", "PORTS", "PUBLISHED", "BALANCE", "REPLICAS"]

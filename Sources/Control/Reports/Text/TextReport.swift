@@ -64,7 +64,8 @@ package enum TextReport {
     line(of: reports.flatMap(\.addresses))
   }
 
-  static func lines(_ lines: [String]) -> String {
+  /// Lines as one text, each with its line break.
+  package static func lines(_ lines: [String]) -> String {
     lines.isEmpty ? "" : lines.joined(separator: "\n") + "\n"
   }
 

@@ -188,7 +188,7 @@ final class SessionTable {
     for handler in sessions.values { _ = remove(handler) }
   }
 
-  // MARK: The books
+  // MARK: Accounting
 
   /// Forgets a session and closes its connection; gives whether it was opened, or nil if it was
   /// forgotten already.

@@ -4,7 +4,7 @@
 enum ExitStatus: Int32, Sendable, CaseIterable {
   /// Everything was measured, and every frame is accounted for.
   case measured = 0
-  /// Something failed, or frames are missing from the books.
+  /// Something failed, or frames are missing from the frame accounting.
   case failed = 1
   /// The command line is wrong.
   case usage = 64

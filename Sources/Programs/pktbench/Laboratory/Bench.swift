@@ -71,8 +71,8 @@ final class Bench: Sendable {
   /// Sends and says what became of it.
   ///
   /// Rates are of the time in which the generator ran; what was still under way at its end only
-  /// counts for the books. `dropped` reads what the host under test counted as dropped so far,
-  /// apart from its two ports; `atEnd` is called when the generator has stopped.
+  /// counts for the frame accounting. `dropped` reads what the host under test counted as dropped
+  /// so far, apart from its two ports; `atEnd` is called when the generator has stopped.
   func run(
     _ load: Load, dropped: () throws -> UInt64, atEnd: () throws -> Void = {}
   ) throws -> Sample {

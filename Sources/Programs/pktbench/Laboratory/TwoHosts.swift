@@ -51,7 +51,7 @@ final class TwoHosts: Sendable {
 
   /// Makes rooms and pairs; containers have this MTU.
   ///
-  /// With `hasOffloads` the wire's ends cut and join packets, as network cards do, and the
+  /// With `hasOffloads` the wire's ends cut and join packets, as NICs do, and the
   /// containers' are as `weft attach` makes them: without checksums and TSO, with GSO and GRO.
   init(
     _ name: String, mtu: Int, wireMTU: Int = TwoHosts.usualWireMTU, hasOffloads: Bool = false

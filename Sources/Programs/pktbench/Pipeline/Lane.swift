@@ -23,7 +23,7 @@ final class Lane: Sendable {
   /// The tables it reads.
   var tables: PipelineTables { way.withLock { $0.pipeline.tables } }
 
-  /// Frames that its books do not explain.
+  /// Frames that its frame accounting does not explain.
   func lost() throws -> Int { try way.withLock { way throws in try way.lost() } }
 
   /// Runs lanes at the same time, each for `seconds`, and adds up what they did.

@@ -72,7 +72,8 @@ struct WholeWay: ~Copyable {
       frames: steady.count * PipelineSwitch.burst, seconds: Double(steady.reduce(0, +)) / 1e9)
   }
 
-  /// Frames that the books do not explain; throws if frames did not take the way they should have.
+  /// Frames that the frame accounting does not explain; throws if frames did not take the way they
+  /// should have.
   mutating func lost() throws -> Int {
     // Takes the last completions back.
     _ = worker.breathe()

@@ -23,7 +23,7 @@ struct ReplayResult {
     }
   }
 
-  /// Whether every frame has an end, in the worker's books and in the files.
+  /// Whether every frame has an end, in the worker's frame accounting and in the files.
   var isBalanced: Bool {
     account.isBalanced && account.held == 0
       && account.received == ports.reduce(0) { $0 + $1.counts.delivered }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
-package import Reports
+package import Policy
+import Reports
 package import Routing
 
 /// Makes filters from one state of policies and workloads.

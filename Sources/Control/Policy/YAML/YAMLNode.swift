@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Reports
+
 /// A value of a YAML file, and where it stands.
 struct YAMLNode {
   enum Content {

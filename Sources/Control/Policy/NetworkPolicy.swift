@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Reports
+
 /// Who may talk to whom: `NetworkPolicy` of `networking.k8s.io/v1`, with the same JSON.
 ///
 /// Decoding takes all that a later Kubernetes may send; a value that is not understood admits

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Reports
+import Policy
 
 /// Addresses as ranges in ascending order, of which no two touch.
 typealias AddressRanges = [ClosedRange<IPv4Address>]

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Reports
+
 /// Policies as people write them, and as `kubectl get` prints them: YAML or JSON.
 package enum PolicyFile {
   /// Bytes of the longest file.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Reports
+
 /// The body of `POST /policies/test`: ask what would become of a connection.
 package struct PolicyQuestion: StrictRequest {
   /// Who opens it.

@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Inet
+package import Reports
 
 /// What the API server would refuse is refused here, and so are keys that it would drop.
 extension NetworkPolicy {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Reports
+
 /// Reads the YAML of manifests, and so JSON as well (`docs/decisions/020-yaml-reader.md`).
 ///
 /// It refuses anchors, aliases, tags and keys that are not text.

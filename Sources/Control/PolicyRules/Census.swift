@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Reports
+import Policy
 
 /// All workloads, indexed so that a selector looks only at those that it may choose.
 struct Census {
