@@ -65,7 +65,7 @@ static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start
 
 /// As `ConnectionTable.locate`: a slot, or -1. `tag` has the key's ports and the direction.
 ///
-/// This and `track` are global, so that the kernel checks each once, and not for each way to it.
+/// This and `track` are global, so that the kernel checks each once, and not for each path to it.
 __attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed) {
   __u64 hash = (addresses ^ seed) * 0x9e3779b97f4a7c15;
   hash = (hash ^ hash >> 32 ^ tag >> 24) * 0xd6e8feb86659fd93;

@@ -4,8 +4,8 @@
 // all their offloads (docs/fast-path.md).
 //
 // Each frame has one judge, the program at the ingress of its port. What that does not carry it
-// sends on the detour, an interface that the engine reads, marked with the port's number. So
-// whatever is in doubt is the engine's, which learns, floods, answers and counts drops.
+// punts: it sends it to an interface that the workers read, marked with the port's number. So
+// whatever is in doubt is the workers', which learn, flood, answer and count drops.
 
 #include <linux/if_packet.h>
 #include <linux/pkt_cls.h>
@@ -16,7 +16,8 @@
 /// The port of each interface that has one of these programs.
 HASH(interfaces, CPROGRAMS_PORT_COUNT, __u32, __u32);
 HASH(stations, 131072, __u64, struct cprograms_station);
-HASH(ways, 8192, __u32, struct cprograms_way);
+/// The path to each endpoint, by its location.
+HASH(ways, 8192, __u32, struct cprograms_path);
 HASH(sources, 8192, struct cprograms_source_key, struct cprograms_source);
 /// Where outer packets for us arrive; the values mean nothing.
 HASH(addresses, CPROGRAMS_OVERLAY_ADDRESS_COUNT, struct cprograms_overlay_address, __u32);
@@ -52,12 +53,12 @@ enum {
   IS_ENDPOINT = 1u << 31,
   /// Bytes of the longest frame that one packet of IPv4 can hold.
   INNER_LENGTH_MAX = 65499,
-  /// How long a source stays on a way that one packet needed, so that its frames keep their order.
+  /// How long a source stays on a path that one packet needed, so that its frames keep their order.
   ORDER_NANOSECONDS = 1000000000,
   /// The same for a stream that has had a segment in a queue.
   QUEUE_NANOSECONDS = 100000000,
-  /// Bytes of the shortest frame that may be one of many to join (RFC 9293, section 3.7.1).
-  JOINED_LENGTH_MIN = 536,
+  /// Bytes of the shortest frame that GRO may merge with others (RFC 9293, section 3.7.1).
+  GRO_LENGTH_MIN = 536,
   /// `BPF_F_ADJ_ROOM_DECAP_L4_UDP`; kernels that do not know it refuse it, and change nothing.
   ENDS_TUNNEL = 1 << 10,
   /// No verdict: the frame is as it was, and is the engine's.
@@ -101,10 +102,10 @@ static __always_inline __u32 container_for(__u32 number, const struct segments* 
 }
 
 /// Hands a frame of a port to the engine; the mark is `PortIndex.mark`.
-static __always_inline int take_detour(struct __sk_buff* buffer, __u32 port) {
+static __always_inline int punt(struct __sk_buff* buffer, __u32 port) {
   struct cprograms_lease* terms = find(&lease, 0);
   buffer->mark = port + 1;
-  return terms ? bpf_redirect(terms->detour, 0) : TC_ACT_SHOT;
+  return terms ? bpf_redirect(terms->punt_device, 0) : TC_ACT_SHOT;
 }
 
 /// Counts frames at the port they came from and the one they leave by, each with its outer bytes.
@@ -147,22 +148,22 @@ static __always_inline int deliver(struct __sk_buff* buffer, __u32 interface) {
 static __always_inline int encapsulate(struct __sk_buff* buffer, const struct segments* frames,
                                        const struct flow* flow, __u32 from, __u32 location,
                                        __u32 underlay) {
-  struct cprograms_way* way = find(&ways, location);
+  struct cprograms_path* path = find(&ways, location);
   __u32 interface = interface_for(underlay, frames->longest + CPROGRAMS_OUTER_LENGTH);
   __u32 length = buffer->len;
-  if (!way || !interface || frames->longest > way->length_max || length > INNER_LENGTH_MAX)
+  if (!path || !interface || frames->longest > path->length_max || length > INNER_LENGTH_MAX)
     return NOT_CARRIED;
   struct {
     struct outer outer;
     __u16 inner[ETH_HLEN / 2];
   } head;
-  __builtin_memcpy(head.outer.ethernet, way->outer, CPROGRAMS_OUTER_LENGTH);
+  __builtin_memcpy(head.outer.ethernet, path->outer, CPROGRAMS_OUTER_LENGTH);
   head.outer.ip.tot_len = bpf_htons(bpf_ntohs(head.outer.ip.tot_len) + length);
   head.outer.ip.check = 0;
   head.outer.ip.check = ~sum_of(&head.outer);
   head.outer.udp.len = bpf_htons(bpf_ntohs(head.outer.udp.len) + length);
   head.outer.udp.source = bpf_htons(0xc000 | bpf_get_hash_recalc(buffer) >> 18);
-  // So the kernel, or the card, knows where to cut a large segment.
+  // So the kernel, or the NIC, knows where to cut a GSO packet.
   __u64 tunnel = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
                  BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH |
                  BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN);
@@ -207,17 +208,17 @@ int weft_station(struct __sk_buff* buffer) {
   if (!number || !port)
     return TC_ACT_SHOT;
   int verdict = carry(buffer, *number, port->length_max);
-  return verdict == NOT_CARRIED ? take_detour(buffer, *number) : verdict;
+  return verdict == NOT_CARRIED ? punt(buffer, *number) : verdict;
 }
 
-/// At the end of the detour, when the engine has seen a frame.
+/// At the end of the punt path, when the engine has seen a frame.
 SEC("tc")
 int weft_detour(struct __sk_buff* buffer) { return TC_ACT_STOLEN; }
 
 /// What `strip` has made of a packet.
 enum stripping { STRIPPED, UNCHANGED, SPOILED };
 
-/// Takes the outer headers off a packet; off a large segment only where the kernel can.
+/// Takes the outer headers off a packet; off a GSO packet only where the kernel can.
 static __always_inline enum stripping strip(struct __sk_buff* buffer) {
   __u16 inner[ETH_HLEN / 2];
   __u64 flags = buffer->gso_size ? ENDS_TUNNEL | BPF_F_ADJ_ROOM_FIXED_GSO : 0;
@@ -231,30 +232,31 @@ static __always_inline enum stripping strip(struct __sk_buff* buffer) {
 static __always_inline void expect(const struct segments* frames, __u32 underlay) {
   struct cprograms_counts* of_underlay = find(&counts, underlay);
   if (of_underlay)
-    of_underlay->gated += frames->count;
+    of_underlay->queued += frames->count;
 }
 
-/// Has a segment of TCP joined with those that follow.
-static __always_inline int join(struct __sk_buff* buffer, const struct segments* frames,
-                                const struct cprograms_lease* terms) {
+/// Sends a segment of TCP to the GRO device, which merges it with those that follow.
+static __always_inline int send_to_gro(struct __sk_buff* buffer, const struct segments* frames,
+                                       const struct cprograms_lease* terms) {
   if (strip(buffer) != STRIPPED)
     return miss(buffer, terms->underlay);
   expect(frames, terms->underlay);
   // Or the engine would take it as well.
   buffer->mark = 0;
-  return bpf_redirect(terms->joiner, 0);
+  return bpf_redirect(terms->gro_device, 0);
 }
 
-/// All that decides about a segment that is to be joined, and when.
+/// All that decides about a segment for the GRO device, and when.
 struct judged {
   __u64 words[9];
 };
 
-/// The last one that each processor sent to the joiner. Dozens like it follow within a tick of the
-/// clock and need no look-up: `weft_opened` finds their receiver anew.
+/// The last one that each processor sent to the GRO device. Dozens like it follow within a tick of
+/// the clock and need no look-up: `weft_opened` finds their receiver anew.
 MAP(last_joined, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, struct judged);
 
-/// Until when segments of a stream may wait in gate or joiner, by the end of its outer source port.
+/// Until when segments of a stream may wait in the decap or GRO device, by the end of its outer
+/// source port.
 MAP(queue_ends, BPF_MAP_TYPE_ARRAY, 0, 1024, __u32, __u64);
 
 static __always_inline int is_same(const struct judged* left, const struct judged* right) {
@@ -276,8 +278,8 @@ static __always_inline int is_for_us(const struct outer* outer) {
 }
 
 /// Carries a packet that `DecapStage` would take and that is for a container.
-static __always_inline int open_outer(struct __sk_buff* buffer, const struct outer* outer,
-                                      const struct cprograms_lease* terms, __u64 now) {
+static __always_inline int decapsulate(struct __sk_buff* buffer, const struct outer* outer,
+                                       const struct cprograms_lease* terms, __u64 now) {
   __u32 length = buffer->len - ETH_HLEN;
   struct judged* last = find(&last_joined, 0);
   if (!last || outer->flags != bpf_htonl(0x08000000) || sum_of(outer) != 0xffff ||
@@ -293,14 +295,14 @@ static __always_inline int open_outer(struct __sk_buff* buffer, const struct out
                          frames.destination, frames.sender, frames.longest << 1 | frames.is_ipv6,
                          flow.addresses, (__u64)flow.ports << 32 | flow.flags}};
   if (is_segment && is_same(&this, last))
-    return join(buffer, &frames, terms);
+    return send_to_gro(buffer, &frames, terms);
   last->words[0] = 0;
 
   struct cprograms_source_key key = {outer->ip.saddr, outer->network, outer->udp.dest, 0};
   struct cprograms_source* source = bpf_map_lookup_elem(&sources, &key);
   if (!source || !is_for_us(outer))
     return NOT_CARRIED;
-  if (shape == SHAPE_TRAIN)
+  if (shape == SHAPE_UDP_GSO)
     source->pause_end = now + ORDER_NANOSECONDS;
   if (!is_plain || now < source->pause_end || !is_at(frames.source, source->location))
     return NOT_CARRIED;
@@ -310,22 +312,22 @@ static __always_inline int open_outer(struct __sk_buff* buffer, const struct out
   __u64* queue_end = find(&queue_ends, bpf_ntohs(outer->udp.source) % 1024);
   if (!queue_end)
     return NOT_CARRIED;
-  // A source that sends large segments has joined what can be.
+  // A source that sends GSO packets has merged what can be.
   if (buffer->gso_size)
-    set_time(&source->large_end, now + ORDER_NANOSECONDS);
-  int may_join = is_segment && now >= source->large_end;
-  int waits = is_segment && (now < *queue_end || (may_join && frames.bytes >= JOINED_LENGTH_MIN));
+    set_time(&source->gso_end, now + ORDER_NANOSECONDS);
+  int may_merge = is_segment && now >= source->gso_end;
+  int waits = is_segment && (now < *queue_end || (may_merge && frames.bytes >= GRO_LENGTH_MIN));
   // A packet that is stripped here stays one of IPv4 to the kernel.
   enum stripping result = waits || frames.is_ipv6 ? UNCHANGED : strip(buffer);
   if (frames.protocol == IPPROTO_TCP && !frames.is_ipv6)
     set_time(queue_end, result == UNCHANGED ? now + QUEUE_NANOSECONDS : 0);
-  if (result == UNCHANGED && may_join) {
+  if (result == UNCHANGED && may_merge) {
     *last = this;
-    return join(buffer, &frames, terms);
+    return send_to_gro(buffer, &frames, terms);
   }
   if (result == UNCHANGED) {
     expect(&frames, terms->underlay);
-    return bpf_redirect_peer(source->opener, 0);
+    return bpf_redirect_peer(source->decap_device, 0);
   }
   if (result == SPOILED || translate(buffer, &flow, &frames))
     return miss(buffer, terms->underlay);
@@ -351,17 +353,17 @@ int weft_outer(struct __sk_buff* buffer) {
     return TC_ACT_UNSPEC;
   if (outer.ip.protocol == IPPROTO_ESP) {
     struct cprograms_security_association association = {outer.ip.daddr, outer.security};
-    return bpf_map_lookup_elem(&associations, &association) ? take_detour(buffer, terms->underlay)
+    return bpf_map_lookup_elem(&associations, &association) ? punt(buffer, terms->underlay)
                                                             : TC_ACT_UNSPEC;
   }
   int verdict =
-      terms->is_paused || !port->length_max ? NOT_CARRIED : open_outer(buffer, &outer, terms, now);
+      terms->is_paused || !port->length_max ? NOT_CARRIED : decapsulate(buffer, &outer, terms, now);
   if (verdict != NOT_CARRIED)
     return verdict;
-  return is_for_us(&outer) ? take_detour(buffer, terms->underlay) : TC_ACT_UNSPEC;
+  return is_for_us(&outer) ? punt(buffer, terms->underlay) : TC_ACT_UNSPEC;
 }
 
-/// On the kernel's VXLAN devices and behind the joiner, which get only what `weft_outer` has
+/// On the kernel's VXLAN devices and behind the GRO device, which get only what `weft_outer` has
 /// judged.
 SEC("tc")
 int weft_opened(struct __sk_buff* buffer) {

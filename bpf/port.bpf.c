@@ -3,7 +3,7 @@
 // On the switch's end of a container's veth: takes everything.
 //
 // The host must not see a container's frames even while no daemon runs, so that a frame without a
-// socket to go to is dropped, and counted to keep the books exact.
+// socket to go to is dropped, and counted to keep the frame accounting exact.
 
 #include "maps.h"
 

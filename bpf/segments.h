@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
 // What a tc program has to know of a frame that may stand for many (GSO, GRO): who sends to whom,
-// and how many frames of which length it becomes. Bytes are copied out, as cards leave headers in
+// and how many frames of which length it becomes. Bytes are copied out, as NICs leave headers in
 // pages that a program cannot point into.
 #pragma once
 
@@ -31,7 +31,7 @@ enum shape {
   /// Another protocol, or headers that are not followed here.
   SHAPE_OTHER,
   /// Several datagrams in one, each with a frame of its own (UDP_SEGMENT, UDP_GRO).
-  SHAPE_TRAIN,
+  SHAPE_UDP_GSO,
 };
 
 /// Copies bytes of a frame to an even address; 0 if it has them. Most need no call for that.
@@ -77,7 +77,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
     found->sender &= 0xffffffff;
   __u32 size = buffer->gso_size;
   if (size && stated != length)
-    return SHAPE_TRAIN;
+    return SHAPE_UDP_GSO;
   if (protocol == IPPROTO_TCP) {
     // The data offset and the flags (RFC 9293, section 3.1).
     __u16 tcp;
@@ -94,7 +94,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
     }
     headers += (bpf_ntohs(tcp) >> 12) * 4;
   } else if (size) {
-    // What is large and not TCP may be a container's own tunnel, with headers that nobody tells.
+    // A GSO packet that is not TCP may be a container's own tunnel, with headers that nobody tells.
     return SHAPE_OTHER;
   }
   if (size && length > headers + size) {

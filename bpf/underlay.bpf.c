@@ -9,8 +9,8 @@
 // whatever is too short to tell. Without a socket everything is the host's: no state of ours cuts
 // it off. And so is a datagram that no socket can take: the host has it for our UDP sockets.
 //
-// A tag that the network card took off the frame is not visible here: where VLANs share the
-// interface with us, the card's VLAN receive offload must be off.
+// A tag that the NIC took off the frame is not visible here: where VLANs share the interface with
+// us, the NIC's VLAN receive offload must be off.
 
 #include "maps.h"
 #include "parsing.h"

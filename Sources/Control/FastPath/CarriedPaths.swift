@@ -14,24 +14,24 @@ struct CarriedPaths {
   private(set) var trouble: String?
 
   private let programs: TrafficPrograms
-  /// Nil until there is a way, and while there is `trouble`.
+  /// Nil until there is a path, and while there is `trouble`.
   private var decapDevice: DecapDevice?
-  private var ways: [Location: KernelWay] = [:]
+  private var paths: [Location: KernelPath] = [:]
   private var addresses: [SocketAddress] = []
   private var associations: Set<SecurityAssociation> = []
-  /// Seconds until an decapDevice is tried again.
+  /// Seconds until a decap device is tried again.
   private var pauseSeconds: Int = 0
-  /// At the last look: frames that were sent through the gate, and those that came out behind it.
-  private var passage: (gated: UInt64, opened: UInt64) = (0, 0)
-  /// Frames that went into the gate since the last one came out.
+  /// At the last look: frames that were sent to the decap and GRO devices, and those that came out.
+  private var passage: (queued: UInt64, delivered: UInt64) = (0, 0)
+  /// Frames that were queued since the last one came out.
   private var silentCount: UInt64 = 0
-  /// Frames that went into the gate and never came out.
+  /// Frames that were queued and never came out.
   private(set) var lostCount: UInt64 = 0
 
   init(_ programs: TrafficPrograms) { self.programs = programs }
 
   /// Their addresses, in order.
-  var hosts: [IPv4Address] { Set(ways.values.map(\.path.destination)).sorted() }
+  var hosts: [IPv4Address] { Set(paths.values.map(\.outbound.destination)).sorted() }
 
   /// Outer packets for us arrive at these, and at no others.
   mutating func setAddresses(_ wanted: [SocketAddress]) {
@@ -52,19 +52,19 @@ struct CarriedPaths {
     associations = wanted
   }
 
-  /// Has these ways, and no others.
-  mutating func set(_ wanted: [Location: KernelWay]) {
-    for (location, way) in ways where wanted[location] != way {
-      programs.ways[location.bits] = nil
-      programs.sources[Self.key(way)] = nil
+  /// Has these paths, and no others.
+  mutating func set(_ wanted: [Location: KernelPath]) {
+    for (location, path) in paths where wanted[location] != path {
+      programs.paths[location.bits] = nil
+      programs.sources[Self.key(path)] = nil
     }
-    let new = wanted.filter { ways[$0.key] != $0.value }
-    ways = wanted
+    let new = wanted.filter { paths[$0.key] != $0.value }
+    paths = wanted
     furnish()
     enter(new)
   }
 
-  /// Makes an decapDevice if there is none that works; due each second.
+  /// Makes a decap device if there is none that works; due each second.
   mutating func mend() {
     let isDelivering = isDelivering()
     if decapDevice?.isIntact == true {
@@ -75,29 +75,29 @@ struct CarriedPaths {
     }
     if decapDevice != nil { end() }
     pauseSeconds = max(pauseSeconds - 1, 0)
-    guard !ways.isEmpty, pauseSeconds == 0 else { return }
+    guard !paths.isEmpty, pauseSeconds == 0 else { return }
     do { decapDevice = try DecapDevice(programs) } catch { return note(error) }
     trouble = nil
     furnish()
-    enter(ways)
+    enter(paths)
   }
 
-  /// False if frames went into the gate, however slowly, and none came out; one may be under way.
+  /// False if frames were queued, however slowly, and none came out; one may be under way.
   private mutating func isDelivering() -> Bool {
     let port = UInt32(PortIndex.underlay.number)
     let before = passage
     // In this order, so that a frame that is under way is rather found than missed.
-    passage.gated = programs.counts(of: port).reduce(0) { $0 + $1.gated }
-    passage.opened = programs.openedCount
-    lostCount = max(lostCount, before.gated - min(before.gated, passage.opened))
-    silentCount += passage.gated - min(passage.gated, before.gated)
-    if passage.opened > before.opened || decapDevice == nil { silentCount = 0 }
+    passage.queued = programs.counts(of: port).reduce(0) { $0 + $1.queued }
+    passage.delivered = programs.deliveredCount
+    lostCount = max(lostCount, before.queued - min(before.queued, passage.delivered))
+    silentCount += passage.queued - min(passage.queued, before.queued)
+    if passage.delivered > before.delivered || decapDevice == nil { silentCount = 0 }
     return silentCount <= 1
   }
 
   /// Has all that arrives go to the engine.
   mutating func end() {
-    for way in ways.values { programs.sources[Self.key(way)] = nil }
+    for path in paths.values { programs.sources[Self.key(path)] = nil }
     decapDevice = nil
     DecapDevice.removeDevices()
   }
@@ -105,7 +105,7 @@ struct CarriedPaths {
   private mutating func furnish() {
     do {
       try decapDevice?.receive(
-        at: Set(addresses.map(\.address)), Set(ways.values.map(\.arrivingPort)))
+        at: Set(addresses.map(\.address)), Set(paths.values.map(\.arrivingPort)))
     } catch {
       end()
       note(error)
@@ -117,19 +117,22 @@ struct CarriedPaths {
     trouble = "frames from other hosts pass the engine: \(error)"
   }
 
-  private func enter(_ ways: [Location: KernelWay]) {
-    for (location, way) in ways {
-      let path = way.path
+  private func enter(_ paths: [Location: KernelPath]) {
+    for (location, path) in paths {
+      let outbound = path.outbound
       var bytes = [UInt8](repeating: 0, count: VXLANTemplate.length)
       var span = bytes.mutableSpan
       VXLANTemplate(
-        sourceMAC: path.sourceMAC, destinationMAC: path.destinationMAC, source: path.source,
-        destination: path.destination, destinationPort: path.destinationPort, network: path.network
+        sourceMAC: outbound.sourceMAC, destinationMAC: outbound.destinationMAC,
+        source: outbound.source, destination: outbound.destination,
+        destinationPort: outbound.destinationPort, network: outbound.network
       ).write(into: &span, innerLength: 0, sourcePort: 0)
-      programs.ways[location.bits] = cprograms_way(outer: bytes, lengthMax: path.innerLengthMax)
-      programs.sources[Self.key(way)] = decapDevice.map {
+      programs.paths[location.bits] = cprograms_path(
+        outer: bytes, lengthMax: outbound.innerLengthMax)
+      programs.sources[Self.key(path)] = decapDevice.map {
         cprograms_source(
-          location: location.bits, opener: UInt32($0.gate.rawValue), pause_end: 0, large_end: 0
+          location: location.bits, decap_device: UInt32($0.entrance.rawValue), pause_end: 0,
+          gso_end: 0
         )
       }
     }
@@ -140,9 +143,10 @@ struct CarriedPaths {
       address: address.address.bits.bigEndian, port: address.port.bigEndian, zero: 0)
   }
 
-  private static func key(_ way: KernelWay) -> cprograms_source_key {
+  private static func key(_ path: KernelPath) -> cprograms_source_key {
     cprograms_source_key(
-      address: way.path.destination.bits.bigEndian,
-      network: (way.arrivingNetwork.bits << 8).bigEndian, port: way.arrivingPort.bigEndian, zero: 0)
+      address: path.outbound.destination.bits.bigEndian,
+      network: (path.arrivingNetwork.bits << 8).bigEndian, port: path.arrivingPort.bigEndian,
+      zero: 0)
   }
 }

@@ -4,7 +4,7 @@ import CPrograms
 import Forwarding
 import HostNetwork
 
-/// The ports of segments, and what the kernel has carried for them.
+/// The ports that have a tc program, and what the kernel has carried for them.
 struct CarriedPorts {
   private struct Port {
     let request: PortRequest

@@ -25,7 +25,7 @@ extension FastPath: KernelTable {
     return true
   }
 
-  package func setWays(_ wanted: [Location: KernelWay]) { ways.withLock { $0.set(wanted) } }
+  package func setPaths(_ wanted: [Location: KernelPath]) { paths.withLock { $0.set(wanted) } }
 
   package func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules) {
     func patterns(_ prefixes: [IPv4Prefix]) -> cprograms_patterns {
@@ -64,14 +64,14 @@ extension FastPath: KernelTable {
 
   package func renew() {
     writeLease { terms in
-      guard !terms.detour.isIntact else { return }
+      guard !terms.puntPath.isIntact else { return }
       do throws(EngineFailure) {
-        (terms.detour, terms.trouble) = (try PuntPath(programs, engine), nil)
+        (terms.puntPath, terms.trouble) = (try PuntPath(programs, engine), nil)
       } catch {
         terms.trouble = "no frame reaches the workers, as weft-near cannot be made again: \(error)"
       }
     }
-    ways.withLock { $0.mend() }
+    paths.withLock { $0.mend() }
   }
 
   /// By the kernel's own clock, as that is what the programs compare it with.
@@ -82,11 +82,12 @@ extension FastPath: KernelTable {
         end: DispatchTime.now().uptimeNanoseconds + Self.leaseNanoseconds,
         underlay: UInt32(PortIndex.underlay.number),
         is_paused: terms.isOff || terms.isTraced ? 1 : 0,
-        detour: UInt32(terms.detour.near.rawValue), joiner: UInt32(terms.detour.far.rawValue))
+        punt_device: UInt32(terms.puntPath.near.rawValue),
+        gro_device: UInt32(terms.puntPath.far.rawValue))
     }
   }
 
-  package var sendsTrains: Bool { !isUnderlayOnXDP && terms.withLock { $0.detour.takesUDP } }
+  package var sendsUDPGSO: Bool { !isUnderlayOnXDP && terms.withLock { $0.puntPath.takesUDP } }
 
   package var obstacle: String? {
     if let reason = terms.withLock({ $0.trouble ?? ($0.isOff ? Self.offReason : nil) }) {
@@ -96,13 +97,13 @@ extension FastPath: KernelTable {
       return "frames of other hosts pass the engine: the underlay is used through sockets,"
         + " AF_XDP or memif, or has faults on purpose"
     }
-    return ways.withLock { $0.trouble }
+    return paths.withLock { $0.trouble }
   }
 
   package var report: FastPathReport {
     let obstacle = obstacle
     return FastPathReport(
       carried: ports.withLock { $0.carriedCount }, lost: engine.detourDrops(of: .station),
-      hosts: obstacle == nil ? ways.withLock { $0.hosts } : [], reason: obstacle ?? "")
+      hosts: obstacle == nil ? paths.withLock { $0.hosts } : [], reason: obstacle ?? "")
   }
 }

@@ -19,8 +19,8 @@ import Synchronization
 package final class FastPath: ForwardingEngine {
   /// What the programs' lease says.
   struct Terms {
-    var detour: PuntPath
-    /// Why there is no detour any more; nil if there is one.
+    var puntPath: PuntPath
+    /// Why there is no punt path any more; nil if there is one.
     var trouble: String?
     /// Whether the configuration has the workers carry all frames.
     var isOff: Bool = false
@@ -31,26 +31,26 @@ package final class FastPath: ForwardingEngine {
   let engine: any SegmentEngine
   let programs: TrafficPrograms
   let ports: Mutex<CarriedPorts>
-  let ways: Mutex<CarriedPaths>
+  let paths: Mutex<CarriedPaths>
   let terms: Mutex<Terms>
   /// Whether the underlay is read by AF_XDP all the same.
   let isUnderlayOnXDP: Bool
 
-  /// Tries all that ports of segments need of the kernel.
+  /// Tries all that ports on packet sockets need of the kernel.
   package init(
     _ programs: TrafficPrograms, beside engine: any SegmentEngine, isUnderlayOnXDP: Bool
   ) throws(EngineFailure) {
-    let detour = try PuntPath(programs, engine)
+    let puntPath = try PuntPath(programs, engine)
     self.engine = engine
     self.programs = programs
     self.isUnderlayOnXDP = isUnderlayOnXDP
     ports = Mutex(CarriedPorts(programs))
-    ways = Mutex(CarriedPaths(programs))
-    terms = Mutex(Terms(detour: detour))
+    paths = Mutex(CarriedPaths(programs))
+    terms = Mutex(Terms(puntPath: puntPath))
     writeLease()
   }
 
-  /// Takes a predecessor's filter off the underlay's interface, and its detour away.
+  /// Takes a predecessor's filter off the underlay's interface, and its punt path away.
   ///
   /// Containers' filters stay: they let nothing into the host, and XDP comes before them.
   package static func removeLeftovers(underlay: String?) {
@@ -74,7 +74,7 @@ package final class FastPath: ForwardingEngine {
     guard let request = forSegments(request) else { return try engine.openPort(request) }
     try engine.openSegments(request)
     if request.kind == .underlay {
-      ways.withLock {
+      paths.withLock {
         $0.setAddresses(request.overlayAddresses)
         $0.setAssociations(request.securityAssociations)
       }
@@ -113,14 +113,14 @@ package final class FastPath: ForwardingEngine {
     guard engine.status(of: port)?.mode == .segments else {
       return try engine.setSecurityAssociations(associations, port: port)
     }
-    ways.withLock { $0.setAssociations(associations) }
+    paths.withLock { $0.setAssociations(associations) }
   }
 
   package func setOverlayAddresses(
     _ addresses: [SocketAddress], port: PortIndex
   ) throws(EngineFailure) {
     try engine.setOverlayAddresses(addresses, port: port)
-    ways.withLock { $0.setAddresses(addresses) }
+    paths.withLock { $0.setAddresses(addresses) }
   }
 
   package func setFaults(_ settings: FaultSettings?, port: PortIndex) throws(EngineFailure) {
@@ -135,7 +135,7 @@ package final class FastPath: ForwardingEngine {
     if terms.withLock({ $0.isOff }) { status.reason = Self.offReason }
     if port == .underlay {
       status.kernelDrops.receiveDropped +=
-        engine.detourDrops(of: .underlay) + ways.withLock { $0.lostCount }
+        engine.detourDrops(of: .underlay) + paths.withLock { $0.lostCount }
     }
     return status
   }
@@ -160,7 +160,7 @@ package final class FastPath: ForwardingEngine {
     let failures = engine.stop(keepsPrograms: keepsPrograms)
     ending.wait()
     // Else the kernel deletes the decap device, a moment after this process.
-    if kept.isEmpty { ways.withLock { $0.end() } }
+    if kept.isEmpty { paths.withLock { $0.end() } }
     return failures
   }
 }

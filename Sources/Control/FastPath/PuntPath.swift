@@ -8,13 +8,13 @@ import HostNetwork
 /// An engine that has ports of segments.
 package protocol SegmentEngine: ForwardingEngine {
   /// Has the workers read what is sent out of an interface with the mark of a port; returns whether
-  /// that may be large segments of UDP.
+  /// that may be GSO packets of UDP.
   func openPuntPath(at interface: Int32, underlay: PortIndex) throws(EngineFailure) -> Bool
   /// Each ends one socket there, from any thread.
   var puntPathClosers: [@Sendable () -> Void] { get }
   /// Opens a port whose frames come that way.
   func openSegments(_ request: PortRequest) throws(EngineFailure)
-  /// Frames and large segments for which the detour had no room.
+  /// Frames and GSO packets for which the punt path had no room.
   func detourDrops(of kind: PortKind) -> UInt64
 }
 
@@ -22,13 +22,13 @@ package protocol SegmentEngine: ForwardingEngine {
 /// end.
 ///
 /// That end has just those offloads that the engine finishes, so the kernel finishes all others.
-/// In the other direction the pair joins segments that the kernel carries.
+/// In the other direction the pair is the GRO device: it merges segments that the kernel carries.
 struct PuntPath: Sendable {
   /// Where frames for the engine are sent.
   let near: InterfaceIndex
-  /// Where segments are sent that are to be joined.
+  /// Where segments are sent that are to be merged.
   let far: InterfaceIndex
-  /// Whether the engine takes and sends large segments of UDP.
+  /// Whether the engine takes and sends GSO packets of UDP.
   let takesUDP: Bool
 
   private static let names: (near: String, far: String) = ("weft-near", "weft-far")
@@ -45,12 +45,12 @@ struct PuntPath: Sendable {
       var netlink = try NetlinkSocket()
       var options = VethOptions(name: Self.names.near, peerName: Self.names.far)
       options.mtu = Int(UInt16.max)
-      // One core at a time joins what a queue has.
+      // One core at a time merges what a queue has.
       options.queueCount = min(max(sysconf(Int32(_SC_NPROCESSORS_ONLN)), 1), 64)
       let ends = try [netlink.createVethPair(options), netlink.existingLink(named: Self.names.far)]
       (near, far) = (ends[0].index, ends[1].index)
-      try programs.attach(.detour, to: far.rawValue, named: Self.names.far)
-      try programs.attach(.opened, to: near.rawValue, named: Self.names.near)
+      try programs.attach(.puntSink, to: far.rawValue, named: Self.names.far)
+      try programs.attach(.decapsulated, to: near.rawValue, named: Self.names.near)
       try Offloads().joinSegments(from: Self.names.far, at: Self.names.near)
       for end in ends {
         try netlink.silence(end)

@@ -14,9 +14,9 @@ package final class TrafficPrograms: @unchecked Sendable {
   /// A program, by its name.
   enum Program: String {
     case station = "weft_station"
-    case detour = "weft_detour"
+    case puntSink = "weft_detour"
     case outer = "weft_outer"
-    case opened = "weft_opened"
+    case decapsulated = "weft_opened"
   }
 
   private let object: OpaquePointer
@@ -24,7 +24,7 @@ package final class TrafficPrograms: @unchecked Sendable {
   var interfaces: KernelMap<UInt32, UInt32> { map("interfaces") }
   var ports: KernelMap<UInt32, cprograms_port> { map("ports") }
   var stations: KernelMap<UInt64, cprograms_station> { map("stations") }
-  var ways: KernelMap<UInt32, cprograms_way> { map("ways") }
+  var paths: KernelMap<UInt32, cprograms_path> { map("ways") }
   var sources: KernelMap<cprograms_source_key, cprograms_source> { map("sources") }
   var addresses: KernelMap<cprograms_overlay_address, UInt32> { map("addresses") }
   var associations: KernelMap<cprograms_security_association, UInt32> { map("associations") }
@@ -67,8 +67,8 @@ package final class TrafficPrograms: @unchecked Sendable {
     values(of: map("counts"), at: port, zero: cprograms_counts())
   }
 
-  /// Frames that have come out of gate and joiner.
-  var openedCount: UInt64 { values(of: map("opened"), at: 0, zero: UInt64(0)).reduce(0, +) }
+  /// Frames that have come out of the decap and GRO devices.
+  var deliveredCount: UInt64 { values(of: map("opened"), at: 0, zero: UInt64(0)).reduce(0, +) }
 
   /// Those of a map that has one for each processor, of a multiple of 8 bytes.
   private func values<Value>(
@@ -129,7 +129,7 @@ struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
   }
 }
 
-extension cprograms_way {
+extension cprograms_path {
   /// Takes the outer headers' bytes, as far as they fit.
   init(outer bytes: [UInt8], lengthMax: Int) {
     self.init()

@@ -104,7 +104,7 @@ struct cprograms_station {
 };
 
 /// A value of `ways`, whose keys are locations.
-struct cprograms_way {
+struct cprograms_path {
   /// With the lengths and the checksum of an inner frame without bytes.
   __u8 outer[CPROGRAMS_OUTER_LENGTH];
   /// The longest inner frame, in bytes.
@@ -125,11 +125,11 @@ struct cprograms_source_key {
 struct cprograms_source {
   __u32 location;
   /// The interface behind which the kernel takes the outer headers off.
-  __u32 opener;
+  __u32 decap_device;
   /// Until then its packets go to the engine, in nanoseconds of CLOCK_MONOTONIC.
   __u64 pause_end;
-  /// Until then all its packets go to the opener, as it has sent large segments; the same clock.
-  __u64 large_end;
+  /// Until then its segments pass the GRO device by, as it has sent GSO packets; the same clock.
+  __u64 gso_end;
 };
 
 /// The one value of `lease`.
@@ -141,13 +141,12 @@ struct cprograms_lease {
   /// Whether all frames go to the engine for now.
   __u32 is_paused;
   /// The interface at which the engine reads what is not carried.
-  __u32 detour;
-  /// The interface behind which segments of TCP are joined (GRO).
-  __u32 joiner;
+  __u32 punt_device;
+  /// The interface behind which segments of TCP are merged (GRO).
+  __u32 gro_device;
 };
 
-/// A value of `counts`, for each processor; a large segment counts as the frames that it stands
-/// for.
+/// A value of `counts`, for each processor; a GSO packet counts as the frames that it stands for.
 struct cprograms_counts {
   __u64 received_frames;
   __u64 received_bytes;
@@ -155,8 +154,8 @@ struct cprograms_counts {
   __u64 sent_bytes;
   /// Lost between the port and anybody who would have counted them as received.
   __u64 missed;
-  /// Of the underlay: sent to the opener or the joiner, to be received or missed there.
-  __u64 gated;
+  /// Of the underlay: sent to the decap or GRO device, to be received or missed there.
+  __u64 queued;
 };
 
 /// Slots of `connections` that hold some; `ConnectionTable` has more behind them.

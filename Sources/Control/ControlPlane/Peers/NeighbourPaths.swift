@@ -15,8 +15,8 @@ struct NeighbourPaths {
   let places: [FrameKey: UInt16]
   /// The UDP port of sleeve.
   let sleevePort: UInt16
-  /// Whether many datagrams of sleeve can leave as one large segment, which packets of ESP cannot.
-  let sendsTrains: Bool
+  /// Whether many datagrams of sleeve can leave as one GSO packet, which packets of ESP cannot.
+  let sendsUDPGSO: Bool
 
   /// How an overlay's packets reach a neighbour, those of the two ends themselves if `isForProbes`;
   /// nil if they do not.
@@ -67,7 +67,7 @@ struct NeighbourPaths {
 
   /// Whether sleeve seals as fast as ESP, and then sends faster.
   func isFasterBySleeve(_ neighbour: MeshForwarding.Neighbour) -> Bool {
-    guard sendsTrains, let sleeve = neighbour.sleeve else { return false }
+    guard sendsUDPGSO, let sleeve = neighbour.sleeve else { return false }
     // Its path is searched for a moment after the start; until then it carries less.
     return sleeve.security?.sealing?.suite == .aes256gcm
       && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0

@@ -303,7 +303,7 @@ struct Peers: Part {
   private var paths: NeighbourPaths {
     NeighbourPaths(
       ways: ways, places: keys.numbers, sleevePort: options.port,
-      sendsTrains: surroundings.engine.kernelTable?.sendsTrains == true)
+      sendsUDPGSO: surroundings.engine.kernelTable?.sendsUDPGSO == true)
   }
 
   /// Ports where frames of peers arrive besides: one above that of peers which we dialled.

@@ -12,8 +12,8 @@ package import Routing
 package protocol KernelTable: Sendable {
   /// Has a station be at a location, or with nil be unknown.
   func setStation(_ mac: MACAddress, at location: Location?)
-  /// Has these ways to other hosts, and no others.
-  func setWays(_ ways: [Location: KernelWay])
+  /// Has these paths to other hosts, and no others.
+  func setPaths(_ paths: [Location: KernelPath])
   /// Has it carry only what these rules pass; `before` are those that it has.
   func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules)
   /// Has it carry only connections that are admitted on these terms; `before` are those it has.
@@ -22,9 +22,9 @@ package protocol KernelTable: Sendable {
   var connectionPlace: WordMemory.Place { get }
   /// Has it carry what it can, or leave all frames to the workers.
   func setCarrying(_ isCarrying: Bool)
-  /// Whether the workers beside it send many datagrams as one large segment.
-  var sendsTrains: Bool { get }
-  /// Why it carries no frames of other hosts; nil if it does where it has a way.
+  /// Whether the workers beside it send many datagrams as one GSO packet.
+  var sendsUDPGSO: Bool { get }
+  /// Why it carries no frames of other hosts; nil if it does where it has a path.
   var obstacle: String? { get }
   /// Whether a frame of a station was carried since the last call.
   func takeMark(of mac: MACAddress) -> Bool
@@ -35,9 +35,9 @@ package protocol KernelTable: Sendable {
 }
 
 /// How frames are exchanged with another host in plain VXLAN, directly over the underlay.
-package struct KernelWay: Equatable, Sendable {
-  /// The way there, with the network identifier of what is sent.
-  package let path: EndpointPath
+package struct KernelPath: Equatable, Sendable {
+  /// The path there, with the network identifier of what is sent.
+  package let outbound: EndpointPath
   /// The network identifier of what comes from there.
   package let arrivingNetwork: VirtualNetwork
   /// Our UDP port at which that arrives.
@@ -48,7 +48,7 @@ package struct KernelWay: Equatable, Sendable {
     guard let path, path.underlayPort == .underlay, path.sealing == nil, path.sleeve == nil else {
       return nil
     }
-    self.path = path
+    outbound = path
     arrivingNetwork = network
     arrivingPort = port
   }
@@ -60,11 +60,11 @@ struct KernelTableWriter {
   var vxlanPort: UInt16 = 0
 
   private let table: any KernelTable
-  private var toEndpoints: [Location: KernelWay] = [:]
-  private var toPeers: [Location: KernelWay] = [:]
+  private var toEndpoints: [Location: KernelPath] = [:]
+  private var toPeers: [Location: KernelPath] = [:]
   /// What the table has.
-  private var written: [Location: KernelWay] = [:]
-  private var areWaysPending: Bool = false
+  private var written: [Location: KernelPath] = [:]
+  private var arePathsPending: Bool = false
   /// Stations that are out of the table until the snapshot has them.
   private var pending: [MACAddress: Location] = [:]
   private var isolation: IsolationRules = IsolationRules()
@@ -75,10 +75,10 @@ struct KernelTableWriter {
   /// These are the configured endpoints.
   mutating func follow(_ routes: [EndpointRoute], at indices: [EndpointRoute.Name: EndpointIndex]) {
     toEndpoints = [:]
-    areWaysPending = true
+    arePathsPending = true
     for route in routes {
       guard let index = indices[route.name] else { continue }
-      toEndpoints[Location(index)] = KernelWay(
+      toEndpoints[Location(index)] = KernelPath(
         route.path, arriving: route.name.network, at: vxlanPort)
     }
   }
@@ -88,7 +88,7 @@ struct KernelTableWriter {
   /// So do hosts that send frame by frame: workers join those, and so answer far fewer.
   mutating func follow(_ picture: MeshPicture, at indices: [PeerName: EndpointIndex]) {
     toPeers = [:]
-    areWaysPending = true
+    arePathsPending = true
     guard let own = picture.shortID else { return }
     let owners = Dictionary(grouping: picture.peers, by: \.shortID)
     for peer in picture.peers where peer.isNeighbour && !peer.isFrameByFrame {
@@ -97,7 +97,7 @@ struct KernelTableWriter {
       else { continue }
       path.network = VirtualNetwork(from: own, to: number)
       let isAtOtherPort = picture.otherPorts.contains(path.destinationPort)
-      toPeers[Location(peer: index)] = KernelWay(
+      toPeers[Location(peer: index)] = KernelPath(
         path, arriving: VirtualNetwork(from: number, to: own),
         at: isAtOtherPort ? path.destinationPort : picture.vxlanPort)
     }
@@ -116,10 +116,10 @@ struct KernelTableWriter {
     tracking = terms
   }
 
-  /// Whether the table has a way there.
+  /// Whether the table has a path there.
   func leads(to location: Location) -> Bool { written[location] != nil }
 
-  private var wanted: [Location: KernelWay] { toEndpoints.merging(toPeers) { $1 } }
+  private var wanted: [Location: KernelPath] { toEndpoints.merging(toPeers) { $1 } }
 
   /// Takes out whatever has changed; before a snapshot is published.
   mutating func withdraw(_ stations: [(mac: MACAddress, location: Location?)]) {
@@ -127,20 +127,20 @@ struct KernelTableWriter {
       table.setStation(mac, at: nil)
       pending[mac] = location
     }
-    if areWaysPending { write(wanted.filter { written[$0.key] == $0.value }) }
+    if arePathsPending { write(wanted.filter { written[$0.key] == $0.value }) }
   }
 
   /// Enters it as it is now; when a snapshot has all of it.
   mutating func enter() {
-    if areWaysPending { write(wanted) }
-    areWaysPending = false
+    if arePathsPending { write(wanted) }
+    arePathsPending = false
     for (mac, location) in pending { table.setStation(mac, at: location) }
     pending = [:]
   }
 
-  private mutating func write(_ ways: [Location: KernelWay]) {
-    guard ways != written else { return }
-    written = ways
-    table.setWays(ways)
+  private mutating func write(_ paths: [Location: KernelPath]) {
+    guard paths != written else { return }
+    written = paths
+    table.setPaths(paths)
   }
 }
