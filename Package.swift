@@ -365,6 +365,13 @@ let upperTests: [Target] = [
       "Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Policy", "PolicyRules", "Reports",
       "Routing",
     ]),
+  tests(
+    "FastPathTests",
+    [
+      "CLinux", "CPrograms", "CTraffic", "ControlPlane", "ControlPlaneTestSupport",
+      "DataplaneTestSupport", "FastPath", "Forwarding", "HostNetwork", "Inet", "Mesh", "Reports",
+      "Routing", "Wire", logging,
+    ]),
   tests("KubeTests", ["Inet", "Policy", "Reports", "weft-kube"]),
   tests("ControlClientTests", ["ControlClient", "Reports"]),
   tests(

@@ -92,7 +92,8 @@ __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u
   if (!terms || !has_rules)
     return IS_FOR_WORKERS;
   int needs_entry = *has_rules && !(flags & JUDGED);
-  if (!needs_entry && (!terms->target_count || flags & IPV6))
+  // A connection under rules stays translated when the last service has gone.
+  if ((!*has_rules && !terms->target_count) || (!needs_entry && flags & IPV6))
     return PASSES;
   if (flags & (UNREAD | IPV6))
     return flags & JUDGED ? PASSES : IS_FOR_WORKERS;

@@ -11,6 +11,7 @@
 #include <linux/pkt_cls.h>
 
 #include "connections.h"
+#include "flow_hash.h"
 #include "isolation.h"
 
 /// The port of each interface that has one of these programs.
@@ -162,13 +163,14 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   head.outer.ip.check = 0;
   head.outer.ip.check = ~sum_of(&head.outer);
   head.outer.udp.len = bpf_htons(bpf_ntohs(head.outer.udp.len) + length);
-  head.outer.udp.source = bpf_htons(0xc000 | bpf_get_hash_recalc(buffer) >> 18);
   // So the kernel, or the NIC, knows where to cut a GSO packet.
   __u64 tunnel = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
                  BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH |
                  BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN);
   if (translate(buffer, flow, frames))
     return miss(buffer, from);
+  __u16 source_port = outer_source_port(buffer);
+  head.outer.udp.source = bpf_htons(source_port);
   if (load(buffer, 0, head.inner, ETH_HLEN) ||
       bpf_skb_adjust_room(buffer, CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, tunnel))
     return flow->flags & TRANSLATED ? miss(buffer, from) : NOT_CARRIED;

@@ -28,7 +28,7 @@ struct segments {
 enum shape {
   /// All of `struct segments` is known.
   SHAPE_KNOWN,
-  /// Another protocol, or headers that are not followed here.
+  /// Another protocol, a frame for a group, or headers that are damaged or not followed here.
   SHAPE_OTHER,
   /// Several datagrams in one, each with a frame of its own (UDP_SEGMENT, UDP_GRO).
   SHAPE_UDP_GSO,
@@ -57,12 +57,15 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
     return SHAPE_OTHER;
   const __u8* ip = (const __u8*)&words[7];
   __u32 length = buffer->len - start, headers, stated, protocol;
+  int is_ip;
   if (words[6] == bpf_htons(ETH_P_IP)) {
+    is_ip = (__u8)(ip[0] - 0x45) <= 0x4f - 0x45;
     headers = ETH_HLEN + (ip[0] & 15) * 4;
     stated = ETH_HLEN + bpf_ntohs(words[8]);
     // Only the first fragment has the next header.
     protocol = words[10] & bpf_htons(0x1fff) ? 0 : ip[9];
   } else if (words[6] == bpf_htons(ETH_P_IPV6)) {
+    is_ip = ip[0] >> 4 == 6;
     headers = ETH_HLEN + 40;
     stated = headers + bpf_ntohs(words[9]);
     protocol = ip[6];
@@ -78,6 +81,10 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
   __u32 size = buffer->gso_size;
   if (size && stated != length)
     return SHAPE_UDP_GSO;
+  // By the packet's own length: padding must not pass for a header (RFC 1858, section 3).
+  __u32 needed = headers + (protocol == IPPROTO_TCP ? 20 : protocol == IPPROTO_UDP ? 8 : 0);
+  if (!is_ip || stated < needed || stated > length || words[0] & bpf_htons(GROUP_BIT << 8))
+    return SHAPE_OTHER;
   if (protocol == IPPROTO_TCP) {
     // The data offset and the flags (RFC 9293, section 3.1).
     __u16 tcp;

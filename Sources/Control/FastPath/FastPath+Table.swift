@@ -16,6 +16,8 @@ extension FastPath: KernelTable {
   static let offReason: String = "workers carry all, as datapath is \"segments\""
 
   package func setStation(_ mac: MACAddress, at location: Location?) {
+    // Frames for it are a service's or nobody's, whichever container sends from it.
+    guard mac != FilterTables.frontendMAC else { return }
     programs.stations[mac.bits] = location.map { cprograms_station(location: $0.bits, is_seen: 0) }
   }
 

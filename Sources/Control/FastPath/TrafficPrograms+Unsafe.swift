@@ -80,15 +80,18 @@ package final class TrafficPrograms: @unchecked Sendable {
     return unsafe bpf_map_lookup_elem(map.descriptor, [key], &values) == 0 ? values : []
   }
 
+  /// That of a program; valid as long as this value lives.
+  func descriptor(of program: Program) -> Int32 {
+    unsafe bpf_program__fd(bpf_object__find_program_by_name(object, program.rawValue))
+  }
+
   /// Has a program judge all that arrives at an interface, also after this process has ended;
   /// returns whether a place for filters, a hook, had to be made.
   @discardableResult
   func attach(
     _ program: Program, to index: Int32, named name: String
   ) throws(HostNetworkError) -> Bool {
-    let descriptor = unsafe bpf_program__fd(
-      bpf_object__find_program_by_name(object, program.rawValue))
-    let result = ctraffic_attach(index, descriptor)
+    let result = ctraffic_attach(index, descriptor(of: program))
     guard result < 0 else { return result == 1 }
     throw .system(
       SystemError(

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import DataplaneTestSupport
+import Forwarding
+import HostNetwork
+import Inet
+import Reports
+import TestSupport
+import Testing
+
+@testable import ControlPlane
+@testable import FastPath
+
+extension LoadedPrograms {
+  @Suite struct CarriedPortsTests {
+    @Test func closedPortNeitherSendsNorReceives() throws {
+      try FastPathBench.run { bench throws in
+        let (forth, back) = (Site.datagram(from: 0, to: 1), Site.datagram(from: 1, to: 0))
+        #expect(try bench.fate(of: forth, at: port(4)) == .carried(forth, to: port(5)))
+        _ = bench.fastPath.closePort(port(4), keepsProgram: true)
+        #expect(try bench.fate(of: forth, at: port(4)) == .dropped)
+        #expect(try bench.fate(of: back, at: port(5)) == .punted(back, from: port(5)))
+        // Or the host would get the container's frames.
+        #expect(try TrafficPrograms.isAttached(to: bench.index(of: port(4))))
+      }
+    }
+
+    @Test func closedUnderlayIsTheHostsAgain() throws {
+      try FastPathBench.run { bench throws in
+        #expect(try TrafficPrograms.isAttached(to: bench.index(of: .underlay)))
+        _ = bench.fastPath.closePort(.underlay, keepsProgram: true)
+        #expect(try !TrafficPrograms.isAttached(to: bench.index(of: .underlay)))
+        #expect(try !bench.carries(from: 0, to: 5))
+        #expect(bench.fastPath.obstacle != nil)
+      }
+    }
+
+    @Test func portWithFaultsOrOnAVLANIsTheWorkers() throws {
+      try FastPathBench.run { bench in
+        try bench.fastPath.setFaults(FaultSettings(seed: 1), port: port(4))
+        #expect(try !bench.carries(from: 0, to: 1))
+        #expect(try !bench.carries(from: 1, to: 0))
+        #expect(bench.fastPath.status(of: port(4))?.reason == "workers carry all, for its faults")
+        try bench.fastPath.setFaults(nil, port: port(4))
+        #expect(try bench.carries(from: 0, to: 1))
+        #expect(try bench.carries(from: 1, to: 0))
+
+        var request = try bench.request(for: port(4))
+        request.vlanRole = .member
+        _ = bench.fastPath.closePort(port(4), keepsProgram: true)
+        try bench.fastPath.openPort(request)
+        try bench.fastPath.setFaults(nil, port: port(4))
+        #expect(try !bench.carries(from: 0, to: 1))
+        #expect(try !bench.carries(from: 1, to: 0))
+      }
+    }
+
+    @Test func countersHaveOuterHeadersAndBeginAnewWithAPort() throws {
+      try FastPathBench.run { bench in
+        #expect(try bench.carries(from: 0, to: 5))
+        #expect(try bench.carries(from: 0, to: 1))
+        #expect(try bench.carries(from: 5, to: 0))
+        #expect(try bench.counters(of: port(4)) == [2, 84, 1, 42])
+        #expect(try bench.counters(of: .underlay) == [1, 92, 1, 92])
+        _ = bench.fastPath.closePort(port(4), keepsProgram: true)
+        try bench.fastPath.openPort(bench.request(for: port(4)))
+        #expect(try bench.counters(of: port(4)) == [0, 0, 0, 0])
+        #expect(bench.fastPath.report.carried == 3)
+      }
+    }
+
+    @Test func gsoPacketCountsAndFitsAsItsSegments() throws {
+      try FastPathBench.run { bench in
+        let packet = Site.builder(from: 0, to: 3).tcp(
+          sourcePort: 1, destinationPort: 2, flags: 0x10,
+          payload: [UInt8](repeating: 7, count: 2000))
+        let fates = try [960, 961].map { try bench.fate(of: packet, at: port(4), segmentSize: $0) }
+        #expect(fates == [.carried(packet, to: port(7)), .punted(packet, from: port(4))])
+        #expect(try bench.counters(of: port(7)) == [0, 0, 3, 2000 + 3 * 54])
+      }
+    }
+
+    @Test func portWithoutItsFilterAsksToBeOpenedAgain() throws {
+      try FastPathBench.run { bench in
+        #expect(bench.fastPath.status(of: port(4))?.programIdentifier == 0)
+        TrafficPrograms.detach(from: try bench.index(of: port(4)))
+        #expect(bench.fastPath.status(of: port(4))?.programIdentifier == .max)
+      }
+    }
+  }
+}
+
+extension FastPathBench {
+  fileprivate func index(of port: PortIndex) throws -> Int32 {
+    try #require(links[port]).own.index.rawValue
+  }
+
+  /// Frames and bytes that were received, and those that were sent.
+  fileprivate func counters(of port: PortIndex) throws -> [UInt64] {
+    let all = try #require(fastPath.status(of: port)).counters
+    return [PortCounter.receivedFrames, .receivedBytes, .sentFrames, .sentBytes].map {
+      all[$0.rawValue]
+    }
+  }
+}

@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import DataplaneTestSupport
+import Forwarding
+import Foundation
+import Inet
+import Routing
+import TestSupport
+import Testing
+import Wire
+
+@testable import ControlPlane
+@testable import FastPath
+
+extension LoadedPrograms {
+  /// Whatever the kernel carries, a worker would have sent, byte for byte; all else reaches the
+  /// workers or the host unchanged.
+  @Suite struct DifferentialTests {
+    @Test func generatedFramesLeaveTheKernelAsTheyLeaveAWorker() throws {
+      let environment = ProcessInfo.processInfo.environment
+      // A soak tries something else each time.
+      let isSoak = environment["WEFT_SOAK"] != nil
+      let seed =
+        environment["WEFT_SEED"].flatMap { UInt64($0) } ?? (isSoak ? .random(in: 0...999_999) : 6)
+      let again =
+        "\(isSoak ? "WEFT_SOAK=1 " : "")WEFT_SEED=\(seed) .ci/swift test --filter DifferentialTests"
+      let roundCount = isSoak ? 480 : 24
+      try FastPathBench.run { bench in
+        var traffic = Traffic(seed: seed)
+        var comparison = try Comparison(bench)
+        for round in 0..<roundCount {
+          // Connections outlive the rules that they were admitted by.
+          comparison.follow(
+            round & 1 == 0 ? IsolationRules() : traffic.isolation(),
+            round & 2 == 0 ? [:] : traffic.filters(), round & 4 == 0 ? [] : traffic.frontends())
+          for _ in 0..<600 {
+            let (frame, port) = traffic.next()
+            for sent in try comparison.pass(frame, into: port) { traffic.answer(sent) }
+          }
+        }
+        print("\(again): \(comparison.summary)")
+        #expect(comparison.differences.count == 0, "\(again)\n\(comparison.firstDifferences)")
+        #expect(comparison.carriedCount > comparison.frameCount / 5, "\(again)")
+        for kind in Comparison.Kind.allCases {
+          #expect(comparison.carried[kind, default: 0] >= 5, "\(kind); \(again)")
+        }
+      }
+    }
+
+    @Test func flowHasOneOuterSourcePort() throws {
+      try compare { comparison in
+        let builder = Site.builder(from: 0, to: 5)
+        let frames =
+          builder.fragments(size: 8, sourcePort: 1, destinationPort: 2, payload: [3]) + [
+            Site.datagram(from: 0, to: 5), builder.echoRequest(),
+            builder.ipv6(nextHeader: 17, payload: [0, 1, 0, 2, 0, 8, 0, 0]),
+          ]
+        for frame in frames { try comparison.pass(frame, into: port(4)) }
+        #expect(comparison.carriedCount == frames.count)
+      }
+    }
+
+    @Test func isolatedPortSendsNoFrameThatEndsWithinItsIPv4Header() throws {
+      try compare { comparison in
+        var rules = IsolationRules()
+        let own = Site.stations[0]
+        rules.ports[port(4)] = .init(
+          mac: own.mac, addresses: [IPv4Prefix(own.address, clamping: 24)])
+        comparison.follow(rules, [:], [])
+        let frame = Site.builder(from: 0, to: 1).ipv4(protocolNumber: 253, payload: [])
+        for length in 29...34 { try comparison.pass(Array(frame[..<length]), into: port(4)) }
+        #expect(comparison.carriedCount == 1)
+      }
+    }
+
+    @Test func frameForAGroupIsNotCarriedToAReplica() throws {
+      try compare { comparison in
+        comparison.follow(IsolationRules(), [:], [Self.frontend])
+        var frame = Self.datagram(to: Self.frontend.address)
+        for _ in 0..<2 { try comparison.pass(frame, into: port(4)) }
+        frame[0] |= 1
+        try comparison.pass(frame, into: port(4))
+        #expect(comparison.carriedCount == 1)
+      }
+    }
+
+    @Test func containerWithTheMACOfServicesGetsNoFramesForIt() throws {
+      try compare { comparison in
+        comparison.follow(IsolationRules(), [:], [Self.frontend])
+        let closed = SocketAddress(Self.frontend.address.address, port: 54)
+        try comparison.pass(Self.datagram(to: closed), into: port(4))
+        #expect(comparison.carriedCount == 0)
+      }
+    }
+
+    @Test func longAnswersAreTranslatedAfterTheLastServiceHasGone() throws {
+      try compare { comparison in
+        let filters = [port(4): PortFilter(ingress: [FilterRule("none", admits: false)])]
+        let (service, remote) = (Self.frontend.address, Site.stations[5])
+        let frontend = Frontend(
+          service, isUDP: false, choice: .roundRobin,
+          replicas: [.init(SocketAddress(remote.address, port: 80), mac: remote.mac)])
+        comparison.follow(IsolationRules(), filters, [frontend])
+        let opening = Self.builder(to: service).tcp(sourcePort: 1000, destinationPort: service.port)
+        try comparison.pass(opening, into: port(4))
+        comparison.follow(IsolationRules(), filters, [])
+        let answer = Site.builder(from: 5, to: 0).tcp(
+          sourcePort: 80, destinationPort: 1000, flags: 0x10,
+          payload: [UInt8](repeating: 7, count: 1000))
+        for _ in 0..<2 { try comparison.pass(outer(from: 0, answer), into: .underlay) }
+        let counts = [comparison.carried[.byGRODevice], comparison.carried[.fromService]]
+        #expect(counts == [1, 1])
+      }
+    }
+
+    private static let frontend = Frontend(
+      SocketAddress(IPv4Address(bits: 0x0A60_0001), port: 53), isUDP: true, choice: .roundRobin,
+      replicas: [
+        .init(SocketAddress(Site.stations[1].address, port: 53), mac: Site.stations[1].mac)
+      ])
+
+    private static func datagram(to service: SocketAddress) -> [UInt8] {
+      builder(to: service).udp(sourcePort: 1000, destinationPort: service.port)
+    }
+
+    private static func builder(to service: SocketAddress) -> FrameBuilder {
+      var builder = Site.builder(from: 0, to: 1)
+      (builder.destinationMAC, builder.destination) = (FilterTables.frontendMAC, service.address)
+      return builder
+    }
+
+    private func compare(_ test: (inout Comparison) throws -> Void) throws {
+      try FastPathBench.run { bench in
+        var comparison = try Comparison(bench)
+        try test(&comparison)
+        #expect(comparison.differences.count == 0, "\(comparison.firstDifferences)")
+      }
+    }
+  }
+}
+
+/// Gives each frame to the kernel and then to the worker, and notes where they differ.
+private struct Comparison {
+  /// What has to be among the carried frames, or the test would say nothing about it.
+  enum Kind: CaseIterable {
+    case local, toEndpoint, fromEndpoint, toPeer, fromPeer, byGRODevice, byDecapDevice
+    case isolated, underPolicy, toService, fromService, ipv6, options, fragment, syn
+  }
+
+  private(set) var differences: [String] = []
+  private(set) var carried: [Kind: Int] = [:]
+  private(set) var (frameCount, carriedCount) = (0, 0)
+
+  private let bench: FastPathBench
+  private let connections: WordMemory
+  private var isolated: Set<PortIndex> = []
+  private var filtered: Set<PortIndex> = []
+
+  init(_ bench: FastPathBench) throws {
+    self.bench = bench
+    connections = try WordMemory(
+      count: ConnectionTable.wordCount, in: bench.fastPath.connectionPlace)
+    // As a container that is not isolated can have it.
+    bench.learn(FilterTables.frontendMAC, at: .port(port(7)))
+  }
+
+  var firstDifferences: String { differences.prefix(5).joined(separator: "\n") }
+
+  var summary: String {
+    "the kernel has carried \(carriedCount) of \(frameCount) frames; "
+      + Kind.allCases.map { "\($0) \(carried[$0, default: 0])" }.joined(separator: ", ")
+  }
+
+  mutating func follow(
+    _ isolation: IsolationRules, _ filters: [PortIndex: PortFilter], _ frontends: [Frontend]
+  ) {
+    bench.tell(.isolation(isolation), .filters(filters), .frontends(frontends), .second)
+    (isolated, filtered) = (Set(isolation.ports.keys), Set(filters.keys))
+    // A verdict for the GRO device holds until the kernel's next tick, 10 ms at most.
+    Thread.sleep(forTimeInterval: 0.011)
+  }
+
+  /// Returns what the worker has sent, without outer headers.
+  @discardableResult
+  mutating func pass(_ frame: [UInt8], into port: PortIndex) throws -> [[UInt8]] {
+    let inner = Self.inner(frame, at: port)
+    // The kernel is told beside a frame that its checksum is unfinished; a worker has to guess.
+    guard UnfinishedChecksum(inner.span) == nil else { return [] }
+    frameCount += 1
+    let fate = try bench.fate(of: frame, at: port)
+    var ends = [inner]
+    if case .carried(let result, let exit) = fate { ends.append(Self.inner(result, at: exit)) }
+    let before = entries(of: ends)
+    let sent = try bench.worker.pass(frame, into: port)
+    let hints = bench.worker.takeHints()
+    var objection: String?
+    switch fate {
+    case .carried(let result, let exit):
+      carriedCount += 1
+      for kind in kinds(frame, from: port, result, to: exit) { carried[kind, default: 0] += 1 }
+      if !hints.isEmpty { objection = "the worker learns a station" }
+      if entries(of: ends) != before { objection = "the worker changes a connection" }
+      if sent != [exit: [result]] { objection = "the kernel sends \(Self.text(result, exit))" }
+    default:
+      let isUnchanged =
+        fate == .punted(frame, from: port) || port == .underlay && fate == .passed(frame)
+      if !isUnchanged { objection = "the kernel: \(fate)" }
+    }
+    if let objection {
+      let all = sent.flatMap { exit, frames in frames.map { Self.text($0, exit) } }
+      differences.append(
+        "frame \(frameCount), \(Self.text(frame, port))\n  \(objection)\n  the worker sends \(all)")
+    }
+    return sent.count == 1 ? sent.flatMap { exit, all in all.map { Self.inner($0, at: exit) } } : []
+  }
+
+  /// Flags and marks of the connections that these frames may belong to.
+  private func entries(of frames: [[UInt8]]) -> [UInt64?] {
+    let table = ConnectionTable(connections.words)
+    return frames.flatMap { frame -> [UInt64?] in
+      guard let ends = FlowEnds(frame.span, at: 14) else { return [] }
+      let key = ConnectionKey(
+        local: ends.source, remote: ends.destination, transport: ends.transport)
+      return [table.find(key, .egress), table.find(key.reversed, .ingress)].flatMap {
+        [$0?.flags, $0?.marks]
+      }
+    }
+  }
+
+  private func kinds(
+    _ frame: [UInt8], from port: PortIndex, _ result: [UInt8], to exit: PortIndex
+  ) -> [Kind] {
+    let (old, new) = (Self.inner(frame, at: port), Self.inner(result, at: exit))
+    guard old.count >= 34, new.count >= 34 else { return [] }
+    let (isIPv4, mesh) = (old[12] == 8, octets(MemorySwitch.meshPort)[...])
+    let all: [Kind: Bool] = [
+      .local: port != .underlay && exit != .underlay,
+      .toEndpoint: exit == .underlay && result[36..<38] != mesh,
+      .toPeer: exit == .underlay && result[36..<38] == mesh,
+      .fromEndpoint: port == .underlay && frame[36..<38] != mesh,
+      .fromPeer: port == .underlay && frame[36..<38] == mesh,
+      .byGRODevice: bench.lastQueue == .groDevice, .byDecapDevice: bench.lastQueue == .decapDevice,
+      .isolated: !isolated.isDisjoint(with: [port, exit]),
+      .underPolicy: !filtered.isDisjoint(with: [port, exit]),
+      .toService: old[30..<34] != new[30..<34], .fromService: old[26..<30] != new[26..<30],
+      .ipv6: !isIPv4, .options: isIPv4 && old[14] != 0x45,
+      .fragment: isIPv4 && old[20] & 0x3F | old[21] != 0,
+      .syn: old[14] == 0x45 && old[23] == 6 && old.count > 47 && old[47] & 2 != 0,
+    ]
+    return all.filter(\.value).map(\.key)
+  }
+
+  private static func inner(_ frame: [UInt8], at port: PortIndex) -> [UInt8] {
+    port == .underlay ? Array(frame.dropFirst(50)) : frame
+  }
+
+  private static func text(_ frame: [UInt8], _ port: PortIndex) -> String {
+    "\(frame.count) B at port \(port.number): "
+      + frame.prefix(112).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+  }
+}

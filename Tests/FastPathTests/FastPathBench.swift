@@ -1,0 +1,227 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CPrograms
+import ControlPlaneTestSupport
+import DataplaneTestSupport
+import Forwarding
+import Glibc
+import HostNetwork
+import Inet
+import Logging
+import Mesh
+import Routing
+import Synchronization
+import Testing
+
+@testable import ControlPlane
+@testable import FastPath
+
+/// Tests with the tc programs in the kernel; they need root, and fail without it.
+@Suite(.serialized) enum LoadedPrograms {}
+
+/// What the tc programs did with a frame.
+enum Fate: Equatable {
+  /// It left by a port.
+  case carried([UInt8], to: PortIndex)
+  /// It went to the workers, as one of a port.
+  case punted([UInt8], from: PortIndex)
+  /// It is the host's.
+  case passed([UInt8])
+  case dropped
+}
+
+/// Both datapaths of one host: the tc programs on veths, and a worker on memory ports.
+///
+/// The control plane's own `Tables` writes what both go by, and they share the table of
+/// connections, as in weftd.
+final class FastPathBench {
+  let programs: TrafficPrograms
+  let fastPath: FastPath
+  let worker: MemorySwitch
+  /// Our end of each port's pair, and the other.
+  private(set) var links: [PortIndex: (own: Link, far: Link)] = [:]
+  /// The device that the last frame went through; nil if it needed none.
+  private(set) var lastQueue: Queue?
+
+  /// Where a frame of another host may wait.
+  enum Queue { case decapDevice, groDevice }
+
+  private let engine: StubEngine
+  private let sender = RawSender()
+  private var tables: Tables
+
+  /// Runs a test on the host of `Site`, where every station is known.
+  static func run(_ test: (FastPathBench) throws -> Void) throws {
+    try inOwnNamespace {
+      let bench = try make()
+      try bench.plug(.underlay, frameLengthMax: 1564)
+      for (port, length) in Site.ports { try bench.plug(port, frameLengthMax: length) }
+      bench.tell(.configured(Site.options), .endpoints(Site.endpoints), .picture(Site.mesh))
+      for station in Site.stations { bench.learn(station.mac, at: station.place) }
+      bench.tell(.second)
+      try test(bench)
+    }
+  }
+
+  private static func make() throws -> FastPathBench {
+    let engine = StubEngine()
+    let fastPath = try FastPath(TrafficPrograms(), beside: engine, isUnderlayOnXDP: false)
+    var options = MemorySwitch.Options()
+    (options.stationPortCount, options.endpointCount, options.fillTarget) = (0, 0, 32)
+    let worker = try MemorySwitch(options)
+    worker.model.tracker.place = fastPath.connectionPlace
+    // The tables take the worker's model, and leave one in its place that nobody reads.
+    let unread = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
+    var model = try ForwardingModel(memory: unread, seed: 1, options: .init())
+    swap(&model, &worker.model)
+    return FastPathBench(fastPath, engine, worker, model)
+  }
+
+  private init(
+    _ fastPath: FastPath, _ engine: StubEngine, _ worker: MemorySwitch,
+    _ model: consuming ForwardingModel
+  ) {
+    programs = fastPath.programs
+    self.fastPath = fastPath
+    self.engine = engine
+    self.worker = worker
+    let surroundings = Surroundings(
+      host: NoHost(), engine: fastPath,
+      logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
+      clock: { MeshInstant(nanoseconds: 0) }, wallClock: { 0 })
+    tables = Tables(model, surroundings)
+  }
+
+  // MARK: Tables
+
+  private func plug(_ port: PortIndex, frameLengthMax: Int) throws {
+    var netlink = try NetlinkSocket()
+    var options = VethOptions(name: "own\(port.number)", peerName: "far\(port.number)")
+    options.mtu = frameLengthMax - 14
+    if port == .underlay { options.mac = MemorySwitch.ownMAC }
+    let ends = try [netlink.createVethPair(options), netlink.existingLink(named: options.peerName)]
+    for end in ends {
+      try netlink.silence(end)
+      try netlink.change(end.index, .up)
+    }
+    links[port] = (ends[0], ends[1])
+    let request = try request(for: port)
+    try fastPath.openPort(request)
+    try worker.start(port, kind: request.kind, frameLengthMax: frameLengthMax)
+    tell(.portOpened(port, receivesFloods: port != .underlay))
+  }
+
+  /// What a port was opened with.
+  func request(for port: PortIndex) throws -> PortRequest {
+    let link = try #require(links[port]).own
+    return PortRequest(
+      port: port, kind: port == .underlay ? .underlay : .station, interface: link.name,
+      interfaceIndex: UInt32(link.index.rawValue), queues: QueueCounts(receive: 1, transmit: 1),
+      frameLengthMax: link.mtu + 14, overlayAddresses: port == .underlay ? Site.addresses : [])
+  }
+
+  /// The tables hear events, and publish.
+  func tell(_ events: Event...) {
+    var outbox = Outbox()
+    for event in events { tables.hear(event, at: MeshInstant(nanoseconds: 0), &outbox) }
+    tables.publish()
+  }
+
+  /// The tables hear of a station as they do from a worker.
+  func learn(_ mac: MACAddress, at place: Site.Place) {
+    let names = tables.names
+    let location: Location? =
+      switch place {
+      case .port(let port): Location(port)
+      case .endpoint(let number):
+        names.endpoints.first { $1.address == endpointAddress(number) }.map { Location($0.key) }
+      case .peer(let number):
+        names.peers.first { $1 == Site.name(number) }.map { Location(peer: $0.key) }
+      }
+    guard let location else { preconditionFailure("the site has \(place)") }
+    engine.hints.withLock { $0.append(Hint(mac: mac.bits, location: location)) }
+    tell(.workersReported)
+  }
+
+  // MARK: Frames
+
+  /// A frame arrives at a port of the kernel.
+  ///
+  /// `isQueueLosing` has the decap and GRO devices lose it.
+  func fate(
+    of frame: [UInt8], at port: PortIndex, segmentSize: UInt32 = 0, isQueueLosing: Bool = false
+  ) throws -> Fate {
+    let link = try #require(links[port])
+    let before = counts
+    lastQueue = nil
+    var run: ProgramRun
+    do {
+      run = try ProgramRun(
+        programs.descriptor(of: port == .underlay ? .outer : .station), frame, at: link.own.index,
+        segmentSize: segmentSize)
+    } catch let refusal as Refusal where refusal.number == EINVAL && frame.count < 54 {
+      // Newer kernels test no frame that ends within its IP header, but a container can send one.
+      try sender.send(frame, from: link.far.index)
+      return exit(since: before).map { .carried(frame, to: $0) } ?? .punted(frame, from: port)
+    }
+    if counts[.underlay]?.queued != before[.underlay]?.queued {
+      lastQueue = run.frame == frame ? .decapDevice : .groDevice
+      if isQueueLosing { return .dropped }
+      // In the place of the kernel's VXLAN device, which a test run does not reach.
+      let inner = lastQueue == .decapDevice ? Array(frame.dropFirst(50)) : run.frame
+      run = try ProgramRun(programs.descriptor(of: .decapsulated), inner, at: link.own.index)
+    }
+    switch try #require(run.action) {
+    case .next: return .passed(run.frame)
+    case .drop: return .dropped
+    case .redirect where run.mark != 0: return .punted(run.frame, from: PortIndex(mark: run.mark))
+    case .redirect: return .carried(run.frame, to: try #require(exit(since: before)))
+    }
+  }
+
+  /// Whether the kernel carries a datagram from one station to another.
+  func carries(from: Int, to: Int) throws -> Bool {
+    let (frame, port) = Site.arrival(of: Site.datagram(from: from, to: to), from: from)
+    guard case .carried = try fate(of: frame, at: port) else { return false }
+    return true
+  }
+
+  /// A test run does not tell where a redirect leads, but the programs count it there.
+  private func exit(since before: [PortIndex: (sent: UInt64, queued: UInt64)]) -> PortIndex? {
+    counts.first { $1.sent != before[$0]?.sent }?.key
+  }
+
+  private var counts: [PortIndex: (sent: UInt64, queued: UInt64)] {
+    var all: [PortIndex: (sent: UInt64, queued: UInt64)] = [:]
+    for port in links.keys {
+      all[port] = programs.counts(of: UInt32(port.number)).reduce((0, 0)) {
+        ($0.0 + $1.sent_frames, $0.1 + $1.queued)
+      }
+    }
+    return all
+  }
+}
+
+private struct NoHost: IdleHost {}
+
+/// Stands for the engine's sockets, which no frame reaches here.
+private final class StubEngine: IdleEngine, SegmentEngine {
+  let hints = Mutex<[Hint]>([])
+
+  var puntPathClosers: [@Sendable () -> Void] { [] }
+
+  func openPuntPath(at interface: Int32, underlay: PortIndex) throws(EngineFailure) -> Bool {
+    false
+  }
+  func openSegments(_ request: PortRequest) throws(EngineFailure) {}
+  func detourDrops(of kind: PortKind) -> UInt64 { 0 }
+
+  func takeHints(_ body: (Hint) -> Void) {
+    for hint in hints.withLock({ $0 }) { body(hint) }
+    hints.withLock { $0 = [] }
+  }
+
+  func status(of port: PortIndex) -> PortStatus? {
+    PortStatus(mode: .segments, reason: "", programIdentifier: 0, zeroCopy: false, queueCount: 1)
+  }
+}

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import DataplaneTestSupport
+import Forwarding
+import Inet
+import Routing
+import TestSupport
+
+@testable import ControlPlane
+
+/// The host of these tests: four containers, two VXLAN endpoints and three peers of the mesh.
+enum Site {
+  /// Where a station is.
+  enum Place {
+    case port(PortIndex)
+    case endpoint(Int)
+    case peer(Int)
+  }
+
+  struct Station {
+    let number: Int
+    let place: Place
+
+    var mac: MACAddress { stationMAC(number + 1) }
+    /// Every third one is in a second subnet.
+    var address: IPv4Address {
+      IPv4Address(bits: (number % 3 == 2 ? 0x0A21_0001 : 0x0A20_0001) + UInt32(number))
+    }
+  }
+
+  /// The containers' ports, each with its longest frame.
+  static let ports = [(port(4), 1514), (port(5), 1514), (port(6), 1514), (port(7), 1014)]
+
+  /// Stations 0 to 4 are here, the last two at one port.
+  ///
+  /// Peer 1 is a neighbour, peer 2 is behind it, and peer 3 a neighbour that has to encrypt.
+  static let stations = [
+    Place.port(port(4)), .port(port(5)), .port(port(6)), .port(port(7)), .port(port(7)),
+    .endpoint(0), .endpoint(1), .peer(1), .peer(2), .peer(3),
+  ].enumerated().map { Station(number: $0, place: $1) }
+
+  /// Where outer packets arrive.
+  static let addresses = [4789, MemorySwitch.meshPort].map {
+    SocketAddress(MemorySwitch.ownAddress, port: $0)
+  }
+
+  static var options: ControlPlane.Options {
+    ControlPlane.Options(
+      hostName: "h", underlay: nil, vxlanPort: 4789, overlayMTU: nil, endpoints: [],
+      keepsAttachments: false)
+  }
+
+  /// The path to the second one is narrow.
+  static var endpoints: [EndpointRoute] {
+    [(0, 1514), (1, 1200)].map { number, length in
+      let path = path(to: endpointAddress(number), by: hopMAC(number), port: 4789, length: length)
+      return EndpointRoute(
+        name: .init(address: path.destination, network: path.network), path: path)
+    }
+  }
+
+  static var mesh: MeshPicture {
+    let first = path(to: peerAddress(1), by: peerMAC(1), port: MemorySwitch.meshPort, length: 1390)
+    return MeshPicture(
+      name: name(0), shortID: ShortID(MemorySwitch.meshShortIDs[0]),
+      vxlanPort: MemorySwitch.meshPort, sleevePort: 6783, otherPorts: [],
+      sources: [peerAddress(1): false, peerAddress(3): true], links: [],
+      peers: (1...3).map {
+        MeshPicture.Peer(
+          name: name($0), shortID: ShortID(MemorySwitch.meshShortIDs[$0]),
+          path: $0 == 3 ? nil : first, broadcast: [], hasRoute: true, isNeighbour: $0 != 2)
+      }, flood: [name(1)])
+  }
+
+  /// That of a peer; we are 0.
+  static func name(_ peer: Int) -> PeerName { PeerName(bits: 0x0200_0000_DD00 + UInt64(peer)) }
+
+  private static func path(
+    to address: IPv4Address, by hop: MACAddress, port: UInt16, length: Int
+  ) -> EndpointPath {
+    var path = EndpointPath(
+      sourceMAC: MemorySwitch.ownMAC, destinationMAC: hop, source: MemorySwitch.ownAddress,
+      destination: address, destinationPort: port,
+      network: VirtualNetwork(bits: MemorySwitch.network), innerLengthMax: length)
+    path.underlayPort = .underlay
+    return path
+  }
+
+  // MARK: Frames
+
+  static func builder(from: Int, to: Int) -> FrameBuilder {
+    FrameBuilder(
+      sourceMAC: stations[from].mac, destinationMAC: stations[to].mac,
+      source: stations[from].address, destination: stations[to].address)
+  }
+
+  /// A frame of 42 bytes.
+  static func datagram(from: Int, to: Int) -> [UInt8] {
+    builder(from: from, to: to).udp(sourcePort: 1000, destinationPort: 2000)
+  }
+
+  /// How and where a frame arrives that is sent from a station's place.
+  static func arrival(of frame: [UInt8], from station: Int) -> (frame: [UInt8], port: PortIndex) {
+    switch stations[station].place {
+    case .port(let port): return (frame, port)
+    case .endpoint(let number): return (outer(from: number, frame), .underlay)
+    case .peer(let number):
+      let numbers = MemorySwitch.meshShortIDs
+      let network = meshNetwork(from: numbers[number], to: numbers[0])
+      return (meshOuter(fromPeer: number == 2 ? 1 : number, frame, network: network), .underlay)
+    }
+  }
+}
