@@ -7,7 +7,7 @@ extension RealHosts {
   /// Containers get addresses by themselves, and keep them whatever happens to `weftd`.
   @Suite struct AddressTests {
     @Test(.timeLimit(.minutes(5))) func containersGetAddressesThatNobodyElseHas() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))
         for host in bed.hosts { try host.start() }
         try a.waitUntilConnected(2)
@@ -39,7 +39,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func hostWithoutAMeshSaysWhatToAdd() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let host = try bed.addHost(1)
         try host.writeConfig(host.config(peers: []))
         try host.start()
@@ -54,7 +54,7 @@ extension RealHosts {
       let count =
         environment["WEFT_CRASH_COUNT"].flatMap { Int($0) }
         ?? (environment["WEFT_SOAK"] == "1" ? 1000 : 50)
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let host = try bed.addHost(1)
         var held: [String: String] = [:]
         for round in 0..<count {
@@ -86,7 +86,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func hostIsExposedAndIsSoAgainAfterARestart() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let host = try bed.addHost(1)
         try host.start()
         let exposed = try host.ask(["expose"]).output.trimmingCharacters(in: .newlines)

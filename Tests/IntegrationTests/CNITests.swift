@@ -26,7 +26,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func containersAreAddedAndDeleted() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let host = try bed.addHost(1)
         try host.start()
         let (one, other) = (try TestContainer(1), try TestContainer(2))
@@ -51,7 +51,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func othersGiveAddressesAndGetThem() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let host = try bed.addHost(1)
         try host.start()
         let container = try TestContainer(1)
@@ -74,7 +74,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func nothingIsLeftBehind() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let host = try bed.addHost(1)
         try host.start()
         let (one, other) = (try TestContainer(1), try TestContainer(2))

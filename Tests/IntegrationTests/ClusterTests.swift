@@ -107,7 +107,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func hostTakesThePlaceOfKubeProxy() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let (host, outside, talk) = (try bed.addHost(1), try bed.addStranger(3), Talk())
         try host.start()
         let pod = try bed.attachByItself(1, to: host)

@@ -32,8 +32,9 @@ extension RealHosts {
     /// Linux takes a VLAN tag out of what it receives, and hands it on beside the frame.
     ///
     /// A bridge, like a VLAN interface, leaves it to the next interface to put it back.
-    @Test(.timeLimit(.minutes(5))) func tagsArriveThatTravelledBesideTheFrame() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func tagsArriveThatTravelledBesideTheFrame(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0].namespace, bed.containersOfB[0].namespace)
         try one.ip("link add br0 type bridge")
         try one.ip("link add port0 type veth peer name guest0")
@@ -48,8 +49,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func datagramsOfManySizesComeBackUnchanged() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func datagramsOfManySizesComeBackUnchanged(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         let server = try other.serve("echo", other.address, "7")
         // 1422 bytes fill a packet of 1450; 4000 are three fragments.
@@ -60,8 +62,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func streamsArriveUnchangedInBothDirections() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func streamsArriveUnchangedInBothDirections(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         let there = try one.transfer(transferLength, to: other, port: 5001)
         #expect(there.sent == there.received)
@@ -70,8 +73,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func countersOfPortsAndKernelAgree() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func countersOfPortsAndKernelAgree(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         let port = try #require(try bed.a.attachments().first).host_interface
         try one.ping(other)

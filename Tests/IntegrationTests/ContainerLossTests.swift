@@ -11,16 +11,19 @@ extension RealHosts {
       case namespaceDeleted, innerEndDeleted, hostEndDeleted, movedElsewhere, movedToTheHost
     }
 
-    @Test(.timeLimit(.minutes(5)), arguments: Ending.allCases)
-    func endWithoutADetachIsNoticedAndCleaned(ending: Ending) throws {
-      try Testbed.run(containers: 2) { bed in
+    @Test(
+      .timeLimit(.minutes(5)),
+      arguments: Ending.allCases.map { ($0, "automatic") } + [(.namespaceDeleted, "engine")])
+    func endWithoutADetachIsNoticedAndCleaned(ending: Ending, datapath: String) throws {
+      try Testbed.run(containers: 2, datapath: datapath) { bed in
         let (lost, neighbour) = (bed.containersOfA[0], bed.containersOfA[1])
         let other = bed.containersOfB[0]
         try lost.ping(other)
         let port = try #require(
           try bed.a.attachments().first { $0.addresses == [lost.prefix] }?.host_interface)
         let objects = try KernelObjects(ofInterface: port, in: bed.a.namespace)
-        #expect(objects.programs.count == 1)
+        // The tc program is one for all ports.
+        #expect(objects.programs.count == (datapath == "engine" ? 1 : 0))
         let elsewhere = try TestNamespace("elsewhere")
         try end(lost, ending, port, bed.a, elsewhere)
 
@@ -171,7 +174,10 @@ extension RealHosts {
         try run("prlimit --pid \(weftd.id) --nofile=\(limit):")
         #expect(refused.status != 0 && refused.errors.contains("ulimit -n"), "\(refused)")
         let link = try bed.a.namespace.links().first { $0["ifname"] as? String == port }
-        #expect(link?["xdp"] != nil, "the host takes the container's frames")
+        let filters = try bed.a.namespace.run("tc filter show dev \(port) ingress")
+        #expect(
+          link?["xdp"] != nil || filters.contains("weft_station"),
+          "the host takes the container's frames")
         try eventually("the attachment is served again", within: .seconds(10)) {
           try bed.a.attachments().map(\.state) == ["attached"]
         }
@@ -182,7 +188,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func foreignProgramOnAPortIsRespectedUntilItGoes() throws {
-      try Testbed.run(containers: 2) { bed in
+      try Testbed.run(containers: 2, datapath: "engine") { bed in
         let (container, neighbour) = (bed.containersOfA[0], bed.containersOfA[1])
         let port = try #require(
           try bed.a.attachments().first { $0.addresses == [container.prefix] }?.host_interface)
@@ -243,6 +249,7 @@ extension RealHosts {
         }
         try round(false)
         try stays.ping(other)
+        try bed.a.waitForDecapDevice()
         let before = try Holdings(of: weftd, on: bed.a)
         for number in 1...200 { try round(number.isMultiple(of: 2)) }
         try stays.ping(other)

@@ -6,9 +6,12 @@ import Testing
 extension RealHosts {
   /// Hosts with a password: how frames are sealed, and what a change of keys and passwords costs.
   @Suite struct EncryptionTests {
+    /// The default datapath prefers sleeve to ESP only if both have AES.
+    private static let byESP = "cipher = \"secretbox\"\n"
+
     @Test(.timeLimit(.minutes(5))) func framesTravelAsVXLANInESP() throws {
       try MeshBed.run { bed in
-        let (left, right) = try Self.start(bed)
+        let (left, right) = try Self.start(bed, mesh: Self.byESP)
         let capture = try bed.captureOnWire()
         try left.ping(right, count: 20)
         for (from, to) in [(left, right), (right, left)] {
@@ -52,12 +55,12 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(15)), arguments: [1, 2])
-    func nothingIsLostWhileKeysAreRenewedEverySecond(workers: Int) throws {
+    @Test(.timeLimit(.minutes(15)), arguments: [(1, "automatic"), (2, "automatic"), (2, "engine")])
+    func nothingIsLostWhileKeysAreRenewedEverySecond(workers: Int, datapath: String) throws {
       let isSoak = ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1"
-      try MeshBed.run { bed in
+      try MeshBed.run(datapath: datapath) { bed in
         let (left, right) = try Self.start(
-          bed, mesh: "rekey_seconds = 1\n", workers: workers)
+          bed, mesh: Self.byESP + "rekey_seconds = 1\n", workers: workers)
         // Else a window of TCP could be more than the rings between two hosts hold.
         for container in [left, right] {
           try container.namespace.run(
@@ -89,7 +92,6 @@ extension RealHosts {
         for (from, to) in [(0, 1), (1, 2), (2, 0)] {
           try containers[from].pingEventually(containers[to])
         }
-        for host in hosts { try Self.waitFor(host, overlay: "fastdp") }
         let pings = try [(0, 1), (1, 2), (2, 0)].map { from, to in
           try containers[from].startPings(containers[to], every: "0.005")
         }
@@ -128,9 +130,10 @@ extension RealHosts {
 
     @Test(.timeLimit(.minutes(5)), arguments: [nil, "a secret"])
     func hostsWhoseContainersHaveOtherMTUsStayOnVXLAN(password: String?) throws {
+      let mesh = password == nil ? "" : Self.byESP
       try MeshBed.run { bed in
-        let a = try bed.addHost(1, password: password)
-        let b = try bed.addHost(2, peers: [1], password: password, overlayMTU: 1300)
+        let a = try bed.addHost(1, password: password, mesh: mesh)
+        let b = try bed.addHost(2, peers: [1], password: password, overlayMTU: 1300, mesh: mesh)
         for host in bed.hosts { try host.start() }
         let (left, right) = (try bed.attach(1, to: a), try bed.attach(2, to: b))
         try left.pingEventually(right)

@@ -15,8 +15,9 @@ extension RealHosts {
       ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 100_000 : 1000
     }
 
-    @Test(.timeLimit(.minutes(5))) func hostileFramesAreAllAccountedForAndOthersStillPass() throws {
-      try Testbed.runWithKernel { host, kernel, pair in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func hostileFramesAreAllAccountedForAndOthersStillPass(datapath: String) throws {
+      try Testbed.runWithKernel(datapath: datapath) { host, kernel, pair in
         let before = try host.status().frames.received
         let good = try goodFrames(host, kernel, pair)
         let interface = try #require(pair.0.interface)

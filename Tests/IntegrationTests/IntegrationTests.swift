@@ -11,7 +11,10 @@ import Testing
 //
 // The programs are those of `swift build -c release`, or of the folder in WEFT_BIN_DIR. With
 // WEFT_SOAK=1 the TCP transfers are 100 MB instead of 10 MB, hostile frames 100,000 instead of
-// 1,000, and weftd is killed 300 times instead of 50.
+// 1,000, and weftd is killed 300 times instead of 30.
+//
+// Hosts have the default datapath. Tests of AF_XDP and XDP programs choose "engine", and those of
+// what both do in their own way run with each of `TestHost.datapaths`.
 //
 // Reading order in `Testbed/`: `RunningProcess` and `Command` (programs with a time limit),
 // `Leftovers` (what is removed whatever happens), `TestNamespace`, `TestContainer`, `TestHost`

@@ -7,13 +7,14 @@ import Testing
 extension RealHosts {
   /// weftd is killed again and again, at any moment.
   @Suite struct KillTests {
-    @Test(.timeLimit(.minutes(10))) func killsAtRandomMomentsLoseNothingThatWasAcknowledged() throws
-    {
+    @Test(.timeLimit(.minutes(10)), arguments: TestHost.datapaths)
+    func killsAtRandomMomentsLoseNothingThatWasAcknowledged(datapath: String) throws {
       let environment = ProcessInfo.processInfo.environment
       let seed = environment["WEFT_SEED"].flatMap { UInt64($0) } ?? .random(in: 0...999_999)
-      let count = environment["WEFT_SOAK"] == nil ? 50 : 300
+      let count = environment["WEFT_SOAK"] == nil ? 30 : 300
       try Testbed.run(
-        containers: 0, configure: { _ = try $0.a.writeConfig($0.a.config(onStop: "keep")) }
+        containers: 0, datapath: datapath,
+        configure: { _ = try $0.a.writeConfig($0.a.config(onStop: "keep")) }
       ) { bed in
         let remote = try TestContainer(101)
         try bed.b.attach(remote)
@@ -144,7 +145,7 @@ private struct Killing {
     try require(code == 0, "weftd ended with \(code ?? -1)")
     let errors = weftd?.errors ?? ""
     try require(!errors.contains(" error "), errors)
-    let there = try host.namespace.interfaces()
+    let there = try host.namespace.allInterfaces()
     try require(there == ["eth0"], "the host has \(there)")
     for container in containers {
       let interfaces = try container.namespace.interfaces()

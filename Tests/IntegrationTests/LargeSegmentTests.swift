@@ -39,7 +39,7 @@ extension RealHosts {
         for number in [1, 2] {
           let host = try bed.addHost(
             number, peers: number == 2 ? [1] : [], password: "a secret of many",
-            mesh: way == "esp" ? "cipher = \"secretbox\"" : "", datapath: "automatic")
+            mesh: way == "esp" ? "cipher = \"secretbox\"" : "")
           var text = try String(contentsOfFile: host.configFile, encoding: .utf8)
           if way == "sockets" { text.replace("mode = \"automatic", with: "mode = \"socket") }
           // The second one has a worker on each core, and gets what a card has joined.
@@ -70,7 +70,7 @@ extension RealHosts {
     @Test(.timeLimit(.minutes(5))) func aNarrowPathIsNoBlackHole() throws {
       try MeshBed.run { bed in
         for number in [1, 2] {
-          try bed.addHost(number, peers: [3 - number], overlayMTU: 1500, datapath: "automatic")
+          try bed.addHost(number, peers: [3 - number], overlayMTU: 1500)
         }
         try bed.setWireMTU(1400)
         for host in bed.hosts { try host.start() }

@@ -23,7 +23,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func containersOfTwoHostsFindEachOther() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))
         for host in bed.hosts { try host.start() }
         try a.waitUntilConnected(2)

@@ -6,8 +6,9 @@ import Testing
 extension RealHosts {
   /// SIGHUP while frames pass.
   @Suite struct ReloadTests {
-    @Test(.timeLimit(.minutes(5))) func endpointsComeAndGoAndTheOthersLoseNoEcho() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func endpointsComeAndGoAndTheOthersLoseNoEcho(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         let third = try ThirdHost(behind: bed.b, for: bed.a)
         try one.ping(other)
@@ -56,8 +57,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func overlayMTUHoldsOnceTheUnderlayIsInUseAgain() throws {
-      try Testbed.run(containers: 0) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func overlayMTUHoldsOnceTheUnderlayIsInUseAgain(datapath: String) throws {
+      try Testbed.run(containers: 0, datapath: datapath) { bed in
         let host = bed.a.namespace
         try host.ip("link del eth0")
         try host.ip("link add eth0 type veth peer name eth0 netns \(bed.b.namespace.name)")
@@ -75,8 +77,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func portThatIsServedIsRefusedToOthers() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func portThatIsServedIsRefusedToOthers(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         try bed.a.namespace.ip(
           "link add vxlan0 type vxlan id 43 dstport 4789 remote \(bed.a.place.peer) dev eth0")
         #expect(throws: (any Error).self) { try bed.a.namespace.ip("link set vxlan0 up") }
@@ -89,8 +92,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func endpointWithAnotherPortIsReachedThere() throws {
-      try Testbed.runWithKernel { host, kernel, pair in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func endpointWithAnotherPortIsReachedThere(datapath: String) throws {
+      try Testbed.runWithKernel(datapath: datapath) { host, kernel, pair in
         try pair.0.ping(pair.1)
         let text = host.config().replacing("vni = 42", with: "vni = 42\nport = 4790")
         try host.writeConfig(text)
@@ -128,8 +132,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func keysThatNeedARestartAreNamedAndTheOthersTaken() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func keysThatNeedARestartAreNamedAndTheOthersTaken(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         try one.ping(other)
         let interface = try #require(one.interface)

@@ -6,8 +6,9 @@ import Testing
 extension RealHosts {
   /// What the end of weftd does to the host and to its containers.
   @Suite struct RestartTests {
-    @Test(.timeLimit(.minutes(5))) func killedDaemonCostsTheHostNoPing() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func killedDaemonCostsTheHostNoPing(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         let ping = try bed.a.namespace.start(
           words("ping -n -q -i 0.02 -c 150 -W 10 \(TestHost.Place.b.address)"))
         Thread.sleep(forTimeInterval: 1)
@@ -18,9 +19,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5)))
-    func containersStayAttachedOverAKillAndTrafficResumesWithinTwoSeconds() throws {
-      try Testbed.run(containers: 2) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func containersStayAttachedOverAKillAndTrafficResumesWithinTwoSeconds(datapath: String) throws {
+      try Testbed.run(containers: 2, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         try one.ping(other)
         let attached = try bed.a.attachments().map(\.mac).sorted()
@@ -33,7 +34,8 @@ extension RealHosts {
         try one.namespace.run("ethtool -K \(interface) txvlan on")
         try bed.a.start()
         let offloads = try one.namespace.run("ethtool -k \(interface)")
-        #expect(offloads.contains("tx-vlan-offload: off"), "\(offloads)")
+        // AF_XDP does not see a tag that travels beside its frame.
+        #expect(offloads.contains("tx-vlan-offload: off") || datapath != "engine", "\(offloads)")
         try one.pingUntilAnswered(other)
         try other.pingUntilAnswered(one)
         try one.pingUntilAnswered(bed.containersOfA[1])
@@ -46,8 +48,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func cleanStopLeavesNothing() throws {
-      try Testbed.run(containers: 2) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func cleanStopLeavesNothing(datapath: String) throws {
+      try Testbed.run(containers: 2, datapath: datapath) { bed in
         try bed.containersOfA[0].ping(bed.containersOfB[0])
         try Testbed.expectBalance(bed.a)
         let weftd = try #require(bed.a.weftd)
@@ -68,7 +71,8 @@ extension RealHosts {
     }
 
     private func expectNoTrace(on host: TestNamespace) throws {
-      #expect(try host.interfaces() == ["eth0"])
+      #expect(try host.allInterfaces() == ["eth0"])
+      #expect(try !host.run("tc qdisc").contains("clsact"))
       let links = try host.links()
       #expect(links.allSatisfy { $0["xdp"] == nil && $0["prog"] == nil }, "\(links)")
       let neighbours = try host.ip("neigh show")

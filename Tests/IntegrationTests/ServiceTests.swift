@@ -43,7 +43,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func servicesAreExportedImportedBoundAndRouted() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))
         for host in bed.hosts { try host.start() }
         try a.waitUntilConnected(2)
@@ -112,7 +112,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func exposedHostRoutesAndKeepsItsRules() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let (host, outside) = (try bed.addHost(1), try bed.addStranger(3))
         try host.namespace.run("iptables-nft -P FORWARD DROP")
         try host.namespace.run("iptables-nft -A FORWARD -p udp -j DROP")
@@ -169,7 +169,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func portsServeProgramsAndNoWebPages() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let (host, outside) = (try bed.addHost(1), try bed.addStranger(3))
         try host.writeConfig(
           bed.meshConfig(host, 1, mesh: "[metrics]\naddress = \"192.0.2.1:4422\"")

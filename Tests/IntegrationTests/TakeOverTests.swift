@@ -12,7 +12,7 @@ extension RealHosts {
 
     @Test(.timeLimit(.minutes(5)), arguments: ForeignProgram.Mode.allCases)
     func foreignProgramOnTheUnderlayIsNamedAndStays(mode: ForeignProgram.Mode) throws {
-      try Testbed.run(containers: 1) { bed in
+      try Testbed.run(containers: 1, datapath: "engine") { bed in
         let container = bed.containersOfA[0]
         bed.a.kill()
         try bed.a.writeConfig(bed.a.config(mode: "xdp"))
@@ -37,7 +37,7 @@ extension RealHosts {
 
     @Test(.timeLimit(.minutes(5)))
     func foreignProgramOnAKilledDaemonsPortIsRespectedUntilItGoes() throws {
-      try Testbed.run(containers: 2) { bed in
+      try Testbed.run(containers: 2, datapath: "engine") { bed in
         let container = bed.containersOfA[0]
         let port = try #require(
           try bed.a.attachments().first { $0.addresses == [container.prefix] }?.host_interface)
@@ -57,7 +57,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func refusedStartLeavesAFreshHostAsItWas() throws {
-      try Testbed.run(containers: 0) { bed in
+      try Testbed.run(containers: 0, datapath: "engine") { bed in
         bed.a.stop()
         try bed.a.writeConfig(bed.a.config(mode: "xdp"))
         let foreign = try ForeignProgram("eth0", in: bed.a.namespace, .native)
@@ -70,8 +70,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func interfaceMovedWhileNoDaemonRanIsNotServed() throws {
-      try Testbed.run(containers: 2) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func interfaceMovedWhileNoDaemonRanIsNotServed(datapath: String) throws {
+      try Testbed.run(containers: 2, datapath: datapath) { bed in
         let elsewhere = try TestNamespace("elsewhere")
         let (moved, stays) = (bed.containersOfA[0], bed.containersOfA[1])
         bed.a.kill()
@@ -84,8 +85,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(.minutes(5))) func otherDaemonsAreRefusedWhileTrafficGoesOn() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func otherDaemonsAreRefusedWhileTrafficGoesOn(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         try one.ping(other)
         let ping = try one.namespace.start(
@@ -124,8 +126,9 @@ extension RealHosts {
         .compactMap { $0.split(separator: " ").first.map(String.init) }.sorted()
     }
 
-    @Test(.timeLimit(.minutes(5))) func halfMadeInterfacesOfAKilledDaemonAreRemoved() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
+    func halfMadeInterfacesOfAKilledDaemonAreRemoved(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         bed.a.kill()
         let container = try TestContainer(70)
         let host = bed.a.namespace

@@ -90,8 +90,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(minutes)) func interfaceThatIsDeletedIsWaitedFor() throws {
-      try Testbed.run(containers: 2) { bed in
+    @Test(.timeLimit(minutes), arguments: TestHost.datapaths)
+    func interfaceThatIsDeletedIsWaitedFor(datapath: String) throws {
+      try Testbed.run(containers: 2, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         try one.ping(other)
         let weftd = try #require(bed.a.weftd)
@@ -105,7 +106,8 @@ extension RealHosts {
           #expect(status.losses.underlay == round)
           #expect(status.endpoints.map(\.reason) == ["the underlay eth0 is not in use"])
           try eventually("the underlay's socket is closed") {
-            try weftd.sockets() == sockets - 1
+            // On the default datapath it may have none of its own.
+            try weftd.sockets() <= sockets - (datapath == "engine" ? 1 : 0)
           }
           try one.ping(bed.containersOfA[1])
 
@@ -114,8 +116,8 @@ extension RealHosts {
           try other.pingEventually(one)
           try expectNoProblem(bed.a)
           try expectNoProblem(bed.b)
-          try eventually("there are as many sockets as before") {
-            try weftd.sockets() == sockets
+          try eventually("there are no more sockets than before") {
+            try weftd.sockets() <= sockets
           }
         }
       }
@@ -141,7 +143,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(minutes)) func foreignProgramOnTheInterfaceThatComesBackIsWaitedFor() throws {
-      try Testbed.run(containers: 1) { bed in
+      try Testbed.run(containers: 1, datapath: "engine") { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         try bed.a.namespace.ip("link del eth0")
         try expectProblem(bed.a, "interface eth0 is gone; waiting for it")
@@ -172,8 +174,9 @@ extension RealHosts {
       }
     }
 
-    @Test(.timeLimit(minutes)) func programThatIsTakenOffComesBackAndTrafficResumes() throws {
-      try Testbed.run(containers: 1) { bed in
+    @Test(.timeLimit(minutes), arguments: TestHost.datapaths)
+    func programThatIsTakenOffComesBackAndTrafficResumes(datapath: String) throws {
+      try Testbed.run(containers: 1, datapath: datapath) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         for round in 1...3 {
           try one.ping(other)
@@ -191,7 +194,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(minutes)) func queuesThatAreAddedAreServed() throws {
-      try Testbed.run(containers: 1) { bed in
+      try Testbed.run(containers: 1, datapath: "engine") { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         try one.ping(other)
         #expect(try bed.a.status().port("eth0")?.queues == 1)

@@ -21,7 +21,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(minutes)) func hostBehindABridgeReachesOneWithAFXDP() throws {
-      try MeshBed.run { bed in
+      try MeshBed.run(datapath: "engine") { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))
         try putBridge(under: a, 1)
         try configure(bed, a, 1, interface: "br0")
@@ -66,7 +66,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(minutes)) func foreignProgramHasSocketsDoItsHostsWorkUntilItGoes() throws {
-      try MeshBed.run { bed in
+      try MeshBed.run(datapath: "engine") { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))
         let foreign = try ForeignProgram("eth0", in: a.namespace, .generic)
         try expectTraffic(bed, a, b)

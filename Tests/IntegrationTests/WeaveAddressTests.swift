@@ -9,7 +9,7 @@ extension RealHosts {
   struct WeaveAddressTests {
     /// Router 2 and host 1 that divide the range between them.
     private func run(_ test: (TestHost, WeaveRouter) throws -> Void) throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let (host, router) = (try bed.addHost(1, peers: [2]), try bed.addRouter(2))
         try router.start()
         try host.start()
@@ -58,7 +58,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func seedsAndObserversMix() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let seed = [1, 2].map(MeshBed.name)
         let list = seed.map { "\"\($0)\"" }.joined(separator: ", ")
         let host = try bed.addHost(1, peers: [2], mesh: "[ipam]\nseed = [\(list)]")

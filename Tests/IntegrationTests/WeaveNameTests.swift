@@ -13,7 +13,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func bothAnswerEachOthersNames() throws {
-      try MeshBed.run(datapath: "automatic") { bed in
+      try MeshBed.run { bed in
         let (host, router) = (try bed.addHost(1, peers: [2]), try bed.addRouter(2))
         try router.start()
         try host.start()

@@ -62,6 +62,7 @@ final class Siege {
     try ping.expect("bytes from")
     connection = try Self.connection(host)
     terminations = try other.report().router.TerminationCount
+    try host.waitForDecapDevice()
     before = try Holding(#require(host.weftd))
   }
 

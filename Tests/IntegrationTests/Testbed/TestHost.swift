@@ -17,13 +17,17 @@ final class TestHost {
       core: min(1, ProcessInfo.processInfo.activeProcessorCount - 1))
   }
 
+  /// The default, and AF_XDP: for tests that have to hold on both.
+  static let datapaths = ["automatic", "engine"]
+
   /// The host's network, with `eth0`.
   let namespace: TestNamespace
   let place: Place
   /// The folder of its config file and socket.
   let folder: URL
-  /// What its file says of `datapath`: that of `WEFT_DATAPATH`, unless a test chooses.
-  var datapath: String? = ProcessInfo.processInfo.environment["WEFT_DATAPATH"] ?? "engine"
+  /// What its file says of `datapath`: nothing, as most users' files, unless a test or
+  /// `WEFT_DATAPATH` chooses.
+  var datapath: String? = ProcessInfo.processInfo.environment["WEFT_DATAPATH"]
   /// Its weftd; nil while there is none.
   private(set) var weftd: RunningProcess?
 
@@ -55,7 +59,8 @@ final class TestHost {
     let keep = onStop.map { "[attachments]\non_stop = \"\($0)\"\n" } ?? ""
     let vteps = (peers ?? [place.peer]).map { "[[vtep]]\naddress = \"\($0)\"\nvni = 42\n" }
     return """
-      \(datapath.map { "datapath = \"\($0)\"\n" } ?? "")\(top)
+      \(datapath.map { "datapath = \"\($0)\"" } ?? "")
+      \(top)
       [underlay]
       mode = "\(mode)"
       \(named)
@@ -108,8 +113,13 @@ final class TestHost {
     return process
   }
 
-  /// Ends the link of the underlay's program, of which the kernel tells nobody.
+  /// Takes the underlay's filter away, or ends the link of its XDP program, of which the kernel
+  /// tells nobody.
   func takeProgramOffUnderlay() throws {
+    guard datapath == "engine" else {
+      try namespace.run("tc filter del dev eth0 ingress")
+      return
+    }
     let link = try namespace.links().first { $0["ifname"] as? String == "eth0" }
     let program = (link?["xdp"] as? [String: Any])?["prog"] as? [String: Any]
     let links = try list(json: try namespace.run("bpftool -j link show"))
@@ -122,6 +132,14 @@ final class TestHost {
   func waitUntilResolved() throws {
     try eventually("host \(place.name) reaches \(place.peer)", within: .seconds(5)) {
       try status().endpoints.allSatisfy { $0.state == "resolved" }
+    }
+  }
+
+  /// Waits for what the fast path makes in the second after its first path to another host.
+  func waitForDecapDevice() throws {
+    guard try status().fast_path != nil else { return }
+    try eventually("host \(place.name) has a decap device") {
+      try namespace.allInterfaces().contains { $0.hasPrefix("weft-vx") }
     }
   }
 

@@ -27,13 +27,14 @@ final class Testbed {
   /// `configure` may write other config files than the usual ones; endpoints that are not there
   /// must not be waited for.
   static func run(
-    containers count: Int, configure: (Testbed) throws -> Void = { _ in },
+    containers count: Int, datapath: String? = nil, configure: (Testbed) throws -> Void = { _ in },
     waitsForEndpoints: Bool = true, _ test: (Testbed) throws -> Void
   ) throws {
     try requireRoot()
     let bed = try Testbed()
     defer { bed.stop() }
     do {
+      if let datapath { for host in [bed.a, bed.b] { try host.choose(datapath: datapath) } }
       try configure(bed)
       for host in [bed.a, bed.b] { try host.start() }
       if waitsForEndpoints {
