@@ -80,7 +80,11 @@ enum DPDK {
     guard let before = try limit.value().flatMap({ Int($0) }) else {
       throw ScenarioError(.unavailable, "DPDK needs huge pages, and this kernel has none")
     }
-    run.atEnd { _ = try? limit.set("\(before)") }
     try limit.set("\(before + hugePages)")
+    // Only our share is taken back, as another run may have added its own meanwhile.
+    run.atEnd {
+      guard let text = try? limit.value(), let now = Int(text) else { return }
+      _ = try? limit.set("\(max(0, now - DPDK.hugePages))")
+    }
   }
 }
