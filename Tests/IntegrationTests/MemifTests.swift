@@ -101,7 +101,7 @@ extension RealHosts {
 
         // It is isolated, as its address was found for it.
         try user.namespace.ip("link set inner address 02:00:00:00:0b:ad")
-        #expect(try user.isUnanswered(by: web) && a.status().frames.dropped > 0)
+        #expect(try user.isUnanswered(by: web) && a.status().dropped("macSpoofed") > 0)
         try user.namespace.ip("link set inner address \(port.mac)")
         try a.apply(
           policy: "fw",

@@ -119,6 +119,15 @@ struct Attachment {
     try surroundings.openPort(port, named: hostEnd.name, at: socket, mtu: mtu)
   }
 
+  /// Whether it is worth a look that nothing gives reason for.
+  ///
+  /// Of a pair with both ends on the host the kernel tells every change, but not of a file.
+  func mayChangeUnheard(_ surroundings: Surroundings) -> Bool {
+    let record = interface.record
+    return record.hasNamespace || !isOpen
+      || !surroundings.host.hasSocketFile(at: record.namespacePath)
+  }
+
   /// Whether a memif port's container has ended, as far as that can be told.
   ///
   /// An abstract socket keeps its namespace alive, and so the pair. The container counts as ended

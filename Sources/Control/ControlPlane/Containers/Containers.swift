@@ -60,6 +60,7 @@ struct Containers: Part {
     case .look(let ports): look(at: ports, at: now, &outbox)
     case .second:
       lookAround(at: now, &outbox)
+      guard !conflicts.rivals.isEmpty else { return }
       let held = Set(attachments.values.flatMap { $0.interface.record.addresses.map(\.address) })
       let due = conflicts.follow(held: held.contains, now: now.seconds)
       if !due.isEmpty { outbox.tell(.askFor(due)) }
@@ -129,13 +130,17 @@ struct Containers: Part {
   /// Looks at some containers that nothing was heard of, in case that something was missed, and at
   /// those that have trouble.
   private mutating func lookAround(at now: MeshInstant, _ outbox: inout Outbox) {
-    let ports = attachments.keys.sorted { $0.number < $1.number }
-    let ahead = ports.filter { $0.number >= nextLook }.prefix(Containers.looksPerSecond)
-    nextLook = ahead.count < Containers.looksPerSecond ? 0 : (ahead.last?.number ?? 0) + 1
-    let troubled = ports.filter { port in
-      attachments[port].map { $0.trouble != nil || $0.mtu != $0.servedMTU } ?? false
+    // Ports are given out lowest first, so a window of numbers has about as many of them.
+    let count = Containers.looksPerSecond
+    let window =
+      attachments.count <= count ? PortIndex.containers : nextLook..<nextLook + UInt16(count)
+    nextLook = attachments.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
+    var due: [PortIndex] = []
+    for (port, one) in attachments {
+      let isTurn = window.contains(port.number) && one.mayChangeUnheard(surroundings)
+      if isTurn || one.trouble != nil || one.mtu != one.servedMTU { due.append(port) }
     }
-    look(at: ahead + troubled, at: now, &outbox)
+    look(at: due, at: now, &outbox)
   }
 
   private mutating func look(
