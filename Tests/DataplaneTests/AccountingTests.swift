@@ -18,7 +18,7 @@ struct AccountingTests {
   }.filter {
     ![
       .nobodyToFloodTo, .nextHopUnresolved, .portGone, .faultInjected, .handOverRingFull,
-      .controlRingFull, .piecesMissing, .keyMissing,
+      .controlRingFull, .piecesMissing, .keyMissing, .descriptorInvalid, .linkDown,
     ].contains($0)
   }
 

@@ -49,10 +49,9 @@ struct PcapPortTests {
     _ = queue.receive(into: &batch, memory: &memory)
     #expect(queue.send(batch.frames[0], memory: &memory) == nil)
     _ = queue.driver.flush(memory: &memory)
-    let free = memory.freeCount
     try port.collect(at: 42)
     _ = queue.driver.flush(memory: &memory)
-    #expect(memory.freeCount == free + 1 && port.counts.sent == 1)
+    #expect(memory.freeCount + port.chunkCount == 64 && port.counts.sent == 1)
     try port.finish()
     let written = try records(of: folder.path("out.pcap"))
     #expect(written == [PcapRecord(nanoseconds: 42, bytes: frame(from: 1, to: 2))])
@@ -71,10 +70,9 @@ struct PcapPortTests {
     #expect(batch.count == 1 && batch.frames[0].pieceCount == 18)
     #expect(queue.send(batch.frames[0], memory: &memory) == nil)
     _ = queue.driver.flush(memory: &memory)
-    let free = memory.freeCount
     try port.collect(at: 42)
     _ = queue.driver.flush(memory: &memory)
-    #expect(memory.freeCount == free + 18 && port.counts.sent == 1)
+    #expect(memory.freeCount + port.chunkCount == 64 && port.counts.sent == 1)
     try port.finish()
     let written = try records(of: folder.path("out.pcap"))
     #expect(written == [PcapRecord(nanoseconds: 42, bytes: long)])

@@ -149,7 +149,7 @@ struct TraceTests {
   }
 
   @Test func everyDropReasonHasAPlaceInATally() {
-    #expect(DropReason.allCases.count <= 40)
+    #expect(DropReason.allCases.count <= 48)
     #expect(DropReason.allCases.map { Int($0.rawValue) } == Array(DropReason.allCases.indices))
   }
 

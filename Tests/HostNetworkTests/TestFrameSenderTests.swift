@@ -43,8 +43,7 @@ extension KernelTests {
         try host.run { () throws(HostNetworkError) in try sender.begin() }
         let small = try sender.send(frames(64, 64, sender), length: 64)
         let large = try sender.send(frames(3, 1414, sender), length: 1414)
-        #expect(small.count == 64 && large.count == 3)
-        #expect(small.nanoseconds > 0)
+        #expect(small == 64 && large == 3)
         #expect(try received("weft-000012ab", host) == 67)
         #expect(try container.judgedLink("ethwe").flags.contains("UP"))
 
@@ -62,7 +61,7 @@ extension KernelTests {
         #expect(throws: HostNetworkError.self) {
           try sender.send(frames(1, 1415, sender), length: 1415)
         }
-        #expect(try sender.send(frames(1, 1414, sender), length: 1414).count == 1)
+        #expect(try sender.send(frames(1, 1414, sender), length: 1414) == 1)
       }
     }
 

@@ -7,7 +7,6 @@
 #include <net/ethernet.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { BURST_MAX = 64 };
@@ -30,14 +29,8 @@ int clinux_open_frame_sender(void) {
   return descriptor;
 }
 
-static uint64_t now(void) {
-  struct timespec time;
-  clock_gettime(CLOCK_MONOTONIC, &time);
-  return (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
-}
-
 int clinux_send_burst(int descriptor, int interface_index, const void* frames, size_t length,
-                      size_t count, uint64_t* nanoseconds) {
+                      size_t count) {
   if (length < ETH_HLEN || count == 0 || count > BURST_MAX)
     return -EINVAL;
   struct sockaddr_ll address = {
@@ -59,7 +52,6 @@ int clinux_send_burst(int descriptor, int interface_index, const void* frames, s
   }
   size_t sent = 0;
   int error = 0;
-  uint64_t start = now();
   while (sent < count && !error) {
     int more = sendmmsg(descriptor, messages + sent, (unsigned)(count - sent), MSG_DONTWAIT);
     if (more > 0)
@@ -67,6 +59,5 @@ int clinux_send_burst(int descriptor, int interface_index, const void* frames, s
     else if (errno != EINTR)
       error = errno;
   }
-  *nanoseconds = now() - start;
   return sent > 0 ? (int)sent : -error;
 }

@@ -78,23 +78,20 @@ package final class TestFrameSender: TestFrameSending {
 
   /// Sends frames of `length` bytes each, 64 at most, which lie one after the other in `frames`.
   ///
-  /// Gives how many were sent, and the nanoseconds that the system call took; on a veth pair the
-  /// other end's receive work is done within it.
+  /// Gives how many were sent.
   package func send(
     _ frames: [UInt8], length: Int
-  ) throws(HostNetworkError) -> (count: Int, nanoseconds: UInt64) {
+  ) throws(HostNetworkError) -> Int {
     precondition(length > 0 && frames.count.isMultiple(of: length), "whole frames")
     return try sockets.withLock { (sockets) throws(HostNetworkError) in
       let descriptor = sockets.packets.rawValue
-      var nanoseconds: UInt64 = 0
       let count = try shimCall("sendmmsg", subject: "test frames") {
         unsafe frames.withUnsafeBytes { bytes in
           unsafe clinux_send_burst(
-            descriptor, interface.rawValue, bytes.baseAddress, length, bytes.count / length,
-            &nanoseconds)
+            descriptor, interface.rawValue, bytes.baseAddress, length, bytes.count / length)
         }
       }
-      return (Int(count), nanoseconds)
+      return Int(count)
     }
   }
 }

@@ -30,6 +30,7 @@ extension Engine {
   ) throws(EngineFailure) {
     try pool.requireAnswers()
     let port = OpenPort(request, pool: pool, hostRole: hostRole)
+    defer { _ = port.takeModeSource() }
     do {
       let device = try make(port)
       ports.withLock { $0[request.port] = device }

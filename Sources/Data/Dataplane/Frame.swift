@@ -75,6 +75,8 @@ public struct Batch: ~Copyable {
   /// What is still to be done with the frame in row 0 if it is a GSO packet, which makes a batch by
   /// itself; nil of other frames, which are finished.
   var offload: Offload?
+  /// Whether all frames were found to have come the same way, with the same two addresses.
+  var isOneConversation: Bool = false
   /// Frames that are relayed to other peers.
   public var relayCount = 0
   /// Packets of ESP and datagrams of sleeve, which are opened together.

@@ -103,7 +103,7 @@ public struct FrameMemory: ~Copyable {
 
   /// Makes the chunks of these rows free, whose frames are each in one.
   @inline(__always)
-  mutating func giveChunks(of batch: borrowing Batch, _ rows: Range<Int>) {
+  mutating func giveChunks(of batch: inout Batch, _ rows: Range<Int>) {
     let (numbers, owners, free) = unsafe (self.free, owner, freeCount)
     precondition(rows.count <= chunkCount &- free, "a chunk is given back once")
     for row in rows {

@@ -25,6 +25,8 @@ final class OpenPort: Sendable {
     var counted: [UInt64] = PortCounter.allCases.map { _ in 0 }
     var faults: FaultSettings?
     var modeSource: PortModeSource
+    /// Its index may be another port's by now.
+    var isStopped: Bool = false
   }
 
   let request: PortRequest
@@ -58,6 +60,7 @@ final class OpenPort: Sendable {
   /// Has the next worker serve one more queue.
   func add(_ owner: any QueueOwner) throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
+      guard !state.isStopped else { throw EngineFailure("the port is closed") }
       let number = state.queues.count
       let host = pool.hosts[number % pool.hosts.count]
       guard let slot = host.takeSlot() else { throw .tooManyPorts(limit: PortTable.capacity) }
@@ -95,6 +98,7 @@ final class OpenPort: Sendable {
   private func redirect(
     _ host: WorkerHost, to carrier: UInt16, _ state: inout State
   ) throws(EngineFailure) {
+    guard !state.isStopped else { return }
     state.redirected.insert(host.index)
     try host.command(WorkerCommand(.startHandingOver, slot: carrier, port: request.port))
   }
@@ -111,7 +115,7 @@ final class OpenPort: Sendable {
   func stop() -> [EngineFailure] {
     var errors: [EngineFailure] = []
     let redirected: Set<Int> = state.withLock { state in
-      defer { state.redirected = [] }
+      defer { (state.redirected, state.isStopped) = ([], true) }
       return state.redirected
     }
     for worker in redirected.sorted() {

@@ -305,8 +305,9 @@ extension PortTable {
   /// The worker's side.
   @inline(__always)
   public func send(_ frame: Frame, _ slot: UInt16, memory: inout FrameMemory) -> DropReason? {
+    if let reason = unsafe queues[Int(slot)].send(frame, memory: &memory) { return reason }
     markPending(slot)
-    return unsafe queues[Int(slot)].send(frame, memory: &memory)
+    return nil
   }
 
   /// Sends the frames from row `first` on that go the same way through a slot that is served;
@@ -317,8 +318,9 @@ extension PortTable {
   public func send(
     _ batch: inout Batch, from first: Int, _ slot: UInt16, memory: inout FrameMemory
   ) -> Int {
-    markPending(slot)
-    return unsafe queues[Int(slot)].send(&batch, from: first, memory: &memory)
+    let count = unsafe queues[Int(slot)].send(&batch, from: first, memory: &memory)
+    if count > 0 { markPending(slot) }
+    return count
   }
 
   /// Sends a GSO packet in one piece through a slot that is served; false if it cannot take it so.

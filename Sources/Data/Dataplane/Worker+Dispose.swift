@@ -29,10 +29,20 @@ extension Worker {
     var row = 0
     while row < end {
       let sentCount = sendRun(from: row)
-      if sentCount == 0 { dispose(row, snapshot: snapshot) }
-      row &+= max(sentCount, 1)
+      row &+= sentCount > 0 ? sentCount : disposeUnsent(from: row, snapshot: snapshot)
     }
     if packer.isHolding { flush(snapshot: snapshot) }
+  }
+
+  /// Ends the frame in a row, and those after it that are sealed with it; returns how many.
+  @inline(__always)
+  private mutating func disposeUnsent(from row: Int, snapshot: ForwardingSnapshot) -> Int {
+    if let endpoint = batch.verdicts[row].packEndpoint {
+      let count = packSealedRun(from: row, for: endpoint, snapshot: snapshot)
+      if count > 0 { return count }
+    }
+    dispose(row, snapshot: snapshot)
+    return 1
   }
 
   /// Sends the frames from `first` on that go through the same port; returns how many were sent.

@@ -99,6 +99,7 @@ extension Worker {
     return snapshot.peer(batch.networks[row].source)
   }
 
+  @inline(always)
   private mutating func sendCopy(
     of frame: Frame, to receiver: Location, row: Int, snapshot: ForwardingSnapshot
   ) {
@@ -115,6 +116,7 @@ extension Worker {
     return nil
   }
 
+  @inline(always)
   private mutating func deliver(
     _ frame: Frame, to receiver: Location, row: Int, snapshot: ForwardingSnapshot
   ) {
@@ -122,6 +124,13 @@ extension Worker {
       if snapshot.hasFilter, !filterFlooded(frame, to: receiver.port, snapshot: snapshot) { return }
       return send(frame, to: receiver.port, row: row, snapshot: snapshot)
     }
+    deliver(frame, toEndpoint: receiver, row: row, snapshot: snapshot)
+  }
+
+  @inline(never)
+  private mutating func deliver(
+    _ frame: Frame, toEndpoint receiver: Location, row: Int, snapshot: ForwardingSnapshot
+  ) {
     var outer = frame
     // Our own frames have our own number in the network identifier, those of other peers theirs.
     let source = Location(bits: batch.origins[row]).isPeer ? batch.networks[row].source : nil

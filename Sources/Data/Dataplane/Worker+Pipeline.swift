@@ -32,10 +32,10 @@ protocol PipelineObserver {
 
 /// The usual observer.
 enum Unobserved: PipelineObserver {
-  @inline(__always)
+  @inline(always)
   static func observe(_ point: PipelinePoint, in worker: inout Worker, _: ForwardingSnapshot) {}
 
-  @inline(__always)
+  @inline(always)
   static func dispose(in worker: inout Worker, _ snapshot: ForwardingSnapshot) {
     worker.disposeAll(snapshot: snapshot)
   }
@@ -45,7 +45,7 @@ enum Unobserved: PipelineObserver {
 extension Worker {
   /// Carries the batch through the stages to its frames' ends, and then those that were in its
   /// datagrams of sleeve.
-  @inline(__always)
+  @inline(always)
   mutating func carry(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     if tracer.isArmed {
       carryTraced(slot, snapshot: snapshot)
@@ -60,7 +60,7 @@ extension Worker {
     carry(slot, Traced.self, snapshot: snapshot)
   }
 
-  @inline(__always)
+  @inline(always)
   private mutating func carry<Observer: PipelineObserver>(
     _ slot: UInt16, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {
@@ -76,7 +76,7 @@ extension Worker {
   }
 
   /// Carries frames on that were taken out of datagrams of sleeve.
-  @inline(__always)
+  @inline(always)
   mutating func carryUnpacked<Observer: PipelineObserver>(
     _ slot: UInt16, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {
@@ -86,12 +86,15 @@ extension Worker {
   }
 
   /// Gives every frame, which is what stations see, its receiver or its reason to be dropped.
-  @inline(__always)
+  @inline(always)
   mutating func decide<Observer: PipelineObserver>(
     _ role: VLANRole, isFromUnderlay: Bool, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {
     observer.observe(.decapsulated, in: &self, snapshot)
-    ParseStage.process(&batch, memory: memory, snapshot: snapshot)
+    batch.isOneConversation =
+      batch.count > ParseStage.shortBatchMax
+      && ParseStage.processConversation(&batch, memory: memory, snapshot: snapshot)
+    if !batch.isOneConversation { ParseStage.process(&batch, memory: memory, snapshot: snapshot) }
     guard case .outside = role else {
       observer.observe(.parsed, in: &self, snapshot)
       VLANStage.process(&batch, role, memory: memory, snapshot: snapshot)
@@ -101,21 +104,29 @@ extension Worker {
       IsolateStage.admit(&batch, memory: memory, snapshot: snapshot)
     }
     observer.observe(.parsed, in: &self, snapshot)
-    LearnStage.process(&batch, snapshot: snapshot, reader: reader, hints: &hints)
+    if batch.isOneConversation {
+      LearnStage.processConversation(&batch, snapshot: snapshot, reader: reader, hints: &hints)
+    } else {
+      LearnStage.process(&batch, snapshot: snapshot, reader: reader, hints: &hints)
+    }
     observer.observe(.learned, in: &self, snapshot)
     if snapshot.hasFilter, !isFromUnderlay {
       filterEgress(snapshot: snapshot)
       observer.observe(.filtered, in: &self, snapshot)
     }
     observer.observe(.admitted, in: &self, snapshot)
-    LookUpStage.process(&batch, snapshot: snapshot)
+    if batch.isOneConversation {
+      LookUpStage.processConversation(&batch, snapshot: snapshot)
+    } else {
+      LookUpStage.process(&batch, snapshot: snapshot)
+    }
     if snapshot.hasGuards { IsolateStage.confine(&batch, memory: memory, snapshot: snapshot) }
     if snapshot.hasFilter { filterIngress(snapshot: snapshot) }
     observer.observe(.lookedUp, in: &self, snapshot)
   }
 
   /// Makes decided frames fit for where they go, and ends each of them.
-  @inline(__always)
+  @inline(always)
   mutating func deliver<Observer: PipelineObserver>(
     isFromUnderlay: Bool, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {

@@ -98,7 +98,7 @@ public struct Worker: ~Copyable {
   ///
   /// Returns the number of frames drawn.
   public mutating func breathe() -> Int {
-    takeCommands()
+    if commands.refreshedReadyCount() > 0 { takeCommands() }
     let snapshot = reader.refresh()
     var drawn = 0
     breathNumber &+= 1
@@ -108,7 +108,7 @@ public struct Worker: ~Copyable {
     for place in 0..<ports.polledCount {
       drawn &+= serve(ports.polledSlot(place), snapshot: snapshot)
     }
-    if let puntPath { drawn &+= serve(puntPath, snapshot: snapshot) }
+    if let puntPath { drawn &+= serve(puntPath, isBusy: drawn > 0, snapshot: snapshot) }
     if desk.peerCount > 0 { drawn &+= takeOver() }
     let isOwing = exhale()
     if breathNumber & Worker.settleMask == 0 { settle() }
@@ -219,8 +219,8 @@ public struct Worker: ~Copyable {
     if hintEvent >= 0 { signal(hintEvent) }
   }
 
+  @inline(never)
   private mutating func takeCommands() {
-    guard commands.refreshedReadyCount() > 0 else { return }
     while let command = commands.next() {
       switch command.kind {
       case .startQueue: ports.start(command.slot, memory: &memory)

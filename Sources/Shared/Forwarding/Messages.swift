@@ -123,13 +123,14 @@ public struct WorkerCommand: BitwiseCopyable, Sendable, Equatable {
     case stopQueue
     /// The queue's socket is closed: take back every frame the kernel had.
     case reclaimQueue
-    /// The worker has no queue at the port: another one, number `slot`, carries what goes there.
+    /// The worker has no queue at the port: another one, number `slot`, carries what goes there;
+    /// or nobody does, as the port's link is down.
     case startHandingOver
     /// Nobody carries the port's frames for this worker any more.
     case stopHandingOver
     /// The slot's fault settings were written: put them into force.
     case setFaults
-    /// The port table has a detour: read it from now on.
+    /// The port table has a punt path: read it from now on.
     case startPuntPath
     /// A trace was ordered: record the frames it asks for.
     case startTrace

@@ -20,7 +20,7 @@ public enum PortMode: String, Sendable {
   case generic
   /// Through the kernel's UDP sockets, without a program.
   case sockets
-  /// Through a program of tc and packet sockets, as large segments where there are some.
+  /// Through a program of tc and packet sockets, as GSO packets where there are some.
   case segments
   /// Through memory that a client shares with us.
   case memif
@@ -54,8 +54,8 @@ public protocol TestFrameSending: Sendable {
 
   /// Sends frames of `length` bytes each, which lie one after the other in `frames`.
   ///
-  /// Gives how many were sent, and the nanoseconds that it took.
-  func send(_ frames: [UInt8], length: Int) throws -> (count: Int, nanoseconds: UInt64)
+  /// Gives how many were sent.
+  func send(_ frames: [UInt8], length: Int) throws -> Int
 
   /// Undoes what `begin` did.
   func end()

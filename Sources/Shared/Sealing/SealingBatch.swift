@@ -37,6 +37,7 @@ public struct SealingBatch: ~Copyable {
     public var isFragmentable = false
 
     /// Describes a packet.
+    @inlinable
     public init(offset: UInt32, length: UInt32, key: UInt16) {
       self.offset = offset
       self.length = length
@@ -45,19 +46,22 @@ public struct SealingBatch: ~Copyable {
   }
 
   /// How many there are.
-  public private(set) var count = 0
-  private var packets = [64 of Packet](repeating: Packet(offset: 0, length: 0, key: .max))
-  private var outcomes = [64 of Outcome](repeating: .pending)
+  @inlinable public var count: Int { usedCount }
+  @usableFromInline var usedCount: Int = 0
+  /// Read directly in loops: an accessor would be handed a copy of all of them.
+  @usableFromInline var packets = [64 of Packet](repeating: Packet(offset: 0, length: 0, key: .max))
+  @usableFromInline var outcomes = [64 of Outcome](repeating: .pending)
 
   /// An empty batch.
   public init() {}
 
   /// Adds a packet; there must be room.
+  @inlinable
   @inline(__always)
   public mutating func append(_ packet: Packet) {
     packets[count] = packet
     outcomes[count] = .pending
-    count &+= 1
+    usedCount &+= 1
   }
 
   /// The packet in a row.
@@ -65,6 +69,7 @@ public struct SealingBatch: ~Copyable {
   public subscript(row: Int) -> Packet { packets[row] }
 
   /// What came of the packet in a row.
+  @inlinable
   @inline(__always)
   public func outcome(of row: Int) -> Outcome { outcomes[row] }
 
@@ -73,7 +78,7 @@ public struct SealingBatch: ~Copyable {
 
   /// Forgets all packets.
   @inline(__always)
-  public mutating func removeAll() { count = 0 }
+  public mutating func removeAll() { usedCount = 0 }
 }
 
 /// Packets that are sealed or opened one by one, because they lie in memory of their own.

@@ -37,8 +37,8 @@ struct SealingPass {
   @inline(__always)
   func seal(_ batch: inout SealingBatch) {
     var rows = PacketRows()
-    for row in 0..<batch.count where batch.outcome(of: row) == .pending {
-      let packet = batch[row]
+    for row in 0..<batch.count where batch.outcomes[row] == .pending {
+      let packet = batch.packets[row]
       let attributes = unsafe table.attributes(at: packet.key)
       if !attributes.seals {
         batch.note(.keyMissing, of: row)
@@ -67,7 +67,7 @@ struct SealingPass {
         batch.note(.exhausted, of: row)
         continue
       }
-      let packet = batch[row]
+      let packet = batch.packets[row]
       unsafe cipher.seal(
         address(of: packet), count: Int(packet.length), number: number,
         isFragmentable: isFragmentable)
@@ -87,8 +87,8 @@ struct SealingPass {
   @inline(__always)
   func open(_ batch: inout SealingBatch) {
     var rows = PacketRows()
-    for row in 0..<batch.count where batch.outcome(of: row) == .pending {
-      let packet = batch[row]
+    for row in 0..<batch.count where batch.outcomes[row] == .pending {
+      let packet = batch.packets[row]
       guard unsafe isWithin(packet) else {
         batch.note(.malformed, of: row)
         continue
@@ -115,7 +115,7 @@ struct SealingPass {
         batch.note(.keyMissing, of: row)
         continue
       }
-      let packet = batch[row]
+      let packet = batch.packets[row]
       let outcome = unsafe cipher.open(
         address(of: packet), count: Int(packet.length), newest: &tally.newest)
       batch.note(outcome, of: row)

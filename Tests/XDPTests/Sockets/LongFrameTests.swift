@@ -177,12 +177,12 @@ private struct LongFrameSender: TestFrameSending {
 
   func begin() {}
 
-  func send(_ frames: [UInt8], length: Int) throws -> (count: Int, nanoseconds: UInt64) {
+  func send(_ frames: [UInt8], length: Int) throws -> Int {
     let sender = try FrameSender(interface)
     for first in stride(from: 0, to: frames.count, by: length) {
       try sender.send(Array(frames[first..<first + length]))
     }
-    return (frames.count / length, 1)
+    return frames.count / length
   }
 
   func end() {}

@@ -187,21 +187,19 @@ private final class SelfTestBench: TestFrameSending {
 
   func end() { counts.withLock { $0.ends += 1 } }
 
-  func send(_ frames: [UInt8], length: Int) throws -> (count: Int, nanoseconds: UInt64) {
+  func send(_ frames: [UInt8], length: Int) throws -> Int {
     let sender = try FrameSender("right")
     let mode = try attached(interfaceIndex).mode
     let isLost = lossy.withLock { $0 == mode }
     let isDamaged = damages.withLock { $0 }
-    let start = ContinuousClock.now
     for first in stride(from: 0, to: frames.count, by: length) where !isLost {
       var frame = Array(frames[first..<first + length])
       if isDamaged { frame[length - 1] ^= 1 }
       try sender.send(frame)
     }
-    let took = (ContinuousClock.now - start) / .nanoseconds(1)
     let count = frames.count / length
     counts.withLock { $0.sent += count }
-    return (count, UInt64(took))
+    return count
   }
 
   /// No program, and a queue that can be bound.

@@ -79,13 +79,15 @@ static inline __attribute__((always_inline)) void cmemif_copy(void* target, cons
                                                               size_t length) {
   char* to = target;
   const char* from = source;
-  if (length - 32 > 128 - 32) {
+  if (length - 32 > 192 - 32) {
     __builtin_memcpy(to, from, length);
   } else if (length <= 64) {
     __builtin_memcpy(to, from, 32);
     __builtin_memcpy(to + length - 32, from + length - 32, 32);
   } else {
     __builtin_memcpy(to, from, 64);
+    if (length > 128)
+      __builtin_memcpy(to + 64, from + 64, 64);
     __builtin_memcpy(to + length - 64, from + length - 64, 64);
   }
 }

@@ -32,10 +32,10 @@ struct FrameQueue: ~Copyable {
 
   /// Adds the frames of a run, as far as there is room.
   @inline(never)
-  mutating func append(_ run: Run, of batch: borrowing Batch) -> Transfer {
+  mutating func append(_ run: Run, of batch: inout Batch) -> Transfer {
     var transfer = Transfer()
     for row in run.first..<batch.rows.upperBound {
-      guard run.has(row, of: batch), case nil = append(batch.frames[row]) else { break }
+      guard run.has(row, of: &batch), case nil = append(batch.frames[row]) else { break }
       transfer.count &+= 1
       transfer.bytes &+= UInt64(batch.frames[row].length)
     }

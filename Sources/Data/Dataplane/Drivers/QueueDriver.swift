@@ -19,6 +19,7 @@ extension Engine {
 /// The worker's half of any driver; its functions are those of `WorkerQueue`.
 ///
 /// A batch pays one jump for it, where a call through the protocol would count references.
+/// AF_XDP, which has the least to do, is asked for first and inlined.
 enum QueueDriver: BitwiseCopyable, Sendable {
   case afXDP(QueueHandle<AFXDPQueue>)
   case afPacket(QueueHandle<AFPacketQueue>)
@@ -28,6 +29,16 @@ enum QueueDriver: BitwiseCopyable, Sendable {
 
   @inline(__always)
   func receive(into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter) -> UInt64? {
+    if case .afXDP(let handle) = self {
+      return handle.queue.receive(into: &batch, memory: &memory, losses: losses)
+    }
+    return receiveAny(into: &batch, memory: &memory, losses: losses)
+  }
+
+  @inline(never)
+  private func receiveAny(
+    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+  ) -> UInt64? {
     switch self {
     case .afXDP(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     case .afPacket(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
@@ -50,6 +61,12 @@ enum QueueDriver: BitwiseCopyable, Sendable {
 
   @inline(__always)
   func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
+    if case .afXDP(let handle) = self { return handle.queue.transmit(frame, memory: &memory) }
+    return transmitAny(frame, memory: &memory)
+  }
+
+  @inline(never)
+  private func transmitAny(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
     switch self {
     case .afXDP(let handle): handle.queue.transmit(frame, memory: &memory)
     case .afPacket(let handle): handle.queue.transmit(frame, memory: &memory)
@@ -67,6 +84,12 @@ enum QueueDriver: BitwiseCopyable, Sendable {
 
   @inline(__always)
   func flush(memory: inout FrameMemory) -> Flush {
+    if case .afXDP(let handle) = self { return handle.queue.flush(memory: &memory) }
+    return flushAny(memory: &memory)
+  }
+
+  @inline(never)
+  private func flushAny(memory: inout FrameMemory) -> Flush {
     switch self {
     case .afXDP(let handle): handle.queue.flush(memory: &memory)
     case .afPacket(let handle): handle.queue.flush(memory: &memory)

@@ -59,8 +59,10 @@ struct Run: BitwiseCopyable {
   let limit: UInt32
 
   /// Whether a row of the batch is a part of it, if those before are.
+  ///
+  /// It changes nothing; of a batch that is only borrowed the compiler copies whole rows.
   @inline(__always)
-  func has(_ row: Int, of batch: borrowing Batch) -> Bool {
+  func has(_ row: Int, of batch: inout Batch) -> Bool {
     batch.verdicts[row] == verdict && batch.frames[row].length < limit
   }
 }

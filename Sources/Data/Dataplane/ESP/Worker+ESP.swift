@@ -3,6 +3,7 @@
 internal import Forwarding
 internal import Inet
 internal import Sealing
+internal import Tables
 internal import Telemetry
 internal import Wire
 
@@ -13,6 +14,26 @@ internal import Wire
 /// several, is sealed elsewhere and goes on as a chain.
 extension Worker {
   // MARK: Sending
+
+  /// Packs the frames from row `first` on that are our own and go to one endpoint in ESP, with one
+  /// look at its record; returns how many they were.
+  @inline(never)
+  mutating func packSealedRun(
+    from first: Int, for endpoint: EndpointIndex, snapshot: ForwardingSnapshot
+  ) -> Int {
+    let endpoints = snapshot.endpoints
+    guard Int(endpoint.number) < endpoints.count else { return 0 }
+    let (record, verdict) = (endpoints[Int(endpoint.number)], batch.verdicts[first])
+    guard record.isResolved, record.overlay == .vxlan else { return 0 }
+    var row = first
+    while row < batch.count, batch.verdicts[row] == verdict,
+      !Location(bits: batch.origins[row]).isPeer
+    {
+      packSealed(batch.frames[row], record, from: .own(snapshot))
+      row &+= 1
+    }
+    return row &- first
+  }
 
   /// Makes a frame a packet that is sealed and sent at the latest by `flush`.
   @inline(__always)

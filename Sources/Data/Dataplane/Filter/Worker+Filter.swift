@@ -129,6 +129,8 @@ extension Worker {
       return
     }
     let receiver = SnapshotKey.station(memory.bytes(of: frame).loadMACAddress(at: 0))
+    // A service may have given it another one.
+    if receiver != batch.destinationKeys[row] { batch.isOneConversation = false }
     batch.destinationKeys[row] = receiver
     batch.destinationHomes[row] = snapshot.stations.home(of: receiver)
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Forwarding
+internal import Inet
 internal import Tables
 internal import Wire
 
@@ -22,14 +23,41 @@ public enum DecapStage {
   public static func process(
     _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
   ) {
+    guard batch.count == 1 else { return processSeveral(&batch, memory, snapshot) }
     let overlays = OverlayView(snapshot)
+    if let opened = plain(batch.frames[0], in: memory) {
+      enter(opened, &batch, 0, memory, overlays)
+    } else {
+      openAny(&batch, 0, memory, overlays)
+    }
+  }
+
+  @inline(never)
+  private static func processSeveral(
+    _ batch: inout Batch, _ memory: borrowing FrameMemory, _ snapshot: ForwardingSnapshot
+  ) {
+    let overlays = OverlayView(snapshot)
+    // Packets in a row mostly have one sender, network and port, and so the origin of the last.
+    var (lastKey, lastPort, lastOrigin): (UInt64, UInt16, UInt32) = (0, 0, 0)
     for row in batch.rows {
-      let frame = batch.frames[row]
-      if let opened = plain(frame, in: memory) {
-        enter(opened, &batch, row, memory, overlays)
-      } else {
+      guard let opened = plain(batch.frames[row], in: memory) else {
         openAny(&batch, row, memory, overlays)
+        continue
       }
+      let key = SnapshotKey.source(opened.source, opened.network)
+      if key == lastKey, opened.destinationPort == lastPort {
+        batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.innerOffset)
+        batch.frames[row].length = UInt32(truncatingIfNeeded: opened.innerLength)
+        (batch.origins[row], batch.networks[row]) = (lastOrigin, opened.network)
+        batch.senders[row].address = opened.source
+        continue
+      }
+      enter(opened, &batch, row, memory, overlays)
+      // A frame without addresses may be a heartbeat, which alone is taken from a stranger.
+      guard batch.verdicts[row] == .undecided,
+        memory.word(of: batch.frames[row], at: 4) != 0
+      else { continue }
+      (lastKey, lastPort, lastOrigin) = (key, opened.destinationPort, batch.origins[row])
     }
   }
 

@@ -23,7 +23,7 @@ enum PortsScenario: Scenario {
       machine's memory that is neither free, nor a process's, nor a cache
         ports.memory.counted  what the kernel counts of it as slab, vmalloc, page tables, memory \
       for each core and stacks; without the pages for packets that each queue keeps
-        ports.memory.budget   the same as the sum in docs/dataplane.md predicts it
+        ports.memory.budget   the same as the sum in docs/drivers.md predicts it
         ports.memory.process  how much more memory of its own, shared with the kernel or not, \
       this process has
         ports.open, ports.status, ports.close

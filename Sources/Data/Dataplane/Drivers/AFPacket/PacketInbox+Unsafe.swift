@@ -20,6 +20,9 @@ struct PacketInbox: ~Copyable {
   private static var largeCountMax: Int { 4 }
   /// Room for the longest frame; no multiple of a page, so that buffers share no sets of the cache.
   private static var stride: Int { (1 << 16) &+ 192 }
+  /// Segments of a packet that stays whole; one with more is cut batch by batch, in its port's
+  /// turns.
+  private static var wholeCountMax: Int { 128 }
   /// Looks that found nothing, after which only every fourth breath looks.
   private static var emptyLooksMax: UInt32 { 16 }
 
@@ -48,10 +51,15 @@ struct PacketInbox: ~Copyable {
   }
 
   /// Asks the socket for more, if all was drawn.
-  mutating func refill() {
+  ///
+  /// While other ports keep the worker busy a silent socket is asked more seldom yet: a call costs
+  /// as much as ten of their frames.
+  mutating func refill(isWorkerBusy: Bool = false) {
     guard message == messageCount else { return }
     emptyLooks &+= 1
-    guard emptyLooks <= Self.emptyLooksMax || emptyLooks & 3 == 0 else { return }
+    guard emptyLooks <= Self.emptyLooksMax || emptyLooks & (isWorkerBusy ? 31 : 3) == 0 else {
+      return
+    }
     let wanted = wasLarge || emptyLooks > 1 ? Self.largeCountMax : Self.messageCountMax
     let count = unsafe clinux_receive_segments(
       descriptor, buffers, Self.stride, messages, UInt32(truncatingIfNeeded: wanted))
@@ -112,7 +120,7 @@ struct PacketInbox: ~Copyable {
       return true
     }
     // Behind other headers than the stages read, each segment could be something else to them.
-    guard !isUnderlay, layout == plain, offload.segmentCount > 1, bytes[0] & 1 == 0 else {
+    guard !isUnderlay, layout == plain, 2...Self.wholeCountMax ~= offload.segmentCount else {
       return cut(bytes, offload, &batch, &memory, losses)
     }
     guard batch.count == 0 else { return false }

@@ -100,7 +100,9 @@ struct PuntReader: BitwiseCopyable {
 
   static var laneCount: Int { 2 }
 
-  func refill(_ lane: Int) { unsafe inboxes[lane].refill() }
+  func refill(_ lane: Int, isWorkerBusy: Bool) {
+    unsafe inboxes[lane].refill(isWorkerBusy: isWorkerBusy)
+  }
   func nextPort(_ lane: Int) -> PortIndex? { unsafe inboxes[lane].nextPort }
 
   func draw(
@@ -142,7 +144,7 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
   }
 
   mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
-    waiting.append(run, of: batch)
+    waiting.append(run, of: &batch)
   }
 
   mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {

@@ -8,10 +8,10 @@ extension Worker {
 
   /// Draws what the punt path has brought, and carries it to its end; returns the number of frames.
   @inline(never)
-  mutating func serve(_ path: PuntReader, snapshot: ForwardingSnapshot) -> Int {
+  mutating func serve(_ path: PuntReader, isBusy: Bool, snapshot: ForwardingSnapshot) -> Int {
     var drawn = 0
     for lane in 0..<PuntReader.laneCount {
-      path.refill(lane)
+      path.refill(lane, isWorkerBusy: isBusy)
       let limit = drawn &+ Worker.laneFramesMax
       while drawn < limit, let port = path.nextPort(lane) {
         let slot = ports.slot(for: port)

@@ -138,7 +138,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     let (descriptors, slot) = (rings.transmit.upcoming, slot)
     var row = run.first
     var bytes: UInt64 = 0
-    while row < end, run.has(row, of: batch) {
+    while row < end, run.has(row, of: &batch) {
       let frame = batch.frames[row]
       descriptors[row &- run.first] = XDPDescriptor(
         address: UInt64(frame.address), length: frame.length)

@@ -42,6 +42,26 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     signal(alarm)
   }
 
+  /// Bytes of a frame that are asked for with its descriptor, about.
+  private static var shortLengthMax: UInt32 { 192 }
+
+  /// Asks for the rest of a buffer, while the frame before it is copied.
+  @inline(__always)
+  private static func prefetchRest(
+    _ buffer: UnsafeMutableRawPointer?, _ length: UInt32, isForWriting: Bool
+  ) {
+    guard let buffer = unsafe buffer else { return }
+    var offset = 128
+    while offset < length {
+      if isForWriting {
+        unsafe cmemif_prefetch_for_writing(buffer + offset)
+      } else {
+        unsafe cintrinsics_prefetch(buffer + offset)
+      }
+      offset &+= 64
+    }
+  }
+
   // MARK: Receiving
 
   @inline(never)
@@ -66,6 +86,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
         let buffer = unsafe regions.buffer(of: descriptor)
       else { break }
       unsafe cintrinsics_prefetch(buffer)
+      if descriptor.length > 64 { unsafe cintrinsics_prefetch(buffer + 64) }
       unsafe buffers[count] = buffer
       batch.frames[count].length = descriptor.length
       bytes &+= UInt64(descriptor.length)
@@ -76,6 +97,10 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     let base = unsafe memory.base
     for row in batch.rows {
       let frame = batch.frames[row]
+      if frame.length > Self.shortLengthMax, row &+ 1 < count {
+        unsafe Self.prefetchRest(
+          buffers[row &+ 1], batch.frames[row &+ 1].length, isForWriting: false)
+      }
       unsafe cmemif_copy(base + Int(frame.address), buffers[row], Int(frame.length))
     }
     ring.tail &+= UInt16(truncatingIfNeeded: count)
@@ -154,13 +179,14 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     let (regions, end) = (regions, min(batch.rows.upperBound, run.first &+ ring.readyCount))
     var (row, bytes): (Int, UInt64) = (run.first, 0)
     if run.first == 0 { ring.prefetch(0..<end, isForWriting: true) }
-    while row < end, run.has(row, of: batch) {
+    while row < end, run.has(row, of: &batch) {
       let (descriptor, length) = (ring.read(row &- run.first), batch.frames[row].length)
       guard length <= descriptor.length, let buffer = unsafe regions.buffer(of: descriptor) else {
         break
       }
       unsafe cmemif_prefetch_for_writing(buffer)
-      unsafe cmemif_prefetch_for_writing(buffer + 64)
+      if length > 64 { unsafe cmemif_prefetch_for_writing(buffer + 64) }
+      if length > 128 { unsafe cmemif_prefetch_for_writing(buffer + 128) }
       unsafe buffers[row] = buffer
       ring.write(row &- run.first, descriptor, length: length)
       bytes &+= UInt64(length)
@@ -169,9 +195,13 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     let base = unsafe memory.base
     for sent in run.first..<row {
       let frame = batch.frames[sent]
+      if frame.length > Self.shortLengthMax, sent &+ 1 < row {
+        unsafe Self.prefetchRest(
+          buffers[sent &+ 1], batch.frames[sent &+ 1].length, isForWriting: true)
+      }
       unsafe cmemif_copy(buffers[sent], base + Int(frame.address), Int(frame.length))
     }
-    memory.giveChunks(of: batch, run.first..<row)
+    memory.giveChunks(of: &batch, run.first..<row)
     ring.tail &+= UInt16(truncatingIfNeeded: row &- run.first)
     outward = ring
     hasSent = hasSent || row > run.first

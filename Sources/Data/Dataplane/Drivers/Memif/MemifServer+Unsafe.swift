@@ -10,7 +10,8 @@ internal import Synchronization
 /// for as long as it stays and makes sense.
 ///
 /// A port has a thread to itself, asleep but for a handshake, so that no client can keep another
-/// port's from connecting.
+/// port's from connecting. A client can hold its own up for ever, by a descriptor that takes as
+/// long to be closed; so nobody waits for that thread without a limit.
 ///
 /// Proof of safety: the object is retained for the thread and released by it; pointers do not leave
 /// the calls that they are made for.
@@ -32,7 +33,7 @@ final class MemifServer: Sendable {
   private let port: OpenPort
   private let listener: CInt
   private let stopEvent: CInt
-  private let thread: Mutex<UInt64?> = Mutex(nil)
+  private let endEvent: CInt
 
   /// Between one client and the next, so that one which comes and goes cannot keep workers busy.
   private static var pauseMilliseconds: CInt { 10 }
@@ -40,11 +41,11 @@ final class MemifServer: Sendable {
   /// Serves a listening socket, which stays the caller's.
   init(_ port: OpenPort, listener given: CInt) throws(EngineFailure) {
     self.port = port
-    listener = fcntl(given, F_DUPFD_CLOEXEC, 0)
-    let number = errno
-    stopEvent = clinux_event()
-    guard listener >= 0 else { throw .descriptor(of: "the socket of memif", number: number) }
-    guard stopEvent >= 0 else { throw .event(number: -stopEvent) }
+    (stopEvent, endEvent) = (clinux_event(), clinux_event())
+    let failure: CInt = min(stopEvent, endEvent)
+    listener = failure < 0 ? -1 : fcntl(given, F_DUPFD_CLOEXEC, 0)
+    guard failure >= 0 else { throw .event(number: -failure) }
+    guard listener >= 0 else { throw .descriptor(of: "the socket of memif", number: errno) }
     _ = fcntl(listener, F_SETFL, fcntl(listener, F_GETFL) | O_NONBLOCK)
     var started: UInt64 = 0
     let context = unsafe Unmanaged.passRetained(self).toOpaque()
@@ -56,24 +57,28 @@ final class MemifServer: Sendable {
       }, context)
     guard result == 0 else {
       unsafe Unmanaged<MemifServer>.fromOpaque(context).release()
+      close(listener)
       throw .thread(for: port.request.interface, number: -result)
     }
-    thread.withLock { $0 = started }
+    pthread_detach(pthread_t(started))
   }
 
   deinit {
-    for descriptor in [listener, stopEvent] where descriptor >= 0 { close(descriptor) }
+    for descriptor in [stopEvent, endEvent] where descriptor >= 0 { close(descriptor) }
   }
 
   /// Tells the client that the port is closed, and ends the thread.
   func stop() {
-    guard let running = thread.withLock({ $0.take() }) else { return }
     signal(stopEvent)
-    clinux_join_thread(running)
+    _ = Self.wait(for: [endEvent], milliseconds: 2000)
   }
 
   private func run() {
     var client: Client?
+    defer {
+      close(listener)
+      signal(endEvent)
+    }
     while true {
       let watched = [stopEvent, client?.session.memory.alarm, client?.connection, listener]
       let ready = Self.wait(for: watched.map { $0 ?? -1 })
@@ -91,7 +96,7 @@ final class MemifServer: Sendable {
   /// Which descriptors are readable or ended; waits for one, for ever without a limit.
   private static func wait(for descriptors: [CInt], milliseconds: CInt = -1) -> [Bool] {
     var waiting = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-    _ = unsafe poll(&waiting, nfds_t(descriptors.count), milliseconds)
+    while unsafe poll(&waiting, nfds_t(descriptors.count), milliseconds) < 0, errno == EINTR {}
     return waiting.map { $0.revents != 0 }
   }
 

@@ -99,6 +99,9 @@ public final class PcapPort {
     for record in records { try writer?.append(record) }
   }
 
+  /// Chunks on its rings.
+  var chunkCount: Int { port.chunkCount }
+
   /// Completes the output file.
   public func finish() throws(PcapError) { try writer?.flush() }
 

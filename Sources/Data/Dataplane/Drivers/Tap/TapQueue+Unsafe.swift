@@ -32,8 +32,8 @@ final class OverlayAddressTable: @unchecked Sendable {
     var missing: Set<UInt64> = Set(addresses.map(Self.key))
     guard missing.count <= Self.countMax else {
       throw EngineFailure(
-        "the overlay has \(missing.count) addresses and ports, and a tap takes \(Self.countMax); give"
-          + " the underlay fewer addresses")
+        "the overlay has \(missing.count) addresses and ports, and a tap takes"
+          + " \(Self.countMax); give the underlay fewer addresses")
     }
     let free = (0..<Self.countMax).filter { missing.remove(unsafe words[$0]) == nil }
     for place in free {

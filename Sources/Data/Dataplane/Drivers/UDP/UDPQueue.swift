@@ -28,7 +28,7 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   }
 
   mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
-    let transfer = waiting.append(run, of: batch)
+    let transfer = waiting.append(run, of: &batch)
     newCount &+= transfer.count
     return transfer
   }

@@ -176,7 +176,7 @@ struct ModeTrial: ~Copyable {
     for index in frames.indices where findings.sentCount == 0 || findings.carries {
       let burst = frames[index].next(ModeTrial.burstCount)
       let sent: Int
-      do { sent = try sender.send(burst, length: frames[index].length).count } catch {
+      do { sent = try sender.send(burst, length: frames[index].length) } catch {
         throw .selfTest(interface: request.interface, trouble: "\(error)")
       }
       let arrived = awaitArrival(of: sent, index)

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
+import Tables
 import TestSupport
 import Testing
-import Wire
 
-/// A segment that leaves its checksum to a card, of any length.
+@testable import Dataplane
+
+/// A segment that leaves its checksum to a NIC, of any length.
 private func open(
   _ payload: [UInt8], flags: UInt8 = 0x18, builder: FrameBuilder = FrameBuilder()
 ) -> [UInt8] {
@@ -19,22 +20,25 @@ private func open(
 
 /// The pieces that the product makes, with their checksums finished.
 private func pieces(_ frame: [UInt8], mtu: Int) -> [[UInt8]]? {
-  guard let plan = TCPSegmentation(frame.span, mtu: mtu) else { return nil }
-  return (0..<plan.count).map { piece in
-    var header = [UInt8](repeating: 0xEE, count: plan.headerLength)
-    var span = header.mutableSpan
-    plan.writeHeader(of: piece, into: &span)
-    var bytes = header + frame[plan.payload(of: piece)]
-    #expect(bytes.count == plan.length(of: piece))
-    guard let found = UnfinishedChecksum(bytes.span) else { return [] }
-    if let checksum = found.finished(InternetChecksum.sum(bytes[found.covered].span)) {
-      bytes.replaceSubrange(found.place..<(found.place + 2), with: octets(checksum))
-    }
-    return bytes
+  guard let offload = Offload(unfinished: frame.span, frameLength: frame.count, limit: mtu + 14),
+    let mapped = try? MappedMemory(length: 8 * 4096, name: "weft-test")
+  else { return nil }
+  var memory = FrameMemory(memory: mapped)
+  guard let packet = memory.takeChain(length: frame.count) else { return nil }
+  memory.scatter(frame.span, into: packet, at: 0)
+  var pieces: [[UInt8]] = []
+  for number in 0..<offload.segmentCount {
+    guard let segment = memory.segment(number, of: packet, offload) else { return nil }
+    var bytes = [UInt8](repeating: 0, count: Int(segment.length))
+    var span = bytes.mutableSpan
+    memory.read(segment, from: 0, into: &span)
+    pieces.append(bytes)
+    memory.give(segment)
   }
+  return pieces
 }
 
-@Suite struct TCPSegmentationTests {
+@Suite struct SegmentationTests {
   @Test(arguments: fixedSeeds)
   func piecesAreRightSegmentsAndMakeTheWhole(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
@@ -66,7 +70,7 @@ private func pieces(_ frame: [UInt8], mtu: Int) -> [[UInt8]]? {
     }
   }
 
-  @Test func onlyWhatWasLeftToACardIsCut() {
+  @Test func onlyWhatWasLeftToANICIsCut() {
     let payload = [UInt8](repeating: 3, count: 3000)
     #expect(pieces(open(payload), mtu: 1500)?.count == 3)
     #expect(pieces(open(payload), mtu: 3040) == nil, "it fits")
@@ -81,6 +85,11 @@ private func pieces(_ frame: [UInt8], mtu: Int) -> [[UInt8]]? {
 
   @Test(arguments: [1])
   func randomBytesNeverTrap(seed: UInt64) {
-    hammer(seed: seed, golden: open([1, 2, 3, 4, 5, 6])) { _ = pieces($0, mtu: 42) }
+    var random = SeededGenerator(seed: seed)
+    for _ in 0..<5000 {
+      var frame = open([1, 2, 3, 4, 5, 6])
+      for _ in 0..<2 { frame[random.number(below: frame.count)] = random.bytes(1)[0] }
+      #expect(pieces(frame, mtu: 42)?.allSatisfy { $0.count <= 56 } != false, "\(random)")
+    }
   }
 }
