@@ -21,6 +21,18 @@ struct FrontendTests {
     bed.serve([2: 1])
   }
 
+  /// All its frames have the frontend's MAC address, until each gets its replica's.
+  @Test func oneConversationWithAFrontendReachesEachReplica() throws {
+    bed.serve([2: 1, 3: 1])
+    for number in 0..<UInt16(60) {
+      #expect(bed.bridge.ports[port(1)]?.arrive(Bed.frame((1, 2000 + number), front)) == true)
+    }
+    bed.bridge.worker.breathe(times: 1)
+    let left = bed.bridge.drain()
+    #expect(Set(left.keys) == [port(2), port(3)] && left.values.joined().count == 60)
+    for (port, frames) in left { #expect(frames.allSatisfy { $0[33] == port.number }) }
+  }
+
   @Test(arguments: [nil, 0x10] as [UInt8?]) func bothDirectionsAreTranslated(flags: UInt8?) throws {
     bed.filter(1, ingress: [Bed.rest], egress: [Bed.admit(2, to: 8080), Bed.rest])
     for _ in 0..<2 {

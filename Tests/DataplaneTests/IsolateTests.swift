@@ -40,6 +40,18 @@ struct IsolateTests {
       source: IPv4Address(address) ?? IPv4Address(bits: 1))
   }
 
+  /// Such a batch is looked up once, and yet each frame is judged.
+  @Test(arguments: [0, 1, 39]) func lieWithinOneConversationIsDroppedAlone(row: Int) throws {
+    let bridge = try Self.bridge()
+    let frames = (0..<40).map {
+      Self.from(1, $0 == row ? "10.40.1.3" : "10.40.1.1").echoRequest(sequence: UInt16($0))
+    }
+    for frame in frames { #expect(bridge.ports[port(1)]?.arrive(frame) == true) }
+    bridge.worker.breathe(times: 1)
+    #expect(bridge.drain() == [port(4): Array(frames[..<row] + frames[(row + 1)...])])
+    #expect(try bridge.account.dropped(.addressSpoofed) == 1)
+  }
+
   private static func changed(_ frame: [UInt8], at place: Int, _ bytes: [UInt8]) -> [UInt8] {
     Array(frame[..<place]) + bytes + frame[(place + bytes.count)...]
   }

@@ -205,7 +205,7 @@ final class FastPathBench {
 private struct NoHost: IdleHost {}
 
 /// Stands for the engine's sockets, which no frame reaches here.
-private final class StubEngine: IdleEngine, SegmentEngine {
+private final class StubEngine: IdleEngine, PuntPathEngine {
   let hints = Mutex<[Hint]>([])
 
   var puntPathClosers: [@Sendable () -> Void] { [] }
@@ -213,8 +213,7 @@ private final class StubEngine: IdleEngine, SegmentEngine {
   func openPuntPath(at interface: Int32, underlay: PortIndex) throws(EngineFailure) -> Bool {
     false
   }
-  func openSegments(_ request: PortRequest) throws(EngineFailure) {}
-  func detourDrops(of kind: PortKind) -> UInt64 { 0 }
+  func puntPathDrops(of kind: PortKind) -> UInt64 { 0 }
 
   func takeHints(_ body: (Hint) -> Void) {
     for hint in hints.withLock({ $0 }) { body(hint) }

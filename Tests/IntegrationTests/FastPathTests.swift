@@ -25,7 +25,7 @@ extension RealHosts {
       }
     }
 
-    /// A wire that cuts large segments, as a card does, and one that hands them on.
+    /// A wire that cuts GSO packets, as a card does, and one that hands them on.
     @Test(.timeLimit(.minutes(5)), arguments: ["off", "on"])
     func streamsArriveUnchangedInLargeSegments(offloads: String) throws {
       try Self.run(containers: 2) { bed in

@@ -6,7 +6,7 @@ import Testing
 extension RealHosts {
   /// Containers keep their offloads where the workers carry their frames.
   @Suite struct LargeSegmentTests {
-    /// Sends 20 datagrams as one large segment (UDP_SEGMENT) until all of them come back unchanged.
+    /// Sends 20 datagrams as one GSO packet (UDP_SEGMENT) until all of them come back unchanged.
     private static let script = """
       import os, socket, sys
       role, place, size = sys.argv[1], (sys.argv[2], 7), int(sys.argv[3])

@@ -105,7 +105,7 @@ extension FastPath: KernelTable {
   package var report: FastPathReport {
     let obstacle = obstacle
     return FastPathReport(
-      carried: ports.withLock { $0.carriedCount }, lost: engine.detourDrops(of: .station),
+      carried: ports.withLock { $0.carriedCount }, lost: engine.puntPathDrops(of: .station),
       hosts: obstacle == nil ? paths.withLock { $0.hosts } : [], reason: obstacle ?? "")
   }
 }

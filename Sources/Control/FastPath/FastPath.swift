@@ -8,7 +8,7 @@ package import Inet
 package import Sealing
 import Synchronization
 
-// Has the kernel carry frames between stations that the engine has found (docs/fast-path.md).
+// Has the kernel carry frames between stations that the engine has found (docs/dataplane.md).
 //
 // `FastPath` stands where the engine would, and hands on to it all that is not about ports. A port
 // gets one of the `TrafficPrograms`, which sends what it does not carry on the `PuntPath`.
@@ -28,7 +28,7 @@ package final class FastPath: ForwardingEngine {
     var isTraced: Bool = false
   }
 
-  let engine: any SegmentEngine
+  let engine: any PuntPathEngine
   let programs: TrafficPrograms
   let ports: Mutex<CarriedPorts>
   let paths: Mutex<CarriedPaths>
@@ -38,7 +38,7 @@ package final class FastPath: ForwardingEngine {
 
   /// Tries all that ports on packet sockets need of the kernel.
   package init(
-    _ programs: TrafficPrograms, beside engine: any SegmentEngine, isUnderlayOnXDP: Bool
+    _ programs: TrafficPrograms, beside engine: any PuntPathEngine, isUnderlayOnXDP: Bool
   ) throws(EngineFailure) {
     let puntPath = try PuntPath(programs, engine)
     self.engine = engine
@@ -71,8 +71,9 @@ package final class FastPath: ForwardingEngine {
   // MARK: Ports
 
   package func openPort(_ request: PortRequest) throws(EngineFailure) {
-    guard let request = forSegments(request) else { return try engine.openPort(request) }
-    try engine.openSegments(request)
+    guard var request = forPuntPath(request) else { return try engine.openPort(request) }
+    request.driver = .afPacket
+    try engine.openPort(request)
     if request.kind == .underlay {
       paths.withLock {
         $0.setAddresses(request.overlayAddresses)
@@ -89,7 +90,7 @@ package final class FastPath: ForwardingEngine {
 
   /// Nil for a port that is read by AF_XDP: the host's own, and one with an XDP program, which
   /// would take all frames first.
-  private func forSegments(_ wanted: PortRequest) -> PortRequest? {
+  private func forPuntPath(_ wanted: PortRequest) -> PortRequest? {
     if case .memif = wanted.driver { return nil }
     // An uplink has sockets of its own, and no program.
     guard wanted.vlanRole != .uplink else { return nil }
@@ -135,7 +136,7 @@ package final class FastPath: ForwardingEngine {
     if terms.withLock({ $0.isOff }) { status.reason = Self.offReason }
     if port == .underlay {
       status.kernelDrops.receiveDropped +=
-        engine.detourDrops(of: .underlay) + paths.withLock { $0.lostCount }
+        engine.puntPathDrops(of: .underlay) + paths.withLock { $0.lostCount }
     }
     return status
   }

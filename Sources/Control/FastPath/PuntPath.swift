@@ -5,17 +5,15 @@ package import Forwarding
 import Glibc
 import HostNetwork
 
-/// An engine that has ports of segments.
-package protocol SegmentEngine: ForwardingEngine {
+/// An engine whose ports can receive by the punt path.
+package protocol PuntPathEngine: ForwardingEngine {
   /// Has the workers read what is sent out of an interface with the mark of a port; returns whether
   /// that may be GSO packets of UDP.
   func openPuntPath(at interface: Int32, underlay: PortIndex) throws(EngineFailure) -> Bool
   /// Each ends one socket there, from any thread.
   var puntPathClosers: [@Sendable () -> Void] { get }
-  /// Opens a port whose frames come that way.
-  func openSegments(_ request: PortRequest) throws(EngineFailure)
   /// Frames and GSO packets for which the punt path had no room.
-  func detourDrops(of kind: PortKind) -> UInt64
+  func puntPathDrops(of kind: PortKind) -> UInt64
 }
 
 /// The veth pair by which frames of all ports come to the engine, which sees them leave its near
@@ -39,7 +37,7 @@ struct PuntPath: Sendable {
 
   /// Makes a new pair: a killed predecessor's filters lead to the old one, with its numbers of
   /// ports.
-  init(_ programs: TrafficPrograms, _ engine: any SegmentEngine) throws(EngineFailure) {
+  init(_ programs: TrafficPrograms, _ engine: any PuntPathEngine) throws(EngineFailure) {
     Self.remove()
     do {
       var netlink = try NetlinkSocket()

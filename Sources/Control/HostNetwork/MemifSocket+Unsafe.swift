@@ -93,6 +93,12 @@ package final class MemifSocket: Sendable {
       folder += "/\(part)"
       guard !hasFile(at: folder) else { continue }
       _ = try systemCall("mkdir", subject: folder) { unsafe mkdir(folder, 0o755) }
+      // The unit's umask would keep clients out that are not root.
+      var status: stat = stat()
+      guard unsafe lstat(folder, &status) == 0, status.st_mode & 0o755 != 0o755 else { continue }
+      _ = try systemCall("chmod", subject: folder) {
+        unsafe fchmodat(AT_FDCWD, folder, 0o755, AT_SYMLINK_NOFOLLOW)
+      }
     }
   }
 

@@ -59,7 +59,7 @@ package struct Offloads: ~Copyable {
   }
 
   /// Has one end of a veth pair join the segments that the other one sends (GRO), which it does
-  /// only if that one has no large segments itself.
+  /// only if that one has no GSO packets itself.
   package borrowing func joinSegments(
     from sender: String, at receiver: String
   ) throws(HostNetworkError) {

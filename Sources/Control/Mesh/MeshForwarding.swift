@@ -62,7 +62,7 @@ public struct MeshForwarding: Sendable, Equatable {
     public var sleeve: Link?
     /// What carries frames now; nil: the connection is not established.
     public var chosen: OverlayKind?
-    /// Whether it is a host of Weft whose ports take no large segments.
+    /// Whether it is a host of Weft whose ports take no GSO packets.
     public var isFrameByFrame: Bool
 
     /// Whether frames can be sent to it.

@@ -6,7 +6,7 @@ package import Inet
 package struct FastPathReport: Codable, Sendable, Equatable {
   /// Frames that it has carried; they are among those that were received, and those sent.
   package var carried: UInt64
-  /// Frames and large segments of containers that found no room on their way to the workers.
+  /// Frames and GSO packets of containers that found no room on their way to the workers.
   package var lost: UInt64
   /// The hosts to which and from which it carries frames now.
   package var hosts: [IPv4Address]

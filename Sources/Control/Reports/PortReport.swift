@@ -9,7 +9,7 @@ package enum ProgramMode: String, Codable, Sendable {
   case generic
   /// No program: through the kernel's UDP sockets.
   case sockets
-  /// No XDP program: through a program of tc and packet sockets, with large segments.
+  /// No XDP program: through a program of tc and packet sockets, with GSO packets.
   case segments
   /// No program: through memory that a client shares with the daemon.
   case memif

@@ -9,19 +9,10 @@ extension Engine {
   ///
   /// If it fails nothing is left behind but what keeps a station's frames out of the host.
   public func openPort(_ request: PortRequest) throws(EngineFailure) {
-    var request = request
-    if request.vlanRole == .uplink { request.driver = .afPacket }
     guard let descriptor = request.tap else { return try open(request, by: makeDevice) }
     try open(request, hostRole: .tapped) { port throws(EngineFailure) in
       try TappedDevice(port, tap: descriptor, by: makeDevice)
     }
-  }
-
-  /// Opens a port by packet sockets.
-  public func openSegments(_ request: PortRequest) throws(EngineFailure) {
-    var request = request
-    request.driver = .afPacket
-    try openPort(request)
   }
 
   func open(

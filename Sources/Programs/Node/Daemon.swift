@@ -307,4 +307,4 @@ private final class ClaimHolder {
   }
 }
 
-extension Engine: SegmentEngine {}
+extension Engine: PuntPathEngine {}

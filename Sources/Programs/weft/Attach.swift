@@ -58,7 +58,7 @@ struct Attach: ParsableCommand {
         weft attach --netns c2 --interface eth1 10.32.0.3/12
         weft attach --netns c3 --vlan 100 --parent eth1 192.168.100.7/24
         weft attach --netns c4 --memif
-        weft attach --memif-socket /run/weft/fw.sock --name fw 10.32.0.5/12
+        weft attach --memif-socket /run/weft/fw/memif.sock --name fw 10.32.0.5/12
 
       EXIT CODES
         0     attached

@@ -9,7 +9,7 @@ public struct PortIndex: Hashable, Sendable, BitwiseCopyable {
   @inlinable
   public init(_ number: UInt16) { self.number = number }
 
-  /// What its frames are marked with on the detour (`bpf/fastpath.bpf.c`); never 0.
+  /// What its frames are marked with on the punt path (`bpf/fastpath.bpf.c`); never 0.
   @inlinable
   public var mark: UInt32 { UInt32(number) &+ 1 }
 

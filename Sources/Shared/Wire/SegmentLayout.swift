@@ -90,7 +90,7 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
       &+ UInt64(isUDP ? IPProtocol.udp : IPProtocol.tcp) &+ length
   }
 
-  /// Makes a copy of a large segment's headers those of its piece number `piece`, which has the
+  /// Makes a copy of a GSO packet's headers those of its piece number `piece`, which has the
   /// bytes `data` of `dataLength`; the checksum is left unfinished.
   @_lifetime(bytes: copy bytes)
   public func cut(

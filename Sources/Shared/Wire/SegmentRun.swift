@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Frames in a row that can be one large segment, which the kernel would cut into the same ones.
+/// Frames in a row that can be one GSO packet, which the kernel would cut into the same ones.
 ///
 /// They are of one flow, with equal headers and equally many bytes of data; the last may have
 /// fewer. Checksums of TCP and UDP are not looked at: whoever joins has to, as nobody can later.

@@ -28,5 +28,5 @@
 // - `InnerPacket`: what a frame carries that is too long for its way. `writeTooBigAnswer` tells its
 //   sender what fits, `IPv4Fragmentation` cuts it, and `clampSegmentSize` has TCP not send it.
 // - `UnfinishedChecksum`: what was left to a NIC where there is none.
-// - `SegmentLayout`, `SegmentRun`: large segments, cut and joined.
+// - `SegmentLayout`, `SegmentRun`: GSO packets, cut and joined.
 // - `flowHash` and `outerSourcePort`: which path through the underlay a frame takes.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Packet sockets whose frames may be large segments (PACKET_VNET_HDR). Functions return 0 or more,
+// Packet sockets whose frames may be GSO packets (PACKET_VNET_HDR). Functions return 0 or more,
 // or a negated errno, and never wait.
 
 #pragma once
@@ -23,7 +23,7 @@
 struct clinux_offloads {
   /// Bit 0: the checksum is unfinished.
   uint8_t flags;
-  /// 0 unless it is a large segment; bit 7 is about ECN.
+  /// 0 unless it is a GSO packet; bit 7 is about ECN.
   uint8_t kind;
   uint16_t header_length;
   /// Bytes of data in each segment.
@@ -70,7 +70,7 @@ int clinux_set_reception(int descriptor, int interface_index, uint64_t station, 
 /// Has a descriptor be another socket from now on, whoever uses it; `other` is closed.
 int clinux_replace_socket(int descriptor, int other);
 
-/// Whether the kernel takes large segments of UDP (Linux 6.2); tried with one without a mark.
+/// Whether the kernel takes GSO packets of UDP (Linux 6.2); tried with one without a mark.
 bool clinux_takes_udp_segments(int descriptor, int interface_index);
 
 /// Receives up to `count` frames, each into `stride` bytes of `buffers`.

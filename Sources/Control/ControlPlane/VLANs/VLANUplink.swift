@@ -114,7 +114,7 @@ struct VLANUplink {
     var request = PortRequest(
       port: port, kind: .station, interface: link.name, interfaceIndex: UInt32(link.index.rawValue),
       queues: QueueCounts(receive: 1, transmit: 1), frameLengthMax: link.mtu + 14)
-    (request.vlanRole, request.tag) = (.uplink, vlan.number)
+    (request.vlanRole, request.tag, request.driver) = (.uplink, vlan.number, .afPacket)
     do { try surroundings.engine.openPort(request) } catch { throw .engine(error) }
     served = (link, reception)
   }

@@ -51,7 +51,7 @@ public struct MeshMachine: Sendable {
     public var overlayMTU = 1376
     /// Those that have an owner beside the machine; all others are passed on.
     public var channels: Set<GossipChannel> = []
-    /// Whether our ports take large segments, which neighbours are told.
+    /// Whether our ports take GSO packets, which neighbours are told.
     public var hasSegments: Bool = false
 
     /// The defaults, for a peer.

@@ -85,7 +85,7 @@ enum FeatureWord {
   /// Heartbeats come every 2 s, so that 8 s without one mean that an overlay does not get through,
   /// and who hears none any more says so.
   static let lively = "lively"
-  /// Its ports take large segments; this one is about who says it alone.
+  /// Its ports take GSO packets; this one is about who says it alone.
   static let segments: String = "segments"
 }
 

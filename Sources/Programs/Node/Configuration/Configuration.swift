@@ -60,7 +60,7 @@ package struct Configuration: Sendable {
   package enum Datapath: String, CaseIterable, Sendable {
     /// The workers carry all of them, by AF_XDP.
     case engine
-    /// The workers carry all of them, with large segments.
+    /// The workers carry all of them, with GSO packets.
     case segments
     /// The kernel carries those that need nothing of the workers, where it can.
     case automatic

@@ -71,7 +71,7 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
 
   @Option(
     help: Self.help(
-      "Whether the wire takes a tunnel's large segments whole.", "on|off",
+      "Whether the wire takes a tunnel's GSO packets whole.", "on|off",
       if: Measured.description.hasStreams))
   var tunnelSegmentation: OnOrOff?
 

@@ -24,7 +24,7 @@ struct StreamSetting: Equatable, Sendable {
   /// Streams at a time in each direction; each number is measured.
   var counts: [Int] = [1]
   var isBothWays: Bool = false
-  /// Whether the wire takes a tunnel's large segments whole.
+  /// Whether the wire takes a tunnel's GSO packets whole.
   var hasTunnelSegmentation: Bool = true
   var isEncrypted: Bool = false
 

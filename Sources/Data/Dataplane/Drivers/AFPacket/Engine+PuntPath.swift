@@ -52,7 +52,7 @@ extension Engine {
 
   /// Frames and GSO packets of the underlay, or of all stations, for which the punt path had no
   /// room.
-  public func detourDrops(of kind: PortKind) -> UInt64 {
+  public func puntPathDrops(of kind: PortKind) -> UInt64 {
     puntPath.withLock { $0.droppedCount(of: kind == .underlay ? 0 : 1) }
   }
 
