@@ -57,10 +57,11 @@ public struct PortRequest: Sendable {
   public var tag: UInt16 = 0
   /// What moves its frames.
   public var driver: PortDriver = .afXDP
-  /// For an underlay that the kernel does not see: the descriptor of a tap (`IFF_NO_PI`, not
-  /// blocking) that stands for it. The tap gets all that is not for `overlayAddresses` or
-  /// `securityAssociations`, and what the host sends into it leaves by the port. The engine
-  /// duplicates the descriptor.
+  /// The tap that stands for an underlay which the kernel does not see.
+  ///
+  /// Its descriptor (`IFF_NO_PI`, not blocking) is duplicated. It gets all that is not for
+  /// `overlayAddresses` or `securityAssociations`, and what the host sends into it leaves by the
+  /// port.
   public var tap: Int32?
 
   /// Gathers what a port is.
