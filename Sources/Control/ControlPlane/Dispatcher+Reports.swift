@@ -64,21 +64,7 @@ extension Dispatcher {
 
   /// Where every known station is.
   func macReports() -> [MACReport] {
-    let names = tables.names
-    return tables.stations(at: surroundings.clock()).compactMap { station in
-      guard station.location.isEndpoint else {
-        return MACReport(
-          mac: station.mac, port: interfaceName(of: station.location.port),
-          ageSeconds: station.ageSeconds)
-      }
-      if let peer = names.peers[station.location.endpoint] {
-        return MACReport(mac: station.mac, peer: peer, ageSeconds: station.ageSeconds)
-      }
-      guard let endpoint = names.endpoints[station.location.endpoint] else { return nil }
-      return MACReport(
-        mac: station.mac, endpoint: endpoint.address, network: endpoint.network,
-        ageSeconds: station.ageSeconds)
-    }
+    tables.macReports(at: surroundings.clock()) { interfaceName(of: $0) }
   }
 
   /// What people see of the mesh; nil if there is none.
@@ -92,15 +78,7 @@ extension Dispatcher {
       report.connections[place].underlay = "memif"
     }
     guard mode == .segments else { return report }
-    let obstacle = surroundings.engine.kernelTable?.obstacle
-    for (place, connection) in report.connections.enumerated() where connection.underlay == "xdp" {
-      let hasWay = connection.peer.map { tables.hasKernelWay(to: $0) } ?? false
-      let reason =
-        obstacle
-        ?? (hasWay ? nil : "the kernel carries only VXLAN in clear, of hosts with a fast path")
-      report.connections[place].underlay = reason == nil ? "kernel" : "segments"
-      report.connections[place].underlayReason = reason ?? ""
-    }
+    tables.noteKernelWays(in: &report, obstacle: surroundings.engine.kernelTable?.obstacle)
     return report
   }
 

@@ -73,6 +73,17 @@ extension Policies {
       + (view.kubernetes?.policies ?? []).map { report($0, .kubernetes) }
   }
 
+  /// Those that were given to Weft, and not to Kubernetes.
+  var own: [PolicyReport] { reports.filter { $0.source == .weft } }
+
+  /// One of them, by `namespace/name`.
+  func own(called name: String) throws(ControlPlaneError) -> PolicyReport {
+    guard let found = own.first(where: { $0.policy.fullName == name }) else {
+      throw .noPolicy(name)
+    }
+    return found
+  }
+
   /// What is wrong, and what to do.
   func problems(at now: MeshInstant) -> [String] {
     func title(_ port: PortIndex) -> String {

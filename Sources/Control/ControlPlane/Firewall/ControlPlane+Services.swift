@@ -17,14 +17,8 @@ extension ControlPlane {
     try dispatcher.withFirewall { (firewall, _) throws(ControlPlaneError) in
       try firewall.check(service)
     }
-    for other in balancedServices().map(\.service) where other.collides(with: service) {
-      throw .serviceInTheWay("the service \(other.name) of all hosts has that name or port")
-    }
-    // The rule would take its clients away, such as the operator from sshd.
-    if packetFilter?.isTaken(port: service.port, isUDP: service.transport == .udp) == true {
-      throw .serviceInTheWay(
-        "a program of this host has port \(service.port), as `ss -lntup` shows; give another one")
-    }
+    try dispatcher.cluster.balancer.checkRoom(for: service)
+    try checkNoProgramHas(port: service.port, isUDP: service.transport == .udp)
     if dispatcher.hostPort.exposedAddresses.isEmpty { _ = try await expose(ExposeRequest()) }
     try await changeFirewall { (firewall, outbox) throws(ControlPlaneError) in
       try firewall.check(service)
@@ -59,17 +53,21 @@ extension ControlPlane {
   }
 
   private func service(called name: String) throws(ControlPlaneError) -> ServiceReport {
-    guard let report = serviceReports().first(where: { $0.service.name == name }) else {
-      throw .noService(name)
-    }
-    return report
+    guard let firewall = dispatcher.firewall else { throw .noService(name) }
+    return try firewall.service(called: name)
   }
 
   private func working(_ name: String) throws(ControlPlaneError) -> ServiceReport {
-    if let failure = dispatcher.firewall?.failure {
-      throw .noFirewall("\(failure). The service is kept until `weft service rm \(name)`")
-    }
+    try dispatcher.firewall?.checkWorks(for: name)
     return try service(called: name)
+  }
+
+  /// Throws if a rule for a port would take a program's clients away, such as the operator from
+  /// sshd.
+  func checkNoProgramHas(port: UInt16, isUDP: Bool) throws(ControlPlaneError) {
+    guard packetFilter?.isTaken(port: port, isUDP: isUDP) == true else { return }
+    throw .serviceInTheWay(
+      "a program of this host has port \(port), as `ss -lntup` shows; give another one")
   }
 
   /// An import with the address that its target has now; an export follows its target's name.
@@ -97,7 +95,7 @@ extension ControlPlane {
 
   /// Lets containers find each import by its name, at the host's addresses.
   func nameImports() async throws(ControlPlaneError) {
-    let names = serviceReports().map(\.service).filter { $0.direction == .import }.map(\.name)
+    let names = dispatcher.firewall?.importNames ?? []
     guard dispatcher.names != nil, !names.isEmpty else { return }
     try await keep { () throws(ControlPlaneError) in
       for name in names {
@@ -126,21 +124,5 @@ extension ControlPlane {
         (try? await Task.sleep(for: .milliseconds(5))) != nil
       else { return }
     }
-  }
-}
-
-extension Dispatcher {
-  /// Runs something with the firewall, and what follows from it.
-  fileprivate mutating func withFirewall(
-    _ body: (inout Firewall, inout Outbox) throws(ControlPlaneError) -> Void
-  ) throws(ControlPlaneError) {
-    guard var changed = firewall else {
-      throw .noFirewall(
-        "this weftd leaves the packet filter alone; set firewall.enabled = true and restart it")
-    }
-    var outbox = Outbox()
-    try body(&changed, &outbox)
-    firewall = changed
-    pass(&outbox)
   }
 }

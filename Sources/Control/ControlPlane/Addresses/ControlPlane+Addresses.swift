@@ -6,7 +6,6 @@ internal import HostNetwork
 internal import IPAM
 internal import Mesh
 package import Reports
-internal import Store
 
 // Addresses for whoever asks: a request that has to wait for another host waits here, and holds up
 // nobody.
@@ -31,12 +30,7 @@ extension ControlPlane {
     _ wish: AddressArgument, for holder: String, patience: Duration?
   ) async throws(ControlPlaneError) -> Addresses.Grant {
     if isStopping { throw .stopping }
-    guard 1...StoreChange.holderLengthMax ~= holder.utf8.count else {
-      throw .request(
-        RequestError(
-          "whoever is to have the address has a name of \(holder.utf8.count) bytes",
-          accepted: "1 to \(StoreChange.holderLengthMax) bytes"))
-    }
+    try Addresses.check(holder: holder)
     guard waiting.count < Self.waitingCountMax else {
       throw .addressAwaited("\(waiting.count) others wait already")
     }
@@ -119,10 +113,8 @@ extension ControlPlane {
     do throws(ControlPlaneError) {
       return try await obtain(.address(prefix), for: holder, patience: Self.claimPatience)
     } catch {
-      switch error {
-      case .addressAwaited, .address(.owned(_, _)), .address(.unreachable(_, _)): return typed
-      default: throw error
-      }
+      guard Addresses.isUsable(despite: error) else { throw error }
+      return typed
     }
   }
 
@@ -277,8 +269,7 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> [IPv4Prefix] {
     var released: [IPv4Prefix] = []
     let number = try dispatcher.numberForAddress()
-    let held = dispatcher.addresses?.addresses(of: holder) ?? []
-    guard held.contains(where: { address == nil || $0.address == address }) else { return [] }
+    guard dispatcher.addresses?.isHeld(address, by: holder) == true else { return [] }
     _ = try await answer(to: number) { number in
       released = (try? dispatcher.release(address, of: holder, telling: number)) ?? []
       settle()

@@ -8,21 +8,11 @@ internal import Reports
 
 // Requests about addresses. Whoever asks for one may have to wait: `Effect.grant` is the answer.
 extension Dispatcher {
-  /// Why this host gives out no addresses.
-  private var allocationObstacle: String {
-    if options.mesh == nil {
-      "this weftd has no mesh, and so nobody to agree with about addresses; name one like"
-        + " 10.32.0.5/12, or add a [mesh] section to its configuration and restart it"
-    } else if let obstacle = options.allocation?.obstacle {
-      "this host gives out no addresses: \(obstacle)"
-    } else {
-      "the configuration has no range to give out addresses of; name one, or set [ipam] range"
-    }
-  }
-
   /// The number of a request to come; throws if this host gives out no addresses.
   mutating func numberForAddress() throws(ControlPlaneError) -> UInt64 {
-    guard let number = addresses?.nextNumber() else { throw .noAllocation(allocationObstacle) }
+    guard let number = addresses?.nextNumber() else {
+      throw .noAllocation(options.allocationObstacle)
+    }
     return number
   }
 
@@ -30,7 +20,7 @@ extension Dispatcher {
   private mutating func withAddresses<Value>(
     _ body: (inout Addresses, MeshInstant, inout Outbox) throws(ControlPlaneError) -> Value
   ) throws(ControlPlaneError) -> Value {
-    guard var addresses = addresses.take() else { throw .noAllocation(allocationObstacle) }
+    guard var addresses = addresses.take() else { throw .noAllocation(options.allocationObstacle) }
     var outbox = Outbox()
     do throws(ControlPlaneError) {
       let value = try body(&addresses, surroundings.clock(), &outbox)
@@ -107,30 +97,14 @@ extension Dispatcher {
 
   /// Hands all addresses over to others and gives out no more; nil if nobody is there.
   mutating func leaveRing() throws(ControlPlaneError) -> PeerReference? {
-    guard containers.all.values.allSatisfy({ $0.vlan != nil }) else {
-      throw .alreadyAttached(
-        "containers of this host are attached with addresses; detach them first, `weft ps` lists"
-          + " them")
-    }
-    if let other = addresses?.firstHolder(besides: HolderReport.host) {
-      throw .alreadyAttached(
-        "\(other) has addresses of this host; detach it, or release them by DELETE /ip/ID of the"
-          + " API")
-    }
+    try containers.checkNoneIsOnOverlay()
+    try addresses?.checkOnlyHostHolds()
     if addresses != nil { _ = try hide([]) }
     let heir = try withAddresses { (addresses, now, outbox) throws(ControlPlaneError) in
-      // The heirs hold the addresses of services from now on.
-      for one in addresses.holders where one.holder.hasPrefix(HolderReport.service("")) {
-        _ = addresses.release(nil, of: one.holder, at: now, &outbox)
-      }
-      return try addresses.leave(at: now, &outbox)
+      try addresses.handOver(at: now, &outbox)
     }
     guard let heir else { return nil }
     return reference(to: heir)
-  }
-
-  private func reference(to peer: PeerName) -> PeerReference {
-    PeerReference(name: peer, nickname: peers?.nickname(of: peer) ?? "")
   }
 
   /// By what the addresses of the interface are kept that a request is about.
@@ -151,11 +125,7 @@ extension Dispatcher {
   /// Gives the host itself addresses on the overlay, unless it has them.
   mutating func expose(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     let wanted = prefixes.filter { !hostPort.addresses.contains($0.address) }
-    for prefix in wanted {
-      if let holder = containers.all.holder(of: prefix.address) {
-        throw .alreadyAttached("\(prefix.address) is in use: \(holder.place) has it")
-      }
-    }
+    try containers.checkNoneHas(wanted)
     if !wanted.isEmpty { try checkAnswers(to: ask(wanted.map(\.address)), except: nil) }
     defer { pass(.hostAddresses(hostPort.exposedAddresses)) }
     // Those that it has already are kept for it from now on.
@@ -176,10 +146,6 @@ extension Dispatcher {
 
   /// How addresses are given out; nil without a mesh, or if the configuration wants none.
   func allocationReport() -> AllocationReport? {
-    if let addresses { return addresses.report(at: surroundings.clock()) }
-    guard options.mesh != nil, let allocation = options.allocation else { return nil }
-    return AllocationReport(
-      phase: .off, range: allocation.settings.range,
-      defaultSubnet: allocation.settings.defaultSubnet, problems: [allocationObstacle])
+    addresses?.report(at: surroundings.clock()) ?? options.reportWithoutAllocation
   }
 }

@@ -149,25 +149,4 @@ extension Dispatcher {
       "\(claim.address) is in use: \(claim.mac) answers for it, \(place(of: claim.mac));"
         + " give another address, or detach it there")
   }
-
-  // MARK: Peers
-
-  /// Is connected to these peers from now on, as well as to those before or, with `isReplacing`,
-  /// instead of them.
-  mutating func connect(_ targets: [String], isReplacing: Bool) throws(ControlPlaneError) {
-    guard peers != nil else { throw .noMesh }
-    var outbox = Outbox()
-    let now = surroundings.clock()
-    peers?.connect(targets, isReplacing: isReplacing, at: now, &outbox)
-    pass(&outbox)
-  }
-
-  /// Dials these peers no more; what is connected stays so.
-  mutating func forget(_ targets: [String]) throws(ControlPlaneError) {
-    guard peers != nil else { throw .noMesh }
-    var outbox = Outbox()
-    let now = surroundings.clock()
-    peers?.forget(targets, at: now, &outbox)
-    pass(&outbox)
-  }
 }

@@ -38,13 +38,12 @@ extension ControlPlane {
     try await wakeDirectory()
     let bodies = Dictionary(policies.map { ($0.fullName, Document.body($0)) }) { $1 }
     try await keep { () throws(ControlPlaneError) in try dispatcher.write(.policy, bodies) }
-    return policyReports().filter { $0.source == .weft && bodies[$0.policy.fullName] != nil }
+    return dispatcher.cluster.policies.own.filter { bodies[$0.policy.fullName] != nil }
   }
 
   /// Removes a policy, by `namespace/name`; returns what it was.
   package func removePolicy(_ name: String) async throws(ControlPlaneError) -> PolicyReport {
-    let found = policyReports().first { $0.source == .weft && $0.policy.fullName == name }
-    guard let found else { throw .noPolicy(name) }
+    let found = try dispatcher.cluster.policies.own(called: name)
     try await keep { () throws(ControlPlaneError) in try dispatcher.write(.policy, [name: ""]) }
     return found
   }
@@ -52,11 +51,7 @@ extension ControlPlane {
   /// What would become of a connection.
   package func test(_ question: PolicyQuestion) async throws(ControlPlaneError) -> [PolicyAnswer] {
     try await wakeDirectory()
-    let frontends = dispatcher.cluster.balancer.frontends
-    do { return try dispatcher.cluster.policies.answers(to: question, frontends: frontends) } catch
-    {
-      throw .request(error)
-    }
+    return try dispatcher.cluster.answers(to: question)
   }
 
   /// Replaces what is known of Kubernetes; it is encoded beside the queue, as it may be long.
@@ -93,8 +88,7 @@ extension ControlPlane {
   /// Says which labels the container of Docker has that some paths lead to.
   package func introduce(_ namespaces: [String], labels: [String: String]) {
     guard !isStopping else { return }
-    for (port, one) in dispatcher.containers.all
-    where namespaces.contains(one.interface.record.namespacePath) {
+    for port in dispatcher.containers.ports(inNamespaces: namespaces) {
       dispatcher.pass(.introduced(port, Badge(labels: labels)))
     }
     settle()
@@ -107,10 +101,7 @@ extension ControlPlane {
 
   /// One of them.
   package func balancedService(_ name: String) throws(ControlPlaneError) -> BalancedServiceReport {
-    guard let found = balancedServices().first(where: { $0.service.name == name }) else {
-      throw .noService(name)
-    }
-    return found
+    try dispatcher.cluster.balancer.service(called: name)
   }
 
   /// Makes a service, or replaces the one of its name; the same one may be made again.
@@ -119,16 +110,13 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     try await wakeDirectory()
     try dispatcher.check(service)
-    // The rule would take its clients away, such as the operator from sshd.
-    for one in service.publish where packetFilter?.isTaken(port: one.port, isUDP: one.isUDP) == true
-    {
-      throw .serviceInTheWay(
-        "a program of this host has port \(one.port), as `ss -lntup` shows; give another one")
-    }
+    for one in service.publish { try checkNoProgramHas(port: one.port, isUDP: one.isUDP) }
     if isNew, (try? balancedService(service.name)) == nil {
       try await create(service)
     } else {
-      try await keep { () throws(ControlPlaneError) in try replace(service, mayDiffer: !isNew) }
+      try await keep { () throws(ControlPlaneError) in
+        try dispatcher.replace(service, mayDiffer: !isNew)
+      }
     }
     await awaitPacketFilter()
     return try balancedService(service.name)
@@ -142,29 +130,9 @@ extension ControlPlane {
       patience: .seconds(AttachRequest.usualWaitSeconds)
     ) { (addresses, _) throws(ControlPlaneError) in
       defer { self.settle() }
-      var made = service
-      made.address = .address(addresses[0])
-      // Somebody may have been quicker while the address was waited for.
-      if (try? self.balancedService(made.name)) != nil {
-        return try self.replace(made, mayDiffer: false)
-      }
-      try self.dispatcher.checkUnused(addresses[0].address)
-      try self.dispatcher.check(made)
-      try self.dispatcher.write(.service, [made.name: Document.body(made)])
+      try self.dispatcher.create(service, at: addresses[0])
     }
     try await keep {}
-  }
-
-  private func replace(_ service: BalancedService, mayDiffer: Bool) throws(ControlPlaneError) {
-    let known = try balancedService(service.name).service
-    var next = service
-    let fits = known.prefix.map { service.address.means($0, defaultSubnet: nil) } == true
-    if fits || service.address == .defaultSubnet { next.address = known.address }
-    guard next.address == known.address, mayDiffer || next == known else {
-      throw .serviceInTheWay(
-        "there is a service \(known.name); `weft service update` changes all but its address")
-    }
-    try dispatcher.write(.service, [next.name: Document.body(next)])
   }
 
   /// Removes a service; returns what it was.
@@ -182,18 +150,5 @@ extension ControlPlane {
     do { _ = try await expose(ExposeRequest(addresses: [.subnet(subnet)])) } catch {
       surroundings.logger.warning("not exposed", metadata: ["problem": "\(error)"])
     }
-  }
-}
-
-extension Dispatcher {
-  /// Throws if this host has an address, or anybody answers for it.
-  fileprivate mutating func checkUnused(_ address: IPv4Address) throws(ControlPlaneError) {
-    let own = hostPort.addresses.contains(address) ? hostPort.mac : nil
-    if let mac = containers.all.holder(of: address)?.interface.record.mac ?? own {
-      throw .addressTaken(
-        AddressClaim(address: address, mac: mac),
-        "\(address) is in use on this host; give another address")
-    }
-    try checkAnswers(to: ask([address]), except: nil)
   }
 }

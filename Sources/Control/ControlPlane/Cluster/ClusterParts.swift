@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Mesh
+internal import Policy
+internal import Reports
+
+/// What was known of the cluster when weftd stopped.
+struct SavedCluster {
+  /// The name of the one record of Kubernetes.
+  static let stateName: String = "state"
+
+  /// By key.
+  var documents: [String: Document] = [:]
+  /// By hardware address.
+  var badges: [String: Badge] = [:]
+  /// By hardware address.
+  var restrictions: [String: [FilterDirection]] = [:]
+  var kubernetes: ClusterState?
+  /// Why the store cannot be written; nil if it can.
+  var failure: String?
+}
+
+/// The parts for what holds on all hosts, in the order in which they hear of things.
+struct ClusterParts {
+  var restrictions: Restrictions
+  var directory: ClusterDirectory
+  var policies: Policies
+  var balancer: Balancer = Balancer()
+  var checks: Checks
+
+  init(_ options: ControlPlane.Options, saved: ControlPlane.Saved, _ surroundings: Surroundings) {
+    restrictions = Restrictions(options, saved: saved.cluster, surroundings)
+    directory = ClusterDirectory(options, saved: saved, surroundings)
+    policies = Policies(options)
+    checks = Checks(surroundings)
+  }
+
+  mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    restrictions.hear(event, at: now, &outbox)
+    directory.hear(event, at: now, &outbox)
+    policies.hear(event, at: now, &outbox)
+    balancer.hear(event, at: now, &outbox)
+    checks.hear(event, at: now, &outbox)
+  }
+
+  /// Nil without a policy or service.
+  var report: ClusterReport? {
+    guard policies.count + balancer.count > 0 else { return nil }
+    return ClusterReport(
+      policies: policies.count, restricted: policies.restrictedCount, services: balancer.count,
+      own: balancer.reports)
+  }
+
+  /// What is wrong with them.
+  func problems(at now: MeshInstant, hasFirewall: Bool) -> [String] {
+    restrictions.problems + directory.problems + policies.problems(at: now)
+      + balancer.problems(hasFirewall: hasFirewall)
+  }
+
+  /// What would become of a connection.
+  func answers(to question: PolicyQuestion) throws(ControlPlaneError) -> [PolicyAnswer] {
+    do { return try policies.answers(to: question, frontends: balancer.frontends) } catch {
+      throw .request(error)
+    }
+  }
+}

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Logging
+package import Reports
+
+// Requests to follow frames.
+extension ControlPlane {
+  /// Follows the next frames; returns when there are enough of them or the time is over.
+  ///
+  /// A task that is cancelled gets what there is by then. Whatever the end, no worker records any
+  /// more.
+  package func trace(_ request: TraceRequest) async throws(ControlPlaneError) -> TraceReport {
+    guard !isStopping else { throw .stopping }
+    let order: TraceRequest.Validated
+    do { order = try request.validated() } catch { throw .request(error) }
+    guard !isTracing else { throw .tracing }
+    let port: PortIndex?
+    do {
+      port = try order.port.map { (name) throws(RequestError) in
+        try dispatcher.traceNames.port(named: name)
+      }
+    } catch {
+      throw .request(error)
+    }
+    isTracing = true
+    defer { isTracing = false }
+    let engine = surroundings.engine
+    let clock = ContinuousClock()
+    var recording = TraceRecording(
+      count: order.count, ticks: engine.ticks, lostBefore: engine.traceLostCount)
+    let began = clock.now
+    do {
+      try engine.startTrace(TraceFilter(port: port, mac: order.mac), count: order.count)
+    } catch {
+      throw .engine(error)
+    }
+    surroundings.logger.info(
+      "trace", metadata: ["frames": "\(order.count)", "seconds": "\(order.seconds)"])
+    let end = began + .seconds(order.seconds)
+    while !recording.isComplete, clock.now < end {
+      guard (try? await clock.sleep(for: .milliseconds(20))) != nil else { break }
+      // Somebody may have stopped the engine while we slept; then it takes no commands.
+      guard !isStopping else { throw .stopping }
+      takeTrace(into: &recording)
+    }
+    engine.stopTrace()
+    takeTrace(into: &recording)
+    return recording.report(
+      ticks: engine.ticks, after: clock.now - began, lost: engine.traceLostCount)
+  }
+
+  private func takeTrace(into recording: inout TraceRecording) {
+    // Names are looked up now: in the end a port may be gone.
+    let names = dispatcher.traceNames
+    surroundings.engine.takeTrace { recording.add($0, names: names) }
+  }
+}
