@@ -21,6 +21,7 @@ import Testing
       let receiver = try bench.connect(1)
       #expect(bench.status(1)?.reason == "connected to test?", "no escape reaches a terminal")
       #expect(try MemifClient().connect(to: bench.listeners[1])?.contains("already") == true)
+      #expect(bench.status(1)?.reason.contains("refused 1 more") == true)
       bench.expectPassing(from: sender, 10, to: receiver, 11)
       receiver.leave()
       #expect(bench.eventually { bench.status(1)?.isLinkUp == false })

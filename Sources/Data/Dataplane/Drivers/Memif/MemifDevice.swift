@@ -28,6 +28,9 @@ final class MemifDevice: PortDevice {
       mode: .memif, reason: condition.sentence, programIdentifier: 0, zeroCopy: false, queueCount: 0
     )
     status.isLinkUp = condition.isLinkUp
+    if condition.refusedCount > 0 {
+      status.reason += "; refused \(condition.refusedCount) more, as a port takes one at a time"
+    }
     return status
   }
 

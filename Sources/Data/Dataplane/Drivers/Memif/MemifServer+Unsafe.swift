@@ -27,6 +27,8 @@ final class MemifServer: Sendable {
   struct Condition {
     var isLinkUp: Bool = false
     var sentence: String = "waiting for a client"
+    /// Clients that came while this one was connected.
+    var refusedCount: Int = 0
   }
 
   let condition: Mutex<Condition> = Mutex(Condition())
@@ -107,6 +109,7 @@ final class MemifServer: Sendable {
     let connection = cmemif_accept(listener)
     guard connection >= 0 else { return pause() }
     guard client?.session.isConnected != true else {
+      condition.withLock { $0.refusedCount += 1 }
       Self.refuse(
         connection, MemifRefusal("the port has a client already, and takes one at a time"))
       return pause()

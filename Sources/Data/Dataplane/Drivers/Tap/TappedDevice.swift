@@ -22,6 +22,8 @@ final class TappedDevice: PortDevice {
     try addresses.set(port.request.overlayAddresses)
     let tap = OpenPort(port.request, pool: port.pool, hostRole: .tap)
     do throws(EngineFailure) {
+      // The host may send before the port has a queue.
+      try port.takeLinkDown()
       for host in port.pool.hosts {
         try tap.add(TapQueueOwner(descriptor, addresses, receives: host.index == 0))
       }
