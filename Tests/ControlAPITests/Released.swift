@@ -41,7 +41,8 @@ enum Released {
   /// A command that was not there may demand what it likes.
   private static func isOfNewCommand(_ line: String, _ then: Set<String>) -> Bool {
     let command = line.split(separator: " ").prefix { !$0.hasPrefix("<") && !$0.hasPrefix("-") }
-    return command.first == "weft" && !then.contains(command.joined(separator: " "))
+    return ["weft", "pktbench"].contains(command.first)
+      && !then.contains(command.joined(separator: " "))
   }
 }
 
