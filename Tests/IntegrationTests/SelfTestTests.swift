@@ -12,10 +12,7 @@ extension RealHosts {
         let tested = status.ports.filter { $0.kind != "underlay" }
         #expect(tested.map(\.kind).sorted() == ["container", "host"])
         for port in tested {
-          #expect(port.reason.hasPrefix("\(port.mode): "), "\(port)")
-          let isShort = port.reason.contains("carried 64 of 64 test frames")
-          #expect(isShort == (port.kind == "container"), "\(port)")
-          #expect(port.reason.contains(" test frames; "), "\(port)")
+          #expect(port.reason == "\(port.mode): carried 64 of 64 test frames", "\(port)")
         }
         // Test frames are none of the port's, and come before anything of the container's.
         let port = try #require(tested.first { $0.kind == "container" })
