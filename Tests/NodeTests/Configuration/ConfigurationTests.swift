@@ -134,8 +134,8 @@ import Testing
   @Test(arguments: try files(in: "configs", suffix: ".toml"))
   func fileInConfigsLoadsAndBeginsWithWhatItIsFor(_ path: String) throws {
     let configuration = try Configuration.load(path: path)
-    // A restart of a service must not detach its containers.
-    let isService = !path.contains("two-hosts")
+    // A restart of a service must not detach its containers; a demo leaves nothing behind.
+    let isService = !path.contains("two-hosts") && !path.hasSuffix("memif-vxlan.toml")
     #expect(configuration.attachments.onStop == (isService ? .keep : .remove))
     let lines = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
     #expect(lines.prefix(8).allSatisfy { $0.hasPrefix("#") }, "\(path)")
