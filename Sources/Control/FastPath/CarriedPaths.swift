@@ -83,6 +83,8 @@ struct CarriedPaths {
   }
 
   /// False if frames were queued, however slowly, and none came out; one may be under way.
+  ///
+  /// Those since the last look are judged at the next: on a busy host they may still be queued.
   private mutating func isDelivering() -> Bool {
     let port = UInt32(PortIndex.underlay.number)
     let before = passage
@@ -90,8 +92,11 @@ struct CarriedPaths {
     passage.queued = programs.counts(of: port).reduce(0) { $0 + $1.queued }
     passage.delivered = programs.deliveredCount
     lostCount = max(lostCount, before.queued - min(before.queued, passage.delivered))
-    silentCount += passage.queued - min(passage.queued, before.queued)
-    if passage.delivered > before.delivered || decapDevice == nil { silentCount = 0 }
+    if passage.delivered > before.delivered || decapDevice == nil {
+      silentCount = 0
+      return true
+    }
+    defer { silentCount += passage.queued - min(passage.queued, before.queued) }
     return silentCount <= 1
   }
 
