@@ -153,6 +153,8 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
 
   /// Sends a GSO packet at once, after the frames that wait.
   mutating func transmit(_ packet: Frame, as offload: Offload, memory: inout FrameMemory) {
+    // Read first: with the thread sanitizer, the compiler takes it for an access to all of `self`.
+    let (outbox, exit) = unsafe (self.outbox, self.exit)
     unsafe outbox.pointee.send(&waiting, by: exit, memory: &memory, &done)
     guard offload.layout.isUDP, !exit.joinsUDP else {
       return unsafe outbox.pointee.send(packet, as: offload, by: exit, memory: &memory, &done)
@@ -170,6 +172,7 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
 
   @inline(never)
   mutating func flush(memory: inout FrameMemory) -> Flush {
+    let (outbox, exit) = unsafe (self.outbox, self.exit)
     unsafe outbox.pointee.send(&waiting, by: exit, memory: &memory, &done)
     defer { done = Flush() }
     return done
