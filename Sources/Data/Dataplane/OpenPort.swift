@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Forwarding
-internal import Synchronization
 internal import Telemetry
 
 /// The queues of an open port as the workers serve them, whatever their driver.
@@ -32,11 +31,11 @@ final class OpenPort: Sendable {
   let request: PortRequest
   let pool: WorkerPool
   private let hostRole: PortQueue.HostRole
-  private let state: Mutex<State>
+  private let state: Lock<State>
 
   /// A port without queues.
   init(_ request: PortRequest, pool: WorkerPool, hostRole: PortQueue.HostRole = .none) {
-    state = Mutex(State(modeSource: request.modeSource))
+    state = Lock(State(modeSource: request.modeSource))
     var request = request
     request.modeSource = .driver
     self.request = request

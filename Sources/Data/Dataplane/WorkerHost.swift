@@ -4,7 +4,6 @@ internal import CLinux
 internal import Forwarding
 internal import Glibc
 internal import Sealing
-internal import Synchronization
 internal import Tables
 internal import Telemetry
 internal import XDP
@@ -18,9 +17,9 @@ final class WorkerHost: Sendable {
   /// Wakes the worker; whoever ends the engine closes it.
   let event: CInt
   private let isMultiPiece: Bool
-  private let state: Mutex<State>
+  private let state: Lock<State>
   /// Held from a command to its answer, as drivers give some from threads of their own.
-  private let commanding: Mutex<Void> = Mutex(())
+  private let commanding: Lock<Void> = Lock(())
 
   struct State: ~Copyable {
     var commands: ProducerRing<WorkerCommand>
@@ -58,7 +57,7 @@ final class WorkerHost: Sendable {
       throw .memory(error)
     }
     event = common.events[index]
-    state = Mutex(
+    state = Lock(
       State(
         commands: ends.commandEnd(), hints: ends.hintEnd(),
         controlFrames: ends.controlFrameEnd(), orders: ends.orderEnd()))

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Forwarding
-internal import Synchronization
 internal import Telemetry
 
 /// An engine's workers, as those see them who give them queues and take them back.
 final class WorkerPool: Sendable {
   let hosts: [WorkerHost]
   /// Queues whose worker did not answer; it may still use them.
-  let abandoned: Mutex<[OpenPort.Queue]> = Mutex([])
+  let abandoned: Lock<[OpenPort.Queue]> = Lock([])
 
   init(_ hosts: [WorkerHost]) { self.hosts = hosts }
 

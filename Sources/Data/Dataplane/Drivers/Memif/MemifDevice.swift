@@ -2,7 +2,6 @@
 
 internal import Forwarding
 internal import Glibc
-internal import Synchronization
 internal import XDP
 
 // memif: frames in memory that a client shares with us, without the kernel (docs/memif.md).

@@ -4,7 +4,6 @@ internal import CLinux
 internal import CMemif
 internal import Forwarding
 internal import Glibc
-internal import Synchronization
 
 /// The thread of one port of memif: takes clients, one at a time, and has the workers serve each
 /// for as long as it stays and makes sense.
@@ -31,7 +30,7 @@ final class MemifServer: Sendable {
     var refusedCount: Int = 0
   }
 
-  let condition: Mutex<Condition> = Mutex(Condition())
+  let condition: Lock<Condition> = Lock(Condition())
   private let port: OpenPort
   private let listener: CInt
   private let stopEvent: CInt
