@@ -84,7 +84,7 @@ struct CarriedPaths {
 
   /// False if frames were queued, however slowly, and none came out; one may be under way.
   ///
-  /// Those since the last look are judged at the next: on a busy host they may still be queued.
+  /// One must have been there at the last look: on a busy host all new ones may still be queued.
   private mutating func isDelivering() -> Bool {
     let port = UInt32(PortIndex.underlay.number)
     let before = passage
@@ -96,8 +96,9 @@ struct CarriedPaths {
       silentCount = 0
       return true
     }
-    defer { silentCount += passage.queued - min(passage.queued, before.queued) }
-    return silentCount <= 1
+    let overdueCount = silentCount
+    silentCount += passage.queued - min(passage.queued, before.queued)
+    return overdueCount == 0 || silentCount <= 1
   }
 
   /// Has all that arrives go to the engine.
