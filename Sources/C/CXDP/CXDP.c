@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -96,4 +97,24 @@ int cxdp_read_statistics(int descriptor, struct xdp_statistics* statistics) {
 
 int cxdp_wakeup(int descriptor) {
   return sendto(descriptor, NULL, 0, MSG_DONTWAIT, NULL, 0) < 0 ? errno : 0;
+}
+
+void cxdp_wakeup_receiving(int descriptor) {
+  struct msghdr nothing = {0};
+  recvmsg(descriptor, &nothing, MSG_DONTWAIT);
+}
+
+void cxdp_wakeup_by_poll(int descriptor) {
+  struct pollfd socket = {.fd = descriptor, .events = POLLOUT};
+  poll(&socket, 1, 0);
+}
+
+int cxdp_prefer_busy_polling(int descriptor, int budget) {
+  // The time only has to be other than 0: calls that do not wait run the driver once.
+  int yes = 1, microseconds = 20;
+  if (setsockopt(descriptor, SOL_SOCKET, SO_PREFER_BUSY_POLL, &yes, sizeof yes) ||
+      setsockopt(descriptor, SOL_SOCKET, SO_BUSY_POLL_BUDGET, &budget, sizeof budget) ||
+      setsockopt(descriptor, SOL_SOCKET, SO_BUSY_POLL, &microseconds, sizeof microseconds))
+    return -errno;
+  return 0;
 }

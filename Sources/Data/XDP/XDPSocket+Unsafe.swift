@@ -21,6 +21,8 @@ public final class XDPSocket: @unchecked Sendable {
     /// Entries of RX and of TX, a power of two.
     public var ringCapacity: UInt32
     /// Asks for zero-copy and fails if the driver has none; otherwise copies.
+    ///
+    /// With zero-copy the driver is to be woken when `wakeupFlags` say so.
     public var zeroCopy: Bool
 
     /// Gathers how to bind.
@@ -59,7 +61,7 @@ public final class XDPSocket: @unchecked Sendable {
     configuration.tx_size = options.ringCapacity
     configuration.libxdp_flags = UInt32(XSK_LIBXDP_FLAGS__INHIBIT_PROG_LOAD)
     configuration.bind_flags =
-      options.zeroCopy ? UInt16(XDP_ZEROCOPY) : UInt16(XDP_COPY)
+      options.zeroCopy ? UInt16(XDP_ZEROCOPY | XDP_USE_NEED_WAKEUP) : UInt16(XDP_COPY)
     if umem.isMultiPiece { configuration.bind_flags |= UInt16(CXDP_USE_PIECES) }
     var created: OpaquePointer?
     let isFirst = umem.isUnbound
@@ -109,6 +111,22 @@ public final class XDPSocket: @unchecked Sendable {
         producer: completion.producer, consumer: completion.consumer))
   }
 
+  /// The flags of its rings, valid as long as these are; nil if it copies.
+  public var wakeupFlags: WakeupFlags? {
+    guard isZeroCopy else { return nil }
+    return unsafe WakeupFlags(
+      fill: rings.pointee.fill.flags, transmit: rings.pointee.transmit.flags,
+      fillProducer: rings.pointee.fill.producer, transmitProducer: rings.pointee.transmit.producer)
+  }
+
+  /// Has its calls run the driver, for up to `budget` frames each; see `IRQDeferral`.
+  public func preferBusyPolling(budget: Int) throws(XDPError) {
+    let result: CInt = cxdp_prefer_busy_polling(descriptor, CInt(budget))
+    guard result == 0 else {
+      throw XDPError(call: "asking for busy polling", number: -result, subject: "AF_XDP")
+    }
+  }
+
   /// What the kernel counted against it (`struct xdp_statistics`); zeros once closed.
   public func kernelDrops() -> KernelDrops {
     var counted = xdp_statistics()
@@ -120,7 +138,9 @@ public final class XDPSocket: @unchecked Sendable {
     drops.receiveInvalid = counted.rx_invalid_descs
     drops.transmitInvalid = counted.tx_invalid_descs
     drops.receiveRingFull = counted.rx_ring_full
-    drops.fillRingEmpty = counted.rx_fill_ring_empty_descs
+    // A zero-copy driver takes chunks before there are frames for them, and counts each look that
+    // finds none. What it loses, the NIC counts.
+    drops.fillRingEmpty = isZeroCopy ? 0 : counted.rx_fill_ring_empty_descs
     return drops
   }
 

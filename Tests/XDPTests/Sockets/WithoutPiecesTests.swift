@@ -88,7 +88,8 @@ struct WithoutPiecesTests {
       try engine.openPort(request)
       let state = try #require(engine.status(of: underlay))
       #expect(state.mode == .native)
-      #expect(state.reason == "native: supported by the driver; not tested")
+      #expect(state.reason.hasPrefix("no zero-copy, EOPNOTSUPP: this kernel's driver has none"))
+      #expect(state.reason.hasSuffix("; native: supported by the driver; not tested"))
       #expect(engine.closePort(underlay) == [])
 
       // A driver that has too few queues for its other end knows no native mode.

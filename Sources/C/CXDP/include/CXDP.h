@@ -10,6 +10,7 @@
 #include <xdp/xsk.h>
 
 #include "cxdp_programs.h"
+#include "cxdp_sysfs.h"
 
 /// A flag of binding: frames may have several pieces (`XDP_USE_SG`, Linux 6.6; the headers of this
 /// distribution are older).
@@ -57,3 +58,13 @@ int cxdp_read_statistics(int descriptor, struct xdp_statistics* statistics);
 
 /// Asks the kernel to send what is on the TX ring. Returns 0 or the errno.
 int cxdp_wakeup(int descriptor);
+
+/// Asks a zero-copy driver to look at the fill ring; of a socket that busy-polls, runs the driver.
+void cxdp_wakeup_receiving(int descriptor);
+
+/// Wakes a zero-copy driver for whatever it asks, also if the socket busy-polls.
+void cxdp_wakeup_by_poll(int descriptor);
+
+/// Has the socket's calls run the driver, for up to `budget` frames, instead of its interrupts.
+/// Returns 0 or -errno.
+int cxdp_prefer_busy_polling(int descriptor, int budget);

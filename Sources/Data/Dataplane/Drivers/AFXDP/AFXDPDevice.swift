@@ -3,6 +3,7 @@
 internal import Forwarding
 internal import Glibc
 internal import Inet
+internal import Synchronization
 internal import Tables
 internal import XDP
 
@@ -11,6 +12,14 @@ final class AFXDPDevice: PortDevice {
   let port: OpenPort
   let program: PortProgram
   private let queues: QueueCounts
+  private let zeroCopy: Mutex<ZeroCopy> = Mutex(ZeroCopy())
+
+  /// What came of asking an underlay's queues for zero-copy; some may have it and others not.
+  private struct ZeroCopy {
+    var interface: ZeroCopyInterface?
+    /// Of the first queue that copies.
+    var refusal: ZeroCopyRefusal?
+  }
 
   /// If any step fails nothing is left behind, but for a station's program: it drops all frames, so
   /// that the host does not take them, until the port is opened again or its interface deleted.
@@ -52,12 +61,17 @@ final class AFXDPDevice: PortDevice {
   }
 
   var status: PortStatus {
+    let found: ZeroCopy = zeroCopy.withLock { $0 }
+    let reasons: [String?] = [found.refusal?.description, found.interface?.remark, program.reason]
     var status = PortStatus(
-      mode: program.mode == .native ? .native : .generic, reason: program.reason,
+      mode: program.mode == .native ? .native : .generic,
+      reason: reasons.compactMap { $0 }.joined(separator: "; "),
       programIdentifier: program.identifier, zeroCopy: false, queueCount: 0)
     status.transmitQueueCount = queues.transmit
     if port.request.kind == .station {
       status.kernelDrops.missed = (try? program.program.missedCount()) ?? 0
+    } else if let interface = found.interface {
+      status.kernelDrops.missed = interface.missedCount
     }
     return status
   }
@@ -77,6 +91,7 @@ final class AFXDPDevice: PortDevice {
       do { try program.program.removeSocket(queue: queue) } catch { errors.append(.program(error)) }
     }
     errors += port.stop()
+    zeroCopy.withLock { $0.interface.take() }?.close()
     if !keepsProgram || port.request.kind == .underlay, let error = program.detach() {
       errors.append(error)
     }
@@ -90,11 +105,14 @@ final class AFXDPDevice: PortDevice {
   ) throws(EngineFailure) -> AFXDPQueueOwner {
     let host = engine.hosts[queue % engine.workerCount]
     do {
-      let socket = try Self.bind(UInt32(queue), of: request, on: host, engine)
+      let socket = try bind(UInt32(queue), of: request, on: host, engine)
+      let isBusyPolling: Bool = socket.isZeroCopy && noteZeroCopy(of: request, engine).isBusyPolled
+      if isBusyPolling { try socket.preferBusyPolling(budget: Batch.capacity) }
       try program.program.setSocket(socket.descriptor, queue: UInt32(queue))
       return AFXDPQueueOwner(
         socket, of: request, sends: queue < request.sendingQueueCount,
-        fillTarget: engine.firstFill(of: request, on: host))
+        fillTarget: engine.firstFill(of: request, on: host),
+        waker: DriverWaker(socket, isBusyPolling: isBusyPolling))
     } catch let error as XDPError {
       throw .socket(error)
     } catch let error as ProgramError {
@@ -104,33 +122,47 @@ final class AFXDPDevice: PortDevice {
     }
   }
 
+  /// The interface, which is set up when its first zero-copy socket is there.
+  private func noteZeroCopy(of request: PortRequest, _ engine: Engine) -> ZeroCopyInterface {
+    zeroCopy.withLock { found in
+      let interface: ZeroCopyInterface =
+        found.interface ?? ZeroCopyInterface(request.interface, idle: engine.options.idle)
+      found.interface = interface
+      return interface
+    }
+  }
+
   /// Opens the socket of one queue: without copying where the underlay's driver can, otherwise as
   /// one of the worker's copying sockets.
   ///
   /// A zero-copy socket needs a registration of the frames of its own, because the first socket of
   /// a registration fixes the mode of all others.
-  private static func bind(
+  private func bind(
     _ queue: UInt32, of request: PortRequest, on host: WorkerHost, _ engine: Engine
   ) throws -> XDPSocket {
     var options = XDPSocket.Options(
       interface: request.interface, queue: queue, ringCapacity: UMEM.ringCapacity)
     let patience = request.busyPatienceMilliseconds
-    if request.kind == .underlay, engine.options.underlayMode != .generic {
+    if request.kind == .underlay {
+      var refusal: ZeroCopyRefusal = .genericMode
+      let choices: [Bool] = program.mode == .native ? Self.zeroCopyChoices(request, engine) : []
       options.zeroCopy = true
-      for isMultiPiece in zeroCopyChoices(request, engine) {
-        if let frames = try? UMEM(memory: host.ends.frames, isMultiPiece: isMultiPiece),
-          let socket = try? bind(options, umem: frames, patience)
-        {
-          return socket
+      for isMultiPiece in choices {
+        do throws(XDPError) {
+          let frames: UMEM = try UMEM(memory: host.ends.frames, isMultiPiece: isMultiPiece)
+          return try Self.bind(options, umem: frames, patience)
+        } catch {
+          refusal = .refused(queue: Int(queue), number: error.number, needsPieces: isMultiPiece)
         }
       }
+      zeroCopy.withLock { $0.refusal = $0.refusal ?? refusal }
       options.zeroCopy = false
     }
     do {
-      return try bind(options, umem: try host.umem(), patience)
+      return try Self.bind(options, umem: try host.umem(), patience)
     } catch let error as XDPError where error.number == EBADF {
       // The registration's first socket lost its interface, and nobody can share it any more.
-      return try bind(options, umem: try host.renewedUMEM(), patience)
+      return try Self.bind(options, umem: try host.renewedUMEM(), patience)
     }
   }
 
@@ -164,7 +196,9 @@ final class AFXDPQueueOwner: QueueOwner {
   let capabilities: QueueCapabilities
   private let memory: QueueMemory<AFXDPQueue>
 
-  init(_ socket: XDPSocket, of request: PortRequest, sends: Bool, fillTarget: Int) {
+  init(
+    _ socket: XDPSocket, of request: PortRequest, sends: Bool, fillTarget: Int, waker: DriverWaker?
+  ) {
     let limit = socket.isMultiPiece ? Frame.lengthMax : UMEM.frameLengthMax
     self.socket = socket
     capabilities = QueueCapabilities(
@@ -174,7 +208,7 @@ final class AFXDPQueueOwner: QueueOwner {
       AFXDPQueue(
         rings: socket.socketHalf(), descriptor: socket.descriptor, kind: request.kind,
         frameLengthMax: capabilities.frameLengthMax, fillTarget: UInt32(fillTarget),
-        isMultiPiece: socket.isMultiPiece))
+        isMultiPiece: socket.isMultiPiece, waker: waker))
   }
 
   var driver: QueueDriver { .afXDP(memory.handle) }

@@ -15,7 +15,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   var rings: SocketRings
   /// Frames on the TX ring that were not published yet.
   var unpublished: Int = 0
-  /// Frames the kernel has for sending and has not completed.
+  /// Frames the kernel has for sending and has not completed; one more if it has a `waker`.
   var inFlight: Int = 0
   /// Chunks wanted on the fill ring; follows what bursts take from it.
   private(set) var fillTarget: UInt32
@@ -25,7 +25,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   private var fullBatches: UInt32 = 0
   /// Not 0 while the rest of a frame that has too many pieces is still to come.
   var skippedOptions: UInt32 = 0
-  /// The kernel stopped before the TX ring was empty.
+  /// The kernel stopped before the TX ring was empty; always if it has a `waker`.
   private var owesWakeup: Bool = false
   /// Whether the kernel takes frames in several pieces.
   let isMultiPiece: Bool
@@ -40,13 +40,21 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   private let fillTargetMax: UInt32
   /// Chunks on the fill ring for long frames, if it is a station's and so begins modestly.
   private let longFrameFill: Int?
+  /// Nil unless the socket is zero-copy.
+  private var waker: DriverWaker?
 
   /// A queue that begins with `fillTarget` chunks on its fill ring, and has as many while nothing
   /// happens.
   init(
     rings: consuming SocketRings, descriptor: CInt, kind: PortKind, frameLengthMax: Int,
-    fillTarget: UInt32, isMultiPiece: Bool = true
+    fillTarget: UInt32, isMultiPiece: Bool = true, waker: DriverWaker? = nil
   ) {
+    self.waker = waker
+    // So it is never finished, and its waker looks in every breath, at no cost to other queues.
+    if waker != nil {
+      owesWakeup = true
+      inFlight = 1
+    }
     fillTargetMax = rings.fill.capacity
     self.rings = rings
     self.descriptor = descriptor
@@ -181,6 +189,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   /// a bounded number of times, and the rest is owed.
   @inline(never)
   private mutating func wakeKernel(memory: inout FrameMemory) -> Flush {
+    if let calls = waker?.wake(for: &rings) { return Flush(calls: calls) }
     var flush = Flush(isOwing: true)
     while flush.calls < Self.wakeupsMax {
       flush.calls &+= 1

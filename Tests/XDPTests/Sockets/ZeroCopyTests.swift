@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Glibc
+import Testing
+import XDP
+
+/// What goes with zero-copy and needs no NIC; `Tests/VirtualMachine/run nics` has those.
+struct ZeroCopyTests {
+  @Test(arguments: [
+    (EOPNOTSUPP, false, "no zero-copy, EOPNOTSUPP: ", "newer kernel"),
+    (EOPNOTSUPP, true, "no zero-copy, EOPNOTSUPP: ", "MTU"),
+    (EINVAL, false, "no zero-copy, EINVAL: ", "iommu_platform=on"),
+    (EIO, false, "no zero-copy, errno 5: ", "log"),
+  ])
+  func refusalNamesItsErrnoAndWhatToDo(number: CInt, pieces: Bool, start: String, advice: String) {
+    let text = ZeroCopyRefusal.refused(queue: 0, number: number, needsPieces: pieces).description
+    #expect(text.hasPrefix(start))
+    #expect(text.contains(advice))
+  }
+
+  @Test func deferralSetsOnlyWhatIsUnsetAndTakesOnlyThatBack() throws {
+    try withFolder([polls: 0, timeout: 50_000]) { folder in
+      let deferral = try IRQDeferral(folder)
+      #expect(try [folder.number(polls), folder.number(timeout)] == [2, 50_000])
+      deferral.end()
+      #expect(try [folder.number(polls), folder.number(timeout)] == [0, 50_000])
+    }
+  }
+
+  @Test func deferralLeavesWhatWasChangedSince() throws {
+    try withFolder([polls: 0, timeout: 0]) { folder in
+      let deferral = try IRQDeferral(folder)
+      try folder.set(polls, to: 100)
+      deferral.end()
+      #expect(try [folder.number(polls), folder.number(timeout)] == [100, 0])
+    }
+  }
+
+  @Test func deferralThatFailsLeavesNothingAndSaysWhatToDo() throws {
+    try withFolder([polls: 0]) { folder in
+      let error = try #require(throws: XDPError.self) { try IRQDeferral(folder) }
+      #expect(try folder.number(polls) == 0)
+      #expect(IRQDeferral.advice(after: error).contains("200000 to \(timeout) in /sys/class/net/e"))
+    }
+  }
+
+  private let polls = "napi_defer_hard_irqs"
+  private let timeout = "gro_flush_timeout"
+
+  /// Ordinary files stand for those of /sys.
+  private func withFolder(
+    _ files: [String: UInt64], _ body: (InterfaceFolder) throws -> Void
+  )
+    throws
+  {
+    let path = "/tmp/weft-sysfs-\(UInt64.random(in: 0 ... .max))"
+    let made = unsafe mkdir(path, 0o700)
+    try #require(made == 0)
+    defer {
+      for name in files.keys { unsafe unlink("\(path)/\(name)") }
+      unsafe rmdir(path)
+    }
+    let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
+    let folder = InterfaceFolder(interface: "eth0", descriptor: descriptor)
+    for (name, value) in files {
+      close(unsafe creat("\(path)/\(name)", 0o600))
+      try folder.set(name, to: value)
+    }
+    try body(folder)
+  }
+}
