@@ -59,10 +59,12 @@ extension ForwardingModel {
   }
 
   /// Whether a location with `count` stations may have one more, which is new or has moved there.
+  ///
+  /// Written as one expression, it has the compiler copy the whole model (`Routing.learn`).
   private func hasRoom(at location: Location, count: Int, isNew: Bool) -> Bool {
-    let total: Int = stationCount - (isNew ? 0 : 1)
-    return count < options.stationCountPerLocationMax && total < book.capacity
-      && shares?.admits(at: location, count: count, total: total, capacity: book.capacity) != false
+    let (total, capacity): (Int, Int) = (book.entries.count - (isNew ? 0 : 1), book.capacity)
+    guard count < options.stationCountPerLocationMax, total < capacity else { return false }
+    return shares?.admits(at: location, count: count, total: total, capacity: capacity) != false
   }
 
   /// Takes the workers' seen marks, and forgets every station that was not seen for

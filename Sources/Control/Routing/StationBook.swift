@@ -121,6 +121,8 @@ struct StationBook {
 
   /// A location that was removed has no count to keep.
   private mutating func count(_ location: Location, by change: Int) {
-    countsByLocation[location]? += change
+    // By its index, as a change in place by its key allocates.
+    guard let index = countsByLocation.index(forKey: location) else { return }
+    countsByLocation.values[index] += change
   }
 }
