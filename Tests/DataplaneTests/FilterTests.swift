@@ -165,6 +165,27 @@ struct FilterTests {
     #expect(record.replica == Bed.address(2))
   }
 
+  @Test func eachClassifierOfAChainKnowsTheEndsOfItsRanges() throws {
+    // Rule n has address and port 2n + 2, so that three classifiers have gaps in and around them.
+    let rules = (0..<260).map { number in
+      let (peer, opened) = (Bed.address(2 * number + 2), UInt16(2 * number + 2))
+      return FilterRule(
+        "\(2 * number + 2)", admits: false, peers: [peer...peer],
+        ports: [.init(transport: 6, range: opened...opened)])
+    }
+    bed.filter(2, egress: rules)
+    let (tables, names) = (bed.tables, bed.bridge.model.tracker.ruleNames)
+    for peer in 1...523 {
+      for number in (peer - 1)...(peer + 2) {
+        let key = ConnectionKey(
+          local: Bed.socket(server), remote: Bed.socket((peer, UInt16(number))), transport: 6)
+        let isNamed = peer == number && peer % 2 == 0 && peer <= 520
+        try #require(
+          names[tables.refusal(of: key, .egress, at: port(2))] == (isNamed ? "\(peer)" : nil))
+      }
+    }
+  }
+
   @Test func theFirstRuleThatMatchesDecides() throws {
     var random = SeededGenerator(seed: 21)
     func span() -> ClosedRange<Int> {

@@ -14,7 +14,7 @@ struct Classifier {
   private(set) var words: [UInt64] = []
   /// Words of a set, which has a bit for each rule.
   private let setLength: Int
-  /// All different sets, one after the other.
+  /// All different sets but the empty one, one after the other.
   private var sets: [UInt64] = []
   /// Where each is among them.
   private var places: [[UInt64]: Int] = [:]
@@ -27,17 +27,19 @@ struct Classifier {
     let firstSet: Int = 2 + addresses.count + ports.count + rules.count
     words.reserveCapacity(firstSet + sets.count)
     words += [pair(addresses.count, ports.count), UInt64(setLength)]
-    for range in addresses + ports { words.append(range + UInt64(firstSet)) }
+    for range in addresses + ports {
+      words.append(pair(range.first, range.set.map { firstSet + $0 } ?? 0))
+    }
     words += rules.map(decision)
     words += sets
   }
 
-  /// From 0 on, the pair of each range's beginning and the place of its set among `sets`.
+  /// From 0 on, each range's beginning and the place of its set among `sets`; nil if it is empty.
   ///
   /// A rule without a list matches everywhere.
   private mutating func ranges<Item: Hashable>(
     of lists: [[Item]?], numbers: (Item) -> ClosedRange<UInt32>
-  ) -> [UInt64] {
+  ) -> [(first: Int, set: Int?)] {
     // The rules that have each list.
     var owners: [[Int]] = []
     var edges: [Edge] = [Edge(position: 0, list: 0, change: 0)]
@@ -54,7 +56,7 @@ struct Classifier {
     var set: [UInt64] = Array(repeating: 0, count: setLength)
     // Ranges of one list may overlap.
     var depths: [Int32] = Array(repeating: 0, count: owners.count)
-    var ranges: [UInt64] = []
+    var ranges: [(first: Int, set: Int?)] = []
     for (index, edge) in edges.enumerated() {
       let (list, wasInside) = (Int(edge.list), depths[Int(edge.list)] > 0)
       depths[list] += edge.change
@@ -62,12 +64,12 @@ struct Classifier {
         for rule in owners[list] { set[rule / 64] ^= 1 << UInt64(rule % 64) }
       }
       guard index == edges.count - 1 || edges[index + 1].position != edge.position else { continue }
-      let place: Int = places[set] ?? sets.count
+      let place: Int? = set.allSatisfy { $0 == 0 } ? nil : places[set] ?? sets.count
       if place == sets.count {
         places[set] = place
         sets += set
       }
-      ranges.append(pair(Int(edge.position), place))
+      ranges.append((Int(edge.position), place))
     }
     return ranges
   }

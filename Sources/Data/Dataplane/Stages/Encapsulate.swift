@@ -28,9 +28,8 @@ public enum EncapsulateStage {
     _ frame: inout Frame, for endpoint: EndpointIndex, memory: inout FrameMemory,
     snapshot: ForwardingSnapshot
   ) -> Verdict {
-    // Both before the record is read, so that all of it goes through registers.
-    if memory.mayBeSYN(frame) { clamp(frame, for: endpoint, memory: &memory, snapshot: snapshot) }
-    let port = sourcePort(of: frame, in: memory)
+    // Before the record is read, so that all of it goes through registers.
+    let port = outerSourcePort(hashAndClamp(frame, for: endpoint, &memory, snapshot))
     let endpoints = snapshot.endpoints
     guard Int(endpoint.number) < endpoints.count else { return .drop(.nextHopUnresolved) }
     let record = endpoints[Int(endpoint.number)]
@@ -80,6 +79,23 @@ public enum EncapsulateStage {
       vxlan.network = VirtualNetwork(from: source, to: vxlan.network.destination)
     }
     return verdict
+  }
+
+  /// The hash of a frame's flow; clamps a SYN, as both are told by the same words.
+  @inline(__always)
+  private static func hashAndClamp(
+    _ frame: Frame, for endpoint: EndpointIndex, _ memory: inout FrameMemory,
+    _ snapshot: ForwardingSnapshot
+  ) -> UInt32 {
+    if frame.length >= LeadingWords.length, let hash = flowHash(memory.leadingWords(of: frame)) {
+      // It is IPv4, whose protocol is byte 23.
+      let isTCP: Bool = UInt8(memory.word(of: frame, at: 16) >> 56) == IPProtocol.tcp
+      guard isTCP, memory.mayBeSYN(frame) else { return hash }
+      clamp(frame, for: endpoint, memory: &memory, snapshot: snapshot)
+      return hash
+    }
+    if memory.mayBeSYN(frame) { clamp(frame, for: endpoint, memory: &memory, snapshot: snapshot) }
+    return flowHash(memory.bytes(of: frame))
   }
 
   /// Has TCP ask for no longer segments than fit the way to an endpoint, by whichever overlay.

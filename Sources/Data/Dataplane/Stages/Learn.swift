@@ -16,7 +16,12 @@ public enum LearnStage {
     hints: inout HintSender
   ) {
     let stations = snapshot.stations
-    for index in batch.rows where batch.verdicts[index].isByAddress {
+    // Over `batch.rows` the compiler would compare each index with the end twice here.
+    let count: Int = min(batch.count, Batch.capacity)
+    var index: Int = 0
+    while index < count {
+      defer { index &+= 1 }
+      guard batch.verdicts[index].isByAddress else { continue }
       let key = batch.sourceKeys[index]
       let value = stations.probe(from: batch.sourceHomes[index], for: key)
       let station = Station(value: value)

@@ -13,8 +13,8 @@ public import Inet
 ///   place of each classifier. The first with a rule that matches decides. Lists share classifiers.
 /// - **A classifier** (Lakshman and Stiliadis, SIGCOMM 1998), with places from its own start: the
 ///   pair of the numbers of address ranges and port ranges; a set's length; for each range in order
-///   the pair of its beginning and the place of the set of rules that match there; each rule's
-///   decision; the sets. A decision is 0, or the number of the rule that refuses.
+///   the pair of its beginning and the place of the set of rules that match there, or 0 if none
+///   does; each rule's decision; the sets. A decision is 0, or the number of the rule that refuses.
 /// - **Targets**, a hash table with linear probing: a key, and the place of a frontend or 1.
 /// - **A frontend**: the pair of its `Choice` and its replicas' number; the pair of a stride and
 ///   the sum of weights; connections so far, which alone changes; for each replica the pair of the
@@ -104,6 +104,18 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   // MARK: Rules
 
+  /// The place of the set for a value among a classifier's ranges; 0 if no rule matches it.
+  ///
+  /// What lies below or above all that its rules name takes no search, as at many of a chain.
+  @inline(__always)
+  private func set(for value: Int, from start: Int, count: Int) -> Int {
+    let last = pair(start &+ count &- 1)
+    guard value < last.0 else { return last.1 }
+    // The first range begins at 0, so there is a second.
+    guard value >= pair(start &+ 1).0 else { return pair(start).1 }
+    return pair(search(value, from: start &+ 1, count: count &- 2)).1
+  }
+
   /// The number of the rule that refuses a connection which is opened in a direction; 0 if it is
   /// admitted.
   ///
@@ -116,15 +128,17 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     let (count, other) = pair(list)
     guard let key else { return UInt16(truncatingIfNeeded: other) }
     let opened = key.transport == 1 ? 0 : (direction == .egress ? key.remote : key.local).port
+    let (address, service) = (Int(key.remote.address.bits), Int(key.transport) << 16 | Int(opened))
     for link in 0..<count {
       let start = pair(list &+ 1 &+ link).1
       let (addressCount, portCount) = pair(start)
       let ports = start &+ 2 &+ addressCount
-      let first = search(Int(key.remote.address.bits), from: start &+ 2, count: addressCount)
-      let second = search(Int(key.transport) << 16 | Int(opened), from: ports, count: portCount)
-      let (byAddress, byPort) = (start &+ pair(first).1, start &+ pair(second).1)
+      let byAddress = set(for: address, from: start &+ 2, count: addressCount)
+      guard byAddress != 0 else { continue }
+      let byPort = set(for: service, from: ports, count: portCount)
+      guard byPort != 0 else { continue }
       for index in 0..<pair(start &+ 1).1 {
-        let both = words[byAddress &+ index] & words[byPort &+ index]
+        let both = words[start &+ byAddress &+ index] & words[start &+ byPort &+ index]
         guard both != 0 else { continue }
         let rule = index &* 64 &+ both.trailingZeroBitCount
         return UInt16(truncatingIfNeeded: words[ports &+ portCount &+ rule])
