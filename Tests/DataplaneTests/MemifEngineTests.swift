@@ -107,7 +107,12 @@ import Testing
     #expect(bench.eventually { station.receive() == [inner] })
     var buffer = [UInt8](repeating: 0, count: 2048)
     for wanted in [otherPort, opaqueFrame(from: 1, to: 2, length: 60)] {
-      let length = unsafe read(ends[1], &buffer, 2048)
+      var length = -1
+      #expect(
+        bench.eventually {
+          length = unsafe read(ends[1], &buffer, 2048)
+          return length > 0
+        })
       #expect(Array(buffer.prefix(max(length, 0))) == wanted)
     }
     #expect(unsafe write(ends[1], otherPort, otherPort.count) == otherPort.count)
