@@ -194,6 +194,7 @@ let lowerLayers: [Target] = [
   shim("CNetfilter", linking: ["nftables"]),
   shim("CIntrinsics"),
   shim("CMemif"),
+  shim("CDPDK"),
   shim("CSodium", linking: ["sodium"]),
   .systemLibrary(name: "CSQLite", path: "Sources/C/CSQLite"),
   .systemLibrary(name: "CYAML", path: "Sources/C/CYAML"),
@@ -225,9 +226,8 @@ let lowerLayers: [Target] = [
   module(
     "Dataplane",
     [
-      "CIntrinsics", "CLinux", "CMemif", "CXDP", "Forwarding", "Inet", "Sealing", "Tables",
-      "Telemetry",
-      "Wire", "XDP",
+      "CDPDK", "CIntrinsics", "CLinux", "CMemif", "CXDP", "Forwarding", "Inet", "Sealing", "Tables",
+      "Telemetry", "Wire", "XDP",
     ], settings: quick + noAccessChecks),
 ]
 
@@ -396,7 +396,7 @@ let upperTests: [Target] = [
   tests("TidyTests", [], settings: quick),
   tests(
     "IntegrationTests", ["ControlAPI", "Inet", "Mesh", "Sealing"],
-    resources: [.copy("esp_peer.py"), .copy("vlan_host.py")]),
+    resources: [.copy("esp_peer.py"), .copy("vlan_host.py"), .copy("vhost_guest.py")]),
 ]
 
 /// What the fuzzer runs; `FuzzTests` replays its corpora.

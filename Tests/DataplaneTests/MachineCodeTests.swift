@@ -12,15 +12,16 @@ struct MachineCodeTests {
     "$s9Dataplane", "$s10Forwarding", "$s6Tables", "$s9Telemetry", "$s3XDP", "$s4Wire", "$s4Inet",
     "$s7Sealing", "cintrinsics_", "clinux_", "cxdp_", "cmemif_",
   ]
-  /// What a breath may call besides: moving bytes, system calls, libraries' ciphers, and the end
-  /// of a process whose stack was overwritten, which compilers put behind functions with an array
-  /// on the stack.
+  /// What a breath may call besides: moving bytes, system calls, libraries' ciphers, DPDK, and the
+  /// end of a process whose stack was overwritten, which compilers put behind functions with an
+  /// array on the stack.
   private static let allowed: Set = [
     "memcpy", "memmove", "memset", "sendto", "write", "epoll_ctl", "epoll_wait",
     "recvmsg", "recvmmsg", "sendmmsg", "setsockopt", "read", "preadv2", "poll", "syscall",
     "crypto_stream_salsa20_xor_ic", "crypto_onetimeauth",
     "cciphers_aes256gcm_seal", "cciphers_aes256gcm_open", "cciphers_chacha20poly1305_seal",
     "cciphers_chacha20poly1305_open",
+    "cdpdk_enter", "cdpdk_receive", "cdpdk_send", "cdpdk_send_pieces",
     "crypto_onetimeauth_verify", "sodium_memzero", "__errno_location", "__stack_chk_fail",
   ]
 

@@ -62,4 +62,17 @@ import Testing
       #expect((try? AttachmentRecord(decoding: wrong)) == nil, "\(wrong)")
     }
   }
+
+  @Test func aRecordOfVersion5IsThatOfADevice() throws {
+    let alias =
+      "weft5 if=dpdk0 mac=02:00:00:00:00:0a ns=2 ip=10.32.0.5/12 path=/dpdk/net_vhost0 iso=1 dpdk=1"
+      + " file=1"
+    let record = try AttachmentRecord(decoding: alias)
+    #expect(try record.encoded() == alias && record.isDPDK && !record.hasNamespace)
+    for wrong in [
+      alias.replacing("weft5", with: "weft4"), alias.replacing("iso=1", with: "memif="),
+    ] {
+      #expect((try? AttachmentRecord(decoding: wrong)) == nil, "\(wrong)")
+    }
+  }
 }

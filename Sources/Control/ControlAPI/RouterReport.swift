@@ -51,8 +51,13 @@ struct RouterReport: Sendable {
     allocation = status.allocation
     self.names = names ?? status.names
     let underlay = status.underlay
-    let means =
-      underlay.method == .memif ? "memif" : underlay.method == .xdp ? "AF_XDP" : "UDP sockets"
+    let means: String =
+      switch underlay.method {
+      case .memif: "memif"
+      case .dpdk: "DPDK"
+      case .xdp: "AF_XDP"
+      case .socket, .segments: "UDP sockets"
+      }
     interface = "\(underlay.interface ?? "all interfaces") (via \(means))"
     frames = (
       status.frames.received, status.frames.dropped,

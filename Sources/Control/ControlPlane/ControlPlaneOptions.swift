@@ -46,8 +46,8 @@ extension ControlPlane {
     package var copiesDSCP: Bool = false
     /// Which containers are isolated, and how.
     package var isolation: IsolationOptions = IsolationOptions()
-    /// The underlay in shared memory, if `underlayMode` says so.
-    package var memifUnderlay: MemifUnderlay?
+    /// The underlay that a tap stands for, if `underlayMode` says so.
+    package var tappedUnderlay: TappedUnderlay?
     /// What is to be attached without anybody asking; each passes `validated()`.
     package var ports: [AttachRequest] = []
 

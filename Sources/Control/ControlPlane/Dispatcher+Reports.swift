@@ -76,8 +76,8 @@ extension Dispatcher {
     }
     let mode = surroundings.engine.status(of: .underlay)?.mode
     for (place, connection) in report.connections.enumerated()
-    where mode == .memif && connection.underlay == "xdp" {
-      report.connections[place].underlay = "memif"
+    where (mode == .memif || mode == .dpdk) && connection.underlay == "xdp" {
+      report.connections[place].underlay = mode == .memif ? "memif" : "dpdk"
     }
     guard mode == .segments else { return report }
     tables.noteKernelWays(in: &report, obstacle: surroundings.engine.kernelTable?.obstacle)

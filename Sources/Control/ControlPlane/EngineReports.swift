@@ -14,6 +14,7 @@ extension ProgramMode {
       case .sockets: .sockets
       case .segments: .segments
       case .memif: .memif
+      case .dpdk: .dpdk
       }
   }
 }

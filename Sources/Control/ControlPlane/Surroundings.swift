@@ -41,12 +41,25 @@ struct Surroundings: Sendable {
   func openPort(
     _ port: PortIndex, named name: String, at socket: MemifSocket, mtu: Int
   ) throws(ControlPlaneError) {
+    defer { withExtendedLifetime(socket) {} }
+    try openPort(port, named: name, by: .memif(listener: socket.descriptor), mtu: mtu)
+  }
+
+  /// The same for a device of DPDK.
+  func openPort(
+    _ port: PortIndex, named name: String, _ device: DPDKDevice, mtu: Int
+  ) throws(ControlPlaneError) {
+    try openPort(port, named: name, by: .dpdk(DPDKPort(device, wantsTSO: true)), mtu: mtu)
+  }
+
+  private func openPort(
+    _ port: PortIndex, named name: String, by driver: PortDriver, mtu: Int
+  ) throws(ControlPlaneError) {
     var request = PortRequest(
       port: port, kind: .station, interface: name, interfaceIndex: 0,
       queues: QueueCounts(receive: 1, transmit: 1),
       frameLengthMax: min(mtu + 14, engine.frameLengthMax))
-    request.driver = .memif(listener: socket.descriptor)
-    defer { withExtendedLifetime(socket) {} }
+    request.driver = driver
     do { try engine.openPort(request) } catch { throw .engine(error) }
   }
 
@@ -72,6 +85,15 @@ struct Surroundings: Sendable {
     for failure in engine.closePort(port, keepsProgram: keepsProgram) {
       logger.error("port", metadata: ["port": "\(port.number)", "problem": "\(failure)"])
     }
+  }
+}
+
+extension DPDKPort {
+  /// With `wantsTSO` vhost-user offers that to its guest, unless its arguments speak of it.
+  init(_ device: DPDKDevice, wantsTSO: Bool) {
+    let more: String = wantsTSO && device.isVhost && device["tso"] == nil ? ",tso=1" : ""
+    self.init(name: device.name, devargs: device.description + more, isVhost: device.isVhost)
+    listeningPath = device.listeningPath
   }
 }
 

@@ -106,7 +106,7 @@ extension FastPath: KernelTable {
     }
     guard ports.withLock({ $0.isCarried(.underlay) }) else {
       return "frames of other hosts pass the engine: the underlay is used through sockets,"
-        + " AF_XDP or memif, or has faults on purpose"
+        + " AF_XDP, memif or DPDK, or has faults on purpose"
     }
     return paths.withLock {
       $0.isReceiving || $0.hosts.isEmpty

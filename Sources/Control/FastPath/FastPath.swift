@@ -91,7 +91,7 @@ package final class FastPath: ForwardingEngine {
   /// Nil for a port that is read by AF_XDP: the host's own, and one with an XDP program, which
   /// would take all frames first.
   private func forPuntPath(_ wanted: PortRequest) -> PortRequest? {
-    if case .memif = wanted.driver { return nil }
+    guard wanted.driver == .afXDP || wanted.driver == .afPacket else { return nil }
     // An uplink has sockets of its own, and no program.
     guard wanted.vlanRole != .uplink else { return nil }
     guard wanted.port != .host, wanted.kind == .station || !isUnderlayOnXDP else { return nil }

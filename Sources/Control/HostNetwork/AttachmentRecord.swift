@@ -21,6 +21,9 @@ package import Inet
 /// Version 4 is for what those cannot say. Behind the path it has those that apply of `iso=`,
 /// `vlan=`, `memif=SOCKET` and `file=1`, in this order. A memif port without a container has
 /// `ns=2`, its socket as the path, and nothing behind `memif=`.
+///
+/// Version 5 is of a device of DPDK: as version 4 without a container, with `dpdk=1` in the place
+/// of `memif=`. Its path is `/dpdk/` and its name; its arguments are the configuration file's.
 package struct AttachmentRecord: Hashable, Sendable {
   /// Why an alias is not a record.
   package enum DecodingError: Error, Hashable, Sendable {
@@ -38,9 +41,9 @@ package struct AttachmentRecord: Hashable, Sendable {
   private static let family = "weft"
   /// The number of words in each version.
   private static let wordCounts: [Substring: ClosedRange<Int>] = [
-    "1": 6...6, "2": 7...7, "3": 7...7, "4": 7...9,
+    "1": 6...6, "2": 7...7, "3": 7...7, "4": 7...9, "5": 7...9,
   ]
-  /// Stands for the inode of a memif port that is in no namespace; its path is its socket.
+  /// Stands for the inode of a memif port that is in no namespace, and of a device of DPDK.
   static let noNamespace: UInt64 = 2
 
   /// The interface's name inside of the container.
@@ -60,6 +63,8 @@ package struct AttachmentRecord: Hashable, Sendable {
   package let vlan: VLAN?
   /// The socket of a memif port (`MemifSocket`); nil if frames pass the pair itself.
   package var memif: String?
+  /// Whether it is a device of DPDK.
+  package var isDPDK: Bool = false
   /// Whether the configuration file asks for it, and not a request.
   package var isConfigured: Bool = false
 
@@ -80,15 +85,18 @@ package struct AttachmentRecord: Hashable, Sendable {
   /// Whether the interface is still to be moved into its container, by somebody else.
   package var isAwaited: Bool { namespaceInode == 0 }
 
-  /// False for a memif port that is only a socket's file.
-  package var hasNamespace: Bool { memif == nil || namespaceInode != Self.noNamespace }
+  /// Whether frames pass the pair itself; otherwise that stays down, and only holds the record.
+  package var isVeth: Bool { memif == nil && !isDPDK }
+
+  /// False for a memif port that is only a socket's file, and for a device of DPDK.
+  package var hasNamespace: Bool { isVeth || namespaceInode != Self.noNamespace }
 
   /// What tells its container from all others: the inode of its namespace, if it has one.
   package var container: UInt64 {
     hasNamespace ? namespaceInode : Self.container(ofSocket: namespacePath)
   }
 
-  /// The same for a memif port without a namespace; inodes of namespaces have 32 bits.
+  /// The same for a port without a namespace; inodes of namespaces have 32 bits.
   package static func container(ofSocket path: String) -> UInt64 { path.stableHash >> 2 | 1 << 62 }
 
   /// The alias, which is ASCII; throws if the kernel could not keep it.
@@ -123,6 +131,7 @@ package struct AttachmentRecord: Hashable, Sendable {
     self.vlan = vlan
     isIsolated = vlan == nil ? try optional("iso").map { $0 == "1" } : nil
     memif = try optional("memif").map { [namespacePath] in $0.isEmpty ? namespacePath : $0 }
+    isDPDK = try optional("dpdk") != nil
     isConfigured = try optional("file") != nil
     try check(against: alias)
   }
@@ -132,8 +141,9 @@ package struct AttachmentRecord: Hashable, Sendable {
     if let isIsolated { (version, choice) = (2, " iso=\(isIsolated ? 1 : 0)") }
     if let vlan { (version, choice) = (3, " vlan=\(escaped(vlan.description))") }
     var more = memif.map { " memif=\($0 == namespacePath ? "" : escaped($0))" } ?? ""
+    if isDPDK { more = " dpdk=1" }
     if isConfigured { more += " file=1" }
-    if !more.isEmpty { (version, choice) = (4, choice + more) }
+    if !more.isEmpty { (version, choice) = (isDPDK ? 5 : 4, choice + more) }
     let addresses = addresses.map(\.description).joined(separator: ",")
     return "\(Self.family)\(version) if=\(escaped(containerInterface)) mac=\(mac) "
       + "ns=\(namespaceInode) ip=\(addresses) path=\(escaped(namespacePath))\(choice)"

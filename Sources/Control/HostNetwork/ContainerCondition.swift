@@ -39,7 +39,7 @@ extension NetlinkSocket {
     guard let hostEnd = try link(at: interface.hostEndIndex), hostEnd.kind == "veth" else {
       return .gone
     }
-    if interface.record.memif != nil, hostEnd.isUp {
+    if !interface.record.isVeth, hostEnd.isUp {
       // Nothing takes frames off this end, so they would reach the host itself.
       var changes = LinkChanges()
       changes.isUp = false

@@ -36,8 +36,13 @@ package struct AttachSpecification: Hashable, Sendable {
   package var hasMulticastRoute: Bool = true
   /// As in `AttachmentRecord`; if it is `namespacePath` as well, there is no container.
   package var memif: String?
+  /// As in `AttachmentRecord`; then there is no container.
+  package var isDPDK: Bool = false
   /// As in `AttachmentRecord`.
   package var isConfigured: Bool = false
+
+  /// Whether there is a container.
+  var hasNamespace: Bool { memif != namespacePath && !isDPDK }
 
   /// Describes an interface of a container.
   package init(
@@ -147,8 +152,8 @@ package struct ContainerInterface: Hashable, Sendable {
 
   /// Tells the segment where addresses are: those given, or all of the container's.
   package func announce(_ prefixes: [IPv4Prefix]? = nil) throws(HostNetworkError) {
-    // Only the client sends frames of a memif port.
-    guard record.memif == nil else { return }
+    // Only the client sends frames of a port in shared memory.
+    guard record.isVeth else { return }
     let prefixes = prefixes ?? record.addresses
     let mac = record.mac
     try inside { (_, link) throws(HostNetworkError) in

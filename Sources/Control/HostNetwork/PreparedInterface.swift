@@ -21,7 +21,7 @@ package struct PreparedInterface: ~Copyable {
     let mac = specification.mac ?? .randomStation(using: &generator)
     for prefix in specification.addresses { try checkInterfaceAddress(prefix) }
     let isAwaited = specification.isAwaited
-    let hasNamespace = specification.memif != specification.namespacePath
+    let hasNamespace = specification.hasNamespace
     let isHere = isAwaited || !hasNamespace
     let namespace = try NetworkNamespace(
       path: isHere ? "/proc/thread-self/ns/net" : specification.namespacePath)
@@ -35,6 +35,7 @@ package struct PreparedInterface: ~Copyable {
       namespacePath: specification.namespacePath, isIsolated: specification.isIsolated,
       vlan: specification.vlan)
     (record.memif, record.isConfigured) = (specification.memif, specification.isConfigured)
+    record.isDPDK = specification.isDPDK
     // Before anything is made: it may be too long.
     _ = try record.encoded()
     if !isHere { try Self.refuseTwice(specification, in: namespace) }
@@ -76,7 +77,7 @@ package struct PreparedInterface: ~Copyable {
   ) throws(HostNetworkError) -> Link {
     var options = VethOptions(
       name: specification.hostEnd, peerName: specification.interfaceName)
-    if specification.memif == specification.namespacePath {
+    if !specification.hasNamespace {
       options.peerName = "weftm" + specification.hostEnd.suffix(8)
     }
     options.queueCount = specification.queueCount
@@ -101,7 +102,7 @@ package struct PreparedInterface: ~Copyable {
     let (hostEnd, record, specification) = (hostEnd, record, specification)
     var netlink = try NetlinkSocket()
     do throws(HostNetworkError) {
-      if record.memif == nil {
+      if record.isVeth {
         try netlink.change(hostEnd.index, .up)
         try namespace.run { () throws(HostNetworkError) in
           // Tagged frames are the workers' in any case.

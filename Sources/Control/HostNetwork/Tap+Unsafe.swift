@@ -38,6 +38,7 @@ package final class Tap: Sendable {
   private static let request: (length: Int, flags: Int) = (40, 16)
 
   private let device: FileDescriptor
+  private let index: InterfaceIndex
 
   /// The descriptor; valid while the object lives.
   package var descriptor: Int32 { device.rawValue }
@@ -67,5 +68,14 @@ package final class Tap: Sendable {
     try netlink.change(index, changes)
     try netlink.addAddress(options.address, to: index)
     self.device = device
+    self.index = index
+  }
+
+  /// Gives it another hardware address, in the network namespace that it was made in.
+  package func setMAC(_ mac: MACAddress) throws(HostNetworkError) {
+    var netlink: NetlinkSocket = try NetlinkSocket()
+    var changes: LinkChanges = LinkChanges()
+    changes.mac = mac
+    try netlink.change(index, changes)
   }
 }

@@ -38,6 +38,8 @@ package struct AttachRequest: StrictRequest, Hashable {
   package var parent: String?
   /// The socket of a memif port (`MemifName`), which as a path needs no container; nil for a veth.
   package var memif: String?
+  /// The device of a port of DPDK, which has no container; only the configuration file names one.
+  package var dpdk: DPDKDevice?
 
   /// Seconds to wait unless something else is asked for: less than `weft` waits for an answer.
   package static let usualWaitSeconds: Int32 = 20
@@ -154,11 +156,13 @@ extension AttachRequest {
     package var vlan: VLAN?
     /// The socket of a memif port; nil for a veth.
     package var memif: String?
+    /// The device of a port of DPDK.
+    package var dpdk: DPDKDevice?
     /// Whether the configuration file asks for it.
     package var isConfigured: Bool = false
 
-    /// False for a memif port that is only a socket's file.
-    package var hasNamespace: Bool { memif.map { namespace != .path($0) } ?? true }
+    /// False for a memif port that is only a socket's file, and for a device of DPDK.
+    package var hasNamespace: Bool { memif.map { namespace != .path($0) } ?? (dpdk == nil) }
   }
 
   /// Checks everything that can be known from the request alone.
@@ -203,13 +207,21 @@ extension AttachRequest {
     return Validated(
       namespace: namespace, addresses: typed, subnets: vlan == nil ? subnets : [], mac: mac,
       interface: interface ?? vlan.map { "vlan\($0.number)" }
-        ?? memif.map { _ in MemifName.usualInterface },
+        ?? memif.map { _ in MemifName.usualInterface } ?? dpdk.map { _ in "dpdk0" },
       patience: .seconds(wait), names: names, gateway: gateway, isIsolated: isolated,
-      hasMulticastRoute: multicastRoute ?? (vlan == nil), vlan: vlan, memif: memif)
+      hasMulticastRoute: multicastRoute ?? (vlan == nil), vlan: vlan, memif: memif, dpdk: dpdk)
   }
 
   /// The namespace that it names, or else its socket; throws if that is none.
   private func validatedNamespace() throws(RequestError) -> ContainerNamespace {
+    if let dpdk {
+      guard netns == nil, memif == nil, interface == nil, vlan == nil, parent == nil else {
+        throw RequestError(
+          "a device of DPDK is a port of the overlay by itself", field: "dpdk",
+          accepted: "none of netns, memif, interface, vlan and parent beside it")
+      }
+      return .path(dpdk.path)
+    }
     guard let memif else { return try ContainerNamespace(netns: netns, pid: pid, of: Self.self) }
     let hasNamespace = netns != nil || pid != nil
     if let problem = MemifName.problem(of: memif, hasNamespace: hasNamespace) {

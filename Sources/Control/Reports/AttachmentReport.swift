@@ -45,6 +45,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var parent: String?
   /// Its socket and client if it is a memif port; without a container `netns` is that socket, too.
   package var memif: MemifReport?
+  /// Its device if that is one of DPDK; then `netns` is `/dpdk/` and its name.
+  package var dpdk: DPDKReport?
 
   /// Describes one attachment.
   package init(
@@ -65,6 +67,6 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     case labels
     case hostInterface = "host_interface"
     case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
-    case vlan, parent, memif
+    case vlan, parent, memif, dpdk
   }
 }

@@ -56,7 +56,8 @@ extension ContainerNamespace: CustomStringConvertible {
 extension ContainerNamespace {
   /// `c1` for a namespace that `ip netns` would call so, else the path or `pid 42`.
   package static func label(_ netns: String) -> String {
-    for directory in ["/run/netns/", "/var/run/netns/"] where netns.hasPrefix(directory) {
+    for directory in ["/run/netns/", "/var/run/netns/", DPDKDevice.pathPrefix]
+    where netns.hasPrefix(directory) {
       let name = netns.dropFirst(directory.count)
       if !name.isEmpty, !name.contains("/") { return String(name) }
     }

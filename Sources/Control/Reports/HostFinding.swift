@@ -4,7 +4,7 @@
 package struct HostFinding: Codable, Sendable, Equatable {
   /// What is looked at, in the order of the report.
   package enum Check: String, Codable, Sendable, CaseIterable {
-    case configuration, kernel, interface, queues, offloads, mtu, ports, firewall
+    case configuration, kernel, interface, queues, offloads, dpdk, mtu, ports, firewall
     case reversePath = "rp_filter"
     case clock, limits, daemon
   }

@@ -13,6 +13,8 @@ package enum ProgramMode: String, Codable, Sendable {
   case segments
   /// No program: through memory that a client shares with the daemon.
   case memif
+  /// No program: through a driver of DPDK.
+  case dpdk
 }
 
 /// One port of the switch.

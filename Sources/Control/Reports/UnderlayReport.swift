@@ -26,6 +26,8 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
     case segments
     /// Through memory that a client shares with the daemon.
     case memif
+    /// Through a driver of DPDK.
+    case dpdk
   }
 
   /// The interface's name; nil if none is configured.

@@ -28,6 +28,8 @@ public final class Engine: Sendable {
     public var underlayMode = XDPMode.automatic
     /// How the programs of stations' ports are attached.
     public var stationMode = XDPMode.automatic
+    /// How DPDK is started, if a port needs it.
+    public var dpdk: DPDKOptions = DPDKOptions()
 
     /// Gathers how to run.
     public init(cores: [Int], idle: IdleMode, frameCount: Int) {

@@ -110,7 +110,7 @@ public struct Batch: ~Copyable {
   ///
   /// Bounded by the capacity for the compiler's sake, which then checks no index in a loop.
   @inline(__always)
-  var rows: Range<Int> { 0..<max(0, min(count, Batch.capacity)) }
+  var rows: Range<Int> { 0..<Int(min(UInt(bitPattern: count), UInt(Batch.capacity))) }
 
   /// Makes every frame one from `origin` that no stage has looked at.
   @inline(__always)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CDPDK
 internal import Glibc
 public import Tables
 internal import Wire
@@ -154,6 +155,19 @@ public struct FrameMemory: ~Copyable {
     ring.advance(by: ready)
     return count
   }
+
+  /// The lists of chunks, for a library that takes and gives some during one call on behalf of the
+  /// queue in `slot`; `resume` follows before anything else.
+  @unsafe @inline(__always)
+  func chunks(for slot: UInt16) -> weft_dpdk_chunks {
+    unsafe weft_dpdk_chunks(
+      base: base.assumingMemoryBound(to: UInt8.self), free: free, owners: owner,
+      successors: successors, free_count: UInt32(truncatingIfNeeded: freeCount), slot: slot)
+  }
+
+  /// Goes on with the lists as the library has left them.
+  @unsafe @inline(__always)
+  mutating func resume(after chunks: weft_dpdk_chunks) { freeCount = Int(unsafe chunks.free_count) }
 
   /// Notes which queue's rings a chunk is on.
   @inline(__always)

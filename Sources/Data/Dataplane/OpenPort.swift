@@ -102,6 +102,13 @@ final class OpenPort: Sendable {
     try host.command(WorkerCommand(.startHandingOver, slot: carrier, port: request.port))
   }
 
+  /// Has the workers let go of the queues, which keep their chunks until they are removed.
+  func suspendQueues() throws(EngineFailure) {
+    for queue in queues {
+      try pool.hosts[queue.worker].command(WorkerCommand(.stopQueue, slot: queue.slot))
+    }
+  }
+
   /// Takes the queues from their workers and closes them; gives what could not be done.
   func removeQueues() -> [EngineFailure] {
     state.withLock { state in

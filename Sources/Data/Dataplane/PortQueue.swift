@@ -54,7 +54,7 @@ public struct PortQueue: ~Copyable {
     self.kind = kind
     self.vlanRole = vlanRole
     self.hostRole = hostRole
-    isAlwaysApart = capabilities.takesGSO || hostRole != .none
+    isAlwaysApart = capabilities.takesGSO || capabilities.bringsGSO || hostRole != .none
     isServedApart = isAlwaysApart
     frameLengthMax = UInt32(capabilities.frameLengthMax)
     runLimit = min(frameLengthMax, Frame.surelyWholeLengthMax) + 1

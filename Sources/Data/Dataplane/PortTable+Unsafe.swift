@@ -44,6 +44,8 @@ public final class PortTable: @unchecked Sendable {
   private var servedCount = 0
   /// Slots that the kernel watches for us.
   private(set) var watchedCount = 0
+  /// Slots that are served and need polling; the worker sleeps only without any.
+  private(set) var restlessCount = 0
   /// When slots were last left to the kernel's watch.
   private var settledTicks: UInt64 = 0
   /// Becomes readable when a watched slot has something; or negative, and everything is polled.
@@ -126,6 +128,7 @@ public final class PortTable: @unchecked Sendable {
     servedCount += 1
     unsafe queue.pointee.driver.notice(.started(slot: slot), memory: &memory)
     if unsafe queue.pointee.capabilities.receives { poll(slot) }
+    if unsafe queue.pointee.capabilities.needsPolling { restlessCount += 1 }
     if case .tap = unsafe queue.pointee.hostRole { tapSlot = slot }
     markPending(slot)
     let port = Int(unsafe queue.pointee.port.number)
@@ -144,6 +147,7 @@ public final class PortTable: @unchecked Sendable {
     unsafe served[place] = served[servedCount]
     if slot == tapSlot { tapSlot = PortTable.none }
     let queue = unsafe queues + Int(slot)
+    if unsafe queue.pointee.capabilities.needsPolling { restlessCount -= 1 }
     if unsafe queue.pointee.isPolled {
       leavePolled((0..<polledCount).first { unsafe polled[$0] == slot } ?? 0)
     } else {
@@ -355,7 +359,7 @@ extension PortTable {
     while place >= 0 {
       let queue = unsafe queues + Int(pending[place])
       let flush = unsafe queue.pointee.driver.flush(memory: &memory)
-      if flush.calls > 0 {
+      if UInt64(truncatingIfNeeded: flush.calls) | flush.droppedCount != 0 {
         result.wakeups &+= flush.calls
         unsafe queue.pointee.counters.add(
           flush.droppedCount, to: PortCounter.droppedFrames.rawValue)

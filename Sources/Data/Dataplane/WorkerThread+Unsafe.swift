@@ -68,6 +68,7 @@ final class WorkerThread: @unchecked Sendable {
       switch box.policy.step(after: drawn) {
       case .again: break
       case .pause(let count): for _ in 0..<count { cintrinsics_pause() }
+      case .sleep where box.worker.ports.restlessCount > 0: break
       case .sleep:
         sleep(box)
         started = cintrinsics_ticks()

@@ -175,7 +175,7 @@ package struct Daemon: Sendable {
     do {
       return try FastPath(
         programs.get(), beside: engine,
-        isUnderlayOnXDP: [.xdp, .memif].contains(configuration.underlay.mode))
+        isUnderlayOnXDP: [.xdp, .memif, .dpdk].contains(configuration.underlay.mode))
     } catch {
       found.fastPathObstacle = "this kernel cannot carry frames: \(error)"
       logger.warning("no fast path", metadata: ["problem": "\(error)"])
@@ -270,6 +270,8 @@ package struct Daemon: Sendable {
       cores: cores, idle: configuration.workers.idle, frameCount: configuration.workers.frames)
     options.underlayMode = configuration.underlay.xdp
     options.stationMode = configuration.attachments.xdp
+    options.dpdk = configuration.dpdk
+    options.dpdk.deviceNames = configuration.dpdkDevices.map(\.name)
     return options
   }
 
@@ -288,7 +290,7 @@ package struct Daemon: Sendable {
     options.isKernelCarrying = configuration.datapath == .automatic
     options.copiesDSCP = configuration.underlay.copiesDSCP
     options.isolation = configuration.isolation
-    options.memifUnderlay = configuration.underlay.memifOptions
+    options.tappedUnderlay = configuration.underlay.tapped
     options.ports = configuration.ports
     return options
   }

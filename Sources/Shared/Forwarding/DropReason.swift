@@ -18,7 +18,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case outerNotUDP
   /// The outer headers claim more bytes than there are, or lengths that contradict each other.
   case outerMalformed
-  /// The outer IPv4 header's checksum is wrong.
+  /// The outer IPv4 header's checksum is wrong, or, where a NIC of DPDK checks it, that of UDP.
   case outerChecksumWrong
   /// The outer packet is a fragment.
   case outerFragment
@@ -88,7 +88,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case noReplica
   /// A client of memif described a buffer that is not in its memory, or a frame that is too long.
   case descriptorInvalid
-  /// The port it goes to has no client.
+  /// The port it goes to has no client, guest or link.
   case linkDown
   /// A router marked the outer packet for congestion, and the inner one does not take such marks
   /// (RFC 6040, section 4.2).
@@ -104,7 +104,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .nobodyToFloodTo: "flooded, and nobody else is there to receive it"
     case .outerNotUDP: "the outer packet is not UDP over IPv4"
     case .outerMalformed: "the outer headers' lengths do not fit the packet"
-    case .outerChecksumWrong: "the outer IPv4 header's checksum is wrong"
+    case .outerChecksumWrong: "a checksum of the outer headers is wrong"
     case .outerFragment: "the outer packet is an IPv4 fragment"
     case .networkFlagMissing: "the VXLAN header does not carry a network identifier"
     case .innerTooShort: "the frame inside is shorter than an Ethernet header"
@@ -138,7 +138,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .connectionTableFull: "it opens a connection, and its share of the conntrack table is full"
     case .noReplica: "it goes to a service's address, and no replica is behind that port"
     case .descriptorInvalid: "a memif client described a buffer that cannot be used"
-    case .linkDown: "the port it goes to has no client"
+    case .linkDown: "the port it goes to has no client, guest or link"
     case .congestionWithoutECN: "it was marked for congestion on the way, and does not use ECN"
     }
   }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import Inet
+
 /// The data plane refused something; the text says what to do.
 public struct EngineFailure: Error, Equatable, CustomStringConvertible {
   /// One sentence: what failed and what is accepted.
@@ -36,6 +38,8 @@ public struct PortStatus: Sendable, Equatable {
   public var faults: FaultSettings?
   /// False while nobody is at its other end, as before a client of memif has connected.
   public var isLinkUp: Bool = true
+  /// The address that a NIC which the kernel does not see receives at.
+  public var mac: MACAddress?
 
   /// Describes a port.
   public init(

@@ -24,6 +24,8 @@ public enum PortMode: String, Sendable {
   case segments
   /// Through memory that a client shares with us.
   case memif
+  /// Through a driver of DPDK.
+  case dpdk
 }
 
 /// What decides in which mode a port's program runs, unless the configuration does.

@@ -22,6 +22,8 @@ public enum PortDriver: Sendable, Equatable {
   /// Shared memory of a client that connects to this listening socket (`AF_UNIX`,
   /// `SOCK_SEQPACKET`). The request's interface is only a name, and its index is 0.
   case memif(listener: Int32)
+  /// A device of DPDK; the request's interface is as for memif.
+  case dpdk(DPDKPort)
 }
 
 /// A port, to be opened.

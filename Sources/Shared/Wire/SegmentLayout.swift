@@ -46,7 +46,11 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
 
   /// Reads a whole frame without tag, options of IP and padding; nil for any other, and if its
   /// lengths or the checksum of IPv4 are wrong.
-  public init?(plain frame: Span<UInt8>) {
+  public init?(plain frame: Span<UInt8>) { self.init(plain: frame, frameLength: frame.count) }
+
+  /// The same for a frame of which only the first bytes are at hand.
+  @inline(__always)
+  public init?(plain frame: Span<UInt8>, frameLength: Int) {
     let network = EthernetHeader.length
     guard frame.count > network &+ IPv6Layout.length else { return nil }
     let (transport, number): (Int, UInt8)
@@ -54,7 +58,7 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
     case 0x0800:
       transport = network &+ IPv4Layout.minimumLength
       number = frame[network &+ IPv4Layout.protocolNumber]
-      guard Int(frame.loadUInt16(at: network &+ IPv4Layout.totalLength)) == frame.count &- network,
+      guard Int(frame.loadUInt16(at: network &+ IPv4Layout.totalLength)) == frameLength &- network,
         frame.loadUInt16(at: network &+ IPv4Layout.flagsAndOffset) & ~IPv4Layout.dontFragment == 0,
         InternetChecksum.fold(InternetChecksum.sum(frame.extracting(network..<transport))) == .max
       else { return nil }
@@ -62,12 +66,12 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
       transport = network &+ IPv6Layout.length
       number = frame[network &+ IPv6Layout.nextHeader]
       let stated = Int(frame.loadUInt16(at: network &+ IPv6Layout.payloadLength))
-      guard stated == frame.count &- transport else { return nil }
+      guard stated == frameLength &- transport else { return nil }
     default: return nil
     }
     guard number == IPProtocol.tcp || number == IPProtocol.udp else { return nil }
     self.init(frame, transport: transport, isUDP: number == IPProtocol.udp)
-    if isUDP, Int(frame.loadUInt16(at: transport &+ UDPLayout.length)) != frame.count &- transport {
+    if isUDP, Int(frame.loadUInt16(at: transport &+ UDPLayout.length)) != frameLength &- transport {
       return nil
     }
   }

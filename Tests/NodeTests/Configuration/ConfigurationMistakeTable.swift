@@ -21,7 +21,7 @@ let mistakeTable: [(String, [String])] = [
     good("mode = \"auto\""),
     [
       "3: underlay.mode: \"auto\" is not one of its words; accepted: \"automatic\", \"xdp\", "
-        + "\"socket\" or \"memif\""
+        + "\"socket\", \"memif\" or \"dpdk\""
     ]
   ),
   (

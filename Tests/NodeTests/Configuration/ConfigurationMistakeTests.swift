@@ -154,7 +154,8 @@ import Testing
 
 /// A good file in which a key stands.
 private func file(having key: ConfigurationKey) -> String {
-  key.table == "port" || memifKeys.contains(key.dottedName) ? fileWithPorts : completeFile
+  if dpdkKeys.contains(key.dottedName) || key.name == "dpdk" { return fileWithDPDK }
+  return key.table == "port" || memifKeys.contains(key.dottedName) ? fileWithPorts : completeFile
 }
 
 private func issues(in text: String) -> [ConfigurationIssue] {

@@ -54,8 +54,8 @@ import Testing
   @Test func changedFilesChangeEveryPlace() {
     let sections = ConfigurationTable.all.filter(\.isSwitch).map(\.name)
     let names = Set(ConfigurationPlace.all.map(\.name)).subtracting(sections)
-    // PortConfigurationTests changes the others.
-    #expect(Set(changedFiles.map(\.0) + memifKeys + ["port"]) == names)
+    // The tests of ports and of DPDK change the others.
+    #expect(Set(changedFiles.map(\.0) + memifKeys + dpdkKeys + ["port"]) == names)
   }
 
   @Test func aMeshThatComesOrGoesWaitsWithAllItsKeys() throws {

@@ -63,12 +63,12 @@ let fileWithPorts = """
     let machine = MachineFacts(cores: [0], interfaces: ["lo"])
     #expect(mistakes(in: text + "[mesh]\nlisten = \"192.0.2.1\"\n", against: machine) == [])
     let underlay = try parse(text).underlay
-    #expect(underlay.interface == "memif0" && underlay.memifOptions?.mtu == 1500)
-    #expect(underlay.memifOptions?.mac.description == "02:00:c0:00:02:01")
+    #expect(underlay.interface == "memif0" && underlay.tapped?.mtu == 1500)
+    #expect(underlay.tapped?.firstMAC.description == "02:00:c0:00:02:01")
   }
 
   @Test(arguments: [
-    ("mode = \"memif\"\n", "", "x.toml:2: underlay.memif: is only for an underlay in shared"),
+    ("mode = \"memif\"\n", "", "x.toml:2: underlay.memif: is not for the mode"),
     ("memif = \"/run/wire.sock\"\n", "", "x.toml:2: underlay.memif: is missing"),
     ("address = \"192.0.2.1/24\"\n", "", "x.toml:2: underlay.address: is missing"),
     ("mtu = 9000", "interface = \"sixteen-letters-\"", "x.toml:6: underlay.interface: "),

@@ -45,6 +45,11 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"true\"", "\"true\" is text, not a truth value; write it without")
   ],
   "underlay.memif": memifSockets + [.init("\"@wire\"", "is abstract")],
+  "underlay.dpdk": devices,
+  "port.dpdk": devices,
+  "dpdk.huge_pages": [.init("1", "1 is a number")],
+  "dpdk.memory": numbers(16...65536, unit: "MiB"),
+  "dpdk.zero_copy": [.init("1", "1 is a number")],
   "underlay.address": text + [
     .init("\"192.0.2.1\"", "is not an address with a length"),
     .init("\"192.0.2.0/24\"", "is not the address of a host"),
@@ -289,6 +294,19 @@ private let subnets: [WrongValue] = [
   .init("\"10.40.0.1/24\"", "has bits set behind its prefix; the subnet is 10.40.0.0/24"),
   .init("\"10.40.0.0/31\"", "has fewer than 4 addresses"),
   .init("\"224.0.0.0/8\"", "is not a network that hosts have addresses of"),
+]
+
+private let devices: [WrongValue] = [
+  .init("\"\"", "begins with neither"), .init("\"eth0\"", "begins with neither"),
+  .init("\"--help\"", "begins with neither"), .init("\"0000:01:00\"", "begins with neither"),
+  .init("\"net_null0, size=1\"", "holds a blank"), .init("\"net_null0,size\"", "not key=value"),
+  .init("\"net_null0,size=\"", "not key=value"), .init("\"net_vhost0\"", "lacks iface="),
+  .init("\"net_vhost0,iface=a\"", "is not an absolute path"),
+  .init("\"net_vhost0,iface=/a,iface=/b\"", "has iface twice"),
+  .init("\"net_vhost0,iface=/a,queues=0\"", "1 to 64 are taken"),
+  .init("\"net_vhost0,iface=/a,client=yes\"", "which is 0 or 1"),
+  .init("\"net_vhost0,iface=/a,ext-buffer=1\"", "has ext-buffer, and vhost-user takes"),
+  .init("\"net_memif0,role=server\"", "Weft's own, by the key memif"),
 ]
 
 private let memifSockets: [WrongValue] = [

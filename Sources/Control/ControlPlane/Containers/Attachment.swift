@@ -38,6 +38,8 @@ struct Attachment {
 
   var interface: ContainerInterface
   let port: PortIndex
+  /// Its device if that is one of DPDK, and the configuration file still names it.
+  var device: DPDKDevice?
   /// Whether the data plane serves it.
   var isOpen = false
   var offloads: OffloadState = .fitting
@@ -98,6 +100,7 @@ struct Attachment {
   /// Whether frames still come to the open port; a client that is connected needs no file.
   private func isIntact(on hostEnd: Link, _ surroundings: Surroundings) -> Bool {
     let engine = surroundings.engine
+    guard !interface.record.isDPDK else { return true }
     guard let memif else {
       return hostEnd.program?.identifier ?? 0 == engine.status(of: port)?.programIdentifier
     }
@@ -106,6 +109,10 @@ struct Attachment {
   }
 
   private func open(on hostEnd: Link, _ surroundings: Surroundings) throws(ControlPlaneError) {
+    if interface.record.isDPDK {
+      guard let device else { throw .engine(EngineFailure("the file names it no more")) }
+      return try surroundings.openPort(port, named: hostEnd.name, device, mtu: mtu)
+    }
     guard let memif else {
       return try surroundings.openPort(
         port, on: hostEnd, mtu: mtu, choosingModeBy: .present, isRetry: trouble != nil, vlan: vlan)
@@ -125,7 +132,7 @@ struct Attachment {
   func mayChangeUnheard(_ surroundings: Surroundings) -> Bool {
     let record = interface.record
     return record.hasNamespace || !isOpen
-      || !surroundings.host.hasSocketFile(at: record.namespacePath)
+      || !record.isDPDK && !surroundings.host.hasSocketFile(at: record.namespacePath)
   }
 
   /// Whether a memif port's container has ended, as far as that can be told.
@@ -150,7 +157,7 @@ struct Attachment {
   /// Switches offloads off that a predecessor may have left, as soon as the engine reads the pair
   /// itself; a port without an XDP program is on the fast path, which takes them.
   mutating func finishFrames(_ surroundings: Surroundings) {
-    guard offloads != .fitting, isOpen, memif == nil,
+    guard offloads != .fitting, isOpen, interface.record.isVeth,
       surroundings.engine.status(of: port)?.programIdentifier != 0
     else { return }
     do {
@@ -224,7 +231,7 @@ struct Attachment {
 
   /// Whether a request for a namespace is about it; one that names no interface means a veth.
   func matches(_ inode: UInt64, meantBy name: String?) -> Bool {
-    matches(inode, name) && (name != nil || memif == nil)
+    matches(inode, name) && (name != nil || interface.record.isVeth)
   }
 
   /// Whether the container was given an address on a VLAN, or else on the overlay.
@@ -241,6 +248,7 @@ struct Attachment {
   /// Where it is, for people.
   var place: String {
     let record = interface.record
+    if let dpdk = report.dpdk { return "the DPDK port \(dpdk.device)" }
     guard record.hasNamespace else { return "the memif port \(record.namespacePath)" }
     return "\(record.containerInterface) of \(record.namespacePath)"
   }
@@ -253,6 +261,7 @@ struct Attachment {
       state: trouble == nil ? .attached : .down, detail: trouble ?? "")
     (report.vlan, report.parent) = (vlan?.number, vlan?.parent)
     report.memif = memif.map { MemifReport(socket: $0, mac: record.mac, mtu: mtu) }
+    if record.isDPDK { report.dpdk = DPDKReport(path: record.namespacePath, mtu: mtu) }
     return report
   }
 

@@ -19,7 +19,7 @@ struct ConfiguredPorts {
 
   /// One section.
   struct Port: Equatable {
-    /// As it was written, with a hardware address if it is a memif port.
+    /// As it was written, with a hardware address unless it is a veth.
     let request: AttachRequest
     /// The same, checked.
     let valid: AttachRequest.Validated
@@ -39,7 +39,8 @@ struct ConfiguredPorts {
       let subnets: Set<IPv4Prefix> = Set(found.map { IPv4Prefix($0.network, clamping: $0.length) })
       // An address that was found isolates by itself, and a VLAN knows no isolation.
       let isIsolated: Bool? = valid.vlan == nil ? valid.isIsolated ?? (mayWait ? true : nil) : nil
-      return record.memif == valid.memif && valid.mac ?? record.mac == record.mac
+      return record.memif == valid.memif && record.isDPDK == (valid.dpdk != nil)
+        && valid.mac ?? record.mac == record.mac
         && record.vlan?.number == valid.vlan?.number && record.isIsolated == isIsolated
         && valid.addresses.allSatisfy(record.addresses.contains)
         && found.isEmpty == valid.subnets.isEmpty && found.count <= valid.subnets.count
@@ -50,7 +51,7 @@ struct ConfiguredPorts {
     fileprivate func needsNewInterface(for other: Port) -> Bool {
       valid.gateway != other.valid.gateway || valid.vlan != other.valid.vlan
         || valid.hasMulticastRoute != other.valid.hasMulticastRoute
-        || valid.subnets != other.valid.subnets
+        || valid.subnets != other.valid.subnets || valid.dpdk != other.valid.dpdk
     }
   }
 
@@ -83,10 +84,10 @@ struct ConfiguredPorts {
   mutating func adopt(_ requests: [AttachRequest], host: String) {
     wanted = requests.compactMap { request in
       var request: AttachRequest = request
-      if let memif = request.memif, request.mac == nil {
-        // The client has it in its own configuration, so it has to outlast weftd.
+      if let place = request.memif ?? request.dpdk?.name, request.mac == nil {
+        // The client or guest has it in its own configuration, so it has to outlast weftd.
         let words: [String] =
-          [host, request.netns ?? "", memif] + request.addresses.map { "\($0)" }
+          [host, request.netns ?? "", place] + request.addresses.map { "\($0)" }
         request.mac = .station(derivedFrom: words.joined(separator: " "))
       }
       guard var valid = try? request.validated() else { return nil }

@@ -33,8 +33,8 @@ struct ContainerFindings: Equatable {
     if record.hasNamespace, ends.containerEnd != record.containerInterface {
       newName = ends.containerEnd
     }
-    // The pair of a memif port is down, and only shows addresses that its client has.
-    guard record.memif == nil else { return }
+    // Any other pair is down, and only shows addresses that its client has.
+    guard record.isVeth else { return }
     lostAddresses = record.addresses.filter { !ends.addresses.contains($0) }
     if !ends.isHostEndUp {
       trouble = "\(ends.hostEnd) is down; set it up: ip link set dev \(ends.hostEnd) up"

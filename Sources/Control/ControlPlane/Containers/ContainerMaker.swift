@@ -24,6 +24,8 @@ struct ContainerMaker {
     let mac: MACAddress
     /// Nil for a veth.
     fileprivate var socket: MemifSocket?
+    /// Nil unless it is a port of DPDK.
+    fileprivate var device: DPDKDevice?
   }
 
   /// Makes a container's pair and opens its port while both ends are down, so that there is no
@@ -31,7 +33,7 @@ struct ContainerMaker {
   ///
   /// Opening has both up for the moment of a self test, with a program that hands frames to it. The
   /// container's end waits here if Docker is to move it. A memif port only gets its socket, as a
-  /// client would send at once.
+  /// client would send at once, and a device of DPDK stays closed.
   mutating func prepare(
     _ request: AttachRequest.Validated, at port: PortIndex, mtu: Int,
     for endpoint: DockerEndpoint? = nil
@@ -58,8 +60,12 @@ struct ContainerMaker {
       (specification.memif, specification.queueCount) = (name, 1)
       return try prepare(specification, at: port, mac: mac, socket: name)
     }
+    if request.dpdk != nil { (specification.isDPDK, specification.queueCount) = (true, 1) }
     let container: any PreparedContainer
     do { container = try surroundings.host.prepare(specification) } catch { throw .host(error) }
+    if let device = request.dpdk {
+      return Preparation(port: port, container: container, mtu: mtu, mac: mac, device: device)
+    }
     do throws(ControlPlaneError) {
       let sender: TestFrameSender?
       do { sender = try container.testFrameSender() } catch { throw .host(error) }
@@ -102,16 +108,18 @@ struct ContainerMaker {
     preparation.container.discard()
   }
 
-  /// Brings both ends up, or lets a client of memif connect; what it may send is published.
+  /// Brings both ends up, or lets a client or a guest connect; what it may send is published.
   func finish(_ preparation: Preparation) throws(ControlPlaneError) -> Attachment {
-    if let socket = preparation.socket {
-      let name = preparation.container.hostEnd.name
-      do {
-        try surroundings.openPort(preparation.port, named: name, at: socket, mtu: preparation.mtu)
-      } catch {
-        discard(preparation)
-        throw error
+    let (port, name) = (preparation.port, preparation.container.hostEnd.name)
+    do throws(ControlPlaneError) {
+      if let socket = preparation.socket {
+        try surroundings.openPort(port, named: name, at: socket, mtu: preparation.mtu)
+      } else if let device = preparation.device {
+        try surroundings.openPort(port, named: name, device, mtu: preparation.mtu)
       }
+    } catch {
+      discard(preparation)
+      throw error
     }
     let interface: ContainerInterface
     do {
@@ -122,6 +130,7 @@ struct ContainerMaker {
       throw .host(error)
     }
     var attachment = Attachment(interface, at: preparation.port)
+    attachment.device = preparation.device
     attachment.isOpen = true
     attachment.mtu = preparation.mtu
     attachment.servedMTU = preparation.mtu

@@ -17,6 +17,8 @@ struct Containers: Part {
   private static let looksPerSecond = 32
 
   private let surroundings: Surroundings
+  /// Those of the file as it was at the start, for ports that are taken over.
+  private let devices: [DPDKDevice]
   private var maker: ContainerMaker
   private var faults: PortFaults
   private var overlayMTU = 0
@@ -40,6 +42,7 @@ struct Containers: Part {
     _ surroundings: Surroundings
   ) {
     self.surroundings = surroundings
+    devices = options.ports.compactMap(\.dpdk)
     maker = ContainerMaker(random: random, surroundings)
     faults = PortFaults(options.faults, surroundings)
   }
@@ -104,7 +107,8 @@ struct Containers: Part {
     }
     for interface in listing.attachments {
       guard let port = attachments.freePort else { return }
-      let attachment = Attachment(interface, at: port)
+      var attachment = Attachment(interface, at: port)
+      attachment.device = devices.first { $0.path == interface.record.namespacePath }
       attachments[port] = attachment
       logger.notice("attachment taken over", metadata: attachment.metadata)
       attachment.tell(&outbox)
@@ -461,8 +465,10 @@ extension Containers {
 
   func report(of port: PortIndex) -> AttachmentReport? {
     guard var report = attachments[port]?.report else { return nil }
-    if report.memif != nil {
-      report.memif?.connected = surroundings.engine.status(of: port)?.isLinkUp == true
+    if report.memif != nil || report.dpdk != nil {
+      let isLinkUp: Bool = surroundings.engine.status(of: port)?.isLinkUp == true
+      report.memif?.connected = isLinkUp
+      report.dpdk?.connected = isLinkUp
     }
     return report
   }

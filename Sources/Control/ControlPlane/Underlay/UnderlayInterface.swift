@@ -27,7 +27,7 @@ struct UnderlayInterface {
   private var sealedPackets: Set<SecurityAssociation> = []
   /// Whether the port's program knows them.
   private(set) var areSealedPacketsKnown = true
-  /// The interface itself, if the underlay is a memif port.
+  /// The interface itself, if the kernel does not see the underlay.
   private var tap: Tap?
 
   /// The interface's own addresses.
@@ -86,18 +86,18 @@ struct UnderlayInterface {
     try open(found, at: now, &outbox)
   }
 
-  /// Makes the interface that stands for a memif port, in the place of one that is gone.
+  /// Makes the interface that stands for the underlay, in the place of one that is gone.
   private mutating func makeTap() throws(HostNetworkError) {
-    guard let memif = settings.memif, let name = settings.interface else { return }
+    guard let tapped = settings.tapped, let name = settings.interface else { return }
     tap = nil
     tap = try surroundings.host.makeTap(
-      Tap.Options(name: name, address: memif.address, mac: memif.mac, mtu: memif.mtu))
+      Tap.Options(name: name, address: tapped.address, mac: tapped.firstMAC, mtu: tapped.mtu))
   }
 
-  /// Removes what stands for a memif port that is closed.
+  /// Removes what stands for an underlay that is closed.
   mutating func end() {
     guard tap.take() != nil else { return }
-    surroundings.removeSocket(settings.memif?.socket)
+    surroundings.removeSocket(settings.tapped?.socket)
   }
 
   /// Takes over what a reload can change.
@@ -121,7 +121,7 @@ struct UnderlayInterface {
     if let interruption = conditionInUse?.interruption(by: found.map(conditionWithQueues)) {
       return close(because: interruption, at: now, &outbox)
     }
-    if settings.memif != nil, found == nil || tap == nil {
+    if settings.tapped != nil, found == nil || tap == nil {
       // The kernel tells of the new one, which is used then.
       do { try makeTap() } catch { note(trouble: error.description) }
       return
@@ -182,8 +182,8 @@ struct UnderlayInterface {
     let socket: MemifSocket?
     do throws(HostNetworkError) {
       queues = try surroundings.host.queues(of: found)
-      socket = try settings.memif.map { (memif) throws(HostNetworkError) in
-        try surroundings.host.listen(at: memif.socket, in: nil)
+      socket = try (settings.tapped?.socket).map { (path) throws(HostNetworkError) in
+        try surroundings.host.listen(at: path, in: nil)
       }
     } catch {
       throw .host(error)
@@ -196,17 +196,20 @@ struct UnderlayInterface {
       overlayAddresses: overlayAddresses,
       securityAssociations: sealedPackets, isRetry: pause.isRetry,
       needsNative: settings.mode != .xdp && found.facts.needsNative)
-    if let socket {
-      request.driver = .memif(listener: socket.descriptor)
-      (request.interfaceIndex, request.tap) = (0, tap?.descriptor)
+    if let socket { request.driver = .memif(listener: socket.descriptor) }
+    if case .dpdk(let device)? = settings.tapped?.port {
+      var port: DPDKPort = DPDKPort(device, wantsTSO: false)
+      port.mac = settings.tapped?.mac
+      request.driver = .dpdk(port)
     }
+    if settings.tapped != nil { (request.interfaceIndex, request.tap) = (0, tap?.descriptor) }
     do {
       try surroundings.engine.openPort(request)
     } catch {
       if error.mayFollowAttach { pause.begin(at: now.seconds) }
       throw .engine(error)
     }
-    link = found
+    link = try withOwnMAC(found)
     refusal = Refusal()
     mtu.settleIfDue(over: found, settings, surroundings.engine)
     pause.noteOpening(of: found.index.rawValue, at: now.seconds)
@@ -218,6 +221,21 @@ struct UnderlayInterface {
         "interface": "\(found.name)", "mode": "\(status?.mode.rawValue ?? "")",
         "reason": "\(status?.reason ?? "")", "mtu": "\(found.mtu)", "overlay_mtu": "\(mtu.value)",
       ])
+  }
+
+  /// Gives the tap the hardware address of the NIC that it stands for, as switches and clouds may
+  /// take no other; the port is closed if that fails.
+  private func withOwnMAC(_ found: Link) throws(ControlPlaneError) -> Link {
+    guard let tap, let mac = surroundings.engine.status(of: .underlay)?.mac, mac != found.mac else {
+      return found
+    }
+    do throws(HostNetworkError) {
+      try tap.setMAC(mac)
+      return try surroundings.host.link(at: found.index) ?? found
+    } catch {
+      surroundings.closePort(.underlay)
+      throw .host(error)
+    }
   }
 
   /// Has the kernel's sockets do what the port would.
@@ -283,12 +301,12 @@ struct UnderlayInterface {
   }
 
   private func isUsable(_ found: Link?) -> Bool {
-    found.map { $0.isUp && $0.hasCarrier && !addresses.prefixes.isEmpty } == true && !lacksClient
+    found.map { $0.isUp && $0.hasCarrier && !addresses.prefixes.isEmpty } == true && !lacksLink
   }
 
-  /// Whether it is a memif port that nobody is connected to.
-  private var lacksClient: Bool {
-    settings.memif != nil && surroundings.engine.status(of: .underlay)?.isLinkUp == false
+  /// Whether the kernel does not see it, and nobody is at its other end.
+  private var lacksLink: Bool {
+    settings.tapped != nil && surroundings.engine.status(of: .underlay)?.isLinkUp == false
   }
 
   // MARK: What comes in
@@ -406,7 +424,7 @@ extension UnderlayInterface {
     let isServed = status != nil || refusal.socketReason != nil
     let state: UnderlayReport.State =
       if let found {
-        if !found.isUp || !found.hasCarrier || lacksClient {
+        if !found.isUp || !found.hasCarrier || lacksLink {
           .down
         } else {
           isServed ? .up : .closed
@@ -415,7 +433,8 @@ extension UnderlayInterface {
         settings.interface == nil ? .up : .missing
       }
     let direct: UnderlayReport.Method =
-      settings.memif != nil ? .memif : status?.mode == .segments ? .segments : .xdp
+      settings.tapped != nil
+      ? settings.mode == .dpdk ? .dpdk : .memif : status?.mode == .segments ? .segments : .xdp
     let report = UnderlayReport(
       interface: settings.interface, method: refusal.socketReason == nil ? direct : .socket,
       methodReason: refusal.socketReason ?? "", mode: status.map { ProgramMode($0.mode) },
@@ -435,10 +454,8 @@ extension UnderlayInterface {
         isSealed: settings.isSealed)
     }
     let own = [refusal.trouble, addresses.trouble, settings.listenProblem(surroundings.host)]
-    let client = settings.memif.flatMap { memif in
-      lacksClient ? "the underlay has no client; connect one to \(memif.socket)" : nil
-    }
-    return (own + [client]).compactMap(\.self) + (present ?? [])
+    let link: String? = lacksLink ? settings.tapped?.linkProblem : nil
+    return (own + [link]).compactMap(\.self) + (present ?? [])
   }
 
   /// Who has the addresses and the traffic of an interface; nil if that is itself.
@@ -452,8 +469,8 @@ extension UnderlayInterface {
   private var conditionInUse: UnderlayCondition? {
     link.map {
       var condition = condition($0)
-      // A client's queues are not the tap's.
-      guard settings.memif == nil else { return condition }
+      // A client's or a NIC's queues are not the tap's.
+      guard settings.tapped == nil else { return condition }
       let status = surroundings.engine.status(of: .underlay)
       condition.program = status.flatMap { $0.programIdentifier > 0 ? $0.programIdentifier : nil }
       condition.queues = status?.queues

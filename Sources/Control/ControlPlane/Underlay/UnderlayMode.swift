@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
+package import Reports
 
 /// How the interface to the other hosts may be used.
 package enum UnderlayMode: String, CaseIterable, Sendable {
@@ -12,25 +13,53 @@ package enum UnderlayMode: String, CaseIterable, Sendable {
   case socket
   /// Through memory that a client shares with us; the interface is a tap of ours.
   case memif
+  /// Through a device of DPDK; the interface is a tap of ours.
+  case dpdk
+
+  /// Whether the kernel does not see the underlay, and a tap stands for it.
+  package var isTapped: Bool { self == .memif || self == .dpdk }
 }
 
-/// An underlay whose frames come and go by memif.
-package struct MemifUnderlay: Equatable, Sendable {
-  /// The path of the socket at which its client connects.
-  package let socket: String
+/// An underlay that the kernel does not see, and its tap.
+package struct TappedUnderlay: Equatable, Sendable {
+  /// What its frames come and go by.
+  package enum Port: Equatable, Sendable {
+    /// The client that connects at the socket with this path.
+    case memif(String)
+    case dpdk(DPDKDevice)
+  }
+
+  package let port: Port
   /// This host's address in the outer network.
   package let address: IPv4Prefix
-  /// This host's hardware address there.
-  package let mac: MACAddress
+  /// This host's hardware address there; nil: that of a NIC, else `02:00` and the four bytes of
+  /// `address`, which stays the same over restarts and is unique where the address is.
+  package let mac: MACAddress?
   /// The longest outer packet, in bytes.
   package let mtu: Int
 
-  /// Without a hardware address it is `02:00` and the four bytes of `address`, which stays the same
-  /// over restarts and is unique where the address is.
-  package init(socket: String, address: IPv4Prefix, mac: MACAddress?, mtu: Int) {
-    self.socket = socket
+  /// Describes an underlay.
+  package init(_ port: Port, address: IPv4Prefix, mac: MACAddress?, mtu: Int) {
+    self.port = port
     self.address = address
-    self.mac = mac ?? MACAddress(bits: 0x0200_0000_0000 | UInt64(address.address.bits))
+    self.mac = mac
     self.mtu = mtu
+  }
+
+  /// What the tap is made with; a NIC's address is known only when that is open.
+  var firstMAC: MACAddress {
+    mac ?? MACAddress(bits: 0x0200_0000_0000 | UInt64(address.address.bits))
+  }
+
+  /// The path of memif's socket; nil for DPDK.
+  var socket: String? { if case .memif(let path) = port { path } else { nil } }
+
+  /// What is wrong while its link is down.
+  var linkProblem: String {
+    switch port {
+    case .memif(let path): "the underlay has no client; connect one to \(path)"
+    case .dpdk(let device):
+      "the link of the underlay's \(device.name) is down; see to its other end"
+    }
   }
 }

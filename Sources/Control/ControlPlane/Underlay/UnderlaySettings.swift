@@ -9,8 +9,8 @@ struct UnderlaySettings {
   let interface: String?
   /// How it may be used.
   let mode: UnderlayMode
-  /// Nil unless the mode is `memif`.
-  let memif: MemifUnderlay?
+  /// Nil unless a tap stands for it.
+  let tapped: TappedUnderlay?
   /// Whether frames to other hosts are sealed.
   let isSealed: Bool
   /// What containers get, in bytes; nil: what the underlay's MTU leaves.
@@ -24,7 +24,7 @@ struct UnderlaySettings {
   init(_ options: ControlPlane.Options) {
     interface = options.underlay
     mode = options.underlayMode
-    memif = options.memifUnderlay
+    tapped = options.tappedUnderlay
     isSealed = options.mesh?.password != nil
     vxlanPort = options.vxlanPort
     meshPort = options.mesh?.port

@@ -27,6 +27,9 @@ package enum TextReport {
         last.append(memif.socket == attachment.netns ? "memif" : "memif:\(memif.socket)")
         if !memif.connected, attachment.state == .attached { last.append("(no client)") }
       }
+      if let dpdk = attachment.dpdk {
+        last.append(dpdk.connected || attachment.state == .down ? "dpdk" : "dpdk (no link)")
+      }
       if attachment.state == .down {
         last.append(attachment.detail.isEmpty ? "down" : "down: \(attachment.detail)")
       }

@@ -12,6 +12,7 @@ extension Engine {
     case .afXDP: try AFXDPDevice(port, engine: self)
     case .afPacket: try AFPacketDevice(port, engine: self)
     case .memif(let listener): try MemifDevice(port, listener: listener)
+    case .dpdk(let device): try DPDKDevice(port, device, engine: self)
     }
   }
 }
@@ -25,6 +26,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
   case afPacket(QueueHandle<AFPacketQueue>)
   case udp(QueueHandle<UDPQueue>)
   case memif(QueueHandle<MemifQueue>)
+  case dpdk(QueueHandle<DPDKQueue>)
   case tap(QueueHandle<TapQueue>)
 
   @inline(__always)
@@ -44,6 +46,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afPacket(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     case .udp(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     case .memif(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
+    case .dpdk(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     case .tap(let handle): handle.queue.receive(into: &batch, memory: &memory, losses: losses)
     }
   }
@@ -55,6 +58,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afPacket(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     case .udp(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     case .memif(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
+    case .dpdk(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     case .tap(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     }
   }
@@ -72,14 +76,18 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afPacket(let handle): handle.queue.transmit(frame, memory: &memory)
     case .udp(let handle): handle.queue.transmit(frame, memory: &memory)
     case .memif(let handle): handle.queue.transmit(frame, memory: &memory)
+    case .dpdk(let handle): handle.queue.transmit(frame, memory: &memory)
     case .tap(let handle): handle.queue.transmit(frame, memory: &memory)
     }
   }
 
   /// Takes a GSO packet over; only for a queue that says that it can.
   func transmit(_ packet: Frame, as offload: Offload, memory: inout FrameMemory) {
-    guard case .afPacket(let handle) = self else { return assertionFailure("it takes GSO") }
-    handle.queue.transmit(packet, as: offload, memory: &memory)
+    switch self {
+    case .afPacket(let handle): handle.queue.transmit(packet, as: offload, memory: &memory)
+    case .dpdk(let handle): handle.queue.transmit(packet, as: offload, memory: &memory)
+    case .afXDP, .udp, .memif, .tap: assertionFailure("it takes GSO")
+    }
   }
 
   @inline(__always)
@@ -95,6 +103,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afPacket(let handle): handle.queue.flush(memory: &memory)
     case .udp(let handle): handle.queue.flush(memory: &memory)
     case .memif(let handle): handle.queue.flush(memory: &memory)
+    case .dpdk(let handle): handle.queue.flush(memory: &memory)
     case .tap(let handle): handle.queue.flush(memory: &memory)
     }
   }
@@ -106,6 +115,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afPacket(let handle): handle.queue.notice(event, memory: &memory)
     case .udp(let handle): handle.queue.notice(event, memory: &memory)
     case .memif(let handle): handle.queue.notice(event, memory: &memory)
+    case .dpdk(let handle): handle.queue.notice(event, memory: &memory)
     case .tap(let handle): handle.queue.notice(event, memory: &memory)
     }
   }
@@ -116,6 +126,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     case .afPacket(let handle): handle.queue.isQuiet
     case .udp(let handle): handle.queue.isQuiet
     case .memif(let handle): handle.queue.isQuiet
+    case .dpdk(let handle): handle.queue.isQuiet
     case .tap(let handle): handle.queue.isQuiet
     }
   }

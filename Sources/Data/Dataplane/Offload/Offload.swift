@@ -43,6 +43,10 @@ struct Offload: BitwiseCopyable {
 
   var segmentCount: Int { max(1, (dataLength &+ segmentSize &- 1) / segmentSize) }
 
+  /// Whether it may pass the stages in one piece; one of more segments is cut batch by batch, in
+  /// its port's turns.
+  var mayStayWhole: Bool { 2...128 ~= segmentCount }
+
   /// Bytes of the longest segment, as a frame.
   var frameLengthMax: Int { layout.headerLength &+ min(segmentSize, dataLength) }
 

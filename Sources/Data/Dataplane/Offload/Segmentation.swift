@@ -27,6 +27,15 @@ extension FrameMemory {
     return frame
   }
 
+  /// Readies a GSO packet for whoever cuts it: that goes on from the pseudo-header's sum, whose
+  /// addresses NAT may have changed.
+  mutating func leaveChecksum(of packet: Frame, _ offload: Offload) {
+    let layout = offload.layout
+    var head = mutableBytes(at: packet.address, length: layout.headerLength)
+    let pseudo = layout.pseudoSum(head.span, dataLength: offload.dataLength)
+    head.store(InternetChecksum.fold(pseudo), at: layout.checksumPlace)
+  }
+
   /// Makes the packet's headers, which a frame has, those of one segment.
   private mutating func finish(_ frame: Frame, as number: Int, _ offload: Offload, isSummed: Bool) {
     let layout = offload.layout

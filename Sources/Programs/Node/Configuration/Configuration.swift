@@ -18,6 +18,8 @@ package struct Configuration: Sendable {
   package var datapath: Datapath
   /// The outer network.
   package var underlay: Underlay
+  /// How DPDK is started, if a device needs it.
+  package var dpdk: DPDKOptions = DPDKOptions()
   /// The threads that move frames.
   package var workers: Workers
   /// The network between containers.
@@ -80,11 +82,13 @@ package struct Configuration: Sendable {
     package var copiesDSCP: Bool = false
     /// With the mode `memif`: the path of its socket.
     package var memif: String?
-    /// With that mode: the tap's address.
+    /// With the mode `dpdk`: its device.
+    package var dpdk: DPDKDevice?
+    /// With either mode: the tap's address.
     package var address: IPv4Prefix?
-    /// With that mode: the tap's hardware address; nil: one that follows from `address`.
+    /// The tap's hardware address; nil: as `TappedUnderlay` says.
     package var mac: MACAddress?
-    /// With that mode: the tap's MTU in bytes; nil: the usual one.
+    /// The tap's MTU in bytes; nil: the usual one.
     package var mtu: Int?
   }
 
@@ -143,7 +147,7 @@ extension Configuration: Equatable {
   /// Compares what is configured; where it was written does not count.
   package static func == (left: Configuration, right: Configuration) -> Bool {
     left.logLevel == right.logLevel && left.datapath == right.datapath
-      && left.underlay == right.underlay
+      && left.underlay == right.underlay && left.dpdk == right.dpdk
       && left.workers == right.workers && left.overlay == right.overlay
       && left.api == right.api && left.attachments == right.attachments
       && left.hasMesh == right.hasMesh && left.mesh == right.mesh

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlPlane
+import Forwarding
 import Inet
 import Reports
 
@@ -36,9 +37,13 @@ struct ConfigurationPlace: Sendable {
     key(ConfigurationSettings.xdp, at: \.underlay.xdp),
     key(ConfigurationSettings.copiesDSCP, at: \.underlay.copiesDSCP),
     key(ConfigurationSettings.underlayMemif, at: \.underlay.memif),
+    key(ConfigurationSettings.underlayDPDK, at: \.underlay.dpdk),
     key(ConfigurationSettings.underlayAddress, at: \.underlay.address),
     key(ConfigurationSettings.underlayMAC, at: \.underlay.mac),
     key(ConfigurationSettings.underlayMTU, at: \.underlay.mtu),
+    key(ConfigurationSettings.hugePages, at: \.dpdk.usesHugePages),
+    key(ConfigurationSettings.dpdkMemory, at: \.dpdk.memoryMebibytes),
+    key(ConfigurationSettings.dpdkZeroCopy, at: \.dpdk.allowsZeroCopy),
     key(ConfigurationSettings.cores, at: \.workers.cores),
     key(ConfigurationSettings.idle, at: \.workers.idle),
     key(ConfigurationSettings.frames, at: \.workers.frames),

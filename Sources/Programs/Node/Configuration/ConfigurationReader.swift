@@ -70,7 +70,8 @@ struct ConfigurationReader {
       metrics: metrics(of: section("metrics", of: root)),
       store: value(ConfigurationSettings.storePath, in: section("store", of: root)) ?? nil,
       vteps: vteps(of: root), faults: faults(of: root, underlay), origin: origin)
-    readMemif(of: underlay, into: &read.underlay)
+    readTapped(of: underlay, into: &read.underlay)
+    read.dpdk = dpdk(of: section("dpdk", of: root))
     read.ports = ports(of: sections("port", of: root), in: read)
     let asksForXDP =
       read.underlay.mode == .xdp || read.underlay.xdp != .automatic

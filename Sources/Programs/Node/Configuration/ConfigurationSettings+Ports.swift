@@ -8,7 +8,8 @@ import Reports
 extension ConfigurationSettings {
   /// All of them, in the order of the reference.
   static let portKeys: [ConfigurationKey] = [
-    portNames.key, portNamespace.key, portMemif.key, portInterface.key, portAddresses.key,
+    portNames.key, portNamespace.key, portMemif.key, portDPDK.key, portInterface.key,
+    portAddresses.key,
     portMAC.key, portLabels.key, portIsolated.key, portGateway.key, portMulticast.key, portVLAN.key,
     portParent.key,
   ]
@@ -26,7 +27,9 @@ extension ConfigurationSettings {
   }
 
   static let portNamespace: ConfigurationSetting<String?> = .optionalText(
-    ofPort("netns", "Its network namespace, which weftd waits for; only a memif file needs none."),
+    ofPort(
+      "netns",
+      "Its network namespace, which weftd waits for; a memif file needs none, a device has none."),
     default: "none", accepted: "a name as `ip netns` has it, or an absolute path"
   ) { text in
     let isPlain: Bool = text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F }
@@ -37,9 +40,13 @@ extension ConfigurationSettings {
   }
 
   static let portMemif: ConfigurationSetting<String?> = .optionalText(
-    ofPort("memif", "The socket at which its client connects; without this key it is a veth."),
+    ofPort(
+      "memif", "The socket at which its client connects, if it is a port of memif and no veth."),
     default: "none", accepted: MemifName.accepted
   ) { name in MemifName.problem(of: name, hasNamespace: true).map { .bad($0) } ?? .good(name) }
+
+  static let portDPDK: ConfigurationSetting<DPDKDevice?> = device(
+    ofPort("dpdk", "Its device, if it is one of DPDK and no veth; vhost-user is for guests."))
 
   static let portInterface: ConfigurationSetting<String?> = interfaceName(
     ofPort("interface", "Its interface's name in the namespace."),
@@ -52,8 +59,8 @@ extension ConfigurationSettings {
   ) { text in AddressArgument(text).map { .good($0) } ?? .bad("is not an address with a length") }
 
   static let portMAC: ConfigurationSetting<MACAddress?> = station(
-    ofPort("mac", "Its MAC address, which the client of a memif port has to send from."),
-    default: "a random one; for memif one that is the same at each start")
+    ofPort("mac", "Its MAC address, which a client of memif or a guest has to send from."),
+    default: "a random one; for memif and DPDK one that is the same at each start")
 
   static let portLabels: ConfigurationSetting<[String: String]> = ConfigurationSetting(
     key: ofPort("labels", "What policies and services choose it by.").key(
@@ -138,6 +145,8 @@ extension ConfigurationReader {
     // What only one port can have, and the line of the one that has it; 0 for the underlay.
     var taken: [String: Int] = [:]
     if let socket = rest.underlay.memif { taken["the socket \(socket)"] = 0 }
+    for claim in rest.underlay.dpdk.map(Self.claims) ?? [] { taken[claim] = 0 }
+    var deviceCount: Int = rest.underlay.dpdk == nil ? 0 : 1
     return sections.compactMap { section in
       let count: Int = issues.found.count
       let request: AttachRequest = request(of: section)
@@ -147,7 +156,13 @@ extension ConfigurationReader {
           guard let first = taken.updateValue(section.line ?? 0, forKey: claim) else { continue }
           throw RequestError(
             "\(claim) is already there\(first > 0 ? ", in line \(first)" : ", in [underlay]")",
-            accepted: "each interface, socket, address and MAC address once")
+            accepted: "each interface, device, socket, address and MAC address once")
+        }
+        deviceCount += request.dpdk == nil ? 0 : 1
+        guard request.dpdk == nil || deviceCount <= DPDKDevice.countMax else {
+          throw RequestError(
+            "is device number \(deviceCount) of DPDK", field: "dpdk",
+            accepted: "\(DPDKDevice.countMax) with the underlay's; memif has no such limit")
         }
         return request
       } catch {
@@ -166,6 +181,7 @@ extension ConfigurationReader {
     request.names = value(Settings.portNames, in: section) ?? nil
     request.netns = value(Settings.portNamespace, in: section) ?? nil
     request.memif = value(Settings.portMemif, in: section) ?? nil
+    request.dpdk = value(Settings.portDPDK, in: section) ?? nil
     request.interface = value(Settings.portInterface, in: section) ?? nil
     request.addresses = (value(Settings.portAddresses, in: section) ?? nil) ?? []
     request.mac = value(Settings.portMAC, in: section) ?? nil
@@ -182,8 +198,9 @@ extension ConfigurationReader {
   private static func claims(
     of request: AttachRequest, hasMesh: Bool
   ) throws(RequestError) -> [String] {
-    guard request.netns != nil || request.memif != nil else {
-      throw RequestError("says nothing of where it is", accepted: "netns, memif, or both")
+    guard request.netns != nil || request.memif != nil || request.dpdk != nil else {
+      throw RequestError(
+        "says nothing of where it is", accepted: "netns, memif, both of them, or dpdk")
     }
     let valid: AttachRequest.Validated = try request.validated()
     guard hasMesh || valid.subnets.isEmpty else {
@@ -196,14 +213,25 @@ extension ConfigurationReader {
         "the client of a memif port has its own routes", field: "memif",
         accepted: "neither gateway nor multicast_route beside it")
     }
+    guard valid.dpdk == nil || valid.gateway == nil && request.multicastRoute == nil else {
+      throw RequestError(
+        "who is behind a device has its own routes", field: "dpdk",
+        accepted: "neither gateway nor multicast_route beside it")
+    }
     let network: String = valid.vlan.map { " on \($0)" } ?? ""
     var claims: [String] = valid.addresses.map { "\($0.address)\(network)" }
     if let mac = valid.mac { claims.append("\(mac)\(network)") }
+    if let device = valid.dpdk { return claims + Self.claims(of: device) }
     if let memif = valid.memif {
       let place: String = MemifSocket.isAbstract(memif) ? " of \(valid.namespace)" : ""
       claims.append("the socket \(memif)\(place)")
     }
     let interface: String = valid.interface ?? AttachSpecification.usualInterfaceName
     return claims + ["\(interface) of \(valid.namespace)"]
+  }
+
+  private static func claims(of device: DPDKDevice) -> [String] {
+    let socket: String? = device.isVhost ? device["iface"] : nil
+    return ["the device \(device.name)"] + (socket.map { ["the socket \($0)"] } ?? [])
   }
 }

@@ -28,8 +28,8 @@ enum ConfigurationSettings {
     .init(
       table: "underlay", name: "interface", takesEffect: .restart,
       meaning: "The interface that reaches the other hosts; hosts behind others are reached "
-        + "through the kernel's UDP sockets, as all are without this key. With the mode memif "
-        + "it is the tap that weftd makes, \(tapName) without this key."),
+        + "through the kernel's UDP sockets, as all are without this key. With the modes memif "
+        + "and dpdk it is the tap that weftd makes, memif0 or dpdk0 without this key."),
     default: "none", accepted: "the name of an interface, its own or an altname, 1 to 127 bytes"
   ) { name in interfaceProblem(name).map { .bad($0) } ?? .good(name) }
 
@@ -40,8 +40,8 @@ enum ConfigurationSettings {
         "How outer packets pass: on a physical or veth interface as datapath says, so by tc and "
         + "packet sockets unless that is af_xdp, and through the kernel's UDP sockets on other "
         + "interfaces or where that fails (automatic); through AF_XDP, or weftd does not start "
-        + "(xdp); through UDP sockets, without a program on the interface (socket); or through "
-        + "memory that a client shares with weftd (memif)."),
+        + "(xdp); through UDP sockets, without a program on the interface (socket); through "
+        + "memory that a client shares with weftd (memif); or through a device of DPDK (dpdk)."),
     default: .automatic, of: UnderlayMode.allCases.map { ($0.rawValue, $0) })
 
   static let vxlanPort = ConfigurationSetting<UInt16>.number(
@@ -153,8 +153,16 @@ extension ConfigurationTable {
         ConfigurationSettings.interface.key, ConfigurationSettings.underlayMode.key,
         ConfigurationSettings.vxlanPort.key, ConfigurationSettings.xdp.key,
         ConfigurationSettings.copiesDSCP.key,
-        ConfigurationSettings.underlayMemif.key, ConfigurationSettings.underlayAddress.key,
+        ConfigurationSettings.underlayMemif.key, ConfigurationSettings.underlayDPDK.key,
+        ConfigurationSettings.underlayAddress.key,
         ConfigurationSettings.underlayMAC.key, ConfigurationSettings.underlayMTU.key,
+      ]),
+    ConfigurationTable(
+      name: "dpdk", isRepeated: false,
+      meaning: "How DPDK is started, if the underlay or a port names a device of it.",
+      keys: [
+        ConfigurationSettings.hugePages.key, ConfigurationSettings.dpdkMemory.key,
+        ConfigurationSettings.dpdkZeroCopy.key,
       ]),
     ConfigurationTable(
       name: "workers", isRepeated: false, meaning: "The threads that move frames.",
@@ -236,7 +244,7 @@ extension ConfigurationTable {
     ConfigurationTable(
       name: "port", isRepeated: true,
       meaning: "A port that is attached at the start and follows each reload, as by `weft attach`: "
-        + "a veth into a network namespace, or a memif socket; one section for each.",
+        + "a veth into a network namespace, a memif socket, or a device of DPDK; one section for each.",
       keys: ConfigurationSettings.portKeys),
     ConfigurationTable(
       name: "fault", isRepeated: true,

@@ -74,8 +74,8 @@ extension Configuration {
 
   /// Notes everything that cannot work on this machine; what the reader refused is left out.
   func check(against machine: MachineFacts, into issues: inout ConfigurationIssues) {
-    // Weftd makes the tap of a memif port itself.
-    if let name = underlay.interface, underlay.mode != .memif {
+    // Weftd makes a tap itself.
+    if let name = underlay.interface, !underlay.mode.isTapped {
       check(interface: name, against: machine, into: &issues)
     }
     for core in workers.cores ?? [] where !machine.cores.contains(core) {

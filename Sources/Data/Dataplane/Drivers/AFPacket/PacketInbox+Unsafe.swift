@@ -20,9 +20,6 @@ struct PacketInbox: ~Copyable {
   private static var largeCountMax: Int { 4 }
   /// Room for the longest frame; no multiple of a page, so that buffers share no sets of the cache.
   private static var stride: Int { (1 << 16) &+ 192 }
-  /// Segments of a packet that stays whole; one with more is cut batch by batch, in its port's
-  /// turns.
-  private static var wholeCountMax: Int { 128 }
   /// Looks that found nothing, after which only every fourth breath looks.
   private static var emptyLooksMax: UInt32 { 16 }
 
@@ -124,7 +121,7 @@ struct PacketInbox: ~Copyable {
       return true
     }
     // Behind other headers than the stages read, each segment could be something else to them.
-    guard !isUnderlay, layout == plain, 2...Self.wholeCountMax ~= offload.segmentCount else {
+    guard !isUnderlay, layout == plain, offload.mayStayWhole else {
       return cut(bytes, offload, &batch, &memory, losses)
     }
     guard batch.count == 0 else { return false }

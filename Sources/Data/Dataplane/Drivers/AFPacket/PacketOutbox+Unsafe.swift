@@ -60,13 +60,9 @@ struct PacketOutbox: ~Copyable {
     _ packet: Frame, as offload: Offload, by exit: Exit, memory: inout FrameMemory,
     _ flush: inout Flush
   ) {
-    let layout = offload.layout
-    // The kernel goes on from the pseudo-header's sum, whose addresses NAT may have changed.
-    var head = memory.mutableBytes(at: packet.address, length: layout.headerLength)
-    let pseudo = layout.pseudoSum(head.span, dataLength: offload.dataLength)
-    head.store(InternetChecksum.fold(pseudo), at: layout.checksumPlace)
+    memory.leaveChecksum(of: packet, offload)
     var message = begin(packet, memory)
-    message.offloads = Self.offloads(layout, size: offload.segmentSize)
+    message.offloads = Self.offloads(offload.layout, size: offload.segmentSize)
     message.frame_count = UInt32(truncatingIfNeeded: offload.segmentCount)
     end(&message, first: packet, exit, &memory)
     call(exit, &flush)
@@ -157,32 +153,13 @@ struct PacketOutbox: ~Copyable {
   private static func run(
     _ queue: borrowing FrameQueue, from start: Int, _ exit: Exit, _ memory: borrowing FrameMemory
   ) -> SegmentRun? {
-    let first = memory.bytes(of: queue[start])
-    guard start &+ 1 < queue.count, !queue[start].isChained, var run = SegmentRun(first),
-      exit.joinsUDP || !run.layout.isUDP
+    // Outer headers are our own.
+    guard
+      let run = queue.run(from: start, joinsUDP: exit.joinsUDP, isChecked: !exit.isUnderlay, memory)
     else { return nil }
-    for place in (start &+ 1)..<queue.count {
-      let next = memory.bytes(of: queue[place])
-      guard !queue[place].isChained, let longer = run.continued(by: next, after: first) else {
-        break
-      }
-      // Outer headers are our own. A station's frame that is damaged has to stay so.
-      if !exit.isUnderlay {
-        if run.count == 1, !isSound(first, run.layout) { break }
-        if !isSound(next, run.layout) { break }
-      }
-      run = longer
-    }
     // An XDP program in generic mode at the other end of a veth would take a short GSO packet for
     // one datagram; long ones it leaves to sockets, which cut them.
-    if exit.isUnderlay, (run.count &- 1) &* run.size <= UMEM.frameLengthMax { return nil }
-    return run.count > 1 ? run : nil
-  }
-
-  private static func isSound(_ frame: Span<UInt8>, _ layout: SegmentLayout) -> Bool {
-    let pseudo = layout.pseudoSum(frame, dataLength: frame.count &- layout.headerLength)
-    let sum = pseudo &+ longSum(frame.extracting(droppingFirst: layout.transport))
-    return InternetChecksum.fold(sum) == .max
+    return exit.isUnderlay && (run.count &- 1) &* run.size <= UMEM.frameLengthMax ? nil : run
   }
 
   private static func offloads(_ layout: SegmentLayout, size: Int) -> clinux_offloads {

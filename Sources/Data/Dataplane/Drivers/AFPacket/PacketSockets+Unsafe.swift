@@ -165,14 +165,8 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
       return unsafe outbox.pointee.send(packet, as: offload, by: exit, memory: &memory, &done)
     }
     // Before Linux 6.2; the queue is empty, and has room for all segments.
-    for number in 0..<offload.segmentCount {
-      if let frame = memory.segment(number, of: packet, offload) {
-        _ = waiting.append(frame)
-      } else {
-        done.droppedCount &+= 1
-      }
-    }
-    memory.give(packet)
+    let lost = waiting.append(segmentsOf: packet, offload, memory: &memory)
+    done.droppedCount &+= lost
   }
 
   @inline(never)

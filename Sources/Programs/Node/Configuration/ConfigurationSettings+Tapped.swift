@@ -5,10 +5,8 @@ import HostNetwork
 import Inet
 import Reports
 
-/// The keys of `[underlay]` for the mode `memif`.
+/// The keys of `[underlay]` for the modes in which a tap stands for it, `memif` and `dpdk`.
 extension ConfigurationSettings {
-  /// What the tap is called if the file names no interface.
-  static let tapName: String = "memif0"
   /// The tap's MTU if the file gives none, in bytes.
   static let tapMTU: Int = 1500
 
@@ -18,8 +16,11 @@ extension ConfigurationSettings {
     default: "none", accepted: MemifName.acceptedPath
   ) { name in MemifName.problem(of: name, hasNamespace: false).map { .bad($0) } ?? .good(name) }
 
+  static let underlayDPDK: ConfigurationSetting<DPDKDevice?> = device(
+    underlay("dpdk", "The NIC or virtual device, which is Weft's alone; the mode dpdk needs it."))
+
   static let underlayAddress: ConfigurationSetting<IPv4Prefix?> = .optionalText(
-    underlay("address", "This host's address on the tap; the mode memif needs it."),
+    underlay("address", "This host's address on the tap; the modes memif and dpdk need it."),
     default: "none", accepted: "an IPv4 address with its prefix length like \"192.0.2.1/24\""
   ) { text in
     guard let prefix = IPv4Prefix(text) else { return .bad("is not an address with a length") }
@@ -28,12 +29,12 @@ extension ConfigurationSettings {
   }
 
   static let underlayMAC: ConfigurationSetting<MACAddress?> = station(
-    underlay("mac", "The tap's MAC address, with the mode memif."),
-    default: "02:00 and the four bytes of the address")
+    underlay("mac", "The tap's MAC address, with the modes memif and dpdk."),
+    default: "that of a NIC, else 02:00 and the four bytes of the address")
 
   static let underlayMTU: ConfigurationSetting<Int?> = .optionalNumber(
-    underlay("mtu", "The tap's MTU, with the mode memif."), in: 576...65521,
-    default: "\(tapMTU) with that mode", unit: "bytes")
+    underlay("mtu", "The tap's MTU, with the modes memif and dpdk."), in: 576...65521,
+    default: "\(tapMTU) with those modes", unit: "bytes")
 
   /// The hardware address of one interface.
   static func station(
@@ -53,34 +54,36 @@ extension ConfigurationSettings {
 }
 
 extension ConfigurationReader {
-  /// Adds what `[underlay]` says about memif; its keys and its mode need each other.
-  mutating func readMemif(of section: Section, into underlay: inout Configuration.Underlay) {
+  /// Adds what `[underlay]` says about a tap and its port; those keys and modes need each other.
+  mutating func readTapped(of section: Section, into underlay: inout Configuration.Underlay) {
     typealias Settings = ConfigurationSettings
     underlay.memif = value(Settings.underlayMemif, in: section) ?? nil
+    underlay.dpdk = value(Settings.underlayDPDK, in: section) ?? nil
     underlay.address = value(Settings.underlayAddress, in: section) ?? nil
     underlay.mac = value(Settings.underlayMAC, in: section) ?? nil
     underlay.mtu = value(Settings.underlayMTU, in: section) ?? nil
-    guard underlay.mode == .memif else {
-      let given: [(key: ConfigurationKey, isGiven: Bool)] = [
-        (Settings.underlayMemif.key, underlay.memif != nil),
-        (Settings.underlayAddress.key, underlay.address != nil),
-        (Settings.underlayMAC.key, underlay.mac != nil),
-        (Settings.underlayMTU.key, underlay.mtu != nil),
-      ]
-      for (key, isGiven) in given where isGiven {
+    let keys: [(key: ConfigurationKey, modes: [UnderlayMode], isNeeded: Bool, isGiven: Bool)] = [
+      (Settings.underlayMemif.key, [.memif], true, underlay.memif != nil),
+      (Settings.underlayDPDK.key, [.dpdk], true, underlay.dpdk != nil),
+      (Settings.underlayAddress.key, [.memif, .dpdk], true, underlay.address != nil),
+      (Settings.underlayMAC.key, [.memif, .dpdk], false, underlay.mac != nil),
+      (Settings.underlayMTU.key, [.memif, .dpdk], false, underlay.mtu != nil),
+    ]
+    let mode: UnderlayMode = underlay.mode
+    for (key, modes, isNeeded, isGiven) in keys {
+      if isGiven, !modes.contains(mode) {
+        let names: String = modes.map { "\"\($0.rawValue)\"" }.joined(separator: " or ")
         issues.add(
           line: section.members[key.name]?.line, key: key.dottedName,
-          "is only for an underlay in shared memory", accepted: "mode = \"memif\", or no such key")
+          "is not for the mode \"\(mode.rawValue)\"", accepted: "mode = \(names), or no such key")
+      } else if isNeeded, modes.contains(mode), section.members[key.name] == nil {
+        issues.add(
+          line: section.members[Settings.underlayMode.key.name]?.line, key: key.dottedName,
+          "is missing, and the mode \"\(mode.rawValue)\" needs it", accepted: key.accepted)
       }
-      return
     }
-    for key in [Settings.underlayMemif.key, Settings.underlayAddress.key]
-    where section.members[key.name] == nil {
-      issues.add(
-        line: section.members[Settings.underlayMode.key.name]?.line, key: key.dottedName,
-        "is missing, and the mode \"memif\" needs it", accepted: key.accepted)
-    }
-    let name: String = underlay.interface ?? Settings.tapName
+    guard mode.isTapped else { return }
+    let name: String = underlay.interface ?? "\(mode.rawValue)0"
     underlay.interface = name
     if name.utf8.count > 15 {
       issues.add(
@@ -91,15 +94,16 @@ extension ConfigurationReader {
 }
 
 extension Configuration.Underlay {
-  /// What the control plane needs for the mode `memif`; nil with another one.
-  var memifOptions: MemifUnderlay? {
-    guard let memif, let address else { return nil }
-    return MemifUnderlay(
-      socket: memif, address: address, mac: mac, mtu: mtu ?? ConfigurationSettings.tapMTU)
+  /// What the control plane needs for the modes with a tap; nil with another one.
+  var tapped: TappedUnderlay? {
+    let port: TappedUnderlay.Port? = dpdk.map { .dpdk($0) } ?? memif.map { .memif($0) }
+    guard let port, let address else { return nil }
+    return TappedUnderlay(
+      port, address: address, mac: mac, mtu: mtu ?? ConfigurationSettings.tapMTU)
   }
 
   /// The queues of its interface, if that may be read by AF_XDP and is there.
   func queueCount(on machine: Machine) -> Int? {
-    mode == .socket || mode == .memif ? nil : interface.flatMap(machine.queueCount)
+    mode == .socket || mode.isTapped ? nil : interface.flatMap(machine.queueCount)
   }
 }

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CDPDK
+internal import Forwarding
+internal import Inet
+
+// DPDK: NICs without the kernel, guests by vhost-user, and whatever else it has a driver for
+// (docs/dpdk.md).
+//
+// DPDK itself is behind libweft-dpdk.so (dpdk/), which is loaded with the first such port. A
+// `DPDKHandle` is one of its devices, and a `DPDKQueue` a pair of that one's rings in a worker.
+
+/// A port that is a device of DPDK, with a thread that follows its link.
+///
+/// A NIC whose rings hold the workers' chunks is served from opening to closing. All other devices
+/// have queues only while their link is up, so that workers can sleep, and get new ones for each
+/// guest, as it chooses how many it receives at and which offloads it takes.
+final class DPDKDevice: PortDevice {
+  private struct State {
+    /// The link that the queues are fit for; nil before the first look.
+    var link: weft_dpdk_link?
+    /// Why they are not.
+    var trouble: String?
+  }
+
+  let port: OpenPort
+  private let handle: DPDKHandle
+  private let isVhost: Bool
+  private let state: Lock<State> = Lock(State())
+  private let follower: Lock<EventThread?> = Lock(nil)
+
+  /// Between two looks at a link that tells of no change.
+  private static var lookMilliseconds: CInt { 100 }
+
+  init(_ port: OpenPort, _ device: DPDKPort, engine: Engine) throws(EngineFailure) {
+    self.port = port
+    isVhost = device.isVhost
+    handle = try DPDKHandle(device, for: port.request, engine: engine)
+    do throws(EngineFailure) {
+      if handle.facts.keeps_chunks {
+        try addQueues(sendingCount: Int(handle.facts.queue_count), takesGSO: false)
+      } else {
+        try port.takeLinkDown()
+      }
+      try handle.start()
+      followLink()
+      let thread = try EventThread(
+        "weft-dpdk", for: port.request.interface, upon: handle.facts.event,
+        orAfter: Self.lookMilliseconds
+      ) { [self] in followLink() }
+      follower.withLock { $0 = thread }
+    } catch {
+      _ = close(keepsProgram: false)
+      throw error
+    }
+  }
+
+  var status: PortStatus {
+    let state: State = state.withLock { $0 }
+    let isUp: Bool = state.trouble == nil && state.link?.sending_count ?? 0 > 0
+    let condition: String? =
+      state.trouble ?? (isUp ? nil : isVhost ? "waiting for a guest" : "its link is down")
+    var status = PortStatus(
+      mode: .dpdk, reason: handle.summary + (condition.map { "; \($0)" } ?? ""),
+      programIdentifier: 0, zeroCopy: false, queueCount: 0, kernelDrops: handle.losses)
+    status.isLinkUp = isUp
+    status.mac = handle.facts.mac == 0 ? nil : MACAddress(bits: handle.facts.mac)
+    return status
+  }
+
+  /// All that arrives comes to the workers.
+  func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {}
+
+  func close(keepsProgram: Bool) -> [EngineFailure] {
+    follower.withLock { $0.take() }?.stop()
+    // A NIC writes into its chunks until it is closed, so they are taken back only after that. If a
+    // worker does not answer, it keeps device and chunks.
+    do { try port.suspendQueues() } catch { return [error] }
+    handle.close()
+    return port.stop()
+  }
+
+  private func addQueues(sendingCount: Int, takesGSO: Bool) throws(EngineFailure) {
+    for number in 0..<Int(handle.facts.queue_count) {
+      let isUnderlay: Bool = port.request.kind == .underlay
+      guard let memory = handle.makeQueue(number, isUnderlay: isUnderlay, takesGSO: takesGSO)
+      else { throw EngineFailure("the port is closed") }
+      let capabilities = QueueCapabilities(
+        sends: number < sendingCount, takesGSO: takesGSO, bringsGSO: isVhost, needsPolling: true,
+        isZeroCopy: handle.facts.is_zero_copy, keepsChunks: true)
+      try port.add(DPDKQueueOwner(memory, number: number, of: handle, capabilities))
+    }
+    try port.connectWorkers()
+  }
+
+  /// Makes the queues fit for the link as it is now.
+  private func followLink() {
+    let (link, known) = (handle.link, state.withLock { $0 })
+    guard known.trouble != nil || known.link.map({ !$0.isSame(as: link) }) ?? true else { return }
+    var trouble: String?
+    if !handle.facts.keeps_chunks {
+      do { try renewQueues(for: link) } catch { trouble = error.description }
+    }
+    handle.admit(link.sending_count > 0 && trouble == nil, epoch: link.epoch)
+    state.withLock { $0 = State(link: link, trouble: trouble) }
+  }
+
+  private func renewQueues(for link: weft_dpdk_link) throws(EngineFailure) {
+    try port.takeLinkDown()
+    if let failure = port.removeQueues().first { throw failure }
+    guard link.sending_count > 0 else { return }
+    try port.pool.requireAnswers()
+    try addQueues(sendingCount: Int(link.sending_count), takesGSO: link.takes_gso)
+  }
+}
+
+extension weft_dpdk_link {
+  fileprivate func isSame(as other: Self) -> Bool {
+    (epoch, sending_count, takes_gso) == (other.epoch, other.sending_count, other.takes_gso)
+  }
+}
+
+/// One queue of such a port.
+private final class DPDKQueueOwner: QueueOwner {
+  let capabilities: QueueCapabilities
+  private let memory: QueueMemory<DPDKQueue>
+  private let number: Int
+  private let handle: DPDKHandle
+
+  init(
+    _ memory: QueueMemory<DPDKQueue>, number: Int, of handle: DPDKHandle,
+    _ capabilities: QueueCapabilities
+  ) {
+    self.capabilities = capabilities
+    self.memory = memory
+    self.number = number
+    self.handle = handle
+  }
+
+  var driver: QueueDriver { .dpdk(memory.handle) }
+
+  func close() { handle.drain(queue: number) }
+}

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CDPDK
+internal import Forwarding
+internal import Glibc
+internal import Inet
+internal import Tables
+
+extension Engine {
+  /// Where libweft-dpdk.so is loaded from; it need not be there.
+  public static var dpdkLibraryPath: String {
+    var path: [CChar] = Array(repeating: 0, count: Int(PATH_MAX))
+    unsafe cdpdk_find(&path)
+    return DPDKHandle.text(path)
+  }
+}
+
+/// A device that libweft-dpdk.so has open; its functions are those of `struct weft_dpdk`.
+///
+/// Proof of safety: the library is never unloaded, and keeps no pointer that it is given but the
+/// workers' memories, which outlive all ports. `port` is used under a lock, and is nil once closed.
+@safe
+final class DPDKHandle: @unchecked Sendable {
+  /// What the device turned out to be.
+  let facts: weft_dpdk_device
+  /// What it is, and why it copies if it does.
+  let summary: String
+  private let library: weft_dpdk
+  private let lock: Lock<Void> = Lock(())
+  private var port: OpaquePointer?
+
+  /// Loads the library and starts DPDK unless that is done, and takes the device.
+  init(_ device: DPDKPort, for request: PortRequest, engine: Engine) throws(EngineFailure) {
+    let library = try Self.start(with: device, engine)
+    let texts = unsafe [device.name, device.devargs, device.listeningPath].map { text in
+      unsafe text.flatMap { unsafe strdup($0) }
+    }
+    defer { for index in unsafe texts.indices { unsafe free(texts[index]) } }
+    let memories: [UnsafeMutablePointer<UInt8>?] = unsafe engine.hosts.map {
+      unsafe $0.ends.frames.base.assumingMemoryBound(to: UInt8.self)
+    }
+    var (facts, sentence) = (weft_dpdk_device(), Self.room)
+    let port: OpaquePointer? = unsafe memories.withUnsafeBufferPointer { memories in
+      var wanted = unsafe weft_dpdk_request(
+        name: texts[0], devargs: texts[1], listening_path: texts[2], memories: memories.baseAddress,
+        frame_length_max: UInt32(clamping: request.frameLengthMax),
+        is_underlay: request.kind == .underlay, mac: device.mac?.bits ?? 0)
+      return unsafe library.open(&wanted, &facts, &sentence)
+    }
+    guard unsafe port != nil else { throw EngineFailure(Self.text(sentence)) }
+    self.library = library
+    unsafe self.port = port
+    self.facts = facts
+    summary = Self.text(sentence)
+  }
+
+  private static func start(
+    with device: DPDKPort, _ engine: Engine
+  ) throws(EngineFailure)
+    -> weft_dpdk
+  {
+    var sentence: [CChar] = room
+    guard let library = unsafe cdpdk_load(&sentence)?.pointee else {
+      throw EngineFailure(text(sentence))
+    }
+    let options: DPDKOptions = engine.options.dpdk
+    let cores: [UInt32] = engine.options.cores.map { UInt32(clamping: $0) }
+    let names: String = Set(options.deviceNames + [device.name]).sorted().joined(separator: " ")
+    let isStarted: Bool = unsafe cores.withUnsafeBufferPointer { cores in
+      unsafe names.withCString { names in
+        var wanted = unsafe weft_dpdk_options(
+          cores: cores.baseAddress, worker_count: UInt32(cores.count),
+          chunk_count: UInt32(clamping: engine.options.frameCount), device_names: names,
+          memory_mebibytes: UInt32(clamping: options.memoryMebibytes ?? 0),
+          huge_pages: options.usesHugePages.map { $0 ? 1 : 0 } ?? -1,
+          allows_zero_copy: options.allowsZeroCopy)
+        return unsafe library.initialise(&wanted, &sentence)
+      }
+    }
+    guard isStarted else { throw EngineFailure(text(sentence)) }
+    return library
+  }
+
+  private static var room: [CChar] { Array(repeating: 0, count: Int(WEFT_DPDK_SENTENCE_LENGTH)) }
+
+  fileprivate static func text(_ sentence: [CChar]) -> String {
+    String(decoding: sentence.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+  }
+
+  /// Calls the library, unless the device is closed.
+  private func withPort(_ body: (OpaquePointer) -> Void) {
+    lock.withLock { _ in
+      if let port = unsafe port { unsafe body(port) }
+    }
+  }
+
+  /// The worker's half of a queue, to be served until `close` at the latest; nil after that.
+  func makeQueue(_ number: Int, isUnderlay: Bool, takesGSO: Bool) -> QueueMemory<DPDKQueue>? {
+    var made: QueueMemory<DPDKQueue>?
+    unsafe withPort { port in
+      guard let queue = unsafe library.queue(port, UInt32(number)) else { return }
+      made = QueueMemory(unsafe DPDKQueue(queue, isUnderlay: isUnderlay, takesGSO: takesGSO))
+    }
+    return made
+  }
+
+  func drain(queue number: Int) {
+    unsafe withPort { unsafe library.drain(library.queue($0, UInt32(number))) }
+  }
+
+  func start() throws(EngineFailure) {
+    var (isStarted, sentence): (Bool, [CChar]) = (false, Self.room)
+    unsafe withPort { isStarted = unsafe library.start($0, &sentence) }
+    guard isStarted else { throw EngineFailure(Self.text(sentence)) }
+  }
+
+  var link: weft_dpdk_link {
+    var link = weft_dpdk_link()
+    unsafe withPort { unsafe library.link($0, &link) }
+    return link
+  }
+
+  func admit(_ isAdmitted: Bool, epoch: UInt32) {
+    unsafe withPort { unsafe library.admit($0, epoch, isAdmitted) }
+  }
+
+  var losses: KernelDrops {
+    var (losses, drops) = (weft_dpdk_losses(), KernelDrops())
+    unsafe withPort { unsafe library.losses($0, &losses) }
+    (drops.receiveRingFull, drops.fillRingEmpty) = (losses.ring_full, losses.no_buffer)
+    (drops.receiveDropped, drops.transmitDropped) = (losses.receive_errors, losses.transmit_errors)
+    return drops
+  }
+
+  /// Gives the device up; no worker serves a queue of it any more.
+  func close() {
+    unsafe withPort { port in
+      unsafe library.close(port)
+      unsafe self.port = nil
+    }
+  }
+}

@@ -1,0 +1,220 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Testing
+
+/// A guest at a port of vhost-user, played by `vhost_guest.py` with a namespace as its kernel.
+private final class PlayedGuest {
+  let stack: TestContainer
+  private let socket: String
+  private(set) var driver: RunningProcess?
+
+  init(_ number: Int, on host: TestHost) throws {
+    stack = try TestContainer(number)
+    socket = host.folder.appendingPathComponent("vm\(number).sock").path
+    let mac = "02:00:00:00:00:1\(number)"
+    section = """
+
+      [[port]]
+      name = "vm\(number)"
+      dpdk = "net_vhost\(number),iface=\(socket)"
+      address = "\(stack.prefix)"
+      mac = "\(mac)"
+      isolated = true
+
+      """
+    try stack.namespace.ip("tuntap add tap0 mode tap vnet_hdr")
+    try stack.namespace.ip("link set tap0 address \(mac) mtu 1400 up")
+    try stack.namespace.ip("address add \(stack.prefix) dev tap0")
+  }
+
+  deinit { driver?.stop(with: SIGKILL) }
+
+  /// Its `[[port]]`.
+  let section: String
+
+  func boot(_ kind: String = "offloads") throws {
+    driver?.stop(with: SIGKILL)
+    let script = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path
+    driver = try stack.namespace.start([
+      "python3", "\(script)/vhost_guest.py", socket, "tap0", kind,
+    ])
+    try driver?.expect("ready", within: .seconds(30))
+  }
+
+  /// Ends it; gives the GSO packets that it sent and received, and what came with wrong sums.
+  func shutDown() throws -> (sent: Int, received: Int, wrong: Int) {
+    let driver = try #require(driver.take())
+    driver.stop()
+    let counts = driver.output.split(whereSeparator: \.isWhitespace).compactMap { Int($0) }
+    try #require(counts.count == 3, "\(driver.output) \(driver.errors)")
+    return (counts[0], counts[1], counts[2])
+  }
+}
+
+extension TestContainer {
+  fileprivate func expectStreams(with other: TestContainer, of length: Int = 2_000_000) throws {
+    try pingEventually(other)
+    for (from, to) in [(self, other), (other, self)] {
+      let copied = try from.transfer(length, to: to, port: 5001)
+      #expect(copied.sent == copied.received)
+    }
+  }
+}
+
+extension TestHost {
+  /// Makes a device of DPDK the underlay of a file that names `wire0`.
+  fileprivate func useDPDK(_ device: String, in config: String, more: String = "") throws {
+    try writeConfig(
+      config.replacing(
+        "mode = \"automatic\"",
+        with: "mode = \"dpdk\"\ndpdk = \"\(device)\"\naddress = \"\(place.address)/24\"\n\(more)"))
+  }
+
+  fileprivate func hasLoadedDPDK() throws -> Bool {
+    let pid = try #require(weftd?.id)
+    return try IntegrationTests.run("cat /proc/\(pid)/maps").contains("librte_")
+  }
+}
+
+extension RealHosts {
+  /// DPDK's virtual devices, on the default datapath; `Tests/VirtualMachine` has NICs.
+  @Suite struct DPDKTests {
+    private static let keep = "\n[attachments]\non_stop = \"keep\"\n"
+
+    @Test(.timeLimit(.minutes(5))) func guestsHaveGSOBothWaysAndComeAndGo() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
+        let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))
+        let (guest, other) = (try PlayedGuest(3, on: a), try PlayedGuest(4, on: a))
+        try a.writeConfig(bed.meshConfig(a, 1, overlayMTU: 1400) + Self.keep)
+        for host in bed.hosts { try host.start() }
+        #expect(try !a.hasLoadedDPDK())
+        try a.reload { $0 + guest.section + other.section }
+        try eventually("both ports are there") { try a.attachments().count == 2 }
+        #expect(try a.hasLoadedDPDK() && a.order("ps").contains("dpdk (no link)"))
+        let (near, far) = (try bed.attach(1, to: a), try bed.attach(2, to: b))
+        try a.waitUntilConnected(2)
+        #expect(try b.order("dns-lookup vm3") == guest.stack.address)
+
+        // From another host come single frames, which are joined.
+        for container in [near, far] {
+          try guest.boot()
+          try guest.stack.expectStreams(with: container)
+          let counts = try guest.shutDown()
+          #expect(counts.sent > 0 && counts.received > 0 && counts.wrong == 0, "\(counts)")
+        }
+        try guest.boot()
+        try other.boot("plain")
+        try guest.stack.expectStreams(with: other.stack)
+        #expect(try other.shutDown() == (0, 0, 0))
+
+        guest.driver?.send(SIGUSR1)
+        try eventually("the long packet is counted") {
+          try a.status().dropped("piecesMissing") == 1
+        }
+        try guest.stack.namespace.ip("link set tap0 address 02:00:00:00:0b:ad")
+        _ = try guest.stack.reaches(near, packetOf: 100, tries: 1)
+        #expect(try a.status().dropped("macSpoofed") > 0)
+        try guest.stack.namespace.ip("link set tap0 address 02:00:00:00:00:13")
+
+        // A guest that stands still, and then dies, while it is sent to.
+        let ping = try near.startPings(far, every: "0.01")
+        guest.driver?.send(SIGSTOP)
+        let flood = "ping -n -q -b -c 200 -i 0.002 -W 0.1 \(TestContainer.broadcast)"
+        _ = try attempt(near.namespace.command(words(flood)))
+        guest.driver?.stop(with: SIGKILL)
+        try eventually("its link is down") { try !a.order("ps").contains("dpdk\n") }
+        TestContainer.expectNothingLost(ping, atLeast: 10)
+        try eventually("all chunks are back") {
+          try a.status().workers.allSatisfy { $0.frames_total - $0.frames_free < 1024 }
+        }
+
+        // The socket of a daemon that was killed is replaced, and the port is the same one.
+        let before = try a.attachments().map(\.host_interface)
+        a.kill()
+        try a.start()
+        try guest.boot()
+        try far.pingEventually(guest.stack)
+        #expect(try Set(a.attachments().map(\.host_interface)) == Set(before))
+        try a.reload { $0.replacing(guest.section, with: "") }
+        try eventually("the port is gone") { try a.attachments().count == 2 }
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func anUnderlayThatCopiesCarriesESPAndSleeve() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
+        let (a, b) = (try bed.addHost(1), try bed.addHost(2, password: "one for both"))
+        try a.namespace.ip("address flush dev eth0")
+        try a.namespace.run(
+          "sysctl -qw net.ipv4.conf.eth0.arp_ignore=8 net.ipv4.conf.eth0.rp_filter=1")
+        let secret = "password_file = \"\(try a.writePassword("one for both"))\""
+        try a.useDPDK(
+          "net_af_packet0,iface=eth0",
+          in: bed.meshConfig(a, 1, peers: [2], interface: "wire0", mesh: secret) + Self.keep)
+        for host in bed.hosts { try host.start() }
+        try a.waitUntilConnected(2)
+        let (one, two) = (try bed.attach(1, to: a), try bed.attach(2, to: b))
+        try one.expectStreams(with: two)
+        let status = try a.status()
+        #expect(status.underlay.method == "dpdk" && status.underlay.state == "up")
+        #expect(status.port("wire0")?.reason.contains("copies") == true)
+        #expect(status.port("wire0")?.sent_frames ?? 0 > 1400)
+        try bed.dropESPOnWire()
+        a.kill()
+        try a.start()
+        try one.expectStreams(with: two, of: 200_000)
+        #expect(try a.order("status connections").contains("sleeve"))
+        #expect(try a.stop() == 0 && !a.namespace.interfaces().contains("wire0"))
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func twoHostsShareACableOfVhostUserWithJumboFrames() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
+        let (a, b) = (try bed.addHost(1), try bed.addHost(2))
+        let socket = a.folder.appendingPathComponent("wire.sock").path
+        let devices = ["net_vhost0,iface=\(socket)", "net_virtio_user0,path=\(socket)"]
+        for (number, host) in bed.hosts.enumerated() {
+          try host.namespace.ip("link delete eth0")
+          try host.useDPDK(
+            devices[number], in: bed.meshConfig(host, number + 1, peers: [1], interface: "wire0"),
+            more: "mtu = 9000")
+          try host.start()
+          if host === a { #expect(try a.status().problems.contains { $0.contains("is down") }) }
+        }
+        try a.waitUntilConnected(2)
+        let (one, two) = (try bed.attach(1, to: a), try bed.attach(2, to: b))
+        try one.expectStreams(with: two)
+        // Around the lengths at which a frame needs another place in its chunk, or another chunk.
+        for length in [2560, 2561, 2820, 3520, 3776, 3777, 8950] {
+          #expect(try one.reaches(two, packetOf: length, tries: 1), "\(length)")
+        }
+        #expect(try a.statusText().contains("zero-copy"))
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func whatCannotBeOpenedIsToldInASentence() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
+        let host = try bed.addHost(1)
+        let config = bed.meshConfig(host, 1, interface: "wire0")
+        let (interfaces, none) = (try host.namespace.interfaces(), [String: String]())
+        let huge = "[dpdk]\nhuge_pages = true\nmemory = 65536\n"
+        let cases = [
+          ("net_null0", "", ["WEFT_DPDK_LIBRARY": "/none"], "the package weft-dpdk"),
+          ("net_null0", huge, none, "raise vm.nr_hugepages"),
+          ("net_nothing0", "", none, "DPDK cannot open net_nothing0"),
+          ("net_af_packet0,iface=none", "", none, "check its arguments"),
+          ("net_vhost0,iface=/proc/none/a.sock", "", none, "the socket's folder"),
+          ("net_vhost0,iface=\(host.configFile)", "", none, "is no socket"),
+        ]
+        for (device, more, environment, words) in cases {
+          try host.useDPDK(device, in: config + "\n" + more)
+          let outcome = try attempt(
+            host.weftdCommand("--config", host.configFile), environment: environment)
+          #expect(
+            (1..<128).contains(outcome.status) && outcome.errors.contains(words), "\(outcome)")
+          #expect(try host.namespace.interfaces() == interfaces)
+        }
+      }
+    }
+  }
+}

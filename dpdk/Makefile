@@ -1,0 +1,23 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# libweft-dpdk.so, for the release of DPDK that pkg-config finds. OUT=FOLDER puts it elsewhere.
+OUT ?= .
+CFLAGS ?= -O3 -g
+SOURCES = burst.c eal.c library.c link.c pci.c pool.c port.c
+HEADERS = library.h ../Sources/C/CDPDK/include/weft_dpdk.h
+# DPDK loads all drivers that are installed. These are needed in any case, though nothing calls them.
+DRIVERS = -lrte_bus_pci -lrte_bus_vdev -lrte_mempool_ring
+LIBRARIES = -lrte_net_vhost -lrte_vhost -lrte_ethdev -lrte_net -lrte_mbuf -lrte_mempool -lrte_eal
+
+$(OUT)/libweft-dpdk.so: $(SOURCES) $(HEADERS) Makefile
+	$(CC) $(CPPFLAGS) $(CFLAGS) -std=gnu11 -Wall -Wextra -Werror -Wno-unused-parameter \
+	  -D_GNU_SOURCE -DALLOW_EXPERIMENTAL_API -I../Sources/C/CDPDK/include \
+	  $(patsubst -I%,-isystem %,$(shell pkg-config --cflags libdpdk)) \
+	  -shared -fPIC -fvisibility=hidden -o $@ $(SOURCES) $(LDFLAGS) \
+	  $(shell pkg-config --libs-only-L libdpdk) -Wl,--no-as-needed $(DRIVERS) -Wl,--as-needed \
+	  $(LIBRARIES) $(shell pkg-config --libs-only-l libdpdk | grep -ow -- -lrte_log) -pthread
+
+clean:
+	rm -f $(OUT)/libweft-dpdk.so
+
+.PHONY: clean

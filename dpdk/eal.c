@@ -1,0 +1,264 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Starts DPDK's environment (EAL) with no text of a user among its arguments, and keeps its log.
+
+#include "library.h"
+
+#include <glob.h>
+#include <rte_eal.h>
+#include <rte_errno.h>
+#include <rte_log.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+struct weft_dpdk_options eal_options;
+bool eal_has_pci, eal_has_huge_pages;
+
+// --- The log
+
+static pthread_mutex_t opening_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_mutex_t log_lock = PTHREAD_MUTEX_INITIALIZER;
+static bool is_keeping;
+/// The first complaints, which name the cause; later ones only say who gave up.
+static char complaints[280];
+
+static ssize_t write_log(void* unused, const char* bytes, size_t length) {
+  pthread_mutex_lock(&log_lock);
+  size_t used = strlen(complaints);
+  for (size_t at = 0; is_keeping && at < length && used < sizeof complaints - 3; at++) {
+    if (bytes[at] != '\n')
+      complaints[used++] = bytes[at] >= ' ' && bytes[at] <= '~' ? bytes[at] : ' ';
+    else if (used > 0 && complaints[used - 1] != ' ')
+      used += (size_t)sprintf(complaints + used, "; ");
+  }
+  complaints[used] = 0;
+  pthread_mutex_unlock(&log_lock);
+  // These precede the end of the process.
+  if (rte_log_cur_msg_loglevel() <= (int)RTE_LOG_CRIT && write(STDERR_FILENO, bytes, length) < 0)
+    return 0;
+  return (ssize_t)length;
+}
+
+static void keep_complaints(bool keeps) {
+  pthread_mutex_lock(&log_lock);
+  is_keeping = keeps;
+  complaints[0] = 0;
+  pthread_mutex_unlock(&log_lock);
+  // Otherwise a guest could have a worker write a line for each frame.
+  rte_log_set_global_level(keeps ? RTE_LOG_ERR : RTE_LOG_CRIT);
+}
+
+void eal_begin(void) {
+  pthread_mutex_lock(&opening_lock);
+  keep_complaints(true);
+}
+
+void eal_end(void) {
+  keep_complaints(false);
+  pthread_mutex_unlock(&opening_lock);
+}
+
+bool fail(char* sentence, const char* format, ...) {
+  va_list arguments;
+  va_start(arguments, format);
+  vsnprintf(sentence, WEFT_DPDK_SENTENCE_LENGTH, format, arguments);
+  va_end(arguments);
+  pthread_mutex_lock(&log_lock);
+  size_t used = strlen(sentence), length = strlen(complaints);
+  while (length > 0 && strchr("; .", complaints[length - 1]))
+    length--;
+  if (length > 0)
+    snprintf(sentence + used, WEFT_DPDK_SENTENCE_LENGTH - used, " (DPDK: %.*s)", (int)length,
+             complaints);
+  pthread_mutex_unlock(&log_lock);
+  return false;
+}
+
+// --- What the devices need
+
+struct needs {
+  bool has_pci, gains_by_huge_pages;
+  /// A NIC that is handed physical addresses, which only huge pages keep; else empty.
+  char physical[RTE_ETH_NAME_MAX_LEN];
+  uint32_t mebibytes;
+};
+
+static struct needs needs_of(const struct weft_dpdk_options* options) {
+  // An mbuf of 256 bytes describes each chunk.
+  struct needs needs = {.mebibytes =
+                            24 + options->worker_count * (2 + options->chunk_count / 4096)};
+  char name[RTE_ETH_NAME_MAX_LEN], unwanted[WEFT_DPDK_SENTENCE_LENGTH];
+  int length;
+  for (const char* rest = options->device_names; sscanf(rest, "%63s%n", name, &length) == 1;
+       rest += length) {
+    bool is_pci = is_pci_address(name);
+    needs.has_pci |= is_pci;
+    needs.gains_by_huge_pages |= is_pci;
+    bool is_physical = is_pci && pci_access(name, unwanted) == pci_physical_addresses;
+    if (is_physical)
+      snprintf(needs.physical, sizeof needs.physical, "%s", name);
+    bool copies = is_pci ? is_physical || !options->allows_zero_copy : !strstr(name, "net_vhost");
+    needs.mebibytes += options->worker_count * (copies ? 8 : 2);
+  }
+  return needs;
+}
+
+static long read_count(const char* folder, const char* name) {
+  char path[128];
+  long count = 0;
+  snprintf(path, sizeof path, "%s/%s", folder, name);
+  FILE* file = fopen(path, "re");
+  if (file && fscanf(file, "%ld", &count) != 1)
+    count = 0;
+  if (file)
+    fclose(file);
+  return count;
+}
+
+/// In all sizes of huge pages: what nobody has reserved, and what the kernel may add on demand.
+static unsigned long free_huge_mebibytes(void) {
+  glob_t found;
+  unsigned long kibibytes = 0;
+  if (glob("/sys/kernel/mm/hugepages/hugepages-*kB", 0, NULL, &found) != 0)
+    return 0;
+  for (size_t index = 0; index < found.gl_pathc; index++) {
+    const char* folder = found.gl_pathv[index];
+    long unused = read_count(folder, "free_hugepages") - read_count(folder, "resv_hugepages");
+    long more =
+        read_count(folder, "nr_overcommit_hugepages") - read_count(folder, "surplus_hugepages");
+    kibibytes += strtoul(strrchr(folder, '-') + 1, NULL, 10) *
+                 (unsigned long)(RTE_MAX(unused, 0L) + RTE_MAX(more, 0L));
+  }
+  globfree(&found);
+  return kibibytes / 1024;
+}
+
+// --- Starting
+
+struct launch {
+  char* arguments[16];
+  int count, error;
+};
+
+static void add(struct launch* launch, const char* argument) {
+  launch->arguments[launch->count++] = strdup(argument);
+}
+
+static void* run(void* argument) {
+  struct launch* launch = argument;
+  launch->error = rte_eal_init(launch->count, launch->arguments) < 0 ? rte_errno : 0;
+  return NULL;
+}
+
+/// The cores that this process may use and no worker has; all of them if there are no such.
+static cpu_set_t other_cores(const struct weft_dpdk_options* options) {
+  cpu_set_t all, others;
+  CPU_ZERO(&all);
+  sched_getaffinity(getpid(), sizeof all, &all);
+  others = all;
+  for (uint32_t worker = 0; worker < options->worker_count; worker++)
+    CPU_CLR(options->cores[worker], &others);
+  return CPU_COUNT(&others) > 0 ? others : all;
+}
+
+/// rte_eal_init pins its caller and hands its cores and signals on to DPDK's threads, so it gets a
+/// thread that ends afterwards. Returns an errno.
+static int launch_on(cpu_set_t cores, struct launch* launch) {
+  int first = 0;
+  while (first < CPU_SETSIZE - 1 && !CPU_ISSET(first, &cores))
+    first++;
+  char argument[32];
+  snprintf(argument, sizeof argument, "--lcores=0@%d", first);
+  add(launch, argument);
+
+  sigset_t signals;
+  sigfillset(&signals);
+  sigdelset(&signals, SIGBUS);
+  sigdelset(&signals, SIGSEGV);
+  pthread_attr_t attributes;
+  pthread_attr_init(&attributes);
+  pthread_attr_setaffinity_np(&attributes, sizeof cores, &cores);
+  pthread_attr_setsigmask_np(&attributes, &signals);
+  pthread_t thread;
+  int error = pthread_create(&thread, &attributes, run, launch);
+  pthread_attr_destroy(&attributes);
+  if (error)
+    return error;
+  pthread_join(thread, NULL);
+  return launch->error;
+}
+
+/// Starts DPDK; `is_final` says whether it has been tried, which can be only once.
+static bool start(const struct weft_dpdk_options* options, bool* is_final, char* sentence) {
+  if ((int)options->worker_count >= RTE_MIN(WORKER_COUNT_MAX, RTE_MAX_LCORE))
+    return fail(sentence, "DPDK takes fewer than %d workers; name fewer in workers.cores",
+                RTE_MIN(WORKER_COUNT_MAX, RTE_MAX_LCORE));
+  struct needs needs = needs_of(options);
+  uint32_t mebibytes = options->memory_mebibytes ?: RTE_ALIGN_CEIL(needs.mebibytes, 2);
+  unsigned long available = free_huge_mebibytes();
+  if (needs.physical[0] && options->huge_pages == 0)
+    return fail(sentence,
+                "%s has no IOMMU before it and needs huge pages; remove dpdk.huge_pages = false, "
+                "or bind it to vfio-pci with an IOMMU",
+                needs.physical);
+  bool is_huge = needs.physical[0] || options->huge_pages > 0 ||
+                 (options->huge_pages < 0 && needs.gains_by_huge_pages && available >= mebibytes);
+  if (is_huge && available < mebibytes)
+    return fail(sentence,
+                "DPDK needs %u MiB of huge pages, and %lu MiB are free; raise vm.nr_hugepages by "
+                "%lu (pages of 2 MiB)%s",
+                mebibytes, available, (mebibytes - available + 1) / 2,
+                needs.physical[0] ? "" : ", or set dpdk.huge_pages = false");
+  // This memory cannot grow, and costs nothing until it is used: room for ports that a reload adds.
+  if (!is_huge && !options->memory_mebibytes)
+    mebibytes += needs.has_pci ? 64 : 256;
+
+  struct launch launch = {0};
+  char memory[32];
+  snprintf(memory, sizeof memory, "-m%u", mebibytes);
+  add(&launch, "weftd");
+  add(&launch, memory);
+  add(&launch, "--no-telemetry");
+  add(&launch, "--log-level=error");
+  // Neither leaves a file, which a successor would have to wait for or clean up.
+  add(&launch, is_huge ? "--in-memory" : "--no-huge");
+  add(&launch, is_huge ? "--single-file-segments" : "--no-shconf");
+  add(&launch, needs.physical[0] ? "--iova-mode=pa" : "--iova-mode=va");
+  // By itself DPDK takes every NIC that it can. None has this address; ours are plugged in later.
+  add(&launch, needs.has_pci ? "-affff:ff:1f.7" : "--no-pci");
+
+  FILE* log = fopencookie(NULL, "w", (cookie_io_functions_t){.write = write_log});
+  if (log)
+    rte_openlog_stream(log);
+  *is_final = true;
+  int error = launch_on(other_cores(options), &launch);
+  if (error)
+    return fail(sentence,
+                "DPDK does not start with %u MiB %s huge pages: %s; %s, and restart weftd",
+                mebibytes, is_huge ? "of" : "without", rte_strerror(error),
+                is_huge ? "see that weftd may use them, or set dpdk.huge_pages = false"
+                        : "see to dpdk.memory and to weftd's limits");
+  eal_options = *options;
+  eal_options.cores = NULL;
+  eal_options.device_names = NULL;
+  eal_options.memory_mebibytes = mebibytes;
+  eal_has_pci = needs.has_pci;
+  eal_has_huge_pages = is_huge;
+  return true;
+}
+
+bool eal_initialise(const struct weft_dpdk_options* options, char* sentence) {
+  static bool is_final, is_started;
+  static char failure[WEFT_DPDK_SENTENCE_LENGTH];
+  eal_begin();
+  if (!is_final)
+    is_started = start(options, &is_final, failure);
+  bool result = is_started;
+  memcpy(sentence, failure, sizeof failure);
+  eal_end();
+  return result;
+}

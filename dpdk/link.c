@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A port's link. That of vhost-user is up while a guest's driver runs, and each guest chooses its
+// own queues and offloads.
+
+#include "library.h"
+
+#include <rte_eth_vhost.h>
+#include <rte_vhost.h>
+#include <sys/eventfd.h>
+
+static void set_admitted(struct weft_dpdk_port* port, bool is_admitted) {
+  for (uint32_t number = 0; number < port->queue_count; number++)
+    atomic_store(&port->queues[number].is_admitted, is_admitted);
+}
+
+/// On the thread of vhost-user.
+static int hear(uint16_t id, enum rte_eth_event_type type, void* context, void* unused) {
+  struct weft_dpdk_port* port = context;
+  struct rte_eth_vhost_queue_event event;
+  struct rte_eth_link link = {0};
+  pthread_mutex_lock(&port->link_lock);
+  if (type == RTE_ETH_EVENT_INTR_LSC) {
+    // What was known of the last guest does not hold for the next.
+    port->epoch++;
+    set_admitted(port, false);
+    if (rte_eth_link_get_nowait(id, &link) != 0 || !link.link_status)
+      port->guest_queues = 0;
+  }
+  while (rte_eth_vhost_get_queue_event(id, &event) == 0) {
+    if (event.rx || event.queue_id >= 64)
+      continue;
+    port->guest_queues &= ~(1ULL << event.queue_id);
+    port->guest_queues |= (uint64_t)event.enable << event.queue_id;
+  }
+  pthread_mutex_unlock(&port->link_lock);
+  eventfd_write(port->event, 1);
+  return 0;
+}
+
+void link_watch(struct weft_dpdk_port* port) {
+  rte_eth_dev_callback_register(port->id, RTE_ETH_EVENT_INTR_LSC, hear, port);
+  rte_eth_dev_callback_register(port->id, RTE_ETH_EVENT_QUEUE_STATE, hear, port);
+}
+
+void link_unwatch(struct weft_dpdk_port* port) {
+  // DPDK refuses while it is being called.
+  while (rte_eth_dev_callback_unregister(port->id, RTE_ETH_EVENT_INTR_LSC, hear, port) == -EAGAIN ||
+         rte_eth_dev_callback_unregister(port->id, RTE_ETH_EVENT_QUEUE_STATE, hear, port) ==
+             -EAGAIN)
+    sched_yield();
+}
+
+static bool has_all(uint64_t features, int first, int second, int third) {
+  return features >> first & features >> second & features >> third & 1;
+}
+
+static void read_guest(struct weft_dpdk_port* port, struct weft_dpdk_link* link) {
+  uint64_t features = 0;
+  int guest = rte_eth_vhost_get_vid_from_port_id(port->id);
+  if (guest < 0 || rte_vhost_get_negotiated_features(guest, &features) != 0)
+    return;
+  while (link->sending_count < port->queue_count && port->guest_queues >> link->sending_count & 1)
+    link->sending_count++;
+  link->takes_gso = !port->is_underlay && has_all(features, VIRTIO_NET_F_GUEST_CSUM,
+                                                  VIRTIO_NET_F_GUEST_TSO4, VIRTIO_NET_F_GUEST_TSO6);
+  // Only buffers that are not staggered make a GSO packet a chain of chunks without a copy.
+  bool sends_gso = features >> VIRTIO_NET_F_HOST_TSO4 & 1;
+  for (uint32_t number = 0; number < port->queue_count; number++)
+    if (!atomic_load(&port->queues[number].is_admitted))
+      port->queues[number].stagger = sends_gso ? 0 : STAGGER;
+}
+
+void link_read(struct weft_dpdk_port* port, struct weft_dpdk_link* link) {
+  struct rte_eth_link state = {0};
+  pthread_mutex_lock(&port->control_lock);
+  // While this is held no guest can go: its thread waits in `hear`.
+  pthread_mutex_lock(&port->link_lock);
+  *link = (struct weft_dpdk_link){.epoch = port->epoch};
+  if (rte_eth_link_get_nowait(port->id, &state) == 0 && state.link_status) {
+    if (port->is_vhost)
+      read_guest(port, link);
+    else
+      link->sending_count = port->queue_count;
+  }
+  pthread_mutex_unlock(&port->link_lock);
+  pthread_mutex_unlock(&port->control_lock);
+}
+
+void link_admit(struct weft_dpdk_port* port, uint32_t epoch, bool is_admitted) {
+  pthread_mutex_lock(&port->link_lock);
+  set_admitted(port, is_admitted && epoch == port->epoch);
+  pthread_mutex_unlock(&port->link_lock);
+}

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A mempool whose buffers are one worker's chunks, so that a device reads and writes them in place.
+//
+// Each chunk has an mbuf for ever. The pool has no store of its own: during a worker's call it
+// takes from that worker's free list and gives back to it, so a chunk has one owner at any time. No
+// other thread may touch that list. What they take comes from a loan that the worker has made; what
+// they give keeps its owner, by which the worker finds it when the port is closed.
+
+#include "library.h"
+
+#include <linux/mempolicy.h>
+#include <rte_errno.h>
+#include <rte_mbuf_pool_ops.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+_Static_assert(RTE_PKTMBUF_HEADROOM <= WEFT_DPDK_HEADROOM, "a frame begins at a chunk's headroom");
+
+/// Where a chunk's buffer begins, as drivers receive RTE_PKTMBUF_HEADROOM behind that.
+#define BUFFER_START (WEFT_DPDK_HEADROOM - RTE_PKTMBUF_HEADROOM)
+
+__thread struct lease lease __attribute__((tls_model("initial-exec")));
+__thread struct weft_dpdk_port* starting_port;
+
+static struct chunk_pool pools[WORKER_COUNT_MAX];
+
+size_t chunk_pool_length(void) { return (size_t)eal_options.chunk_count * WEFT_DPDK_CHUNK_LENGTH; }
+
+static inline uint32_t chunk_of(const struct chunk_pool* pool, const struct rte_mbuf* mbuf) {
+  return (uint32_t)(((uint8_t*)mbuf->buf_addr - pool->base) / WEFT_DPDK_CHUNK_LENGTH);
+}
+
+/// The mbuf of a chunk, to receive into; sending moves its buffer.
+static inline struct rte_mbuf* receiving_mbuf(const struct chunk_pool* pool, uint32_t chunk,
+                                              uint32_t stagger) {
+  struct rte_mbuf* mbuf = pool->mbufs[chunk];
+  uint32_t start = BUFFER_START + (chunk & stagger) * 64;
+  mbuf->buf_addr = pool->base + (size_t)chunk * WEFT_DPDK_CHUNK_LENGTH + start;
+  rte_mbuf_iova_set(mbuf, (uintptr_t)mbuf->buf_addr);
+  mbuf->buf_len = (uint16_t)(WEFT_DPDK_CHUNK_LENGTH - start);
+  return mbuf;
+}
+
+static int take_from_loan(const struct chunk_pool* pool, void** mbufs, unsigned count) {
+  for (uint32_t number = 0; starting_port && number < starting_port->queue_count; number++) {
+    struct weft_dpdk_queue* queue = &starting_port->queues[number];
+    if (queue->chunk_pool != pool || queue->loan_count < count)
+      continue;
+    for (unsigned index = 0; index < count; index++)
+      mbufs[index] = receiving_mbuf(pool, queue->loan[--queue->loan_count], queue->stagger);
+    return 0;
+  }
+  return -ENOBUFS;
+}
+
+static int take(struct rte_mempool* mempool, void** mbufs, unsigned count) {
+  const struct chunk_pool pool = *(const struct chunk_pool*)mempool->pool_data;
+  const struct lease lent = lease;
+  if (unlikely(!lent.chunks))
+    return take_from_loan(mempool->pool_data, mbufs, count);
+  const struct weft_dpdk_chunks chunks = *lent.chunks;
+  if (unlikely(chunks.free_count < count + lent.floor || chunks.base != pool.base))
+    return -ENOBUFS;
+  for (unsigned index = 0; index < count; index++) {
+    uint32_t chunk = chunks.free[chunks.free_count - 1 - index];
+    chunks.owners[chunk] = chunks.slot;
+    mbufs[index] = receiving_mbuf(&pool, chunk, lent.stagger);
+  }
+  lent.chunks->free_count = chunks.free_count - count;
+  return 0;
+}
+
+static int give(struct rte_mempool* mempool, void* const* mbufs, unsigned count) {
+  const struct chunk_pool* pool = mempool->pool_data;
+  struct weft_dpdk_chunks* chunks = lease.chunks;
+  if (unlikely(!chunks || chunks->base != pool->base))
+    return 0;
+  uint32_t* top = chunks->free + chunks->free_count;
+  chunks->free_count += count;
+  for (unsigned index = 0; index < count; index++) {
+    top[index] = chunk_of(pool, mbufs[index]);
+    chunks->owners[top[index]] = NOBODY;
+  }
+  return 0;
+}
+
+static int make_store(struct rte_mempool* unused) { return 0; }
+static unsigned count_free(const struct rte_mempool* mempool) { return mempool->size; }
+
+static void note_mbuf(struct rte_mempool* unused, void* pool, void* object, unsigned index) {
+  struct rte_mbuf* mbuf = object;
+  ((struct chunk_pool*)pool)->mbufs[chunk_of(pool, mbuf)] = mbuf;
+  // Nobody attaches another buffer to it, so there are no references to count when it is freed.
+  mbuf->ol_flags = 0;
+}
+
+static struct rte_mempool* make_mempool(uint32_t worker, uint8_t* base, int node) {
+  static const struct rte_mempool_ops operations = {.name = "weft",
+                                                    .alloc = make_store,
+                                                    .enqueue = give,
+                                                    .dequeue = take,
+                                                    .get_count = count_free};
+  static bool is_registered;
+  if (!is_registered && rte_mempool_register_ops(&operations) < 0)
+    return NULL;
+  is_registered = true;
+  if (rte_extmem_register(base, chunk_pool_length(), NULL, 0, (size_t)getpagesize()) != 0 &&
+      rte_errno != EEXIST)
+    return NULL;
+  struct rte_pktmbuf_extmem memory = {.buf_ptr = base,
+                                      .buf_iova = (uintptr_t)base,
+                                      .buf_len = chunk_pool_length(),
+                                      .elt_size = WEFT_DPDK_CHUNK_LENGTH};
+  char name[RTE_MEMPOOL_NAMESIZE], usual[RTE_MEMPOOL_OPS_NAMESIZE];
+  snprintf(name, sizeof name, "worker%u", worker);
+  // The only way to choose for this kind of pool; drivers that make pools need the usual ones.
+  snprintf(usual, sizeof usual, "%s", rte_mbuf_best_mempool_ops());
+  if (rte_mbuf_set_user_mempool_ops(operations.name) != 0)
+    return NULL;
+  uint16_t room = WEFT_DPDK_CHUNK_LENGTH - BUFFER_START - STAGGER * 64;
+  struct rte_mempool* made =
+      rte_pktmbuf_pool_create_extbuf(name, eal_options.chunk_count, 0, 0, room, node, &memory, 1);
+  rte_mbuf_set_user_mempool_ops(usual);
+  return made;
+}
+
+struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node) {
+  struct chunk_pool* pool = &pools[worker];
+  if (pool->mempool)
+    return pool->base == base ? pool : NULL;
+  if (node >= 0 && node < 63) {
+    // Before a NIC pins the pages. A kernel without NUMA refuses, and then there is one node.
+    unsigned long nodes = 1UL << node;
+    syscall(SYS_mbind, base, chunk_pool_length(), MPOL_PREFERRED, &nodes, 64, MPOL_MF_MOVE);
+  }
+  pool->base = base;
+  pool->mbufs = pool->mbufs ?: calloc(eal_options.chunk_count, sizeof *pool->mbufs);
+  struct rte_mempool* mempool = pool->mbufs ? make_mempool(worker, base, node) : NULL;
+  if (!mempool)
+    return NULL;
+  mempool->pool_data = pool;
+  rte_mempool_obj_iter(mempool, note_mbuf, pool);
+  pool->mempool = mempool;
+  return pool;
+}

@@ -1,0 +1,362 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Opens, starts and closes a device.
+
+#include "library.h"
+
+#include <fcntl.h>
+#include <rte_dev.h>
+#include <rte_errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+/// Buffers that drivers take beyond their rings, and that a burst holds.
+#define SPARE_BUFFERS 128
+
+static uint32_t workers_of(const struct weft_dpdk_port* port) {
+  return RTE_MIN(port->queue_count, eal_options.worker_count);
+}
+
+/// Where memory for the device is best; without huge pages there is only one place.
+static int node_of(const struct weft_dpdk_port* port) {
+  return port->is_pci && eal_has_huge_pages ? rte_eth_dev_socket_id(port->id) : SOCKET_ID_ANY;
+}
+
+static bool lack_memory(const struct weft_dpdk_port* port, char* sentence) {
+  return fail(sentence, "DPDK has no memory left for %s; %s", port->name,
+              eal_has_huge_pages ? "raise vm.nr_hugepages, on the NIC's NUMA node"
+                                 : "raise dpdk.memory, and restart weftd");
+}
+
+// --- Opening
+
+/// Removes the socket of a predecessor that was killed; false if the path is somebody else's.
+static bool make_way(const char* path, char* sentence) {
+  struct stat status;
+  if (lstat(path, &status) != 0)
+    return true;
+  if (!S_ISSOCK(status.st_mode))
+    return fail(sentence, "%s is there and is no socket; name another path", path);
+  struct sockaddr_un address = {.sun_family = AF_UNIX};
+  snprintf(address.sun_path, sizeof address.sun_path, "%s", path);
+  int probe = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  bool is_stale = connect(probe, (void*)&address, sizeof address) != 0 && errno == ECONNREFUSED;
+  close(probe);
+  if (!is_stale)
+    return fail(sentence, "somebody listens at %s; if that is QEMU, add client=1", path);
+  return unlink(path) == 0 || fail(sentence, "%s cannot be replaced: %s", path, strerror(errno));
+}
+
+/// Plugs the device in, and finds its port.
+static bool probe(struct weft_dpdk_port* port, const char* devargs, char* sentence) {
+  uint16_t id;
+  bool was_there[RTE_MAX_ETHPORTS] = {false};
+  if (rte_eth_dev_count_total() >= RTE_MAX_ETHPORTS)
+    return fail(sentence, "DPDK takes %d ports, and %s is one more; memif has no such limit",
+                RTE_MAX_ETHPORTS, port->name);
+  RTE_ETH_FOREACH_DEV(id) was_there[id] = true;
+  int error = rte_dev_probe(devargs);
+  port->id = RTE_MAX_ETHPORTS;
+  RTE_ETH_FOREACH_DEV(id) if (!was_there[id]) port->id = RTE_MIN(port->id, id);
+  if (error == 0 && port->id < RTE_MAX_ETHPORTS && rte_eth_dev_info_get(port->id, &port->info) == 0)
+    return true;
+  return fail(sentence,
+              "DPDK cannot open %s; check its arguments against DPDK's guide for the driver, that "
+              "the driver's package (librte-net-*) is installed%s",
+              devargs,
+              port->is_pci ? ", and that no other process has the NIC; see `weft doctor`" : "");
+}
+
+static uint32_t count_queues(const struct weft_dpdk_port* port) {
+  const struct rte_eth_dev_info* info = &port->info;
+  uint32_t offered = RTE_MIN(info->max_rx_queues, info->max_tx_queues);
+  // The guest chooses which it sends by, so all are served.
+  if (port->is_vhost)
+    return offered;
+  // Of NICs without RSS only virtio spreads frames; others may name queues that they do not have.
+  bool spreads = info->flow_type_rss_offloads != 0 || !port->is_pci ||
+                 strstr(info->driver_name, "virtio") != NULL;
+  return RTE_MIN(offered, spreads ? eal_options.worker_count : 1);
+}
+
+static void unmap_chunks(struct weft_dpdk_port* port) {
+  for (; port->mapped_count > 0; port->mapped_count--) {
+    uint8_t* base = port->queues[port->mapped_count - 1].chunk_pool->base;
+    rte_dev_dma_unmap(port->info.device, base, (uintptr_t)base, chunk_pool_length());
+  }
+}
+
+/// Has the device use the workers' chunks; returns why it cannot, or null.
+static const char* share_chunks(struct weft_dpdk_port* port, uint8_t* const* memories,
+                                enum pci_access access) {
+  if (!port->is_pci && !port->is_vhost)
+    return "this virtual device needs DPDK's own memory";
+  if (port->is_pci && rte_eal_iova_mode() != RTE_IOVA_VA)
+    return "a NIC is used without an IOMMU";
+  if (port->is_pci && !eal_options.allows_zero_copy)
+    return "dpdk.zero_copy is false";
+  int node = port->is_pci ? rte_eth_dev_socket_id(port->id) : SOCKET_ID_ANY;
+  for (uint32_t number = 0; number < port->queue_count; number++) {
+    uint32_t worker = number % eal_options.worker_count;
+    port->queues[number].chunk_pool = chunk_pool(worker, memories[worker], node);
+    if (!port->queues[number].chunk_pool)
+      return "DPDK has no memory to describe the workers' frames";
+  }
+  for (uint32_t worker = 0; port->is_pci && worker < workers_of(port); worker++) {
+    struct chunk_pool* pool = port->queues[worker].chunk_pool;
+    // All NICs of vfio share one mapping, which DPDK keeps and renews.
+    if (access == pci_vfio && pool->is_mapped_for_vfio)
+      continue;
+    if (rte_dev_dma_map(port->info.device, pool->base, (uintptr_t)pool->base, chunk_pool_length()))
+      return "the workers' frames cannot be mapped for the NIC; see to LimitMEMLOCK";
+    if (access == pci_vfio)
+      pool->is_mapped_for_vfio = true;
+    else
+      port->mapped_count++;
+  }
+  return NULL;
+}
+
+/// Makes buffers of DPDK's own, each with room for a whole frame.
+static bool make_copy_pool(struct weft_dpdk_port* port) {
+  enum { cache_length = 128 };
+  char name[RTE_MEMPOOL_NAMESIZE];
+  snprintf(name, sizeof name, "port%u", port->id);
+  // Some NICs round their buffers down to KiB, and count two tags and the CRC.
+  uint32_t room = RTE_ALIGN_CEIL(port->frame_length_max + 12, 1024) + RTE_PKTMBUF_HEADROOM;
+  room = RTE_MIN(RTE_MAX(room, (uint32_t)RTE_MBUF_DEFAULT_BUF_SIZE), (uint32_t)UINT16_MAX - 127);
+  uint32_t count = port->queue_count * (2u * port->ring_length + SPARE_BUFFERS + 2 * cache_length);
+  port->copy_pool =
+      rte_pktmbuf_pool_create(name, count, cache_length, 0, (uint16_t)room, node_of(port));
+  return port->copy_pool != NULL;
+}
+
+static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_request* request,
+                        enum pci_access access, char* sentence) {
+  uint32_t count = count_queues(port);
+  if (count == 0 || count > (port->is_vhost ? 64 : WORKER_COUNT_MAX))
+    return fail(sentence, "%s has %u pairs of queues; 1 to 64 are accepted", port->name, count);
+  port->queues = aligned_alloc(RTE_CACHE_LINE_SIZE, count * sizeof *port->queues);
+  if (!port->queues)
+    return lack_memory(port, sentence);
+  memset(port->queues, 0, count * sizeof *port->queues);
+  port->queue_count = count;
+  port->ring_length = (uint16_t)RTE_MIN(1024u, eal_options.chunk_count / 8);
+  uint16_t sending_length = port->ring_length;
+  rte_eth_dev_adjust_nb_rx_tx_desc(port->id, &port->ring_length, &sending_length);
+
+  const char* obstacle = share_chunks(port, request->memories, access);
+  if (obstacle)
+    unmap_chunks(port);
+  // Only in place does a GSO packet pass.
+  if (obstacle && (port->is_vhost || !make_copy_pool(port)))
+    return lack_memory(port, sentence);
+  for (uint32_t number = 0; number < count; number++) {
+    struct weft_dpdk_queue* queue = &port->queues[number];
+    queue->port_id = port->id;
+    queue->number = (uint16_t)number;
+    queue->is_underlay = port->is_underlay;
+    queue->stagger = STAGGER;
+    queue->chunk_pool = obstacle ? NULL : queue->chunk_pool;
+    queue->mempool = obstacle ? port->copy_pool : queue->chunk_pool->mempool;
+    queue->loan_wanted = obstacle || port->is_vhost ? 0 : port->ring_length + SPARE_BUFFERS;
+    queue->loan = calloc(queue->loan_wanted + 1, sizeof *queue->loan);
+    if (!queue->loan)
+      return lack_memory(port, sentence);
+  }
+  snprintf(sentence, WEFT_DPDK_SENTENCE_LENGTH, "%s%s%s%s%s", port->name,
+           port->is_pci ? " by " : "", port->is_pci ? port->info.driver_name : "",
+           obstacle ? "; copies, as " : "", obstacle ?: "");
+  return true;
+}
+
+static uint64_t own_mac(const struct weft_dpdk_port* port) {
+  struct rte_ether_addr address = {{0}};
+  uint64_t mac = 0;
+  rte_eth_macaddr_get(port->id, &address);
+  for (int place = 0; place < RTE_ETHER_ADDR_LEN; place++)
+    mac = mac << 8 | address.addr_bytes[place];
+  return mac;
+}
+
+static void release(struct weft_dpdk_port* port) {
+  if (port->info.device) {
+    if (port->is_vhost)
+      link_unwatch(port);
+    if (port->is_started)
+      rte_eth_dev_stop(port->id);
+    for (uint32_t number = 0; number < port->queue_count; number++)
+      queue_drain(&port->queues[number]);
+    unmap_chunks(port);
+    rte_eth_dev_close(port->id);
+    rte_dev_remove(port->info.device);
+  }
+  rte_mempool_free(port->copy_pool);
+  for (uint32_t number = 0; number < port->queue_count; number++)
+    free(port->queues[number].loan);
+  if (port->event >= 0)
+    close(port->event);
+  free(port->queues);
+  free(port);
+}
+
+static bool take_device(struct weft_dpdk_port* port, const struct weft_dpdk_request* request,
+                        char* sentence) {
+  enum pci_access access = pci_unusable;
+  if (port->event < 0)
+    return fail(sentence, "no descriptor is left for %s; raise LimitNOFILE", port->name);
+  if (port->is_pci) {
+    access = pci_access(port->name, sentence);
+    if (access == pci_unusable)
+      return false;
+    if (!eal_has_pci || (access == pci_physical_addresses && rte_eal_iova_mode() != RTE_IOVA_PA))
+      return fail(sentence, "DPDK was started without a NIC such as %s; restart weftd", port->name);
+  }
+  if (request->listening_path && !make_way(request->listening_path, sentence))
+    return false;
+  if (!probe(port, request->devargs, sentence))
+    return false;
+  port->is_vhost = strcmp(port->info.driver_name, "net_vhost") == 0;
+  return make_queues(port, request, access, sentence);
+}
+
+struct weft_dpdk_port* port_open(const struct weft_dpdk_request* request,
+                                 struct weft_dpdk_device* device, char* sentence) {
+  struct weft_dpdk_port* port = calloc(1, sizeof *port);
+  if (!port) {
+    fail(sentence, "no memory is left for %s", request->name);
+    return NULL;
+  }
+  snprintf(port->name, sizeof port->name, "%s", request->name);
+  snprintf(port->listening_path, sizeof port->listening_path, "%s", request->listening_path ?: "");
+  port->is_pci = is_pci_address(port->name);
+  port->is_underlay = request->is_underlay;
+  port->frame_length_max = request->frame_length_max;
+  port->mac = request->mac;
+  port->event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+  pthread_mutex_init(&port->control_lock, NULL);
+  pthread_mutex_init(&port->link_lock, NULL);
+  eal_begin();
+  if (take_device(port, request, sentence)) {
+    *device = (struct weft_dpdk_device){.queue_count = port->queue_count,
+                                        .is_zero_copy = !port->copy_pool,
+                                        .keeps_chunks = port->queues[0].loan_wanted > 0,
+                                        .mac = port->is_pci ? port->mac ?: own_mac(port) : 0,
+                                        .event = port->event};
+  } else {
+    release(port);
+    port = NULL;
+  }
+  eal_end();
+  return port;
+}
+
+// --- Starting
+
+static struct rte_eth_conf configuration_of(const struct weft_dpdk_port* port) {
+  const struct rte_eth_dev_info* info = &port->info;
+  struct rte_eth_conf wanted = {0};
+  // Either one takes some drivers off their fastest routines, so only who needs them asks.
+  bool is_long = port->frame_length_max + 12 + RTE_PKTMBUF_HEADROOM >
+                 RTE_ALIGN_FLOOR(rte_pktmbuf_data_room_size(port->queues[0].mempool), 1024);
+  // vhost-user has no MTU of its own, and refuses to be told one.
+  wanted.rxmode.mtu = port->is_vhost ? 0 : port->frame_length_max - RTE_ETHER_HDR_LEN;
+  wanted.rxmode.offloads = info->rx_offload_capa & (RTE_ETH_RX_OFFLOAD_CHECKSUM |
+                                                    (is_long ? RTE_ETH_RX_OFFLOAD_SCATTER : 0));
+  wanted.txmode.offloads = is_long ? info->tx_offload_capa & RTE_ETH_TX_OFFLOAD_MULTI_SEGS : 0;
+  uint64_t hashed = info->flow_type_rss_offloads &
+                    (RTE_ETH_RSS_IP | RTE_ETH_RSS_NONFRAG_IPV4_UDP | RTE_ETH_RSS_NONFRAG_IPV6_UDP |
+                     RTE_ETH_RSS_NONFRAG_IPV4_TCP | RTE_ETH_RSS_NONFRAG_IPV6_TCP);
+  if (port->queue_count > 1 && hashed) {
+    wanted.rxmode.mq_mode = RTE_ETH_MQ_RX_RSS;
+    wanted.rx_adv_conf.rss_conf.rss_hf = hashed;
+  }
+  return wanted;
+}
+
+/// Has an underlay's NIC take its own frames and multicast, and any other device all.
+static void set_filter(const struct weft_dpdk_port* port) {
+  bool is_filtering = port->is_underlay && port->is_pci;
+  if (is_filtering && port->mac && port->mac != own_mac(port)) {
+    struct rte_ether_addr address;
+    for (int place = 0; place < RTE_ETHER_ADDR_LEN; place++)
+      address.addr_bytes[place] = (uint8_t)(port->mac >> (40 - 8 * place));
+    is_filtering = rte_eth_dev_default_mac_addr_set(port->id, &address) == 0;
+  }
+  // A virtual function may be allowed neither, and still gets what is for its address.
+  if (is_filtering)
+    rte_eth_allmulticast_enable(port->id);
+  else
+    rte_eth_promiscuous_enable(port->id);
+}
+
+static bool set_up(struct weft_dpdk_port* port, char* sentence) {
+  const struct rte_eth_conf configuration = configuration_of(port);
+  const uint16_t count = (uint16_t)port->queue_count;
+  if (configuration.rxmode.mtu > port->info.max_mtu)
+    return fail(sentence, "%s takes an MTU of %u at most, and %u is asked for", port->name,
+                port->info.max_mtu, configuration.rxmode.mtu);
+  for (uint16_t number = 0; number < count; number++)
+    if (port->queues[number].loan_count < port->queues[number].loan_wanted)
+      return fail(sentence, "a worker has too few frames left for %s; raise workers.frames",
+                  port->name);
+  if (port->is_vhost)
+    link_watch(port);
+  int error = rte_eth_dev_configure(port->id, count, count, &configuration);
+  uint16_t receiving_length = port->ring_length, sending_length = port->ring_length;
+  rte_eth_dev_adjust_nb_rx_tx_desc(port->id, &receiving_length, &sending_length);
+  unsigned node = (unsigned)node_of(port);
+  for (uint16_t number = 0; number < count && error == 0; number++)
+    error = rte_eth_rx_queue_setup(port->id, number, receiving_length, node, NULL,
+                                   port->queues[number].mempool)
+                ?: rte_eth_tx_queue_setup(port->id, number, sending_length, node, NULL);
+  error = error ?: rte_eth_dev_start(port->id);
+  if (error == -ENOMEM)
+    return lack_memory(port, sentence);
+  if (error != 0)
+    return fail(sentence, "DPDK cannot start %s; check its arguments%s", port->name,
+                port->is_vhost                     ? ", and that the socket's folder is there"
+                : port->is_pci && !port->copy_pool ? ", and its MTU, or try dpdk.zero_copy = false"
+                                                   : ", and its MTU");
+  port->is_started = true;
+  set_filter(port);
+  // As a socket of memif: a folder with the set-group-ID bit gives it to the group of QEMU.
+  if (port->listening_path[0])
+    fchmodat(AT_FDCWD, port->listening_path, 0660, AT_SYMLINK_NOFOLLOW);
+  return true;
+}
+
+bool port_start(struct weft_dpdk_port* port, char* sentence) {
+  eal_begin();
+  starting_port = port;
+  bool is_started = set_up(port, sentence);
+  starting_port = NULL;
+  eal_end();
+  return is_started;
+}
+
+void port_losses(struct weft_dpdk_port* port, struct weft_dpdk_losses* losses) {
+  struct rte_eth_stats counts = {0};
+  // What vhost-user calls missed was offered again, or is counted by the worker.
+  pthread_mutex_lock(&port->control_lock);
+  if (!port->is_vhost)
+    rte_eth_stats_get(port->id, &counts);
+  pthread_mutex_unlock(&port->control_lock);
+  *losses = (struct weft_dpdk_losses){.ring_full = counts.imissed,
+                                      .no_buffer = counts.rx_nombuf,
+                                      .receive_errors = counts.ierrors,
+                                      .transmit_errors = counts.oerrors};
+  for (uint32_t number = 0; number < port->queue_count; number++)
+    losses->receive_errors += atomic_load(&port->queues[number].drained_count);
+}
+
+void port_close(struct weft_dpdk_port* port) {
+  eal_begin();
+  release(port);
+  eal_end();
+}
