@@ -44,7 +44,8 @@ private final class PlayedGuest {
 
   /// Ends it; gives the GSO packets that it sent and received, and what came with wrong sums.
   func shutDown() throws -> (sent: Int, received: Int, wrong: Int) {
-    let driver = try #require(driver.take())
+    let driver = try #require(self.driver)
+    self.driver = nil
     driver.stop()
     let counts = driver.output.split(whereSeparator: \.isWhitespace).compactMap { Int($0) }
     try #require(counts.count == 3, "\(driver.output) \(driver.errors)")

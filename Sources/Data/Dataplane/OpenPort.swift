@@ -140,8 +140,9 @@ final class OpenPort: Sendable {
   func complete(_ status: inout PortStatus) {
     state.withLock { state in
       status.queueCount = state.queues.count
-      status.zeroCopy =
-        !state.queues.isEmpty && state.queues.allSatisfy(\.owner.capabilities.isZeroCopy)
+      if !state.queues.isEmpty {
+        status.zeroCopy = state.queues.allSatisfy(\.owner.capabilities.isZeroCopy)
+      }
       status.faults = state.faults
       status.counters = state.counted
       for queue in state.queues {

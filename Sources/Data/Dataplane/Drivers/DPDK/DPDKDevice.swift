@@ -62,7 +62,8 @@ final class DPDKDevice: PortDevice {
       state.trouble ?? (isUp ? nil : isVhost ? "waiting for a guest" : "its link is down")
     var status = PortStatus(
       mode: .dpdk, reason: handle.summary + (condition.map { "; \($0)" } ?? ""),
-      programIdentifier: 0, zeroCopy: false, queueCount: 0, kernelDrops: handle.losses)
+      programIdentifier: 0, zeroCopy: handle.facts.is_zero_copy, queueCount: 0,
+      kernelDrops: handle.losses)
     status.isLinkUp = isUp
     status.mac = handle.facts.mac == 0 ? nil : MACAddress(bits: handle.facts.mac)
     return status
