@@ -35,9 +35,9 @@ private final class PlayedGuest {
 
   func boot(_ kind: String = "offloads") throws {
     driver?.stop(with: SIGKILL)
-    let script = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path
+    let script = try #require(Bundle.module.url(forResource: "vhost_guest", withExtension: "py"))
     driver = try stack.namespace.start([
-      "python3", "\(script)/vhost_guest.py", socket, "tap0", kind,
+      "python3", script.path, socket, "tap0", kind,
     ])
     try driver?.expect("ready", within: .seconds(30))
   }

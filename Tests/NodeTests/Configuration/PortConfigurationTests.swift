@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlPlane
 import Inet
 import Reports
 import Testing
 
+@testable import ControlPlane
 @testable import Node
 
 /// The keys of `[underlay]` that only the mode memif takes.
