@@ -67,7 +67,7 @@ static struct rte_mempool* make_pool(const char* name) {
   struct rte_mempool* pool =
       rte_pktmbuf_pool_create(name, 4095, 256, 0, RTE_MBUF_DEFAULT_BUF_SIZE, SOCKET_ID_ANY);
   if (!pool)
-    load_fail("no huge pages for buffers: %s", rte_strerror(rte_errno));
+    load_fail("no memory for buffers: %s", rte_strerror(rte_errno));
   rte_mempool_obj_iter(pool, fill, NULL);
   return pool;
 }

@@ -56,14 +56,14 @@ struct PktbenchTests {
         ("batch", description.batches != nil), ("peers", description.peers != nil),
         ("wire-mtu", description.wireMTU != nil), ("offloads", description.hasStreams),
         ("encrypted", description.competitorsOfEncrypted != nil),
-        ("against", !description.competitors.isEmpty), ("ports", description.hasMemif),
+        ("against", !description.competitors.isEmpty), ("ports", description.hasSharedMemory),
         ("pairs", true), ("seconds", true),
       ]
       for (option, isThere) in options {
         #expect(
           help.contains("\n  --\(option) ") == isThere, "--\(option) of \(description.name)")
       }
-      if !description.competitors.contains("testpmd"), !description.hasMemif {
+      if !description.competitors.contains("testpmd"), !description.hasSharedMemory {
         #expect(!help.contains("testpmd"), "\(description.name)")
       }
     }

@@ -9,7 +9,7 @@
 // (`Interruption`). Results/ is what comes out: a `Report` of `Measure`s. Machine/ says where:
 // `MachineReport`, `ProcessorTimes`. Pipeline/, Table/, Publish/ and Sealing/ have the scenarios
 // that need no network; Live/ has those with a real kernel, on the benches of Laboratory/.
-// Memif/ has whole daemons between ports in shared memory (`MemifComparison`).
+// SharedMemory/ has whole daemons between ports in shared memory (`SharedMemoryComparison`).
 // Replay/ measures nothing: it runs capture files through the switch.
 
 import ArgumentParser
@@ -38,6 +38,7 @@ struct Pktbench: ParsableCommand {
         pktbench table --entries 65536                 the table beside plain C
         pktbench pipeline --json results.json --quiet  for a script
         pktbench encap --ports memif                   a whole weftd beside DPDK
+        pktbench encap --ports dpdk                    the same on DPDK's ports
         pktbench run Benchmarks/scenarios/pipeline.toml
 
       \(ExitStatus.help)

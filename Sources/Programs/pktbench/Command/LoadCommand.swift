@@ -34,9 +34,9 @@ struct LoadCommand: ParsableCommand {
   var seconds: Double = 2
 
   func validate() throws {
-    guard MemifSetting.sizes.range.contains(size) else {
+    guard SharedMemorySetting.sizes.range.contains(size) else {
       throw ValidationError(
-        "--size: \(size) is out of range; accepted: \(MemifSetting.sizes.interval)")
+        "--size: \(size) is out of range; accepted: \(SharedMemorySetting.sizes.interval)")
     }
     guard ScenarioDescription.secondsRange.contains(seconds) else {
       throw ValidationError("--seconds: \(seconds) is out of range; accepted: from 0.001 to 60")
@@ -59,11 +59,11 @@ struct LoadCommand: ParsableCommand {
     guard Machine.isRoot else { throw ScenarioError(.permission, "load needs to be root") }
     // The load program has a /run of its own.
     let root: String = "/proc/\(ProcessInfo.processInfo.processIdentifier)/root"
-    let paths: [String] = [port, underlay].map {
-      root + URL(filePath: $0).resolvingSymlinksInPath().path
+    let sockets: [PortSocket] = [port, underlay].map {
+      PortSocket(path: root + URL(filePath: $0).resolvingSymlinksInPath().path, kind: .memif)
     }
     let load: LoadProcess = try LoadProcess(
-      try LoadClient.own(), at: .init(entrance: paths[0], outlet: paths[1]), of: "weftd",
+      try LoadClient.own(), at: .init(entrance: sockets[0], outlet: sockets[1]), of: "weftd",
       core: try Machine().cores.first ?? 0, in: run)
     try load.begin(.encap, size: size, flows: 1)
     let slices: [LoadSlice] = try load.slices(seconds: seconds)

@@ -25,6 +25,7 @@ struct RunFile: ParsableCommand {
         both-ways = true             # --both-ways
         tunnel-segmentation = "off"  # --tunnel-segmentation
         ports = "memif"              # --ports
+        underlay = "dpdk"            # --underlay
         flows = [1, 10000]           # --flows
         policy = true                # --policy
         silent = 500                 # --silent

@@ -77,43 +77,51 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
 
   @Option(
     help: Self.help(
-      "The bare engine on veths, or a whole weftd in shared memory.", "veth|memif",
-      if: Measured.description.hasMemif))
+      "The bare engine on veths, or a whole weftd in shared memory.", "veth|memif|dpdk",
+      if: Measured.description.hasSharedMemory))
   var ports: PortChoice?
+
+  @Option(
+    help: Self.help(
+      "With memif or dpdk: the underlay's kind, if it differs.", "memif|dpdk",
+      if: Measured.description.hasSharedMemory))
+  var underlay: SharedPort?
 
   @Option(
     parsing: .upToNextOption,
     help: Self.help(
-      "With memif: flows that take turns; each is measured.", "count",
-      if: Measured.description.hasMemif))
+      "With memif or dpdk: flows that take turns; each is measured.", "count",
+      if: Measured.description.hasSharedMemory))
   var flows: [Int] = []
 
   @Flag(
     help: Self.help(
-      "With memif: a policy has each flow tracked.", nil, if: Measured.description.hasMemif))
+      "With memif or dpdk: a policy has each flow tracked.", nil,
+      if: Measured.description.hasSharedMemory))
   var policy = false
 
   @Option(
     help: Self.help(
-      "With memif: further ports whose clients send nothing.", "count",
-      if: Measured.description.hasMemif))
+      "With memif or dpdk: further ports whose clients send nothing.", "count",
+      if: Measured.description.hasSharedMemory))
   var silent: Int?
 
   @Option(
     help: Self.help(
-      "With memif: whose driver sends and counts.", "dpdk|own", if: Measured.description.hasMemif))
+      "With memif or dpdk: whose driver sends and counts.", "dpdk|own",
+      if: Measured.description.hasSharedMemory))
   var client: ClientChoice?
 
   @Option(
     help: Self.help(
-      "With memif: another daemon than the one beside this program.", "path",
-      if: Measured.description.hasMemif))
+      "With memif or dpdk: another daemon than the one beside this program.", "path",
+      if: Measured.description.hasSharedMemory))
   var weftd: String?
 
   @Option(
     help: Self.help(
-      "With memif: keep ours busy alone for so long, for a profiler.", "seconds",
-      if: Measured.description.hasMemif))
+      "With memif or dpdk: keep ours busy alone for so long, for a profiler.", "seconds",
+      if: Measured.description.hasSharedMemory))
   var hold: Double?
 
   @Option(
@@ -147,8 +155,9 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
       streams: StreamWishes(
         hasOffloads: offloads?.isOn, hostCount: hosts, counts: streams.isEmpty ? nil : streams,
         isBothWays: bothWays ? true : nil, hasTunnelSegmentation: tunnelSegmentation?.isOn),
-      memif: MemifWishes(
-        ports: ports, flows: flows.isEmpty ? nil : flows, hasPolicy: policy ? true : nil,
+      sharedMemory: SharedMemoryWishes(
+        ports: ports, underlay: underlay, flows: flows.isEmpty ? nil : flows,
+        hasPolicy: policy ? true : nil,
         silentCount: silent, client: client, program: weftd, holdSeconds: hold))
   }
 }
@@ -241,8 +250,8 @@ extension ScenarioDescription {
       "  --pairs    \(accepted("pairs")); usual: \(pairs)",
       "  --seconds  \(accepted("seconds")); usual: \(seconds)",
     ]
-    if hasMemif { lines += [""] + Self.memifValues }
-    let method = hasMemif ? method + "\n\n" + Self.memifMethod : method
+    if hasSharedMemory { lines += [""] + Self.sharedMemoryValues }
+    let method = hasSharedMemory ? method + "\n\n" + Self.sharedMemoryMethod : method
     return [method, lines.joined(separator: "\n"), ExitStatus.help].joined(separator: "\n\n")
   }
 }

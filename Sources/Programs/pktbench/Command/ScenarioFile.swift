@@ -10,7 +10,8 @@ struct ScenarioFile {
   /// The keys of a file, which are the options' names.
   static let keys = [
     "scenario", "size", "entries", "batch", "peers", "wire-mtu", "encrypted", "against", "pairs",
-    "seconds", "offloads", "hosts", "streams", "both-ways", "tunnel-segmentation", "ports", "flows",
+    "seconds", "offloads", "hosts", "streams", "both-ways", "tunnel-segmentation", "ports",
+    "underlay", "flows",
     "policy", "silent", "client", "weftd", "hold",
   ]
 
@@ -96,8 +97,9 @@ private struct ScenarioFileReader {
       counts: list("streams", of: "whole numbers") { $0.wholeNumber },
       isBothWays: value("both-ways", "true or false") { $0.flag },
       hasTunnelSegmentation: value("tunnel-segmentation", #""on" or "off""#) { $0.isOn })
-    wishes.memif = MemifWishes(
-      ports: value("ports", #""veth" or "memif""#) { PortChoice(rawValue: $0.name ?? "") },
+    wishes.sharedMemory = SharedMemoryWishes(
+      ports: value("ports", #""veth", "memif" or "dpdk""#) { PortChoice(rawValue: $0.name ?? "") },
+      underlay: value("underlay", #""memif" or "dpdk""#) { SharedPort(rawValue: $0.name ?? "") },
       flows: list("flows", of: "whole numbers") { $0.wholeNumber },
       hasPolicy: value("policy", "true or false") { $0.flag },
       silentCount: value("silent", "a whole number") { $0.wholeNumber },

@@ -50,8 +50,8 @@ struct ScenarioDescription: Sendable {
   var competitorsOfEncrypted: [String]?
   /// Whether it takes `StreamWishes`.
   var hasStreams = false
-  /// Whether it takes `MemifWishes`.
-  var hasMemif = false
+  /// Whether it takes `SharedMemoryWishes`.
+  var hasSharedMemory = false
   /// Whom it can be compared with.
   var competitors: [String]
   /// Whom it is compared with if nothing is said.

@@ -16,7 +16,7 @@ struct ScenarioWishes: Equatable, Sendable {
   var pairs: Int?
   var seconds: Double?
   var streams = StreamWishes()
-  var memif = MemifWishes()
+  var sharedMemory = SharedMemoryWishes()
 }
 
 /// What a scenario is to measure: wishes that were checked, and its own values for the rest.
@@ -42,7 +42,7 @@ struct ScenarioPlan: Equatable, Sendable {
   /// Streams through whole daemons; nil if there are none.
   var streams: StreamSetting?
   /// A whole daemon between ports in shared memory; nil between others.
-  var memif: MemifSetting?
+  var sharedMemory: SharedMemorySetting?
 }
 
 /// Why a wish cannot be granted.
@@ -122,7 +122,7 @@ extension ScenarioDescription {
         add(option, "\(name) has no such option")
       }
     }
-    problems += memifProblems(wishes)
+    problems += sharedMemoryProblems(wishes)
     let usual =
       wishes.streams.hostCount == 1 ? [StreamRival.kernelBridge.rawValue] : usualCompetitors
     guard problems.isEmpty else { throw OptionProblems(problems: problems) }
@@ -134,7 +134,7 @@ extension ScenarioDescription {
       wireMTU: wishes.wireMTU ?? wireMTU?.fallback.first ?? TwoHosts.usualWireMTU,
       isEncrypted: isEncrypted,
       against: wishes.against ?? others + usual, pairs: pairs, seconds: seconds,
-      streams: hasStreams ? wishes.streamSetting : nil, memif: wishes.memifSetting)
+      streams: hasStreams ? wishes.streamSetting : nil, sharedMemory: wishes.sharedMemorySetting)
   }
 
   /// The numbers that an option of this scenario takes; nil if it has no such option.

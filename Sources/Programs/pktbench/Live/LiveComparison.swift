@@ -130,10 +130,10 @@ struct LiveComparison {
 extension Way {
   /// Measures frames that go this way, between the ports that the plan asks for.
   func measures(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    guard let setting = plan.memif else {
+    guard let setting = plan.sharedMemory else {
       return try LiveComparison(self, plan, in: run).measures()
     }
-    return try MemifComparison(self, plan, setting, in: run).measures()
+    return try SharedMemoryComparison(self, plan, setting, in: run).measures()
   }
 }
 
@@ -146,7 +146,7 @@ extension ScenarioDescription {
       name: way.rawValue, abstract: abstract,
       method: ([method] + liveMethod(hasTestpmd: way != .decap)).joined(separator: "\n\n"),
       sizes: NumberSetting(range: 60...1500, fallback: [64, 1350], unit: "bytes"), entries: nil,
-      hasMemif: true,
+      hasSharedMemory: true,
       competitors: [competitor, competitor + "-rps", "spin"]
         + (way == .decap ? [] : ["testpmd"]),
       usualCompetitors: [competitor, competitor + "-rps"], pairs: 5, seconds: 1, needsRoot: true)

@@ -7,14 +7,14 @@ import HostNetwork
 /// second one for the underlay.
 ///
 /// It runs from a folder, so that no service of the machine starts.
-struct OpenVSwitch: MemifSide {
+struct OpenVSwitch: SharedMemorySide {
   /// The variable of the environment that names the folder.
   static let variable: String = "WEFT_OVS"
 
   let load: LoadProcess
   let spinner: RoomProcess?
   private let tools: Tools
-  private let bench: MemifBench
+  private let bench: SharedMemoryBench
 
   private static let daemon: String = "/usr/lib/openvswitch-switch-dpdk/ovs-vswitchd-dpdk"
   /// Of its exact-match cache (EMC) and its signature-match cache (SMC); the first is its default.
@@ -61,21 +61,21 @@ struct OpenVSwitch: MemifSide {
   }
 
   /// Starts it with one thread that polls, and leaves it stopped.
-  init(on bench: MemifBench) throws {
+  init(on bench: SharedMemoryBench) throws {
     let tools: Tools = Tools(
       root: try Self.root(), folder: try bench.run.makeFolder(), room: try Room("ovs-dpdk"))
     let process: RoomProcess = try Self.start(tools, on: bench)
     try Self.connect(tools, way: bench.way)
-    let (near, far): (String, String) = (tools.folder + "/near", tools.folder + "/far")
+    let near: PortSocket = PortSocket(path: tools.folder + "/near", kind: .dpdk)
+    let far: PortSocket = PortSocket(path: tools.folder + "/far", kind: .dpdk)
     let sockets: LoadProcess.Sockets = .init(
-      entrance: bench.way == .decap ? far : near, outlet: bench.way == .decap ? near : far,
-      isVhostUser: true)
+      entrance: bench.way == .decap ? far : near, outlet: bench.way == .decap ? near : far)
     load = try bench.load(at: sockets, of: "ovs-dpdk", server: process)
     (self.tools, self.bench, spinner) = (tools, bench, process)
     process.pause()
   }
 
-  private static func start(_ tools: Tools, on bench: MemifBench) throws -> RoomProcess {
+  private static func start(_ tools: Tools, on bench: SharedMemoryBench) throws -> RoomProcess {
     let (database, socket): (String, String) = (tools.folder + "/db", tools.folder + "/db.sock")
     let schema: String = tools.root + "/usr/share/openvswitch/vswitch.ovsschema"
     try tools.room.output(of: tools.command("/usr/bin/ovsdb-tool", ["create", database, schema]))
@@ -96,7 +96,7 @@ struct OpenVSwitch: MemifSide {
         "other_config:dpdk-lcore-mask=\(mask(bench.cores.generator))",
         // Its flows outlast the time in which it is stopped.
         "other_config:max-idle=3600000",
-      ], then: ["other_config:dpdk-extra=\"\(DPDK.options.joined(separator: " "))\""])
+      ], then: ["other_config:dpdk-extra=\"\(DPDK.Pages.huge.options.joined(separator: " "))\""])
     return try bench.start(
       "ovs-vswitchd",
       tools.command(daemon, ["unix:\(socket)", "--unixctl=\(tools.folder)/control"]),

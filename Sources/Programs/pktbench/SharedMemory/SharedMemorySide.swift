@@ -5,7 +5,7 @@ import Foundation
 /// A switch between two ports in shared memory, with its load program.
 ///
 /// Its programs end with the run.
-protocol MemifSide {
+protocol SharedMemorySide {
   var load: LoadProcess { get }
   /// What never sleeps, and so is stopped while others are measured.
   var spinner: RoomProcess? { get }
@@ -17,7 +17,7 @@ protocol MemifSide {
   func verify(flows: Int) throws
 }
 
-extension MemifSide {
+extension SharedMemorySide {
   func verify(flows: Int) throws { try load.prove() }
 
   /// Has it on its core for `body`.
@@ -29,8 +29,10 @@ extension MemifSide {
 }
 
 /// What the sides of one run share.
-struct MemifBench {
+struct SharedMemoryBench {
   let way: Way
+  /// Those of our daemon and of testpmd; Open vSwitch has only vhost-user.
+  var ports: SharedPorts = SharedPorts()
   let client: LoadClient
   let cores: LaboratoryCores
   let run: ScenarioRun
@@ -40,7 +42,7 @@ struct MemifBench {
     at sockets: LoadProcess.Sockets, of name: String, server: RoomProcess
   ) throws -> LoadProcess {
     try server.wait(until: "listens", in: run) {
-      [sockets.entrance, sockets.outlet].allSatisfy { FileManager.default.fileExists(atPath: $0) }
+      sockets.both.allSatisfy { FileManager.default.fileExists(atPath: $0.path) }
     }
     let load: LoadProcess = try LoadProcess(
       client, at: sockets, of: name, core: cores.generator, in: run)
@@ -56,22 +58,22 @@ struct MemifBench {
   }
 }
 
-/// DPDK's testpmd as a server of memif, which hands frames on unread.
-struct MemifTestpmd: MemifSide {
+/// DPDK's testpmd between the same kinds of ports as ours, which hands frames on unread.
+struct SharedMemoryTestpmd: SharedMemorySide {
   let load: LoadProcess
   let spinner: RoomProcess?
 
   /// Starts it and leaves it stopped.
-  init(on bench: MemifBench) throws {
+  init(on bench: SharedMemoryBench) throws {
     let folder: String = try bench.run.makeFolder()
-    let sockets: LoadProcess.Sockets = .init(entrance: folder + "/in", outlet: folder + "/out")
+    let sockets: LoadProcess.Sockets = .init(
+      entrance: PortSocket(path: folder + "/in", kind: bench.ports.entrance(of: bench.way)),
+      outlet: PortSocket(path: folder + "/out", kind: bench.ports.outlet(of: bench.way)))
     var command: [String] = [
       "dpdk-testpmd", "-l", "\(bench.cores.generator),\(bench.cores.worker)",
     ]
-    command += DPDK.options
-    command += [sockets.entrance, sockets.outlet].enumerated().map { number, path in
-      "--vdev=net_memif\(number),role=server,socket-abstract=no,socket=\(path)"
-    }
+    command += bench.client.pages.options
+    command += sockets.both.enumerated().map { "--vdev=" + $1.server($0) }
     command += [
       "--", "--interactive", "--auto-start", "--forward-mode=io", "--burst=64",
       "--total-num-mbufs=8192", "--no-mlockall", "--disable-link-check", "--no-lsc-interrupt",

@@ -7,6 +7,8 @@ import HostNetwork
 struct LoadClient: Sendable {
   let choice: ClientChoice
   let program: String
+  /// Those of its buffers if it is DPDK's, and of testpmd's.
+  var pages: DPDK.Pages = .huge
 
   private static let source: String = "Benchmarks/dpdk-load.c"
   private static let advice: String = "install DPDK's headers (Debian: libdpdk-dev gcc pkg-config)"
@@ -63,11 +65,21 @@ struct LoadClient: Sendable {
 
 /// What all programs of DPDK have in common here.
 enum DPDK {
-  /// No NIC is touched, and huge pages are in no file that could stay behind.
-  static let options: [String] = [
-    "--no-pci", "--no-telemetry", "--iova-mode=va", "--in-memory", "--single-file-segments",
-    "--log-level=error",
-  ]
+  /// What a program's memory is made of.
+  enum Pages: Sendable {
+    case huge
+    /// For tests, which change no setting of the machine.
+    case small
+
+    /// No NIC is touched, and memory is in no file that could stay behind.
+    var options: [String] {
+      [
+        "--no-pci", "--no-telemetry", "--iova-mode=va", "--single-file-segments",
+        "--log-level=error",
+      ]
+        + (self == .huge ? ["--in-memory"] : ["--no-huge", "-m", "96", "--no-shconf"])
+    }
+  }
 
   /// Of 2 MiB; Open vSwitch takes about 400, each other program about 20.
   private static let hugePages: Int = 768

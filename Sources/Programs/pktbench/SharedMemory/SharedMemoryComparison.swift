@@ -3,20 +3,21 @@
 import Foundation
 
 /// A whole daemon and its competitors between ports in shared memory, in alternating pairs.
-struct MemifComparison {
+struct SharedMemoryComparison {
   private let plan: ScenarioPlan
-  private let setting: MemifSetting
-  private let bench: MemifBench
-  private let rivals: [MemifRival]
+  private let setting: SharedMemorySetting
+  private let bench: SharedMemoryBench
+  private let rivals: [SharedMemoryRival]
   private let program: String
 
   private var run: ScenarioRun { bench.run }
 
   /// Finds or builds all that it takes; what is missing is told before anything has taken its time.
-  init(_ way: Way, _ plan: ScenarioPlan, _ setting: MemifSetting, in run: ScenarioRun) throws {
+  init(_ way: Way, _ plan: ScenarioPlan, _ setting: SharedMemorySetting, in run: ScenarioRun) throws
+  {
     (self.plan, self.setting) = (plan, setting)
     let cores: LaboratoryCores = try LaboratoryCores.available()
-    let rivals: [MemifRival] = plan.against.compactMap { MemifRival(rawValue: $0) }
+    let rivals: [SharedMemoryRival] = plan.against.compactMap { SharedMemoryRival(rawValue: $0) }
     let program: String = try setting.program ?? DaemonPair.path(of: "weftd")
     guard FileManager.default.isExecutableFile(atPath: program) else {
       throw ScenarioError(.unavailable, "--weftd: \(program) is no program; accepted: a weftd")
@@ -24,21 +25,28 @@ struct MemifComparison {
     if rivals.contains(.openVSwitch) { _ = try OpenVSwitch.root() }
     if rivals.contains(.testpmd) { try TestpmdSwitch.check() }
     if rivals.contains(.otherBuild) { _ = try DaemonStreams.otherProgram() }
-    let client: LoadClient = try LoadClient.prepare(
-      rivals.contains(.openVSwitch) ? .dpdk : setting.client, in: run)
-    if client.choice == .dpdk || rivals.contains(.testpmd) { try DPDK.allowHugePages(in: run) }
+    let hasVhostUser: Bool = setting.ports.hasDPDK || rivals.contains(.openVSwitch)
+    var client: LoadClient = try LoadClient.prepare(hasVhostUser ? .dpdk : setting.client, in: run)
+    client.pages = setting.pages
+    if client.pages == .huge, client.choice == .dpdk || rivals.contains(.testpmd) {
+      try DPDK.allowHugePages(in: run)
+    }
     (self.rivals, self.program) = (rivals, URL(filePath: program).path)
-    bench = MemifBench(way: way, client: client, cores: cores, run: run)
+    bench = SharedMemoryBench(
+      way: way, ports: setting.ports, client: client, cores: cores, run: run)
   }
 
-  private var burden: MemifWeft.Burden {
+  private var burden: SharedMemoryWeft.Burden {
     .init(
       isEncrypted: plan.isEncrypted, hasPolicy: setting.hasPolicy, silentCount: setting.silentCount)
   }
 
   private var name: String {
+    let ports: SharedPorts = setting.ports
     let parts: [String?] = [
-      bench.way.rawValue, "memif", plan.isEncrypted ? "encrypted" : nil,
+      bench.way.rawValue, ports.containers.rawValue,
+      ports.underlay == ports.containers ? nil : "underlay-\(ports.underlay.rawValue)",
+      plan.isEncrypted ? "encrypted" : nil,
       setting.hasPolicy ? "policy" : nil,
       setting.silentCount > 0 ? "silent-\(setting.silentCount)" : nil,
     ]
@@ -48,8 +56,9 @@ struct MemifComparison {
   /// Every size and number of flows with every competitor, or alone.
   func measures() throws -> [Measure] {
     run.report("\(name): starting the switches")
-    let ours: MemifWeft = try MemifWeft("weft", program: program, burden, on: bench)
-    let others: [(any MemifSide)?] = rivals.isEmpty ? [nil] : try rivals.map { try start($0) }
+    let ours: SharedMemoryWeft = try SharedMemoryWeft("weft", program: program, burden, on: bench)
+    let others: [(any SharedMemorySide)?] =
+      rivals.isEmpty ? [nil] : try rivals.map { try start($0) }
     var measures: [Measure] = []
     for size in plan.sizes {
       for flows in setting.flows {
@@ -58,26 +67,28 @@ struct MemifComparison {
         }
       }
     }
-    guard setting.silentCount > 0, setting.holdSeconds == nil else { return measures }
+    guard setting.silentCount > 0, setting.holdSeconds == nil, ours.spinner == nil else {
+      return measures
+    }
     var idle: Measure = try IdleScenario.share(
       of: ours.host.process, named: "idle.memif.silent-\(setting.silentCount)", plan, run)
     idle.client = bench.client.choice.rawValue
     return measures + [idle]
   }
 
-  private func start(_ rival: MemifRival) throws -> any MemifSide {
+  private func start(_ rival: SharedMemoryRival) throws -> any SharedMemorySide {
     switch rival {
     case .openVSwitch: try OpenVSwitch(on: bench)
-    case .testpmd: try MemifTestpmd(on: bench)
-    case .plain: try MemifWeft(rival.rawValue, program: program, .init(), on: bench)
+    case .testpmd: try SharedMemoryTestpmd(on: bench)
+    case .plain: try SharedMemoryWeft(rival.rawValue, program: program, .init(), on: bench)
     case .otherBuild:
-      try MemifWeft(rival.rawValue, program: DaemonStreams.otherProgram(), burden, on: bench)
+      try SharedMemoryWeft(rival.rawValue, program: DaemonStreams.otherProgram(), burden, on: bench)
     }
   }
 
   /// A measure for each distance that the cores had.
   private func compare(
-    _ ours: MemifWeft, with theirs: (any MemifSide)?, size: Int, flows: Int
+    _ ours: SharedMemoryWeft, with theirs: (any SharedMemorySide)?, size: Int, flows: Int
   ) throws -> [Measure] {
     let subject: AlternatingPairs.Subject = .init(
       name: name, size: size, against: theirs?.load.name)
@@ -85,10 +96,11 @@ struct MemifComparison {
       "\(subject.title), \(flows) flows" + (subject.against.map { ", against \($0)" } ?? ""))
     var chosen: String?
     if let theirs { chosen = try theirs.awake { try theirs.begin(size: size, flows: flows) } }
-    _ = try ours.begin(size: size, flows: flows)
+    _ = try ours.awake { try ours.begin(size: size, flows: flows) }
     let pairs: [SlicedPair] =
-      try setting.holdSeconds.map { try hold(ours, seconds: $0) } ?? alternate(ours, theirs)
-    try ours.verify(flows: flows)
+      try setting.holdSeconds.map { seconds in try ours.awake { try hold(ours, seconds: seconds) } }
+      ?? alternate(ours, theirs)
+    try ours.awake { try ours.verify(flows: flows) }
     if let theirs { try theirs.awake { try theirs.verify(flows: flows) } }
     var measures: [Measure] = try LikePairs.sorted(pairs).map { like in
       var measure: Measure = try like.measure(of: subject)
@@ -101,7 +113,9 @@ struct MemifComparison {
     return measures
   }
 
-  private func alternate(_ ours: MemifWeft, _ theirs: (any MemifSide)?) throws -> [SlicedPair] {
+  private func alternate(
+    _ ours: SharedMemoryWeft, _ theirs: (any SharedMemorySide)?
+  ) throws -> [SlicedPair] {
     var pairs: [SlicedPair] = []
     while pairs.count < 2 * plan.pairs,
       !LikePairs.sorted(pairs).contains(where: { $0.pairs.count >= plan.pairs })
@@ -117,7 +131,7 @@ struct MemifComparison {
     return pairs
   }
 
-  private func sample(_ side: any MemifSide) throws -> [LoadSlice] {
+  private func sample(_ side: any SharedMemorySide) throws -> [LoadSlice] {
     try side.awake {
       // The other side has had the caches.
       let warming: [LoadSlice] = try side.load.slices(seconds: min(0.1, plan.seconds))
@@ -128,7 +142,7 @@ struct MemifComparison {
   }
 
   /// Keeps ours busy for a profiler; each second is a round.
-  private func hold(_ ours: MemifWeft, seconds: Double) throws -> [SlicedPair] {
+  private func hold(_ ours: SharedMemoryWeft, seconds: Double) throws -> [SlicedPair] {
     ScenarioRunner.complain(
       "holding for \(seconds) s: weftd is process \(ours.host.process.identifier), "
         + "its worker has core \(bench.cores.worker)")

@@ -2,8 +2,8 @@
 
 import Reports
 
-/// Our side: a whole `weftd` between two memif ports, and with a password its peer.
-struct MemifWeft: MemifSide {
+/// Our side: a whole `weftd` between two ports in shared memory, and with a password its peer.
+struct SharedMemoryWeft: SharedMemorySide {
   /// What it bears besides forwarding.
   struct Burden: Equatable {
     var isEncrypted: Bool = false
@@ -12,43 +12,48 @@ struct MemifWeft: MemifSide {
   }
 
   let load: LoadProcess
-  let host: MemifHost
+  let host: SharedMemoryHost
   private let burden: Burden
-  private let bench: MemifBench
+  private let bench: SharedMemoryBench
 
-  /// Its worker sleeps by itself.
-  var spinner: RoomProcess? { nil }
+  /// Its worker polls DPDK's ports; beside memif alone it sleeps by itself.
+  var spinner: RoomProcess? { bench.ports.hasDPDK ? host.process : nil }
 
-  /// Starts it, and connects all clients.
-  init(_ name: String, program: String, _ burden: Burden, on bench: MemifBench) throws {
-    let sender: (name: String, end: MemifHost.End) = ("sender", LoadProcess.sender)
-    let receiver: (name: String, end: MemifHost.End) = ("receiver", LoadProcess.receiver)
-    let silent: [(name: String, end: MemifHost.End)] = (0..<burden.silentCount).map { number in
+  /// Starts it and connects all clients; one that never sleeps is left stopped.
+  init(_ name: String, program: String, _ burden: Burden, on bench: SharedMemoryBench) throws {
+    typealias Port = SharedMemoryHost.Port
+    let kind: SharedPort = bench.ports.containers
+    let sender: Port = Port(name: "sender", end: LoadProcess.sender, kind: kind)
+    let receiver: Port = Port(name: "receiver", end: LoadProcess.receiver, kind: kind)
+    let silent: [Port] = (0..<burden.silentCount).map { number in
       let (high, low): (Int, Int) = (10 + number / 90, 10 + number % 90)
-      return ("silent-\(number)", ("02:00:00:01:\(high):\(low)", "10.32.\(high).\(low)"))
+      return Port(
+        name: "silent-\(number)", end: ("02:00:00:01:\(high):\(low)", "10.32.\(high).\(low)"))
     }
-    var layout: MemifHost.Layout = .init(
+    var layout: SharedMemoryHost.Layout = .init(
       program: program, core: bench.cores.worker, underlay: LoadProcess.nearHost,
-      nextHop: LoadProcess.farHost, ports: silent)
+      underlayKind: bench.ports.underlay, nextHop: LoadProcess.farHost, ports: silent)
     if bench.way != .decap { layout.ports.append(sender) }
     if bench.way != .encap { layout.ports.append(receiver) }
     layout.mesh = burden.isEncrypted ? .encrypted(dials: true) : burden.hasPolicy ? .alone : .absent
-    // The peer only shakes hands and opens samples, so it shares the generator's core.
-    let far: MemifHost.Layout = .init(
+    // The peer only shakes hands and opens samples, so it has memif and the generator's core.
+    let far: SharedMemoryHost.Layout = .init(
       program: program, core: bench.cores.generator, underlay: LoadProcess.farHost,
-      nextHop: LoadProcess.nearHost, ports: [receiver], mesh: .encrypted(dials: false))
-    let peer: MemifHost? = burden.isEncrypted ? try MemifHost(far, on: bench) : nil
-    let host: MemifHost = try MemifHost(layout, on: bench)
+      nextHop: LoadProcess.nearHost, ports: [Port(name: receiver.name, end: receiver.end)],
+      mesh: .encrypted(dials: false))
+    let peer: SharedMemoryHost? = burden.isEncrypted ? try SharedMemoryHost(far, on: bench) : nil
+    let host: SharedMemoryHost = try SharedMemoryHost(layout, on: bench)
     let sockets: LoadProcess.Sockets = .init(
       entrance: host.socket(bench.way == .decap ? "underlay" : sender.name),
       outlet: host.socket(bench.way == .encap ? "underlay" : receiver.name))
     load = try bench.load(at: sockets, of: name, server: host.process)
     (self.host, self.burden, self.bench) = (host, burden, bench)
-    for port in silent { try load.ask("silent \(host.socket(port.name))") }
+    defer { spinner?.pause() }
+    for port in silent { try load.ask("silent \(host.socket(port.name).path)") }
     if burden.hasPolicy { try host.applyPolicy() }
     guard let peer else { return }
-    try load.ask("port 2 \(peer.socket("underlay"))")
-    try load.ask("port 3 \(peer.socket(receiver.name))")
+    try load.ask("port 2 \(peer.socket("underlay").path)")
+    try load.ask("port 3 \(peer.socket(receiver.name).path)")
     try host.process.wait(until: "reaches its peer by ESP", in: bench.run) {
       try host.hasESP() && peer.hasESP()
     }
@@ -84,6 +89,8 @@ struct MemifWeft: MemifSide {
 
   private func account(_ status: StatusReport) -> String {
     var parts: [String] = ["weftd received \(status.frames.received), sent \(status.frames.sent)"]
+    let copying: Int = status.ports.count { $0.mode == .dpdk && !$0.zeroCopy }
+    if copying > 0 { parts.append("copies at \(copying) of DPDK's ports") }
     if let filter = status.filter { parts.append("tracks \(filter.entries)") }
     parts += status.drops.filter { $0.frames > 0 }.map { "\($0.reason) \($0.frames)" }
     return parts.joined(separator: ", ")

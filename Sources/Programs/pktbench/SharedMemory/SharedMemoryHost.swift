@@ -4,20 +4,29 @@ import Foundation
 import HostNetwork
 import Reports
 
-/// A real `weftd` whose ports and underlay are memif, started from a file in a namespace.
-struct MemifHost {
+/// A real `weftd` whose ports and underlay are in shared memory, started from a file in a
+/// namespace.
+struct SharedMemoryHost {
   /// A MAC address and an address of IPv4.
   typealias End = (mac: String, address: String)
+
+  /// A container's port.
+  struct Port {
+    /// Also that of its socket.
+    var name: String
+    var end: End
+    var kind: SharedPort = .memif
+  }
 
   /// What its file says.
   struct Layout {
     var program: String
     var core: Int
     var underlay: End
+    var underlayKind: SharedPort = .memif
     /// The other host.
     var nextHop: End
-    /// Its ports, by their names, which are also those of their sockets.
-    var ports: [(name: String, end: End)]
+    var ports: [Port]
     var mesh: Mesh = .absent
   }
 
@@ -38,7 +47,7 @@ struct MemifHost {
   private static let tap: String = "wire0"
 
   /// Starts it and waits until all its ports are there.
-  init(_ layout: Layout, on bench: MemifBench) throws {
+  init(_ layout: Layout, on bench: SharedMemoryBench) throws {
     let folder: String = try bench.run.makeFolder()
     let room: Room = try Room("weftd")
     _ = try room.furnish { (netlink) throws(HostNetworkError) in
@@ -52,20 +61,28 @@ struct MemifHost {
     try Data(Self.text(of: layout, in: folder).utf8).write(to: URL(filePath: file))
     process = try bench.start("weftd", [layout.program, "--config", file], in: room)
     (self.layout, self.room, self.folder, run) = (layout, room, folder, bench.run)
+    let wanted: [SharedPort] = [layout.underlayKind] + layout.ports.map { $0.kind }
     try process.wait(until: "opens its ports", seconds: 30 + layout.ports.count / 2, in: run) {
       guard FileManager.default.fileExists(atPath: folder + "/weft.sock") else { return false }
-      return try status().ports.count { $0.mode == .memif } > layout.ports.count
+      let modes: [SharedPort] = try status().ports.compactMap { .init(rawValue: $0.mode.rawValue) }
+      return SharedPort.allCases.allSatisfy { kind in
+        modes.count { $0 == kind } == wanted.count { $0 == kind }
+      }
     }
     let next: End = layout.nextHop
     try room.run("ip neighbour replace \(next.address) lladdr \(next.mac) dev \(Self.tap)")
   }
 
   private static func text(of layout: Layout, in folder: String) -> String {
+    func device(_ name: String, _ kind: SharedPort, number: Int) -> String {
+      let socket: PortSocket = PortSocket(path: "\(folder)/\(name)", kind: kind)
+      return "\(kind.rawValue) = '\(kind == .memif ? socket.path : socket.server(number))'"
+    }
     var lines: [String] = [
       """
       [underlay]
-      mode = "memif"
-      memif = "\(folder)/underlay"
+      mode = "\(layout.underlayKind.rawValue)"
+      \(device("underlay", layout.underlayKind, number: 0))
       interface = "\(tap)"
       address = "\(layout.underlay.address)/24"
       mac = "\(layout.underlay.mac)"
@@ -89,20 +106,23 @@ struct MemifHost {
         "[[vtep]]", "address = '\(layout.nextHop.address)'", "vni = \(LoadProcess.network)",
       ]
     }
-    lines += layout.ports.map { name, end in
+    lines += layout.ports.enumerated().map { number, port in
       """
       [[port]]
-      name = "\(name)"
-      memif = "\(folder)/\(name)"
-      address = "\(end.address)/12"
-      mac = "\(end.mac)"
+      name = "\(port.name)"
+      \(device(port.name, port.kind, number: number + 1))
+      address = "\(port.end.address)/12"
+      mac = "\(port.end.mac)"
       """
     }
     return lines.joined(separator: "\n") + "\n"
   }
 
   /// The socket of a port, or of the "underlay".
-  func socket(_ name: String) -> String { "\(folder)/\(name)" }
+  func socket(_ name: String) -> PortSocket {
+    let kind: SharedPort? = layout.ports.first { $0.name == name }?.kind
+    return PortSocket(path: "\(folder)/\(name)", kind: kind ?? layout.underlayKind)
+  }
 
   func status() throws -> StatusReport { try ask(["status"]) }
 
@@ -115,7 +135,9 @@ struct MemifHost {
   /// Whether all its ports have a client, and are kept to their addresses.
   func arePortsReady() throws -> Bool {
     let attachments: [AttachmentReport] = try ask(["ps"])
-    return attachments.count { $0.isolated == true && $0.memif?.connected == true }
+    return attachments.count {
+      $0.isolated == true && ($0.memif?.connected ?? $0.dpdk?.connected) == true
+    }
       == layout.ports.count
   }
 

@@ -20,14 +20,14 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSlice {
 }
 
 /// What the options of ports in shared memory mean, and how their slices are sorted.
-@Suite struct MemifOptionTests {
+@Suite struct SharedMemoryOptionTests {
   @Test(arguments: [
     ("", ["ovs-dpdk", "testpmd"]), ("--client own", ["testpmd"]), ("--encrypted", ["plain"]),
     ("--policy", ["plain"]), ("--silent 500", ["plain"]), ("--hold 5", []),
   ])
   func eachCaseHasItsUsualCompetitors(line: String, against: [String]) throws {
     let plan = try plan(EncapScenario.self, "--ports memif " + line)
-    #expect(plan.against == against && plan.sizes == [64, 1400] && plan.memif != nil)
+    #expect(plan.against == against && plan.sizes == [64, 1400] && plan.sharedMemory != nil)
   }
 
   @Test(arguments: [
@@ -36,10 +36,37 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSlice {
     ("--ports memif --silent 1001", "silent"), ("--ports memif --size 1421", "size"),
     ("--ports memif --hold 0", "hold"), ("--ports memif --hold 1 --against plain", "against"),
     ("--ports memif --client own --against ovs-dpdk", "client"),
+    ("--ports dpdk --client own", "client"),
+    ("--ports memif --underlay dpdk --client own", "client"),
+    ("--underlay dpdk", "underlay"), ("--ports dpdk --against kernel-vxlan", "against"),
   ])
   func whatCannotBeMeasuredIsRefused(line: String, option: String) {
     let error = #expect(throws: OptionProblems.self) { try plan(EncapScenario.self, line) }
     #expect(error?.problems.map(\.option) == [option])
+  }
+
+  @Test func aBridgeHasNoUnderlayToChoose() {
+    let error = #expect(throws: OptionProblems.self) {
+      try plan(BridgeScenario.self, "--ports memif --underlay dpdk")
+    }
+    #expect(error?.problems.map(\.option) == ["underlay"])
+  }
+
+  @Test(
+    arguments: [
+      ("memif", nil, SharedPorts(containers: .memif, underlay: .memif)),
+      ("dpdk", nil, SharedPorts(containers: .dpdk, underlay: .dpdk)),
+      ("memif", "dpdk", SharedPorts(containers: .memif, underlay: .dpdk)),
+    ] as [(String, String?, SharedPorts)])
+  func theUnderlayIsAsThePortsUnlessItIsNamed(
+    ports: String, underlay: String?, kinds: SharedPorts
+  ) throws {
+    let plan = try plan(
+      EncapScenario.self, "--ports \(ports)" + (underlay.map { " --underlay \($0)" } ?? ""))
+    #expect(plan.sharedMemory?.ports == kinds && plan.against == ["ovs-dpdk", "testpmd"])
+    let text =
+      "scenario = 'encap'\nports = '\(ports)'\n" + (underlay.map { "underlay = '\($0)'" } ?? "")
+    #expect(try ScenarioFile.parse(text: text, file: "x.toml").plan == plan)
   }
 
   @Test(arguments: [1.0, 3.0])
@@ -80,12 +107,28 @@ extension LiveScenarioTests {
     #expect(measures[0].ours > 0 && measures[0].lost == 0 && measures[0].client == "own")
   }
 
+  @Test(arguments: [
+    (Way.encap, "--ports dpdk --against testpmd", "encap.dpdk"),
+    (.decap, "--ports memif --underlay dpdk --against none", "decap.memif.underlay-dpdk"),
+  ])
+  func wholeDaemonsCarryEveryFrameOfVirtioUser(way: Way, line: String, name: String) throws {
+    let run = ScenarioRun()
+    defer { run.cleanUps.run() }
+    var plan = try plan(
+      EncapScenario.self, line + " --size 1400 --flows 100 --pairs 1 --seconds 0.05")
+    plan.sharedMemory?.pages = .small
+    let measures = try way.measures(plan, in: run)
+    #expect(measures.map(\.name) == [name] && measures[0].against == plan.against.first)
+    #expect(measures[0].ours > 0 && measures[0].lost == 0 && measures[0].client == "dpdk")
+  }
+
   @Test func aSwitchThatDoesAnotherJobFailsTheProof() throws {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
-    let bench = MemifBench(
+    let bench = SharedMemoryBench(
       way: .encap, client: try .own(), cores: try LaboratoryCores.available(), run: run)
-    let ours = try MemifWeft("weft", program: DaemonPair.path(of: "weftd"), .init(), on: bench)
+    let ours = try SharedMemoryWeft(
+      "weft", program: DaemonPair.path(of: "weftd"), .init(), on: bench)
     _ = try ours.begin(size: 64, flows: 1)
     try ours.load.ask("traffic plain 64 1")
     #expect(throws: ScenarioError.self) { try ours.load.prove() }

@@ -4,10 +4,11 @@
 struct LoadProcess: Sendable {
   /// The sockets at which frames enter a switch and leave it.
   struct Sockets: Sendable {
-    var entrance: String
-    var outlet: String
-    /// Whether they speak vhost-user instead of memif.
-    var isVhostUser: Bool = false
+    var entrance: PortSocket
+    var outlet: PortSocket
+
+    /// In the order of the load program's ports.
+    var both: [PortSocket] { [entrance, outlet] }
   }
 
   /// What the switch has to do to a frame.
@@ -40,14 +41,10 @@ struct LoadProcess: Sendable {
   init(
     _ client: LoadClient, at sockets: Sockets, of name: String, core: Int, in run: ScenarioRun
   ) throws {
-    let paths: [String] = [sockets.entrance, sockets.outlet]
-    let devices: [String] = paths.enumerated().map { number, path in
-      sockets.isVhostUser
-        ? "--vdev=net_virtio_user\(number),path=\(path),queue_size=1024"
-        : "--vdev=net_memif\(number),socket-abstract=no,socket=\(path),zero-copy=yes"
-    }
+    let devices: [String] = sockets.both.enumerated().map { "--vdev=" + $1.client($0) }
     let arguments: [String] =
-      client.choice == .own ? [LoadServer.name] : ["-l", "\(core)"] + DPDK.options + devices
+      client.choice == .own
+      ? [LoadServer.name] : ["-l", "\(core)"] + client.pages.options + devices
     let process: RoomProcess = try RoomProcess(
       "the load of \(name)", [client.program] + arguments, in: try Room("load"))
     run.atEnd { process.end() }
@@ -55,7 +52,7 @@ struct LoadProcess: Sendable {
     _ = try answer()
     try ask("core \(core)")
     guard client.choice == .own else { return }
-    for (number, path) in paths.enumerated() { try ask("port \(number) \(path)") }
+    for (number, socket) in sockets.both.enumerated() { try ask("port \(number) \(socket.path)") }
   }
 
   /// Gives a command, and returns the numbers in each line of its answer.

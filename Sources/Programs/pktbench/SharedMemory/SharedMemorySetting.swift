@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+
+/// The kinds of ports that frames can be measured between.
+enum PortChoice: String, CaseIterable, Sendable, ExpressibleByArgument {
+  case veth, memif, dpdk
+}
+
+/// Whose driver the load program has at its ports.
+enum ClientChoice: String, CaseIterable, Sendable, ExpressibleByArgument {
+  case dpdk, own
+}
+
+/// The competitors between ports in shared memory.
+enum SharedMemoryRival: String, CaseIterable, Sendable {
+  case openVSwitch = "ovs-dpdk"
+  case testpmd
+  /// Our own daemon without encryption, policy and silent ports.
+  case plain
+  case otherBuild = "other-build"
+}
+
+/// What was said about ports in shared memory; nil where nothing was.
+struct SharedMemoryWishes: Equatable, Sendable {
+  var ports: PortChoice?
+  var underlay: SharedPort?
+  var flows: [Int]?
+  var hasPolicy: Bool?
+  var silentCount: Int?
+  var client: ClientChoice?
+  var program: String?
+  var holdSeconds: Double?
+
+  /// The options beside `ports` that were given.
+  var given: [String] {
+    let options: [(name: String, isGiven: Bool)] = [
+      ("underlay", underlay != nil), ("flows", flows != nil), ("policy", hasPolicy != nil),
+      ("silent", silentCount != nil),
+      ("client", client != nil), ("weftd", program != nil), ("hold", holdSeconds != nil),
+    ]
+    return options.filter { $0.isGiven }.map { $0.name }
+  }
+}
+
+/// How a whole daemon is measured between ports in shared memory.
+struct SharedMemorySetting: Equatable, Sendable {
+  var ports: SharedPorts = SharedPorts()
+  /// Flows of UDP that take turns; each number is measured.
+  var flows: [Int] = [1]
+  var hasPolicy: Bool = false
+  /// Further ports of memif, whose clients are connected and send nothing.
+  var silentCount: Int = 0
+  /// Nil: DPDK's if it is installed.
+  var client: ClientChoice?
+  /// The path of `weftd`; nil for the one beside this program.
+  var program: String?
+  /// For how long ours runs alone instead of being compared; nil if it is compared.
+  var holdSeconds: Double?
+  /// Those of the load program and of testpmd.
+  var pages: DPDK.Pages = .huge
+
+  static let flowCounts: NumberSetting = .init(range: 1...60_000, fallback: [1], unit: "flows")
+  static let silentCounts: NumberSetting = .init(range: 0...1000, fallback: [0], unit: "ports")
+  /// Longer frames would be as long as a heartbeat in ESP, by which the sink tells them apart.
+  static let sizes: NumberSetting = .init(range: 60...1420, fallback: [64, 1400], unit: "bytes")
+  static let holdRange: ClosedRange<Double> = 0.1...3600
+}
+
+extension ScenarioWishes {
+  /// What is measured between ports in shared memory; nil between veths.
+  var sharedMemorySetting: SharedMemorySetting? {
+    guard let kind = sharedMemory.ports.flatMap({ SharedPort(rawValue: $0.rawValue) }) else {
+      return nil
+    }
+    return SharedMemorySetting(
+      ports: SharedPorts(containers: kind, underlay: sharedMemory.underlay ?? kind),
+      flows: sharedMemory.flows ?? SharedMemorySetting.flowCounts.fallback,
+      hasPolicy: sharedMemory.hasPolicy ?? false,
+      silentCount: sharedMemory.silentCount ?? 0, client: sharedMemory.client,
+      program: sharedMemory.program,
+      holdSeconds: sharedMemory.holdSeconds)
+  }
+}
+
+extension ScenarioDescription {
+  /// The same between ports in shared memory, if the wishes ask for those.
+  func between(portsOf wishes: ScenarioWishes) -> ScenarioDescription {
+    guard hasSharedMemory, let setting = wishes.sharedMemorySetting else { return self }
+    let isBurdened: Bool =
+      wishes.isEncrypted == true || setting.hasPolicy || setting.silentCount > 0
+    let usual: [SharedMemoryRival] =
+      if setting.holdSeconds != nil { [] } else if isBurdened { [.plain] } else {
+        setting.client == .own ? [.testpmd] : [.openVSwitch, .testpmd]
+      }
+    var description: ScenarioDescription = self
+    description.sizes = SharedMemorySetting.sizes
+    description.competitors = SharedMemoryRival.allCases.map { $0.rawValue }
+    description.usualCompetitors = usual.map { $0.rawValue }
+    description.competitorsOfEncrypted = competitorsOfEncrypted.map { _ in [] }
+    return description
+  }
+
+  /// What is wrong with the options of ports in shared memory.
+  func sharedMemoryProblems(_ wishes: ScenarioWishes) -> [OptionProblem] {
+    guard hasSharedMemory else {
+      return ((wishes.sharedMemory.ports == nil ? [] : ["ports"]) + wishes.sharedMemory.given).map {
+        OptionProblem(
+          option: $0, message: "\(name) has no such option",
+          accepted: "it with encap, decap and bridge only")
+      }
+    }
+    guard let setting = wishes.sharedMemorySetting else {
+      return wishes.sharedMemory.given.map {
+        OptionProblem(
+          option: $0, message: "veths have no such option", accepted: "it with memif or dpdk")
+      }
+    }
+    let against: [String] = wishes.against ?? []
+    let hasVhostUser: Bool =
+      setting.ports.hasDPDK || against.contains(SharedMemoryRival.openVSwitch.rawValue)
+    let hold: Double? = setting.holdSeconds
+    let checks: [(option: String, message: String?, accepted: String)] = [
+      (
+        "flows", problem(setting.flows, in: SharedMemorySetting.flowCounts),
+        SharedMemorySetting.flowCounts.accepted
+      ),
+      (
+        "silent", problem([setting.silentCount], in: SharedMemorySetting.silentCounts),
+        "a number of ports \(SharedMemorySetting.silentCounts.interval)"
+      ),
+      (
+        "hold",
+        hold.flatMap { SharedMemorySetting.holdRange.contains($0) ? nil : "\($0) is out of range" },
+        "a number of seconds from 0.1 to 3600"
+      ),
+      ("against", hold == nil || against.isEmpty ? nil : "what is held runs alone", "none"),
+      (
+        "client",
+        setting.client == .own && hasVhostUser
+          ? "our own client does not speak vhost-user" : nil,
+        "dpdk, with DPDK's ports and against ovs-dpdk"
+      ),
+      (
+        "underlay",
+        name == Way.bridge.rawValue && wishes.sharedMemory.underlay != nil
+          ? "no frame of \(name) passes the underlay" : nil, "it with encap and decap"
+      ),
+    ]
+    return checks.compactMap { check in
+      check.message.map {
+        OptionProblem(option: check.option, message: $0, accepted: check.accepted)
+      }
+    }
+  }
+
+  /// The lines of the help about values with `--ports memif` or `dpdk`.
+  static let sharedMemoryValues: [String] = [
+    "VALUES WITH --ports memif OR dpdk",
+    "  --underlay memif or dpdk, but not with bridge; usual: as --ports",
+    "  --size     \(SharedMemorySetting.sizes.accepted); usual: 64 1400",
+    "  --flows    \(SharedMemorySetting.flowCounts.accepted); usual: 1",
+    "  --silent   a number of ports \(SharedMemorySetting.silentCounts.interval); usual: 0",
+    "  --client   dpdk, or own with memif alone; usual: dpdk if it is installed",
+    "  --against  ovs-dpdk, testpmd, plain, other-build or none; usual: ovs-dpdk",
+    "             testpmd, or plain with --encrypted, --policy or --silent",
+  ]
+
+  /// How ports in shared memory are measured.
+  static let sharedMemoryMethod: String = """
+    With --ports memif or dpdk ours is a whole weftd, started from a file in a namespace of its \
+    own, with learning and isolation on and one worker on the second core. One program on the \
+    first core sends and counts, by DPDK's drivers (Debian: libdpdk-dev, gcc, pkg-config): memif \
+    with zero-copy, or virtio-user. It is built from Benchmarks/dpdk-load.c at each run. It writes \
+    each frame's headers anew and keeps 768 frames under way. Before and after a comparison all \
+    bytes of frames of all flows are compared; meanwhile every length, and a frame in 64 bursts. A \
+    frame that is lost or wrong fails the run.
+
+    With --ports dpdk its ports and its underlay are DPDK's vhost-user, which stands for a NIC and \
+    gets the same client as Open vSwitch; weftd needs libweft-dpdk.so beside it. With \
+    --underlay the underlay is of another kind than the containers' ports. A switch that never \
+    sleeps is stopped while another one is measured.
+
+    "ovs-dpdk" is Open vSwitch on vhost-user, doing the same, at the best of four settings of its \
+    caches; \(OpenVSwitch.variable) names the folder into which its packages are unpacked. \
+    "testpmd" hands plain frames from port to port unread, over the same kinds as ours. "plain" is \
+    our own daemon without what --encrypted, --policy and --silent add; "other-build" is the weftd \
+    of \(DaemonStreams.otherBuild) with them. Silent ports are memif; without DPDK's ports the \
+    idle daemon's share of a core is then measured, too.
+
+    A side is measured in slices of 0.1 s, and between them the time that a cache line takes from \
+    core to core. If those times form two heaps, CORES says near or far, and only like slices are \
+    compared; up to twice as many pairs are measured until one heap has enough. WAITING is the \
+    share of its time in which the generator had nothing to do, for ours and for theirs.
+    """
+}
