@@ -5,7 +5,7 @@ OUT ?= .
 CFLAGS ?= -O3 -g
 SOURCES = burst.c eal.c library.c link.c pci.c pool.c port.c
 HEADERS = library.h ../Sources/C/CDPDK/include/weft_dpdk.h
-# DPDK loads all drivers that are installed. These are needed in any case, though nothing calls them.
+# DPDK loads all drivers that are installed. These are always needed, though nothing calls them.
 DRIVERS = -lrte_bus_pci -lrte_bus_vdev -lrte_mempool_ring
 LIBRARIES = -lrte_net_vhost -lrte_vhost -lrte_ethdev -lrte_net -lrte_mbuf -lrte_mempool -lrte_eal
 

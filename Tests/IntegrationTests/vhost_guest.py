@@ -70,7 +70,8 @@ class Ring:
 
     def take(self):
         while self.words[self.used // 2 + 1] != self.taken & 0xFFFF:
-            entry, length = struct.unpack_from("II", memory, self.used + 4 + self.taken % ENTRIES * 8)
+            place = self.used + 4 + self.taken % ENTRIES * 8
+            entry, length = struct.unpack_from("II", memory, place)
             self.taken += 1
             yield memory[self.buffer(entry) : self.buffer(entry) + length]
 

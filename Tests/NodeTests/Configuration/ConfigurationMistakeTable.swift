@@ -82,7 +82,8 @@ let mistakeTable: [(String, [String])] = [
     good("[worker]\nidle = \"spin\""),
     [
       "3: worker: is not a known key; did you mean workers?; accepted: log_level, datapath, "
-        + "underlay, workers, overlay, api, attachments, store, mesh, ipam, dns, docker, firewall, "
+        + "underlay, dpdk, workers, overlay, api, attachments, store, mesh, ipam, dns, docker, "
+        + "firewall, "
         + "isolation, metrics, vtep, port and fault"
     ]
   ),

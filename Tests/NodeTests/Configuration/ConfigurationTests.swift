@@ -74,12 +74,14 @@ import Testing
       ])
   }
 
-  @Test func theTwoFilesHoldEveryKey() {
+  @Test func theSampleFilesHoldEveryKey() {
     let keys = ConfigurationTable.all.flatMap(\.keys)
     for key in keys {
-      #expect((completeFile + fileWithPorts).contains("\(key.name) = "), "\(key.dottedName)")
+      #expect(
+        (completeFile + fileWithPorts + fileWithDPDK).contains("\(key.name) = "),
+        "\(key.dottedName)")
     }
-    #expect(keys.count == 75)
+    #expect(keys.count == 80)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {

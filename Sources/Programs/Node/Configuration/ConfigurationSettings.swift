@@ -244,7 +244,8 @@ extension ConfigurationTable {
     ConfigurationTable(
       name: "port", isRepeated: true,
       meaning: "A port that is attached at the start and follows each reload, as by `weft attach`: "
-        + "a veth into a network namespace, a memif socket, or a device of DPDK; one section for each.",
+        + "a veth into a network namespace, a memif socket, or a device of DPDK; one section for "
+        + "each.",
       keys: ConfigurationSettings.portKeys),
     ConfigurationTable(
       name: "fault", isRepeated: true,
