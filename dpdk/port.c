@@ -326,8 +326,9 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
   port->is_started = true;
   set_filter(port);
   // As a socket of memif: a folder with the set-group-ID bit gives it to the group of QEMU.
-  if (port->listening_path[0])
-    fchmodat(AT_FDCWD, port->listening_path, 0660, AT_SYMLINK_NOFOLLOW);
+  if (port->listening_path[0] &&
+      fchmodat(AT_FDCWD, port->listening_path, 0660, AT_SYMLINK_NOFOLLOW) != 0)
+    return fail(sentence, "%s cannot get its mode: %s", port->listening_path, strerror(errno));
   return true;
 }
 
