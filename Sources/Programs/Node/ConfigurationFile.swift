@@ -6,13 +6,14 @@ package import HostNetwork
 /// A configuration file, and the cores that it may name.
 package struct ConfigurationFile: Sendable {
   private let path: String
-  /// Those of the process's start: later it keeps to the ones that the workers leave it.
+  /// Those of the process's start, as later it keeps to the ones that the workers leave it, and the
+  /// isolated ones.
   private let cores: [Int]
 
   /// Names the file for a machine as it was found at start.
   package init(path: String, machine: Machine) {
     self.path = path
-    cores = machine.cores
+    cores = machine.cores + SystemFiles().isolatedCores
   }
 
   /// Reads and checks the file against the machine as it is now.

@@ -94,8 +94,10 @@ struct Weftd: ParsableCommand {
   func run() throws {
     do {
       if let check {
-        let (configuration, _, _) = try load(check, waits: false)
+        let (configuration, _, machine) = try load(check, waits: false)
         complain(configuration.remarks.map(\.description))
+        complain(
+          try DPDKExamination(configuration, on: machine, isServed: HostClaim.isTaken).remarks())
         print(Terminal.line("\(check): right"))
       } else if let config {
         try serve(config)

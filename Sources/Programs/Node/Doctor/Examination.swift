@@ -37,6 +37,7 @@ package struct Examination {
       configuration.workers.cores ?? Daemon.usualCores(of: machine.cores, queueCount: queues)
     let facts: HostFacts = HostFacts(configuration, workerCount: cores.count, wallClock: time(nil))
     found += facts.findings
+    found += DPDKExamination(configuration, on: machine, isServed: HostClaim.isTaken).findings
     tryFeatures(needsFilter: configuration.hasFirewall)
     guard !HostClaim.isTaken else { return add(.ports, .ok, "weftd has them") }
     if let link = machine.links.first(where: { $0.isNamed(underlay.interface) }),

@@ -27,13 +27,16 @@ extension HostFacts {
   }
 
   private var usesSockets: Bool {
+    // No frame of the overlay passes the tap.
+    if configuration.underlay.mode.isTapped { return false }
     guard let interface, configuration.underlay.mode != .socket else { return true }
     return configuration.underlay.mode != .xdp && ![nil, "veth"].contains(interface.kind)
   }
 
   /// Ports of segments mind neither queues nor offloads.
   private var usesXDP: Bool {
-    !usesSockets && (configuration.datapath == .engine || configuration.underlay.mode == .xdp)
+    guard !usesSockets, !configuration.underlay.mode.isTapped else { return false }
+    return configuration.datapath == .engine || configuration.underlay.mode == .xdp
   }
 
   private var kernel: HostFinding {
@@ -53,6 +56,9 @@ extension HostFacts {
   private var way: HostFinding {
     if let socket = configuration.underlay.memif {
       return HostFinding(.interface, .ok, "memif at \(socket)")
+    }
+    if let device = configuration.underlay.dpdk {
+      return HostFinding(.interface, .ok, "\(device.name) by DPDK")
     }
     if let interface, !usesSockets || configuration.underlay.mode == .socket {
       return HostFinding(.interface, .ok, "\(interface.name), driver \(interface.driver)")

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Reports
+
+extension DPDKExamination {
+  private static let nodes: String = "/sys/devices/system/node"
+
+  /// Whether DPDK finds the huge pages that it needs, and near each NIC.
+  var hugePageFindings: [HostFinding] {
+    let physical: PCIDevice? = nics.first(where: \.isWithoutIOMMU)
+    let wantsHugePages: Bool? = configuration.dpdk.usesHugePages
+    if wantsHugePages == false {
+      guard let physical else { return [] }
+      return [
+        problem(
+          "without an IOMMU \(physical.address) needs huge pages",
+          "take dpdk.huge_pages = false out"
+        )
+      ]
+    }
+    // A daemon that runs has taken its pages from the free ones.
+    guard !isServed else { return [] }
+    let isNeeded: Bool = wantsHugePages == true || physical != nil
+    let everywhere: String = "/sys/kernel/mm"
+    let free: Int = freeMebibytes(below: everywhere)
+    let near: [String] =
+      hasSeveralNodes ? Set(nics.compactMap(\.node)).sorted().map { "\($0)" } : []
+    guard free >= memory else {
+      let text: String = "\(free) MiB of huge pages are free, and DPDK takes \(memory) MiB"
+      let advice: String = reservation(below: near.first.map { "\(Self.nodes)/node\($0)" })
+      if isNeeded { return [problem(text, advice)] }
+      return nics.isEmpty ? [] : [note("\(text); small pages cost the NIC speed", advice)]
+    }
+    let far: [HostFinding] = near.compactMap { node in
+      let folder: String = "\(Self.nodes)/node\(node)"
+      let free: Int = freeMebibytes(below: folder)
+      guard free < memory else { return nil }
+      return note(
+        "NUMA node \(node), which has a NIC, has \(free) MiB of free huge pages, and DPDK takes"
+          + " \(memory) MiB", reservation(below: folder))
+    }
+    return far.isEmpty ? [HostFinding(.dpdk, .ok, "\(free) MiB of huge pages are free")] : far
+  }
+
+  /// Whether a daemon that root starts from here may pin all that vfio maps for a NIC.
+  var lockedMemoryFindings: [HostFinding] {
+    let (status, lockingCapability): (String, UInt64) = ("/proc/self/status", 1 << 14)
+    let needed: Int = memory + frameMebibytes
+    guard nics.contains(where: \.isOnVFIO), files.value(in: status, after: "Uid:") == "0",
+      let held = files.value(in: status, after: "CapEff:").flatMap({ UInt64($0, radix: 16) }),
+      held & lockingCapability == 0,
+      let limit = files.value(in: "/proc/self/limits", after: "Max", "locked", "memory")
+        .flatMap({ Int($0) }), limit >> 20 < needed
+    else { return [] }
+    return [
+      problem(
+        "vfio locks \(needed) MiB, and \(limit >> 20) MiB may be locked",
+        "grant CAP_IPC_LOCK, or raise the limit (LimitMEMLOCK=infinity, ulimit -l unlimited)")
+    ]
+  }
+
+  /// Whether the workers, which poll, have cores to themselves, and near each NIC.
+  var coreFindings: [HostFinding] {
+    var found: [HostFinding] = []
+    if Set(workerCores).isSuperset(of: cores) {
+      found.append(
+        note(
+          "workers poll on all cores, which leaves none to the control plane and the host",
+          cores.count > 1 ? choice(among: cores) : "give this host a second core"))
+    } else if workerCores.contains(0) {
+      found.append(
+        note(
+          "a worker polls on core 0, where the kernel does its own work", choice(among: cores)))
+    }
+    for nic in nics where hasSeveralNodes {
+      guard let node = nic.node else { continue }
+      let near: [Int] = files.cores("\(Self.nodes)/node\(node)/cpulist")
+      guard let far = workerCores.first(where: { !near.contains($0) }),
+        near.contains(where: { $0 != 0 && cores.contains($0) })
+      else { continue }
+      found.append(
+        note(
+          "\(nic.address) is on NUMA node \(node), and the worker on core \(far) is not",
+          choice(among: near.filter(cores.contains))))
+    }
+    for core in workerCores {
+      guard let other = siblings(of: core).first(where: { $0 > core && workerCores.contains($0) })
+      else { continue }
+      found.append(
+        note(
+          "the workers on cores \(core) and \(other) are threads of one physical core (SMT)",
+          "name one thread of each in workers.cores; `lscpu -e` shows them"))
+      break
+    }
+    let list: String = workerCores.map { "\($0)" }.joined(separator: ", ")
+    return found.isEmpty ? [HostFinding(.dpdk, .ok, "cores of the workers: \(list)")] : found
+  }
+
+  /// DPDK's own, in MiB; without a figure in the file, what `needs_of` in `dpdk/eal.c` comes to.
+  private var memory: Int {
+    let physical: [String] = nics.filter(\.isWithoutIOMMU).map(\.address)
+    let ofWorker: Int = devices.reduce(2 + configuration.workers.frames / 4096) { sum, device in
+      let copies: Bool =
+        device.pciAddress.map { physical.contains($0) || !configuration.dpdk.allowsZeroCopy }
+        ?? !device.isVhost
+      return sum + (copies ? 8 : 2)
+    }
+    return configuration.dpdk.memoryMebibytes ?? (25 + workerCores.count * ofWorker) & ~1
+  }
+
+  private var frameMebibytes: Int { workerCores.count * configuration.workers.frames / 256 }
+
+  private var hasSeveralNodes: Bool { files.cores("\(Self.nodes)/online").count > 1 }
+
+  private func siblings(of core: Int) -> [Int] {
+    files.cores("/sys/devices/system/cpu/cpu\(core)/topology/thread_siblings_list")
+  }
+
+  /// Names as many cores as there are workers: isolated ones first, and a thread of each but 0.
+  private func choice(among candidates: [Int]) -> String {
+    let others: [Int] = candidates.filter { $0 != 0 }
+    let whole: [Int] = others.filter { siblings(of: $0).first ?? $0 == $0 }
+    let (usable, isolated): ([Int], [Int]) = (whole.isEmpty ? others : whole, files.isolatedCores)
+    let ordered: [Int] = usable.filter(isolated.contains) + usable.filter { !isolated.contains($0) }
+    return "set workers.cores = \(ordered.prefix(min(workerCores.count, cores.count - 1)).sorted())"
+  }
+
+  /// Of huge pages of all sizes, whose folders are named like `hugepages-2048kB`.
+  private func freeMebibytes(below folder: String) -> Int {
+    files.entries(of: "\(folder)/hugepages").reduce(0) { sum, name in
+      let size: Int = Int(name.filter(\.isNumber)) ?? 0
+      func count(_ kind: String) -> Int {
+        files.number("\(folder)/hugepages/\(name)/\(kind)_hugepages") ?? 0
+      }
+      // Not those that are promised to a mapping, but those that the kernel may make on demand.
+      let pages: Int =
+        max(0, count("free") - count("resv")) + max(0, count("nr_overcommit") - count("surplus"))
+      return sum + pages * size / 1024
+    }
+  }
+
+  /// The command that adds what DPDK lacks, on a node or on any.
+  private func reservation(below node: String?) -> String {
+    let folder: String = node ?? "/sys/kernel/mm"
+    let file: String = "\(folder)/hugepages/hugepages-2048kB/nr_hugepages"
+    let lacking: Int = memory - freeMebibytes(below: folder)
+    return "run: echo \((files.number(file) ?? 0) + (lacking + 1) / 2) > \(file)"
+  }
+}

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// DPDK's drivers (PMDs): which a device needs, and which of Debian's packages are installed.
+struct PollModeDrivers {
+  /// DPDK's driver for the NICs of each of the kernel's.
+  private static let ofKernelDriver: [String: String] = [
+    "bnx2x": "bnx2x", "bnxt_en": "bnxt", "cxgb4": "cxgbe", "e1000": "e1000", "e1000e": "e1000",
+    "ena": "ena", "enic": "enic", "fm10k": "fm10k", "gve": "gve", "i40e": "i40e", "iavf": "iavf",
+    "ice": "ice", "idpf": "idpf", "igb": "e1000", "igbvf": "e1000", "igc": "igc", "ixgbe": "ixgbe",
+    "ixgbevf": "ixgbe", "mlx4_core": "mlx4", "mlx5_core": "mlx5", "nfp": "nfp", "qede": "qede",
+    "sfc": "sfc", "virtio-pci": "virtio", "vmxnet3": "vmxnet3",
+  ]
+  /// DPDK's driver by how the names of its virtual devices begin.
+  private static let ofVirtualDevice: KeyValuePairs<String, String> = [
+    "net_af_packet": "af_packet", "net_af_xdp": "af_xdp", "net_bonding": "bond",
+    "net_failsafe": "failsafe", "net_memif": "memif", "net_null": "null", "net_pcap": "pcap",
+    "net_ring": "ring", "net_tap": "tap", "net_vhost": "vhost", "net_virtio_user": "virtio",
+    "virtio_user": "virtio",
+  ]
+  private static let folder: String = "/usr/lib/x86_64-linux-gnu/dpdk"
+
+  let files: SystemFiles
+
+  /// The driver of a NIC; nil if it is not known here.
+  static func driver(forKernelDriver name: String) -> String? { ofKernelDriver[name] }
+
+  /// The driver of a virtual device; nil if it is not known here.
+  static func driver(forVirtualDevice name: String) -> String? {
+    ofVirtualDevice.first { name.hasPrefix($0.key) }?.value
+  }
+
+  /// The package to install for a driver; nil if it is there, or if DPDK is not Debian's.
+  func missingPackage(for driver: String) -> String? {
+    // `pmds-23.0` has those of ABI 23, with which the names of their packages end.
+    let versions: [Int] = files.entries(of: Self.folder).compactMap { name in
+      name.hasPrefix("pmds-") ? Int(name.dropFirst("pmds-".count).prefix { $0 != "." }) : nil
+    }
+    guard let abi = versions.max(),
+      !files.exists("\(Self.folder)/pmds-\(abi).0/librte_net_\(driver).so.\(abi)")
+    else { return nil }
+    let dash: String = driver.last?.isNumber == true ? "-" : ""
+    return "librte-net-\(driver.replacing("_", with: "-"))\(dash)\(abi)"
+  }
+}
