@@ -174,6 +174,12 @@ import Testing
     try fast.validate(against: MachineFacts(cores: [0, 1, 2, 3], interfaces: ["eth0"]))
   }
 
+  @Test(arguments: ["performance", "dpdk"])
+  func aFastHostLeavesOrdinaryContainersTheirOffloads(_ name: String) throws {
+    let fast = try Configuration.load(path: repository.appending(path: "configs/\(name).toml").path)
+    #expect(fast.datapath == .automatic && !fast.ports.isEmpty)
+  }
+
   @Test func theTwoHostsOfTheExampleNameEachOther() throws {
     let folder = repository.appending(path: "configs").path
     let one = try Configuration.load(path: "\(folder)/two-hosts-a.toml")
