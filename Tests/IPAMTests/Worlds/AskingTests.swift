@@ -58,6 +58,42 @@ import Testing
     #expect(world.users.count == 62 && world.callers.isEmpty)
   }
 
+  /// The last free address is on its way to host 1, which wants it no more; host 2 knows of that.
+  private func giftOnItsWay() throws -> World {
+    var world = try threeHosts(owners: [0])
+    world.hasRelays = false
+    for number in 0..<61 { try world.allocate(0, "c\(number)") }
+    let request = try world.allocate(1, "gone")
+    try world.deliver(try #require(world.packets.firstIndex { $0.to == 0 }))
+    world.callers[request] = nil
+    try world.act(1) { $0.cancel(request: request) }
+    while let index = world.packets.firstIndex(where: { $0.to == 2 }) { try world.deliver(index) }
+    return world
+  }
+
+  @Test func aHostThatRefusedBeforeItHeardOfAGiftIsAskedAgainAtOnce() throws {
+    var world = try giftOnItsWay()
+    let gift = world.packets
+    world.packets = []
+    try world.allocate(2, "late")
+    for _ in 0..<100 where !world.packets.isEmpty { try world.deliver(0) }
+    world.packets += gift
+    try world.run(for: .seconds(2))
+    #expect(world.users.count == 62 && world.callers.isEmpty)
+  }
+
+  @Test func aHostThatNeverHearsOfAGiftIsNotAskedWithoutEnd() throws {
+    var world = try giftOnItsWay()
+    try world.allocate(2, "late")
+    for _ in 0..<100 {
+      world.packets.removeAll {
+        $0.to == 1 && ($0.way != .unicast || $0.payload.first == UnicastKind.state.rawValue)
+      }
+      if !world.packets.isEmpty { try world.deliver(0) }
+    }
+    #expect(world.packets.isEmpty && world.callers.count == 1)
+  }
+
   @Test func aHostThatDoesNotAnswerIsAskedLast() throws {
     var world = try threeHosts(owners: [0, 1])
     // The others still take it to be there.

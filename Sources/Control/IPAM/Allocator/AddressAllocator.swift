@@ -58,6 +58,8 @@ public struct AddressAllocator: Sendable {
   var asked: [AddressRange: Set<PeerName>] = [:]
   /// Who had nothing to give when asked, since the last `retry` or since nothing waited.
   var refused: [AddressRange: Set<PeerName>] = [:]
+  /// What each of them did not know to be its own when it refused last, and was told of.
+  var reminded: [PeerName: [AddressRange]] = [:]
   /// Whether a peer was refused space since an address was last taken back.
   var hasRefused = false
   /// Who did not answer until a `retry` and has said nothing since, as when its disk is full.

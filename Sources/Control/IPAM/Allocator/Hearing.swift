@@ -85,6 +85,7 @@ extension AddressAllocator {
     strangers[source] = nil
     compare(theirs, with: source, isItsOwn: way != .broadcast)
     guard way != .broadcast else { return }
+    remind(source, ofGiftsMissingIn: theirs)
     listensUntil = nil
     if hasMajority { isCutOff = false }
   }
@@ -169,6 +170,23 @@ extension AddressAllocator {
       let before = ring.donors(of: range, except: name)
       let after = next.donors(of: range, except: name)
       refused[range] = peers.filter { after[$0, default: 0] <= before[$0, default: 0] }
+    }
+  }
+
+  /// Has a peer asked again that refused before it heard of space that it was given; its ring,
+  /// which follows each refusal, shows that.
+  ///
+  /// We knew of the gift first, so no ring to come has more free there and ends the refusal. It
+  /// hears our ring before the request, and only once: it may be unable to take it.
+  private mutating func remind(_ peer: PeerName, ofGiftsMissingIn theirs: AddressRing) {
+    guard refused.values.contains(where: { $0.contains(peer) }) else { return }
+    let gifts = ring.ranges(of: peer).subtracting(theirs.ranges(of: peer))
+    guard gifts != reminded[peer] else { return }
+    for (range, peers) in refused where peers.contains(peer) && !gifts.intersecting([range]).isEmpty
+    {
+      refused[range]?.remove(peer)
+      reminded[peer] = gifts
+      outbox.add(.state(peer))
     }
   }
 

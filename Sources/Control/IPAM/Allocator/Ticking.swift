@@ -34,7 +34,7 @@ extension AddressAllocator {
       !requests.isEmpty || (isRingWanted && ring.isEmpty) || !disputes.isEmpty
       || !heirs.isEmpty || takeovers.contains { !$0.value.awaits.isEmpty }
     if !isWaiting {
-      (retryAt, asked, refused) = (nil, [:], [:])
+      (retryAt, asked, refused, reminded) = (nil, [:], [:], [:])
     } else if retryAt == nil {
       retryAt = now + Self.retryInterval
     }
@@ -43,8 +43,7 @@ extension AddressAllocator {
   /// Asks again, all who have not answered and those who had nothing to give.
   private mutating func retry() {
     for peers in asked.values { silent.formUnion(peers) }
-    asked = [:]
-    refused = [:]
+    (asked, refused, reminded) = ([:], [:], [:])
     isProposed = false
     if isRingWanted || !requests.isEmpty { elect() }
     for peer in heirs.sorted() { ask(peer) }
