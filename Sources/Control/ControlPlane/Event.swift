@@ -125,7 +125,7 @@ enum Event {
   case cluster(ClusterView, [BalancedServiceReport])
   /// These ports stay closed in these directions, as their rules cannot be known; no others do.
   case held([PortIndex: Set<FilterDirection>])
-  /// Policies restrict these of them again, in these directions.
+  /// Policies restrict these of them, in these directions.
   case rulesKnown([PortIndex: Set<FilterDirection>])
   /// The policies of the store are older than those that held when weftd stopped.
   case policiesOutdated

@@ -54,10 +54,9 @@ struct Policies: Part {
       filters = evaluator.filters()
       (omitted, overlong) = (evaluator.compiler.omitted, evaluator.compiler.overlong)
       for (port, member) in view.ports where filters[port] != nil {
-        let held = view.held[port] ?? []
-        if !held.isEmpty {
-          let again = held.intersection(evaluator.restrictedDirections(of: member))
-          if !again.isEmpty { known[port] = again }
+        if view.held[port]?.isEmpty == false {
+          let directions = evaluator.restrictedDirections(of: member)
+          if !directions.isEmpty { known[port] = directions }
         } else if evaluator.workload(of: member) == nil {
           unknown[port] = before[port] ?? now
         }

@@ -56,6 +56,8 @@ struct Restrictions: Part {
     var lost: Set<FilterDirection> = []
     /// Those of its filter.
     var filtered: Set<FilterDirection> = []
+    /// Those in which policies have restricted it while it had lost rules.
+    var ruled: Set<FilterDirection> = []
     /// Whether it may have marks that are to go.
     var hasSurplus: Bool = false
     /// Why its marks are not as they should be.
@@ -111,6 +113,7 @@ struct Restrictions: Part {
     case .rulesKnown(let known):
       for (port, directions) in known where subjects[port]?.lost.isEmpty == false {
         subjects[port]?.lost.subtract(directions)
+        subjects[port]?.ruled.formUnion(directions)
         mark(port, &outbox)
       }
       tellHeld(&outbox)
@@ -236,15 +239,19 @@ struct Restrictions: Part {
 
   /// Has the marks of a container follow its filter and its labels, and its record the marks.
   ///
-  /// The directions of one that has lost rules stay as they are, so that they still fit the store
-  /// that it had.
+  /// One that has lost rules gets no record, and new marks only where a policy restricts it: that
+  /// it is closed for want of its labels must not keep it so with the store that it had.
   private mutating func mark(_ port: PortIndex, mayRemove: Bool = false, _ outbox: inout Outbox) {
     guard inherited == nil, var subject = subjects[port], var marks = subject.marks else { return }
-    var wanted: Set<String> = Set(subject.filtered.map(marks.name))
+    let directions: Set<FilterDirection> =
+      subject.lost.isEmpty ? subject.filtered : subject.filtered.intersection(subject.ruled)
+    var wanted: Set<String> = Set(directions.map(marks.name))
     if policies.isUnsaved, !wanted.isEmpty { wanted.insert(marks.unsavedName) }
     var surplus = Set(FilterDirection.allCases.map(marks.name) + [marks.unsavedName])
       .intersection(marks.names).subtracting(wanted)
-    if !subject.lost.isEmpty { (wanted, surplus) = ([], []) }
+    if !subject.lost.isEmpty {
+      surplus.subtract(subject.lost.union(subject.filtered).map(marks.name) + [marks.unsavedName])
+    }
     do throws(HostNetworkError) {
       let host: any Host = surroundings.host
       try marks.change(adding: wanted, removing: mayRemove ? surplus : [], on: host)

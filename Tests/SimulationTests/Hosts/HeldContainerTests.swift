@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Mesh
+import Policy
+import Testing
+
+@testable import ControlPlane
+
+/// A container whose ingress is held closed since its host lost its store, and whose egress a
+/// policy restricts only after that.
+@Suite struct HeldContainerTests {
+  private let world = HostWorld(seed: 1)
+  private let machine: HostWorld.Machine
+  /// The disk that was lost.
+  private let original: PlayedDisk
+
+  init() throws {
+    machine = world.add { options in
+      options.mesh = ControlPlane.MeshOptions(nickname: options.hostName)
+      options.mesh?.name = PeerName(bits: 1)
+      options.names = ControlPlane.NameOptions()
+    }
+    world.start(machine)
+    for (number, app) in ["a", "b"].enumerated() {
+      world.containers.append(PlayedContainer(number: number))
+      world.containers[number].labels = ["app": app]
+      world.attach(number, to: machine)
+    }
+    let policy = PlayedPolicy(direction: .ingress, subject: "a", peer: "b")
+    try machine.daemon?.dispatcher.write(
+      .policy, ["default/in": Document.body(try policy.written(name: "in", change: 0))])
+    world.settle(machine)
+    world.pass(.seconds(2))
+    original = machine.disk
+    restart(with: PlayedDisk())
+  }
+
+  private func restart(with disk: PlayedDisk) {
+    world.kill(machine, isDark: false)
+    world.pass(.milliseconds(5))
+    machine.disk = disk
+    world.start(machine)
+    world.pass(.seconds(2))
+  }
+
+  /// Lets it reach only those with a label; nil removes that policy.
+  private func restrictEgress(to peer: String?) throws {
+    let policy = try peer.map {
+      try PlayedPolicy(direction: .egress, subject: "a", peer: $0).written(name: "out", change: 0)
+    }
+    try machine.daemon?.dispatcher.write(.policy, ["default/out": policy.map(Document.body) ?? ""])
+    world.settle(machine)
+    world.pass(.seconds(2))
+  }
+
+  /// Whether it reaches the container with the label `b`.
+  private func getsOut() -> Bool {
+    world.send(from: 0, to: 1, isAnswerWanted: true)
+    world.pass(.milliseconds(10))
+    #expect(world.problem == nil)
+    return world.ledger.close().contains { $0.from == 0 && $0.arrivalCount == 1 }
+  }
+
+  @Test func itStaysClosedThereWhenTheStoreIsLostAgain() throws {
+    #expect(getsOut())
+    try restrictEgress(to: "c")
+    restart(with: PlayedDisk())
+    #expect(!getsOut())
+  }
+
+  @Test func itDoesNotGoBackToAPolicyWhoseChangeWasNotStored() throws {
+    try restrictEgress(to: "b")
+    #expect(getsOut())
+    machine.disk.condition = .full
+    try restrictEgress(to: "c")
+    restart(with: machine.disk)
+    #expect(!getsOut())
+  }
+
+  @Test func theStoreThatItHadFitsAgainOnceThatPolicyIsRemoved() throws {
+    try restrictEgress(to: "c")
+    try restrictEgress(to: nil)
+    restart(with: original)
+    #expect(getsOut())
+    #expect(machine.daemon?.dispatcher.clusterProblems == [])
+  }
+}
