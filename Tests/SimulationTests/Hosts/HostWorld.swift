@@ -184,7 +184,7 @@ final class HostWorld {
           options, model: model, saved: saved,
           random: SeededGenerator(seed: random.next()),
           surroundings))
-      daemon.writer.isOpen = machine.disk.opensForWriting
+      daemon.writer.isOpen = machine.disk.opens
       machine.daemon = daemon
       let transport = PlayedTransport(self, machine.number, machine.incarnation)
       try daemon.dispatcher.start(
@@ -204,6 +204,7 @@ final class HostWorld {
     after(interval) { world in
       guard machine.daemon === daemon else { return }
       world.tell(event, to: machine)
+      if case .second = event { world.retryStore(on: machine, of: daemon) }
       world.every(interval, event, at: machine, of: daemon)
     }
   }

@@ -13,8 +13,9 @@ struct HostWorldRun: Sendable, CustomTestStringConvertible {
   /// `WEFT_WORLD_SEED`; with `WEFT_SOAK=1` a hundred.
   static let all = seeds(usually: 10, inSoak: 100)
 
-  /// The same with other counts; `WEFT_WORLD_FIRST` is the first seed, if it is set.
-  static func seeds(usually: Int, inSoak: Int) -> [HostWorldRun] {
+  /// The same with other counts, and with seeds that have found faults; `WEFT_WORLD_FIRST` is the
+  /// first of the others, if it is set.
+  static func seeds(usually: Int, inSoak: Int, known: [UInt64] = []) -> [HostWorldRun] {
     let environment = ProcessInfo.processInfo.environment
     if let seed = environment["WEFT_WORLD_SEED"].flatMap({ UInt64($0) }) {
       return [HostWorldRun(seed: seed)]
@@ -25,7 +26,8 @@ struct HostWorldRun: Sendable, CustomTestStringConvertible {
     let first =
       environment["WEFT_WORLD_FIRST"].flatMap { UInt64($0) } ?? UInt64.random(in: 1...1_000_000_000)
     print("worlds of whole hosts: \(count) seeds from \(first) on")
-    return (0..<max(1, count)).map { HostWorldRun(seed: first + UInt64($0)) }
+    let fresh = first..<first + UInt64(max(1, count))
+    return (known.filter { !fresh.contains($0) } + fresh).map(HostWorldRun.init)
   }
 }
 

@@ -25,18 +25,16 @@ struct PlayedDisk {
   private var held: [IPv4Address: Store.HeldAddress] = [:]
   private var names: Set<StoredName> = []
 
-  /// Whether a daemon that starts now has a store to write to.
-  var opensForWriting: Bool { condition == .sound || condition == .full }
+  /// Whether a daemon that starts now has a store, which it writes to as soon as it can.
+  var opens: Bool { condition != .unreachable }
 
   /// What a daemon finds there when it starts, as `Daemon.openStore` of weftd has it.
   func open(for options: inout ControlPlane.Options) throws -> ControlPlane.Saved {
     var state = state
     state.held = Array(held.values)
     state.names = names.sorted { ($0.hostname, $0.container) < ($1.hostname, $1.container) }
-    var saved =
-      condition == .unreachable
-      ? ControlPlane.Saved(isKnown: false) : try ControlPlane.Saved(state, from: "disk")
-    guard !opensForWriting else { return saved }
+    if opens { return try ControlPlane.Saved(state, from: "disk") }
+    var saved = ControlPlane.Saved(isKnown: false)
     let error = StoreError.unreachable("disk", "\(condition)")
     options.allocation?.obstacle = error.description
     saved.noteFailure(error)
@@ -63,11 +61,14 @@ struct PlayedDisk {
   }
 }
 
-/// Stands in for `StoreWriter`, which has a thread: saves are written in their order, and lasting
-/// ones that fail go ahead of the next.
+/// Stands in for `StoreWriter`, which has a thread, and for `Keeping`: saves are written in their
+/// order, and lasting ones that fail go ahead of the next or are tried again by themselves.
 struct PlayedWriter {
   var isOpen = true
-  fileprivate var backlog: [StoreChange] = []
+  fileprivate var backlog = StoreBacklog()
+  /// What `Event.policiesUnsaved` said last.
+  fileprivate var lacksPolicies = false
+  fileprivate var secondsToRetry = 0
   fileprivate var pendingCount = 0
   /// When the last save is done.
   fileprivate var doneAt = MeshInstant(nanoseconds: 0)
@@ -82,7 +83,10 @@ extension HostWorld {
     _ changes: [StoreChange], areLasting: Bool, on machine: Machine, of daemon: Daemon,
     then: @escaping (String?) -> Void
   ) {
-    guard daemon.writer.isOpen else { return }
+    guard daemon.writer.isOpen else {
+      daemon.writer.backlog.add(changes)
+      return after(.zero) { $0.lookAtStore(on: machine, of: daemon) }
+    }
     let wait = max(
       .microseconds(random.number(below: 3000)), now.duration(to: daemon.writer.doneAt))
     daemon.writer.doneAt = now.advanced(by: wait)
@@ -95,12 +99,32 @@ extension HostWorld {
         daemon.writer.isOpen = false
       }
       guard daemon.writer.isOpen else { return }
-      let isWritten = machine.disk.write(daemon.writer.backlog + changes)
-      daemon.writer.backlog = isWritten ? [] : daemon.writer.backlog + (areLasting ? changes : [])
-      if machine.daemon === daemon {
-        then(isWritten ? nil : "the disk is \(machine.disk.condition)")
-      }
+      if areLasting { daemon.writer.backlog.add(changes) }
+      let isWritten = machine.disk.write(
+        daemon.writer.backlog.changes + (areLasting ? [] : changes))
+      if isWritten { daemon.writer.backlog.removeAll() }
+      guard machine.daemon === daemon else { return }
+      then(isWritten ? nil : "the disk is \(machine.disk.condition)")
+      if !isWritten { world.lookAtStore(on: machine, of: daemon) }
     }
+  }
+
+  /// Does each second what `ControlPlane.retryStore` does.
+  func retryStore(on machine: Machine, of daemon: Daemon) {
+    lookAtStore(on: machine, of: daemon)
+    guard daemon.writer.isOpen, !daemon.writer.backlog.isEmpty else { return }
+    daemon.writer.secondsToRetry -= 1
+    guard daemon.writer.secondsToRetry <= 0, daemon.writer.pendingCount == 0 else { return }
+    daemon.writer.secondsToRetry = 2
+    if machine.disk.write(daemon.writer.backlog.changes) { daemon.writer.backlog.removeAll() }
+  }
+
+  /// Tells a control plane when its store begins or ends to lack a change of the policies.
+  private func lookAtStore(on machine: Machine, of daemon: Daemon) {
+    let lacksPolicies = daemon.writer.backlog.hasRecord(where: \.isOfPolicies)
+    guard machine.daemon === daemon, lacksPolicies != daemon.writer.lacksPolicies else { return }
+    daemon.writer.lacksPolicies = lacksPolicies
+    tell(.policiesUnsaved(lacksPolicies), to: machine)
   }
 
   /// Follows a request as `ControlPlane.keep` does: it is `acknowledged` once all is on the disk.

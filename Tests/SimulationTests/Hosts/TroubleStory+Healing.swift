@@ -44,8 +44,11 @@ extension TroubleStory {
     }
     wait("hosts disagree on addresses: \(reports.map { ($0.unreachableCount, $0.problems) })") {
       for machine in world.machines { remove(burnt, on: machine) }
-      return reports.allSatisfy {
-        $0.phase == .ready && $0.unreachableCount == 0 && $0.problems.isEmpty
+      // For a second after the last way to it has gone, a burnt host passes for reachable, and
+      // `weft rmpeer` is refused.
+      return reports.allSatisfy { report in
+        report.phase == .ready && report.unreachableCount == 0 && report.problems.isEmpty
+          && !report.shares.contains { burnt.contains($0.owner.name) }
       }
     }
     wait("containers have no address") { !world.containers.contains(where: \.isExpected) }

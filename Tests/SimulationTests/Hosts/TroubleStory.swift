@@ -271,7 +271,7 @@ final class TroubleStory {
   }
 
   func start(_ machine: Machine) {
-    let readsDisk = machine.disk.condition != .unreachable
+    let readsDisk = machine.disk.opens
     judge.history.noteStart(of: machine.number, readsDisk: readsDisk)
     for container in containers(on: machine) {
       var standing = judge.standings[container]
