@@ -97,9 +97,10 @@ static __always_inline __u32 interface_for(__u32 number, __u32 length) {
   return port && length <= port->length_max ? port->interface : 0;
 }
 
-/// The same for a container, which also has to be allowed these frames.
-static __always_inline __u32 container_for(__u32 number, const struct segments* frames) {
-  return may_receive(find(&guards, number), find(&guard_terms, 0), frames)
+/// The same for a station, which also has to be allowed these frames of the port `from`.
+static __always_inline __u32 container_for(__u32 number, __u32 from,
+                                           const struct segments* frames) {
+  return may_receive(find(&guards, number), find(&guard_terms, 0), from, frames)
              ? interface_for(number, frames->longest)
              : 0;
 }
@@ -139,12 +140,15 @@ static __always_inline __u16 sum_of(const struct outer* outer) {
   return sum + (sum >> 16);
 }
 
-/// Hands a frame to the container behind an interface, without a queue in between.
-static __always_inline int deliver(struct __sk_buff* buffer, __u32 interface) {
+/// Hands a frame to the station behind the interface of a port; to a container without a queue in
+/// between.
+static __always_inline int deliver(struct __sk_buff* buffer, __u32 number, __u32 interface) {
+  struct cprograms_port* port = find(&ports, number);
   // The interface that it came by took it for somebody else's.
   bpf_skb_change_type(buffer, PACKET_HOST);
   buffer->mark = 0;
-  return bpf_redirect_peer(interface, 0);
+  // The kernel takes the short way only into another namespace.
+  return port && port->has_near_peer ? bpf_redirect(interface, 0) : bpf_redirect_peer(interface, 0);
 }
 
 /// Sends a frame to another host in VXLAN (RFC 7348), as `EncapsulateStage` does.
@@ -180,6 +184,8 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   if (bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, CPROGRAMS_OUTER_LENGTH + ETH_HLEN, 0))
     return miss(buffer, from);
   count(frames, from, 0, underlay, CPROGRAMS_OUTER_LENGTH);
+  // What the host has marked for its own firewall is not the outer packet.
+  buffer->mark = 0;
   return bpf_redirect(interface, 0);
 }
 
@@ -196,16 +202,16 @@ static __always_inline int carry(struct __sk_buff* buffer, __u32 from, __u32 len
   __u32 to = location_of(frames.destination);
   if (to & IS_ENDPOINT)
     return encapsulate(buffer, &frames, &flow, from, to, terms->underlay);
-  __u32 interface = container_for(to, &frames);
+  __u32 interface = container_for(to, from, &frames);
   if (!interface || to == from || !passes(&flow, &frames, to, INGRESS))
     return NOT_CARRIED;
   if (translate(buffer, &flow, &frames))
     return miss(buffer, from);
   count(&frames, from, 0, to, 0);
-  return deliver(buffer, interface);
+  return deliver(buffer, to, interface);
 }
 
-/// On the host's end of a container's pair: takes everything, also while no daemon runs.
+/// On the switch's end of a station's pair: takes everything, also while no daemon runs.
 SEC("tc")
 int weft_station(struct __sk_buff* buffer) {
   __u32* number = find(&interfaces, buffer->ifindex);
@@ -320,7 +326,8 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
     source->pause_end = now + ORDER_NANOSECONDS;
   if (!is_plain || class < 0 || now < source->pause_end || !is_at(frames.source, source->location))
     return NOT_CARRIED;
-  __u32 to = location_of(frames.destination), interface = container_for(to, &frames);
+  __u32 to = location_of(frames.destination),
+        interface = container_for(to, terms->underlay, &frames);
   if (!interface || !passes(&flow, &frames, to, INGRESS))
     return NOT_CARRIED;
   __u64* queue_end = find(&queue_ends, bpf_ntohs(outer->udp.source) % 1024);
@@ -350,7 +357,7 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
       translate(buffer, &flow, &frames))
     return miss(buffer, terms->underlay);
   count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
-  return deliver(buffer, interface);
+  return deliver(buffer, to, interface);
 }
 
 /// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
@@ -394,14 +401,15 @@ int weft_opened(struct __sk_buff* buffer) {
   *seen += shape == SHAPE_KNOWN ? frames.count : buffer->gso_segs ?: 1;
   if (shape != SHAPE_KNOWN)
     return miss(buffer, terms->underlay);
-  __u32 to = location_of(frames.destination), interface = container_for(to, &frames);
+  __u32 to = location_of(frames.destination),
+        interface = container_for(to, terms->underlay, &frames);
   struct flow flow = flow_of(buffer, 0, &frames);
   if (flow.flags)
     flow.flags |= JUDGED;
   if (!interface || !passes(&flow, &frames, to, INGRESS) || translate(buffer, &flow, &frames))
     return miss(buffer, terms->underlay);
   count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
-  return deliver(buffer, interface);
+  return deliver(buffer, to, interface);
 }
 
 char program_license[] SEC("license") = "Dual BSD/GPL";

@@ -31,10 +31,11 @@ static __always_inline int may_send(const struct cprograms_guard* guard,
 }
 
 static __always_inline int may_receive(const struct cprograms_guard* guard,
-                                       const struct cprograms_guard_terms* terms,
+                                       const struct cprograms_guard_terms* terms, __u32 from,
                                        const struct segments* frames) {
   if (!guard || !terms)
     return 0;
-  return !guard->station || frames->is_ipv6 || matches(&guard->addresses, frames->sender, 0) ||
+  return !guard->station || terms->gateway == from + 1 || frames->is_ipv6 ||
+         matches(&guard->addresses, frames->sender, 0) ||
          !matches(&terms->subnets, frames->sender, 0);
 }

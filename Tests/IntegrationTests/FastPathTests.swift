@@ -25,6 +25,31 @@ extension RealHosts {
       }
     }
 
+    /// The predecessor leaves weft0 with an XDP program and without offloads.
+    @Test(.timeLimit(.minutes(5))) func theHostsOwnStreamsAreCarriedAlsoAfterAFXDP() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
+        let a = try bed.addHost(1, datapath: "engine")
+        let b = try bed.addHost(2, peers: [1])
+        for host in bed.hosts { try host.start() }
+        a.kill()
+        a.datapath = "automatic"
+        try a.writeConfig(bed.meshConfig(a, 1))
+        try a.start()
+        try a.waitUntilConnected(2)
+        _ = try a.order("expose 10.32.0.254/24")
+        #expect(try a.namespace.run("ethtool -k weft0").contains("tcp-segmentation-offload: on"))
+        let host = TestContainer(a.namespace, address: "10.32.0.254")
+        // Only the host reaches an isolated container of another subnet.
+        let apart = try bed.attachByItself(3, to: a, "net:10.40.0.0/24")
+        try apart.namespace.ip("route add 10.32.0.254 dev ethwe")
+        try a.namespace.ip("route add 10.40.0.0/24 dev weft0 src 10.32.0.254")
+        for other in [try bed.attach(1, to: a), try bed.attach(2, to: b), apart] {
+          try Self.expectCarriedStream(host, other, by: a)
+          try Self.expectCarriedStream(other, host, by: a)
+        }
+      }
+    }
+
     /// A wire that cuts GSO packets, as a card does, and one that hands them on.
     @Test(.timeLimit(.minutes(5)), arguments: ["off", "on"])
     func streamsArriveUnchangedInLargeSegments(offloads: String) throws {

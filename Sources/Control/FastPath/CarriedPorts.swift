@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CPrograms
+import ControlPlane
 import Forwarding
 import HostNetwork
 
@@ -83,7 +84,8 @@ struct CarriedPorts {
     ports[index]?.isCarried = isCarried
     programs.ports[UInt32(index.number)] = cprograms_port(
       interface: port.request.interfaceIndex,
-      length_max: isCarried ? UInt32(port.request.frameLengthMax) : 0)
+      length_max: isCarried ? UInt32(port.request.frameLengthMax) : 0,
+      has_near_peer: index == .host ? 1 : 0)
   }
 
   /// Whether the kernel carries frames of a port.

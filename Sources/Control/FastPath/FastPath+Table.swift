@@ -39,7 +39,8 @@ extension FastPath: KernelTable {
     programs.guardTerms[0] = cprograms_guard_terms(
       subnets: patterns(rules.subnets.count > CPROGRAMS_PATTERN_COUNT ? all : rules.subnets),
       ipv6_prefixes: cprograms_patterns(
-        rules.ipv6Prefixes.map { .init(value: $0.bits, mask: $0.mask) }))
+        rules.ipv6Prefixes.map { .init(value: $0.bits, mask: $0.mask) }),
+      gateway: rules.gateway.map { UInt64($0.number) + 1 } ?? 0)
     for port in Set(rules.ports.keys).union(before.ports.keys)
     where rules.ports[port] != before.ports[port] {
       let identity = rules.ports[port]
@@ -80,7 +81,7 @@ extension FastPath: KernelTable {
 
   package var shareProblems: [String] {
     ports.withLock { $0.flooding }.prefix(3).map {
-      "the container at \($0) sends more than the workers take, and loses what exceeds its share of"
+      "whoever is at \($0) sends more than the workers take, and loses what exceeds its share of"
         + " their queue: `weft ps` says which it is, and `weft trace` what it sends"
     }
   }

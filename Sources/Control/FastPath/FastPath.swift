@@ -88,13 +88,13 @@ package final class FastPath: ForwardingEngine {
     }
   }
 
-  /// Nil for a port that is read by AF_XDP: the host's own, and one with an XDP program, which
-  /// would take all frames first.
+  /// Nil for a port that is read by AF_XDP: one with an XDP program, which would take all frames
+  /// first, or such an underlay.
   private func forPuntPath(_ wanted: PortRequest) -> PortRequest? {
     guard wanted.driver == .afXDP || wanted.driver == .afPacket else { return nil }
     // An uplink has sockets of its own, and no program.
     guard wanted.vlanRole != .uplink else { return nil }
-    guard wanted.port != .host, wanted.kind == .station || !isUnderlayOnXDP else { return nil }
+    guard wanted.kind == .station || !isUnderlayOnXDP else { return nil }
     guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: wanted.interface)
     else { return wanted }
     // A packet socket gives the room of a tag to no frame without one.

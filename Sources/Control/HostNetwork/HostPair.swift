@@ -16,6 +16,8 @@ package struct HostPair: Equatable, Sendable {
     package var mtu: Int
     /// The hardware address of the host's end; what it has, or one that is this host's own, if nil.
     package var mac: MACAddress?
+    /// Whether the host may leave checksums and segments to whoever takes its frames (`Offloads`).
+    package var keepsOffloads: Bool = false
 
     /// A pair with the usual names.
     package init(queueCount: Int, mtu: Int) {
@@ -37,7 +39,7 @@ package struct HostPair: Equatable, Sendable {
   /// Makes the pair, or takes the one that is there if it has the right number of queues.
   ///
   /// A pair of ours with another number is deleted and made anew; an interface that is not ours is
-  /// never touched. The host's end finishes its frames itself (`Offloads`). It keeps its hardware
+  /// never touched. The host's end keeps its hardware
   /// address, also when the pair was gone in between (`HostAddress`): neighbours remember the one
   /// that they know.
   package static func create(_ wanted: Options) throws(HostNetworkError) -> HostPair {
@@ -118,7 +120,15 @@ package struct HostPair: Equatable, Sendable {
     let host = try netlink.existingLink(named: options.name)
     let switchEnd = try netlink.existingLink(named: options.switchEnd)
     try netlink.silence(switchEnd)
-    try Offloads().finishFrames(of: options.name)
+    if options.keepsOffloads, wasReused {
+      // A predecessor may have read it by AF_XDP.
+      try netlink.removeProgram(of: switchEnd)
+      try Offloads().leaveFramesUnfinished(at: options.name)
+    }
+    // Tagged frames are the workers' in any case.
+    try Offloads().finishFrames(of: options.name) {
+      options.keepsOffloads && !$0.contains("-vlan-")
+    }
     var changes = LinkChanges()
     changes.isUp = true
     changes.alias = alias

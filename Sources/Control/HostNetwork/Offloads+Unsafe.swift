@@ -63,9 +63,20 @@ package struct Offloads: ~Copyable {
   package borrowing func joinSegments(
     from sender: String, at receiver: String
   ) throws(HostNetworkError) {
-    let descriptor = descriptor.rawValue
     // ETHTOOL_STSO and ETHTOOL_SGRO.
-    let changes: [(String, UInt32, UInt32)] = [(sender, 0x1F, 0), (receiver, 0x2C, 1)]
+    try set([(sender, 0x1F, 0), (receiver, 0x2C, 1)])
+  }
+
+  /// Has the stack leave checksums and TCP's segments to an interface again.
+  package borrowing func leaveFramesUnfinished(at interface: String) throws(HostNetworkError) {
+    // ETHTOOL_STXCSUM and ETHTOOL_STSO.
+    try set([(interface, 0x17, 1), (interface, 0x1F, 1)])
+  }
+
+  private borrowing func set(
+    _ changes: [(interface: String, command: UInt32, value: UInt32)]
+  ) throws(HostNetworkError) {
+    let descriptor = descriptor.rawValue
     for (interface, command, value) in changes {
       try checkInterfaceName(interface)
       try shimCall("ethtool", subject: interface) {

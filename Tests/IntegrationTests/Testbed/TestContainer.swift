@@ -26,6 +26,12 @@ final class TestContainer {
     address = "10.32.0.\(number)"
   }
 
+  /// Lets a namespace that is there, such as a host's, act as a container does.
+  init(_ namespace: TestNamespace, address: String) {
+    self.namespace = namespace
+    self.address = address
+  }
+
   /// Pings and requires an answer.
   func ping(_ other: TestContainer, count: Int = 3) throws {
     try namespace.run("ping -n -q -c \(count) -i 0.01 -W 10 \(other.address)")

@@ -63,6 +63,8 @@ struct cprograms_port {
   __u32 interface;
   /// The longest frame that it carries, in bytes; 0 has all its frames go to the engine.
   __u32 length_max;
+  /// Whether the other end of its pair is in the same network namespace, as that of weft0 is.
+  __u32 has_near_peer;
 };
 
 /// Subnets in a list that programs go through; the engine knows them all.
@@ -94,6 +96,8 @@ struct cprograms_guard_terms {
   struct cprograms_patterns subnets;
   /// Some or all of the prefixes.
   struct cprograms_patterns ipv6_prefixes;
+  /// One more than the number of the port whose frames reach all others; 0 if there is none.
+  __u64 gateway;
 };
 
 /// A value of `stations`, whose keys are `MACAddress.bits`.

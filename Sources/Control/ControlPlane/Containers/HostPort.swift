@@ -98,7 +98,7 @@ struct HostPort: Part {
   private mutating func follow(_ outbox: inout Outbox) {
     let found = pair.flatMap { (try? surroundings.host.link(at: $0.switchEnd.index)) ?? nil }
     let status = surroundings.engine.status(of: .host)
-    if let found, let status, found.program?.identifier == status.programIdentifier { return }
+    if let found, let status, found.program?.identifier ?? 0 == status.programIdentifier { return }
     guard status == nil else {
       surroundings.logger.warning(
         "weft0 interrupted", metadata: ["reason": "its pair or its program is gone"])
@@ -122,8 +122,9 @@ struct HostPort: Part {
     let found: HostPair
     let sender: TestFrameSender?
     do {
-      found = try surroundings.host.makeHostPair(
-        HostPair.Options(queueCount: surroundings.engine.workerCount, mtu: overlayMTU))
+      var options = HostPair.Options(queueCount: surroundings.engine.workerCount, mtu: overlayMTU)
+      options.keepsOffloads = surroundings.engine.kernelTable != nil
+      found = try surroundings.host.makeHostPair(options)
       pair = found
       // A pair that was there may carry frames of the host already.
       sender = found.wasReused ? nil : try surroundings.host.testFrameSender(of: found)
