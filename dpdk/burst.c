@@ -245,7 +245,7 @@ static inline struct rte_mbuf* describe(const struct chunk_pool* pool,
   struct rte_mbuf* mbuf = pool->mbufs[chunk];
   chunks->owners[chunk] = chunks->slot;
   mbuf->buf_addr = pool->base + (size_t)chunk * WEFT_DPDK_CHUNK_LENGTH;
-  rte_mbuf_iova_set(mbuf, (uintptr_t)mbuf->buf_addr);
+  rte_mbuf_iova_set(mbuf, pool->iova + (size_t)chunk * WEFT_DPDK_CHUNK_LENGTH);
   mbuf->buf_len = WEFT_DPDK_CHUNK_LENGTH;
   mbuf->data_off = piece.address % WEFT_DPDK_CHUNK_LENGTH;
   mbuf->ol_flags = 0;

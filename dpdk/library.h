@@ -26,6 +26,8 @@
 /// One worker's chunks as a mempool.
 struct chunk_pool {
   uint8_t* base;
+  /// The same memory as a NIC addresses it.
+  rte_iova_t iova;
   struct rte_mempool* mempool;
   /// By chunk: the mbuf that describes it.
   struct rte_mbuf** mbufs;

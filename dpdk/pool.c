@@ -13,6 +13,7 @@
 #include <rte_errno.h>
 #include <rte_mbuf_pool_ops.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -37,8 +38,9 @@ static inline struct rte_mbuf* receiving_mbuf(const struct chunk_pool* pool, uin
                                               uint32_t stagger) {
   struct rte_mbuf* mbuf = pool->mbufs[chunk];
   uint32_t start = BUFFER_START + (chunk & stagger) * 64;
-  mbuf->buf_addr = pool->base + (size_t)chunk * WEFT_DPDK_CHUNK_LENGTH + start;
-  rte_mbuf_iova_set(mbuf, (uintptr_t)mbuf->buf_addr);
+  size_t offset = (size_t)chunk * WEFT_DPDK_CHUNK_LENGTH + start;
+  mbuf->buf_addr = pool->base + offset;
+  rte_mbuf_iova_set(mbuf, pool->iova + offset);
   mbuf->buf_len = (uint16_t)(WEFT_DPDK_CHUNK_LENGTH - start);
   return mbuf;
 }
@@ -126,6 +128,19 @@ static struct rte_mempool* make_mempool(uint32_t worker, uint8_t* base, int node
   return made;
 }
 
+/// An address for NICs below 2^39, where the IOMMUs of many hosts end; the chunks lie far above.
+///
+/// DPDK gives NICs its own memory at its virtual addresses, so these are reserved as such.
+static rte_iova_t reserve_iova(uint8_t* base) {
+  const uintptr_t step = RTE_MAX(chunk_pool_length(), (size_t)1 << 30);
+  for (uintptr_t start = (1UL << 39) - step; start > 1UL << 32; start -= step)
+    if (mmap((void*)start, chunk_pool_length(), PROT_NONE,
+             MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_FIXED_NOREPLACE, -1,
+             0) == (void*)start)
+      return start;
+  return (uintptr_t)base;
+}
+
 struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node) {
   struct chunk_pool* pool = &pools[worker];
   if (pool->mempool)
@@ -136,6 +151,7 @@ struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node) {
     syscall(SYS_mbind, base, chunk_pool_length(), MPOL_PREFERRED, &nodes, 64, MPOL_MF_MOVE);
   }
   pool->base = base;
+  pool->iova = pool->iova ?: reserve_iova(base);
   pool->mbufs = pool->mbufs ?: calloc(eal_options.chunk_count, sizeof *pool->mbufs);
   struct rte_mempool* mempool = pool->mbufs ? make_mempool(worker, base, node) : NULL;
   if (!mempool)

@@ -86,8 +86,8 @@ static uint32_t count_queues(const struct weft_dpdk_port* port) {
 
 static void unmap_chunks(struct weft_dpdk_port* port) {
   for (; port->mapped_count > 0; port->mapped_count--) {
-    uint8_t* base = port->queues[port->mapped_count - 1].chunk_pool->base;
-    rte_dev_dma_unmap(port->info.device, base, (uintptr_t)base, chunk_pool_length());
+    const struct chunk_pool* pool = port->queues[port->mapped_count - 1].chunk_pool;
+    rte_dev_dma_unmap(port->info.device, pool->base, pool->iova, chunk_pool_length());
   }
 }
 
@@ -112,7 +112,7 @@ static const char* share_chunks(struct weft_dpdk_port* port, uint8_t* const* mem
     // All NICs of vfio share one mapping, which DPDK keeps and renews.
     if (access == pci_vfio && pool->is_mapped_for_vfio)
       continue;
-    if (rte_dev_dma_map(port->info.device, pool->base, (uintptr_t)pool->base, chunk_pool_length()))
+    if (rte_dev_dma_map(port->info.device, pool->base, pool->iova, chunk_pool_length()))
       return "the workers' frames cannot be mapped for the NIC; see to LimitMEMLOCK";
     if (access == pci_vfio)
       pool->is_mapped_for_vfio = true;
