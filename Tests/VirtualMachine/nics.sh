@@ -1,0 +1,371 @@
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=dash
+# shellcheck disable=SC2016 # names in single quotes are jq's
+#
+# The part of `guest` for `run nics`: hosts a and b as a mesh, each with an emulated NIC that it
+# drives in one of these ways:
+#
+#     vfio, uio    by DPDK, on vfio-pci or uio_pci_generic
+#     zero-copy    by AF_XDP, with workers that sleep
+#     busy         the same with workers that spin, and so busy-poll
+#     copy         by AF_XDP, on a NIC that has no zero-copy
+
+devices=/sys/bus/pci/devices
+
+# --- NICs ----------------------------------------------------------------------------------------
+
+# The PCI address of a NIC, as `run` plugs them in.
+slot() {
+  case $1 in
+    virtio) echo 0000:00:10.0 ;;
+    virtio2) echo 0000:00:11.0 ;;
+    e1000) echo 0000:00:12.0 ;;
+    igb) echo 0000:01:00.0 ;;
+    virtio-mq) echo 0000:00:14.0 ;;
+    virtio-plain) echo 0000:00:15.0 ;;
+  esac
+}
+
+# NIC DRIVER; without one the kernel's own.
+rebind() {
+  local slot
+  slot=$(slot "$1")
+  [ ! -e "$devices/$slot/driver" ] || echo "$slot" >"$devices/$slot/driver/unbind"
+  echo "${2-}" >"$devices/$slot/driver_override"
+  echo "$slot" >/sys/bus/pci/drivers_probe
+  [ -e "$devices/$slot/driver" ] || fail "${2-its driver} does not take $1"
+}
+
+interface_of() { find "$devices/$(slot "$1")/" -maxdepth 3 | sed -n 's|.*/net/\([^/]*\)$|\1|p'; }
+set_timeout() { inside "$1" sh -c "echo $2 >/sys/class/net/eth0/gro_flush_timeout"; }
+set_huge_pages() { echo "$1" >/proc/sys/vm/nr_hugepages; }
+
+# --- Hosts ---------------------------------------------------------------------------------------
+
+way() { cat "/run/$1.way"; }
+nic() { cat "/run/$1.nic"; }
+is_dpdk() { [ "$(way "$1")" = vfio ] || [ "$(way "$1")" = uio ]; }
+
+# HOST NUMBER WAY NIC: its namespace, its container's, and its file.
+make_host() {
+  local host=$1 number=$2 way=$3 nic=$4 cores=$(($2 % 2)) idle=adaptive
+  echo "$way" >"/run/$host.way"
+  echo "$nic" >"/run/$host.nic"
+  echo 0 >"/run/$host.lost"
+  ip netns add "$host"
+  ip netns add "c$number"
+  ip -n "$host" link set lo up
+  [ "$way" != busy ] || idle=spin
+  [ "$nic" != virtio-mq ] || cores="0, 1"
+  case $way in
+    vfio) rebind "$nic" vfio-pci ;;
+    uio) rebind "$nic" uio_pci_generic ;;
+    *)
+      ip link set "$(interface_of "$nic")" netns "$host" name eth0
+      # More chunks than a fill ring begins with, as servers' NICs have.
+      [ "$nic" != igb ] || inside "$host" ethtool -G eth0 rx 1024
+      # An administrator's own, and one that an emulated worker can keep to.
+      [ "$way $nic" != "busy virtio2" ] || set_timeout "$host" 50000000
+      ip -n "$host" address add "$network.$number/24" dev eth0
+      ip -n "$host" link set eth0 up
+      ;;
+  esac
+  {
+    printf '%s\n' "datapath = '$datapath'" '[underlay]'
+    if is_dpdk "$host"; then
+      printf '%s\n' 'mode = "dpdk"' "dpdk = '$(slot "$nic")'" "address = '$network.$number/24'"
+    else
+      printf '%s\n' 'mode = "xdp"' 'interface = "eth0"'
+    fi
+    printf '%s\n' '[workers]' "cores = [$cores]" "idle = '$idle'" '[attachments]' \
+      'on_stop = "keep"' '[api]' "socket = '/run/$host.sock'" '[store]' "path = '/run/$host.db'" \
+      '[firewall]' 'enabled = false' '[mesh]' "name = '02:00:00:00:00:0$number'" \
+      "nickname = '$host'" "peers = ['$network.$((3 - number))']"
+    [ "$overlay" = VXLAN ] || echo 'password_file = "/run/password"'
+  } >"/run/$host.toml"
+}
+
+# HOST NUMBER
+remove_host() {
+  if is_dpdk "$1"; then
+    rebind "$(nic "$1")"
+  else
+    ip -n "$1" link set eth0 down
+    inside "$1" sh -c 'echo 0 >/sys/class/net/eth0/napi_defer_hard_irqs'
+    set_timeout "$1" 0
+    ip -n "$1" link set eth0 name "$(nic "$1")" netns 1
+  fi
+  ip netns del "$1"
+  ip netns del "c$2"
+  rm -rf "/run/$1".* "/etc/netns/c$2"
+}
+
+# HOST NUMBER: its container gets an address of the cluster's, and asks its host for names.
+join() {
+  # On a busy machine `weft` may give up before its daemon is done.
+  await 200 weft "$1" expose && await 200 attach_with_resolver "$@"
+}
+attach_with_resolver() { weft "$1" attach --netns "c$2" --resolver >"/run/$1.address"; }
+
+answers() { inside "$1" ping -c 1 -W 2 "$2"; }
+
+# The status of a host with its connections, as a file: under emulation each program costs.
+read_status() {
+  { weft "$1" status --json && weft "$1" status connections --json; } |
+    jq -s '.[0] + {connections: .[1]}
+      | .port = (.ports[] | select(.kind == "underlay" and .mode != "sockets"))' >"/run/$1.json"
+}
+
+# What an e1000 has counted as missed before the first stream is not held against a host.
+note_lost() {
+  read_status "$1"
+  jq '.port.kernel_drops | add' "/run/$1.json" >"/run/$1.lost"
+  echo "   host $1 begins with $(cat "/run/$1.lost") frames missed"
+}
+
+# HOST QUESTION
+says() { weft "$1" status --json | jq -e "$2"; }
+
+# --- What is tried -------------------------------------------------------------------------------
+
+nic_complaints='
+  (.underlay | select(.state != "up") | "its underlay is \(.state)"),
+  (.underlay | select(.method != if $way == "vfio" or $way == "uio" then "dpdk" else "xdp" end)
+    | "its way is \(.method): \(.method_reason)"),
+  (.underlay | select(.zero_copy == ($way == "uio" or $way == "copy"))
+    | "zero-copy is \(.zero_copy): \(.reason)"),
+  (.underlay | select((.reason | startswith("busy polling")) != ($way == "busy"))
+    | "its reason is: \(.reason)"),
+  (.losses.underlay | select(. != 0) | "its underlay was closed \(.) times"),
+  (.port | select([.received_bytes, .sent_bytes] | min < $bytes)
+    | "the streams went past its NIC: \(.)"),
+  (.port.kernel_drops | select($whole and add > $lost) | "frames were lost: \(.)"),
+  (.drops[] | select($whole and .frames > 0 and (.reason | test("alformed|hecksum|nvalid|Missing")))
+    | "frames were dropped: \(.)"),
+  ([.connections[] | select(.state == "established")] | map("\(.overlay) \(.security.protocol)")
+    | select(. != [{ESP: "fastdp esp", sleeve: "sleeve sleeve", VXLAN: "fastdp null"}[$overlay]])
+    | "its connections are \(.)"),
+  (.connections[].security.refused | select(. and add > 0) | "packets were refused: \(.)"),
+  (.frames | select((.balanced and .held == 0) | not) | "its frames do not add up: \(.)")'
+
+# HOST BYTES WHOLE; whole if nothing has happened that loses frames.
+complain_of_nic() {
+  read_status "$1" && jq -r --arg way "$(way "$1")" --arg overlay "$overlay" --argjson bytes "$2" \
+    --argjson whole "$3" --argjson lost "$(cat "/run/$1.lost")" "$nic_complaints" \
+    "/run/$1.json"
+}
+is_nic_well() { complain_of_nic "$@" >/run/complaints 2>&1 && [ ! -s /run/complaints ]; }
+
+# KIB WHOLE: names resolve, streams pass, no ping is lost, and both hosts' accounts are right.
+exchange_checked() {
+  local host
+  await 120 answers c1 c2.weave.local || fail "c1 does not reach c2 by its name"
+  transfer c1 c2 c1.weave.local "$1"
+  transfer c2 c1 c2.weave.local "$1"
+  inside c1 ping -q -c 100 -A -w 60 -s 1372 "$(cat /run/b.address)" >/tmp/pings
+  grep -q '100 packets transmitted, 100 packets received' /tmp/pings || fail "$(cat /tmp/pings)"
+  for host in $hosts; do
+    await 30 is_nic_well "$host" $(($1 * 1024)) "$2" ||
+      fail "host $host: $(xargs -0 </run/complaints)"
+  done
+}
+
+# The numbers of the NIC's two settings that defer its interrupts.
+deferral() {
+  inside "$1" cat /sys/class/net/eth0/napi_defer_hard_irqs /sys/class/net/eth0/gro_flush_timeout |
+    xargs
+}
+
+# What a host with zero-copy sockets has of the kernel.
+judge_zero_copy() {
+  local host=$1 found wanted="0 0"
+  # A driver that is not bound with need_wakeup looks without a pause for chunks that are not there.
+  found=$(inside "$host" ss --xdp -e | sed -n 's/.*fill[a-z ]*empty:\([0-9]*\).*/\1/p' |
+    sort -n | tail -n 1)
+  echo "   host $host: the driver found its fill ring empty $found times"
+  [ "$(way "$host")" = busy ] || [ "$found" -lt 5000 ] || fail "the driver of host $host spins"
+  found=$(awk '/^AnonHugePages/ { print $2 }' "/proc/$(cat "/run/$host.pid")/smaps_rollup")
+  [ "$found" -ge $((62 * 1024)) ] || fail "host $host has $found KiB in huge pages"
+  [ "$(way "$host")" != busy ] || wanted="2 200000"
+  if [ "$(way "$host") $(nic "$host")" = "busy virtio2" ]; then
+    wanted="2 50000000"
+    found=$(inside "$host" awk '/^TcpExt/ && !n { while ($++n != "BusyPollRxPackets"); next }
+      /^TcpExt/ { print $n }' /proc/net/netstat)
+    echo "   host $host: $found frames came by busy polling"
+    [ "$found" -ge 100 ] || fail "host $host does not busy-poll"
+  fi
+  [ "$(deferral "$host")" = "$wanted" ] || fail "host $host defers so: $(deferral "$host")"
+}
+
+judge_way() {
+  local host=$1 found
+  case $(way "$host")-$(nic "$host") in
+    zero-copy-* | busy-*) judge_zero_copy "$host" ;;
+    copy-virtio-plain) found='no zero-copy, EINVAL: .*iommu_platform=on' ;;
+    copy-e1000) found='no zero-copy, which needs native mode' ;;
+    vfio-virtio-mq)
+      # Flows from many ports, which RSS spreads.
+      inside c2 sh -c 'for port in $(seq 7000 7031); do nc -w 1 c1.weave.local $port; done' \
+        2>/dev/null
+      read_status "$host"
+      jq -e '.port.queues == 2 and all(.workers[]; .frames.received > 0)' "/run/$host.json" \
+        >/dev/null || fail "host $host does not use two queues: $(weft "$host" status)"
+      ;;
+  esac
+  [ "$(way "$host")" != copy ] || weft "$host" status | grep -q "Mode: .*, copy ($found" ||
+    fail "host $host does not say why it copies: $(weft "$host" status | grep Mode:)"
+}
+
+# HOST up|down: by its cable, as QEMU's monitor pulls it.
+set_link() {
+  if [ "$(nic "$1")" = igb ]; then
+    # This one is set down instead, by which its driver makes its rings anew.
+    ip -n "$1" link set eth0 "$2"
+  else
+    # Ends the line that the terminal may have begun by echoing the monitor's greeting.
+    echo >&3
+    echo "set_link $(nic "$1") $(echo "$2" | sed 's/up/on/; s/down/off/')" >&3
+  fi
+}
+
+try_links() {
+  local host
+  echo "   the links go down"
+  for host in $hosts; do set_link "$host" down; done
+  for host in $hosts; do
+    await 60 says "$host" '.underlay.state != "up"' || fail "host $host does not see its link go"
+  done
+  ! answers c1 "$(cat /run/b.address)" >/dev/null || fail "c2 answers without a link"
+  for host in $hosts; do set_link "$host" up; done
+  await 120 answers c1 "$(cat /run/b.address)" || fail "c1 does not reach c2 again"
+}
+
+# Both hosts read a changed file, between pings of which none is lost.
+try_reload() {
+  local host pings
+  echo "   a reload"
+  /bin/ip netns exec c1 ping -q -i 0.05 "$(cat /run/b.address)" >/tmp/pings &
+  pings=$!
+  for host in $hosts; do
+    echo 'rekey_seconds = 1800' >>"/run/$host.toml"
+    kill -HUP "$(cat "/run/$host.pid")"
+  done
+  for host in $hosts; do
+    await 60 grep -q 'reloaded.*rekey\|rekey.*reloaded' "/run/$host.log" ||
+      fail "host $host has not reloaded"
+  done
+  sleep 1
+  kill -INT "$pings"
+  wait "$pings"
+  # The last ones may have been under way.
+  awk '/transmitted/ { ok = $4 > 0 && $1 - $4 <= 2 } END { exit !ok }' /tmp/pings ||
+    fail "pings were lost: $(cat /tmp/pings)"
+}
+
+# Both daemons die while their NICs have frames, and the next ones take NICs and containers over.
+try_kill() {
+  local host pings
+  echo "   kill -9"
+  /bin/ip netns exec c1 ping -q -i 0.02 "$(cat /run/b.address)" >/dev/null &
+  pings=$!
+  for host in $hosts; do
+    kill -KILL "$(cat "/run/$host.pid")"
+    wait "$(cat "/run/$host.pid")" 2>/dev/null
+  done
+  start a b
+  kill "$pings"
+  wait "$pings" 2>/dev/null
+}
+
+is_wanted() {
+  echo "$title" | grep -qE "${WEFT_TRIALS:-.}" || return 1
+  tried=$((tried + 1))
+  echo "== $title"
+}
+
+# WAY NIC WAY NIC OVERLAY [disturbed]: host a, host b, and ESP, sleeve or VXLAN between them.
+try_pair() {
+  local begun host first length=256 network=192.0.2 overlay=$5
+  title="$1 on $2, $3 on $4, $overlay${6+, $6}"
+  is_wanted || return 0
+  begun=$(now)
+  [ -z "${WEFT_SOAK-}" ] || length=4096
+  # The wire drops ESP of that network.
+  [ "$overlay" != sleeve ] || network=198.51.100
+  make_host a 1 "$1" "$2"
+  make_host b 2 "$3" "$4"
+  start a b
+  join a 1 &
+  first=$!
+  join b 2 || fail "c2 cannot be attached"
+  wait "$first" || fail "c1 cannot be attached"
+  [ "$2" != e1000 ] || note_lost a
+  exchange_checked "$length" true
+  for host in $hosts; do judge_way "$host"; done
+  if [ -n "${6-}" ]; then
+    try_reload
+    try_links
+    [ -z "${WEFT_SOAK-}" ] || exchange_checked "$length" false
+    try_kill
+    exchange_checked "$length" false
+  fi
+  stop a b
+  for host in $hosts; do
+    # What a daemon that was killed has set, the next one takes for the administrator's.
+    [ "$(way "$host")${6-}" != busy ] || [ "$(deferral "$host")" = "0 0" ] ||
+      fail "host $host still defers its interrupts"
+  done
+  remove_host a 1
+  remove_host b 2
+  echo "   done in $(($(now) - begun)) ms"
+}
+
+# PATTERN: weftd with host a's file says that, and ends in order.
+expect_sentence() {
+  local status=0
+  inside a timeout 120 /bin/weftd --config /run/a.toml 2>/run/a.log || status=$?
+  case $status in 1 | 78) ;; *) fail "weftd ended with code $status" ;; esac
+  grep -E "$1" /run/a.log | sed 's/^/   /' | grep . || fail "weftd does not say '$1'"
+}
+
+try_refusals() {
+  local network=192.0.2 overlay=ESP
+  title="what DPDK cannot use"
+  is_wanted || return 0
+  set_huge_pages 0
+  make_host a 1 uio e1000
+  expect_sentence 'huge pages'
+  rebind e1000 vfio-pci
+  cp /run/a.toml /run/a.good
+  printf '%s\n' '[dpdk]' 'huge_pages = true' >>/run/a.toml
+  expect_sentence 'huge pages'
+  sed 's/0000:00:12.0/&,no_such_key=1/; s/:12.0/:1e.0/' /run/a.good >/run/a.toml
+  expect_sentence '0000:00:1e.0'
+  cp /run/a.good /run/a.toml
+  rebind e1000
+  expect_sentence 'vfio-pci'
+  [ -n "$(interface_of e1000)" ] || fail "the NIC was taken from the kernel"
+  remove_host a 1
+}
+
+try_nics() {
+  local tried=0
+  pause=0.5 datapath=af_xdp
+  : >/etc/resolv.conf
+  exec 3<>/dev/ttyS2
+  stty raw -echo <&3
+  cat <&3 >/dev/null &
+  try_pair vfio virtio zero-copy igb ESP disturbed
+  if [ -n "${WEFT_SOAK-}${WEFT_TRIALS-}" ]; then
+    try_pair vfio e1000 zero-copy virtio2 ESP disturbed
+    try_pair zero-copy virtio busy igb ESP
+    try_pair zero-copy igb busy virtio2 ESP disturbed
+    try_pair copy virtio-plain copy e1000 ESP
+    set_huge_pages 192
+    try_pair vfio virtio zero-copy virtio2 sleeve
+    try_pair uio e1000 zero-copy igb ESP disturbed
+    try_pair vfio virtio-mq zero-copy igb VXLAN
+    try_refusals
+  fi
+  [ "$tried" -gt 0 ] || fail "no trial matches $WEFT_TRIALS"
+}
