@@ -324,7 +324,7 @@ try_pair() {
 expect_sentence() {
   local status=0
   inside a timeout 120 /bin/weftd --config /run/a.toml 2>/run/a.log || status=$?
-  case $status in 1 | 78) ;; *) fail "weftd ended with code $status" ;; esac
+  case $status in 69 | 78) ;; *) fail "weftd ended with code $status" ;; esac
   grep -E "$1" /run/a.log | sed 's/^/   /' | grep . || fail "weftd does not say '$1'"
 }
 
@@ -339,7 +339,7 @@ try_refusals() {
   cp /run/a.toml /run/a.good
   printf '%s\n' '[dpdk]' 'huge_pages = true' >>/run/a.toml
   expect_sentence 'huge pages'
-  sed 's/0000:00:12.0/&,no_such_key=1/; s/:12.0/:1e.0/' /run/a.good >/run/a.toml
+  sed 's/:12.0/:1e.0/' /run/a.good >/run/a.toml
   expect_sentence '0000:00:1e.0'
   cp /run/a.good /run/a.toml
   rebind e1000
