@@ -42,6 +42,8 @@ void queue_enter(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks)
   // For a cache in pools of DPDK's own. Without it, all works and takes longer.
   if (rte_lcore_id() == LCORE_ID_ANY)
     rte_thread_register();
+  queue->owners = queue->loan_wanted > 0 ? chunks->owners : NULL;
+  queue->slot = chunks->slot;
   // A quarter stays for the other ports.
   while (queue->loan_count < queue->loan_wanted &&
          chunks->free_count > eal_options.chunk_count / 4) {
@@ -263,6 +265,25 @@ static inline bool copy_out(const struct weft_dpdk_chunks* chunks, struct weft_d
   return target != NULL;
 }
 
+/// Bytes below which a frame makes the rings of Intel's NICs hang.
+#define NIC_LENGTH_MIN 17
+
+/// Copies the descriptions of frames, and pads those that are too short for a NIC with zeros.
+static void pad(const struct weft_dpdk_chunks* chunks, const struct weft_dpdk_frame* frames,
+                uint32_t count, struct weft_dpdk_frame* padded) {
+  for (uint32_t row = 0; row < count; row++) {
+    padded[row] = frames[row];
+    if (likely(frames[row].length >= NIC_LENGTH_MIN))
+      continue;
+    // To the chunk's start, where there is room for sure.
+    padded[row].address = chunk_at(frames[row].address) * WEFT_DPDK_CHUNK_LENGTH;
+    padded[row].length = NIC_LENGTH_MIN;
+    uint8_t* start = chunks->base + padded[row].address;
+    memmove(start, chunks->base + frames[row].address, frames[row].length);
+    memset(start + frames[row].length, 0, NIC_LENGTH_MIN - frames[row].length);
+  }
+}
+
 static int send_copies(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,
                        const struct weft_dpdk_frame* frames, uint32_t count) {
   struct rte_mbuf* mbufs[WEFT_DPDK_BATCH];
@@ -284,6 +305,11 @@ int queue_send(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,
     return -1;
   if (count == 0)
     return 0;
+  struct weft_dpdk_frame padded[WEFT_DPDK_BATCH];
+  if (queue->is_nic) {
+    pad(chunks, frames, count, padded);
+    frames = padded;
+  }
   if (!queue->chunk_pool)
     return send_copies(queue, chunks, frames, count);
   struct rte_mbuf* mbufs[WEFT_DPDK_BATCH];

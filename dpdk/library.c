@@ -12,6 +12,7 @@ __attribute__((visibility("default"))) const struct weft_dpdk weft_dpdk = {
     .open = port_open,
     .queue = port_queue,
     .start = port_start,
+    .reset = port_reset,
     .link = link_read,
     .admit = link_admit,
     .losses = port_losses,

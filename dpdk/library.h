@@ -32,11 +32,13 @@ struct chunk_pool {
   /// By chunk: the mbuf that describes it.
   struct rte_mbuf** mbufs;
   bool is_mapped_for_vfio;
+  /// Chunks that the rings of NICs may hold.
+  uint32_t promised_count;
 };
 
 struct weft_dpdk_queue {
   _Alignas(RTE_CACHE_LINE_SIZE) atomic_bool is_admitted;
-  bool is_underlay;
+  bool is_underlay, is_nic;
   /// Whether the last burst had GSO packets.
   bool was_large;
   uint16_t port_id, number;
@@ -49,6 +51,9 @@ struct weft_dpdk_queue {
   struct rte_mempool* mempool;
   /// Chunks for the ring's first filling, which `start` does beside the worker.
   uint32_t *loan, loan_count, loan_wanted;
+  /// As at `enter`.
+  const uint16_t* owners;
+  uint16_t slot;
   struct rte_mbuf* received[WEFT_DPDK_BATCH];
   /// Frames that `drain` has forgotten.
   atomic_uint_fast64_t drained_count;
@@ -67,6 +72,8 @@ struct weft_dpdk_port {
   uint64_t mac;
   /// Descriptors of each ring.
   uint16_t ring_length;
+  /// What it has added to the `promised_count` of each of its pools.
+  uint32_t promised_count;
   /// DPDK's own buffers, if frames are copied.
   struct rte_mempool* copy_pool;
   uint32_t queue_count;
@@ -77,6 +84,7 @@ struct weft_dpdk_port {
   // Under `link_lock`, as the thread of vhost-user changes them.
   pthread_mutex_t link_lock;
   uint32_t epoch;
+  bool needs_reset;
   /// A bit for each queue at which the guest receives.
   uint64_t guest_queues;
   int event;
@@ -124,6 +132,8 @@ extern __thread struct weft_dpdk_port* starting_port;
 
 /// The pool of a worker, made on first use; null if that fails. Between `eal_begin` and `eal_end`.
 struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node);
+/// Makes the mbufs that a stopped device has not given back fit for use.
+void chunk_pool_tidy(const struct weft_dpdk_queue*);
 /// The bytes of a worker's memory.
 size_t chunk_pool_length(void);
 
@@ -132,10 +142,11 @@ size_t chunk_pool_length(void);
 struct weft_dpdk_port* port_open(const struct weft_dpdk_request*, struct weft_dpdk_device*,
                                  char* sentence);
 bool port_start(struct weft_dpdk_port*, char* sentence);
+bool port_reset(struct weft_dpdk_port*, char* sentence);
 void port_losses(struct weft_dpdk_port*, struct weft_dpdk_losses*);
 void port_close(struct weft_dpdk_port*);
 
-/// Begins and ends to hear of a guest's coming and going.
+/// Begins and ends to hear of a guest's coming and going, and of a NIC's reset.
 void link_watch(struct weft_dpdk_port*);
 void link_unwatch(struct weft_dpdk_port*);
 void link_read(struct weft_dpdk_port*, struct weft_dpdk_link*);

@@ -38,17 +38,39 @@ static int hear(uint16_t id, enum rte_eth_event_type type, void* context, void* 
   return 0;
 }
 
+/// On DPDK's thread for interrupts, which must not reset the device itself.
+static int hear_reset(uint16_t id, enum rte_eth_event_type type, void* context, void* unused) {
+  struct weft_dpdk_port* port = context;
+  pthread_mutex_lock(&port->link_lock);
+  port->epoch++;
+  port->needs_reset = true;
+  set_admitted(port, false);
+  pthread_mutex_unlock(&port->link_lock);
+  eventfd_write(port->event, 1);
+  return 0;
+}
+
+static const struct {
+  enum rte_eth_event_type type;
+  rte_eth_dev_cb_fn listener;
+  bool is_for_vhost;
+} listeners[] = {{RTE_ETH_EVENT_INTR_LSC, hear, true},
+                 {RTE_ETH_EVENT_QUEUE_STATE, hear, true},
+                 {RTE_ETH_EVENT_INTR_RESET, hear_reset, false}};
+
 void link_watch(struct weft_dpdk_port* port) {
-  rte_eth_dev_callback_register(port->id, RTE_ETH_EVENT_INTR_LSC, hear, port);
-  rte_eth_dev_callback_register(port->id, RTE_ETH_EVENT_QUEUE_STATE, hear, port);
+  for (size_t index = 0; index < RTE_DIM(listeners); index++)
+    if (listeners[index].is_for_vhost == port->is_vhost)
+      rte_eth_dev_callback_register(port->id, listeners[index].type, listeners[index].listener,
+                                    port);
 }
 
 void link_unwatch(struct weft_dpdk_port* port) {
-  // DPDK refuses while it is being called.
-  while (rte_eth_dev_callback_unregister(port->id, RTE_ETH_EVENT_INTR_LSC, hear, port) == -EAGAIN ||
-         rte_eth_dev_callback_unregister(port->id, RTE_ETH_EVENT_QUEUE_STATE, hear, port) ==
-             -EAGAIN)
-    sched_yield();
+  // DPDK refuses while one is being called.
+  for (size_t index = 0; index < RTE_DIM(listeners); index++)
+    while (rte_eth_dev_callback_unregister(port->id, listeners[index].type,
+                                           listeners[index].listener, port) == -EAGAIN)
+      sched_yield();
 }
 
 static bool has_all(uint64_t features, int first, int second, int third) {
@@ -74,15 +96,16 @@ static void read_guest(struct weft_dpdk_port* port, struct weft_dpdk_link* link)
 void link_read(struct weft_dpdk_port* port, struct weft_dpdk_link* link) {
   struct rte_eth_link state = {0};
   pthread_mutex_lock(&port->control_lock);
+  // Not under the other lock: a virtual function may wait for the thread that tells of a reset.
+  bool is_up = !port->is_vhost && port->is_started &&
+               rte_eth_link_get_nowait(port->id, &state) == 0 && state.link_status;
   // While this is held no guest can go: its thread waits in `hear`.
   pthread_mutex_lock(&port->link_lock);
-  *link = (struct weft_dpdk_link){.epoch = port->epoch};
-  if (rte_eth_link_get_nowait(port->id, &state) == 0 && state.link_status) {
-    if (port->is_vhost)
-      read_guest(port, link);
-    else
-      link->sending_count = port->queue_count;
-  }
+  *link = (struct weft_dpdk_link){.epoch = port->epoch,
+                                  .sending_count = is_up ? port->queue_count : 0,
+                                  .needs_reset = port->needs_reset || !port->is_started};
+  if (port->is_vhost && rte_eth_link_get_nowait(port->id, &state) == 0 && state.link_status)
+    read_guest(port, link);
   pthread_mutex_unlock(&port->link_lock);
   pthread_mutex_unlock(&port->control_lock);
 }

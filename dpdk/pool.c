@@ -108,8 +108,9 @@ static struct rte_mempool* make_mempool(uint32_t worker, uint8_t* base, int node
   if (!is_registered && rte_mempool_register_ops(&operations) < 0)
     return NULL;
   is_registered = true;
-  if (rte_extmem_register(base, chunk_pool_length(), NULL, 0, (size_t)getpagesize()) != 0 &&
-      rte_errno != EEXIST)
+  // Only a unit of description, and mlx5 takes quadratic time in their number.
+  size_t bits = (uintptr_t)base | chunk_pool_length() | RTE_PGSIZE_2M, page = bits & -bits;
+  if (rte_extmem_register(base, chunk_pool_length(), NULL, 0, page) != 0 && rte_errno != EEXIST)
     return NULL;
   struct rte_pktmbuf_extmem memory = {.buf_ptr = base,
                                       .buf_iova = (uintptr_t)base,
@@ -126,6 +127,18 @@ static struct rte_mempool* make_mempool(uint32_t worker, uint8_t* base, int node
       rte_pktmbuf_pool_create_extbuf(name, eal_options.chunk_count, 0, 0, room, node, &memory, 1);
   rte_mbuf_set_user_mempool_ops(usual);
   return made;
+}
+
+void chunk_pool_tidy(const struct weft_dpdk_queue* queue) {
+  if (!queue->chunk_pool || !queue->owners)
+    return;
+  // Some drivers forget a long frame that they have half received.
+  for (uint32_t chunk = 0; chunk < eal_options.chunk_count; chunk++) {
+    if (__atomic_load_n(&queue->owners[chunk], __ATOMIC_RELAXED) != queue->slot)
+      continue;
+    queue->chunk_pool->mbufs[chunk]->next = NULL;
+    queue->chunk_pool->mbufs[chunk]->nb_segs = 1;
+  }
 }
 
 /// An address for NICs below 2^39, where the IOMMUs of many hosts end; the chunks lie far above.

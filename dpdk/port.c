@@ -92,20 +92,30 @@ static void unmap_chunks(struct weft_dpdk_port* port) {
 }
 
 /// Has the device use the workers' chunks; returns why it cannot, or null.
-static const char* share_chunks(struct weft_dpdk_port* port, uint8_t* const* memories,
-                                enum pci_access access) {
+static const char* share_chunks(struct weft_dpdk_port* port,
+                                const struct weft_dpdk_request* request, enum pci_access access) {
   if (!port->is_pci && !port->is_vhost)
     return "this virtual device needs DPDK's own memory";
   if (port->is_pci && rte_eal_iova_mode() != RTE_IOVA_VA)
     return "a NIC is used without an IOMMU";
   if (port->is_pci && !eal_options.allows_zero_copy)
     return "dpdk.zero_copy is false";
+  if (port->is_pci && strstr(request->devargs, ",mprq_en=") &&
+      !strstr(request->devargs, "mprq_en=0"))
+    return "mprq_en has it receive into buffers of its own";
+  // bnxt would fill a second ring, of four times the length.
+  if (strcmp(port->info.driver_name, "net_bnxt") == 0 && port->frame_length_max > 2036)
+    return "its driver needs whole buffers for jumbo frames";
+  // NICs give back what they have sent only when their ring is nearly full.
+  const uint32_t held = port->is_pci ? 2u * port->ring_length + SPARE_BUFFERS : 0;
   int node = port->is_pci ? rte_eth_dev_socket_id(port->id) : SOCKET_ID_ANY;
   for (uint32_t number = 0; number < port->queue_count; number++) {
     uint32_t worker = number % eal_options.worker_count;
-    port->queues[number].chunk_pool = chunk_pool(worker, memories[worker], node);
+    port->queues[number].chunk_pool = chunk_pool(worker, request->memories[worker], node);
     if (!port->queues[number].chunk_pool)
       return "DPDK has no memory to describe the workers' frames";
+    if (port->queues[number].chunk_pool->promised_count + held > eal_options.chunk_count / 2)
+      return "other NICs hold many of the workers' frames; raise workers.frames";
   }
   for (uint32_t worker = 0; port->is_pci && worker < workers_of(port); worker++) {
     struct chunk_pool* pool = port->queues[worker].chunk_pool;
@@ -113,12 +123,17 @@ static const char* share_chunks(struct weft_dpdk_port* port, uint8_t* const* mem
     if (access == pci_vfio && pool->is_mapped_for_vfio)
       continue;
     if (rte_dev_dma_map(port->info.device, pool->base, pool->iova, chunk_pool_length()))
-      return "the workers' frames cannot be mapped for the NIC; see to LimitMEMLOCK";
+      return access == pci_bifurcated && rte_errno == ENOTSUP
+                 ? "its driver cannot map other memory"
+                 : "the workers' frames cannot be mapped for the NIC; see to LimitMEMLOCK";
     if (access == pci_vfio)
       pool->is_mapped_for_vfio = true;
     else
       port->mapped_count++;
   }
+  port->promised_count = held;
+  for (uint32_t number = 0; number < port->queue_count; number++)
+    port->queues[number].chunk_pool->promised_count += held;
   return NULL;
 }
 
@@ -150,7 +165,7 @@ static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_requ
   uint16_t sending_length = port->ring_length;
   rte_eth_dev_adjust_nb_rx_tx_desc(port->id, &port->ring_length, &sending_length);
 
-  const char* obstacle = share_chunks(port, request->memories, access);
+  const char* obstacle = share_chunks(port, request, access);
   if (obstacle)
     unmap_chunks(port);
   // Only in place does a GSO packet pass.
@@ -161,6 +176,7 @@ static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_requ
     queue->port_id = port->id;
     queue->number = (uint16_t)number;
     queue->is_underlay = port->is_underlay;
+    queue->is_nic = port->is_pci;
     queue->stagger = STAGGER;
     queue->chunk_pool = obstacle ? NULL : queue->chunk_pool;
     queue->mempool = obstacle ? port->copy_pool : queue->chunk_pool->mempool;
@@ -184,18 +200,35 @@ static uint64_t own_mac(const struct weft_dpdk_port* port) {
   return mac;
 }
 
+/// Stops the device; then it uses no buffer any more.
+static void stop(struct weft_dpdk_port* port) {
+  if (port->is_started)
+    rte_eth_dev_stop(port->id);
+  port->is_started = false;
+  for (uint32_t number = 0; number < port->queue_count; number++)
+    queue_drain(&port->queues[number]);
+}
+
+/// Forgets the chunks that the workers are about to take back.
+static void forget_chunks(struct weft_dpdk_port* port) {
+  for (uint32_t number = 0; number < port->queue_count; number++) {
+    chunk_pool_tidy(&port->queues[number]);
+    port->queues[number].owners = NULL;
+    port->queues[number].loan_count = 0;
+  }
+}
+
 static void release(struct weft_dpdk_port* port) {
   if (port->info.device) {
-    if (port->is_vhost)
-      link_unwatch(port);
-    if (port->is_started)
-      rte_eth_dev_stop(port->id);
-    for (uint32_t number = 0; number < port->queue_count; number++)
-      queue_drain(&port->queues[number]);
+    link_unwatch(port);
+    stop(port);
     unmap_chunks(port);
     rte_eth_dev_close(port->id);
     rte_dev_remove(port->info.device);
+    forget_chunks(port);
   }
+  for (uint32_t number = 0; port->promised_count > 0 && number < port->queue_count; number++)
+    port->queues[number].chunk_pool->promised_count -= port->promised_count;
   rte_mempool_free(port->copy_pool);
   for (uint32_t number = 0; number < port->queue_count; number++)
     free(port->queues[number].loan);
@@ -262,8 +295,8 @@ static struct rte_eth_conf configuration_of(const struct weft_dpdk_port* port) {
   const struct rte_eth_dev_info* info = &port->info;
   struct rte_eth_conf wanted = {0};
   // Either one takes some drivers off their fastest routines, so only who needs them asks.
-  bool is_long = port->frame_length_max + 12 + RTE_PKTMBUF_HEADROOM >
-                 RTE_ALIGN_FLOOR(rte_pktmbuf_data_room_size(port->queues[0].mempool), 1024);
+  int room = rte_pktmbuf_data_room_size(port->queues[0].mempool) - RTE_PKTMBUF_HEADROOM;
+  bool is_long = (int)port->frame_length_max + 12 > RTE_ALIGN_FLOOR(room, 1024);
   // vhost-user has no MTU of its own, and refuses to be told one.
   wanted.rxmode.mtu = port->is_vhost ? 0 : port->frame_length_max - RTE_ETHER_HDR_LEN;
   wanted.rxmode.offloads = info->rx_offload_capa & (RTE_ETH_RX_OFFLOAD_CHECKSUM |
@@ -305,9 +338,11 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
     if (port->queues[number].loan_count < port->queues[number].loan_wanted)
       return fail(sentence, "a worker has too few frames left for %s; raise workers.frames",
                   port->name);
-  if (port->is_vhost)
-    link_watch(port);
+  link_watch(port);
   int error = rte_eth_dev_configure(port->id, count, count, &configuration);
+  // Some drivers, as ena, tell their NIC only upon this call; others refuse it, and know already.
+  if (error == 0 && port->is_pci)
+    rte_eth_dev_set_mtu(port->id, (uint16_t)configuration.rxmode.mtu);
   uint16_t receiving_length = port->ring_length, sending_length = port->ring_length;
   rte_eth_dev_adjust_nb_rx_tx_desc(port->id, &receiving_length, &sending_length);
   unsigned node = (unsigned)node_of(port);
@@ -316,7 +351,7 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
                                    port->queues[number].mempool)
                 ?: rte_eth_tx_queue_setup(port->id, number, sending_length, node, NULL);
   error = error ?: rte_eth_dev_start(port->id);
-  if (error == -ENOMEM)
+  if (error == -ENOMEM && (port->copy_pool || port->is_vhost))
     return lack_memory(port, sentence);
   if (error != 0)
     return fail(sentence, "DPDK cannot start %s; check its arguments%s", port->name,
@@ -334,18 +369,37 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
 
 bool port_start(struct weft_dpdk_port* port, char* sentence) {
   eal_begin();
+  pthread_mutex_lock(&port->control_lock);
   starting_port = port;
   bool is_started = set_up(port, sentence);
   starting_port = NULL;
+  pthread_mutex_unlock(&port->control_lock);
   eal_end();
   return is_started;
+}
+
+bool port_reset(struct weft_dpdk_port* port, char* sentence) {
+  eal_begin();
+  pthread_mutex_lock(&port->control_lock);
+  stop(port);
+  pthread_mutex_lock(&port->link_lock);
+  port->needs_reset = false;
+  pthread_mutex_unlock(&port->link_lock);
+  bool is_reset = rte_eth_dev_reset(port->id) == 0;
+  if (is_reset)
+    forget_chunks(port);
+  else
+    fail(sentence, "%s does not answer yet; see to its NIC, or restart weftd", port->name);
+  pthread_mutex_unlock(&port->control_lock);
+  eal_end();
+  return is_reset;
 }
 
 void port_losses(struct weft_dpdk_port* port, struct weft_dpdk_losses* losses) {
   struct rte_eth_stats counts = {0};
   // What vhost-user calls missed was offered again, or is counted by the worker.
   pthread_mutex_lock(&port->control_lock);
-  if (!port->is_vhost)
+  if (!port->is_vhost && port->is_started)
     rte_eth_stats_get(port->id, &counts);
   pthread_mutex_unlock(&port->control_lock);
   *losses = (struct weft_dpdk_losses){.ring_full = counts.imissed,

@@ -70,8 +70,8 @@ import Testing
   }
 
   @Test func laterVersionIsNamed() {
-    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("5")) {
-      _ = try AttachmentRecord(decoding: "weft5 whatever")
+    #expect(throws: AttachmentRecord.DecodingError.unknownVersion("6")) {
+      _ = try AttachmentRecord(decoding: "weft6 whatever")
     }
   }
 

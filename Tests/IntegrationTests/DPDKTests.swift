@@ -107,6 +107,24 @@ extension RealHosts {
         try guest.boot()
         try other.boot("plain")
         try guest.stack.expectStreams(with: other.stack)
+
+        // A guest whose ring was full hears again, though it says nothing.
+        try near.pingEventually(other.stack)
+        try other.stack.namespace.run(
+          "sysctl -qw net.ipv4.icmp_echo_ignore_all=1 net.ipv6.conf.all.disable_ipv6=1")
+        try other.stack.namespace.ip("link set tap0 arp off")
+        try near.namespace.ip(
+          "neighbour replace \(other.stack.address) lladdr 02:00:00:00:00:14 dev ethwe")
+        let echoes = words("ping -n -q -c 100 -i 0.002 -W 0.1 \(other.stack.address)")
+        other.driver?.send(SIGSTOP)
+        _ = try attempt(near.namespace.command(echoes))
+        #expect(try a.status().dropped("transmitRingFull") > 0)
+        let heard = try other.stack.count(of: "IcmpInEchos")
+        other.driver?.send(SIGCONT)
+        try eventually("more than its ring held has come") {
+          _ = try attempt(near.namespace.command(echoes))
+          return try other.stack.count(of: "IcmpInEchos") > heard + 64
+        }
         #expect(try other.shutDown() == (0, 0, 0))
 
         guest.driver?.send(SIGUSR1)

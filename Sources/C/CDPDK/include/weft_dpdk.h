@@ -100,7 +100,7 @@ struct weft_dpdk_device {
   bool keeps_chunks;
   /// A NIC's address, as in the request; 0 for a virtual device.
   uint64_t mac;
-  /// Becomes readable when `link` may have something new to say; NICs do not use it.
+  /// Becomes readable when `link` has news of a guest or of a reset.
   int event;
 };
 
@@ -112,6 +112,8 @@ struct weft_dpdk_link {
   uint32_t sending_count;
   /// Whether it takes GSO packets of TCP.
   bool takes_gso;
+  /// Whether the device has lost its rings, as a virtual function does when its NIC is reset.
+  bool needs_reset;
 };
 
 /// Frames that a device has lost since it was started.
@@ -137,6 +139,8 @@ struct weft_dpdk {
   struct weft_dpdk_queue* (*queue)(struct weft_dpdk_port*, uint32_t number);
   /// Sets its rings up; if it keeps chunks, `enter` was called for each queue.
   bool (*start)(struct weft_dpdk_port*, char* sentence);
+  /// Undoes `start`, with the conditions and the outcome of `close`; `start` may follow.
+  bool (*reset)(struct weft_dpdk_port*, char* sentence);
   void (*link)(struct weft_dpdk_port*, struct weft_dpdk_link*);
   /// Lets frames pass, or no longer. They stop by themselves when the epoch is another one.
   void (*admit)(struct weft_dpdk_port*, uint32_t epoch, bool is_admitted);

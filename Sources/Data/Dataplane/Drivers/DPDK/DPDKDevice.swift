@@ -26,6 +26,8 @@ final class DPDKDevice: PortDevice {
   let port: OpenPort
   private let handle: DPDKHandle
   private let isVhost: Bool
+  /// What the status says while the link is down.
+  private let absence: String
   private let state: Lock<State> = Lock(State())
   private let follower: Lock<EventThread?> = Lock(nil)
 
@@ -35,14 +37,11 @@ final class DPDKDevice: PortDevice {
   init(_ port: OpenPort, _ device: DPDKPort, engine: Engine) throws(EngineFailure) {
     self.port = port
     isVhost = device.isVhost
+    let socket = device.devargs.split(separator: ",").first { $0.hasPrefix("iface=") }
+    absence = isVhost ? "waiting for a guest at \(socket?.dropFirst(6) ?? "")" : "its link is down"
     handle = try DPDKHandle(device, for: port.request, engine: engine)
     do throws(EngineFailure) {
-      if handle.facts.keeps_chunks {
-        try addQueues(sendingCount: Int(handle.facts.queue_count), takesGSO: false)
-      } else {
-        try port.takeLinkDown()
-      }
-      try handle.start()
+      try start()
       followLink()
       let thread = try EventThread(
         "weft-dpdk", for: port.request.interface, upon: handle.facts.event,
@@ -59,7 +58,7 @@ final class DPDKDevice: PortDevice {
     let state: State = state.withLock { $0 }
     let isUp: Bool = state.trouble == nil && state.link?.sending_count ?? 0 > 0
     let condition: String? =
-      state.trouble ?? (isUp ? nil : isVhost ? "waiting for a guest" : "its link is down")
+      state.trouble ?? (isUp ? nil : absence)
     var status = PortStatus(
       mode: .dpdk, reason: handle.summary + (condition.map { "; \($0)" } ?? ""),
       programIdentifier: 0, zeroCopy: handle.facts.is_zero_copy, queueCount: 0,
@@ -81,6 +80,24 @@ final class DPDKDevice: PortDevice {
     return port.stop()
   }
 
+  private func start() throws(EngineFailure) {
+    if handle.facts.keeps_chunks {
+      try addQueues(sendingCount: Int(handle.facts.queue_count), takesGSO: false)
+    } else {
+      try port.takeLinkDown()
+    }
+    try handle.start()
+  }
+
+  /// Sets a device up anew that has lost its rings.
+  private func restart() throws(EngineFailure) {
+    try port.suspendQueues()
+    try port.takeLinkDown()
+    try handle.reset()
+    if let failure = port.removeQueues().first { throw failure }
+    try start()
+  }
+
   private func addQueues(sendingCount: Int, takesGSO: Bool) throws(EngineFailure) {
     for number in 0..<Int(handle.facts.queue_count) {
       let isUnderlay: Bool = port.request.kind == .underlay
@@ -97,6 +114,11 @@ final class DPDKDevice: PortDevice {
   /// Makes the queues fit for the link as it is now.
   private func followLink() {
     let (link, known) = (handle.link, state.withLock { $0 })
+    guard !link.needs_reset else {
+      var next: State = State()
+      do { try restart() } catch { next.trouble = "it was reset, and \(error)" }
+      return state.withLock { $0 = next }
+    }
     guard known.trouble != nil || known.link.map({ !$0.isSame(as: link) }) ?? true else { return }
     var trouble: String?
     if !handle.facts.keeps_chunks {

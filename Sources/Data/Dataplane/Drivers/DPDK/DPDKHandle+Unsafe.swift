@@ -108,10 +108,17 @@ final class DPDKHandle: @unchecked Sendable {
     unsafe withPort { unsafe library.drain(library.queue($0, UInt32(number))) }
   }
 
-  func start() throws(EngineFailure) {
-    var (isStarted, sentence): (Bool, [CChar]) = (false, Self.room)
-    unsafe withPort { isStarted = unsafe library.start($0, &sentence) }
-    guard isStarted else { throw EngineFailure(Self.text(sentence)) }
+  func start() throws(EngineFailure) { try unsafe change(by: library.start) }
+
+  /// No worker serves a queue of it.
+  func reset() throws(EngineFailure) { try unsafe change(by: library.reset) }
+
+  private func change(
+    by call: @convention(c) (OpaquePointer?, UnsafeMutablePointer<CChar>?) -> Bool
+  ) throws(EngineFailure) {
+    var (isDone, sentence): (Bool, [CChar]) = (false, Self.room)
+    unsafe withPort { isDone = unsafe call($0, &sentence) }
+    guard isDone else { throw EngineFailure(Self.text(sentence)) }
   }
 
   var link: weft_dpdk_link {

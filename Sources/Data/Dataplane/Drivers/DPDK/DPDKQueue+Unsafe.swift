@@ -24,7 +24,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   private let parts: UnsafeMutablePointer<Frame>
   private var partCount: Int = 0
   private var waiting: FrameQueue = FrameQueue()
-  /// Why the device has refused a frame in this breath; it is not asked again before the next.
+  /// Why the device has refused a frame; it is asked again after its next turn to receive.
   private var refusal: DropReason?
   private var droppedCount: UInt64 = 0
   /// A GSO packet that is cut batch by batch, and the number of its next segment.
@@ -57,7 +57,8 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   mutating func receive(
     into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
   ) -> UInt64? {
-    batch.count = 0
+    // Here, as a queue that has sent nothing is not flushed.
+    (batch.count, refusal) = (0, nil)
     guard case nil = cutting else { return cut(into: &batch, &memory, losses) }
     var (chunks, receipt) = unsafe (memory.chunks(for: slot), weft_dpdk_receipt())
     let (queue, offloads) = unsafe (queue, offloads)
@@ -188,7 +189,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   @inline(never)
   mutating func flush(memory: inout FrameMemory) -> Flush {
     if waiting.count > 0 { sendWaiting(&memory) }
-    defer { (refusal, droppedCount) = (nil, 0) }
+    defer { droppedCount = 0 }
     return Flush(droppedCount: droppedCount)
   }
 
