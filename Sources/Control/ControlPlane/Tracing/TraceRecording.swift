@@ -59,6 +59,7 @@ extension TraceNames {
       } : exact
     if matching.count == 1, let port = matching.first?.key { return port }
     let all = ports.sorted { $0.key.number < $1.key.number }.map { text($0.key) }
+      .filter { !$0.isEmpty }
     let shown = all.prefix(8).joined(separator: ", ")
     let mistake =
       matching.isEmpty ? "there is no port '\(name)'" : "'\(name)' has several ports"
