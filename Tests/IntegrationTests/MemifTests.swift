@@ -148,6 +148,7 @@ extension RealHosts {
         try FileManager.default.removeItem(atPath: path)
         try eventually("the socket is made again") { FileManager.default.fileExists(atPath: path) }
         let client = try host.startDPDK(try #require(port.memif?.vdev), in: user.namespace)
+        try host.waitForClients(1)
         try container.pingEventually(user)
         let ping = try container.startPings(user, every: "0.02")
         #expect(try host.order("trace --port \(path) --count 2").contains(port.mac))
