@@ -355,7 +355,7 @@ try_nics() {
   exec 3<>/dev/ttyS2
   stty raw -echo <&3
   cat <&3 >/dev/null &
-  try_pair vfio virtio zero-copy igb ESP disturbed
+  try_pair vfio virtio zero-copy igb ESP ${WEFT_SOAK:+disturbed}
   if [ -n "${WEFT_SOAK-}${WEFT_TRIALS-}" ]; then
     try_pair vfio e1000 zero-copy virtio2 ESP disturbed
     try_pair zero-copy virtio busy igb ESP
