@@ -20,6 +20,9 @@ package struct AttachRequest: StrictRequest, Hashable {
   /// The container's names, with or without the domain; nil: that of its network namespace, if it
   /// has one.
   package var names: [String]?
+  /// What becomes of its queries for other names; nil: as before, at first the host's servers
+  /// are asked.
+  package var resolver: ResolverOptions?
   /// What policies and services choose it by, beside those that it has.
   package var labels: [String: String]?
   /// What Kubernetes calls it, `namespace/name`; nil if it is no pod.
@@ -47,7 +50,7 @@ package struct AttachRequest: StrictRequest, Hashable {
   package static let waitSecondsMax: Int32 = 3600
 
   /// Names one request may give.
-  package static let nameCountMax = 8
+  package static let nameCountMax = NameRequest.countMax
 
   /// Addresses one request may name.
   package static let addressCountMax = 8
@@ -90,6 +93,7 @@ package struct AttachRequest: StrictRequest, Hashable {
       name: "names",
       accepted: "up to \(nameCountMax) names like c1 or c1.weave.local, an empty list for none"
     ),
+    (name: "resolver", accepted: "an object with the fields internal and servers"),
     (name: "labels", accepted: Labels.accepted),
     (name: "pod", accepted: "namespace/name, of at most 317 bytes"),
     (name: "gateway", accepted: "the address of a router like 10.32.0.1"),
@@ -104,7 +108,7 @@ package struct AttachRequest: StrictRequest, Hashable {
     case netns, pid, addresses, mac, interface, names, gateway, isolated, vlan, parent
     case multicastRoute = "multicast_route"
     case waitSeconds = "wait_seconds"
-    case labels, pod, memif
+    case labels, pod, memif, resolver
   }
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
@@ -118,6 +122,7 @@ package struct AttachRequest: StrictRequest, Hashable {
     interface = try container.decodeIfPresent(String.self, forKey: .interface)
     waitSeconds = try container.decodeNumber(Int32.self, forKey: .waitSeconds, of: Self.self)
     names = try container.decodeIfPresent([String].self, forKey: .names)
+    resolver = try container.decodeIfPresent(ResolverOptions.self, forKey: .resolver)
     labels = try container.decodeIfPresent([String: String].self, forKey: .labels)
     pod = try container.decodeIfPresent(String.self, forKey: .pod)
     gateway = try container.decodeIfPresent(IPv4Address.self, forKey: .gateway)
@@ -194,6 +199,7 @@ extension AttachRequest {
       throw RequestError(
         "\(names?.count ?? 0) names are given", field: "names", accepted: Self.accepted("names"))
     }
+    try resolver?.check()
     try Labels.check(labels ?? [:])
     if let pod, pod.utf8.count > 317 || !pod.contains("/") {
       throw RequestError("no pod can be called so", field: "pod", accepted: Self.accepted("pod"))

@@ -10,7 +10,9 @@ package struct NamesReport: Codable, Sendable, Equatable {
   package var isComplete: Bool
   /// Seconds for which an answer may be kept.
   package var timeToLive: UInt32
-  /// Where queries are answered.
+  /// Where this host's containers ask, `resolverAddress`; nil if that cannot be served.
+  package var resolver: IPv4Address?
+  /// Where else queries are answered.
   package var addresses: [IPv4Address]
   /// The port of UDP and TCP that clients ask at.
   package var port: UInt16
@@ -28,6 +30,13 @@ package struct NamesReport: Codable, Sendable, Equatable {
   package var problems: [String]
   /// The names, in their order; nil in the status as a whole.
   package var entries: [NameReport]?
+
+  /// The address of each host's resolver, 169.254.87.53; it is link-local (RFC 3927), and none
+  /// that a cloud uses.
+  package static let resolverAddress: IPv4Address = IPv4Address(bits: 0xA9FE_5735)
+  /// On the overlay it answers at these four, for runtimes that need one for each network.
+  package static let resolverAddresses: IPv4Prefix = IPv4Prefix(
+    IPv4Address(bits: 0xA9FE_5734), clamping: 30)
 
   /// Describes names of which there are none yet.
   package init(domain: String, isComplete: Bool, timeToLive: UInt32, port: UInt16) {
@@ -47,7 +56,7 @@ package struct NamesReport: Codable, Sendable, Equatable {
   package var allServers: [String] { servers.map(\.description) + (ipv6Servers ?? []) }
 
   private enum CodingKeys: String, CodingKey {
-    case domain, addresses, port, servers, count, queries, problems, entries
+    case domain, resolver, addresses, port, servers, count, queries, problems, entries
     case isComplete = "complete"
     case timeToLive = "ttl_seconds"
     case ownCount = "own"
