@@ -46,6 +46,13 @@ extension IdleHost {
   package func listenToAddresses(on link: Link) throws(HostNetworkError) -> any AddressListener {
     throw absent
   }
+  package func makeResolverInterface(
+    at addresses: IPv4Prefix
+  ) throws(HostNetworkError) -> ResolverInterface? { nil }
+  package func setResolverRoute(
+    to address: IPv4Address, on link: Link, isThere: Bool
+  ) throws(HostNetworkError) {}
+  package func addresses(inNamespace number: Int32) throws(HostNetworkError) -> [IPv4Address] { [] }
   package func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64 {
     throw absent
   }

@@ -33,6 +33,8 @@ func bytes(_ hexadecimal: String) -> [UInt8] {
 /// A client and a server with memory between them.
 struct Asking {
   var table: NameTable
+  /// Where the client asks from.
+  var source = address("0.0.0.0")
   private var responder = NameResponder(seed: 1)
 
   init(_ table: NameTable) { self.table = table }
@@ -53,7 +55,8 @@ struct Asking {
     var memory = [UInt8](repeating: 0xEE, count: transport == .udp ? 1500 : 65_535)
     var responder = responder
     var span = memory.mutableSpan
-    let outcome = responder.answer(query.span, over: transport, from: table, into: &span)
+    let outcome = responder.answer(
+      query.span, over: transport, from: table, for: source, into: &span)
     self.responder = responder
     guard case .answer(let length, _, _) = outcome else { return (outcome, []) }
     return (outcome, Array(memory[..<length]))

@@ -27,10 +27,6 @@ extension RealHosts {
         let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))
         for host in bed.hosts { try host.start() }
         try a.waitUntilConnected(2)
-        for host in bed.hosts { #expect(try host.ask(["expose"]).status == 0) }
-        try eventually("both answer queries", within: .seconds(10)) {
-          try bed.hosts.allSatisfy { try $0.ask(["dns-args"]).output.hasPrefix("--dns=10.") }
-        }
         let one = try attach(1, "one", to: a, of: bed)
         let two = try attach(2, "two", to: b, of: bed)
         try eventually("one knows two", within: .seconds(5)) {

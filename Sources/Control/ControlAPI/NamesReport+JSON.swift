@@ -5,7 +5,7 @@ import Reports
 
 extension NamesReport {
   /// Where clients ask, as Weave writes it: the first address, or all of the host's.
-  var weavesAddress: String { addresses.first?.description ?? "0.0.0.0" }
+  var weavesAddress: String { (addresses.first ?? resolver)?.description ?? "0.0.0.0" }
 
   /// The part `DNS` of Weave's report.
   var weaveReport: OrderedJSON {

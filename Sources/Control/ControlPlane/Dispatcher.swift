@@ -95,7 +95,8 @@ struct Dispatcher: ~Copyable {
         names, name: name,
         // Who has divided the range with others is dialled by them, if it does not dial.
         hasNeighbours: !mesh.targets.isEmpty || !saved.targets.wanted.isEmpty
-          || !saved.addresses.rows.isEmpty, saved: saved.names,
+          || !saved.addresses.rows.isEmpty,
+        defaultSubnet: options.allocation?.settings.defaultSubnet, saved: saved.names,
         random: random, surroundings)
     }
     cluster = ClusterParts(options, saved: saved, surroundings)

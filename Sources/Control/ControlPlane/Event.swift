@@ -79,6 +79,9 @@ enum Event {
 
   /// A container is on the switch, or has other addresses.
   case attached(AttachmentReport)
+  /// The container behind a host interface is in the namespace that has this number here; told
+  /// before `attached`.
+  case inNamespace(Int32, behind: String)
   /// A container is gone, because somebody wanted it so or by itself.
   case detached(AttachmentReport, isWanted: Bool)
   /// These connections run in the container at a port, which is getting its first rules.
@@ -187,6 +190,8 @@ enum Event {
 
   /// The packet filter is to have these rules of ours and no others.
   case enforce(FirewallRules)
+  /// Containers on Docker's bridges ask the host for names at this address, or with nil none does.
+  case bridgesResolver(IPv4Address?)
   /// Somebody wants to know what names on the overlay stand for.
   case namesWanted(Set<String>)
   /// What they stand for, each in the order of addresses.

@@ -14,6 +14,10 @@ package enum RecordKind: String, Sendable {
   case dockerNetwork = "docker network"
   /// What a container of Docker is to have at each start, by its short identifier.
   case dockerContainer = "docker container"
+  /// `ResolverOptions`, by the hardware address of a container of this host.
+  case resolver
+  /// A `CommonName`, by its key.
+  case commonName = "common name"
   /// A `Document`, by its key.
   case document
   /// A `Badge`, by the hardware address of a container of this host.

@@ -2,6 +2,7 @@
 
 import ControlAPI
 import Inet
+import Reports
 
 /// What Docker calls a pool: a subnet, of which containers perhaps get only a part.
 struct AddressPool: Hashable, Sendable {
@@ -42,9 +43,6 @@ extension AddressPool {
 }
 
 extension IPv4Prefix {
-  /// Whether all addresses of another subnet are in this one.
-  func covers(_ other: IPv4Prefix) -> Bool { contains(other.network) && length <= other.length }
-
   /// Throws if this subnet has addresses in common with one of these and is not the same.
   func checkApart(from networks: [IPv4Prefix]) throws(ServiceError) {
     guard let other = networks.first(where: { covers($0) != $0.covers(self) }) else { return }

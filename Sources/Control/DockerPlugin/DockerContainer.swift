@@ -17,7 +17,11 @@ struct DockerContainer: Decodable, Sendable {
     let Labels: [String: String]?
   }
 
-  struct Place: Decodable { let NetworkMode: String? }
+  struct Place: Decodable {
+    let NetworkMode: String?
+    /// What `--dns` says.
+    let Dns: [String]?
+  }
 
   struct Settings: Decodable {
     let SandboxKey: String?
@@ -26,6 +30,9 @@ struct DockerContainer: Decodable, Sendable {
 
   struct Endpoint: Decodable {
     let IPAddress: String?
+    let NetworkID: String?
+    /// Empty on a bridge that is internal.
+    let Gateway: String?
     let Aliases: [String]?
   }
 
@@ -46,6 +53,33 @@ struct DockerContainer: Decodable, Sendable {
   var hasNamespace: Bool {
     let mode = HostConfig.NetworkMode ?? ""
     return State.Pid > 0 && mode != "host" && !mode.hasPrefix("container:")
+  }
+
+  /// The name servers that it was given.
+  var servers: [IPv4Address] { (HostConfig.Dns ?? []).compactMap { IPv4Address($0) } }
+
+  /// What becomes of its queries for other names, given which networks are ours and whether each is
+  /// internal, by identifier.
+  func resolverOptions(among ours: [String: Bool]) -> ResolverOptions {
+    let endpoints: [Endpoint] = Array((NetworkSettings.Networks ?? [:]).values)
+    func isInternal(_ endpoint: Endpoint) -> Bool? { endpoint.NetworkID.flatMap { ours[$0] } }
+    return ResolverOptions(
+      isInternal: endpoints.contains { isInternal($0) == true }
+        && endpoints.allSatisfy { isInternal($0) ?? ($0.Gateway ?? "").isEmpty },
+      servers: servers)
+  }
+
+  /// Whether it names the resolver, and is on none of `ours`, which would lead it there.
+  func asksOnHost(among ours: [String: Bool]) -> Bool {
+    let networks: [String: Endpoint] = NetworkSettings.Networks ?? [:]
+    return servers.contains(NamesReport.resolverAddress)
+      && networks.allSatisfy { name, endpoint in
+        // Before its first start it may know a network by name alone.
+        guard let identifier = endpoint.NetworkID, !identifier.isEmpty else {
+          return name == "bridge"
+        }
+        return ours[identifier] == nil
+      }
   }
 
   /// Its name, its host name if it was given one, those of its label, and its aliases on the

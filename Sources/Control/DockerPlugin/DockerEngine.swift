@@ -39,7 +39,7 @@ struct DockerEngine: Sendable {
   }
 
   private static let filters: String =
-    #"{"type":["container","network"],"event":["start","destroy","rename","connect"]}"#
+    #"{"type":["container","network"],"event":["create","start","destroy","rename","connect"]}"#
 
   /// A container by its name or identifier; nil if there is none.
   ///

@@ -26,6 +26,15 @@ package protocol DockerService: ControlService {
   /// Throws for the first name that no container can have.
   func checkNames(_ hostnames: [String]) async throws(ServiceError)
 
+  /// Gives a container a name on the network of each address.
+  func addAlias(_ request: NameRequest) async throws(ServiceError)
+
+  /// Says what becomes of queries for other names of the container that some paths lead to.
+  func note(_ options: ResolverOptions, inNamespaces paths: [String]) async
+
+  /// Says which name servers Docker's settings have, and whether containers on its bridges ask us.
+  func noteDocker(servers: [IPv4Address], isAskedOnHost: Bool) async
+
   /// Says which labels the container has that some paths lead to, once it has its names.
   func introduce(_ namespaces: [String], labels: [String: String]) async
 

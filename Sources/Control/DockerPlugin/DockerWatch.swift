@@ -27,6 +27,7 @@ package actor DockerWatch {
   private let service: any DockerService
   private let engine: DockerEngine
   private let networks: NetworkDriver
+  private let resolver: DockerResolver
   private let links: NamespaceLinks
   private let logger: Logger
   // All by short identifier.
@@ -40,15 +41,17 @@ package actor DockerWatch {
   /// Containers that are looked at at a time.
   private static let lookCountMax: Int = 16
 
-  /// Works for the Docker whose API is at `engineSocket`; `folder` is that of our own socket.
+  /// Works for the Docker whose API is at `engineSocket` and whose daemon.json is at `settings`;
+  /// `folder` is that of our own socket.
   package init(
     _ service: any DockerService, _ driver: DockerDriver, records: DockerRecords,
-    engineSocket: String, folder: String, logger: Logger
+    engineSocket: String, settings: String, folder: String, logger: Logger
   ) {
     self.service = service
     self.records = records.containers
     self.logger = logger
     networks = driver.networks
+    resolver = DockerResolver(service, settings: settings)
     engine = DockerEngine(socketPath: engineSocket)
     links = NamespaceLinks(folder: "\(folder)/\(DockerName.linkFolder)")
   }
@@ -57,6 +60,7 @@ package actor DockerWatch {
 
   /// Follows Docker, also through its restarts, until the task is cancelled.
   package func run() async {
+    await resolver.readSettings()
     async let retries: Void = lookAround()
     repeat {
       await withTaskGroup(of: Void.self) { group in
@@ -78,6 +82,7 @@ package actor DockerWatch {
     var swarm = SwarmAddresses()
     while (try? await Task.sleep(for: .seconds(5))) != nil {
       for identifier in troubles.keys { await look(at: identifier) }
+      await resolver.readSettings()
       await swarm.look(service, engine)
     }
   }
@@ -86,6 +91,7 @@ package actor DockerWatch {
     concernedBy news: DockerEngine.News
   ) async throws(ServiceError) -> Set<String> {
     if case .changed(let identifier) = news { return [Self.short(identifier)] }
+    await resolver.readSettings()
     // Docker removes a network also if its driver does not answer.
     for network in await networks.identifiers where try await !engine.hasNetwork(network) {
       do { try await networks.forget(network) } catch {
@@ -103,6 +109,8 @@ package actor DockerWatch {
     do throws(ServiceError) {
       // Not within its turn: a container's start waits for one, and this for that start.
       let container = try await engine.container(short)
+      let ours: [String: Bool] = await networks.internals
+      await resolver.note(short, asksOnHost: container?.asksOnHost(among: ours) ?? false)
       try await inTurn(of: short) { () throws(ServiceError) in
         guard let container else { return try await forget(short) }
         guard container.hasNamespace, NamespaceLinks.lives(container.State.Pid) else { return }
@@ -165,6 +173,9 @@ package actor DockerWatch {
   /// Gives a container its names and labels, and takes the names that it had from us before.
   private func name(_ container: DockerContainer) async throws(ServiceError) {
     let (short, sandbox) = (container.shortIdentifier, container.NetworkSettings.SandboxKey)
+    await service.note(
+      container.resolverOptions(among: await networks.internals),
+      inNamespaces: [sandbox, links.path(short)].compactMap(\.self))
     var names: Set<Name> = []
     if let domain = await service.nameService()?.domain {
       for (namespace, chosen) in [(sandbox, nil), (links.path(short), records[short]?.names)] {
@@ -180,9 +191,11 @@ package actor DockerWatch {
       let request = NameRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])
       do throws(ServiceError) {
-        _ =
-          gone.contains(name)
-          ? try await service.removeNames(request) : try await service.addNames(request).count
+        if gone.contains(name) {
+          _ = try await service.removeNames(request)
+        } else {
+          try await service.addAlias(request)
+        }
       } catch {
         // Its labels are not to wait for a disk.
         if error.isDone { continue }

@@ -29,6 +29,9 @@ actor NetworkDriver {
   /// The subnets of all networks on the overlay.
   var subnets: [IPv4Prefix] { networks.values.filter { $0.vlan == nil }.map(\.subnet) }
 
+  /// Whether each network on the overlay is internal, by identifier.
+  var internals: [String: Bool] { networks.filter { $0.value.vlan == nil }.mapValues(\.isInternal) }
+
   // MARK: Networks
 
   /// A swarm has a new network; its nodes get the options that are given back.
@@ -164,12 +167,12 @@ actor NetworkDriver {
       let taken = try await self.routes(of: its)
       routes.removeAll(where: taken.contains)
     }
+    var wanted = AttachRequest(
+      netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac,
+      isolated: network?.isIsolated ?? true)
+    wanted.resolver = ResolverOptions(isInternal: network?.isInternal ?? false)
     let made = try await service.join(
-      request.endpointID,
-      AttachRequest(
-        netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac,
-        isolated: network?.isIsolated ?? true),
-      isSwarms: network?.isSwarms ?? false)
+      request.endpointID, wanted, isSwarms: network?.isSwarms ?? false)
     return DockerAnswer.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
@@ -195,12 +198,13 @@ actor NetworkDriver {
 
   /// Where a network's containers send by its interface, beside its subnet.
   ///
-  /// Those of an internal one have no other way to this host, which answers queries for names.
+  /// Those of an internal one have no other way to the host's own addresses, which Docker's settings
+  /// may name as their server.
   private func routes(of network: DockerRecords.Network?) async throws(ServiceError) -> [String] {
     let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4"] : []
-    guard let network, network.isInternal, let own = await service.nameService()?.addresses,
-      !own.isEmpty
-    else { return multicast }
+    guard let own = await service.nameService()?.addresses else { return multicast }
+    let usual = multicast + ["\(NamesReport.resolverAddress)/32"]
+    guard let network, network.isInternal, !own.isEmpty else { return usual }
     if !own.contains(where: { $0.covers(network.subnet) }),
       await service.allocation()?.range.covers(network.subnet) == true
     {
@@ -209,7 +213,7 @@ actor NetworkDriver {
         _ = try await service.expose(ExposeRequest(addresses: [.subnet(network.subnet)]))
       }
     }
-    return multicast
+    return usual
       + own.filter { !network.subnet.contains($0.address) }.map { "\($0.address)/32" }
   }
 

@@ -172,6 +172,13 @@ package struct ContainerInterface: Hashable, Sendable {
     }
   }
 
+  /// Has the container reach addresses by this interface, unless it has another route there.
+  package func addRoute(to addresses: IPv4Prefix) throws(HostNetworkError) {
+    try inside { (netlink, link) throws(HostNetworkError) in
+      try netlink.appendRoute(to: addresses, through: link.index)
+    }
+  }
+
   /// Takes note of the container that the interface was moved into by somebody else.
   package func arrived(
     _ presence: ContainerCondition.Presence

@@ -60,8 +60,21 @@ package protocol Host: Sendable {
   /// Listens to who has which address, on an interface.
   func listenToAddresses(on link: Link) throws(HostNetworkError) -> any AddressListener
 
+  // MARK: The resolver
+
+  /// Makes the place at which containers ask for names; nil on a host that has no containers.
+  func makeResolverInterface(
+    at addresses: IPv4Prefix
+  ) throws(HostNetworkError) -> ResolverInterface?
+  /// Has the host itself take what is routed to the resolver's address, or no longer; `link` is its
+  /// own interface on the overlay.
+  func setResolverRoute(
+    to address: IPv4Address, on link: Link, isThere: Bool) throws(HostNetworkError)
+
   // MARK: Containers
 
+  /// The IPv4 addresses of all interfaces in the namespace that has a number in this one.
+  func addresses(inNamespace number: Int32) throws(HostNetworkError) -> [IPv4Address]
   /// The inode of the network namespace at a path; throws if it is the host's own.
   func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64
   /// The attachments that are there, and what is left of others.
@@ -119,6 +132,8 @@ package enum ContainerChange: Equatable, Sendable {
   case noteLoss([IPv4Prefix])
   /// It finishes its frames itself (`Offloads`).
   case finishFrames
+  /// It leads to these addresses.
+  case route(IPv4Prefix)
 }
 
 /// A container's pair whose ends are still down.
@@ -270,6 +285,26 @@ package final class KernelHost: Host {
     try VLANReception(number, on: link)
   }
 
+  package func makeResolverInterface(
+    at addresses: IPv4Prefix
+  ) throws(HostNetworkError) -> ResolverInterface? {
+    try ResolverInterface(addresses: addresses)
+  }
+
+  package func setResolverRoute(
+    to address: IPv4Address, on link: Link, isThere: Bool
+  ) throws(HostNetworkError) {
+    try asking { (netlink) throws(HostNetworkError) in
+      try ResolverInterface.setHostRoute(to: address, on: link, isThere: isThere, &netlink)
+    }
+  }
+
+  package func addresses(inNamespace number: Int32) throws(HostNetworkError) -> [IPv4Address] {
+    try asking { (netlink) throws(HostNetworkError) in
+      try netlink.addresses(namespace: number).map(\.prefix.address)
+    }
+  }
+
   package func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64 {
     let namespace = try NetworkNamespace(path: path)
     guard try !namespace.isOwn else { throw HostNetworkError.hostNamespace(path: path) }
@@ -315,6 +350,7 @@ package final class KernelHost: Host {
     case .noteName(let name): try interface.noteName(name)
     case .noteLoss(let addresses): try interface.noteLoss(of: addresses)
     case .finishFrames: try interface.finishFrames()
+    case .route(let addresses): try interface.addRoute(to: addresses)
     }
   }
 

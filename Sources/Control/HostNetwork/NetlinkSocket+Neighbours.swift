@@ -157,6 +157,17 @@ extension NetlinkSocket {
     }
   }
 
+  /// Has the kernel forget what it knows of an address on a link.
+  mutating func removeNeighbour(
+    _ address: IPv4Address, on interface: InterfaceIndex
+  ) throws(HostNetworkError) {
+    do {
+      try request(
+        neighbourMessage(RTM_DELNEIGH, address, interface), call: "RTM_DELNEIGH",
+        subject: address.description)
+    } catch .system(let error) where error.errno == ENOENT {}
+  }
+
   /// Removes every entry that `resolveNeighbour` made, in this process or in an earlier one, but
   /// those of addresses that are still wanted on `interface`.
   package mutating func removeManagedNeighbours(

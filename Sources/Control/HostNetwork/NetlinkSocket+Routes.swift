@@ -97,6 +97,42 @@ extension NetlinkSocket {
     }
   }
 
+  /// Has an interface lead to addresses, behind the routes that are there or come later.
+  mutating func appendRoute(
+    to addresses: IPv4Prefix, through interface: InterfaceIndex
+  ) throws(HostNetworkError) {
+    var message = routeMessage(
+      RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_APPEND, addresses, interface, nil)
+    // Docker adds its own with the metric 0, and fails if that is taken.
+    message.append(Int(RTA_PRIORITY.rawValue), UInt32(1))
+    do {
+      try request(message, call: "RTM_NEWROUTE", subject: addresses.description)
+    } catch .system(let error) where error.errno == EEXIST {}
+  }
+
+  /// Has the kernel take addresses as its own, though no interface has them, or no longer; the route
+  /// goes with the interface, and with that one's last address.
+  mutating func setLocalRoute(
+    to addresses: IPv4Prefix, on interface: InterfaceIndex, isThere: Bool
+  ) throws(HostNetworkError) {
+    var header = rtmsg()
+    header.rtm_family = UInt8(AF_INET)
+    header.rtm_dst_len = addresses.length
+    header.rtm_table = UInt8(RT_TABLE_LOCAL.rawValue)
+    header.rtm_protocol = UInt8(RTPROT_STATIC)
+    header.rtm_scope = UInt8(RT_SCOPE_HOST.rawValue)
+    header.rtm_type = UInt8(RTN_LOCAL)
+    var message = NetlinkMessage(
+      type: isThere ? RTM_NEWROUTE : RTM_DELROUTE, flags: isThere ? NLM_F_CREATE | NLM_F_EXCL : 0,
+      header: header)
+    message.append(Int(RTA_DST.rawValue), addresses.network)
+    message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
+    do {
+      try request(
+        message, call: isThere ? "RTM_NEWROUTE" : "RTM_DELROUTE", subject: addresses.description)
+    } catch .system(let error) where error.errno == EEXIST || error.errno == ESRCH {}
+  }
+
   /// Adds a route to the main table; false if one for the same destinations is there already.
   @discardableResult
   package mutating func addRoute(

@@ -32,6 +32,7 @@ public final class NameServer: Sendable {
   private let group: MultiThreadedEventLoopGroup
   private let loop: any EventLoop
   private let side: NIOLoopBound<LoopSide>
+  private let port: UInt16
   private let sockets: DatagramSockets
   private let tables: PublishedTable
   private let tallies: [Tally]
@@ -51,6 +52,7 @@ public final class NameServer: Sendable {
     let tallies = [Tally(), Tally()]
     let shareLog = ShareLog(note)
     self.shareLog = shareLog
+    port = options.port
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let loop = group.next()
     do {
@@ -86,6 +88,27 @@ public final class NameServer: Sendable {
     }
   }
 
+  /// Listens at all addresses of the network namespace of the calling thread, too, until the stop.
+  ///
+  /// Nobody else is to have the port there. Other servers are still asked from the first namespace.
+  public func listenHere() throws(NameServerError) {
+    let local = Inet.SocketAddress(IPv4Address(bits: 0), port: port)
+    let (datagrams, stream): ([DatagramSocket], Int32)
+    do throws(SystemFailure) {
+      datagrams = try DatagramSocket.forClients(at: local)
+      stream = try boundStreamSocket(port: port)
+    } catch {
+      throw .system(call: error.call, errno: error.number)
+    }
+    let side = side
+    do {
+      try loop.flatSubmit { side.value.listeners.adopt(stream) }.wait()
+    } catch {
+      throw .other("\(error)")
+    }
+    for socket in datagrams { sockets.add(socket) }
+  }
+
   /// What was counted since the start.
   public var counts: NameServerCounts {
     var counts = NameServerCounts(tallies)
@@ -118,7 +141,7 @@ public final class NameServer: Sendable {
 /// All that lives on the event loop.
 final class LoopSide {
   let forwarder: Forwarder
-  private let listeners: Listeners
+  let listeners: Listeners
   private let connections: ConnectionTable
 
   init(
@@ -126,7 +149,7 @@ final class LoopSide {
     _ tables: PublishedTable, _ tally: Tally, _ shareLog: ShareLog,
     _ note: @escaping @Sendable (NameServerNote) -> Void
   ) {
-    forwarder = Forwarder(options, loop, sockets, tally, shareLog, note)
+    forwarder = Forwarder(options, loop, sockets, tables, tally, shareLog, note)
     connections = ConnectionTable(options, loop, tables, tally, shareLog, forwarder)
     listeners = Listeners(options, loop, sockets, connections, note)
   }
@@ -137,7 +160,7 @@ final class LoopSide {
   }
 
   func close() {
-    listeners.set([])
+    listeners.close()
     connections.closeAll()
     forwarder.close()
   }

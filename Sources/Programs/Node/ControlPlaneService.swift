@@ -208,6 +208,20 @@ struct ControlPlaneService: DockerService {
     await control.nameService()
   }
 
+  func addAlias(_ request: NameRequest) async throws(ServiceError) {
+    do { _ = try await control.addNames(request, isCommon: false) } catch {
+      throw serviceError(error)
+    }
+  }
+
+  func note(_ options: ResolverOptions, inNamespaces paths: [String]) async {
+    await control.note(options, inNamespaces: paths)
+  }
+
+  func noteDocker(servers: [IPv4Address], isAskedOnHost: Bool) async {
+    await control.noteDocker(servers: servers, isAskedOnHost: isAskedOnHost)
+  }
+
   func hasRoute(into subnet: IPv4Prefix) async -> Bool { await control.hasRoute(into: subnet) }
 
   func checkNames(_ hostnames: [String]) async throws(ServiceError) {

@@ -29,8 +29,8 @@ struct SideServers {
         UInt64.random(in: .min ... .max)
       }
       let watch = DockerWatch(
-        service, driver, records: found.records, engineSocket: docker.engine, folder: folder,
-        logger: logger)
+        service, driver, records: found.records, engineSocket: docker.engine,
+        settings: docker.settings, folder: folder, logger: logger)
       service.docker = (watch, docker.settings)
       servers.append(
         ("docker.engine", { _ in await cancelWhenGracefulShutdown { await watch.run() } }))

@@ -218,8 +218,15 @@ struct Attach: ParsableCommand {
     try connection.show({ _ in report }, as: TextReport.text(attached:))
     let files = ContainerFiles(pid: report.pid ?? namespace.pid, netns: namespace.netns)
     if let server {
-      let servers = server.addresses.filter(\.isContainersServer).map { "nameserver \($0)\n" }
-      try files.write("search \(server.domain)\n\(servers.joined())", to: "resolv.conf")
+      let servers = server.containersServers.map { "nameserver \($0)\n" }
+      // With the domain to search each short name is a full one, which all networks hear.
+      let usual: IPv4Prefix? = try connection.daemon.ask { client throws(ControlClientError) in
+        try client.status().allocation?.defaultSubnet
+      }
+      let hearsAll: Bool =
+        usual.map { subnet in report.addresses.contains { $0.covers(subnet) } } ?? true
+      let search: String = hearsAll ? "search \(server.domain)\n" : ""
+      try files.write(search + servers.joined(), to: "resolv.conf")
     }
     guard writesHosts else { return }
     let text = HostsFile.text(report.addresses, names: files.hostNames + names, more: addedHosts)

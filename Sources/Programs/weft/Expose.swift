@@ -15,8 +15,6 @@ struct Expose: ParsableCommand {
       all the same. Addresses are those of 'weft attach'; without any, the host gets one of the \
       default subnet.
 
-      Containers can ask this host for names then; 'weft dns-args' prints how.
-
       The host also forwards between their subnets and the rest of the world, with its own \
       address as the sender (masquerade).
 

@@ -11,8 +11,8 @@ struct ResolverArguments: ParsableCommand {
     abstract: "Print the options with which 'docker run' has a container ask weftd for names.",
     usage: "weft dns-args [--socket <path>]",
     discussion: """
-      Prints them without a line break. weftd answers at the address that 'weft expose' gave to \
-      this host. If it keeps no names, nothing is printed.
+      Prints them without a line break. The address is the one that 'weft expose' gave to this \
+      host, or else the resolver's. If weftd keeps no names, nothing is printed.
 
       EXAMPLES
         docker run $(weft dns-args) debian:12 getent hosts c1

@@ -48,7 +48,10 @@ extension ControlPlane {
     package init(_ stored: StoredState, from path: String) throws(StoreError) {
       addresses = try SavedAddresses(stored, from: path)
       targets = stored.targets
-      names = SavedNames(names: stored.names, rules: stored.rules)
+      names = SavedNames(
+        names: stored.names, rules: stored.rules,
+        common: try stored.records(.commonName, from: path),
+        resolvers: try stored.records(.resolver, from: path))
       firewall = SavedFirewall(
         services: try stored.records(.service, from: path),
         masquerades: try stored.records(.masquerade, from: path))

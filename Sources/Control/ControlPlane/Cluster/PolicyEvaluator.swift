@@ -80,11 +80,15 @@ struct PolicyEvaluator {
     if filter.ingress.isEmpty || outdated.contains(.ingress) { filter.ingress = fallback.ingress }
     if filter.egress.isEmpty || outdated.contains(.egress) { filter.egress = fallback.egress }
     // Pods ask other pods, and Kubernetes has no such exception.
-    if let namePort, !filter.egress.isEmpty, !peers.isEmpty, view.kubernetes == nil {
+    if let namePort, !filter.egress.isEmpty, view.kubernetes == nil {
       let ports = [PortTransport.udp, .tcp].map {
         FilterRule.Ports(transport: $0.number, range: namePort...namePort)
       }
-      let rule = FilterRule("names at own host", admits: true, peers: peers, ports: ports)
+      let resolver: IPv4Prefix = NamesReport.resolverAddresses
+      let servers = (peers + [resolver.network...resolver.broadcast]).sorted {
+        $0.lowerBound < $1.lowerBound
+      }
+      let rule = FilterRule("names at own host", admits: true, peers: servers, ports: ports)
       filter.egress.prepend(rule)
     }
     return filter

@@ -172,6 +172,17 @@ struct Attachment {
     }
   }
 
+  /// Gives the container its route to the resolver, which goes whenever its interface is down.
+  ///
+  /// That fails if its path is gone; it then has the route from before, or from Docker.
+  func lead(to resolver: IPv4Prefix?, _ surroundings: Surroundings) {
+    guard let resolver, vlan == nil, interface.record.isVeth, !interface.record.isAwaited else {
+      return
+    }
+    var interface: ContainerInterface = interface
+    try? surroundings.host.change(&interface, .route(resolver))
+  }
+
   /// Keeps the record true; says what of it cannot be recorded.
   mutating func record(_ findings: ContainerFindings, _ surroundings: Surroundings) -> String? {
     let (host, logger) = (surroundings.host, surroundings.logger)
@@ -220,6 +231,9 @@ struct Attachment {
     let occupant = Isolation.Occupant(
       mac: record.mac, addresses: record.addresses, isIsolated: record.isIsolated)
     outbox.tell(.occupant(port, occupant))
+    if let number = interface.peer?.namespace {
+      outbox.tell(.inNamespace(number, behind: interface.hostEnd))
+    }
     outbox.tell(.attached(report))
   }
 

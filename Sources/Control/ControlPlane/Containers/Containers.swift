@@ -19,6 +19,8 @@ struct Containers: Part {
   private let surroundings: Surroundings
   /// Those of the file as it was at the start, for ports that are taken over.
   private let devices: [DPDKDevice]
+  /// Nil if containers have no names.
+  private let resolver: IPv4Prefix?
   private var maker: ContainerMaker
   private var faults: PortFaults
   private var overlayMTU = 0
@@ -43,6 +45,7 @@ struct Containers: Part {
   ) {
     self.surroundings = surroundings
     devices = options.ports.compactMap(\.dpdk)
+    resolver = options.names.map { _ in NamesReport.resolverAddresses }
     maker = ContainerMaker(random: random, surroundings)
     faults = PortFaults(options.faults, surroundings)
   }
@@ -130,6 +133,7 @@ struct Containers: Part {
       warn(of: attachment, error)
     }
     attachments[attachment.port]?.offloads = .unknown
+    attachment.lead(to: resolver, surroundings)
     // Its port opens when a snapshot says what it may send.
     outbox.tellOncePublished(.look([attachment.port]))
   }
@@ -205,6 +209,7 @@ struct Containers: Part {
       return warn(of: attachment, error)
     }
     attachment.trouble = nil
+    attachment.lead(to: resolver, surroundings)
     attachments[attachment.port] = attachment
     surroundings.logger.info("attached", metadata: attachment.metadata)
     attachment.tell(&outbox)
@@ -232,6 +237,7 @@ struct Containers: Part {
     attachment.follow(presence.containerEnd.mac, &outbox)
     if trouble != attachment.trouble {
       attachment.trouble = trouble
+      if trouble == nil { attachment.lead(to: resolver, surroundings) }
       surroundings.logger.notice(
         "container",
         metadata: attachment.metadata.merging(["problem": "\(trouble ?? "none any more")"]) { $1 })
@@ -361,6 +367,7 @@ struct Containers: Part {
     _ preparation: ContainerMaker.Preparation, _ outbox: inout Outbox
   ) throws(ControlPlaneError) -> PortIndex {
     let attachment = try maker.finish(preparation)
+    attachment.lead(to: resolver, surroundings)
     let port = attachment.port
     attachments[port] = attachment
     outbox.tell(.portOpened(port, receivesFloods: attachment.vlan == nil))

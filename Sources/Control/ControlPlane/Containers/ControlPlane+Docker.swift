@@ -18,6 +18,7 @@ extension ControlPlane {
     let valid: AttachRequest.Validated
     do { valid = try request.validated() } catch { throw .request(error) }
     try dispatcher.join(endpoint, valid)
+    if let mac = valid.mac, let options = request.resolver { dispatcher.choose(options, for: mac) }
   }
 
   /// The host's own addresses on the overlay, and the domain of names; nil if none are kept.

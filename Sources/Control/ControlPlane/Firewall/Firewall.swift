@@ -29,6 +29,8 @@ struct Firewall: Part {
   private let nameServer: FirewallRules.NameServer?
   private var wanted: SavedFirewall
   private var exposed: [IPv4Prefix] = []
+  /// Nil unless containers on Docker's bridges ask the resolver.
+  private var bridgesResolver: IPv4Address?
   /// Where isolated containers may be.
   private var isolated: [IPv4Prefix] = []
   /// What the names of services' targets stand for.
@@ -61,6 +63,7 @@ struct Firewall: Part {
     case .hostAddresses(let prefixes):
       setMasquerade(true, of: exposed.filter { !prefixes.contains($0) }, &outbox)
       exposed = prefixes
+    case .bridgesResolver(let address): bridgesResolver = address
     case .isolation(let rules): isolated = rules.subnets
     case .entrances(let all):
       entrances = all
@@ -110,11 +113,12 @@ struct Firewall: Part {
 
   private var rules: FirewallRules {
     var rules = FirewallRules()
+    guard !exposed.isEmpty || bridgesResolver != nil else { return rules }
+    (rules.nameServer, rules.bridgesResolver) = (nameServer, bridgesResolver)
     guard !exposed.isEmpty else { return rules }
     rules.exposures = exposed.map {
       FirewallRules.Exposure($0, masquerades: wanted.masquerades["\($0.address)"] ?? true)
     }
-    rules.nameServer = nameServer
     rules.unrouted = isolated
     rules.entrances = entrances
     rules.localPods = pods.wanted
@@ -169,7 +173,7 @@ struct Firewall: Part {
 
 extension Firewall {
   /// Whether the packet filter may have something of ours.
-  var hasRules: Bool { told?.isEmpty != true }
+  var hasRules: Bool { told != FirewallRules() }
 
   /// Whether the packet filter has been told all that is wanted.
   var isTold: Bool { told == rules }

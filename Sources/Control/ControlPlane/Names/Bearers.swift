@@ -6,9 +6,6 @@ internal import Reports
 
 /// Which containers are there that can have names, and by what identifiers.
 struct Bearers {
-  /// Stands for machines that are no containers, as with Weave.
-  static let outside = "weave:extern"
-
   private struct Bearer {
     let container: String
     var addresses: [IPv4Address]

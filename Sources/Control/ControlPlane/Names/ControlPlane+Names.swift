@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Inet
 internal import Logging
 package import Reports
 
@@ -10,6 +11,7 @@ extension ControlPlane {
   func introduce(_ report: AttachmentReport, as request: AttachRequest) async {
     do throws(ControlPlaneError) {
       try await keep { () throws(ControlPlaneError) in
+        if let options = request.resolver { dispatcher.choose(options, for: report.mac) }
         try dispatcher.giveNames(request.names, to: report)
         dispatcher.introduce(report, as: request)
       }
@@ -23,10 +25,26 @@ extension ControlPlane {
   }
 
   /// Gives a container, or a machine that is none, a name for some addresses; returns what it has.
+  ///
+  /// If it `isCommon`, all networks hear the short name, and else only that of each address.
   package func addNames(
-    _ request: NameRequest
+    _ request: NameRequest, isCommon: Bool = true
   ) async throws(ControlPlaneError) -> [NameReport] {
-    try await keep { () throws(ControlPlaneError) in try dispatcher.addNames(request) }
+    try await keep { () throws(ControlPlaneError) in
+      try dispatcher.addNames(request, isCommon: isCommon)
+    }
+  }
+
+  /// Notes what Docker says of the container that some paths lead to.
+  package func note(_ verdict: ResolverOptions, inNamespaces paths: [String]) {
+    if !isStopping { dispatcher.note(verdict, inNamespaces: paths) }
+  }
+
+  /// Notes the servers in Docker's settings, and whether containers on its bridges ask us.
+  package func noteDocker(servers: [IPv4Address], isAskedOnHost: Bool) {
+    guard !isStopping else { return }
+    dispatcher.noteDocker(servers: servers, isAskedOnHost: isAskedOnHost)
+    settle()
   }
 
   /// Takes names from this host that fit all that a request says; returns their number.

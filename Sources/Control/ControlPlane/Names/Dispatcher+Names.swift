@@ -41,12 +41,35 @@ extension Dispatcher {
     }
   }
 
-  /// Gives a container, or a machine that is none, a name for some addresses.
+  /// Notes what a runtime has chosen for a container's interface, if names are kept.
+  mutating func choose(_ options: ResolverOptions, for mac: MACAddress) {
+    try? withNames { (names, outbox) throws(ControlPlaneError) in
+      names.choose(options, for: mac, &outbox)
+    }
+  }
+
+  /// Notes what Docker says of the container that some paths lead to.
+  mutating func note(_ verdict: ResolverOptions, inNamespaces paths: [String]) {
+    let interfaces: [String] = containers.ports(inNamespaces: paths).map {
+      containers.interfaceName(of: $0)
+    }
+    names?.note(verdict, behind: interfaces)
+  }
+
+  /// Notes the servers in Docker's settings, and whether containers on its bridges ask us.
+  mutating func noteDocker(servers: [IPv4Address], isAskedOnHost: Bool) {
+    try? withNames { (names, outbox) throws(ControlPlaneError) in
+      names.noteDocker(servers: servers, isAskedOnHost: isAskedOnHost, &outbox)
+    }
+  }
+
+  /// Gives a container, or a machine that is none, a name for some addresses; if it `isCommon`, all
+  /// networks hear the short name.
   mutating func addNames(
-    _ request: NameRequest
+    _ request: NameRequest, isCommon: Bool = true
   ) throws(ControlPlaneError) -> [NameReport] {
     let added = try withNames { (names, outbox) throws(ControlPlaneError) in
-      try names.add(request, &outbox)
+      try names.add(request, isCommon: isCommon, &outbox)
     }
     return added.map { NameReport($0, origin: reference(to: $0.origin)) }
   }

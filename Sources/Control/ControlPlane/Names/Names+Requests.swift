@@ -29,13 +29,13 @@ extension Names {
     }
     let addresses = (report.granted ?? report.addresses).map(\.address)
     for hostname in hostnames {
-      _ = try self.add(hostname, addresses, for: container, &outbox)
+      _ = try self.add(hostname, addresses, for: container, isCommon: false, &outbox)
     }
   }
 
   /// Gives a container, or a machine that is none, a name for some addresses.
   mutating func add(
-    _ request: NameRequest, _ outbox: inout Outbox
+    _ request: NameRequest, isCommon: Bool, _ outbox: inout Outbox
   ) throws(ControlPlaneError) -> [NameEntry] {
     let container = self.container(called: request.container)
     let typed = request.hostname ?? request.container.map(ContainerNamespace.label) ?? ""
@@ -46,7 +46,7 @@ extension Names {
       throw request.container.map { .notAttached($0) }
         ?? .request(RequestError("the name is for nobody", accepted: "addresses or a container"))
     }
-    return try self.add(hostname, addresses, for: container, &outbox)
+    return try self.add(hostname, addresses, for: container, isCommon: isCommon, &outbox)
   }
 
   /// Takes names from this host that fit all that a request says; returns their number.

@@ -24,6 +24,11 @@ struct Names: Part {
   private var condition = ServerCondition()
   private var exchange: FirstExchange
   private var bearers = Bearers()
+  private var askers: Askers
+  /// What `askers` said last.
+  private var clients: NameClients = NameClients()
+  private var places: ResolverPlaces
+  private var common: Set<CommonName> = []
   /// Peers whose names are not taken, as their clocks differ too much, with the reason.
   private var strangeClocks: [PeerName: String] = [:]
   /// The host's own addresses on the overlay.
@@ -34,11 +39,15 @@ struct Names: Part {
   /// A host that `hasNeighbours` to hear from does not say of a name that it does not exist before
   /// it has heard one, for a few seconds.
   init(
-    _ options: ControlPlane.NameOptions, name: PeerName, hasNeighbours: Bool, saved: SavedNames,
-    random: any RandomNumberGenerator & Sendable, _ surroundings: Surroundings
+    _ options: ControlPlane.NameOptions, name: PeerName, hasNeighbours: Bool,
+    defaultSubnet: IPv4Prefix?, saved: SavedNames, random: any RandomNumberGenerator & Sendable,
+    _ surroundings: Surroundings
   ) {
     self.surroundings = surroundings
     self.options = options
+    askers = Askers(
+      options, defaultSubnet: defaultSubnet, saved: saved.resolvers, host: surroundings.host)
+    places = ResolverPlaces(surroundings)
     registry = NameRegistry(
       name: name, zone: options.zone,
       saved: saved.names.map {
@@ -49,6 +58,10 @@ struct Names: Part {
     exchange = FirstExchange(at: now, hasNeighbours: hasNeighbours)
     registry.isComplete = exchange.isOver(at: now)
     for rule in saved.rules.sorted(by: { $0.since < $1.since }) { restore(rule) }
+    common = Set(saved.common.values)
+    for name in common {
+      try? registry.setCommon(true, name.hostname, at: name.address, wallClock: wallClock)
+    }
   }
 
   private mutating func restore(_ rule: StoredRule) {
@@ -74,8 +87,21 @@ struct Names: Part {
   /// The server runs; it is this part's from now on.
   mutating func begin(_ server: NameServer) {
     self.server = server
-    server.publish(registry.table)
+    places.begin(server)
+    publish()
     listen()
+  }
+
+  /// Hands the server the names, and who hears which.
+  private mutating func publish() {
+    guard let server else { return }
+    let changed: NameClients? = askers.takeClients()
+    clients = changed ?? clients
+    var table: NameTable = registry.table
+    table.clients = clients
+    server.publish(table)
+    // Only now, or a newcomer would be answered as somebody else.
+    if changed != nil { places.serve(askers.addresses) }
   }
 
   /// The server cannot be started.
@@ -86,6 +112,7 @@ struct Names: Part {
 
   /// Ends the server.
   mutating func end() {
+    places.end()
     server?.stop()
     server = nil
   }
@@ -98,7 +125,10 @@ struct Names: Part {
   }
 
   mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    askers.hear(event, &outbox)
     switch event {
+    case .second, .hostStation: return places.follow()
+    case .containersChanged: return publish()
     case .heard(let message):
       guard let channel = NameChannel(message.channel) else { return }
       hear(message, on: channel, at: now, &outbox)
@@ -115,9 +145,12 @@ struct Names: Part {
     case .attached(let report):
       follow(container(of: report), report.addresses, behind: report.hostInterface)
     case .detached(let report, _): forget(report)
-    case .hostAddresses(let prefixes): follow(HolderReport.host, prefixes, behind: "weft0")
+    case .hostAddresses(let prefixes):
+      askers.exposed = prefixes
+      follow(HolderReport.host, prefixes, behind: "weft0")
     case .overlayAddresses(let addresses):
       overlayAddresses = addresses
+      places.follow()
       listen()
     case .namesWanted(let names):
       let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }
@@ -163,14 +196,32 @@ struct Names: Part {
   /// Tells everybody what this host has changed, has it written down, and publishes it.
   private mutating func settle(_ outbox: inout Outbox) {
     let news = registry.takeNews(wallClock: wallClock)
-    for saying in news.sayings {
+    var sayings: [NameSaying] = news.sayings
+    for name in news.entries.lazy.filter({ !$0.isLive }).map(CommonName.init)
+    where common.contains(name) {
+      guard !registry.entries(of: name.hostname).contains(where: { CommonName($0) == name }) else {
+        continue
+      }
+      try? setCommon(false, name, &outbox)
+    }
+    if !news.entries.isEmpty { sayings += registry.takeSayings(wallClock: wallClock) }
+    for saying in sayings {
       outbox.tell(.say(GossipChannel(saying.channel.rawValue), saying.payload, to: .everybody))
     }
     if !news.entries.isEmpty {
       outbox.tell(.note(news.entries.map { StoreChange($0) }))
       outbox.tell(.named(news.entries))
     }
-    server?.publish(registry.table)
+    publish()
+  }
+
+  private mutating func setCommon(
+    _ isCommon: Bool, _ name: CommonName, _ outbox: inout Outbox
+  ) throws(NameError) {
+    guard common.contains(name) != isCommon else { return }
+    try registry.setCommon(isCommon, name.hostname, at: name.address, wallClock: wallClock)
+    if isCommon { common.insert(name) } else { common.remove(name) }
+    outbox.tell(.note([StoreChange(.commonName, name.key, isCommon ? name : nil)]))
   }
 
   /// Takes the names of addresses that somebody has no more.
@@ -236,8 +287,9 @@ struct Names: Part {
   }
 
   private mutating func listen() {
-    let wanted =
-      isEverywhere ? [Names.anyAddress] : options.addresses.union(overlayAddresses)
+    let more: [IPv4Address] =
+      overlayAddresses + (places.isOnHost ? [NamesReport.resolverAddress] : [])
+    let wanted = isEverywhere ? [Names.anyAddress] : options.addresses.union(more)
     condition.expect(wanted)
     server?.listen(at: wanted)
   }
@@ -268,7 +320,7 @@ struct Names: Part {
 
   /// The identifier of a container that somebody typed; nil stands for machines that are none.
   func container(called text: String?) -> String {
-    text.map(bearers.container(called:)) ?? Bearers.outside
+    text.map(bearers.container(called:)) ?? NameEntry.outsideContainer
   }
 
   /// By what the names of an attachment are kept.
@@ -291,9 +343,33 @@ struct Names: Part {
   /// The names that a container has now.
   func hostnames(of container: String) -> [String] { registry.hostnames(of: container) }
 
+  /// Notes what a runtime has chosen for a container's interface.
+  mutating func choose(_ options: ResolverOptions, for mac: MACAddress, _ outbox: inout Outbox) {
+    askers.choose(options, for: mac, &outbox)
+    publish()
+  }
+
+  /// Notes what Docker says of the container behind some host interfaces.
+  mutating func note(_ verdict: ResolverOptions, behind interfaces: [String]) {
+    for interface in interfaces { askers.note(verdict, behind: interface) }
+    publish()
+  }
+
+  /// Notes the servers in Docker's settings, and whether containers on its bridges ask us.
+  mutating func noteDocker(servers: [IPv4Address], isAskedOnHost: Bool, _ outbox: inout Outbox) {
+    askers.dockerServers = servers
+    publish()
+    guard isAskedOnHost != places.isOnHost else { return }
+    places.setOnHost(isAskedOnHost)
+    listen()
+    outbox.tell(.bridgesResolver(isAskedOnHost ? NamesReport.resolverAddress : nil))
+  }
+
   /// Gives a container a name for each of some addresses; returns what it has of that.
+  ///
+  /// If it `isCommon`, all networks hear the short name.
   mutating func add(
-    _ hostname: String, _ addresses: [IPv4Address], for container: String,
+    _ hostname: String, _ addresses: [IPv4Address], for container: String, isCommon: Bool,
     _ outbox: inout Outbox
   ) throws(ControlPlaneError) -> [NameEntry] {
     defer { settle(&outbox) }
@@ -303,6 +379,12 @@ struct Names: Part {
     }
     do throws(NameError) {
       for address in addresses { try registry.add(hostname, address, for: container) }
+      // The entries of these two say so themselves.
+      if isCommon, container != NameEntry.outsideContainer, container != HolderReport.host {
+        for entry in registry.entries(of: hostname) where addresses.contains(entry.address) {
+          try setCommon(true, CommonName(entry), &outbox)
+        }
+      }
     } catch {
       throw .name(error)
     }
@@ -373,7 +455,8 @@ extension Names {
     var report = NamesReport(
       domain: "\(options.zone.domain)", isComplete: registry.isComplete,
       timeToLive: options.zone.timeToLive, port: options.port)
-    report.addresses = condition.addresses
+    report.resolver = places.servedAddress
+    report.addresses = condition.addresses.filter { $0 != NamesReport.resolverAddress }
     if condition.addresses == [Names.anyAddress], !overlayAddresses.isEmpty {
       report.addresses = overlayAddresses
     }
@@ -384,7 +467,7 @@ extension Names {
     report.ownCount = registry.ownCount
     report.queries = server.map { QueryReport($0.counts) } ?? QueryReport()
     report.problems =
-      condition.problems + strangeClocks.sorted { $0.key < $1.key }.map(\.value)
+      places.problems + condition.problems + strangeClocks.sorted { $0.key < $1.key }.map(\.value)
     for share in server?.usedUpShares ?? [] {
       let name = registry.table.name(of: share.client)?.description
       report.problems.append(share.sentence(name: name))

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNS
+internal import Inet
+internal import Reports
 internal import Store
 
 /// What was there of names when weftd stopped.
@@ -9,8 +11,24 @@ struct SavedNames {
   var names: [StoredName] = []
   /// How names are balanced.
   var rules: [StoredRule] = []
+  /// Which names of containers are for all networks, by their keys.
+  var common: [String: CommonName] = [:]
+  /// What was chosen for containers, by hardware address.
+  var resolvers: [String: ResolverOptions] = [:]
   /// Whether that could be read.
   var isKnown = true
+}
+
+/// A name that a container was given by hand, which all networks hear; the names of its fields are
+/// stored.
+struct CommonName: Codable, Hashable {
+  /// In lower case.
+  let hostname: String
+  let address: IPv4Address
+
+  init(_ entry: NameEntry) { (hostname, address) = (entry.hostname.lowercased(), entry.address) }
+
+  var key: String { "\(hostname) \(address)" }
 }
 
 extension StoreChange {

@@ -37,18 +37,29 @@ public enum Balancing: String, Sendable, CaseIterable {
 
 /// An address of a name.
 struct NameAddress: Hashable, Sendable {
+  /// Who hears it for the short name.
+  enum Scope: UInt64, Sendable {
+    /// Those on its network.
+    case network = 0
+    /// Everybody who has no address of that name on a network of its own.
+    case common = 1
+    /// Everybody, as it is a machine that is on no network.
+    case outside = 2
+  }
+
   var address: IPv4Address
   /// How often it is chosen, compared with others.
   var weight: UInt16 = NameAddress.usualWeight
   /// Whether it is on this host.
   var isLocal = false
+  var scope: Scope = .network
 
   /// The weight of an address for which none was set.
   static let usualWeight: UInt16 = 1
 
-  /// The address below, then the weight, then the place.
+  /// The address below, then the weight, then the place, then the scope.
   var word: UInt64 {
-    UInt64(address.bits) | UInt64(weight) << 32 | (isLocal ? 1 : 0) << 48
+    UInt64(address.bits) | UInt64(weight) << 32 | (isLocal ? 1 : 0) << 48 | scope.rawValue << 49
   }
 }
 

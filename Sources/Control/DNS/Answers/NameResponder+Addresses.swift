@@ -3,26 +3,41 @@
 // The order of a name's addresses is made where they are written: no list is needed.
 extension NameResponder {
   mutating func addAddresses(
-    _ record: PackedRecord, _ zone: NameZone, to draft: inout AnswerDraft,
-    _ memory: inout MutableSpan<UInt8>
+    _ record: PackedRecord, _ selection: AddressSelection, _ zone: NameZone,
+    to draft: inout AnswerDraft, _ memory: inout MutableSpan<UInt8>
   ) {
     draft.beginAddresses(zone.timeToLive)
     switch Balancing(number: record.balancing) ?? .random {
-    case .random: shuffle(record, localOnly: false, to: &draft, &memory)
+    case .random: shuffle(record, selection, localOnly: false, to: &draft, &memory)
     case .localFirst:
-      let hasLocal = (0..<record.count).contains { record.isLocal($0) }
-      shuffle(record, localOnly: hasLocal, to: &draft, &memory)
+      let hasLocal = (0..<record.count).contains {
+        record.isLocal($0) && selection.contains($0, of: record)
+      }
+      shuffle(record, selection, localOnly: hasLocal, to: &draft, &memory)
     case .roundRobin:
       let turn = Int(record.hash >> 12 & 1023)
-      let first = Int(turns[turn]) % max(1, record.count)
+      let first = place(turns[turn], of: record, selection)
       turns[turn] &+= 1
       for index in 0..<record.count {
-        let place = first + index
-        draft.addAddress(
-          record.address(place < record.count ? place : place - record.count), &memory)
+        let place = (first + index) % record.count
+        guard selection.contains(place, of: record) else { continue }
+        draft.addAddress(record.address(place), &memory)
       }
-    case .weighted: draft.addAddress(record.address(choice(of: record)), &memory)
+    case .weighted: draft.addAddress(record.address(choice(of: record, selection)), &memory)
     }
+  }
+
+  /// Where one is who counts so far through the selected addresses, round and round.
+  private func place(
+    _ number: UInt32, of record: PackedRecord, _ selection: AddressSelection
+  ) -> Int {
+    let count: Int = (0..<record.count).count { selection.contains($0, of: record) }
+    var rest: Int = Int(number) % max(1, count)
+    for index in 0..<record.count where selection.contains(index, of: record) {
+      if rest == 0 { return index }
+      rest -= 1
+    }
+    return 0
   }
 
   /// Writes the addresses in an order of which each has the same chance.
@@ -30,11 +45,12 @@ extension NameResponder {
   /// Each one is put in a random place among those before it. Once there is no more room, it takes
   /// another one's place with the chance that it has to be among those that are given.
   private mutating func shuffle(
-    _ record: PackedRecord, localOnly: Bool, to draft: inout AnswerDraft,
-    _ memory: inout MutableSpan<UInt8>
+    _ record: PackedRecord, _ selection: AddressSelection, localOnly: Bool,
+    to draft: inout AnswerDraft, _ memory: inout MutableSpan<UInt8>
   ) {
     var seen: UInt32 = 0
     for index in 0..<record.count where !localOnly || record.isLocal(index) {
+      guard selection.contains(index, of: record) else { continue }
       seen += 1
       let place = Int(random.number(below: seen))
       let address = record.address(index)
@@ -49,11 +65,14 @@ extension NameResponder {
   }
 
   /// Draws one of the addresses, each with a chance in proportion to its weight.
-  private mutating func choice(of record: PackedRecord) -> Int {
-    let total = (0..<record.count).reduce(0 as UInt32) { $0 + record.weight($1) }
-    guard total > 0 else { return Int(random.number(below: UInt32(max(1, record.count)))) }
+  private mutating func choice(of record: PackedRecord, _ selection: AddressSelection) -> Int {
+    var total: UInt32 = 0
+    for index in 0..<record.count where selection.contains(index, of: record) {
+      total += record.weight(index)
+    }
+    guard total > 0 else { return place(random.number(below: .max), of: record, selection) }
     var rest = random.number(below: total)
-    for index in 0..<record.count {
+    for index in 0..<record.count where selection.contains(index, of: record) {
       let weight = record.weight(index)
       if rest < weight { return index }
       rest -= weight
@@ -62,9 +81,12 @@ extension NameResponder {
   }
 }
 
+// The parts of `NameAddress.word`.
 extension PackedRecord {
-  fileprivate func address(_ index: Int) -> UInt32 {
-    UInt32(truncatingIfNeeded: words[first + index])
+  func address(_ index: Int) -> UInt32 { UInt32(truncatingIfNeeded: words[first + index]) }
+
+  func scope(_ index: Int) -> NameAddress.Scope {
+    NameAddress.Scope(rawValue: words[first + index] >> 49 & 3) ?? .network
   }
 
   fileprivate func weight(_ index: Int) -> UInt32 { UInt32(words[first + index] >> 32 & 0xFFFF) }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import Inet
+
 /// What becomes of a query.
 public enum NameOutcome: Sendable, Equatable {
   /// An answer was written, so many bytes long.
@@ -15,8 +17,9 @@ public enum NameOutcome: Sendable, Equatable {
 /// Each thread has one of its own: it holds whose turn it is, and random numbers. It allocates
 /// nothing while it answers.
 ///
-/// What is asked of the table: names within the domain; single labels, as if the domain followed;
-/// and reverse names of addresses that have a name or are within a range of the zone. Only A
+/// What is asked of the table: names within the domain; others as if the domain followed, as far as
+/// they are on the client's networks (`AddressSelection`); and reverse names of addresses that have
+/// a name or are within a range of the zone. Single labels are asked of nobody else. Only A
 /// records exist, so that other types of an existing name get an empty answer. Names that do not
 /// exist get NXDOMAIN, but SERVFAIL as long as the table is not complete: clients try again then,
 /// and nobody remembers that the name is missing. (To say nothing would cost them a timeout of
@@ -41,11 +44,11 @@ public struct NameResponder: Sendable {
     random = AnswerRandom(state: seed)
   }
 
-  /// Writes the answer for `query` to the beginning of `memory`.
+  /// Writes the answer for `query` to the beginning of `memory`; `source` is who asks.
   @_lifetime(memory: copy memory)
   public mutating func answer(
     _ query: Span<UInt8>, over transport: DNSTransport, from table: NameTable,
-    into memory: inout MutableSpan<UInt8>
+    for source: IPv4Address = IPv4Address(bits: 0), into memory: inout MutableSpan<UInt8>
   ) -> NameOutcome {
     guard memory.count >= NameResponder.memorySizeMin else {
       return .silence(DNSError(.malformed("no room for an answer"), offset: memory.count))
@@ -61,13 +64,19 @@ public struct NameResponder: Sendable {
     var draft = AnswerDraft(
       question, sizeMax: min(question.sizeMax(transport, udpSizeMax: Int(udpSizeMax)), memory.count)
     )
+    let client: NameClient = table.clients[source]
     if let code = question.refusal {
       draft.refuse(code)
-    } else if let record = table.find(name) {
-      add(record, query, question, table, to: &draft, &memory)
+    } else if let (record, selection) = find(question, in: table, for: client) {
+      switch (record.kind, question.type) {
+      case (.addresses, .a), (.addresses, .any):
+        addAddresses(record, selection, table.zone, to: &draft, &memory)
+      case (.pointer, .ptr), (.pointer, .any): draft.addPointer(record, table.zone, &memory)
+      default: draft.addAuthority(query, question, table, &memory)
+      }
     } else {
       switch table.zone.place(of: question, query) {
-      case .elsewhere where question.flags.contains(.recursionDesired):
+      case .elsewhere where question.flags.contains(.recursionDesired) && client.isForwarded:
         return .forward(type: question.type)
       case .elsewhere: draft.refuse(.refused)
       case .domain: draft.addAuthority(query, question, table, &memory)
@@ -80,17 +89,22 @@ public struct NameResponder: Sendable {
     return draft.finish(query, question, udpSizeMax: udpSizeMax, &memory)
   }
 
-  /// Says what a record says, or that it has nothing of the type that is asked for.
-  private mutating func add(
-    _ record: PackedRecord, _ query: Span<UInt8>, _ question: borrowing ParsedQuery,
-    _ table: NameTable, to draft: inout AnswerDraft, _ memory: inout MutableSpan<UInt8>
-  ) {
-    switch (record.kind, question.type) {
-    case (.addresses, .a), (.addresses, .any):
-      addAddresses(record, table.zone, to: &draft, &memory)
-    case (.pointer, .ptr), (.pointer, .any):
-      draft.addPointer(record, table.zone, &memory)
-    default: draft.addAuthority(query, question, table, &memory)
+  /// What the name that was read has for a client.
+  private mutating func find(
+    _ question: borrowing ParsedQuery, in table: NameTable, for client: NameClient
+  ) -> (PackedRecord, AddressSelection)? {
+    var form: AddressSelection.Form = question.labelCount == 1 ? .short : .full
+    let type: RecordType = question.type
+    var record: PackedRecord? = table.find(name)
+    // Mail servers and texts of a dotted name are still those of the Internet.
+    if record == nil, form == .full, !client.networks.isEmpty,
+      type == .a || type == .aaaa || type == .any,
+      name.append(table.zone.domain)
+    {
+      (form, record) = (.dotted, table.find(name))
     }
+    guard let record, let selection = AddressSelection(of: record, askedAs: form, by: client)
+    else { return nil }
+    return (record, selection)
   }
 }

@@ -37,6 +37,8 @@ public struct NameTable: Sendable {
   public let zone: NameZone
   /// Whether names that are not here do not exist; before that, they may only not be known yet.
   public internal(set) var isComplete = true
+  /// Who hears which of them; whoever publishes the table knows.
+  public var clients: NameClients = NameClients()
   /// Grows with each change.
   public private(set) var serial: UInt32 = 1
   /// What names have.

@@ -20,6 +20,11 @@ public struct NameEntry: Hashable, Sendable {
   /// When it was removed, in seconds since 1970; 0 while it holds.
   public internal(set) var tombstone: Int64
 
+  /// The identifier of machines that are no containers, as with Weave.
+  public static let outsideContainer: String = "weave:extern"
+  /// The identifier of a host itself, with Weft and with Weave.
+  static let hostContainers: [String] = ["weft:expose", "weave:expose"]
+
   /// Describes an entry.
   public init(
     hostname: String, container: String, origin: PeerName, address: IPv4Address,

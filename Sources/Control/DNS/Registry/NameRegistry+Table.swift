@@ -52,7 +52,9 @@ extension NameRegistry {
 
   /// Brings the table up to date.
   mutating func refreshTable() {
-    for hostname in changedNames {
+    for key in changedNames {
+      let hostname =
+        key.hasPrefix(Self.commonMark) ? String(key.dropFirst(Self.commonMark.count)) : key
       guard let name = DomainName(hostname), name.isWithin(table.zone.domain) else { continue }
       refresh(name, hostname)
     }
@@ -91,14 +93,21 @@ extension NameRegistry {
   /// The addresses that a name has now, each once.
   private func addresses(of hostname: String) -> [NameAddress] {
     if let address = overrides[hostname] {
-      return [NameAddress(address: address, weight: NameAddress.usualWeight, isLocal: true)]
+      return [NameAddress(address: address, isLocal: true, scope: .common)]
     }
     let rule = balancing.rules[hostname]
+    let common = balancing.rules[Self.commonMark + hostname]?.weights
     var addresses: [NameAddress] = []
     var places: [IPv4Address: Int] = [:]
     for entry in entriesOfName[hostname, default: []] where entry.isLive {
       let isLocal = entry.origin == name
+      let scope: NameAddress.Scope =
+        entry.container == NameEntry.outsideContainer
+        ? .outside
+        : NameEntry.hostContainers.contains(entry.container) || common?[entry.address] != nil
+          ? .common : .network
       if !places.isEmpty, let place = places[entry.address] {
+        if scope.rawValue > addresses[place].scope.rawValue { addresses[place].scope = scope }
         addresses[place].isLocal = addresses[place].isLocal || isLocal
         continue
       }
@@ -107,7 +116,8 @@ extension NameRegistry {
       addresses.append(
         NameAddress(
           address: entry.address,
-          weight: rule?.weights[entry.address] ?? NameAddress.usualWeight, isLocal: isLocal))
+          weight: rule?.weights[entry.address] ?? NameAddress.usualWeight, isLocal: isLocal,
+          scope: scope))
     }
     return addresses
   }

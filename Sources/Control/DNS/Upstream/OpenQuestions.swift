@@ -58,6 +58,8 @@ public struct OpenQuestions<Client: Sendable, Server: Hashable & Sendable>: Send
     let query: ForwardedQuery
     let client: Client
     let source: IPv4Address
+    /// Nil: those of everybody.
+    let servers: [Server]?
     let start: Duration
     /// When the next server is asked.
     var deadline: Duration
@@ -114,12 +116,13 @@ public struct OpenQuestions<Client: Sendable, Server: Hashable & Sendable>: Send
 
   // MARK: Inputs
 
-  /// Takes a client's query.
+  /// Takes a client's query, for the `ownServers` of that client if it has some.
   public mutating func ask(
-    _ query: ForwardedQuery, for client: Client, from source: IPv4Address, at now: Duration
+    _ query: ForwardedQuery, for client: Client, from source: IPv4Address,
+    ownServers: [Server] = [], at now: Duration
   ) -> [Effect] {
     counts.asked += 1
-    let canAsk = !servers.isEmpty && !ports.isEmpty
+    let canAsk = !(servers.isEmpty && ownServers.isEmpty) && !ports.isEmpty
     guard canAsk, shares.take(for: source) else {
       counts.refused += 1
       let answer = query.failure(.serverFailure)
@@ -127,7 +130,9 @@ public struct OpenQuestions<Client: Sendable, Server: Hashable & Sendable>: Send
         + [.answer(answer, to: client, .serverFailure, by: nil, after: .zero)]
     }
     lastNumber += 1
-    open[lastNumber] = Open(query: query, client: client, source: source, start: now, deadline: now)
+    open[lastNumber] = Open(
+      query: query, client: client, source: source, servers: ownServers.isEmpty ? nil : ownServers,
+      start: now, deadline: now)
     return send(lastNumber, now)
   }
 
@@ -151,7 +156,9 @@ public struct OpenQuestions<Client: Sendable, Server: Hashable & Sendable>: Send
       open[number]?.failure = (bytes, code)
       // The others may still answer; if one was not asked yet, it is now.
       guard let open = open[number] else { return [] }
-      if open.failed.isSuperset(of: servers) { return finish(number, bytes, code, by: server, now) }
+      if open.failed.isSuperset(of: open.servers ?? servers) {
+        return finish(number, bytes, code, by: server, now)
+      }
       let isWaiting = open.sendings.contains { !open.failed.contains($0.server) }
       return isWaiting ? [] : send(number, now)
     }
@@ -165,6 +172,8 @@ public struct OpenQuestions<Client: Sendable, Server: Hashable & Sendable>: Send
       next += 1
       guard let late = open[number], late.deadline == deadline else { continue }
       if let server = late.sendings.last?.server, !late.failed.contains(server) {
+        // Servers of single clients come and go.
+        resting = resting.filter { $0.value > now }
         resting[server] = now + options.rest
       }
       effects += send(number, now)
@@ -215,7 +224,9 @@ public struct OpenQuestions<Client: Sendable, Server: Hashable & Sendable>: Send
       let isResting = resting[server].map { $0 > now } ?? false
       return question.sendings.count { $0.server == server } * 2 + (isResting ? 1 : 0)
     }
-    return servers.filter { !question.failed.contains($0) }.min { rank($0) < rank($1) }
+    return (question.servers ?? servers).filter { !question.failed.contains($0) }.min {
+      rank($0) < rank($1)
+    }
   }
 
   /// A port and an identifier that are not in use with the server.

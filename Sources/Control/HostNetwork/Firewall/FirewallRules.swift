@@ -57,7 +57,7 @@ package struct FirewallRules: Equatable, Sendable {
     }
   }
 
-  /// The host's addresses on the overlay; without one there are no rules at all.
+  /// The host's addresses on the overlay; without one there is no table.
   package var exposures: [Exposure] = []
   /// Ports that lead elsewhere.
   package var redirections: [Redirection] = []
@@ -69,13 +69,15 @@ package struct FirewallRules: Equatable, Sendable {
   package var unrouted: [IPv4Prefix] = []
   /// Nil if containers have no names.
   package var nameServer: NameServer?
+  /// The resolver's address, while containers on Docker's bridges ask there; that takes no table.
+  package var bridgesResolver: IPv4Address?
   /// The bridges of Docker that there are.
   var dockerBridges: [String] = []
 
   /// No rules.
   package init() {}
 
-  /// Whether the packet filter is to have nothing of ours.
+  /// Whether the packet filter is to have no table of ours.
   package var isEmpty: Bool { exposures.isEmpty }
 
   /// The redirections as entrances; one for the overlay is one at each of the host's addresses

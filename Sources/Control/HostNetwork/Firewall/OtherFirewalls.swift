@@ -98,11 +98,14 @@ package struct OtherFirewalls {
 
   /// Queries for names, also from the bridges of Docker, which has one setting for all containers.
   private var queries: [FirstPacket] {
-    guard let server = rules.nameServer, !rules.isEmpty else { return [] }
+    guard let server = rules.nameServer else { return [] }
     let own = rules.exposures.map { (address: $0.prefix.address, subnet: IPv4Prefix?($0.prefix)) }
-    let further = server.addresses.filter { $0.bits >> 24 != 127 && $0.bits != 0 }
-    return (own + further.map { ($0, nil) }).flatMap { address, subnet in
-      ([Self.interface] + rules.dockerBridges).flatMap { input in
+    let further = server.addresses.filter { !rules.isEmpty && $0.bits >> 24 != 127 && $0.bits != 0 }
+    let resolver: [IPv4Address] = [rules.bridgesResolver].compactMap(\.self)
+    return (own + (further + resolver).map { ($0, nil) }).flatMap { address, subnet in
+      // The overlay's queries to the resolver do not pass the host.
+      ((resolver.contains(address) ? [] : [Self.interface]) + rules.dockerBridges).flatMap {
+        input in
         [true, false].map { isUDP in
           var query = FirstPacket(.input, by: input, isUDP: isUDP, port: server.port)
           query.source = input == Self.interface ? subnet : nil

@@ -63,7 +63,7 @@ private struct RuleKeeper {
     do throws(HostNetworkError) {
       var rules = rules
       var netlink = try NetlinkSocket()
-      let links = rules.isEmpty ? [] : try netlink.links()
+      let links = rules.isEmpty && rules.bridgesResolver == nil ? [] : try netlink.links()
       rules.dockerBridges = FirewallRules.dockerBridges(among: links)
       // Who publishes a port on all hosts cannot know whose clients that would take away.
       let taken = rules.entrances.filter {
@@ -97,8 +97,12 @@ private struct RuleKeeper {
       return false
     }
     written = nil
-    try Netfilter.run(rules.commands)
-    guard !rules.isEmpty else { return false }
+    // Removing the table once more would count as a change, and each look be a full one.
+    if !rules.isEmpty || before?.rules.isEmpty != true { try Netfilter.run(rules.commands) }
+    guard !rules.isEmpty else {
+      written = (rules, "")
+      return false
+    }
     let listing = try Netfilter.run(list)
     // A table that was flushed just now is no pattern for later looks.
     if listing.contains("\"rule\"") { written = (rules, listing) }

@@ -77,7 +77,7 @@ final class ConnectionTable {
   /// The answer for a query; nil if there is none, or if it comes later
   /// (`ClientConnection.deliver`).
   func answer(_ query: [UInt8], for connection: ClientConnection) -> ByteBuffer? {
-    let outcome = answerer.answer(query)
+    let outcome = answerer.answer(query, for: connection.source)
     switch outcome {
     case .answer(let length, let type, let code):
       tally.count(type, code, over: .tcp)
@@ -107,17 +107,17 @@ private struct StreamAnswerer {
 
   init(_ tables: PublishedTable) { self.tables = PublishedTable.Reader(tables) }
 
-  mutating func answer(_ query: [UInt8]) -> NameOutcome {
+  mutating func answer(_ query: [UInt8], for source: IPv4Address) -> NameOutcome {
     tables.refresh()
-    return StreamAnswerer.write(query, tables.table, &responder, &memory)
+    return StreamAnswerer.write(query, source, tables.table, &responder, &memory)
   }
 
   private static func write(
-    _ query: [UInt8], _ table: NameTable, _ responder: inout NameResponder,
+    _ query: [UInt8], _ source: IPv4Address, _ table: NameTable, _ responder: inout NameResponder,
     _ memory: inout [UInt8]
   ) -> NameOutcome {
     var space = memory.mutableSpan
-    return responder.answer(query.span, over: .tcp, from: table, into: &space)
+    return responder.answer(query.span, over: .tcp, from: table, for: source, into: &space)
   }
 
   /// The answer that was written last, after its length.

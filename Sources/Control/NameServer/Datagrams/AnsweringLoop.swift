@@ -123,7 +123,9 @@ struct AnsweringLoop: ~Copyable {
     _ responder: inout NameResponder, _ answers: inout OutgoingDatagrams
   ) -> NameOutcome {
     var space = answers.space()
-    return responder.answer(received.bytes(index), over: .udp, from: table, into: &space)
+    return responder.answer(
+      received.bytes(index), over: .udp, from: table, for: received.source(index).address,
+      into: &space)
   }
 }
 

@@ -35,6 +35,7 @@ final class Forwarder {
   private let note: @Sendable (NameServerNote) -> Void
   private let shareLog: ShareLog
   private var questions: OpenQuestions<Asker, UpstreamAddress>
+  private var tables: PublishedTable.Reader
   private var ports: UpstreamPorts
   private var file: ResolverFile
   private var timer: Scheduled<Void>?
@@ -58,8 +59,10 @@ final class Forwarder {
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: DatagramSockets,
-    _ tally: Tally, _ shareLog: ShareLog, _ note: @escaping @Sendable (NameServerNote) -> Void
+    _ tables: PublishedTable, _ tally: Tally, _ shareLog: ShareLog,
+    _ note: @escaping @Sendable (NameServerNote) -> Void
   ) {
+    self.tables = PublishedTable.Reader(tables)
     self.options = options
     self.loop = loop
     self.tally = tally
@@ -117,7 +120,11 @@ final class Forwarder {
     let now = NIODeadline.time
     look(at: now)
     renewPorts(at: now)
-    perform(questions.ask(query, for: asker, from: source, at: now))
+    tables.refresh()
+    let servers: [UpstreamAddress] = tables.table.clients[source].servers
+      .filter { $0.ipv4.map(own.contains) != true }
+      .compactMap { UpstreamAddress($0, port: options.upstreamPort) }
+    perform(questions.ask(query, for: asker, from: source, ownServers: servers, at: now))
     finish()
     return true
   }

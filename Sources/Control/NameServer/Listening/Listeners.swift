@@ -32,6 +32,8 @@ final class Listeners {
   private let note: @Sendable (NameServerNote) -> Void
   private var places: [IPv4Address: Place] = [:]
   private var lastNumber = 0
+  /// Those that others have opened.
+  private var adopted: [any Channel] = []
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: DatagramSockets,
@@ -56,6 +58,20 @@ final class Listeners {
       places[address] = Place(number: lastNumber)
       open(address)
     }
+  }
+
+  /// Takes connections at a socket that is bound already, and closes it in the end.
+  func adopt(_ descriptor: Int32) -> EventLoopFuture<Void> {
+    bootstrap().withBoundSocket(descriptor).assumeIsolated().map { [self] channel in
+      adopted.append(channel)
+    }.nonisolated()
+  }
+
+  /// Listens nowhere any more.
+  func close() {
+    set([])
+    for channel in adopted { channel.close(promise: nil) }
+    adopted = []
   }
 
   /// Opens what is missing at an address.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
+package import Inet
 
 /// Names for terminals.
 extension TextReport {
@@ -16,7 +16,7 @@ extension TextReport {
   /// `weft dns-args`: what `docker run` needs to have a container ask us; nothing if nobody answers
   /// at an address that containers reach.
   package static func resolverArguments(_ names: NamesReport) -> String {
-    names.addresses.first { $0.isContainersServer }.map {
+    (names.addresses.first { $0.isContainersServer } ?? names.resolver).map {
       "--dns=\($0) --dns-search=\(names.domain)"
     } ?? ""
   }
@@ -25,13 +25,14 @@ extension TextReport {
   static func names(_ names: NamesReport?) -> [(String, String)] {
     guard let names else { return [] }
     let servers = names.allServers.joined(separator: ", ")
+    let places: [IPv4Address] = [names.resolver].compactMap(\.self) + names.addresses
     return [
       ("Names", "\(names.count) in \(names.domain), \(names.ownCount) of them here"),
       (
         "",
-        names.addresses.isEmpty
+        places.isEmpty
           ? "answered nowhere; `weft expose` gives this host an address that containers ask"
-          : "answered at \(names.addresses.map(\.description).joined(separator: ", "))"
+          : "answered at \(places.map(\.description).joined(separator: ", "))"
             + (servers.isEmpty ? "" : ", others asked of \(servers)")
       ), ("", ""),
     ]
@@ -40,7 +41,12 @@ extension TextReport {
 
 extension NamesReport {
   /// Whether there is an address at which containers can ask.
-  package var hasContainersServer: Bool { addresses.contains(where: \.isContainersServer) }
+  package var hasContainersServer: Bool { !containersServers.isEmpty }
+
+  /// What the resolv.conf of a container on the overlay is to name.
+  package var containersServers: [IPv4Address] {
+    resolver.map { [$0] } ?? addresses.filter(\.isContainersServer)
+  }
 }
 
 extension IPv4Address {

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Which of a name's addresses a client is given.
+struct AddressSelection {
+  /// How a name was asked for.
+  enum Form {
+    /// With the domain.
+    case full
+    /// As a single label.
+    case short
+    /// Without the domain, and with dots: it may as well be a name of the Internet.
+    case dotted
+  }
+
+  private enum Kind {
+    case all
+    /// Those on the client's networks, and those of machines that are on none.
+    case reachable
+    /// Those that were given for all networks.
+    case common
+  }
+
+  private let kind: Kind
+  private let client: NameClient
+
+  /// Nil if the name does not exist for the client.
+  init?(of record: PackedRecord, askedAs form: Form, by client: NameClient) {
+    self.client = client
+    let places: Range<Int> = 0..<(record.kind == .addresses ? record.count : 0)
+    if !client.networks.isEmpty, places.contains(where: { client.reaches(record.address($0)) }) {
+      kind = .reachable
+    } else if form == .full || form == .short && client.hearsAllNetworks {
+      kind = .all
+    } else if form == .short, places.contains(where: { record.scope($0) != .network }) {
+      kind = .common
+    } else {
+      return nil
+    }
+  }
+
+  /// Whether the address at a place of the record is among them.
+  func contains(_ index: Int, of record: PackedRecord) -> Bool {
+    switch kind {
+    case .all: true
+    case .reachable: record.scope(index) == .outside || client.reaches(record.address(index))
+    case .common: record.scope(index) != .network
+    }
+  }
+}

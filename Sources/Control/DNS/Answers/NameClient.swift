@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+/// Who asks for names, as far as that decides about the answers.
+///
+/// A network is its subnet, and a name belongs to the network of its address.
+public struct NameClient: Hashable, Sendable {
+  /// The subnets that it is on.
+  public var networks: [IPv4Prefix]
+  /// Whether it hears the short names of other networks, too.
+  public var hearsAllNetworks: Bool
+  /// Whether other servers are asked for it; if not, it is refused what is not ours.
+  public var isForwarded: Bool = true
+  /// The other servers that are asked for it; none: those of the host.
+  public var servers: [ServerAddress] = []
+
+  /// Describes a client for which the host's servers are asked.
+  public init(networks: [IPv4Prefix] = [], hearsAllNetworks: Bool = false) {
+    self.networks = networks
+    self.hearsAllNetworks = hearsAllNetworks
+  }
+
+  /// Whether an address is on one of its networks.
+  func reaches(_ address: UInt32) -> Bool {
+    for network in networks where network.contains(IPv4Address(bits: address)) { return true }
+    return false
+  }
+}
+
+/// All who may ask for names, by the addresses that they ask from.
+public struct NameClients: Equatable, Sendable {
+  /// This host's containers.
+  public var containers: [IPv4Address: NameClient] = [:]
+  /// Where the host itself and the containers of other hosts ask from, who hear all networks.
+  public var overlay: [IPv4Prefix] = []
+  /// Everybody else.
+  public var others: NameClient = NameClient(hearsAllNetworks: true)
+
+  /// Everybody hears everything.
+  public init() {}
+
+  /// Who asks from an address.
+  public subscript(address: IPv4Address) -> NameClient {
+    if let container = containers[address] { return container }
+    for subnet in overlay where subnet.contains(address) {
+      return NameClient(hearsAllNetworks: true)
+    }
+    return others
+  }
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import DNS
+import Inet
+import TestSupport
+import Testing
+
+/// Names belong to networks.
+@Suite struct NetworkTests {
+  private let shop = "10.40.0.2"
+  private let blog = "10.41.0.2"
+  private let both = "10.40.0.12"
+  private let usual = "10.32.0.2"
+  private let outsider = "172.17.0.2"
+
+  private func registry() throws -> NameRegistry {
+    var registry = NameRegistry(name: here, random: SeededGenerator(seed: 1))
+    for (index, (hostname, text)) in [
+      ("cache", "10.40.0.11"), ("cache", "10.41.0.11"), ("proxy", "10.40.0.12"),
+      ("proxy", "10.41.0.12"), ("db", "10.41.0.13"), ("api.v2", "10.40.0.14"),
+    ].enumerated() {
+      try registry.add("\(hostname).weave.local", address(text), for: "container\(index)")
+    }
+    try registry.add("printer.weave.local", address("192.0.2.7"), for: "weave:extern")
+    try registry.add("gate.weave.local", address("10.41.0.1"), for: "weft:expose")
+    registry.setOverrides(["front": address("10.32.0.80")])
+    return registry
+  }
+
+  private func asking(_ registry: NameRegistry, from source: String) -> Asking {
+    func client(_ subnets: String...) -> NameClient {
+      NameClient(networks: subnets.compactMap { IPv4Prefix($0) })
+    }
+    var asking = Asking(registry.table)
+    asking.source = address(source)
+    asking.table.clients.others = NameClient()
+    asking.table.clients.containers = [
+      address(shop): client("10.40.0.2/24"), address(blog): client("10.41.0.2/24"),
+      address(both): client("10.40.0.12/24", "10.41.0.12/24"),
+      address(usual): client("10.32.0.2/16"),
+    ]
+    asking.table.clients.containers[address(usual)]?.hearsAllNetworks = true
+    asking.table.clients.containers[address(blog)]?.isForwarded = false
+    return asking
+  }
+
+  private func hears(
+    _ text: String, from source: String, in given: NameRegistry? = nil
+  ) throws -> String {
+    var asking = asking(try given ?? registry(), from: source)
+    let answer = try asking.ask(text)
+    return answer.code == .nameError
+      ? "none" : answer.addresses.sorted().map(\.description).joined(separator: " ")
+  }
+
+  @Test func shortNamesAreThoseOfTheOwnNetworks() throws {
+    #expect(try hears("cache", from: shop) == "10.40.0.11")
+    #expect(try hears("cache", from: blog) == "10.41.0.11")
+    #expect(try hears("cache", from: both) == "10.40.0.11 10.41.0.11")
+    #expect(try hears("db", from: shop) == "none")
+    #expect(try hears("db", from: outsider) == "none")
+    #expect(try hears("db", from: usual) == "10.41.0.13")
+    var asking = asking(try registry(), from: shop)
+    #expect(try asking.ask("db", .aaaa).code == .nameError)
+  }
+
+  @Test func fullNamesAreForAllWithTheAddressesThatEachReaches() throws {
+    #expect(try hears("db.weave.local", from: shop) == "10.41.0.13")
+    #expect(try hears("proxy.weave.local", from: shop) == "10.40.0.12")
+    #expect(try hears("proxy.weave.local", from: outsider) == "10.40.0.12 10.41.0.12")
+  }
+
+  @Test func servicesHostsAndMachinesAreForAll() throws {
+    for source in [shop, outsider] {
+      #expect(try hears("printer", from: source) == "192.0.2.7")
+      #expect(try hears("gate", from: source) == "10.41.0.1")
+      #expect(try hears("front", from: source) == "10.32.0.80")
+    }
+  }
+
+  @Test func dottedNameHidesOneOfTheInternetOnlyOnItsOwnNetwork() throws {
+    #expect(try hears("API.v2", from: shop) == "10.40.0.14")
+    var near = asking(try registry(), from: shop)
+    let other = try near.ask("api.v2", .aaaa)
+    #expect(other.code == .noError && other.answers.isEmpty)
+    #expect(near.outcome(of: "api.v2", .mx) == .forward(type: .mx))
+    #expect(near.outcome(of: "www.v2") == .forward(type: .a))
+    let long = String(repeating: String(repeating: "x", count: 61) + ".", count: 4)
+    #expect(near.outcome(of: long) == .forward(type: .a))
+    for source in [usual, outsider] {
+      var far = asking(try registry(), from: source)
+      #expect(far.outcome(of: "api.v2") == .forward(type: .a))
+    }
+  }
+
+  @Test func nobodyElseIsAskedForAnInternalNetwork() throws {
+    var asking = asking(try registry(), from: blog)
+    #expect(try asking.ask("www.example.org").code == .refused)
+  }
+
+  @Test(arguments: Balancing.allCases)
+  func balancingChoosesAmongWhatIsReached(_ balancing: Balancing) throws {
+    var registry = try registry()
+    try registry.add("cache.weave.local", address("10.41.0.21"), for: "second")
+    try registry.setBalancing(balancing, of: "cache.weave.local", wallClock: noon)
+    var asking = asking(registry, from: blog)
+    let answers = try (0..<64).map { _ in try asking.ask("cache").addresses }
+    let own: Set = [address("10.41.0.11"), address("10.41.0.21")]
+    #expect(Set(answers.joined()) == own && Set(answers.compactMap(\.first)) == own)
+  }
+
+  @Test func nameThatIsMadeCommonIsSoOnAllHosts() throws {
+    var origin = try registry()
+    var other = NameRegistry(name: there, random: SeededGenerator(seed: 2))
+    other.peersFound([here])
+    for (isCommon, expected) in [(true, "10.41.0.13"), (false, "none")] {
+      try origin.setCommon(isCommon, "DB.weave.local", at: address("10.41.0.13"), wallClock: noon)
+      for saying in origin.takeSayings(wallClock: noon) {
+        _ = try other.hear(saying.payload, on: saying.channel, by: .broadcast, wallClock: noon)
+      }
+      #expect(try hears("db", from: shop, in: origin) == expected)
+      #expect(try hears("db", from: shop, in: other) == expected)
+    }
+  }
+}
