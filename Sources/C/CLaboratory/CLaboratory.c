@@ -6,6 +6,8 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/ethtool.h>
+#include <linux/if_ether.h>
+#include <linux/if_packet.h>
 #include <linux/sockios.h>
 #include <net/if.h>
 #include <netinet/in.h>
@@ -228,4 +230,36 @@ int64_t claboratory_echo(int descriptor, uint64_t until) {
       count++;
   }
   return count;
+}
+
+int64_t claboratory_longest_packet(int interface_index, bool is_outgoing, uint64_t until) {
+  // Without a protocol it takes nothing of other interfaces before it is bound.
+  int descriptor = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0);
+  if (descriptor < 0)
+    return -errno;
+  struct sockaddr_ll place = {
+      .sll_family = AF_PACKET,
+      .sll_protocol = htons(ETH_P_ALL),
+      .sll_ifindex = interface_index,
+  };
+  if (bind(descriptor, (struct sockaddr*)&place, sizeof place) < 0 || bound_calls(descriptor) < 0)
+    return give_up(descriptor);
+  int64_t longest = 0;
+  while (now() < until) {
+    // Up to the protocol of IPv4.
+    uint8_t head[ETH_HLEN + 10];
+    socklen_t place_length = sizeof place;
+    ssize_t length =
+        recvfrom(descriptor, head, sizeof head, MSG_TRUNC, (struct sockaddr*)&place, &place_length);
+    if (length < 0 && errno != EAGAIN && errno != EINTR)
+      return give_up(descriptor);
+    if (length < (ssize_t)sizeof head || (place.sll_pkttype == PACKET_OUTGOING) != is_outgoing)
+      continue;
+    // The mesh's sessions are TCP, and GRO joins those whatever becomes of the tunnel.
+    if (place.sll_protocol == htons(ETH_P_IP) && head[sizeof head - 1] != IPPROTO_TCP &&
+        length > longest)
+      longest = length;
+  }
+  close(descriptor);
+  return longest;
 }

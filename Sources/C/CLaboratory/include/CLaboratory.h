@@ -41,12 +41,16 @@ int64_t claboratory_retransmissions(int descriptor);
 /// Opens a UDP socket between two addresses, whose calls end after 50 ms.
 int claboratory_open_datagrams(uint32_t local, uint32_t remote, uint16_t port);
 
-/// Sends a datagram of `length` bytes and waits for its like; gives the nanoseconds between, or
-/// -ETIMEDOUT after half a second.
+/// Sends a datagram or a request of `length` bytes and waits for its like; gives the nanoseconds
+/// between, or -ETIMEDOUT after half a second.
 int64_t claboratory_ping(int descriptor, uint64_t number, uint32_t length);
 
-/// Sends back every datagram until a time; gives how many.
+/// Sends back every datagram or request until a time; gives how many.
 int64_t claboratory_echo(int descriptor, uint64_t until);
+
+/// Watches an interface of this thread's namespace until a time, in one direction; gives the bytes
+/// of the longest frame with IPv4 that is not TCP, as a tunnel's are, or 0.
+int64_t claboratory_longest_packet(int interface_index, bool is_outgoing, uint64_t until);
 
 /// Is the load program for ports in shared memory, with our own memif client, until standard input
 /// ends; `load.c` has its commands. A failure ends the process with a sentence.

@@ -21,9 +21,14 @@ struct RunFile: ParsableCommand {
         encrypted = true             # --encrypted
         offloads = "on"              # --offloads
         hosts = 2                    # --hosts
+        path = ["outward", "host"]   # --path
         streams = [1, 4]             # --streams
         both-ways = true             # --both-ways
         tunnel-segmentation = "off"  # --tunnel-segmentation
+        wire = true                  # --wire
+        round-trip = true            # --round-trip
+        isolation = true             # --isolation
+        datapath = ["engine"]        # --datapath
         ports = "memif"              # --ports
         underlay = "dpdk"            # --underlay
         flows = [1, 10000]           # --flows

@@ -59,6 +59,13 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   var hosts: Int?
 
   @Option(
+    name: .customLong("path"), parsing: .upToNextOption,
+    help: Self.help(
+      "From whom to whom streams go; each is measured.", "name",
+      if: Measured.description.hasStreams))
+  var paths: [StreamPath] = []
+
+  @Option(
     parsing: .upToNextOption,
     help: Self.help(
       "Streams at a time; each is measured.", "count", if: Measured.description.hasStreams))
@@ -74,6 +81,29 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
       "Whether the wire takes a tunnel's GSO packets whole.", "on|off",
       if: Measured.description.hasStreams))
   var tunnelSegmentation: OnOrOff?
+
+  @Flag(
+    help: Self.help(
+      "The link takes no GSO packets, and its receiver has GRO.", nil,
+      if: Measured.description.hasStreams))
+  var wire = false
+
+  @Flag(
+    help: Self.help(
+      "Time requests and responses of 64 bytes instead of a stream.", nil,
+      if: Measured.description.hasStreams))
+  var roundTrip = false
+
+  @Flag(
+    help: Self.help("Our containers are isolated.", nil, if: Measured.description.hasStreams))
+  var isolation = false
+
+  @Option(
+    name: .customLong("datapath"), parsing: .upToNextOption,
+    help: Self.help(
+      "Ours on both hosts, or the sender's and the receiver's.", "name",
+      if: Measured.description.hasStreams))
+  var datapaths: [StreamDatapath] = []
 
   @Option(
     help: Self.help(
@@ -114,8 +144,9 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
 
   @Option(
     help: Self.help(
-      "With memif or dpdk: another daemon than the one beside this program.", "path",
-      if: Measured.description.hasSharedMemory))
+      (Measured.description.hasStreams ? "Another" : "With memif or dpdk: another")
+        + " daemon than the one beside this program.", "path",
+      if: Measured.description.hasSharedMemory || Measured.description.hasStreams))
   var weftd: String?
 
   @Option(
@@ -153,8 +184,11 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
       against: against.isEmpty ? nil : against == ["none"] ? [] : against, pairs: pairs,
       seconds: seconds,
       streams: StreamWishes(
-        hasOffloads: offloads?.isOn, hostCount: hosts, counts: streams.isEmpty ? nil : streams,
-        isBothWays: bothWays ? true : nil, hasTunnelSegmentation: tunnelSegmentation?.isOn),
+        hasOffloads: offloads?.isOn, hostCount: hosts, paths: paths.isEmpty ? nil : paths,
+        counts: streams.isEmpty ? nil : streams, isBothWays: bothWays ? true : nil,
+        hasTunnelSegmentation: tunnelSegmentation?.isOn, isWire: wire ? true : nil,
+        isRoundTrip: roundTrip ? true : nil, isIsolated: isolation ? true : nil,
+        datapaths: datapaths.isEmpty ? nil : datapaths),
       sharedMemory: SharedMemoryWishes(
         ports: ports, underlay: underlay, flows: flows.isEmpty ? nil : flows,
         hasPolicy: policy ? true : nil,
@@ -238,6 +272,8 @@ extension ScenarioDescription {
         "  --offloads on or off; usual: off", "  --hosts    \(accepted("hosts")); usual: 2",
         "  --streams  \(accepted("streams")); usual: 1",
         "  --tunnel-segmentation on or off; usual: on",
+        "  --path     overlay, local, outward, inward or host; usual: overlay",
+        "  --datapath automatic, engine or xdp-underlay; usual: automatic",
       ]
     } else if competitorsOfEncrypted != nil {
       lines.append("  --encrypted  ours is VXLAN in ESP; usual: plain VXLAN")

@@ -10,9 +10,9 @@ struct ScenarioFile {
   /// The keys of a file, which are the options' names.
   static let keys = [
     "scenario", "size", "entries", "batch", "peers", "wire-mtu", "encrypted", "against", "pairs",
-    "seconds", "offloads", "hosts", "streams", "both-ways", "tunnel-segmentation", "ports",
-    "underlay", "flows",
-    "policy", "silent", "client", "weftd", "hold",
+    "seconds", "offloads", "hosts", "path", "streams", "both-ways", "tunnel-segmentation", "wire",
+    "round-trip", "isolation", "datapath", "ports", "underlay", "flows", "policy", "silent",
+    "client", "weftd", "hold",
   ]
 
   /// Reads and checks a file; throws every mistake at once, in the order of the lines.
@@ -94,9 +94,18 @@ private struct ScenarioFileReader {
     wishes.streams = StreamWishes(
       hasOffloads: value("offloads", #""on" or "off""#) { $0.isOn },
       hostCount: value("hosts", "a whole number") { $0.wholeNumber },
+      paths: list("path", of: #""overlay", "local", "outward", "inward" or "host""#) {
+        StreamPath(rawValue: $0.name ?? "")
+      },
       counts: list("streams", of: "whole numbers") { $0.wholeNumber },
       isBothWays: value("both-ways", "true or false") { $0.flag },
-      hasTunnelSegmentation: value("tunnel-segmentation", #""on" or "off""#) { $0.isOn })
+      hasTunnelSegmentation: value("tunnel-segmentation", #""on" or "off""#) { $0.isOn },
+      isWire: value("wire", "true or false") { $0.flag },
+      isRoundTrip: value("round-trip", "true or false") { $0.flag },
+      isIsolated: value("isolation", "true or false") { $0.flag },
+      datapaths: list("datapath", of: #""automatic", "engine" or "xdp-underlay""#) {
+        StreamDatapath(rawValue: $0.name ?? "")
+      })
     wishes.sharedMemory = SharedMemoryWishes(
       ports: value("ports", #""veth", "memif" or "dpdk""#) { PortChoice(rawValue: $0.name ?? "") },
       underlay: value("underlay", #""memif" or "dpdk""#) { SharedPort(rawValue: $0.name ?? "") },

@@ -119,12 +119,13 @@ extension ScenarioDescription {
       problems += wishes.streamProblems
     } else {
       for option in (wishes.streams.hasOffloads == nil ? [] : ["offloads"]) + wishes.streams.given {
-        add(option, "\(name) has no such option")
+        problems.append(
+          OptionProblem(
+            option: option, message: "\(name) has no such option", accepted: "it with stream only"))
       }
     }
     problems += sharedMemoryProblems(wishes)
-    let usual =
-      wishes.streams.hostCount == 1 ? [StreamRival.kernelBridge.rawValue] : usualCompetitors
+    let usual = wishes.usualStreamRivals ?? usualCompetitors
     guard problems.isEmpty else { throw OptionProblems(problems: problems) }
     return ScenarioPlan(
       sizes: wishes.sizes ?? sizes?.fallback ?? [],
@@ -160,7 +161,6 @@ extension ScenarioDescription {
     case "encrypted": competitorsOfEncrypted != nil ? "true or false" : "no encryption for \(name)"
     case "hosts" where hasStreams: "1 or 2"
     case "streams" where hasStreams: StreamSetting.counts.accepted
-    case "offloads", "hosts", "streams", "both-ways", "tunnel-segmentation": "it with stream only"
     case "against":
       competitors.isEmpty
         ? "none, as \(name) has no competitor"

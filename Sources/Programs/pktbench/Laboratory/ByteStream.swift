@@ -5,7 +5,7 @@ import Foundation
 import Inet
 import Synchronization
 
-/// One TCP stream from one container to another, every byte of it compared.
+/// One TCP stream from one room to another, every byte of it compared.
 ///
 /// It follows a timetable: what arrives before `begin` only gets it going, what arrives until `end`
 /// is counted, and then all that is still under way is awaited.
@@ -16,10 +16,18 @@ struct ByteStream {
     let end: UInt64
   }
 
+  /// Where one of its ends is.
+  struct End: Sendable {
+    let room: Room
+    let address: IPv4Address
+  }
+
   /// From whom to whom it goes, and how.
   struct Course: Sendable {
-    let from: TwoHosts.Side
-    let to: TwoHosts.Side
+    let from: End
+    let to: End
+    /// What the sender connects to, where NAT stands before the receiver.
+    var published: IPv4Address?
     /// Tells it from other streams at the same time.
     var number: Int = 0
     /// Where it is sent and received; nil leaves that to the kernel.
@@ -27,7 +35,25 @@ struct ByteStream {
     /// Whether both ends use cubic, whatever the machine's congestion control is.
     var isCubic: Bool = false
 
-    fileprivate var port: UInt16 { UInt16(5001 + number) }
+    /// The receiver's port, before and behind NAT.
+    var port: UInt16 { UInt16(5001 + number) }
+
+    /// Opens the receiver's listening socket.
+    func listen() throws -> Int32 {
+      let listener: Int32 = try to.room.visit { claboratory_listen(to.address.bits, port, isCubic) }
+      guard listener != -ENOENT else {
+        throw ScenarioError(.unavailable, "stream: TCP has no cubic here; run modprobe tcp_cubic")
+      }
+      try ByteStream.check(Int64(listener), "listen")
+      return listener
+    }
+
+    /// Connects; the calling thread is in the sender's room.
+    func connect() throws -> Int32 {
+      let socket: Int32 = claboratory_connect((published ?? to.address).bits, port, isCubic)
+      try ByteStream.check(Int64(socket), "connect")
+      return socket
+    }
   }
 
   /// What came of it.
@@ -52,23 +78,17 @@ struct ByteStream {
     between hosts: TwoHosts, cores: LaboratoryCores, _ timetable: Timetable, in run: ScenarioRun
   ) throws {
     try self.init(
-      Course(from: hosts.sides[0], to: hosts.sides[1], cores: cores), timetable, in: run)
+      Course(from: hosts.sides[0].end, to: hosts.sides[1].end, cores: cores), timetable, in: run)
   }
 
   /// Begins to send and to receive.
   init(_ course: Course, _ timetable: Timetable, in run: ScenarioRun) throws {
-    let listener = try course.to.container.visit {
-      claboratory_listen(course.to.address.bits, course.port, course.isCubic)
-    }
-    guard listener != -ENOENT else {
-      throw ScenarioError(.unavailable, "stream: TCP has no cubic here; run modprobe tcp_cubic")
-    }
-    try ByteStream.check(Int64(listener), "listen")
-    receiver = Errand(in: course.to.container, core: course.cores?.worker) {
+    let listener = try course.listen()
+    receiver = Errand(in: course.to.room, core: course.cores?.worker) {
       defer { close(listener) }
       return try ByteStream.receive(listener, timetable, run)
     }
-    sender = Errand(in: course.from.container, core: course.cores?.generator) {
+    sender = Errand(in: course.from.room, core: course.cores?.generator) {
       try ByteStream.send(course, timetable, run)
     }
   }
@@ -85,8 +105,7 @@ struct ByteStream {
   private static func send(
     _ course: Course, _ timetable: Timetable, _ run: ScenarioRun
   ) throws -> (Int64, Int64) {
-    let socket = claboratory_connect(course.to.address.bits, course.port, course.isCubic)
-    try check(Int64(socket), "connect")
+    let socket = try course.connect()
     defer { close(socket) }
     var sent: Int64 = 0
     while Stopwatch.now < timetable.end {
@@ -103,9 +122,8 @@ struct ByteStream {
     return (sent, try check(claboratory_retransmissions(socket), "TCP_INFO"))
   }
 
-  private static func receive(
-    _ listener: Int32, _ timetable: Timetable, _ run: ScenarioRun
-  ) throws -> (Int64, Int64) {
+  /// Waits for the sender's connection.
+  static func accept(at listener: Int32, in run: ScenarioRun) throws -> Int32 {
     var socket: Int32 = -EAGAIN
     let patience = Stopwatch.now + 10_000_000_000
     while socket == -EAGAIN, Stopwatch.now < patience {
@@ -113,6 +131,13 @@ struct ByteStream {
       socket = claboratory_accept(listener)
     }
     try check(Int64(socket), "accept")
+    return socket
+  }
+
+  private static func receive(
+    _ listener: Int32, _ timetable: Timetable, _ run: ScenarioRun
+  ) throws -> (Int64, Int64) {
+    let socket = try accept(at: listener, in: run)
     defer { close(socket) }
     let early = try take(socket, after: 0, until: timetable.begin, run)
     let counted = try take(socket, after: early, until: timetable.end, run)
@@ -149,6 +174,11 @@ struct ByteStream {
     throw ScenarioError(
       .failed, "stream: \(call): \(String(describing: POSIXErrorCode(rawValue: Int32(-result))))")
   }
+}
+
+extension TwoHosts.Side {
+  /// Its container as the end of a stream.
+  var end: ByteStream.End { ByteStream.End(room: container, address: address) }
 }
 
 extension ByteStream.Timetable {

@@ -6,13 +6,13 @@ import Glibc
 import Inet
 import Synchronization
 
-/// Small datagrams from the first container to the second and back, one at a time.
-///
-/// Both ends go before all ordinary threads of their cores, so that a worker that spins on the same
-/// core does not keep them waiting.
+/// Small datagrams or requests by TCP from one room to another and back, one at a time.
 final class Echo: Sendable {
-  private let hosts: TwoHosts
-  private let cores: LaboratoryCores
+  private let asker: Room
+  private let answerer: Room
+  private let cores: LaboratoryCores?
+  /// Whether both ends go before all ordinary threads of their cores.
+  private let goesFirst: Bool
   private let run: ScenarioRun
   private let question: Int32
   private let answer: Int32
@@ -21,9 +21,11 @@ final class Echo: Sendable {
   /// Ethernet, IPv4 and UDP headers.
   static let headersLength = 14 + 20 + 8
 
-  /// Opens a socket in each container.
+  /// Opens a UDP socket in each container.
+  ///
+  /// Both ends go first, so that a worker that spins on the same core does not keep them waiting.
   init(between hosts: TwoHosts, cores: LaboratoryCores, in run: ScenarioRun) throws {
-    self.hosts = hosts
+    (asker, answerer, goesFirst) = (hosts.sides[0].container, hosts.sides[1].container, true)
     self.cores = cores
     self.run = run
     let sockets = try hosts.sides.enumerated().map { number, side in
@@ -38,21 +40,54 @@ final class Echo: Sendable {
     }
   }
 
-  /// Sends frames of `size` for this long, at least 16, with a pause in between, and gives how long
-  /// each was under way there and back, in nanoseconds; those that were lost are not among them.
-  func times(size: Int, pause: Double, seconds: Double) throws -> Times {
+  /// Opens a TCP connection, whose ends are ordinary threads.
+  init(along course: ByteStream.Course, in run: ScenarioRun) throws {
+    let listener: Int32 = try course.listen()
+    defer { Glibc.close(listener) }
+    let connected: Int32 = try course.from.room.visit { try course.connect() }
+    do {
+      answer = try ByteStream.accept(at: listener, in: run)
+    } catch {
+      Glibc.close(connected)
+      throw error
+    }
+    question = connected
+    (asker, answerer, goesFirst) = (course.from.room, course.to.room, false)
+    (cores, self.run) = (course.cores, run)
+  }
+
+  /// The median of round trips with `length` bytes of payload, in microseconds; the progress has
+  /// more, under `name`.
+  func sample(of name: String, length: Int, pause: Double, seconds: Double) throws -> Sample {
+    // The first ones find a port that was just opened, and cold memory.
+    _ = try times(length: UInt32(length), pause: 0, seconds: min(0.1, seconds))
+    let processor = ProcessorTimes.now()
+    let times = try times(length: UInt32(length), pause: pause, seconds: seconds)
+    let cpuSeconds = processor.flatMap { ProcessorTimes.now()?.since($0).busySeconds }
+    let count = times.nanoseconds.count
+    var sample = Sample(
+      frames: count, seconds: seconds, cpuSeconds: cpuSeconds, lost: times.sent - count)
+    sample.value = (times.median ?? 0) / 1000
+    run.report(
+      "  \(name): \(count) round trips, median \(figure(sample.value ?? 0)) µs, "
+        + "99 of 100 within \(figure((times.within(0.99) ?? 0) / 1000)) µs")
+    return sample
+  }
+
+  /// Sends `length` bytes for this long, at least 16 times, with a pause in between, and gives how
+  /// long each was under way there and back; those that were lost are not among them.
+  private func times(length: UInt32, pause: Double, seconds: Double) throws -> Times {
     let ending = Flag()
-    let (answer, run) = (self.answer, self.run)
-    let echo = Errand(in: hosts.sides[1].container, core: cores.worker) {
-      _ = claboratory_go_first()
+    let (question, answer, goesFirst, run) = (self.question, self.answer, self.goesFirst, self.run)
+    let echo = Errand(in: answerer, core: cores?.worker) {
+      if goesFirst { _ = claboratory_go_first() }
       while !ending.isSet, !run.interruption.isRequested {
         let count = claboratory_echo(answer, Stopwatch.now + 50_000_000)
         guard count >= 0 else { throw Echo.error("echo", count) }
       }
     }
-    let (question, length) = (self.question, UInt32(size - Echo.headersLength))
-    let asking = Errand(in: hosts.sides[0].container, core: cores.generator) {
-      _ = claboratory_go_first()
+    let asking = Errand(in: asker, core: cores?.generator) {
+      if goesFirst { _ = claboratory_go_first() }
       return try Echo.ask(question, length, pause: pause, seconds: seconds, in: run)
     }
     let result = Result { try asking.wait() }
@@ -79,7 +114,7 @@ final class Echo: Sendable {
   }
 
   private static func error(_ call: String, _ result: Int64) -> ScenarioError {
-    ScenarioError(.failed, "latency: \(call): errno \(-result)")
+    ScenarioError(.failed, "round trip: \(call): errno \(-result)")
   }
 
   func close() {

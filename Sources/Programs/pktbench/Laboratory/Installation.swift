@@ -5,49 +5,130 @@ import HostNetwork
 import Inet
 import Reports
 
-/// Two containers on one host or two, joined as people do it: by commands, offloads as they come.
+/// The two ends of a path, joined as people do it: by commands, offloads as they come.
+///
+/// Containers that do not talk over the overlay are on the first host. The machine outside has the
+/// room of the second container, and a link of its own to the first host, `port2`.
 final class Installation {
   /// What joins them.
   enum Kind: Equatable, Sendable {
-    case weftd(RoomDaemon.Options)
-    /// A bridge, and between two hosts a VXLAN device.
+    /// The first host's and the second one's.
+    case weftd([RoomDaemon.Options])
+    /// A bridge, with a VXLAN device between two hosts, and with nftables for NAT.
     case kernel
     case wireGuard
   }
 
+  /// The first host's address among its containers.
+  private static let gateway: IPv4Address = IPv4Address(bits: 0x0A20_00FE)
+  /// Its address towards the machine outside, and that one's (RFC 5737).
+  private static let publicAddress: IPv4Address = IPv4Address(bits: 0xC633_6401)
+  private static let outsideAddress: IPv4Address = IPv4Address(bits: 0xC633_6402)
+
   let hosts: TwoHosts
-  private let hostCount: Int
+  private let kind: Kind
+  private let path: StreamPath
+  private let setting: StreamSetting
   private let run: ScenarioRun
   private var daemons: [RoomDaemon] = []
   private var routed: [RoutedHost] = []
 
-  /// Sets it up; with one host both containers are on the first.
-  init(_ name: String, _ kind: Kind, _ setting: StreamSetting, in run: ScenarioRun) throws {
+  private var hostCount: Int { path == .overlay ? 2 : 1 }
+  private var hasGateway: Bool { path.isTranslated || path == .host }
+  /// Those whose containers take part.
+  private var attached: ArraySlice<TwoHosts.Side> { hosts.sides.prefix(hasGateway ? 1 : 2) }
+
+  /// Whether the second host's kernel sees what comes over the wire, which AF_XDP would take first.
+  var isReceivedByTheKernel: Bool {
+    guard case .weftd(let options) = kind else { return true }
+    return options[1].datapath != "engine" && options[1].underlayMode == nil
+  }
+
+  /// Sets it up.
+  init(_ name: String, _ kind: Kind, _ contest: StreamContest, in run: ScenarioRun) throws {
     hosts = try TwoHosts(name, mtu: 1450, hasOffloads: true)
-    (hostCount, self.run) = (setting.hostCount, run)
+    (self.kind, path, setting, self.run) = (kind, contest.path, contest.setting, run)
     try hosts.addressWires()
     for side in hosts.sides {
       // The laboratory's own pair lacks offloads.
       try side.host.run("ip link delete port0")
-      guard !setting.hasTunnelSegmentation else { continue }
-      try side.host.run(
-        "ethtool -K port1 tx-udp_tnl-segmentation off tx-udp_tnl-csum-segmentation off")
+      if path == .overlay { try setOffloads(of: "port1", in: side.host) }
     }
+    if path.isTranslated { try connectOutside() }
     switch kind {
     case .weftd(let options): try startDaemons(options)
     case .kernel: try makeBridges()
     case .wireGuard: try startWireGuard()
     }
+    // The machine outside gets no route back, so nothing but NAT lets a stream pass.
+    if hasGateway { try hosts.sides[0].container.run("ip route add default via \(Self.gateway)") }
   }
 
-  private func startDaemons(_ options: RoomDaemon.Options) throws {
-    let cores: LaboratoryCores = try LaboratoryCores.available()
-    for (number, core) in [cores.worker, cores.generator].prefix(hostCount).enumerated() {
-      daemons.append(try RoomDaemon(options, on: number, of: hosts, core: core, in: run))
+  /// So many streams along the path, and as many back if they go both ways.
+  ///
+  /// A single one is sent on the first core and received on the second. Several are left to the
+  /// kernel, which may have more cores for them.
+  func courses(count: Int) throws -> [ByteStream.Course] {
+    let (first, second): (TwoHosts.Side, TwoHosts.Side) = (hosts.sides[0], hosts.sides[1])
+    let outside: ByteStream.End = .init(room: second.container, address: Self.outsideAddress)
+    let ends: [ByteStream.End] =
+      switch path {
+      case .overlay, .local: [first.end, second.end]
+      case .outward: [first.end, outside]
+      case .inward: [outside, first.end]
+      case .host: [ByteStream.End(room: first.host, address: Self.gateway), first.end]
+      }
+    let cores: LaboratoryCores? =
+      count == 1 && !setting.isBothWays ? try LaboratoryCores.available() : nil
+    return (setting.isBothWays ? [0, 1] : [0]).flatMap { (sender: Int) in
+      (0..<count).map { (number: Int) in
+        ByteStream.Course(
+          from: ends[sender], to: ends[1 - sender],
+          published: path == .inward ? Self.publicAddress : nil, number: number, cores: cores,
+          isCubic: true)
+      }
     }
-    for (number, side) in hosts.sides.enumerated() {
+  }
+
+  /// The ports of the first host that lead to the same ones of its container.
+  private func publishedPorts() throws -> [UInt16] {
+    path == .inward ? try courses(count: setting.counts.max() ?? 1).map { $0.port } : []
+  }
+
+  private func setOffloads(of interface: String, in room: Room) throws {
+    guard setting.link != .veth else { return }
+    try room.run(
+      "ethtool -K \(interface) tx-udp_tnl-segmentation off tx-udp_tnl-csum-segmentation off")
+    guard setting.link == .wire else { return }
+    // A veth has GRO only for what comes from an end without TSO.
+    try room.run(
+      "ethtool -K \(interface) gso off tso off tx-udp-segmentation off tx-gso-list off gro on")
+  }
+
+  private func connectOutside() throws {
+    let (host, outside): (Room, Room) = (hosts.sides[0].host, hosts.sides[1].container)
+    try host.run("ip link add port2 type veth peer name port2 netns \(outside.path)")
+    for (room, address) in [(host, Self.publicAddress), (outside, Self.outsideAddress)] {
+      try room.run("ip address add \(address)/24 dev port2", "ip link set port2 up")
+      try setOffloads(of: "port2", in: room)
+    }
+  }
+
+  private func startDaemons(_ options: [RoomDaemon.Options]) throws {
+    let cores: LaboratoryCores = try LaboratoryCores.available()
+    for (number, core) in [cores.generator, cores.worker].prefix(hostCount).enumerated() {
+      daemons.append(try RoomDaemon(options[number], on: number, of: hosts, core: core, in: run))
+    }
+    for (number, side) in attached.enumerated() {
       if hostCount > 1 { try daemons[number].awaitPeer() }
-      try daemons[number % hostCount].attach(side.container, as: side.address)
+      try daemons[number % hostCount].attach(
+        side.container, as: side.address, isIsolated: setting.isIsolated)
+    }
+    guard hasGateway else { return }
+    try daemons[0].command(["expose", "\(Self.gateway)/12"])
+    for port in try publishedPorts() {
+      let target: String = "\(hosts.sides[0].address):\(port)"
+      try daemons[0].command(["service", "export", "stream\(port)", "--port", "\(port)", target])
     }
   }
 
@@ -61,13 +142,36 @@ final class Installation {
       guard hostCount > 1 else { continue }
       try side.host.run(
         "ip link add vxlan0 up master bridge0 type vxlan id 42 dstport \(Tunnel.port)"
-          + " remote \(side.tunnel.remote) dev port1")
+          + " remote \(side.tunnel.remote) dev port1 noudpcsum")
     }
-    for (number, side) in hosts.sides.enumerated() {
+    for (number, side) in attached.enumerated() {
       let host: Room = hosts.sides[number % hostCount].host
       try plug(side, into: host, as: "near\(number)", mtu: side.tunnel.innerMTU)
       try host.run("ip link set near\(number) master bridge0")
     }
+    if hasGateway { try makeGateway() }
+  }
+
+  private func makeGateway() throws {
+    let side: TwoHosts.Side = hosts.sides[0]
+    try side.host.run("ip address add \(Self.gateway)/24 dev bridge0")
+    try side.host.furnish { (_) throws(HostNetworkError) in
+      _ = try KernelSetting("net/ipv4/ip_forward").set("1")
+    }
+    let published: [String] = try publishedPorts().map {
+      "iifname port2 tcp dport \($0) dnat to \(side.address);"
+    }
+    let table: String = """
+      table ip nat {
+        chain prerouting {
+          type nat hook prerouting priority dstnat; \(published.joined(separator: " "))
+        }
+        chain postrouting {
+          type nat hook postrouting priority srcnat; oifname port2 masquerade;
+        }
+      }
+      """
+    try side.host.output(of: ["nft", table])
   }
 
   private func startWireGuard() throws {

@@ -15,11 +15,14 @@ final class RoomDaemon: Sendable {
     var program: String?
     /// Nil leaves the key out, which older builds do not know.
     var datapath: String?
+    var underlayMode: String?
     var isEncrypted: Bool = false
   }
 
   let process: RoomProcess
   private let host: Room
+  /// The path of the `weft` beside it, or else of ours.
+  private let client: String
   private let folder: URL
   private let run: ScenarioRun
 
@@ -32,6 +35,11 @@ final class RoomDaemon: Sendable {
     let folder: URL = FileManager.default.temporaryDirectory
       .appendingPathComponent("pktbench-\(own)-\(UUID().uuidString)", isDirectory: true)
     (host, self.folder, self.run) = (side.host, folder, run)
+    let program: String = try options.program ?? DaemonPair.path(of: "weftd")
+    let beside: String = URL(filePath: program).deletingLastPathComponent().path + "/weft"
+    client =
+      FileManager.default.isExecutableFile(atPath: beside)
+      ? beside : try DaemonPair.path(of: "weft")
     run.atEnd { try? FileManager.default.removeItem(at: folder) }
     try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
     let password: String = folder.path + "/password"
@@ -43,6 +51,7 @@ final class RoomDaemon: Sendable {
       \(options.datapath.map { "datapath = '\($0)'" } ?? "")
       [underlay]
       interface = "port1"
+      \(options.underlayMode.map { "mode = '\($0)'" } ?? "")
       [workers]
       cores = [\(core)]
       [api]
@@ -57,7 +66,6 @@ final class RoomDaemon: Sendable {
     try side.host.furnish { (netlink) throws(HostNetworkError) in
       try netlink.change(try netlink.index(of: "lo"), .up)
     }
-    let program: String = try options.program ?? DaemonPair.path(of: "weftd")
     let process: RoomProcess = try RoomProcess(
       "weftd", [program, "--config", file.path], in: side.host)
     run.atEnd { process.end() }
@@ -89,15 +97,20 @@ final class RoomDaemon: Sendable {
   }
 
   /// Attaches a container as `weft attach` does.
-  func attach(_ container: Room, as address: IPv4Address) throws {
+  func attach(_ container: Room, as address: IPv4Address, isIsolated: Bool = false) throws {
+    let options: [String] = isIsolated ? ["--isolation"] : []
+    try command(["attach", "--netns", container.path, "\(address)/12"] + options)
+  }
+
+  /// Runs `weft` with these words, and gives what it has printed.
+  @discardableResult
+  func command(_ words: [String]) throws -> String {
     try run.check()
-    let _: AttachmentReport = try ask(["attach", "--netns", container.path, "\(address)/12"])
+    return try host.output(of: [client] + words + ["--socket", folder.path + "/weft.sock"])
   }
 
   private func ask<Answer: Decodable>(_ words: [String]) throws -> Answer {
-    let options: [String] = ["--json", "--socket", folder.path + "/weft.sock"]
-    let text: String = try host.output(of: [DaemonPair.path(of: "weft")] + words + options)
-    return try JSONForm.decode(Answer.self, from: Data(text.utf8))
+    try JSONForm.decode(Answer.self, from: Data(try command(words + ["--json"]).utf8))
   }
 
   /// Ends it and removes what it left; once more does nothing.

@@ -9,22 +9,20 @@ import Foundation
 final class RoutedHost {
   private let process: RoomProcess
 
-  /// Programs that are known, with the commands they need.
-  static let commands = [
-    "wireguard-go": ["wireguard-go", "wg", "ip"], "nebula": ["nebula", "nebula-cert", "ip"],
-  ]
-
   /// The MTU of their tunnels over a wire; neither knows longer packets than 9000 bytes.
   static func mtu(over tunnel: Tunnel) -> Int { min(tunnel.wireMTU, 9000) - 80 }
 
   /// Throws if the program is not installed.
   static func check(_ name: String) throws(ScenarioError) {
-    let missing = (commands[name] ?? []).filter { !isInstalled($0) }
+    guard name == "nebula" else {
+      _ = try WireGuardGo.find()
+      return
+    }
+    let missing = ["nebula", "nebula-cert", "ip"].filter { !isInstalled($0) }
     guard missing.isEmpty else {
       throw ScenarioError(
         .unavailable,
-        "\"\(name)\" needs \(missing.joined(separator: ", ")): install Debian's packages "
-          + "wireguard-go and wireguard-tools, or nebula")
+        "\"\(name)\" needs \(missing.joined(separator: ", ")): install Debian's package nebula")
     }
   }
 
@@ -47,11 +45,15 @@ final class RoutedHost {
     _ name: String, _ number: Int, _ side: TwoHosts.Side, other: TwoHosts.Side, _ folder: URL
   ) throws {
     let program = name == "nebula" ? RoutedHost.nebula : RoutedHost.wireGuard
-    let values = [
+    var values = [
       "own=\(side.address)", "other=\(other.address)", "mac=\(side.mac)", "taken=\(other.mac)",
       "remote=\(side.tunnel.remote)", "number=\(number)", "folder=\(folder.path)",
       "mtu=\(RoutedHost.mtu(over: side.tunnel))",
     ]
+    if name != "nebula" {
+      let found = try WireGuardGo.find()
+      values += ["program=\(found.program)", "wg=\(found.tool)"]
+    }
     process = try RoomProcess(
       name, ["env"] + values + ["sh", "-ec", RoutedHost.preparation + program], in: side.host)
   }
@@ -73,10 +75,10 @@ final class RoutedHost {
   private static let wireGuard = """
     key() { printf '%s' weft${1}AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=; }
     key $number > $folder/key$number
-    peer=$(key $((1 - number)) | wg pubkey)
-    WG_PROCESS_FOREGROUND=1 setpriv --pdeathsig KILL wireguard-go -f wg0 &
+    peer=$(key $((1 - number)) | "$wg" pubkey)
+    WG_PROCESS_FOREGROUND=1 setpriv --pdeathsig KILL "$program" -f wg0 &
     until_there wg0
-    wg set wg0 listen-port 51820 private-key $folder/key$number \
+    "$wg" set wg0 listen-port 51820 private-key $folder/key$number \
       peer $peer endpoint $remote:51820 allowed-ips $other/32
     ip link set wg0 mtu $mtu up
     ip route replace $other/32 dev wg0

@@ -6,24 +6,33 @@ import Foundation
 struct DaemonStreams {
   /// The variable of the environment with the path of `other-build`.
   static let otherBuild: String = "WEFT_OTHER_WEFTD"
+  /// Bytes of a request, and of its response.
+  static let requestLength: Int = 64
 
   private let plan: ScenarioPlan
-  private let setting: StreamSetting
-  private let rival: StreamRival?
+  private let contest: StreamContest
   private let run: ScenarioRun
 
-  /// Measures beside each competitor of the plan, or alone.
+  private var setting: StreamSetting { contest.setting }
+
+  /// Measures each path beside each competitor of the plan that has it, or alone.
   static func measures(
     _ plan: ScenarioPlan, _ setting: StreamSetting, in run: ScenarioRun
   ) throws -> [Measure] {
-    let rivals: [StreamRival?] =
-      plan.against.isEmpty ? [nil] : plan.against.map { StreamRival(rawValue: $0) }
+    let rivals: [StreamRival] = plan.against.compactMap { StreamRival(rawValue: $0) }
     // What is missing is told before anything has taken its time.
+    if let program = setting.program, !FileManager.default.isExecutableFile(atPath: program) {
+      throw ScenarioError(.unavailable, "--weftd: \(program) is no program; accepted: a weftd")
+    }
     if rivals.contains(.otherBuild) { _ = try otherProgram() }
-    if rivals.contains(.wireGuard) { try RoutedHost.check(StreamRival.wireGuard.rawValue) }
-    return try rivals.flatMap { rival in
-      try DaemonStreams(plan: plan, setting: setting.beside(rival), rival: rival, run: run)
-        .measures()
+    let version: String? = rivals.contains(.wireGuard) ? try WireGuardGo.find().version() : nil
+    if let version { run.report("wireguard-go is version \(version)") }
+    return try setting.contests(against: rivals).flatMap { contest in
+      try DaemonStreams(plan: plan, contest: contest, run: run).measures().map { found in
+        var measure: Measure = found
+        if contest.rival == .wireGuard { measure.theirVersion = version }
+        return measure
+      }
     }
   }
 
@@ -39,35 +48,55 @@ struct DaemonStreams {
 
   /// Ours, if there is no `rival`.
   private func install(_ rival: StreamRival?) throws -> Installation {
-    let isEncrypted: Bool = setting.isEncrypted
+    let ours: String? = setting.program.map { URL(filePath: $0).path }
     let kind: Installation.Kind =
       switch rival {
-      case nil: .weftd(.init(datapath: "automatic", isEncrypted: isEncrypted))
-      case .engine: .weftd(.init(datapath: "engine", isEncrypted: isEncrypted))
-      case .otherBuild: .weftd(.init(program: try Self.otherProgram(), isEncrypted: isEncrypted))
+      case nil: daemons(ours, setting.datapaths)
+      case .engine: daemons(ours, [.engine])
+      case .otherBuild: daemons(try Self.otherProgram(), setting.datapaths)
       case .kernelVXLAN, .kernelBridge: .kernel
       case .wireGuard: .wireGuard
       }
-    return try Installation(rival?.rawValue ?? "weft", kind, setting, in: run)
+    return try Installation(rival?.rawValue ?? "weft", kind, contest, in: run)
+  }
+
+  private func daemons(_ program: String?, _ datapaths: [StreamDatapath]) -> Installation.Kind {
+    .weftd(
+      [0, datapaths.count - 1].map { number in
+        var options: RoomDaemon.Options = .init(program: program, isEncrypted: setting.isEncrypted)
+        switch datapaths[number] {
+        case .automatic: break
+        case .engine: options.datapath = "engine"
+        case .xdpUnderlay: (options.datapath, options.underlayMode) = ("automatic", "xdp")
+        }
+        return options
+      })
   }
 
   private func measures() throws -> [Measure] {
     let ours: Installation = try install(nil)
     defer { ours.close() }
-    let theirs: Installation? = try rival.map { try install($0) }
+    let theirs: Installation? = try contest.rival.map { try install($0) }
     defer { theirs?.close() }
     let sides: [Installation] = [ours, theirs].compactMap { $0 }
     // Meanwhile stations are learned, and hosts settle on an overlay.
     run.report("warming up")
-    for side in sides { _ = try sample(side, count: 1, seconds: min(plan.seconds, 2)) }
+    for side in sides { _ = try streams(side, count: 1, seconds: min(plan.seconds, 2)) }
+    let longest: Measure.Sides? = try longestPacket(ours).map { length in
+      Measure.Sides(ours: length, theirs: try theirs.flatMap { try longestPacket($0) })
+    }
     let measures: [Measure] = try setting.counts.map { count in
       let subject: AlternatingPairs.Subject = .init(
-        name: setting.name(count: count), against: rival?.rawValue, unit: .bytesPerSecond)
+        name: contest.name(count: count), against: contest.rival?.rawValue,
+        unit: setting.isRoundTrip ? .microseconds : .bytesPerSecond)
       func sampler(_ side: Installation) -> () throws -> Sample {
-        { try sample(side, count: count, seconds: plan.seconds) }
+        if setting.isRoundTrip { return { try roundTrips(side) } }
+        return { try streams(side, count: count, seconds: plan.seconds) }
       }
-      return try AlternatingPairs(subject: subject, count: plan.pairs)
+      var measure: Measure = try AlternatingPairs(subject: subject, count: plan.pairs)
         .measure(in: run, ours: sampler(ours), theirs: theirs.map(sampler))
+      measure.longestPacket = longest
+      return measure
     }
     for side in sides {
       for (number, account) in try side.accounts().enumerated() {
@@ -77,17 +106,39 @@ struct DaemonStreams {
     return measures
   }
 
-  private func sample(_ side: Installation, count: Int, seconds: Double) throws -> Sample {
+  /// Bytes of the longest packet of a stream at the receiving host's end of a wire, after its GRO;
+  /// nil without a wire between hosts, and where AF_XDP takes the packets before.
+  ///
+  /// It has a stream of its own, as a tap costs time. Throws if the wire is none.
+  private func longestPacket(_ side: Installation) throws -> Double? {
+    guard contest.path == .overlay, setting.link == .wire, !setting.isRoundTrip,
+      side.isReceivedByTheKernel
+    else { return nil }
+    let fullFrame: Int = side.hosts.sides[0].tunnel.wireMTU + 14
+    // On a busy machine the time may be over before the stream is under way.
+    for _ in 0..<20 {
+      let end: UInt64 = Stopwatch.now + 300_000_000
+      let taps: [PacketTap] = side.hosts.sides.enumerated().map { number, host in
+        PacketTap(at: host, isOutgoing: number == 0, until: end)
+      }
+      let course: ByteStream.Course = try side.courses(count: 1)[0]
+      let outcome: ByteStream.Outcome =
+        try ByteStream(course, .init(begin: end, end: end), in: run).outcome()
+      let (sent, received): (Int, Int) = (try taps[0].longest(), try taps[1].longest())
+      guard sent <= fullFrame else {
+        throw ScenarioError(
+          .failed, "\(side.hosts.name): the wire took a packet of \(sent) bytes in one piece")
+      }
+      if outcome.received > 1_000_000, received > fullFrame / 2 { return Double(received) }
+    }
+    return nil
+  }
+
+  private func streams(_ side: Installation, count: Int, seconds: Double) throws -> Sample {
     let begin: UInt64 = Stopwatch.now + UInt64(min(0.5, seconds / 2) * 1e9)
     let timetable: ByteStream.Timetable = .init(begin: begin, end: begin + UInt64(seconds * 1e9))
-    let ends: [TwoHosts.Side] = side.hosts.sides
-    var streams: [ByteStream] = []
-    for sender in 0..<(setting.isBothWays ? 2 : 1) {
-      for number in 0..<count {
-        let course: ByteStream.Course = .init(
-          from: ends[sender], to: ends[1 - sender], number: number, isCubic: true)
-        streams.append(try ByteStream(course, timetable, in: run))
-      }
+    let streams: [ByteStream] = try side.courses(count: count).map {
+      try ByteStream($0, timetable, in: run)
     }
     var sample: Sample = Sample(
       frames: 0, seconds: seconds, cpuSeconds: try timetable.busySeconds(in: run))
@@ -102,5 +153,12 @@ struct DaemonStreams {
       "  \(side.hosts.name): \(figure(sample.rate)) bytes/s, \(retransmissions) segments sent again"
     )
     return sample
+  }
+
+  private func roundTrips(_ side: Installation) throws -> Sample {
+    let echo: Echo = try Echo(along: try side.courses(count: 1)[0], in: run)
+    defer { echo.close() }
+    return try echo.sample(
+      of: side.hosts.name, length: Self.requestLength, pause: 0, seconds: plan.seconds)
   }
 }

@@ -87,19 +87,10 @@ private struct LatencyComparison {
     try junction.awake {
       let echo = try Echo(between: junction.hosts, cores: cores, in: run)
       defer { echo.close() }
-      // The first ones find a port that was just opened, and cold memory.
-      _ = try echo.times(size: size, pause: 0, seconds: min(0.1, plan.seconds))
-      let processor = ProcessorTimes.now()
-      let times = try echo.times(size: size, pause: pause, seconds: plan.seconds)
-      let cpuSeconds = processor.flatMap { ProcessorTimes.now()?.since($0).busySeconds }
+      let sample = try echo.sample(
+        of: junction.hosts.name, length: size - Echo.headersLength, pause: pause,
+        seconds: plan.seconds)
       _ = try junction.losses()
-      let count = times.nanoseconds.count
-      var sample = Sample(
-        frames: count, seconds: plan.seconds, cpuSeconds: cpuSeconds, lost: times.sent - count)
-      sample.value = (times.median ?? 0) / 1000
-      run.report(
-        "  \(junction.hosts.name): \(count) round trips, median \(figure(sample.value ?? 0)) µs, "
-          + "99 of 100 within \(figure((times.within(0.99) ?? 0) / 1000)) µs")
       return sample
     }
   }

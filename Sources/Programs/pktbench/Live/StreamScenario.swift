@@ -7,7 +7,7 @@ import Foundation
 /// TCP between containers: through the bare engine, or with offloads through whole daemons.
 enum StreamScenario: Scenario {
   static let description = ScenarioDescription(
-    name: "stream", abstract: "TCP streams between containers of one host or two.",
+    name: "stream", abstract: "TCP streams between containers, their host and the world.",
     method: """
       WITH --offloads off
 
@@ -28,24 +28,44 @@ enum StreamScenario: Scenario {
 
       WITH --offloads on
 
-      What users see. Ours is the weftd beside this program, with datapath = "automatic" and one \
-      worker on each host. Containers are attached by weft, and all offloads are as they come. TCP \
-      is cubic, and the kernel chooses the cores of its ends. The figure is the sum of all streams.
+      What users see. Ours is the weftd beside this program, or that of --weftd with the weft \
+      beside it, with one worker on each host: the sender's on the first core, the receiver's on \
+      the second. Containers are attached by weft, and all offloads are as they come. TCP is \
+      cubic. A single stream is sent on the first core and received on the second; for several the \
+      kernel chooses. The figure is the sum of all streams. --path says where they go:
 
-        kernel-vxlan   bridges and VXLAN devices, never encrypted; two hosts
-        kernel-bridge  a bridge; one host, for ours too
-        wireguard-go   the program of this name; ours is encrypted then
+        overlay        between containers of two hosts; also --hosts 2
+        local          between containers of one host; also --hosts 1
+        outward        from a container to a machine outside, masqueraded
+        inward         from that machine to a published port
+        host           from the host to its own container
+
+      The machine outside is on a link of its own, not on the underlay. Each path is compared with \
+      those competitors that have it, and with the kernel if none is named:
+
+        kernel-vxlan   bridges and VXLAN devices, never encrypted; overlay
+        kernel-bridge  a bridge, and NAT by nftables; all other paths
+        wireguard-go   \(WireGuardGo.variable), or that of PATH; overlay, ours encrypted
         engine         the same weftd with datapath = "engine"
-        other-build    the weftd at \(DaemonStreams.otherBuild), with its usual datapath
+        other-build    the weftd at \(DaemonStreams.otherBuild), set up as ours
+
+      A veth hands 64 KiB over in one piece. With --wire the link between two machines does not, \
+      for both sides: GSO, TSO and the segmentation of UDP and tunnels are off, and GRO is on. \
+      LONGEST PACKET is then the longest frame that a packet socket sees at the receiving host's \
+      underlay, ours and theirs, in a stream before the pairs; above 1514 bytes GRO has joined the \
+      tunnel's packets.
+
+      With --round-trip one TCP connection carries a request of 64 bytes and its response at a \
+      time. The figure is the median in microseconds, and the ratio is theirs over ours, so that \
+      more is better. --datapath xdp-underlay is "automatic" with underlay.mode = "xdp".
 
       Offloads are on without being named if another option or a competitor needs them. How the \
       frames of each weftd have travelled stands in the progress; they must add up.
       """,
     sizes: NumberSetting(range: 590...1464, fallback: [1464], unit: "bytes"), entries: nil,
     competitorsOfEncrypted: [], hasStreams: true,
-    competitors: StreamRival.allCases.map(\.rawValue), usualCompetitors: ["kernel-vxlan"], pairs: 5,
-    seconds: 2,
-    needsRoot: true)
+    competitors: StreamRival.allCases.map(\.rawValue), usualCompetitors: ["kernel-vxlan"], pairs: 7,
+    seconds: 2, needsRoot: true)
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
     if let setting = plan.streams { return try DaemonStreams.measures(plan, setting, in: run) }

@@ -1,53 +1,46 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What was said about streams through whole daemons; nil where nothing was.
-struct StreamWishes: Equatable, Sendable {
-  var hasOffloads: Bool?
-  var hostCount: Int?
-  var counts: [Int]?
-  var isBothWays: Bool?
-  var hasTunnelSegmentation: Bool?
+import ArgumentParser
 
-  /// The options beside `offloads` that were given.
-  var given: [String] {
-    let options: [(name: String, isGiven: Bool)] = [
-      ("hosts", hostCount != nil), ("streams", counts != nil), ("both-ways", isBothWays != nil),
-      ("tunnel-segmentation", hasTunnelSegmentation != nil),
-    ]
-    return options.filter { $0.isGiven }.map { $0.name }
+/// From whom to whom a stream goes.
+enum StreamPath: String, CaseIterable, Sendable, ExpressibleByArgument {
+  /// Between containers of two hosts.
+  case overlay
+  /// Between containers of one host.
+  case local
+  /// From a container to a machine outside, masqueraded.
+  case outward
+  /// From that machine to a published port.
+  case inward
+  /// From the host to its own container.
+  case host
+
+  /// Whether it leads through the host's NAT, to or from a machine outside.
+  var isTranslated: Bool { self == .outward || self == .inward }
+
+  /// Whether it leaves the host.
+  var hasLink: Bool { self == .overlay || isTranslated }
+
+  /// The kernel's own way to do the same.
+  var kernelRival: StreamRival { self == .overlay ? .kernelVXLAN : .kernelBridge }
+
+  /// What it is called in results.
+  var measureName: String {
+    switch self {
+    case .overlay: "two-hosts"
+    case .local: "one-host"
+    case .outward, .inward, .host: rawValue
+    }
   }
 }
 
-/// Which streams go through whole daemons, and between whom.
-struct StreamSetting: Equatable, Sendable {
-  var hostCount: Int = 2
-  /// Streams at a time in each direction; each number is measured.
-  var counts: [Int] = [1]
-  var isBothWays: Bool = false
-  /// Whether the wire takes a tunnel's GSO packets whole.
-  var hasTunnelSegmentation: Bool = true
-  var isEncrypted: Bool = false
-
-  static let hostCounts: NumberSetting = NumberSetting(range: 1...2, fallback: [2], unit: "hosts")
-  static let counts: NumberSetting = NumberSetting(range: 1...16, fallback: [1], unit: "streams")
-
-  /// What it is beside a competitor, some of which can do only one thing.
-  func beside(_ rival: StreamRival?) -> StreamSetting {
-    var setting: StreamSetting = self
-    setting.hostCount = rival?.hostCount ?? hostCount
-    setting.isEncrypted = setting.hostCount > 1 && (isEncrypted || rival == .wireGuard)
-    setting.hasTunnelSegmentation = hasTunnelSegmentation || setting.hostCount == 1
-    return setting
-  }
-
-  /// What so many streams are called in results.
-  func name(count: Int) -> String {
-    let parts: [String?] = [
-      "stream", hostCount == 1 ? "one-host" : "two-hosts", isEncrypted ? "encrypted" : nil,
-      hasTunnelSegmentation ? nil : "cut", isBothWays ? "both-ways" : nil, "x\(count)",
-    ]
-    return parts.compactMap { $0 }.joined(separator: ".")
-  }
+/// Who carries the frames of one of our hosts.
+enum StreamDatapath: String, CaseIterable, Sendable, ExpressibleByArgument {
+  case automatic
+  /// The workers, by AF_XDP on all ports.
+  case engine
+  /// As `automatic`, but with AF_XDP on the underlay.
+  case xdpUnderlay = "xdp-underlay"
 }
 
 /// The competitors of `stream`.
@@ -58,13 +51,110 @@ enum StreamRival: String, CaseIterable, Sendable {
   case engine
   case otherBuild = "other-build"
 
-  /// How many hosts it is for; nil: one or two.
-  var hostCount: Int? {
+  /// The paths that it has; the first is measured if none is named.
+  var paths: [StreamPath] {
     switch self {
-    case .kernelBridge: 1
-    case .kernelVXLAN, .wireGuard: 2
-    case .engine, .otherBuild: nil
+    case .kernelVXLAN, .wireGuard: [.overlay]
+    case .kernelBridge: [.local, .outward, .inward, .host]
+    case .engine, .otherBuild: StreamPath.allCases
     }
+  }
+}
+
+/// What was said about streams through whole daemons; nil where nothing was.
+struct StreamWishes: Equatable, Sendable {
+  var hasOffloads: Bool?
+  var hostCount: Int?
+  var paths: [StreamPath]?
+  var counts: [Int]?
+  var isBothWays: Bool?
+  var hasTunnelSegmentation: Bool?
+  var isWire: Bool?
+  var isRoundTrip: Bool?
+  var isIsolated: Bool?
+  var datapaths: [StreamDatapath]?
+
+  /// The options beside `offloads` that were given.
+  var given: [String] {
+    let options: [(name: String, isGiven: Bool)] = [
+      ("hosts", hostCount != nil), ("path", paths != nil), ("streams", counts != nil),
+      ("both-ways", isBothWays != nil), ("tunnel-segmentation", hasTunnelSegmentation != nil),
+      ("wire", isWire != nil), ("round-trip", isRoundTrip != nil), ("isolation", isIsolated != nil),
+      ("datapath", datapaths != nil),
+    ]
+    return options.filter { $0.isGiven }.map { $0.name }
+  }
+
+  /// The paths that were named, or meant by a number of hosts.
+  var namedPaths: [StreamPath]? { paths ?? hostCount.map { [$0 == 1 ? .local : .overlay] } }
+}
+
+/// Which streams go through whole daemons, and between whom.
+struct StreamSetting: Equatable, Sendable {
+  /// What the veth between two machines takes in one piece.
+  enum Link: Equatable, Sendable {
+    /// All GSO packets.
+    case veth
+    /// All but a tunnel's.
+    case cut
+    /// None; the receiver has GRO.
+    case wire
+  }
+
+  /// Each is measured; nil leaves the path to each competitor.
+  var paths: [StreamPath]?
+  /// Streams at a time in each direction; each number is measured.
+  var counts: [Int] = [1]
+  var isBothWays: Bool = false
+  var link: Link = .veth
+  var isEncrypted: Bool = false
+  /// Whether requests and responses are timed instead of a stream.
+  var isRoundTrip: Bool = false
+  var isIsolated: Bool = false
+  /// One for both of our hosts, or the sender's and the receiver's.
+  var datapaths: [StreamDatapath] = [.automatic]
+  /// The path of our `weftd`; nil for the one beside this program.
+  var program: String?
+
+  static let hostCounts: NumberSetting = NumberSetting(range: 1...2, fallback: [2], unit: "hosts")
+  static let counts: NumberSetting = NumberSetting(range: 1...16, fallback: [1], unit: "streams")
+
+  /// Each path beside each competitor that has it, or alone if there is none.
+  func contests(against rivals: [StreamRival]) -> [StreamContest] {
+    guard !rivals.isEmpty else { return (paths ?? [.overlay]).map { contest(on: $0, nil) } }
+    guard let paths else { return rivals.map { contest(on: $0.paths[0], $0) } }
+    return paths.flatMap { path in
+      rivals.filter { $0.paths.contains(path) }.map { contest(on: path, $0) }
+    }
+  }
+
+  /// Leaves out what means nothing on the path; some competitors can only encrypt.
+  private func contest(on path: StreamPath, _ rival: StreamRival?) -> StreamContest {
+    var setting: StreamSetting = self
+    setting.isEncrypted = path == .overlay && (isEncrypted || rival == .wireGuard)
+    if link == .cut ? path != .overlay : !path.hasLink { setting.link = .veth }
+    if path != .overlay { setting.datapaths = Array(datapaths.prefix(1)) }
+    return StreamContest(path: path, rival: rival, setting: setting)
+  }
+}
+
+/// Ours on one path, beside one competitor or alone.
+struct StreamContest: Equatable, Sendable {
+  let path: StreamPath
+  let rival: StreamRival?
+  let setting: StreamSetting
+
+  /// What so many streams are called in results.
+  func name(count: Int) -> String {
+    let isUsual: Bool = setting.datapaths.allSatisfy { $0 == .automatic }
+    let parts: [String?] = [
+      "stream", path.measureName, setting.isEncrypted ? "encrypted" : nil,
+      setting.isIsolated ? "isolated" : nil,
+      isUsual ? nil : setting.datapaths.map { $0.rawValue }.joined(separator: "-to-"),
+      setting.link == .cut ? "cut" : nil, setting.link == .wire ? "wire" : nil,
+      setting.isBothWays ? "both-ways" : nil, setting.isRoundTrip ? "round-trip" : "x\(count)",
+    ]
+    return parts.compactMap { $0 }.joined(separator: ".")
   }
 }
 
@@ -75,18 +165,29 @@ extension ScenarioWishes {
   private var optionsOfDaemons: [String] {
     var options: [String] = streams.given
     if isEncrypted == true { options.append("encrypted") }
+    if sharedMemory.program != nil { options.append("weftd") }
     if rivals.contains(where: { $0 != .kernelVXLAN }) { options.append("against") }
     return options
+  }
+
+  /// The kernel's ways on the paths that were named; nil if none was.
+  var usualStreamRivals: [String]? {
+    streams.namedPaths.map { paths in
+      StreamRival.allCases.filter { rival in paths.contains { $0.kernelRival == rival } }
+        .map { $0.rawValue }
+    }
   }
 
   /// What they mean to `stream`; nil without offloads.
   var streamSetting: StreamSetting? {
     guard streams.hasOffloads ?? !optionsOfDaemons.isEmpty else { return nil }
+    let link: StreamSetting.Link =
+      streams.isWire == true ? .wire : streams.hasTunnelSegmentation == false ? .cut : .veth
     return StreamSetting(
-      hostCount: streams.hostCount ?? 2, counts: streams.counts ?? [1],
-      isBothWays: streams.isBothWays ?? false,
-      hasTunnelSegmentation: streams.hasTunnelSegmentation ?? true,
-      isEncrypted: isEncrypted ?? false)
+      paths: streams.namedPaths, counts: streams.counts ?? [1],
+      isBothWays: streams.isBothWays ?? false, link: link, isEncrypted: isEncrypted ?? false,
+      isRoundTrip: streams.isRoundTrip ?? false, isIsolated: streams.isIsolated ?? false,
+      datapaths: streams.datapaths ?? [.automatic], program: sharedMemory.program)
   }
 
   /// Which of them do not go together in `stream`.
@@ -102,12 +203,58 @@ extension ScenarioWishes {
       return problems
     }
     if sizes != nil { add("size", "each side has its usual MTU", "the same with --offloads off") }
-    for rival in rivals {
-      guard let count = rival.hostCount, count != streams.hostCount ?? count else { continue }
-      add("hosts", "\(rival.rawValue) has another number of hosts", "\(count), or leave it out")
+    if setting.link == .wire, streams.hasTunnelSegmentation == true {
+      add("tunnel-segmentation", "a wire takes no GSO packets", "off, or leave it out")
     }
-    if setting.hostCount == 1, setting.isEncrypted || !setting.hasTunnelSegmentation {
-      add("hosts", "one host has no wire to encrypt or to cut for", "2")
+    if setting.isRoundTrip, setting.isBothWays || setting.counts != [1] {
+      add("round-trip", "one request is under way at a time", "it without --streams or --both-ways")
+    }
+    if !(1...2).contains(setting.datapaths.count) {
+      add(
+        "datapath", "\(setting.datapaths.count) names are given",
+        "one for both hosts, or the sender's and the receiver's")
+    }
+    return problems + (setting.paths.map { self.problems(of: $0, setting) } ?? [])
+  }
+
+  /// Why the paths that were named cannot be measured so.
+  private func problems(of paths: [StreamPath], _ setting: StreamSetting) -> [OptionProblem] {
+    guard streams.paths == nil || streams.hostCount == nil else {
+      return [OptionProblem(option: "hosts", message: "--path says it", accepted: "one of the two")]
+    }
+    var problems: [OptionProblem] = []
+    func add(_ message: String, _ accepted: [StreamPath], hosts: String = "2") {
+      let names: String = accepted.map { $0.rawValue }.joined(separator: ", ")
+      problems.append(
+        streams.paths == nil
+          ? OptionProblem(option: "hosts", message: message, accepted: hosts)
+          : OptionProblem(option: "path", message: message, accepted: names))
+    }
+    guard !paths.isEmpty, Set(paths).count == paths.count else {
+      add(paths.isEmpty ? "no path is given" : "a path is given twice", StreamPath.allCases)
+      return problems
+    }
+    for rival in rivals where Set(rival.paths).isDisjoint(with: paths) {
+      let hosts: String = "\(rival.paths == [.overlay] ? 2 : 1), or leave it out"
+      add("\(rival.rawValue) is for another path", rival.paths, hosts: hosts)
+    }
+    guard problems.isEmpty else { return problems }
+    let covered: [StreamPath] = StreamPath.allCases.filter { path in
+      rivals.isEmpty || rivals.contains { $0.paths.contains(path) }
+    }
+    for path in paths where !covered.contains(path) {
+      add("no competitor has \(path.rawValue); \(path.kernelRival.rawValue) does", covered)
+    }
+    let needsOverlay: Bool =
+      setting.isEncrypted || setting.link == .cut || setting.datapaths.count == 2
+    if needsOverlay, !paths.contains(.overlay) {
+      add("one host has no tunnel to encrypt or to cut for, and one datapath", [.overlay])
+    }
+    if setting.link == .wire, !paths.contains(where: { $0.hasLink }) {
+      add("nothing leaves the host, so there is no wire", StreamPath.allCases.filter { $0.hasLink })
+    }
+    if setting.isBothWays, paths.contains(where: { $0.isTranslated }) {
+      add("NAT lets streams begin at one end only", StreamPath.allCases.filter { !$0.isTranslated })
     }
     return problems
   }

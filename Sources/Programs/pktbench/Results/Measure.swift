@@ -88,6 +88,10 @@ struct Measure: Codable, Equatable, Sendable {
   var cores: Cores?
   /// The best of the competitor's settings, with which it was measured; nil if it has only one.
   var theirSetting: String?
+  /// The competitor's version, where it is a program that tells.
+  var theirVersion: String?
+  /// Bytes of the longest frame at the receiver's end of a wire, after GRO; nil if nobody looked.
+  var longestPacket: Sides?
   /// The share of its time in which the generator had nothing to do, from 0 to 1.
   ///
   /// Up to 0.05 it was the limit, and that side's rate is a lower bound.
@@ -128,6 +132,8 @@ struct Measure: Codable, Equatable, Sendable {
     case forwarderTime = "forwarder_ns_per_frame"
     case idleBreaths = "idle_breaths"
     case theirSetting = "their_setting"
+    case theirVersion = "their_version"
+    case longestPacket = "longest_packet"
     case generatorWaiting = "generator_waiting"
     case flows, client, cores, ratio, range, lost
   }

@@ -35,7 +35,10 @@ extension Report {
         "", "Where WAITING is 5 % or less the generator was the limit: that rate is a lower bound.",
       ]
     }
-    return notes
+    let versions: [String] = measures.compactMap { measure in
+      measure.theirVersion.map { "\(measure.against ?? "The competitor") is version \($0)." }
+    }
+    return notes + Set(versions).sorted().flatMap { ["", $0] }
   }
 }
 
@@ -55,7 +58,7 @@ extension Measure {
     ("AGAINST", .left), ("OURS", .right), ("RANGE", .left), ("THEIRS", .right),
     ("UNIT", .left), ("RATIO", .left),
     ("PER CPU SECOND", .left), ("FORWARDER NS", .left), ("IDLE", .right), ("WAITING", .left),
-    ("LOST", .right),
+    ("LONGEST PACKET", .left), ("LOST", .right),
   ]
 
   fileprivate var cells: [String] {
@@ -67,7 +70,7 @@ extension Measure {
       ratio.map { String(format: "%.2f (%.2f to %.2f)", $0.median, $0.min, $0.max) },
       perCPUSecond.map(sides), forwarderTime.map(sides),
       idleBreaths.map { String(format: "%.1f %%", $0 * 100) }, generatorWaiting.map(percents),
-      "\(lost)",
+      longestPacket.map(lengths), "\(lost)",
     ]
     return cells.map { $0 ?? Measure.nothing }
   }
@@ -79,6 +82,10 @@ extension Measure {
   private func percents(_ sides: Sides) -> String {
     [sides.ours, sides.theirs].compactMap { $0 }.map { String(format: "%.0f %%", $0 * 100) }
       .joined(separator: " : ")
+  }
+
+  private func lengths(_ sides: Sides) -> String {
+    [sides.ours, sides.theirs].compactMap { $0 }.map { "\(Int($0))" }.joined(separator: " : ")
   }
 
   private func sides(_ sides: Sides) -> String {

@@ -104,10 +104,12 @@ extension ScenarioDescription {
   /// What is wrong with the options of ports in shared memory.
   func sharedMemoryProblems(_ wishes: ScenarioWishes) -> [OptionProblem] {
     guard hasSharedMemory else {
-      return ((wishes.sharedMemory.ports == nil ? [] : ["ports"]) + wishes.sharedMemory.given).map {
+      let given: [String] =
+        (wishes.sharedMemory.ports == nil ? [] : ["ports"]) + wishes.sharedMemory.given
+      return given.filter { !hasStreams || $0 != "weftd" }.map {
         OptionProblem(
           option: $0, message: "\(name) has no such option",
-          accepted: "it with encap, decap and bridge only")
+          accepted: "it with \($0 == "weftd" ? "stream, " : "")encap, decap and bridge only")
       }
     }
     guard let setting = wishes.sharedMemorySetting else {

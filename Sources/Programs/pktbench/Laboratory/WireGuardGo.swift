@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// The competitor's programs, which may be unpacked anywhere.
+struct WireGuardGo: Equatable, Sendable {
+  /// The variable of the environment with the path of `wireguard-go`.
+  static let variable: String = "WEFT_WIREGUARD_GO"
+
+  /// The path of `wireguard-go`.
+  let program: String
+  /// The path of `wg`, which configures it.
+  let tool: String
+
+  /// Takes the one that the variable names, or else that of `PATH`; `wg` may be beside it.
+  static func find(
+    in environment: [String: String] = ProcessInfo.processInfo.environment
+  ) throws(ScenarioError) -> WireGuardGo {
+    let folders: [String] = (environment["PATH"] ?? "").split(separator: ":").map { String($0) }
+    func first(_ paths: [String]) -> URL? {
+      paths.first { FileManager.default.isExecutableFile(atPath: $0) }.map { URL(filePath: $0) }
+    }
+    let named: String? = environment[variable]
+    guard let program = first(named.map { [$0] } ?? folders.map { $0 + "/wireguard-go" }) else {
+      throw ScenarioError(
+        .unavailable,
+        "\"wireguard-go\" is NOT MEASURED: "
+          + (named.map { "\($0) is no program" } ?? "it is not in PATH")
+          + "; set \(variable) to the path of a current one, as Debian sid has it")
+    }
+    let beside: String = program.deletingLastPathComponent().path
+    guard let tool = first(([beside] + folders).map { $0 + "/wg" }) else {
+      throw ScenarioError(
+        .unavailable,
+        "\"wireguard-go\" is NOT MEASURED: wg is neither in \(beside) nor in PATH; install "
+          + "Debian's package wireguard-tools")
+    }
+    return WireGuardGo(program: program.path, tool: tool.path)
+  }
+
+  /// The version that it gives itself, like `v0.0.20250522`.
+  func version() throws -> String {
+    let text: String = try Room("wireguard-go").output(of: [program, "--version"])
+    return text.prefix { $0 != "\n" }.split(separator: " ").last.map { String($0) } ?? "unknown"
+  }
+}
