@@ -13,6 +13,7 @@
 #include "connections.h"
 #include "flow_hash.h"
 #include "isolation.h"
+#include "order.h"
 #include "punt.h"
 #include "traffic_class.h"
 
@@ -26,6 +27,7 @@ HASH(sources, 8192, struct cprograms_source_key, struct cprograms_source);
 HASH(addresses, CPROGRAMS_OVERLAY_ADDRESS_COUNT, struct cprograms_overlay_address, __u32);
 HASH(associations, CPROGRAMS_SECURITY_ASSOCIATION_COUNT, struct cprograms_security_association,
      __u32);
+HASH(tunnels, CPROGRAMS_TUNNEL_COUNT, __u32, struct cprograms_tunnel);
 MAP(guards, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_guard);
 MAP(guard_terms, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_guard_terms);
 MAP(ports, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_port);
@@ -56,16 +58,18 @@ enum {
   IS_ENDPOINT = 1u << 31,
   /// Bytes of the longest frame that one packet of IPv4 can hold.
   INNER_LENGTH_MAX = 65499,
-  /// How long a source stays on a path that one packet needed, so that its frames keep their order.
-  ORDER_NANOSECONDS = 1000000000,
-  /// The same for a stream that has had a segment in a queue.
+  /// How long a stream stays with the decap device that a packet of it needed, to keep its order.
   QUEUE_NANOSECONDS = 100000000,
-  /// Bytes of the shortest frame that GRO may merge with others (RFC 9293, section 3.7.1).
-  GRO_LENGTH_MIN = 536,
+  /// The first word of VXLAN's header (RFC 7348, section 5).
+  VXLAN_FLAGS = 0x08000000,
+  /// VLAN tags that a frame may have behind a tunnel socket.
+  TAG_COUNT_MAX = 3,
   /// `BPF_F_ADJ_ROOM_DECAP_L4_UDP`; kernels that do not know it refuse it, and change nothing.
   ENDS_TUNNEL = 1 << 10,
   /// No verdict: the frame is as it was, and is the engine's.
   NOT_CARRIED = TC_ACT_UNSPEC,
+  /// The same, but only as earlier frames of its flow are still with a worker.
+  FOLLOWS = -2,
 };
 
 /// The lease, as long as a daemon renews it.
@@ -151,15 +155,31 @@ static __always_inline int deliver(struct __sk_buff* buffer, __u32 number, __u32
   return port && port->has_near_peer ? bpf_redirect(interface, 0) : bpf_redirect_peer(interface, 0);
 }
 
+/// Whether a container's frame has to follow others through a worker.
+static __always_inline int has_to_follow(struct __sk_buff* buffer, __u32 from, __u64 now) {
+  return has_punted(from, now) && would_overtake(flow_at(from, outer_source_port(buffer)), now);
+}
+
+/// Makes room for outer headers and `tags` bytes, and tells the kernel, or the NIC, where to cut a
+/// GSO packet; 0 if that is done.
+static __always_inline int make_room(struct __sk_buff* buffer, __u32 tags) {
+  __u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
+                BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH |
+                BPF_F_ADJ_ROOM_ENCAP_L2((ETH_HLEN + tags));
+  return bpf_skb_adjust_room(buffer, CPROGRAMS_OUTER_LENGTH + tags, BPF_ADJ_ROOM_MAC, flags);
+}
+
 /// Sends a frame to another host in VXLAN (RFC 7348), as `EncapsulateStage` does.
 static __always_inline int encapsulate(struct __sk_buff* buffer, const struct segments* frames,
                                        const struct flow* flow, __u32 from, __u32 location,
-                                       __u32 underlay) {
+                                       __u32 underlay, __u64 now) {
   struct cprograms_path* path = find(&ways, location);
   __u32 interface = interface_for(underlay, frames->longest + CPROGRAMS_OUTER_LENGTH);
   __u32 length = buffer->len;
   if (!path || !interface || frames->longest > path->length_max || length > INNER_LENGTH_MAX)
     return NOT_CARRIED;
+  if (has_to_follow(buffer, from, now))
+    return FOLLOWS;
   struct {
     struct outer outer;
     __u16 inner[ETH_HLEN / 2];
@@ -170,16 +190,11 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   head.outer.ip.check = 0;
   head.outer.ip.check = ~sum_of(&head.outer);
   head.outer.udp.len = bpf_htons(bpf_ntohs(head.outer.udp.len) + length);
-  // So the kernel, or the NIC, knows where to cut a GSO packet.
-  __u64 tunnel = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
-                 BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH |
-                 BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN);
   if (translate(buffer, flow, frames))
     return miss(buffer, from);
   __u16 source_port = outer_source_port(buffer);
   head.outer.udp.source = bpf_htons(source_port);
-  if (load(buffer, 0, head.inner, ETH_HLEN) ||
-      bpf_skb_adjust_room(buffer, CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, tunnel))
+  if (load(buffer, 0, head.inner, ETH_HLEN) || make_room(buffer, 0))
     return flow->flags & TRANSLATED ? miss(buffer, from) : NOT_CARRIED;
   if (bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, CPROGRAMS_OUTER_LENGTH + ETH_HLEN, 0))
     return miss(buffer, from);
@@ -189,25 +204,26 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   return bpf_redirect(interface, 0);
 }
 
-static __always_inline int carry(struct __sk_buff* buffer, __u32 from, __u32 length_max) {
-  struct cprograms_lease* terms = valid_lease(bpf_ktime_get_coarse_ns());
-  struct segments frames;
-  if (!terms || terms->is_paused || buffer->vlan_present ||
-      measure(buffer, 0, &frames) != SHAPE_KNOWN || frames.longest > length_max ||
-      !may_send(find(&guards, from), find(&guard_terms, 0), &frames) || !is_at(frames.source, from))
+static __always_inline int carry(struct __sk_buff* buffer, struct segments* frames, __u32 from,
+                                 __u32 length_max, __u64 now) {
+  struct cprograms_lease* terms = valid_lease(now);
+  if (!terms || terms->is_paused || buffer->vlan_present || frames->longest > length_max ||
+      !may_send(find(&guards, from), find(&guard_terms, 0), frames) || !is_at(frames->source, from))
     return NOT_CARRIED;
-  struct flow flow = flow_of(buffer, 0, &frames);
-  if (!passes(&flow, &frames, from, EGRESS))
+  struct flow flow = flow_of(buffer, 0, frames);
+  if (!passes(&flow, frames, from, EGRESS))
     return NOT_CARRIED;
-  __u32 to = location_of(frames.destination);
+  __u32 to = location_of(frames->destination);
   if (to & IS_ENDPOINT)
-    return encapsulate(buffer, &frames, &flow, from, to, terms->underlay);
-  __u32 interface = container_for(to, from, &frames);
-  if (!interface || to == from || !passes(&flow, &frames, to, INGRESS))
+    return encapsulate(buffer, frames, &flow, from, to, terms->underlay, now);
+  __u32 interface = container_for(to, from, frames);
+  if (!interface || to == from || !passes(&flow, frames, to, INGRESS))
     return NOT_CARRIED;
-  if (translate(buffer, &flow, &frames))
+  if (has_to_follow(buffer, from, now))
+    return FOLLOWS;
+  if (translate(buffer, &flow, frames))
     return miss(buffer, from);
-  count(&frames, from, 0, to, 0);
+  count(frames, from, 0, to, 0);
   return deliver(buffer, to, interface);
 }
 
@@ -218,8 +234,12 @@ int weft_station(struct __sk_buff* buffer) {
   struct cprograms_port* port = number ? find(&ports, *number) : 0;
   if (!number || !port)
     return TC_ACT_SHOT;
-  int verdict = carry(buffer, *number, port->length_max);
-  if (verdict != NOT_CARRIED)
+  __u64 now = bpf_ktime_get_coarse_ns();
+  struct segments frames = {};
+  int verdict = measure(buffer, 0, &frames) == SHAPE_KNOWN
+                    ? carry(buffer, &frames, *number, port->length_max, now)
+                    : NOT_CARRIED;
+  if (verdict != NOT_CARRIED && verdict != FOLLOWS)
     return verdict;
   __u16 receiver[ETH_ALEN / 2] = {};
   __u32 cost = buffer->len / 1024 + 1;
@@ -227,7 +247,12 @@ int weft_station(struct __sk_buff* buffer) {
       (load(buffer, 0, receiver, ETH_ALEN) || location_of(station_at(receiver)) == ~0u))
     cost = FLOOD_COST;
   __s64 position = book(*number, cost);
-  return position < 0 ? miss(buffer, *number) : punt(buffer, *number, position);
+  if (position < 0)
+    return miss(buffer, *number);
+  // Nothing follows a SYN before it is answered.
+  if (frames.protocol && !frames.is_syn)
+    note_punted(flow_at(*number, outer_source_port(buffer)), position, verdict == FOLLOWS, now);
+  return punt(buffer, *number, position);
 }
 
 /// At the end of the punt path, when the engine has seen a frame.
@@ -247,43 +272,9 @@ static __always_inline enum stripping strip(struct __sk_buff* buffer) {
   return bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0) ? SPOILED : STRIPPED;
 }
 
-/// Counts frames that `weft_opened` is to see.
-static __always_inline void expect(const struct segments* frames, __u32 underlay) {
-  struct cprograms_counts* of_underlay = find(&counts, underlay);
-  if (of_underlay)
-    of_underlay->queued += frames->count;
-}
-
-/// Sends a segment of TCP to the GRO device, which merges it with those that follow.
-static __always_inline int send_to_gro(struct __sk_buff* buffer, const struct segments* frames,
-                                       const struct cprograms_lease* terms) {
-  if (strip(buffer) != STRIPPED)
-    return miss(buffer, terms->underlay);
-  expect(frames, terms->underlay);
-  // Or the engine would take it as well.
-  buffer->mark = 0;
-  return bpf_redirect(terms->gro_device, 0);
-}
-
-/// All that decides about a segment for the GRO device, and when.
-struct judged {
-  __u64 words[9];
-};
-
-/// The last one that each processor sent to the GRO device. Dozens like it follow within a tick of
-/// the clock and need no look-up: `weft_opened` finds their receiver anew.
-MAP(last_joined, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, struct judged);
-
-/// Until when segments of a stream may wait in the decap or GRO device, by the end of its outer
-/// source port.
+/// Until when segments of a stream may wait in the decap device, by the end of its outer source
+/// port.
 MAP(queue_ends, BPF_MAP_TYPE_ARRAY, 0, 1024, __u32, __u64);
-
-static __always_inline int is_same(const struct judged* left, const struct judged* right) {
-  __u64 difference = 0;
-  for (int index = 0; index < 9; index++)
-    difference |= left->words[index] ^ right->words[index];
-  return !difference;
-}
 
 /// Writes once in a tick of the clock, so that other processors keep the line in their caches.
 static __always_inline void set_time(__u64* place, __u64 time) {
@@ -296,73 +287,53 @@ static __always_inline int is_for_us(const struct outer* outer) {
   return !!bpf_map_lookup_elem(&addresses, &address);
 }
 
+/// The flow of an outer packet: its source port follows the inner one.
+static __always_inline __u32 outer_flow(const struct outer* outer, __u32 underlay) {
+  return flow_at(underlay, (outer->ip.saddr * 0x9e3779b1 >> 16) ^ outer->udp.source);
+}
+
 /// Carries a packet that `DecapStage` would take and that is for a container.
 static __always_inline int decapsulate(struct __sk_buff* buffer, const struct outer* outer,
-                                       const struct cprograms_lease* terms, __u64 now) {
+                                       struct segments* frames, __u32 underlay, __u64 now) {
   __u32 length = buffer->len - ETH_HLEN;
-  struct judged* last = find(&last_joined, 0);
-  if (!last || outer->flags != bpf_htonl(0x08000000) || sum_of(outer) != 0xffff ||
-      bpf_ntohs(outer->ip.tot_len) != length)
+  int class = class_behind(outer->ip.tos, frames->traffic_class);
+  if (sum_of(outer) != 0xffff || bpf_ntohs(outer->ip.tot_len) != length ||
+      bpf_ntohs(outer->udp.len) != length - sizeof outer->ip || class < 0)
     return NOT_CARRIED;
-  struct segments frames = {};
-  enum shape shape = measure(buffer, CPROGRAMS_OUTER_LENGTH, &frames);
-  int is_plain = shape == SHAPE_KNOWN && bpf_ntohs(outer->udp.len) == length - sizeof outer->ip;
-  int is_segment = is_plain && frames.protocol == IPPROTO_TCP && !buffer->gso_size;
-  struct flow flow = flow_of(buffer, CPROGRAMS_OUTER_LENGTH, &frames);
-  struct judged this = {{now, (__u64)outer->ip.saddr << 32 | outer->ip.daddr,
-                         (__u64)outer->network << 32 | outer->security, frames.source,
-                         frames.destination, frames.sender, frames.longest << 1 | frames.is_ipv6,
-                         flow.addresses, (__u64)flow.ports << 32 | flow.flags}};
-  int class = class_behind(outer->ip.tos, frames.traffic_class);
-  if (is_segment && class == frames.traffic_class && is_same(&this, last))
-    return send_to_gro(buffer, &frames, terms);
-  last->words[0] = 0;
-
   struct cprograms_source_key key = {outer->ip.saddr, outer->network, outer->udp.dest, 0};
   struct cprograms_source* source = bpf_map_lookup_elem(&sources, &key);
-  if (!source || !is_for_us(outer))
+  if (!source || !is_at(frames->source, source->location))
     return NOT_CARRIED;
-  if (shape == SHAPE_UDP_GSO)
-    source->pause_end = now + ORDER_NANOSECONDS;
-  if (!is_plain || class < 0 || now < source->pause_end || !is_at(frames.source, source->location))
-    return NOT_CARRIED;
-  __u32 to = location_of(frames.destination),
-        interface = container_for(to, terms->underlay, &frames);
-  if (!interface || !passes(&flow, &frames, to, INGRESS))
-    return NOT_CARRIED;
+  struct flow flow = flow_of(buffer, CPROGRAMS_OUTER_LENGTH, frames);
+  __u32 to = location_of(frames->destination), interface = container_for(to, underlay, frames);
   __u64* queue_end = find(&queue_ends, bpf_ntohs(outer->udp.source) % 1024);
-  if (!queue_end)
+  if (!interface || !queue_end || !passes(&flow, frames, to, INGRESS))
     return NOT_CARRIED;
-  // A source that sends GSO packets has merged what can be.
-  if (buffer->gso_size)
-    set_time(&source->gso_end, now + ORDER_NANOSECONDS);
-  int may_merge = is_segment && now >= source->gso_end;
-  int waits = is_segment && (now < *queue_end || (may_merge && frames.bytes >= GRO_LENGTH_MIN));
+  if (has_punted(underlay, now) && would_overtake(outer_flow(outer, underlay), now))
+    return FOLLOWS;
+  int is_stream = frames->protocol == IPPROTO_TCP && !frames->is_ipv6;
+  int waits = is_stream && !buffer->gso_size && now < *queue_end;
   // A packet that is stripped here stays one of IPv4 to the kernel.
-  enum stripping result = waits || frames.is_ipv6 ? UNCHANGED : strip(buffer);
-  if (frames.protocol == IPPROTO_TCP && !frames.is_ipv6)
+  enum stripping result = waits || frames->is_ipv6 ? UNCHANGED : strip(buffer);
+  if (is_stream)
     set_time(queue_end, result == UNCHANGED ? now + QUEUE_NANOSECONDS : 0);
-  if (result == UNCHANGED && may_merge) {
-    *last = this;
-    return set_class(buffer, CPROGRAMS_OUTER_LENGTH, &frames, class)
-               ? miss(buffer, terms->underlay)
-               : send_to_gro(buffer, &frames, terms);
-  }
   if (result == UNCHANGED) {
+    struct cprograms_counts* of_underlay = find(&counts, underlay);
+    if (of_underlay)
+      of_underlay->queued += frames->count;
     // The decap device passes marks of congestion on by itself.
-    expect(&frames, terms->underlay);
     return bpf_redirect_peer(source->decap_device, 0);
   }
-  if (result == SPOILED || set_class(buffer, 0, &frames, class) ||
-      translate(buffer, &flow, &frames))
-    return miss(buffer, terms->underlay);
-  count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
+  if (result == SPOILED || set_class(buffer, 0, frames, class) || translate(buffer, &flow, frames))
+    return miss(buffer, underlay);
+  count(frames, underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
   return deliver(buffer, to, interface);
 }
 
 /// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
 ///
-/// Packets with options, fragments and the like reach the engine's UDP sockets through the host.
+/// Packets with options, fragments and the like reach the engine through the host: by its UDP
+/// sockets, or by a tunnel socket.
 SEC("tc")
 int weft_outer(struct __sk_buff* buffer) {
   struct outer outer;
@@ -381,15 +352,27 @@ int weft_outer(struct __sk_buff* buffer) {
     return bpf_map_lookup_elem(&associations, &association) ? punt(buffer, terms->underlay, 0)
                                                             : TC_ACT_UNSPEC;
   }
-  int verdict =
-      terms->is_paused || !port->length_max ? NOT_CARRIED : decapsulate(buffer, &outer, terms, now);
-  if (verdict != NOT_CARRIED)
+  if (!is_for_us(&outer))
+    return TC_ACT_UNSPEC;
+  __u32 underlay = terms->underlay;
+  if (outer.flags != bpf_htonl(VXLAN_FLAGS))
+    return punt(buffer, underlay, 0);
+  struct segments frames = {};
+  int is_known = measure(buffer, CPROGRAMS_OUTER_LENGTH, &frames) == SHAPE_KNOWN;
+  int verdict = is_known && !terms->is_paused && port->length_max
+                    ? decapsulate(buffer, &outer, &frames, underlay, now)
+                    : NOT_CARRIED;
+  if (verdict != NOT_CARRIED && verdict != FOLLOWS)
     return verdict;
-  return is_for_us(&outer) ? punt(buffer, terms->underlay, 0) : TC_ACT_UNSPEC;
+  struct cprograms_backlog* backlog = find(&backlogs, underlay);
+  if (!backlog || !frames.protocol || frames.is_syn)
+    return punt(buffer, underlay, 0);
+  __u32 position = advance(backlog, 1);
+  note_punted(outer_flow(&outer, underlay), position, verdict == FOLLOWS, now);
+  return punt(buffer, underlay, position);
 }
 
-/// On the kernel's VXLAN devices and behind the GRO device, which get only what `weft_outer` has
-/// judged.
+/// On the decap device's VXLAN devices, which get only what `weft_outer` has judged.
 SEC("tc")
 int weft_opened(struct __sk_buff* buffer) {
   struct cprograms_lease* terms = find(&lease, 0);
@@ -410,6 +393,79 @@ int weft_opened(struct __sk_buff* buffer) {
     return miss(buffer, terms->underlay);
   count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
   return deliver(buffer, to, interface);
+}
+
+/// Behind a tunnel socket, which gets what has passed the host's stack and was judged by nobody:
+/// puts back the outer headers that the kernel took off, and sends the packet to `weft_datagram`.
+SEC("tc")
+int weft_tunnel(struct __sk_buff* buffer) {
+  struct cprograms_tunnel* tunnel = find(&tunnels, buffer->ifindex);
+  struct cprograms_lease* terms = find(&lease, 0);
+  struct bpf_tunnel_key key;
+  // The kernel tells no key of IPv6 unless it is asked for one.
+  if (!tunnel || !terms || bpf_skb_get_tunnel_key(buffer, &key, sizeof key, 0) ||
+      (tunnel->address && tunnel->address != bpf_htonl(key.local_ipv4)))
+    return TC_ACT_SHOT;
+  struct {
+    struct outer outer;
+    __u16 stations[ETH_ALEN];
+    __be16 tags[TAG_COUNT_MAX][2];
+  } head = {};
+  // The kernel keeps a frame's first tag beside it, and would put that before the outer header.
+  __u32 added = 0;
+#pragma unroll
+  for (int index = 0; index < TAG_COUNT_MAX; index++) {
+    if (!buffer->vlan_present)
+      break;
+    head.tags[index][0] = buffer->vlan_proto;
+    head.tags[index][1] = bpf_htons(buffer->vlan_tci);
+    added += sizeof *head.tags;
+    if (bpf_skb_vlan_pop(buffer))
+      return miss(buffer, terms->sockets);
+  }
+  __u32 length = buffer->len + added;
+  __be16 type;
+  if (buffer->vlan_present || length > INNER_LENGTH_MAX ||
+      bpf_skb_load_bytes(buffer, 0, head.stations, sizeof head.stations) ||
+      bpf_skb_load_bytes(buffer, sizeof head.stations, &type, sizeof type))
+    return miss(buffer, terms->sockets);
+  head.outer.ethernet[6] = bpf_htons(ETH_P_IP);
+  head.outer.ip = (struct iphdr){
+      .version = 4,
+      .ihl = 5,
+      .tos = key.tunnel_tos,
+      .tot_len = bpf_htons(length + CPROGRAMS_OUTER_LENGTH - ETH_HLEN),
+      .ttl = 1,
+      .protocol = IPPROTO_UDP,
+      .saddr = bpf_htonl(key.remote_ipv4),
+      .daddr = bpf_htonl(key.local_ipv4),
+  };
+  head.outer.ip.check = ~sum_of(&head.outer);
+  head.outer.udp = (struct udphdr){tunnel->port, tunnel->port, bpf_htons(length + 16)};
+  head.outer.flags = bpf_htonl(VXLAN_FLAGS);
+  head.outer.network = bpf_htonl(key.tunnel_id << 8);
+  // Room behind the Ethernet header is made only in packets of IP, which all GSO packets are.
+  if (buffer->gso_size ? make_room(buffer, added)
+                       : bpf_skb_change_head(buffer, CPROGRAMS_OUTER_LENGTH + added, 0))
+    return miss(buffer, terms->sockets);
+  // Linux 6.1 forgets the range of a number on the stack; the mask of 12 changes none of these.
+  barrier_var(added);
+  __u32 type_at = CPROGRAMS_OUTER_LENGTH + sizeof head.stations + (added & sizeof head.tags);
+  if (bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, type_at, 0) ||
+      bpf_skb_store_bytes(buffer, type_at, &type, sizeof type, 0))
+    return miss(buffer, terms->sockets);
+  return bpf_redirect(tunnel->exit, 0);
+}
+
+/// On the host's end of the decap device: has a worker judge what `weft_tunnel` sends, as it does
+/// what comes to its UDP sockets.
+SEC("tc")
+int weft_datagram(struct __sk_buff* buffer) {
+  struct cprograms_lease* terms = find(&lease, 0);
+  if (!terms)
+    return TC_ACT_SHOT;
+  __s64 position = book(terms->sockets, buffer->len / 1024 + 1);
+  return position < 0 ? miss(buffer, terms->sockets) : punt(buffer, terms->sockets, position);
 }
 
 char program_license[] SEC("license") = "Dual BSD/GPL";

@@ -34,7 +34,8 @@ union flow_head {
   __u64 quads[7];
 };
 
-/// For a frame without outer headers whose shape is known, in the machine's byte order.
+/// For a frame without outer headers, in the machine's byte order; a worker's if its shape is
+/// known.
 ///
 /// Global, so that the kernel checks it once.
 __attribute__((noinline)) int outer_source_port(struct __sk_buff* buffer) {

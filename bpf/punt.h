@@ -5,7 +5,10 @@
 
 #include "tables.h"
 
-MAP(backlogs, BPF_MAP_TYPE_ARRAY, BPF_F_MMAPABLE, CPROGRAMS_PORT_COUNT, __u32,
+#define BACKLOG_WORDS (sizeof(struct cprograms_backlog) / sizeof(__u64))
+
+MAP(backlogs, BPF_MAP_TYPE_ARRAY, BPF_F_MMAPABLE,
+    CPROGRAMS_PORT_COUNT + CPROGRAMS_SENT_MARK_COUNT / BACKLOG_WORDS, __u32,
     struct cprograms_backlog);
 
 enum {
@@ -18,7 +21,12 @@ enum {
   POSITION_SHIFT = 12,
 };
 
-/// Books a frame of `cost` KiB; returns the upper bits of its mark, or -1 beyond the port's share.
+/// Adds `cost` KiB to what a port has punted; returns the upper bits of the frame's mark.
+static __always_inline __u32 advance(volatile struct cprograms_backlog* backlog, __u32 cost) {
+  return ((__sync_fetch_and_add(&backlog->punted, cost) + cost) & POSITION_MASK) << POSITION_SHIFT;
+}
+
+/// The same within the port's share; -1 beyond it.
 static __always_inline __s64 book(__u32 port, __u32 cost) {
   volatile struct cprograms_backlog* backlog = find(&backlogs, port);
   if (!backlog)
@@ -35,5 +43,5 @@ static __always_inline __s64 book(__u32 port, __u32 cost) {
       backlog->probe_time = now;
     }
   }
-  return ((__sync_fetch_and_add(&backlog->punted, cost) + cost) & POSITION_MASK) << POSITION_SHIFT;
+  return advance(backlog, cost);
 }

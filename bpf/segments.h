@@ -22,7 +22,9 @@ struct segments {
   /// DSCP and ECN.
   __u8 traffic_class;
   /// What follows IP's header.
-  __u16 protocol;
+  __u8 protocol;
+  /// Whether it opens a connection of TCP.
+  __u8 is_syn;
   /// The source address, of IPv6 its first half, in the machine's byte order.
   __u64 sender;
 };
@@ -31,10 +33,9 @@ struct segments {
 enum shape {
   /// All of `struct segments` is known.
   SHAPE_KNOWN,
-  /// Another protocol, a frame for a group, or headers that are damaged or not followed here.
+  /// Another protocol, a frame for a group, headers that are damaged or not followed here, or
+  /// several datagrams in one (UDP_SEGMENT, UDP_GRO).
   SHAPE_OTHER,
-  /// Several datagrams in one, each with a frame of its own (UDP_SEGMENT, UDP_GRO).
-  SHAPE_UDP_GSO,
 };
 
 /// Copies bytes of a frame to an even address; 0 if it has them. Most need no call for that.
@@ -84,7 +85,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
     found->sender &= 0xffffffff;
   __u32 size = buffer->gso_size;
   if (size && stated != length)
-    return SHAPE_UDP_GSO;
+    return SHAPE_OTHER;
   // By the packet's own length: padding must not pass for a header (RFC 1858, section 3).
   __u32 needed = headers + (protocol == IPPROTO_TCP ? 20 : protocol == IPPROTO_UDP ? 8 : 0);
   if (!is_ip || stated < needed || stated > length || words[0] & bpf_htons(GROUP_BIT << 8))
@@ -95,6 +96,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
     if (load(buffer, start + headers + 12, &tcp, sizeof tcp))
       return SHAPE_OTHER;
     if (bpf_ntohs(tcp) & 2) {
+      found->is_syn = 1;
       // Every common stack has the segment size as its first option (RFC 9293, section 3.2).
       __u16 option[2];
       if (size || bpf_skb_load_bytes(buffer, start + headers + 20, option, sizeof option) ||

@@ -71,7 +71,7 @@ extension LoadedPrograms {
         // One frame may be under way.
         for isLeft in [false, true] {
           _ = try bench.fate(of: packet, at: .underlay, isQueueLosing: true)
-          #expect(bench.lastQueue == .decapDevice)
+          #expect(bench.usedDecapDevice)
           bench.fastPath.renew()
           #expect((bench.fastPath.obstacle?.contains("does not deliver") == true) == isLeft)
         }

@@ -108,8 +108,7 @@ extension LoadedPrograms {
           sourcePort: 80, destinationPort: 1000, flags: 0x10,
           payload: [UInt8](repeating: 7, count: 1000))
         for _ in 0..<2 { try comparison.pass(outer(from: 0, answer), into: .underlay) }
-        let counts = [comparison.carried[.byGRODevice], comparison.carried[.fromService]]
-        #expect(counts == [1, 1])
+        #expect(comparison.carried[.fromService] == 1)
       }
     }
 
@@ -143,7 +142,7 @@ extension LoadedPrograms {
 private struct Comparison {
   /// What has to be among the carried frames, or the test would say nothing about it.
   enum Kind: CaseIterable {
-    case local, toEndpoint, fromEndpoint, toPeer, fromPeer, byGRODevice, byDecapDevice
+    case local, toEndpoint, fromEndpoint, toPeer, fromPeer, byDecapDevice
     case isolated, underPolicy, toService, fromService, ipv6, options, fragment, syn
   }
 
@@ -175,8 +174,6 @@ private struct Comparison {
   ) {
     bench.tell(.isolation(isolation), .filters(filters), .frontends(frontends), .second)
     (isolated, filtered) = (Set(isolation.ports.keys), Set(filters.keys))
-    // A verdict for the GRO device holds until the kernel's next tick, 10 ms at most.
-    Thread.sleep(forTimeInterval: 0.011)
   }
 
   /// Returns what the worker has sent, without outer headers.
@@ -238,7 +235,7 @@ private struct Comparison {
       .toPeer: exit == .underlay && result[36..<38] == mesh,
       .fromEndpoint: port == .underlay && frame[36..<38] != mesh,
       .fromPeer: port == .underlay && frame[36..<38] == mesh,
-      .byGRODevice: bench.lastQueue == .groDevice, .byDecapDevice: bench.lastQueue == .decapDevice,
+      .byDecapDevice: bench.usedDecapDevice,
       .isolated: !isolated.isDisjoint(with: [port, exit]),
       .underPolicy: !filtered.isDisjoint(with: [port, exit]),
       .toService: old[30..<34] != new[30..<34], .fromService: old[26..<30] != new[26..<30],

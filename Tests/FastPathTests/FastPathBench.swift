@@ -41,11 +41,10 @@ final class FastPathBench {
   let worker: MemorySwitch
   /// Our end of each port's pair, and the other.
   private(set) var links: [PortIndex: (own: Link, far: Link)] = [:]
-  /// The device that the last frame went through; nil if it needed none.
-  private(set) var lastQueue: Queue?
-
-  /// Where a frame of another host may wait.
-  enum Queue { case decapDevice, groDevice }
+  /// Whether the last frame went through the decap device.
+  private(set) var usedDecapDevice = false
+  /// Marks of punted frames that no worker has sent yet; nil while it sends each at once.
+  var unsentMarks: [UInt32]?
 
   private let engine: StubEngine
   private let sender = RawSender()
@@ -148,13 +147,13 @@ final class FastPathBench {
 
   /// A frame arrives at a port of the kernel.
   ///
-  /// `isQueueLosing` has the decap and GRO devices lose it.
+  /// `isQueueLosing` has the decap device lose it.
   func fate(
     of frame: [UInt8], at port: PortIndex, segmentSize: UInt32 = 0, isQueueLosing: Bool = false
   ) throws -> Fate {
     let link = try #require(links[port])
     let before = counts
-    lastQueue = nil
+    usedDecapDevice = false
     var run: ProgramRun
     do {
       run = try ProgramRun(
@@ -166,13 +165,11 @@ final class FastPathBench {
       return exit(since: before).map { .carried(frame, to: $0) } ?? .punted(frame, from: port)
     }
     if counts[.underlay]?.queued != before[.underlay]?.queued {
-      lastQueue = run.frame == frame ? .decapDevice : .groDevice
+      usedDecapDevice = true
       if isQueueLosing { return .dropped }
       // In the place of the kernel's VXLAN device, which a test run does not reach.
-      var inner = lastQueue == .decapDevice ? Array(frame.dropFirst(50)) : run.frame
-      if lastQueue == .decapDevice, let old = TrafficClass(inner.span),
-        let new = old.behind(frame[15])
-      {
+      var inner = Array(frame.dropFirst(50))
+      if let old = TrafficClass(inner.span), let new = old.behind(frame[15]) {
         var bytes = inner.mutableSpan
         old.replace(with: new, in: &bytes)
       }
@@ -181,10 +178,15 @@ final class FastPathBench {
     switch try #require(run.action) {
     case .next: return .passed(run.frame)
     case .drop: return .dropped
-    case .redirect where run.mark != 0: return .punted(run.frame, from: PortIndex(mark: run.mark))
+    case .redirect where run.mark != 0:
+      if unsentMarks?.append(run.mark) == nil { noteSent(run.mark) }
+      return .punted(run.frame, from: PortIndex(mark: run.mark))
     case .redirect: return .carried(run.frame, to: try #require(exit(since: before)))
     }
   }
+
+  /// As a worker does after its breath.
+  func noteSent(_ mark: UInt32) { PuntBacklogs(programs.backlogs.words).noteSent(mark) }
 
   /// Whether the kernel carries a datagram from one station to another.
   func carries(from: Int, to: Int) throws -> Bool {
@@ -223,6 +225,8 @@ private final class StubEngine: IdleEngine, PuntPathEngine {
     false
   }
   func puntPathDrops(of kind: PortKind) -> UInt64 { 0 }
+  func cedeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) -> Bool { true }
+  func reclaimUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {}
 
   func takeHints(_ body: (Hint) -> Void) {
     for hint in hints.withLock({ $0 }) { body(hint) }

@@ -99,7 +99,6 @@ extension RealHosts {
           _ = try attempt(one.namespace.command(words("nc -nz -w 10 \(far.address) 9")))
           #expect(try bed.a.carried() - before == carried, "segments of \(size) B")
         }
-        #expect(try bed.b.namespace.run("cat /sys/class/net/weft-far/statistics/tx_bytes") == "0\n")
       }
     }
 
@@ -307,7 +306,7 @@ extension RealHosts {
       }
     }
 
-    private static func expectCarriedStream(
+    static func expectCarriedStream(
       _ one: TestContainer, _ other: TestContainer, by host: TestHost,
       sourceLocation: SourceLocation = #_sourceLocation
     ) throws {

@@ -5,6 +5,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/errqueue.h>
+#include <linux/filter.h>
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/udp.h>
@@ -41,10 +42,18 @@ static void set_buffer(int descriptor, int forced, int option, int length) {
     set(descriptor, SOL_SOCKET, option, length);
 }
 
+static int drop_all(int descriptor) {
+  struct sock_filter code = BPF_STMT(BPF_RET | BPF_K, 0);
+  struct sock_fprog filter = {1, &code};
+  return setsockopt(descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) ? -errno : 0;
+}
+
 static int prepare(int descriptor, const struct clinux_datagram_options* options) {
   int error = 0;
   if (options->is_shared)
     error = set(descriptor, SOL_SOCKET, SO_REUSEPORT, 1);
+  if (!error && options->is_deaf)
+    error = drop_all(descriptor);
   if (!error)
     error = set(descriptor, IPPROTO_IP, IP_PKTINFO, 1);
   if (!error)

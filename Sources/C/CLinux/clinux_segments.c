@@ -26,6 +26,7 @@ static int set(int descriptor, int level, int option, int value) {
 static int set_filter(int descriptor, uint32_t mark, bool is_inverse) {
   struct sock_filter code[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_MARK),
+      BPF_STMT(BPF_ALU | BPF_AND | BPF_K, 0xfff),
       BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 2, 0),
       BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, mark, is_inverse, !is_inverse),
       BPF_STMT(BPF_RET | BPF_K, UINT32_MAX),

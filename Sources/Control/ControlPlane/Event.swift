@@ -275,7 +275,7 @@ extension PortIndex {
   /// The interface to the other hosts, through AF_XDP.
   package static let underlay = PortIndex(1)
   /// The kernel's UDP sockets.
-  static let sockets = PortIndex(2000)
+  package static let sockets = PortIndex(2000)
   /// Ports that containers may have; above 2000 are only `uplinks`.
   static let containers: Range<UInt16> = 2..<2000
 }

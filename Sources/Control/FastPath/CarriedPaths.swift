@@ -16,19 +16,23 @@ struct CarriedPaths {
   private let programs: TrafficPrograms
   /// Nil until there is a path, and while there is `trouble`.
   private var decapDevice: DecapDevice?
+  private var tunnels: TunnelSockets
   private var paths: [Location: KernelPath] = [:]
   private var addresses: [SocketAddress] = []
   private var associations: Set<SecurityAssociation> = []
   /// Seconds until a decap device is tried again.
   private var pauseSeconds: Int = 0
-  /// At the last look: frames that were sent to the decap and GRO devices, and those that came out.
+  /// At the last look: frames that were sent to the decap device, and those that came out.
   private var passage: (queued: UInt64, delivered: UInt64) = (0, 0)
   /// Frames that were queued since the last one came out.
   private var silentCount: UInt64 = 0
   /// Frames that were queued and never came out.
   private(set) var lostCount: UInt64 = 0
 
-  init(_ programs: TrafficPrograms) { self.programs = programs }
+  init(_ programs: TrafficPrograms, _ engine: any PuntPathEngine) {
+    self.programs = programs
+    tunnels = TunnelSockets(engine)
+  }
 
   /// Their addresses, in order.
   var hosts: [IPv4Address] { Set(paths.values.map(\.outbound.destination)).sorted() }
@@ -40,6 +44,7 @@ struct CarriedPaths {
   mutating func setAddresses(_ wanted: [SocketAddress]) {
     let gone = Set(addresses).subtracting(wanted)
     addresses = wanted
+    if wanted.isEmpty { tunnels.closeAll(behind: decapDevice) }
     furnish()
     for one in gone { programs.addresses[Self.key(one)] = nil }
     for one in wanted { programs.addresses[Self.key(one)] = 1 }
@@ -74,7 +79,7 @@ struct CarriedPaths {
       guard !isDelivering else { return }
       end()
       return note(
-        "the kernel does not deliver what it opens; look for filters on weft-near and weft-vx…")
+        "the kernel does not deliver what it opens; look for filters on weft-vx…")
     }
     if decapDevice != nil { end() }
     pauseSeconds = max(pauseSeconds - 1, 0)
@@ -107,6 +112,7 @@ struct CarriedPaths {
   /// Has all that arrives go to the engine.
   mutating func end() {
     for path in paths.values { programs.sources[Self.key(path)] = nil }
+    tunnels.closeAll(behind: decapDevice)
     decapDevice = nil
     DecapDevice.removeDevices()
   }
@@ -139,10 +145,7 @@ struct CarriedPaths {
       programs.paths[location.bits] = cprograms_path(
         outer: bytes, lengthMax: outbound.innerLengthMax, copiedClass: outbound.copiedClass.bits)
       programs.sources[Self.key(path)] = decapDevice.map {
-        cprograms_source(
-          location: location.bits, decap_device: UInt32($0.entrance.rawValue), pause_end: 0,
-          gso_end: 0
-        )
+        cprograms_source(location: location.bits, decap_device: UInt32($0.entrance.rawValue))
       }
     }
   }
@@ -158,4 +161,31 @@ struct CarriedPaths {
       network: (path.arrivingNetwork.bits << 8).bigEndian, port: path.arrivingPort.bigEndian,
       zero: 0)
   }
+}
+
+// MARK: - Tunnel sockets
+
+extension CarriedPaths {
+  /// Why a UDP port has no tunnel socket although one is wanted; nil if all have.
+  var tunnelTrouble: String? { tunnels.trouble }
+
+  /// Has a tunnel socket at each port that paths arrive at, or none at all; due each second.
+  mutating func mendTunnels(areWanted: Bool) {
+    guard areWanted, isReceiving, let decapDevice else {
+      return tunnels.closeAll(behind: decapDevice)
+    }
+    tunnels.open(at: Set(paths.values.map(\.arrivingPort)), behind: decapDevice)
+  }
+
+  /// The engine's sockets are bound to this address from now on; with nil they are to be closed.
+  mutating func setSocketAddress(_ address: IPv4Address?) {
+    tunnels.closeAll(behind: decapDevice)
+    tunnels.address = address
+  }
+
+  /// Closes the one at a port, if there is one.
+  mutating func closeTunnel(at port: UInt16) { tunnels.close(port, behind: decapDevice) }
+
+  /// Frees their ports; the engine is about to end.
+  mutating func abandonTunnels() { tunnels.abandon(behind: decapDevice) }
 }

@@ -91,6 +91,9 @@ struct CarriedPorts {
   /// Whether the kernel carries frames of a port.
   func isCarried(_ port: PortIndex) -> Bool { ports[port]?.isCarried == true }
 
+  /// Bytes of the longest frame that any of them takes.
+  var frameLengthMax: Int { ports.values.map(\.request.frameLengthMax).max() ?? 0 }
+
   /// Their interfaces, in the order of ports.
   var interfaces: [(index: InterfaceIndex, name: String)] {
     ports.sorted { $0.key.number < $1.key.number }
@@ -116,6 +119,9 @@ struct CarriedPorts {
   var flooding: [String] {
     ports.values.filter { $0.floodingLooks > 0 }.map(\.request.interface).sorted()
   }
+
+  /// Frames that programs have lost under a port's number, since the start.
+  func missedCount(of port: PortIndex) -> UInt64 { Counts(of: port, programs).missed }
 
   /// Frames that the kernel has carried.
   var carriedCount: UInt64 {

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CPrograms
 import HostNetwork
 import Inet
 
-/// The kernel's VXLAN, which takes outer headers off and merges the segments behind them (GRO).
+/// The kernel's VXLAN, which takes outer headers off where a program of tc cannot.
 ///
 /// Its sockets are in a network namespace that nobody else knows, behind a veth pair. So the
 /// engine's sockets have the same UDP ports, no firewall or route of the host sees the packets, and
 /// nothing arrives there that was not judged. It all goes with the process.
+///
+/// The devices behind `TunnelSockets` are in that namespace, too, and use the pair the other way.
 struct DecapDevice: Sendable {
   private final class Room: Sendable {
     let namespace: NetworkNamespace
@@ -19,6 +22,8 @@ struct DecapDevice: Sendable {
   let entrance: InterfaceIndex
 
   private let room: Room
+  /// The other end.
+  private let exit: InterfaceIndex
   private let programs: TrafficPrograms
   private var addresses: Set<IPv4Address> = []
   /// A device for each UDP port; they are in the host's namespace, where the containers' pairs are.
@@ -33,12 +38,14 @@ struct DecapDevice: Sendable {
     self.programs = programs
     room = try Room()
     var netlink = try NetlinkSocket()
-    let end = try netlink.createVethPair(
-      VethOptions(name: Self.pairName, peerName: Self.pairName), peerIn: room.namespace)
+    var options = VethOptions(name: Self.pairName, peerName: Self.pairName)
+    options.mtu = Int(UInt16.max)
+    let end = try netlink.createVethPair(options, peerIn: room.namespace)
     entrance = end.index
+    try programs.attach(.datagram, to: end.index.rawValue, named: Self.pairName)
     try netlink.silence(end)
     try netlink.change(entrance, .up)
-    try room.namespace.run { () throws(HostNetworkError) in
+    exit = try room.namespace.run { () throws(HostNetworkError) -> InterfaceIndex in
       var netlink = try NetlinkSocket()
       let inner = try netlink.existingLink(named: Self.pairName)
       // It has no route to anybody, and never answers.
@@ -47,6 +54,7 @@ struct DecapDevice: Sendable {
       }
       try netlink.silence(inner)
       try netlink.change(inner.index, .up)
+      return inner.index
     }
   }
 
@@ -78,15 +86,65 @@ struct DecapDevice: Sendable {
     let device = try netlink.existingLink(named: name)
     try programs.attach(.decapsulated, to: device.index.rawValue, named: name)
     try netlink.silence(device)
+    // It would join packets of a container's own tunnel, too, which no program can count.
+    try netlink.leaveSegmentsApart(at: device)
     try netlink.change(device.index, .up)
     return device.index
+  }
+
+  /// Makes a VXLAN device whose socket, once it is up, has a UDP port of the host; it hands on what
+  /// comes for `address`, or for any if that is 0.0.0.0.
+  func makeTunnel(
+    at port: UInt16, of address: IPv4Address
+  ) throws(HostNetworkError) -> InterfaceIndex {
+    let (name, programs) = ("weft-udp\(port)", programs)
+    let tunnel = cprograms_tunnel(
+      address: address.bits.bigEndian, exit: UInt32(exit.rawValue), port: port.bigEndian, zero: 0)
+    var netlink = try NetlinkSocket()
+    // Above the pair, so that a successor, which cannot enter the namespace, can delete it.
+    try netlink.createVXLANReceiver(
+      named: name, port: port, home: room.namespace.rawDescriptor, above: entrance)
+    return try room.namespace.run { () throws(HostNetworkError) -> InterfaceIndex in
+      var netlink = try NetlinkSocket()
+      let device = try netlink.existingLink(named: name)
+      do throws(HostNetworkError) {
+        try programs.attach(.tunnel, to: device.index.rawValue, named: name)
+        try netlink.silence(device)
+        try netlink.leaveSegmentsApart(at: device)
+      } catch {
+        _ = try? netlink.deleteLink(device.index)
+        throw error
+      }
+      programs.tunnels[UInt32(device.index.rawValue)] = tunnel
+      return device.index
+    }
+  }
+
+  /// Has such a device bind its socket, or close it.
+  func setTunnel(_ device: InterfaceIndex, isUp: Bool) throws(HostNetworkError) {
+    try room.namespace.run { () throws(HostNetworkError) in
+      var netlink = try NetlinkSocket()
+      var changes = LinkChanges()
+      changes.isUp = isUp
+      try netlink.change(device, changes)
+    }
+  }
+
+  /// Deletes one, if it is still there.
+  func removeTunnel(_ device: InterfaceIndex) {
+    try? room.namespace.run { () throws(HostNetworkError) in
+      var netlink = try NetlinkSocket()
+      _ = try netlink.deleteLink(device)
+    }
+    programs.tunnels[UInt32(device.rawValue)] = nil
   }
 
   /// Whether its interfaces are as they were left.
   var isIntact: Bool {
     guard var netlink = try? NetlinkSocket() else { return true }
-    return ([entrance] + devices.values).allSatisfy { (try? netlink.link(at: $0))?.isUp == true }
-      && devices.values.allSatisfy { TrafficPrograms.isAttached(to: $0.rawValue) }
+    return ([entrance] + devices.values).allSatisfy {
+      (try? netlink.link(at: $0))?.isUp == true && TrafficPrograms.isAttached(to: $0.rawValue)
+    }
   }
 
   /// Deletes the interfaces of any decap device now; the kernel does so only a while after its end.

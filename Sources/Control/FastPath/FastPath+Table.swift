@@ -75,7 +75,16 @@ extension FastPath: KernelTable {
         terms.trouble = "no frame reaches the workers, as weft-near cannot be made again: \(error)"
       }
     }
-    paths.withLock { $0.mend() }
+    // What GRO joins is cut again for workers, so it pays only where the kernel carries.
+    let wantsTunnels: Bool =
+      !terms.withLock { $0.isOff }
+      && ports.withLock {
+        $0.isCarried(.underlay) && $0.frameLengthMax <= TunnelSockets.frameLengthMax
+      }
+    paths.withLock {
+      $0.mend()
+      $0.mendTunnels(areWanted: wantsTunnels)
+    }
     ports.withLock { $0.lookAtShares() }
   }
 
@@ -95,7 +104,7 @@ extension FastPath: KernelTable {
         underlay: UInt32(PortIndex.underlay.number),
         is_paused: terms.isOff || terms.isTraced ? 1 : 0,
         punt_device: UInt32(terms.puntPath.near.rawValue),
-        gro_device: UInt32(terms.puntPath.far.rawValue))
+        sockets: UInt32(PortIndex.sockets.number))
     }
   }
 

@@ -13,7 +13,8 @@ import Synchronization
 // `FastPath` stands where the engine would, and hands on to it all that is not about ports. A port
 // gets one of the `TrafficPrograms`, which sends what it does not carry on the `PuntPath`.
 // `CarriedPorts` and `CarriedPaths` keep those programs' maps, and the `DecapDevice` takes outer
-// headers off. `FastPath+Table` is the side that the control plane's tables see.
+// headers off. `TunnelSockets` have the kernel and NICs treat our UDP ports as VXLAN's.
+// `FastPath+Table` is the side that the control plane's tables see.
 
 /// The engine, with the kernel beside it.
 package final class FastPath: ForwardingEngine {
@@ -45,17 +46,18 @@ package final class FastPath: ForwardingEngine {
     self.programs = programs
     self.isUnderlayOnXDP = isUnderlayOnXDP
     ports = Mutex(CarriedPorts(programs))
-    paths = Mutex(CarriedPaths(programs))
+    paths = Mutex(CarriedPaths(programs, engine))
     terms = Mutex(Terms(puntPath: puntPath))
     writeLease()
   }
 
-  /// Takes a predecessor's filter off the underlay's interface, and its punt path away.
+  /// Takes a predecessor's filter off the underlay's interface, and its devices away.
   ///
   /// Containers' filters stay: they let nothing into the host, and XDP comes before them.
   package static func removeLeftovers(underlay: String?) {
     if let underlay { removeFilter(from: underlay) }
     PuntPath.remove()
+    DecapDevice.removeDevices()
   }
 
   /// Takes our filter off an interface, if both are there.
@@ -104,8 +106,19 @@ package final class FastPath: ForwardingEngine {
   }
 
   package func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure] {
+    if port == .sockets { paths.withLock { $0.setSocketAddress(nil) } }
     ports.withLock { _ = $0.close(port) }
     return engine.closePort(port, keepsProgram: keepsProgram)
+  }
+
+  package func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {
+    try engine.openSockets(request)
+    paths.withLock { $0.setSocketAddress(request.address) }
+  }
+
+  package func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
+    paths.withLock { $0.closeTunnel(at: udpPort) }
+    try engine.removeUDPPort(udpPort, port: port)
   }
 
   package func setSecurityAssociations(
@@ -132,11 +145,13 @@ package final class FastPath: ForwardingEngine {
   package func status(of port: PortIndex) -> PortStatus? {
     guard let own = engine.status(of: port) else { return nil }
     var status = ports.withLock { $0.status(own, of: port) }
+    if port == .sockets { status.kernelDrops.missed += ports.withLock { $0.missedCount(of: port) } }
     guard status.mode == .segments, !PortIndex.uplinks.contains(port.number) else { return status }
     if terms.withLock({ $0.isOff }) { status.reason = Self.offReason }
     if port == .underlay {
       status.kernelDrops.receiveDropped +=
         engine.puntPathDrops(of: .underlay) + paths.withLock { $0.lostCount }
+      if let trouble = paths.withLock({ $0.tunnelTrouble }) { status.reason += "; \(trouble)" }
     }
     return status
   }
@@ -153,6 +168,7 @@ package final class FastPath: ForwardingEngine {
 
   package func stop(keepsPrograms: Bool) -> [EngineFailure] {
     let kept = ports.withLock { $0.closeAll() }.filter { keepsPrograms && $0 != .underlay }
+    paths.withLock { $0.abandonTunnels() }
     // Each of these waits for the kernel some 15 ms, while kept containers wait for a successor.
     let ending = DispatchGroup()
     for end in engine.puntPathClosers + [{ @Sendable in PuntPath.remove() }] {
@@ -187,15 +203,7 @@ extension FastPath {
   package func workers() -> [WorkerStatus] { engine.workers() }
   package func budget() -> MemoryBudget { engine.budget() }
 
-  package func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {
-    try engine.openSockets(request)
-  }
-
   package func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
     try engine.addUDPPort(udpPort, port: port)
-  }
-
-  package func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
-    try engine.removeUDPPort(udpPort, port: port)
   }
 }

@@ -2,7 +2,6 @@
 
 package import ControlPlane
 package import Forwarding
-import Glibc
 import HostNetwork
 
 /// An engine whose ports can receive by the punt path.
@@ -16,17 +15,20 @@ package protocol PuntPathEngine: ForwardingEngine {
   var puntPathClosers: [@Sendable () -> Void] { get }
   /// Frames and GSO packets for which the punt path had no room.
   func puntPathDrops(of kind: PortKind) -> UInt64
+  /// Frees a UDP port that a port of sockets has, which then only sends; false if it has not.
+  func cedeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) -> Bool
+  /// Has it receive there again.
+  func reclaimUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure)
 }
 
 /// The veth pair by which frames of all ports come to the engine, which sees them leave its near
 /// end.
 ///
 /// That end has just those offloads that the engine finishes, so the kernel finishes all others.
-/// In the other direction the pair is the GRO device: it merges segments that the kernel carries.
 struct PuntPath: Sendable {
   /// Where frames for the engine are sent.
   let near: InterfaceIndex
-  /// Where segments are sent that are to be merged.
+  /// Where they end.
   let far: InterfaceIndex
   /// Whether the engine takes and sends GSO packets of UDP.
   let takesUDP: Bool
@@ -45,13 +47,9 @@ struct PuntPath: Sendable {
       var netlink = try NetlinkSocket()
       var options = VethOptions(name: Self.names.near, peerName: Self.names.far)
       options.mtu = Int(UInt16.max)
-      // One core at a time merges what a queue has.
-      options.queueCount = min(max(sysconf(Int32(_SC_NPROCESSORS_ONLN)), 1), 64)
       let ends = try [netlink.createVethPair(options), netlink.existingLink(named: Self.names.far)]
       (near, far) = (ends[0].index, ends[1].index)
       try programs.attach(.puntSink, to: far.rawValue, named: Self.names.far)
-      try programs.attach(.decapsulated, to: near.rawValue, named: Self.names.near)
-      try Offloads().joinSegments(from: Self.names.far, at: Self.names.near)
       for end in ends {
         try netlink.silence(end)
         try netlink.change(end.index, .up)
@@ -70,7 +68,7 @@ struct PuntPath: Sendable {
   var isIntact: Bool {
     guard var netlink = try? NetlinkSocket() else { return true }
     return (try? netlink.link(at: near))?.hasCarrier == true
-      && [near, far].allSatisfy { TrafficPrograms.isAttached(to: $0.rawValue) }
+      && TrafficPrograms.isAttached(to: far.rawValue)
   }
 
   /// Deletes the pair, if there is one.

@@ -19,6 +19,8 @@ package final class TrafficPrograms: @unchecked Sendable {
     case puntSink = "weft_detour"
     case outer = "weft_outer"
     case decapsulated = "weft_opened"
+    case tunnel = "weft_tunnel"
+    case datagram = "weft_datagram"
   }
 
   private let object: OpaquePointer
@@ -32,6 +34,7 @@ package final class TrafficPrograms: @unchecked Sendable {
   var sources: KernelMap<cprograms_source_key, cprograms_source> { map("sources") }
   var addresses: KernelMap<cprograms_overlay_address, UInt32> { map("addresses") }
   var associations: KernelMap<cprograms_security_association, UInt32> { map("associations") }
+  var tunnels: KernelMap<UInt32, cprograms_tunnel> { map("tunnels") }
   var guards: KernelMap<UInt32, cprograms_guard> { map("guards") }
   var guardTerms: KernelMap<UInt32, cprograms_guard_terms> { map("guard_terms") }
   var lease: KernelMap<UInt32, cprograms_lease> { map("lease") }
@@ -78,7 +81,7 @@ package final class TrafficPrograms: @unchecked Sendable {
     values(of: map("counts"), at: port, zero: cprograms_counts())
   }
 
-  /// Frames that have come out of the decap and GRO devices.
+  /// Frames that have come out of the decap device.
   var deliveredCount: UInt64 { values(of: map("opened"), at: 0, zero: UInt64(0)).reduce(0, +) }
 
   /// Those of a map that has one for each processor, of a multiple of 8 bytes.

@@ -10,6 +10,8 @@ package import Inet
 package struct IPsecPolicy: Equatable, Sendable {
   /// Whether it is for what arrives, and not for what is sent.
   package let isInbound: Bool
+  /// Whether it is only for datagrams from certain ports.
+  package let namesSourcePort: Bool
   private let local: IPv4Prefix
   private let remote: IPv4Prefix
   /// What it asks of source and destination port, if anything.
@@ -49,6 +51,7 @@ package struct IPsecPolicy: Equatable, Sendable {
     (local, remote) = direction == 0 ? (destination, source) : (source, destination)
     ports = [32, 36].map { MaskedPort(value: port(at: $0), mask: port(at: $0 + 2)) }
       .filter { $0.mask != 0 }
+    namesSourcePort = port(at: 38) != 0
     isBypass = bytes.number(at: 161, size: 1) == 0 && attributes[type: 5] == nil
     isForOneInterface = bytes.number(at: 48, size: 4) != 0
     priority = bytes.number(at: 152, size: 4)

@@ -58,15 +58,6 @@ package struct Offloads: ~Copyable {
     if let left { throw .offloadStays(interface: interface, offload: names[left]) }
   }
 
-  /// Has one end of a veth pair join the segments that the other one sends (GRO), which it does
-  /// only if that one has no GSO packets itself.
-  package borrowing func joinSegments(
-    from sender: String, at receiver: String
-  ) throws(HostNetworkError) {
-    // ETHTOOL_STSO and ETHTOOL_SGRO.
-    try set([(sender, 0x1F, 0), (receiver, 0x2C, 1)])
-  }
-
   /// Has the stack leave checksums and TCP's segments to an interface again.
   package borrowing func leaveFramesUnfinished(at interface: String) throws(HostNetworkError) {
     // ETHTOOL_STXCSUM and ETHTOOL_STSO.

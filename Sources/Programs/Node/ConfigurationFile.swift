@@ -30,7 +30,9 @@ package struct ConfigurationFile: Sendable {
     do { machine = try Machine() } catch { throw DaemonError(.failed, error.description) }
     var facts = MachineFacts(machine)
     facts.cores = Set(cores)
-    facts.udpReceivers.removeAll { isServed || ports.contains($0.port) }
+    // A killed daemon's tunnel sockets last a moment longer, and its successor closes them.
+    let hasLeftovers: Bool = ports.isEmpty && facts.interfaces.contains("weft-gate")
+    facts.udpReceivers.removeAll { isServed || hasLeftovers || ports.contains($0.port) }
     do {
       return try Configuration.load(
         path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits)

@@ -58,6 +58,8 @@ struct clinux_datagram_options {
   bool is_shared;
   /// Whether the kernel is to join what it receives.
   bool is_joined;
+  /// Whether it drops all that comes, and only sends.
+  bool is_deaf;
   /// Bytes that may wait in either direction, as far as we are allowed to have so many.
   uint32_t buffer_length;
 };

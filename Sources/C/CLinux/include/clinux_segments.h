@@ -52,8 +52,8 @@ struct clinux_sent_segment {
   uint32_t frame_count;
 };
 
-/// Opens a socket for the frames at an interface that have `mark`, or with `is_inverse` any other
-/// but 0.
+/// Opens a socket for the frames at an interface that have `mark` in the lower 12 bits of theirs,
+/// or with `is_inverse` any other but 0.
 ///
 /// Sockets share frames by flow if `group` is not null: the first finds -1 there, and writes what
 /// the others are given.

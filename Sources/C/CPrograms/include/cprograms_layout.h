@@ -133,10 +133,19 @@ struct cprograms_source {
   __u32 location;
   /// The interface behind which the kernel takes the outer headers off.
   __u32 decap_device;
-  /// Until then its packets go to the engine, in nanoseconds of CLOCK_MONOTONIC.
-  __u64 pause_end;
-  /// Until then its segments pass the GRO device by, as it has sent GSO packets; the same clock.
-  __u64 gso_end;
+};
+
+/// Entries of `tunnels`: as many as the workers have UDP ports.
+#define CPROGRAMS_TUNNEL_COUNT 32
+
+/// A value of `tunnels`, whose keys are the interfaces behind tunnel sockets.
+struct cprograms_tunnel {
+  /// The address that it takes datagrams at; 0 is any.
+  __be32 address;
+  /// The interface, in the same network namespace, that leads to the host's.
+  __u32 exit;
+  __be16 port;
+  __u16 zero;
 };
 
 /// The one value of `lease`.
@@ -149,8 +158,8 @@ struct cprograms_lease {
   __u32 is_paused;
   /// The interface at which the engine reads what is not carried.
   __u32 punt_device;
-  /// The interface behind which segments of TCP are merged (GRO).
-  __u32 gro_device;
+  /// The number of the port of UDP sockets.
+  __u32 sockets;
 };
 
 /// A value of `counts`, for each processor; a GSO packet counts as the frames that it stands for.
@@ -161,7 +170,7 @@ struct cprograms_counts {
   __u64 sent_bytes;
   /// Lost between the port and anybody who would have counted them as received.
   __u64 missed;
-  /// Of the underlay: sent to the decap or GRO device, to be received or missed there.
+  /// Of the underlay: sent to the decap device, to be received or missed there.
   __u64 queued;
 };
 
@@ -175,11 +184,16 @@ struct cprograms_backlog {
   __u64 probe_time;
   /// Frames and GSO packets that were dropped beyond the share.
   __u64 refused;
-  __u64 unused[4];
+  /// Until then a flow of the port may have frames with the workers; the same clock.
+  __u64 order_end;
+  __u64 unused[3];
   /// `punted` as of the last frame that a worker has drawn; workers write this cache line alone.
   __u64 drawn;
   __u64 rest[7];
 };
+
+/// Words behind the ports' values of `backlogs`, with the marks of frames that workers have sent.
+#define CPROGRAMS_SENT_MARK_COUNT 8192
 
 /// Slots of `connections` that hold some; `ConnectionTable` has more behind them.
 #define CPROGRAMS_CONNECTION_COUNT 262144

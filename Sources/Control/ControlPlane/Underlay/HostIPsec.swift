@@ -46,9 +46,11 @@ struct HostIPsec: Equatable {
       mtu: route.mtu - Self.overheadMax)
   }
 
-  /// Whether the kernel has to judge what claims to come from a host.
-  func judgesPackets(from host: IPv4Address) -> Bool {
+  /// Whether the sockets have to receive what comes from a host: the kernel has to judge it, or a
+  /// policy goes by our source port, which they have only while no tunnel socket has it.
+  func needsSockets(for host: IPv4Address) -> Bool {
     failure != nil || protects(host, isInbound: true)
+      || protects(host, isInbound: false) && policies.contains(where: \.namesSourcePort)
   }
 
   private func protects(_ host: IPv4Address, isInbound: Bool) -> Bool {

@@ -218,7 +218,7 @@ struct Underlay: Part {
   /// The port's program takes packets whoever sent them, so one host with a policy decides for all.
   private mutating func followReception() {
     let ipsec = ways.ipsec
-    let judged = ways.known.keys.filter { ipsec.judgesPackets(from: $0) }.min()
+    let judged = ways.known.keys.filter { ipsec.needsSockets(for: $0) }.min()
     interface.setReceptionObstacle(
       judged.map { "all arrives through the kernel's sockets, for the policy of IPsec for \($0)" })
   }

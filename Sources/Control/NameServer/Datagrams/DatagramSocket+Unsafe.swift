@@ -93,7 +93,7 @@ final class DatagramSocket: Sendable {
   ) throws(SystemFailure) -> DatagramSocket {
     var options = clinux_datagram_options(
       address: address.address.bits, port: address.port, is_shared: isShared, is_joined: false,
-      buffer_length: role == .clients ? 2 << 20 : .init(answerQueueLength))
+      is_deaf: false, buffer_length: role == .clients ? 2 << 20 : .init(answerQueueLength))
     let descriptor = unsafe clinux_open_datagrams(&options)
     guard descriptor >= 0 else { throw SystemFailure(call: "bind", number: -descriptor) }
     // A long answer on a narrow way had better come in pieces than not at all.

@@ -26,7 +26,7 @@ struct PacketInbox: ~Copyable {
   let descriptor: CInt
   /// Whether its frames are the underlay's, whose checksums of UDP no stage reads.
   private let isUnderlay: Bool
-  /// Where it tells how far it is, if stations share it.
+  /// Where it tells how far it is, if it is at the punt path.
   private let backlogs: PuntBacklogs?
   private let buffers: UnsafeMutablePointer<UInt8>
   private let messages: UnsafeMutablePointer<clinux_received_segment>
@@ -34,6 +34,9 @@ struct PacketInbox: ~Copyable {
   /// The message that is next, and its segment.
   private var message: Int = 0
   private var segment: Int = 0
+  /// Messages that `noteSent` has seen, and the last one's mark until that is told; else 0.
+  private var sentCount: Int = 0
+  private var sentMark: UInt32 = 0
   private var wasLarge: Bool = false
   private var emptyLooks: UInt32 = 0
 
@@ -53,8 +56,12 @@ struct PacketInbox: ~Copyable {
   /// Asks the socket for more, if all was drawn.
   ///
   /// While other ports keep the worker busy a silent socket is asked more seldom yet: a call costs
-  /// as much as ten of their frames.
+  /// as much as ten of their frames. Due once in a breath, so that all that was drawn has left.
   mutating func refill(isWorkerBusy: Bool = false) {
+    while sentCount < message {
+      noteSent(before: unsafe messages[sentCount].mark)
+      sentCount &+= 1
+    }
     guard message == messageCount else { return }
     emptyLooks &+= 1
     guard emptyLooks <= Self.emptyLooksMax || emptyLooks & (isWorkerBusy ? 31 : 3) == 0 else {
@@ -63,8 +70,18 @@ struct PacketInbox: ~Copyable {
     let wanted = wasLarge || emptyLooks > 1 ? Self.largeCountMax : Self.messageCountMax
     let count = unsafe clinux_receive_segments(
       descriptor, buffers, Self.stride, messages, UInt32(truncatingIfNeeded: wanted))
-    guard count > 0 else { return }
+    guard count > 0 else { return noteSent(before: 0) }
     (message, messageCount, wasLarge, emptyLooks) = (0, min(Int(count), wanted), false, 0)
+    sentCount = 0
+  }
+
+  /// Tells a mark once another one or none follows: segments of a packet that the kernel has cut
+  /// all have the same.
+  private mutating func noteSent(before mark: UInt32) {
+    guard mark != sentMark else { return }
+    // The underlay's encrypted packets have no position, and nothing waits for them.
+    if sentMark >> 12 != 0 { backlogs?.noteSent(sentMark) }
+    sentMark = mark
   }
 
   /// Has the next `refill` look.

@@ -32,7 +32,7 @@ final class PacketSockets: @unchecked Sendable {
       unsafe (inboxes + lane).initialize(
         to: PacketInbox(
           descriptor: descriptors[lane], isUnderlay: isUnderlay,
-          backlogs: isUnderlay ? nil : backlogs.map { PuntBacklogs($0.words) }))
+          backlogs: backlogs.map { PuntBacklogs($0.words) }))
     }
     unsafe outbox = .allocate(capacity: 1)
     unsafe outbox.initialize(to: PacketOutbox())

@@ -51,6 +51,19 @@ final class UDPDevice: PortDevice {
     try changeSockets { $0.close(udpPort) }
   }
 
+  fileprivate func cede(_ udpPort: UInt16) throws(EngineFailure) -> Bool {
+    guard first?.udpPorts.contains(udpPort) == true else { return false }
+    try changeSockets { owner throws(EngineFailure) in try owner.reopen(udpPort, isBound: false) }
+    return true
+  }
+
+  fileprivate func reclaim(_ udpPort: UInt16) throws(EngineFailure) {
+    // After a change that failed half way some workers have the port, and it would not seem free.
+    guard let first, try cede(udpPort) else { return }
+    try UDPQueueOwner.requireFree(udpPort, first.options.address)
+    try changeSockets { owner throws(EngineFailure) in try owner.reopen(udpPort, isBound: true) }
+  }
+
   /// Changes the sockets of each queue while its worker does not serve it.
   private func changeSockets(
     _ change: (UDPQueueOwner) throws(EngineFailure) -> Void
@@ -95,5 +108,17 @@ extension Engine {
   /// Each worker stops serving the port meanwhile, as for `addUDPPort`.
   public func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
     try (device(of: port) as? UDPDevice)?.remove(udpPort)
+  }
+
+  /// Frees a UDP port for a tunnel socket of the kernel; false if the sockets do not have it.
+  ///
+  /// They still send what has that source port, from another one.
+  public func cedeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) -> Bool {
+    try (device(of: port) as? UDPDevice)?.cede(udpPort) ?? false
+  }
+
+  /// Binds the sockets to a UDP port again that they have ceded.
+  public func reclaimUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
+    try (device(of: port) as? UDPDevice)?.reclaim(udpPort)
   }
 }

@@ -96,12 +96,27 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     guard let place = memory.handle.queue.sockets.freePlace else {
       throw .tooManyUDPPorts(limit: UDPQueueOwner.udpPortCountMax)
     }
-    let descriptor = try UDPQueueOwner.bind(udpPort, options, isShared: true)
+    try use(UDPQueueOwner.bind(udpPort, options, isShared: true), for: udpPort, at: place)
+  }
+
+  /// Gives a UDP port a new socket: one that is bound to it, or one that leaves it to somebody else
+  /// and only sends, from a port that the kernel chooses.
+  ///
+  /// To be called while no worker serves the queue.
+  func reopen(_ udpPort: UInt16, isBound: Bool) throws(EngineFailure) {
+    guard let place = memory.handle.queue.sockets.place(of: udpPort) else { return }
+    let descriptor = try UDPQueueOwner.bind(isBound ? udpPort : 0, options, isShared: isBound)
+    try use(descriptor, for: udpPort, at: place)
+  }
+
+  /// Takes a socket over, in the place of the one that was there.
+  private func use(_ descriptor: CInt, for udpPort: UInt16, at place: Int) throws(EngineFailure) {
     let watched = clinux_poller_add(poller, descriptor, 0)
     guard watched == 0 else {
       _ = Glibc.close(descriptor)
       throw .datagramSocket(address: options.address, udpPort: udpPort, number: -watched)
     }
+    closeSocket(at: place)
     let isCut = options.hasSegmentation && clinux_cuts_datagrams(descriptor)
     memory.handle.queue.sockets.set(
       UDPSocket(descriptor: descriptor, udpPort: udpPort, hasSegmentation: isCut), at: place)
@@ -161,7 +176,7 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   ) throws(EngineFailure) -> CInt {
     var wanted = clinux_datagram_options(
       address: options.address.bits, port: udpPort, is_shared: isShared,
-      is_joined: options.hasSegmentation, buffer_length: waitingLength)
+      is_joined: options.hasSegmentation, is_deaf: udpPort == 0, buffer_length: waitingLength)
     let descriptor = unsafe clinux_open_datagrams(&wanted)
     guard descriptor >= 0 else {
       throw .datagramSocket(address: options.address, udpPort: udpPort, number: -descriptor)

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlane
+import Forwarding
+import HostNetwork
+import Inet
+
+/// Sockets of the kernel's VXLAN at the host's own UDP ports (docs/dataplane.md).
+///
+/// Only for a port that has one does GRO join packets by the stream in them, and only such a port
+/// is announced to NICs, of which some offload no other. The engine's sockets cannot have the port
+/// meanwhile. What they would have got comes out of a device in the namespace of the `DecapDevice`,
+/// from where the only way leads to a worker.
+struct TunnelSockets {
+  /// Bytes of the longest frame that a program of tc can give its outer headers back.
+  static let frameLengthMax: Int = 15_000
+  /// Seconds until a port is tried again.
+  private static let pauseSeconds: Int = 60
+
+  /// Where the engine's sockets are bound; nil while it has none.
+  var address: IPv4Address?
+
+  private let engine: any PuntPathEngine
+  /// By UDP port.
+  private var devices: [UInt16: InterfaceIndex] = [:]
+  /// Ports that the engine has ceded.
+  private var ceded: Set<UInt16> = []
+  private var refusals: [UInt16: (reason: String, seconds: Int)] = [:]
+
+  init(_ engine: any PuntPathEngine) { self.engine = engine }
+
+  /// Why a port has none; nil if all have.
+  var trouble: String? {
+    refusals.min { $0.key < $1.key }.map {
+      "without GRO and tunnel offloads for UDP port \($0.key): \($0.value.reason)"
+    }
+  }
+
+  /// Opens those that are missing at these ports, beside earlier ones; due each second.
+  mutating func open(at ports: Set<UInt16>, behind decapDevice: DecapDevice) {
+    refusals = refusals.filter { $0.value.seconds > 1 }.mapValues { ($0.reason, $0.seconds - 1) }
+    guard let address else { return }
+    for port in ports where devices[port] == nil && refusals[port] == nil {
+      do {
+        let device: InterfaceIndex = try decapDevice.makeTunnel(at: port, of: address)
+        devices[port] = device
+        ceded.insert(port)
+        guard try engine.cedeUDPPort(port, port: .sockets) else {
+          throw EngineFailure("another program has it")
+        }
+        try decapDevice.setTunnel(device, isUp: true)
+      } catch {
+        close(port, behind: decapDevice)
+        refusals[port] = ("\(error)", Self.pauseSeconds)
+      }
+    }
+    reclaim()
+  }
+
+  /// Gives a port back to the engine's sockets.
+  mutating func close(_ port: UInt16, behind decapDevice: DecapDevice?) {
+    if let device = devices.removeValue(forKey: port) { decapDevice?.removeTunnel(device) }
+    refusals[port] = nil
+    reclaim()
+  }
+
+  /// Gives all of them back; due each second while none is wanted.
+  mutating func closeAll(behind decapDevice: DecapDevice?) {
+    for port in Array(devices.keys) { close(port, behind: decapDevice) }
+    refusals = [:]
+    reclaim()
+  }
+
+  /// Frees all ports for whoever comes after this process, in less time than `closeAll` takes.
+  mutating func abandon(behind decapDevice: DecapDevice?) {
+    for device in devices.values { try? decapDevice?.setTunnel(device, isUp: false) }
+    (address, devices, ceded) = (nil, [:], [])
+  }
+
+  /// A port that somebody took in between is tried again by the next call.
+  private mutating func reclaim() {
+    let (engine, devices) = (engine, devices)
+    ceded = ceded.filter {
+      devices[$0] != nil || (try? engine.reclaimUDPPort($0, port: .sockets)) == nil
+    }
+  }
+}
