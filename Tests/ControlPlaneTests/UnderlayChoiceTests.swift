@@ -46,6 +46,14 @@ import Testing
     #expect(obstacle(.xdp, "x0", kind: kind) == nil)
   }
 
+  @Test func theFastPathTakesBridgesBondsAndVLANs() {
+    let taken = ["bridge", "bond", "vlan", "macvlan", "tun", "vxlan"].filter {
+      UnderlayChoice.obstacle(
+        mode: .automatic, interface: .init(name: "x0", kind: $0), hasFastPath: true) == nil
+    }
+    #expect(taken == ["bridge", "bond", "vlan"])
+  }
+
   @Test(arguments: [UnderlayMode.automatic, .xdp])
   func whatHasNoEthernetFramesIsNeverTried(mode: UnderlayMode) {
     #expect(obstacle(mode, "lo") { $0.isLoopback = true } == "lo is the loopback interface")

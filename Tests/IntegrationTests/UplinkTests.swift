@@ -8,15 +8,18 @@ extension RealHosts {
   @Suite struct UplinkTests {
     private static let minutes = TimeLimitTrait.Duration.minutes(5)
 
-    @Test(.timeLimit(minutes)) func hostsBehindBridgesReachEachOther() throws {
-      try MeshBed.run { bed in
+    @Test(.timeLimit(minutes)) func theKernelCarriesBetweenHostsBehindBridges() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2))
         for (number, host) in [(1, a), (2, b)] {
           try putBridge(under: host, number)
           try configure(bed, host, number, interface: "br0")
         }
-        try expectTraffic(bed, a, b)
-        for host in [a, b] { try expectSockets(host, because: "br0 is a bridge") }
+        let (left, right) = try expectTraffic(bed, a, b)
+        for host in [a, b] {
+          #expect(try host.status().underlay.method == "segments")
+          try FastPathTests.expectCarriedStream(left, right, by: host)
+        }
       }
     }
 
@@ -125,7 +128,10 @@ extension RealHosts {
     // MARK: What has to be so
 
     /// Starts two hosts, and has a container on each exchange packets of all lengths and a stream.
-    private func expectTraffic(_ bed: MeshBed, _ a: TestHost, _ b: TestHost) throws {
+    @discardableResult
+    private func expectTraffic(
+      _ bed: MeshBed, _ a: TestHost, _ b: TestHost
+    ) throws -> (TestContainer, TestContainer) {
       for host in [a, b] { try host.start() }
       try a.waitUntilConnected(2)
       try b.waitUntilConnected(1)
@@ -140,6 +146,7 @@ extension RealHosts {
       let there = try left.transfer(1_000_000, to: right, port: 5001)
       let back = try right.transfer(1_000_000, to: left, port: 5002)
       #expect(there.sent == there.received && back.sent == back.received)
+      return (left, right)
     }
 
     private func expectSockets(_ host: TestHost, because reason: String) throws {

@@ -2,7 +2,7 @@
 
 internal import HostNetwork
 
-/// Whether the interface to the other hosts is used through AF_XDP or through the kernel's sockets.
+/// Whether the interface to the other hosts gets a program, or is used through UDP sockets.
 package enum UnderlayChoice {
   /// What decides about an interface, before anything is tried on it.
   struct Interface: Equatable {
@@ -19,25 +19,32 @@ package enum UnderlayChoice {
     var needsNative: Bool { kind == "veth" }
   }
 
-  /// Why an interface, nil if none is configured, is not to be used through AF_XDP; nil if that is
-  /// to be tried.
-  static func obstacle(mode: UnderlayMode, interface: Interface?) -> String? {
+  /// Why an interface, nil if none is configured, is not to get a program; nil if that is to be
+  /// tried.
+  ///
+  /// That is one of tc if the host `hasFastPath`, else one of XDP.
+  static func obstacle(
+    mode: UnderlayMode, interface: Interface?, hasFastPath: Bool = false
+  ) -> String? {
     guard let interface else { return "no interface is configured" }
     if mode == .socket { return "underlay.mode is \"socket\"" }
     if interface.isLoopback { return "\(interface.name) is the loopback interface" }
     guard interface.isEthernet else {
       return "\(interface.name) is \(interface.kind.map(noun(of:)) ?? "not an Ethernet interface")"
     }
-    // One that others see through has a program in the wrong place: what leaves and arrives below
-    // it, or beside it, would pass by. Whoever asks for it can have it.
+    // One that others see through has an XDP program in the wrong place: what leaves and arrives
+    // below it, or beside it, would pass by. Whoever asks for it can have it.
     guard mode == .automatic, let kind = interface.kind, !plainKinds.contains(kind) else {
       return nil
     }
+    if hasFastPath, stackedKinds.contains(kind) { return nil }
     return "\(interface.name) is \(noun(of: kind))"
   }
 
   /// Kinds that are as good as hardware.
   private static let plainKinds: Set = ["veth"]
+  /// Kinds on top of others, at whose own ingress tc sees all that is for their addresses.
+  private static let stackedKinds: Set = ["bridge", "bond", "vlan"]
 
   private static func noun(of kind: String) -> String {
     switch kind {

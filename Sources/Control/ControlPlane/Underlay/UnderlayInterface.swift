@@ -7,7 +7,7 @@ internal import Inet
 internal import Logging
 internal import Mesh
 
-/// The interface to the other hosts and the port on it, which is used where it can carry AF_XDP.
+/// The interface to the other hosts and the port on it, which is used where it can carry a program.
 ///
 /// What others do to the interface is followed by comparing: what is there with what is in use.
 struct UnderlayInterface {
@@ -156,12 +156,15 @@ struct UnderlayInterface {
     }
   }
 
-  /// Begins to use an interface, nil if none is configured: through AF_XDP if it can carry that and
+  /// Begins to use an interface, nil if none is configured: by a program if it can carry one and
   /// the configuration allows it, else through the kernel's sockets.
   private mutating func open(
     _ found: Link?, at now: MeshInstant, _ outbox: inout Outbox
   ) throws(ControlPlaneError) {
-    if let obstacle = UnderlayChoice.obstacle(mode: settings.mode, interface: found.map(\.facts)) {
+    let obstacle: String? = UnderlayChoice.obstacle(
+      mode: settings.mode, interface: found.map(\.facts),
+      hasFastPath: surroundings.engine.kernelTable != nil)
+    if let obstacle {
       guard settings.mode != .xdp else { throw .underlayUnfit(obstacle) }
       return useSockets(because: obstacle, over: found)
     }
