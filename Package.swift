@@ -194,6 +194,7 @@ let lowerLayers: [Target] = [
   shim("CNetfilter", linking: ["nftables"]),
   shim("CIntrinsics"),
   shim("CMemif"),
+  shim("CRelay"),
   shim("CDPDK"),
   shim("CSodium", linking: ["sodium"]),
   .systemLibrary(name: "CSQLite", path: "Sources/C/CSQLite"),
@@ -262,8 +263,9 @@ let upperLayers: [Target] = [
       "ControlClient", "ControlPlane", "Inet", "Mesh", "Policy", "Reports", httpTypes,
       hummingbirdCore, lifecycle, logging, nioCore, nioHTTP1, nioPosix,
     ]),
+  module("DockerProxy", ["CRelay", "ControlClient", "Inet", "Reports"], settings: quick),
   module(
-    "DockerPlugin", ["ControlAPI", "ControlClient", "Inet", "Reports", logging]),
+    "DockerPlugin", ["ControlAPI", "ControlClient", "DockerProxy", "Inet", "Reports", logging]),
   module(
     "Node",
     [
@@ -277,7 +279,7 @@ let upperLayers: [Target] = [
   // Layer 6: programs.
   shim("CLaboratory"),
   program("weftd", ["HostNetwork", "Node", "Reports", arguments, logging]),
-  program("weft", ["ControlClient", "Inet", "Policy", "Reports", arguments]),
+  program("weft", ["ControlClient", "DockerProxy", "Inet", "Policy", "Reports", arguments]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
   program("weft-kube", ["CCurl", "ControlClient", "Inet", "Policy", "Reports"]),
   program(
@@ -375,6 +377,7 @@ let upperTests: [Target] = [
       "Routing", "Wire", logging,
     ]),
   tests("KubeTests", ["Inet", "Policy", "Reports", "weft-kube"]),
+  tests("DockerProxyTests", ["DockerProxy", "Inet", "Reports"]),
   tests("ControlClientTests", ["ControlClient", "Reports"]),
   tests(
     "ControlAPITests",

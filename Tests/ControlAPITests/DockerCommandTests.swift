@@ -4,6 +4,8 @@ import Foundation
 import Reports
 import Testing
 
+@testable import weft
+
 /// What `weft` does to Docker's files; `Tests/Clients/docker` has a real Docker read them.
 @Suite final class DockerCommandTests {
   private let folder = FileManager.default.temporaryDirectory.appending(path: "weft-\(UUID())").path
@@ -73,10 +75,24 @@ import Testing
     #expect(try String(contentsOfFile: path, encoding: .utf8) == "{“mtu”: 1}")
   }
 
+  @Test func flagsThatWouldKeepDockerFromStartingAreNamed() {
+    let after = JSONValue.object(["dns": .list([]), "default-runtime": .text("weft")])
+    func obstacles(_ line: String) -> [String] {
+      let words = line.split(separator: " ").map(String.init)
+      return InstallationCheck(
+        settings: "/etc/docker/daemon.json", after: after, commands: [("it", words)]
+      ).obstacles
+    }
+    #expect(obstacles("dockerd -H fd:// --dns-search a --add-runtime a=b").isEmpty)
+    #expect(obstacles("dockerd --dns 192.0.2.53 --default-runtime=gpu").count == 2)
+    #expect(
+      obstacles("dockerd --config-file=/d.json").first?.hasSuffix("--settings /d.json") == true)
+  }
+
   @Test(arguments: [("env", 0), ("config", 0), ("setup", 0), ("run", 1), ("launch-proxy", 1)])
   func commandsOfWeaveHarmNoScript(command: String, code: Int) async throws {
     let outcome = try await CommandTests.run([command])
     #expect(outcome.code == code && !(outcome.output + outcome.errors).isEmpty)
-    #expect(outcome.output.split(separator: "\n").allSatisfy { $0.hasPrefix("#") })
+    #expect(outcome.output.split(separator: "\n").allSatisfy { $0.contains("weft-docker.sock") })
   }
 }

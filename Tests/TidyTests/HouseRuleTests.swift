@@ -56,7 +56,9 @@ import Testing
     }
     #expect(Set(parts.map(\.module)) == LayerRules.partsOfClient)
     #expect(
-      parts.allSatisfy { LayerRules.partsOfClient.union(["CYAML"]).isSuperset(of: $0.dependencies) }
+      parts.allSatisfy {
+        LayerRules.partsOfClient.union(["CRelay", "CYAML"]).isSuperset(of: $0.dependencies)
+      }
     )
   }
 

@@ -21,7 +21,7 @@ enum LayerRules {
         [
           "CXDP", "CSQLite", "CSodium", "CCiphers", "CLinux", "CPrograms", "CIntrinsics",
           "CLaboratory", "CProbe", "CCurl", "CNetfilter", "CTraffic", "CSurvey", "CMemif", "CYAML",
-          "CDPDK",
+          "CDPDK", "CRelay",
         ]
       ),
       (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing"]),
@@ -36,7 +36,7 @@ enum LayerRules {
           "PolicyRules",
         ]
       ),
-      (5, .control, ["ControlAPI", "ControlClient", "DockerPlugin", "FastPath"]),
+      (5, .control, ["ControlAPI", "ControlClient", "DockerPlugin", "DockerProxy", "FastPath"]),
       (5, .shared, ["Node"]),
       (6, .shared, ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]),
     ]
@@ -108,10 +108,10 @@ enum LayerRules {
 
   /// What `weft` is made of, which is started for a moment and has to be small.
   static let partsOfClient: Set = [
-    "ControlClient", "Inet", "Policy", "Reports", "weft", "weft-cni",
+    "ControlClient", "DockerProxy", "Inet", "Policy", "Reports", "weft", "weft-cni",
   ]
   private static let librariesOfClient: Set = [
-    "ArgumentParser", "CYAML", "FoundationEssentials", "Glibc",
+    "ArgumentParser", "CRelay", "CYAML", "FoundationEssentials", "Glibc",
   ]
 
   static let clientStaysSmall: Rule = { file in

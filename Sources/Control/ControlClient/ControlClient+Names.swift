@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 package import Reports
 
 /// Names of containers.
@@ -7,6 +8,20 @@ extension ControlClient {
   /// Asks for all names.
   package func names() throws(ControlClientError) -> NamesReport {
     try send("GET", "/status/dns")
+  }
+
+  /// Asks for the domain of names, without its dot; nil if containers cannot ask the resolver.
+  package func domainOfResolver() throws(ControlClientError) -> String? {
+    func word(at path: String) throws(ControlClientError) -> Substring {
+      String(decoding: try fetch("GET", path), as: UTF8.self).prefix { !$0.isWhitespace }
+    }
+    do {
+      guard try word(at: "/dns-address-port").hasSuffix(":53") else { return nil }
+      return try word(at: "/domain").split(separator: ".").joined(separator: ".")
+    } catch {
+      guard case .refused(404, _) = error else { throw error }
+      return nil
+    }
   }
 
   /// Gives a name to some addresses; returns what was given.

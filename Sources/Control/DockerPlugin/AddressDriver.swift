@@ -7,13 +7,14 @@ import Reports
 /// Docker's IPAM driver: gives out addresses that nobody else in the cluster has.
 struct AddressDriver: Sendable {
   private let service: any DockerService
+  private let fixed: FixedAddresses
   private let random: @Sendable () -> UInt64
 
-  /// How long Docker waits for an address that other hosts have to agree to, less some.
-  private static let patience: Duration = .seconds(20)
-
-  init(_ service: any DockerService, random: @escaping @Sendable () -> UInt64) {
+  init(
+    _ service: any DockerService, _ fixed: FixedAddresses, random: @escaping @Sendable () -> UInt64
+  ) {
     self.service = service
+    self.fixed = fixed
     self.random = random
   }
 
@@ -31,7 +32,6 @@ struct AddressDriver: Sendable {
     let isManager = request.addressSpace == DockerAnswer.AddressSpaces.global
     let named = try Self.subnet(request.pool)
     let subnet = named ?? allocation.defaultSubnet
-    if named == nil, !isManager { try await checkNoRoute(to: subnet) }
     guard allocation.range.covers(subnet) else {
       throw ServiceError(
         .invalidRequest,
@@ -44,21 +44,12 @@ struct AddressDriver: Sendable {
     try subnet.checkApart(from: networks)
     let pool = AddressPool(
       subnet: subnet, range: range, asker: scope == .local ? .engine : isManager ? .manager : .node)
+    // Unasked, Docker takes no subnet to which the host has a route, and asks again without end.
+    let isRouted: Bool = named == nil && !isManager ? await service.hasRoute(into: subnet) : false
     // Docker would have a gateway of its own; containers need none here.
     return DockerAnswer.Pool(
-      PoolID: pool.identifier, Pool: "\(subnet)",
+      PoolID: pool.identifier, Pool: isRouted ? AddressPool.anySubnet : "\(subnet)",
       Data: ["com.docker.network.gateway": "\(subnet)"])
-  }
-
-  /// Docker does not take a subnet unasked to which the host has a route.
-  ///
-  /// It asks for others at once and without end, and there is no other.
-  private func checkNoRoute(to subnet: IPv4Prefix) async throws(ServiceError) {
-    guard await service.hasRoute(into: subnet) else { return }
-    throw ServiceError(
-      .conflict,
-      "this host has a route to \(subnet), as it has after `weft expose`, so that Docker does not"
-        + " take it by itself: name it, --subnet \(subnet)")
   }
 
   /// Nil for an empty text.
@@ -81,7 +72,7 @@ struct AddressDriver: Sendable {
       guard let holder = pool.asker == .manager ? keeper(pool) : holder else {
         throw ServiceError(.invalidRequest, "an address is wanted for nobody")
       }
-      let found = try await patiently { try await service.allocate(pool.range, for: holder) }
+      let found = try await fixed.allocate(pool.range, for: holder)
       return DockerAnswer.Address(Address: "\(pool.prefix(of: found.address))")
     }
     guard let address = IPv4Address(text), pool.subnet.contains(address) else {
@@ -89,7 +80,7 @@ struct AddressDriver: Sendable {
     }
     let wanted = pool.prefix(of: address)
     if pool.asker == .engine, let holder {
-      try await patiently { try await service.claim(wanted, for: holder) }
+      try await fixed.give(wanted, to: holder)
     } else if pool.asker != .node, address != pool.subnet.network {
       // Each host asks for the same gateway and for the same addresses that a network leaves out,
       // and a new manager for all that the last one has. The first keeps them free.
@@ -124,24 +115,6 @@ struct AddressDriver: Sendable {
       guard HolderReport.isDockers(holder), !used.contains(address) else { return }
     }
     _ = try await patiently { try await service.release(address, of: holder) }
-  }
-
-  /// Ends something that takes longer than Docker waits.
-  private func patiently<Value: Sendable>(
-    _ body: @escaping @Sendable () async throws -> Value
-  ) async throws -> Value {
-    try await withThrowingTaskGroup(of: Value?.self) { group in
-      group.addTask { try await body() }
-      group.addTask {
-        try? await Task.sleep(for: Self.patience)
-        return nil
-      }
-      defer { group.cancelAll() }
-      guard let first = try await group.next(), let value = first else {
-        throw ServiceError(
-          .unavailable, "there is no address yet; `weft status ipam` says what is waited for")
-      }
-      return value
-    }
+    await fixed.keep(address)
   }
 }

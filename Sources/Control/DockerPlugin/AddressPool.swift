@@ -16,6 +16,9 @@ struct AddressPool: Hashable, Sendable {
     case node
   }
 
+  /// The subnet for which Docker does not look at the host's routes; the gateway has the real one.
+  static let anySubnet: String = "0.0.0.0/0"
+
   /// The network.
   let subnet: IPv4Prefix
   /// Where containers' addresses are from.

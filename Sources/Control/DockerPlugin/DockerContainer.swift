@@ -8,6 +8,8 @@ struct DockerContainer: Decodable, Sendable {
   struct Condition: Decodable {
     /// 0 unless it runs.
     let Pid: Int32
+    /// Whether Docker is going to start it again by itself.
+    let Restarting: Bool?
   }
 
   struct Configuration: Decodable {
@@ -28,16 +30,21 @@ struct DockerContainer: Decodable, Sendable {
     let Networks: [String: Endpoint]?
   }
 
+  /// What `--ip` says.
+  struct Wish: Decodable { let IPv4Address: String? }
+
   struct Endpoint: Decodable {
     let IPAddress: String?
     let NetworkID: String?
     /// Empty on a bridge that is internal.
     let Gateway: String?
     let Aliases: [String]?
+    let IPAMConfig: Wish?
   }
 
   let Id: String
   let Name: String
+  let HostsPath: String?
   let State: Condition
   let Config: Configuration
   let HostConfig: Place
@@ -91,7 +98,12 @@ struct DockerContainer: Decodable, Sendable {
     let names =
       [String(Name.drop { $0 == "/" }), hostname.joined(separator: ".")]
       + labelled.map(String.init) + (aliases ?? [])
-    return names.filter { !$0.isEmpty && $0 != shortIdentifier }.prefix(NameRequest.countMax).map {
+    return Self.qualified(names.filter { $0 != shortIdentifier }, in: domain)
+  }
+
+  /// Names with a `domain` that ends in a dot.
+  static func qualified(_ names: [String], in domain: String) -> [String] {
+    names.filter { !$0.isEmpty }.prefix(NameRequest.countMax).map {
       let name = $0.hasSuffix(".") ? $0 : $0 + "."
       return name.lowercased().hasSuffix("." + domain.lowercased()) ? name : name + domain
     }

@@ -16,6 +16,9 @@ package struct DockerDriver: Sendable {
   }
 
   let networks: NetworkDriver
+  let fixed: FixedAddresses
+  /// Who attaches the proxy's containers; it is made after the driver.
+  package var watch: DockerWatch?
   private let addresses: AddressDriver
   private let logger: Logger
 
@@ -25,8 +28,9 @@ package struct DockerDriver: Sendable {
     random: @escaping @Sendable () -> UInt64
   ) {
     self.logger = logger
-    networks = NetworkDriver(service, networks: records.networks)
-    addresses = AddressDriver(service, random: random)
+    networks = NetworkDriver(service, networks: records.networks, logger: logger)
+    fixed = FixedAddresses(service)
+    addresses = AddressDriver(service, fixed, random: random)
   }
 
   /// Answers a request.
@@ -64,10 +68,16 @@ package struct DockerDriver: Sendable {
     case "NetworkDriver.AllocateNetwork": return try await networks.allocate(read())
     case "NetworkDriver.CreateNetwork": try await networks.create(read(), in: scope)
     case "NetworkDriver.DeleteNetwork": try await networks.delete(network: read())
-    case "NetworkDriver.CreateEndpoint": return try await networks.create(endpoint: read())
+    case "NetworkDriver.CreateEndpoint":
+      if let answer = try await watch?.prepare(endpoint: read()) { return answer }
+      return try await networks.create(endpoint: read())
     case "NetworkDriver.EndpointOperInfo": return DockerAnswer.Value()
-    case "NetworkDriver.Join": return try await networks.join(read(), in: scope)
-    case "NetworkDriver.DeleteEndpoint": try await networks.delete(endpoint: read())
+    case "NetworkDriver.Join":
+      if let answer = try await watch?.join(read()) { return answer }
+      return try await networks.join(read(), in: scope)
+    case "NetworkDriver.DeleteEndpoint":
+      try await watch?.drop(endpoint: read())
+      try await networks.delete(endpoint: read())
     case "NetworkDriver.FreeNetwork", "NetworkDriver.Leave", "NetworkDriver.DiscoverNew",
       "NetworkDriver.DiscoverDelete", "NetworkDriver.ProgramExternalConnectivity",
       "NetworkDriver.RevokeExternalConnectivity", "IpamDriver.ReleasePool":

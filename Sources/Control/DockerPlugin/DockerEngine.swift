@@ -21,7 +21,10 @@ struct DockerEngine: Sendable {
   /// The socket of its API.
   let socketPath: String
 
-  private struct Listed: Decodable { let Id: String }
+  private struct Listed: Decodable {
+    let Id: String
+    let NetworkSettings: DockerContainer.Settings?
+  }
 
   private struct Event: Decodable {
     struct Subject: Decodable {
@@ -52,6 +55,12 @@ struct DockerEngine: Sendable {
   func running() async throws(ServiceError) -> [String] {
     let listed: [Listed]? = try await get("/containers/json")
     return listed?.map(\.Id) ?? []
+  }
+
+  /// The endpoints of all containers, those that do not run too, each by its network's name.
+  func endpoints() async throws(ServiceError) -> [String: [String: DockerContainer.Endpoint]] {
+    let listed: [Listed] = try await get("/containers/json?all=1") ?? []
+    return Dictionary(listed.map { ($0.Id, $0.NetworkSettings?.Networks ?? [:]) }) { $1 }
   }
 
   /// Whether there is a network.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Reports
 
 /// The bodies of Docker's requests, with what is read of them.
 enum DockerRequest {
@@ -87,12 +88,15 @@ enum DockerRequest {
     let endpointID: String
     let sandboxKey: String?
     let interface: Interface?
+    /// Docker's own, and those of `--driver-opt`.
+    let options: [String: JSONValue]?
 
     private enum CodingKeys: String, CodingKey {
       case networkID = "NetworkID"
       case endpointID = "EndpointID"
       case sandboxKey = "SandboxKey"
       case interface = "Interface"
+      case options = "Options"
     }
   }
 }
@@ -156,7 +160,8 @@ enum DockerAnswer {
   /// `NetworkDriver.CreateEndpoint`, with what Docker did not say itself.
   struct Endpoint: Encodable {
     struct Interface: Encodable {
-      let MacAddress: String
+      var Address: String?
+      let MacAddress: String?
     }
 
     let Interface: Interface?
@@ -175,7 +180,8 @@ enum DockerAnswer {
       let RouteType: Int = 1
     }
 
-    let InterfaceName: Names
+    /// Nil if the interface is in its container already.
+    let InterfaceName: Names?
     let StaticRoutes: [Route]
     /// What is elsewhere goes by Docker's own bridge, but from a VLAN.
     var Gateway: String = ""

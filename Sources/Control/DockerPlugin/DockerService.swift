@@ -9,9 +9,10 @@ package protocol DockerService: ControlService {
   /// Makes the interface of an endpoint, for Docker to move it into its container; gives its name,
   /// and what Docker is to call it there.
   ///
-  /// If it `isSwarms`, a swarm's manager holds its address.
+  /// If it `isSwarms`, a swarm's manager holds its address. If the request names an interface, it
+  /// is made in the container, and Docker has nothing to move.
   func join(
-    _ endpoint: String, _ request: AttachRequest, isSwarms: Bool
+    _ endpoint: String, _ request: AttachRequest, isSwarms: Bool, mtu: Int?
   ) async throws(ServiceError) -> (name: String, prefix: String)
 
   /// Deletes the interface of an endpoint, if it is there.
@@ -85,6 +86,10 @@ package struct DockerRecords: Sendable {
     var vlan: String?
     /// That VLAN's router.
     var gateway: IPv4Address?
+    /// The MTU of its containers in bytes, unless the overlay's is less.
+    var mtu: Int?
+    /// Options that were to restrict its containers and do not, like `key=value`.
+    var unenforced: [String]?
   }
 
   /// What somebody has chosen for a container by `weft attach` and `weft detach`.
@@ -99,6 +104,8 @@ package struct DockerRecords: Sendable {
     var isolated: Bool?
     /// As in `AttachRequest`.
     var multicastRoute: Bool?
+    /// As in `DockerAttachRequest`.
+    var hosts: [String]?
   }
 
   /// By identifier.

@@ -12,31 +12,39 @@ package import Reports
 /// It has no answer to each kind of event. Whatever is heard of a container, what Docker says of it
 /// now is compared with what it has, and what is missing is done.
 package actor DockerWatch {
-  private struct Name: Hashable {
+  struct Name: Hashable {
     let hostname: String
     let address: IPv4Address
   }
 
   /// What a container had at the last look.
-  private struct Known {
+  struct Known {
     let identifier: String
     let sandbox: String?
     let names: Set<Name>
+    /// Whether it was given name servers, so that those of Docker's settings do not count.
+    let hasOwnServers: Bool
   }
 
-  private let service: any DockerService
-  private let engine: DockerEngine
+  let service: any DockerService
+  let engine: DockerEngine
   private let networks: NetworkDriver
   private let resolver: DockerResolver
-  private let links: NamespaceLinks
+  let fixed: FixedAddresses
+  private let stopped: StoppedContainers
+  let links: NamespaceLinks
   private let logger: Logger
   // All by short identifier.
-  private var records: [String: DockerRecords.Container]
-  private var known: [String: Known] = [:]
+  private(set) var records: [String: DockerRecords.Container]
+  var known: [String: Known] = [:]
   /// Why a container is not as it wants to be; it is looked at again.
   private var troubles: [String: String] = [:]
   /// Containers that are being changed, with who waits for a turn.
   private var turns: [String: [CheckedContinuation<Void, Never>]] = [:]
+  /// By the endpoint's identifier.
+  var arrivals: [String: Arrival] = [:]
+  /// For how many looks in a row a container has had addresses and no interface.
+  var absences: [String: Int] = [:]
 
   /// Containers that are looked at at a time.
   private static let lookCountMax: Int = 16
@@ -44,7 +52,8 @@ package actor DockerWatch {
   /// Works for the Docker whose API is at `engineSocket` and whose daemon.json is at `settings`;
   /// `folder` is that of our own socket.
   package init(
-    _ service: any DockerService, _ driver: DockerDriver, records: DockerRecords,
+    _ service: any DockerService, _ driver: DockerDriver, called name: String,
+    records: DockerRecords,
     engineSocket: String, settings: String, folder: String, logger: Logger
   ) {
     self.service = service
@@ -53,6 +62,8 @@ package actor DockerWatch {
     networks = driver.networks
     resolver = DockerResolver(service, settings: settings)
     engine = DockerEngine(socketPath: engineSocket)
+    fixed = driver.fixed
+    stopped = StoppedContainers(engine, driver, called: name, logger: logger)
     links = NamespaceLinks(folder: "\(folder)/\(DockerName.linkFolder)")
   }
 
@@ -83,6 +94,8 @@ package actor DockerWatch {
     while (try? await Task.sleep(for: .seconds(5))) != nil {
       for identifier in troubles.keys { await look(at: identifier) }
       await resolver.readSettings()
+      if await fixed.isInUse { await stopped.look() }
+      await releaseEnded()
       await swarm.look(service, engine)
     }
   }
@@ -99,6 +112,7 @@ package actor DockerWatch {
           "network", metadata: ["network": "\(network)", "problem": "\(error.message)"])
       }
     }
+    await stopped.look()
     let holding = await service.holders().compactMap { DockerName.container(linkedBy: $0.holder) }
     return Set(try await engine.running().map(Self.short) + holding)
       .union(records.keys).union(known.keys)
@@ -114,14 +128,19 @@ package actor DockerWatch {
       try await inTurn(of: short) { () throws(ServiceError) in
         guard let container else { return try await forget(short) }
         guard container.hasNamespace, NamespaceLinks.lives(container.State.Pid) else { return }
-        if !(await isAttached(short, process: container.State.Pid)),
+        if !(await isAttached(short, in: NamespaceLinks.namespace(of: container.State.Pid))),
           let wanted = try wishes(of: short, Self.wishes(in: container))
         {
           _ = try await attach(short, process: container.State.Pid, wanted)
         }
+        if records[short]?.hosts != nil || (try? Self.wishes(in: container)) != nil {
+          await rewriteHosts(of: container)
+        }
         try await name(container)
       }
       troubles[short] = nil
+      // It may be a network that has gone, too.
+      if container == nil { await stopped.look() }
     } catch {
       guard troubles.updateValue(error.message, forKey: short) != error.message else { return }
       logger.warning(
@@ -130,7 +149,7 @@ package actor DockerWatch {
   }
 
   /// What a container is to have at a start: what was chosen for it goes before its environment.
-  private func wishes(of short: String, _ own: [AddressArgument]?) -> [AddressArgument]? {
+  func wishes(of short: String, _ own: [AddressArgument]?) -> [AddressArgument]? {
     guard let record = records[short] else { return own }
     return record.addresses.isEmpty ? nil : record.addresses.map { .address($0) }
   }
@@ -138,17 +157,37 @@ package actor DockerWatch {
   private static func wishes(
     in container: DockerContainer
   ) throws(ServiceError) -> [AddressArgument]? {
-    do { return try DockerAttachRequest.addresses(in: container.Config.Env ?? []) } catch {
+    let isProxys = container.NetworkSettings.Networks?[ProxyEndpoint.network] != nil
+    let environment = (isProxys ? ["WEAVE_CIDR="] : []) + (container.Config.Env ?? [])
+    do { return try DockerAttachRequest.addresses(in: environment) } catch {
       throw ServiceError(.invalidRequest, error.description)
     }
   }
 
-  private func isAttached(_ short: String, process: Int32) async -> Bool {
-    guard links.leads(short, to: process) else { return false }
+  /// Has a container's host name lead to its addresses on the overlay; a failure ends no start.
+  func rewrite(_ file: DockerHostsFile, of container: String, _ addresses: [IPv4Prefix]) {
+    let (own, more) = (addresses.map(\.address), records[Self.short(container)]?.hosts ?? [])
+    if (try? file.rewrite(for: container, own, more: more)) != nil { return }
+    // As a service of systemd we see Docker's data read-only.
+    do { try file.rewrite(for: container, own, more: more, below: "/proc/1/root") } catch {
+      logger.warning(
+        "container", metadata: ["container": "\(Self.short(container))", "problem": "\(error)"])
+    }
+  }
+
+  private func rewriteHosts(of container: DockerContainer) async {
+    let file = DockerHostsFile(
+      path: container.HostsPath ?? "", hostname: container.Config.Hostname,
+      domain: container.Config.Domainname)
+    rewrite(file, of: container.Id, await addresses(in: links.path(container.shortIdentifier)))
+  }
+
+  func isAttached(_ short: String, in namespace: String) async -> Bool {
+    guard links.leads(short, to: namespace) else { return false }
     return await !addresses(in: links.path(short)).isEmpty
   }
 
-  private func addresses(in namespace: String?) async -> [IPv4Prefix] {
+  func addresses(in namespace: String?) async -> [IPv4Prefix] {
     await service.attachments().filter { $0.netns == namespace && $0.vlan == nil }.flatMap(
       \.addresses)
   }
@@ -157,17 +196,26 @@ package actor DockerWatch {
     _ short: String, process: Int32, _ addresses: [AddressArgument],
     as request: DockerAttachRequest? = nil
   ) async throws(ServiceError) -> AttachmentReport {
-    if !links.leads(short, to: process) {
-      // The interface of its last run may outlive that for a moment, with the same addresses.
-      links.remove(short)
-      _ = try? await service.detach(DetachRequest(netns: links.path(short)))
-      try links.make(short, to: process)
-    }
+    try await relink(short, to: NamespaceLinks.namespace(of: process))
+    let interface = await attachment(of: short)?.interface ?? NamespaceLinks.interface
     return try await service.attach(
       AttachRequest(
-        netns: links.path(short), addresses: addresses, interface: NamespaceLinks.interface,
+        netns: links.path(short), addresses: addresses, interface: interface,
         names: [], isolated: request?.isolated ?? records[short]?.isolated,
         multicastRoute: request?.multicastRoute ?? records[short]?.multicastRoute))
+  }
+
+  /// The interface that a container has by its link; Docker may have chosen its name.
+  func attachment(of short: String) async -> AttachmentReport? {
+    await service.attachments().first { $0.netns == links.path(short) }
+  }
+
+  func relink(_ short: String, to namespace: String) async throws(ServiceError) {
+    guard !links.leads(short, to: namespace) else { return }
+    // The interface of its last run may outlive that for a moment, with the same addresses.
+    links.remove(short)
+    _ = try? await service.detach(DetachRequest(netns: links.path(short)))
+    try links.make(short, to: namespace)
   }
 
   /// Gives a container its names and labels, and takes the names that it had from us before.
@@ -186,7 +234,9 @@ package actor DockerWatch {
       }
     }
     let gone = known[short]?.names.subtracting(names) ?? []
-    known[short] = Known(identifier: container.Id, sandbox: sandbox, names: names)
+    known[short] = Known(
+      identifier: container.Id, sandbox: sandbox, names: names,
+      hasOwnServers: !container.servers.isEmpty)
     for name in Array(gone) + Array(names) {
       let request = NameRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])
@@ -227,7 +277,7 @@ package actor DockerWatch {
     known[short] = nil
   }
 
-  private func record(
+  func record(
     _ record: DockerRecords.Container?, of short: String
   ) async throws(ServiceError) {
     guard records[short] != record else { return }
@@ -238,7 +288,7 @@ package actor DockerWatch {
   }
 
   /// Runs a change of a container when all earlier ones have ended.
-  private func inTurn<Value: Sendable>(
+  func inTurn<Value: Sendable>(
     of short: String, _ body: () async throws(ServiceError) -> Value
   ) async throws(ServiceError) -> Value {
     if turns[short] == nil {
@@ -256,7 +306,7 @@ package actor DockerWatch {
     return try await body()
   }
 
-  private static func short(_ identifier: String) -> String {
+  static func short(_ identifier: String) -> String {
     String(identifier.prefix(DockerName.shortLength))
   }
 }
@@ -270,6 +320,12 @@ extension DockerWatch {
     if let process = request.pid {
       let short = Self.short(request.container)
       return try await inTurn(of: short) { () throws(ServiceError) in
+        // Docker may have done it, for the proxy's network.
+        if await isAttached(short, in: NamespaceLinks.namespace(of: process)),
+          let report = await attachment(of: short)
+        {
+          return report
+        }
         // One that was detached by hand has what its environment says again.
         if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
         return try await attach(short, process: process, wishes(of: short, request.addresses) ?? [])
@@ -289,7 +345,9 @@ extension DockerWatch {
       // At its next start the addresses are as good as typed.
       chosen.isolated = request.isolated ?? (report.isolated == true ? true : chosen.isolated)
       chosen.multicastRoute = request.multicastRoute ?? chosen.multicastRoute
+      chosen.hosts = request.hosts ?? chosen.hosts
       try await record(chosen, of: short)
+      if chosen.hosts != nil { await rewriteHosts(of: container) }
       try await name(container)
       return report
     }
@@ -325,7 +383,8 @@ extension DockerWatch {
       }
       try await record(chosen, of: short)
       let taken = try await service.detach(
-        DetachRequest(netns: path, addresses: meant, interface: NamespaceLinks.interface))
+        DetachRequest(
+          netns: path, addresses: meant, interface: await attachment(of: short)?.interface))
       for prefix in meant {
         _ = try? await service.removeNames(
           NameRequest(container: container.Id, addresses: [prefix.address]))
@@ -373,19 +432,20 @@ extension DockerWatch {
     }
   }
 
-  /// What is wrong with containers, and with the file of Docker's settings at a path.
+  /// What is wrong with containers and networks, and with the file of Docker's settings at a path.
   package func problems(settings path: String) async -> [String] {
-    let own = troubles.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
-    let isUsed = await !networks.subnets.isEmpty || known.values.contains { !$0.names.isEmpty }
-    guard isUsed, let addresses = await service.nameService()?.addresses.map(\.address)
-    else { return own }
+    var found = troubles.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
+    found += await networks.problems
+    let deaf = known.filter { !$1.names.isEmpty && !$1.hasOwnServers }.keys.sorted()
+    guard let first = deaf.first, let exposed = await service.nameService()?.addresses
+    else { return found }
     let servers: [JSONValue]
-    do { servers = try JSONValue(file: path)["dns"].elements } catch { return own + ["\(error)"] }
-    guard !addresses.contains(where: { servers.contains(.text("\($0)")) }) else { return own }
-    let line = addresses.first.map { ", or add \"dns\": [\"\($0)\"] to \(path)" } ?? ""
-    return own + [
-      "Docker does not ask weftd for the names of other hosts' containers; run"
-        + " `weft env --install`\(line), and restart Docker"
+    do { servers = try JSONValue(file: path)["dns"].elements } catch { return found + ["\(error)"] }
+    let ours = [NamesReport.resolverAddress] + exposed.map(\.address)
+    guard !ours.contains(where: { servers.contains(.text("\($0)")) }) else { return found }
+    return found + [
+      "Docker does not ask weftd for the names of other hosts' containers, as for \(first); create"
+        + " containers after `eval $(weft env)`, or run `weft env --install` and restart Docker"
     ]
   }
 }

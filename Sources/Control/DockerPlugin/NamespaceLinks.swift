@@ -16,17 +16,17 @@ struct NamespaceLinks: Sendable {
   /// The path of a container's link.
   func path(_ container: String) -> String { "\(folder)/\(container)" }
 
-  /// Whether a container's link is that of its run with this first process.
-  func leads(_ container: String, to process: Int32) -> Bool {
-    Self.destination(of: path(container)) == Self.namespace(of: process)
+  /// Whether a container's link leads to a namespace.
+  func leads(_ container: String, to namespace: String) -> Bool {
+    Self.areSame(path(container), namespace)
   }
 
   /// Makes a link where there is none.
-  func make(_ container: String, to process: Int32) throws(ServiceError) {
+  func make(_ container: String, to namespace: String) throws(ServiceError) {
     do {
       try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
       try FileManager.default.createSymbolicLink(
-        atPath: path(container), withDestinationPath: Self.namespace(of: process))
+        atPath: path(container), withDestinationPath: namespace)
     } catch {
       throw ServiceError(
         .failed, "no link can be made in \(folder); let weftd write beside its socket")
@@ -39,7 +39,29 @@ struct NamespaceLinks: Sendable {
   /// Whether a process has not ended.
   static func lives(_ process: Int32) -> Bool { destination(of: namespace(of: process)) != nil }
 
-  private static func namespace(of process: Int32) -> String { "/proc/\(process)/ns/net" }
+  /// The path of a process's namespace.
+  static func namespace(of process: Int32) -> String { "/proc/\(process)/ns/net" }
+
+  /// Whether a path leads to a namespace.
+  static func exists(_ path: String) -> Bool { number(of: path) != nil }
+
+  /// Whether two paths lead to the same namespace, or will when Docker has made it.
+  static func areSame(_ one: String, _ other: String) -> Bool {
+    if one == other || destination(of: one) == other { return true }
+    return number(of: one).map { $0 == number(of: other) } ?? false
+  }
+
+  /// The number of the namespace that a path leads to, by our link and that of a process.
+  private static func number(of path: String) -> String? {
+    let target: String = destination(of: path) ?? path
+    // Of a process it reads net:[NUMBER].
+    if let name = [target, destination(of: target) ?? ""].first(where: { $0.hasPrefix("net:[") }) {
+      return name.filter(\.isNumber)
+    }
+    return (try? FileManager.default.attributesOfItem(atPath: target)[.systemFileNumber]).map {
+      "\($0)"
+    }
+  }
 
   private static func destination(of path: String) -> String? {
     try? FileManager.default.destinationOfSymbolicLink(atPath: path)

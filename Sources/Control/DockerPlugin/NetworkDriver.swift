@@ -2,6 +2,7 @@
 
 import ControlAPI
 import Inet
+import Logging
 import Reports
 
 /// Docker's network driver: keeps its networks, and has an interface made for each endpoint.
@@ -13,16 +14,18 @@ actor NetworkDriver {
   }
 
   private let service: any DockerService
+  private let logger: Logger
   private var networks: [String: DockerRecords.Network]
   private var interfaces: [String: Interface] = [:]
 
   /// Endpoints at most, and networks.
   private static let countMax: Int = 4096
-  /// Ours, and the one of Weave Net.
-  private static let multicastOptions: [String] = ["multicast", "works.weave.multicast"]
+  /// The number of the first interface that we make in a container; Docker's own begin at 0.
+  private static let ownNumberMin: Int = 100
 
-  init(_ service: any DockerService, networks: [String: DockerRecords.Network]) {
+  init(_ service: any DockerService, networks: [String: DockerRecords.Network], logger: Logger) {
     self.service = service
+    self.logger = logger
     self.networks = networks
   }
 
@@ -32,12 +35,28 @@ actor NetworkDriver {
   /// Whether each network on the overlay is internal, by identifier.
   var internals: [String: Bool] { networks.filter { $0.value.vlan == nil }.mapValues(\.isInternal) }
 
+  /// The subnet of a network on the overlay.
+  func subnet(of identifier: String) -> IPv4Prefix? {
+    networks[identifier].flatMap { $0.vlan == nil ? $0.subnet : nil }
+  }
+
+  /// A sentence for each network that restricts its containers less than its options say.
+  var problems: [String] {
+    networks.sorted { $0.key < $1.key }.compactMap { identifier, network in
+      network.unenforced.map {
+        "Docker's network \(identifier.prefix(DockerName.shortLength)) has"
+          + " \($0.joined(separator: " and ")), which Weft does not enforce; create it without,"
+          + " and use a policy, --internal or an address with each -p"
+      }
+    }
+  }
+
   // MARK: Networks
 
   /// A swarm has a new network; its nodes get the options that are given back.
   func allocate(_ request: DockerRequest.SwarmNetwork) throws -> DockerAnswer.Options {
     if try VLAN(options: request.Options ?? [:]) == nil {
-      _ = try Self.choices(request.Options ?? [:])
+      _ = try NetworkOptions(request.Options ?? [:])
     }
     return DockerAnswer.Options(Options: request.Options ?? [:])
   }
@@ -46,7 +65,11 @@ actor NetworkDriver {
     guard request.IPv6Data?.isEmpty ?? true else {
       throw ServiceError(.invalidRequest, "networks of Weft have no addresses of IPv6")
     }
-    guard let pools = request.IPv4Data, pools.count == 1, let subnet = IPv4Prefix(pools[0].Pool)
+    // All that is to be known of it comes with each endpoint.
+    guard request.Options?.given?[ProxyEndpoint.networkOption] == nil else { return }
+    guard let pools = request.IPv4Data, pools.count == 1,
+      let subnet = IPv4Prefix(
+        pools[0].Pool == AddressPool.anySubnet ? pools[0].Gateway ?? "" : pools[0].Pool)
     else { throw ServiceError(.invalidRequest, "a network of Weft has one subnet of IPv4") }
     let hasOurAddresses = pools[0].AddressSpace == DockerAnswer.AddressSpaces.local
     let vlan = try VLAN(options: request.Options?.given ?? [:])
@@ -65,13 +88,17 @@ actor NetworkDriver {
       throw ServiceError(.unavailable, "there are \(Self.countMax) networks; remove one first")
     }
     if let vlan { try await service.check(vlan) } else { try subnet.checkApart(from: subnets) }
-    let choices =
-      vlan == nil
-      ? try Self.choices(request.Options?.given ?? [:]) : (hasMulticast: false, isIsolated: false)
+    let options = try NetworkOptions(request.Options?.given ?? [:], isOnVLAN: vlan != nil)
+    for option in options.ignored {
+      logger.warning(
+        "option without effect", metadata: ["network": "\(subnet)", "option": "\(option)"])
+    }
     var network = DockerRecords.Network(
       subnet: subnet, isInternal: request.Options?.isInternal ?? false,
-      hasMulticast: choices.hasMulticast,
-      isSwarms: hasOurAddresses && scope == .global, isIsolated: choices.isIsolated)
+      hasMulticast: options.hasMulticast,
+      isSwarms: hasOurAddresses && scope == .global, isIsolated: options.isIsolated)
+    network.mtu = options.mtu
+    network.unenforced = options.unenforced.isEmpty ? nil : options.unenforced
     network.vlan = vlan?.description
     if vlan != nil, !network.isInternal {
       network.gateway = pools[0].Gateway.flatMap { IPv4Prefix($0)?.address }
@@ -84,25 +111,6 @@ actor NetworkDriver {
       try await service.keep(network: network, as: name)
     }
     networks[name] = network
-  }
-
-  /// Throws for an option that would be without effect, other than Docker's own.
-  private static func choices(
-    _ options: [String: String]
-  ) throws(ServiceError) -> (hasMulticast: Bool, isIsolated: Bool) {
-    var (hasMulticast, isIsolated) = (true, true)
-    for (key, value) in options where !key.hasPrefix("com.docker.") {
-      guard multicastOptions.contains(key) || key == "isolated",
-        let flag = value.isEmpty ? true : Bool(value)
-      else {
-        throw ServiceError(
-          .invalidRequest,
-          "there is no option \(key)=\(value); give multicast=false or isolated=false, or vlan"
-            + " and parent")
-      }
-      if key == "isolated" { isIsolated = flag } else { hasMulticast = flag }
-    }
-    return (hasMulticast, isIsolated)
   }
 
   func delete(network request: DockerRequest.Network) async throws {
@@ -129,7 +137,10 @@ actor NetworkDriver {
 
   func create(endpoint request: DockerRequest.Endpoint) throws -> DockerAnswer.Endpoint {
     guard let text = request.interface?.address, let address = IPv4Prefix(text) else {
-      throw ServiceError(.invalidRequest, "the endpoint has no address of IPv4")
+      throw ServiceError(
+        .invalidRequest,
+        "the endpoint has no address of IPv4; for the network \(ProxyEndpoint.network) run"
+          + " `eval $(weft env)` and leave --network out")
     }
     guard interfaces.count < Self.countMax else {
       throw ServiceError(
@@ -158,9 +169,12 @@ actor NetworkDriver {
       throw ServiceError(.notFound, "weftd does not know this network: remove and create it again")
     }
     var routes = try await routes(of: network)
+    let all: [AttachmentReport] = await service.attachments().filter { $0.vlan == nil }
+    let others: [AttachmentReport] = all.filter {
+      $0.mac != interface.mac && NamespaceLinks.areSame($0.netns, request.sandboxKey ?? "")
+    }
     // A route that the container has already, by another network, would end its start.
-    for other in await service.attachments()
-    where other.netns == request.sandboxKey && other.mac != interface.mac && other.vlan == nil {
+    for other in others {
       let its = networks.values.first {
         $0.vlan == nil && other.addresses.contains(where: $0.subnet.covers)
       }
@@ -171,11 +185,40 @@ actor NetworkDriver {
       netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac,
       isolated: network?.isIsolated ?? true)
     wanted.resolver = ResolverOptions(isInternal: network?.isInternal ?? false)
+    if network?.isSwarms != true {
+      wanted.interface = try Self.name(for: interface, beside: others)
+    }
+    if wanted.interface != nil { wanted.multicastRoute = network?.hasMulticast }
     let made = try await service.join(
-      request.endpointID, wanted, isSwarms: network?.isSwarms ?? false)
+      request.endpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu)
+    guard wanted.interface == nil else { return .init(InterfaceName: nil, StaticRoutes: []) }
     return DockerAnswer.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
+  }
+
+  /// What an interface is called that we make in its container; nil if Docker is to move it there.
+  ///
+  /// Docker refuses an address whose subnet reaches into a route, such as that of `WEAVE_CIDR`.
+  private static func name(
+    for interface: Interface, beside others: [AttachmentReport]
+  ) throws(ServiceError) -> String? {
+    let linked: [AttachmentReport] = others.filter {
+      DockerName.container(linkedBy: $0.netns) != nil
+    }
+    guard !linked.isEmpty, NamespaceLinks.exists(linked[0].netns) else { return nil }
+    let subnet: IPv4Prefix = IPv4Prefix(
+      interface.address.network, clamping: interface.address.length)
+    guard !linked.flatMap(\.addresses).contains(where: { $0.covers(subnet) && subnet.covers($0) })
+    else {
+      throw ServiceError(
+        .conflict,
+        "the container is in \(subnet) already, by WEAVE_CIDR or `weft attach`:"
+          + " leave that or this network out")
+    }
+    return (ownNumberMin...).lazy.map { "\(NamespaceLinks.interface)\($0)" }.first { name in
+      !others.contains { $0.interface == name }
+    }
   }
 
   private func hasOurAddress(_ interface: Interface) async -> Bool {
@@ -190,7 +233,7 @@ actor NetworkDriver {
     var wanted = AttachRequest(
       netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac)
     wanted.parent = network.vlan
-    let made = try await service.join(request.endpointID, wanted, isSwarms: false)
+    let made = try await service.join(request.endpointID, wanted, isSwarms: false, mtu: nil)
     return DockerAnswer.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix), StaticRoutes: [],
       Gateway: network.gateway?.description ?? "", DisableGatewayService: true)
@@ -198,7 +241,7 @@ actor NetworkDriver {
 
   /// Where a network's containers send by its interface, beside its subnet.
   ///
-  /// Those of an internal one have no other way to the host's own addresses, which Docker's settings
+  /// Those of an internal one have no other way to the host's own addresses, which daemon.json
   /// may name as their server.
   private func routes(of network: DockerRecords.Network?) async throws(ServiceError) -> [String] {
     let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4"] : []

@@ -186,6 +186,7 @@ package struct ContainerInterface: Hashable, Sendable {
     let name = presence.containerEnd.name
     var netlink = try NetlinkSocket()
     var inode: UInt64 = 1
+    var addresses: [IPv4Prefix] = presence.addresses
     if let namespace = try? NetworkNamespace(path: record.namespacePath),
       try netlink.number(of: namespace) == presence.hostEnd.peerNamespace
     {
@@ -196,10 +197,19 @@ package struct ContainerInterface: Hashable, Sendable {
           try KernelSetting(setting).set(value)
         }
       }
+      // Docker gives an interface only one.
+      let missing: [IPv4Prefix] = record.addresses.dropFirst().filter { !addresses.contains($0) }
+      if !missing.isEmpty {
+        try namespace.run { () throws(HostNetworkError) in
+          var inside = try NetlinkSocket()
+          for prefix in missing { try inside.addAddress(prefix, to: presence.containerEnd.index) }
+        }
+        addresses += missing
+      }
     }
     let record = AttachmentRecord(
       containerInterface: name, mac: presence.containerEnd.mac ?? record.mac,
-      addresses: presence.addresses, namespaceInode: inode, namespacePath: record.namespacePath,
+      addresses: addresses, namespaceInode: inode, namespacePath: record.namespacePath,
       isIsolated: record.isIsolated, vlan: record.vlan)
     try netlink.write(record, to: hostEndIndex)
     return ContainerInterface(hostEnd: presence.hostEnd, record: record)

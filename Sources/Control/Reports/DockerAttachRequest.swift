@@ -18,6 +18,9 @@ package struct DockerAttachRequest: StrictRequest {
   package var isolated: Bool?
   /// As in `AttachRequest`.
   package var multicastRoute: Bool?
+  /// More lines for its `/etc/hosts`; unless nil, its host name has its addresses there after each
+  /// start.
+  package var hosts: [String]?
 
   /// A request as the user gave it; nothing is checked yet.
   package init(
@@ -32,12 +35,13 @@ package struct DockerAttachRequest: StrictRequest {
   /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] =
     [(name: "container", accepted: "a name or an identifier that `docker ps` shows")]
+    + [(name: "hosts", accepted: "up to 256 lines for /etc/hosts, of up to 512 bytes each")]
     + ["addresses", "names", "labels", "pid", "isolated", "multicast_route"].map {
       (name: $0, accepted: AttachRequest.accepted($0))
     }
 
   private enum CodingKeys: String, CodingKey {
-    case container, addresses, names, labels, pid, isolated
+    case container, addresses, names, labels, pid, isolated, hosts
     case multicastRoute = "multicast_route"
   }
 
@@ -52,6 +56,7 @@ package struct DockerAttachRequest: StrictRequest {
     pid = try values.decodeNumber(Int32.self, forKey: .pid, of: Self.self)
     isolated = try values.decodeIfPresent(Bool.self, forKey: .isolated)
     multicastRoute = try values.decodeIfPresent(Bool.self, forKey: .multicastRoute)
+    hosts = try values.decodeIfPresent([String].self, forKey: .hosts)
   }
 
   /// Refuses what can never succeed.
@@ -60,6 +65,11 @@ package struct DockerAttachRequest: StrictRequest {
       throw RequestError(
         "no container of Docker can be called so", field: "container",
         accepted: Self.accepted("container"))
+    }
+    let lines: [String] = hosts ?? []
+    guard lines.count <= 256, lines.allSatisfy({ $0.utf8.count <= 512 && !$0.utf8.contains(10) })
+    else {
+      throw RequestError("these are no lines", field: "hosts", accepted: Self.accepted("hosts"))
     }
     try Labels.check(labels ?? [:])
     _ = try AttachRequest(pid: pid ?? 1, addresses: addresses, names: names).validated()

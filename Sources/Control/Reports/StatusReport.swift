@@ -38,6 +38,8 @@ package struct StatusReport: Codable, Sendable, Equatable {
   package var cluster: ClusterReport?
   /// What the kernel carries; nil if the configuration wants the engine alone.
   package var fastPath: FastPathReport?
+  /// Whether it works with Docker; nil from a daemon that does not tell.
+  package var docker: Bool?
   /// What was taken from the daemon by others.
   package var losses: LossReport
   /// What became of all frames.
@@ -76,7 +78,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh
-    case allocation, names, losses, frames, drops, tables, filter, cluster
+    case allocation, names, losses, frames, drops, tables, filter, cluster, docker
     case fastPath = "fast_path"
     case hostName = "host_name"
     case uptimeSeconds = "uptime_seconds"

@@ -50,6 +50,7 @@ struct ControlPlaneService: DockerService {
     if let fastPathObstacle { report.fastPath = FastPathReport(reason: fastPathObstacle) }
     report.problems += outages.problems + (await hostProblems?.current() ?? [])
     report.problems += crowding.problems
+    report.docker = docker != nil
     if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
     return report
   }
@@ -252,10 +253,10 @@ struct ControlPlaneService: DockerService {
   }
 
   func join(
-    _ identifier: String, _ request: AttachRequest, isSwarms: Bool
+    _ identifier: String, _ request: AttachRequest, isSwarms: Bool, mtu: Int?
   ) async throws(ServiceError) -> (name: String, prefix: String) {
     let endpoint = try endpoint(identifier, isSwarms: isSwarms)
-    do { try await control.join(endpoint, request) } catch { throw serviceError(error) }
+    do { try await control.join(endpoint, request, mtu: mtu) } catch { throw serviceError(error) }
     return (endpoint.containerEnd, endpoint.interfacePrefix)
   }
 

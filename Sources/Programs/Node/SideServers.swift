@@ -25,12 +25,14 @@ struct SideServers {
     if let docker = configuration.docker {
       let folder = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }
         .joined()
-      let driver = DockerDriver(service, records: found.records, logger: logger) {
+      var driver = DockerDriver(service, records: found.records, logger: logger) {
         UInt64.random(in: .min ... .max)
       }
+      let name = docker.plugin.split(separator: "/").last?.dropLast(".sock".count) ?? ""
       let watch = DockerWatch(
-        service, driver, records: found.records, engineSocket: docker.engine,
+        service, driver, called: String(name), records: found.records, engineSocket: docker.engine,
         settings: docker.settings, folder: folder, logger: logger)
+      driver.watch = watch
       service.docker = (watch, docker.settings)
       servers.append(
         ("docker.engine", { _ in await cancelWhenGracefulShutdown { await watch.run() } }))
@@ -38,7 +40,7 @@ struct SideServers {
         ("docker.plugin", docker.plugin, .local), ("api.socket", "\(folder)/swarm.sock", .global),
       ]
       for (key, path, scope) in sockets {
-        let run: SideServer.Run = { [crowding = service.crowding] onRunning in
+        let run: SideServer.Run = { [crowding = service.crowding, driver] onRunning in
           var server = ControlServer(socketPath: path, logger: logger, onRunning: onRunning) {
             await driver.answer($0, in: scope)
           }

@@ -171,6 +171,7 @@ struct Attach: ParsableCommand {
     docker?.labels = plain.labels
     docker?.isolated = plain.isolated
     docker?.multicastRoute = plain.multicastRoute
+    docker?.hosts = writesHosts ? addedHosts : nil
     return (plain, docker)
   }
 

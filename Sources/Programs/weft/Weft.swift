@@ -55,7 +55,8 @@ struct Weft: ParsableCommand {
       Attach.self, Detach.self, List.self, Expose.self, Hide.self, Connect.self, Forget.self,
       Prime.self, RemovePeer.self, Reset.self, AddName.self, RemoveName.self, LookUpName.self,
       ResolverArguments.self, Balance.self, Status.self, Report.self, Trace.self,
-      Top.self, Service.self, PolicyCommand.self, Label.self, Environment.self, ShowVersion.self,
+      Top.self, Service.self, PolicyCommand.self, Label.self, Environment.self, Proxy.self,
+      ShowVersion.self,
     ])
 
   static func main() {
@@ -65,6 +66,7 @@ struct Weft: ParsableCommand {
     switch words.first {
     case ContainerRuntime.command: ContainerRuntime.run(Array(words.dropFirst()))
     case ContainerRuntime.hookCommand: ContainerRuntime.runHook(Array(words.dropFirst()))
+    case "config" where words.count == 1: return ShellEnvironment.showOption()
     // These only print.
     case "ps", "status", "report": StandardOutput.endIfAbandoned()
     default:

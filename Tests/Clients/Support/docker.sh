@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=bash disable=SC2154
 #
-# Docker on the machines of hosts.sh: the system's, or that which `.ci/run install` has unpacked.
+# Docker on the machines of hosts.sh: the system's, that which `.ci/run install` has unpacked, or
+# that in the folder WEFT_DOCKER, as `unpack-docker` makes one.
 
-PATH=$top/.build/docker/usr/sbin:$top/.build/docker/usr/bin:$PATH
+PATH=${WEFT_DOCKER:-$top/.build/docker}/usr/sbin:${WEFT_DOCKER:-$top/.build/docker}/usr/bin:$PATH
 
 start_dockerd() {
   start "$1" dockerd --storage-driver vfs --exec-opt native.cgroupdriver=cgroupfs \

@@ -96,7 +96,8 @@ import Testing
         "mesh.discovery", "mesh.connection_limit", "mesh.trusted_subnets", "ipam.range",
         "ipam.default_subnet", "ipam.host_count", "ipam.seed", "ipam.observer",
         "dns.domain", "dns.addresses", "dns.port", "dns.ttl_seconds", "dns.resolv_conf",
-        "docker.plugin", "docker.engine", "docker.settings", "firewall.enabled", "metrics.address",
+        "docker.plugin", "docker.engine", "docker.settings", "docker.proxy", "docker.attach_all",
+        "docker.set_resolver", "firewall.enabled", "metrics.address",
       ])
     #expect(running.logLevel == file.logLevel && running.overlay == file.overlay)
     #expect(running.attachments.onStop == file.attachments.onStop && running.vteps == file.vteps)
@@ -161,6 +162,9 @@ private let changedFiles = [
   ("docker.plugin", "/run/plugin.sock", "/run/weft.sock"),
   ("docker.engine", "/run/engine.sock", "/run/docker.sock"),
   ("docker.settings", "/d.json", "/e.json"),
+  ("docker.proxy", "proxy = false", "proxy = true"),
+  ("docker.attach_all", "attach_all = false", "attach_all = true"),
+  ("docker.set_resolver", "set_resolver = false", "set_resolver = true"),
   ("api.address", ":6790", ":6791"),
   ("firewall.enabled", "enabled = false", "enabled = true"),
   ("isolation.attachments", "\"all\"", "\"off\""),

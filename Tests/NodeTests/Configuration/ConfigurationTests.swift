@@ -81,7 +81,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 80)
+    #expect(keys.count == 83)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -117,7 +117,8 @@ import Testing
         seed = [ "2::b" ], observer = true, takeover_hours = 4_8 }
         dns = { domain = "rc\\u002elocal", addresses = [ '127.0.0.1' ], port = 5_353, \
         ttl_seconds = 0x5, resolv_conf = "/etc/weft/resolv.conf" }
-        docker = { plugin = "/run/plugin.sock", engine = '/run/engine.sock', settings = '/d.json' }
+        docker = { plugin = "/run/plugin.sock", engine = '/run/engine.sock', \
+        settings = '/d.json', proxy = false, attach_all = false, set_resolver = false }
         store.path = "/var/lib/other.db"
         [[fault]]
         interface = "weft0"
@@ -258,6 +259,9 @@ let completeFile = """
   plugin = "/run/plugin.sock"
   engine = "/run/engine.sock"
   settings = "/d.json"
+  proxy = false
+  attach_all = false
+  set_resolver = false
 
   [firewall]
   enabled = false

@@ -56,9 +56,10 @@ struct Tenants {
   }
 
   /// By what the addresses of a container's interface are kept: where its namespace is, with the
-  /// interface's name unless that is the usual one.
+  /// interface's name unless that is the usual one, or Docker has chosen it.
   static func holder(netns: String, interface: String) -> String {
-    interface == AttachSpecification.usualInterfaceName ? netns : "\(netns) \(interface)"
+    interface == AttachSpecification.usualInterfaceName
+      || DockerName.container(linkedBy: netns) != nil ? netns : "\(netns) \(interface)"
   }
 
   /// By what the addresses of an attachment are kept; it stays so if its interface is renamed.

@@ -51,9 +51,9 @@ struct ContainerMaker {
     specification.keepsOffloads = surroundings.engine.kernelTable != nil
     specification.isConfigured = request.isConfigured
     if let interface = request.interface { specification.interfaceName = interface }
-    if let endpoint {
+    if let endpoint { specification.hostEnd = endpoint.hostEnd }
+    if let endpoint, request.interface == nil || request.vlan != nil {
       specification.isAwaited = true
-      specification.hostEnd = endpoint.hostEnd
       specification.interfaceName = endpoint.containerEnd
     }
     if let name = request.memif {

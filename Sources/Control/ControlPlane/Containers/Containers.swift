@@ -215,6 +215,9 @@ struct Containers: Part {
     attachment.tell(&outbox)
     // Who cannot be told, as the namespace's path is hidden from us, asks in time.
     try? surroundings.host.announce(attachment.interface, nil)
+    // It may have been given further addresses just now.
+    var presence = presence
+    presence.addresses = attachment.interface.record.addresses
     follow(attachment, presence, at: now, &outbox)
   }
 
@@ -356,7 +359,9 @@ struct Containers: Part {
     _ request: AttachRequest.Validated, for endpoint: DockerEndpoint? = nil, mtu: Int? = nil
   ) throws(ControlPlaneError) -> ContainerMaker.Preparation {
     guard let port = attachments.freePort else { throw .tablesFull }
-    return try maker.prepare(request, at: port, mtu: mtu ?? overlayMTU, for: endpoint)
+    let wanted: Int = mtu ?? overlayMTU
+    return try maker.prepare(
+      request, at: port, mtu: request.vlan == nil ? min(wanted, overlayMTU) : wanted, for: endpoint)
   }
 
   /// Gives a prepared pair up.

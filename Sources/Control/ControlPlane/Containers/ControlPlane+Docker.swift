@@ -9,15 +9,15 @@ package import Reports
 extension ControlPlane {
   /// Makes the interface of an endpoint, for Docker to move it into its container.
   ///
-  /// The request's namespace is where that will be.
+  /// The request's namespace is where that will be; an `mtu` may be less than the overlay's.
   package func join(
-    _ endpoint: DockerEndpoint, _ request: AttachRequest
+    _ endpoint: DockerEndpoint, _ request: AttachRequest, mtu: Int? = nil
   ) throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     defer { settle() }
     let valid: AttachRequest.Validated
     do { valid = try request.validated() } catch { throw .request(error) }
-    try dispatcher.join(endpoint, valid)
+    try dispatcher.join(endpoint, valid, mtu: mtu)
     if let mac = valid.mac, let options = request.resolver { dispatcher.choose(options, for: mac) }
   }
 

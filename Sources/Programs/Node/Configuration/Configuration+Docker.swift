@@ -9,6 +9,12 @@ extension Configuration {
     package var engine: String
     /// The file of Docker's settings.
     package var settings: String
+    /// Whether `weft launch` starts the proxy, which reads this and the next two itself.
+    package var hasProxy: Bool
+    /// Whether the proxy attaches containers without `WEAVE_CIDR`.
+    package var attachesAll: Bool
+    /// Whether the proxy gives containers the resolver.
+    package var setsResolver: Bool
   }
 }
 
@@ -18,8 +24,13 @@ extension ConfigurationReader {
     let plugin = value(ConfigurationSettings.pluginSocket, in: section) ?? ""
     let engine = value(ConfigurationSettings.engineSocket, in: section) ?? ""
     let settings = value(ConfigurationSettings.dockerSettings, in: section) ?? ""
+    let hasProxy: Bool = value(ConfigurationSettings.hasProxy, in: section) ?? true
+    let attachesAll: Bool = value(ConfigurationSettings.attachesAll, in: section) ?? true
+    let setsResolver: Bool = value(ConfigurationSettings.setsResolver, in: section) ?? true
     guard section.line != nil else { return nil }
-    return Configuration.Docker(plugin: plugin, engine: engine, settings: settings)
+    return Configuration.Docker(
+      plugin: plugin, engine: engine, settings: settings, hasProxy: hasProxy,
+      attachesAll: attachesAll, setsResolver: setsResolver)
   }
 }
 
@@ -39,6 +50,18 @@ extension ConfigurationSettings {
     docker("settings", "Docker's own file, which is read to see whether it asks weftd for names."),
     default: "/etc/docker/daemon.json", accepted: "the absolute path of a file"
   ) { filePath($0).complaints.first?.message }
+
+  static let hasProxy: ConfigurationSetting<Bool> = .flag(
+    docker("proxy", "Whether `weft launch` starts the proxy that `weft env` names."), default: true)
+
+  static let attachesAll: ConfigurationSetting<Bool> = .flag(
+    docker("attach_all", "Whether the proxy attaches containers without `WEAVE_CIDR`, too."),
+    default: true)
+
+  static let setsResolver: ConfigurationSetting<Bool> = .flag(
+    docker(
+      "set_resolver", "Whether the proxy gives containers the resolver, and a host name."),
+    default: true)
 
   private static func docker(_ name: String, _ meaning: String) -> ConfigurationKeyName {
     ConfigurationKeyName(table: "docker", name: name, takesEffect: .restart, meaning: meaning)

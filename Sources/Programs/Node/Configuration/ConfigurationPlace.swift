@@ -87,6 +87,9 @@ struct ConfigurationPlace: Sendable {
     dockerKey(ConfigurationSettings.pluginSocket, at: \.plugin),
     dockerKey(ConfigurationSettings.engineSocket, at: \.engine),
     dockerKey(ConfigurationSettings.dockerSettings, at: \.settings),
+    dockerKey(ConfigurationSettings.hasProxy, at: \.hasProxy),
+    dockerKey(ConfigurationSettings.attachesAll, at: \.attachesAll),
+    dockerKey(ConfigurationSettings.setsResolver, at: \.setsResolver),
     key(ConfigurationSettings.hasFirewall, at: \.hasFirewall),
     key(ConfigurationSettings.isolationScope, at: \.isolation.scope),
     key(ConfigurationSettings.isolatedSubnets, at: \.isolation.subnets),
@@ -124,9 +127,9 @@ struct ConfigurationPlace: Sendable {
   }
 
   /// A key of a section that both have: whether only one has it is told at `docker`.
-  private static func dockerKey(
-    _ setting: ConfigurationSetting<String>,
-    at path: any WritableKeyPath<Configuration.Docker, String> & Sendable
+  private static func dockerKey<Value: Equatable & Sendable>(
+    _ setting: ConfigurationSetting<Value>,
+    at path: any WritableKeyPath<Configuration.Docker, Value> & Sendable
   ) -> ConfigurationPlace {
     ConfigurationPlace(
       name: setting.key.dottedName, takesEffect: setting.key.takesEffect,

@@ -217,7 +217,8 @@ extension ConfigurationTable {
         + "address driver `weft`, and its containers have names and can be attached.",
       keys: [
         ConfigurationSettings.pluginSocket.key, ConfigurationSettings.engineSocket.key,
-        ConfigurationSettings.dockerSettings.key,
+        ConfigurationSettings.dockerSettings.key, ConfigurationSettings.hasProxy.key,
+        ConfigurationSettings.attachesAll.key, ConfigurationSettings.setsResolver.key,
       ]),
     ConfigurationTable(
       name: "firewall", isRepeated: false, meaning: "The host's packet filter.",

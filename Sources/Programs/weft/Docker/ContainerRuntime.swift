@@ -3,6 +3,7 @@
 import ControlClient
 import FoundationEssentials
 import Glibc
+import Inet
 import Reports
 
 /// Attaches a container that has `WEAVE_CIDR` before its first process runs.
@@ -16,6 +17,8 @@ enum ContainerRuntime {
   /// The one by which it is the hook: `weft oci-hook [SOCKET]`.
   static let hookCommand: String = "oci-hook"
 
+  /// The file in a bundle in which the hook leaves the container's addresses.
+  private static let addressesFile: String = "weft-addresses"
   /// How long the hook waits for a weftd that is being started.
   private static let patience: Duration = .seconds(15)
 
@@ -33,6 +36,11 @@ enum ContainerRuntime {
         fail("the container's bundle cannot be changed: \(error)")
       }
     }
+    if arguments.dropLast().last == "start", let container = arguments.last,
+      let log = arguments.drop(while: { $0 != "--log" }).dropFirst().first
+    {
+      rewriteHosts(of: container, bundle: URL(filePath: log).deletingLastPathComponent().path)
+    }
     let reason = ProcessImage.replace(by: Array(arguments.dropFirst()))
     fail("\(arguments[1]) cannot be started: \(reason); install it, or run 'weft env --uninstall'")
   }
@@ -47,6 +55,25 @@ enum ContainerRuntime {
     ])
     bundle["hooks"]["createRuntime"] = .list(bundle["hooks"]["createRuntime"].elements + [hook])
     try JSONForm.compact(bundle).write(to: URL(filePath: path))
+  }
+
+  /// Has the host name of a container that the hook has attached lead to its addresses.
+  ///
+  /// Not in the hook: Docker 28 writes the file anew between that and the start.
+  private static func rewriteHosts(of container: String, bundle path: String) {
+    let addresses: [IPv4Address] = WholeFile.text("\(path)/\(addressesFile)").split(separator: " ")
+      .compactMap { IPv4Address(String($0)) }
+    guard !addresses.isEmpty, let bundle = try? JSONValue(file: path + "/config.json") else {
+      return
+    }
+    let mount: JSONValue? = bundle["mounts"].elements.last {
+      $0["destination"] == .text("/etc/hosts")
+    }
+    let file: DockerHostsFile = DockerHostsFile(
+      path: mount?["source"].string ?? "", hostname: bundle["hostname"].string,
+      domain: bundle["linux"]["sysctl"]["kernel.domainname"].string ?? bundle["domainname"].string)
+    // weftd does it again after the start, and says why it fails.
+    try? file.rewrite(for: container, addresses)
   }
 
   /// What a runtime tells a hook on standard input.
@@ -68,18 +95,22 @@ enum ContainerRuntime {
       }
       let environment = bundle["process"]["env"].elements.compactMap(\.string)
       if hasOwnNetwork, let addresses = try DockerAttachRequest.addresses(in: environment) {
-        try attach(
+        let report: AttachmentReport = try attach(
           DockerAttachRequest(container: state.id, addresses: addresses, pid: state.pid),
           ControlClient(socketPath: arguments.first ?? ControlClient.defaultSocketPath))
+        let text: String = report.addresses.map { "\($0.address)" }.joined(separator: " ")
+        try Data(text.utf8).write(to: URL(filePath: "\(state.bundle)/\(addressesFile)"))
       }
     } catch { fail("\(error)") }
     exit(0)
   }
 
-  private static func attach(_ request: DockerAttachRequest, _ client: ControlClient) throws {
+  private static func attach(
+    _ request: DockerAttachRequest, _ client: ControlClient
+  ) throws -> AttachmentReport {
     let end = ContinuousClock.now + patience
     while !client.isServed(), ContinuousClock.now < end { usleep(100_000) }
-    _ = try client.attach(docker: request)
+    return try client.attach(docker: request)
   }
 
   private static func fail(_ sentence: String, code: Int32 = 1) -> Never {

@@ -10,21 +10,28 @@ import Reports
 struct Environment: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "env",
-    abstract: "Say how plain 'docker run' joins the overlay, or set Docker up for it.",
+    abstract: "Have plain 'docker run' put containers on the overlay.",
     discussion: """
-      Without options it prints comments only, so that 'eval $(weft env)' does no harm.
+      Without options it prints the command by which this shell's docker goes through the proxy, \
+      for eval. Containers that are created so have an address and a name on the overlay at each \
+      start. WEAVE_CIDR in a container's environment chooses its addresses, or is none. Docker's \
+      files are not changed, and other containers are not touched.
 
-      --install exposes this host and changes Docker's settings: containers ask weftd for names, \
-      and are started through this program. All other settings stay, and the file as it was \
-      is kept beside it with the ending .before-weft. Restart Docker afterwards.
+      --install exposes this host and changes Docker's settings, for all its clients: every \
+      container asks weftd for names, and those with WEAVE_CIDR join the overlay. All other \
+      settings stay, and the file as it was is kept beside it with the ending .before-weft. \
+      Restart Docker afterwards.
 
       EXAMPLES
+        eval $(weft env)
+        docker run --name db -d debian:12 sleep 1000
+        docker run -e WEAVE_CIDR=net:10.40.0.0/24 busybox ip address
+        eval $(weft env --restore)
         weft env --install && systemctl restart docker
-        docker run -e WEAVE_CIDR=net:default busybox ip address
 
       EXIT CODES
         0     done
-        1     weftd refused or failed, or the file cannot be read or written
+        1     the file cannot be read or written, or Docker would not work with it
         64    the command line is wrong
         69    weftd does not answer
         77    no permission to open weftd's socket
@@ -38,7 +45,7 @@ struct Environment: ParsableCommand {
       switch value {
       case .install: "Enter Weft into Docker's settings."
       case .uninstall: "Take it out of them."
-      case .restore: "Do nothing; Weave Net changed DOCKER_HOST, and Weft does not."
+      case .restore: "Print the command by which this shell's docker leaves the proxy again."
       }
     }
   }
@@ -46,27 +53,22 @@ struct Environment: ParsableCommand {
   @Flag var change: Change?
 
   @Option(help: ArgumentHelp("Docker's settings.", valueName: "file"))
-  var settings: String = "/etc/docker/daemon.json"
+  var settings: String = usualSettings
 
   @OptionGroup var daemon: SocketOptions
 
   /// What Docker calls the runtime.
   private static let name: String = "weft"
-  private static let explanation: String = """
-    # Weft has no proxy for Docker, so DOCKER_HOST stays as it is.
-    # A container joins the overlay if it has WEAVE_CIDR:
-    #     docker run -e WEAVE_CIDR=net:default IMAGE
-    # It has its address before its first process runs, and finds others by name, after:
-    #     weft env --install && systemctl restart docker
-    """
+  /// Where Docker reads its settings unless it is told otherwise.
+  static let usualSettings: String = "/etc/docker/daemon.json"
 
   private var backup: String { settings + ".before-weft" }
   /// The file that says which name server is ours; Docker refuses keys that it does not know.
   private var receipt: String { settings + ".by-weft" }
 
   func run() throws {
-    guard let change else { return print(Self.explanation) }
-    guard change != .restore else { return }
+    guard let change else { return ShellEnvironment.enter() }
+    guard change != .restore else { return ShellEnvironment.leave() }
     do {
       let before = try JSONValue(file: settings)
       let after = change == .install ? try installed(before) : try uninstalled(before)
@@ -94,13 +96,11 @@ struct Environment: ParsableCommand {
 
   private func installed(_ before: JSONValue) throws -> JSONValue {
     var after = before
-    let own = try daemon.ask { client throws(ControlClientError) -> IPv4Address? in
-      guard try client.status().names?.port == 53 else { return nil }
-      return try client.expose(ExposeRequest()).addresses.first?.address
-    }
-    if let server = own.map({ JSONValue.text("\($0)") }) {
+    let status = try daemon.ask { client throws(ControlClientError) in try client.status() }
+    let server =
+      status.names?.port == 53 ? status.names?.resolver.map { JSONValue.text("\($0)") } : nil
+    if let server {
       after["dns"] = .list([server] + (try otherServers(in: before)).filter { $0 != server })
-      try write(.object(["dns": server]), to: receipt)
     }
     let start: [JSONValue] = [.text(ContainerRuntime.command), .text(daemon.client.socketPath)]
     after["runtimes"][Self.name] = .object([
@@ -108,7 +108,26 @@ struct Environment: ParsableCommand {
       "runtimeArgs": .list(start + (try runtime(of: before))),
     ])
     after["default-runtime"] = .text(Self.name)
+    try check(after, beside: status)
+    guard let server else { return after }
+    _ = try daemon.ask { client throws(ControlClientError) in try client.expose(ExposeRequest()) }
+    try write(.object(["dns": server]), to: receipt)
     return after
+  }
+
+  /// Names all that would keep Docker or its containers from starting, and throws if there is any.
+  private func check(_ after: JSONValue, beside status: StatusReport) throws {
+    let commands = InstallationCheck.commandsOfThisHost()
+    var found = InstallationCheck(settings: settings, after: after, commands: commands).obstacles
+    if status.docker == false {
+      found.append(
+        "weftd does not work with Docker: add the line [docker] to its file, and restart it"
+      )
+    }
+    guard !found.isEmpty else { return }
+    StandardError.write(
+      "weft: \(settings) is not changed, as" + found.map { "\n  \($0)" }.joined())
+    throw ExitCode.failure
   }
 
   /// Containers that were made meanwhile name our runtime, so the name stays, for the real one.

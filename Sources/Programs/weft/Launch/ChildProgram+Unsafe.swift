@@ -23,6 +23,9 @@ struct ChildProgram {
     path = "\(folder)/\(name)"
   }
 
+  /// The one at a path.
+  init(path: String) { self.path = path }
+
   /// Takes the value of one of our own options out of the list of processes.
   static func hideOwnArgument(of option: String) {
     let words = CommandLine.arguments

@@ -8,7 +8,7 @@ import Reports
 /// This host's weftd: a unit of systemd where there is one, else a process by itself.
 struct DaemonService {
   private static let unit: String = "weft.service"
-  private static let logFolder: String = "/var/lib/weft"
+  static let logFolder: String = "/var/lib/weft"
   private static let logPath: String = "\(logFolder)/weftd.log"
   /// For a start or a stop; as long as systemd waits.
   private static let secondsMax: Int = 90
@@ -20,7 +20,7 @@ struct DaemonService {
   /// Finds out who is in charge of the daemon at this socket.
   init(socketPath: String, mayBeUnit: Bool = true) {
     client = ControlClient(socketPath: socketPath)
-    systemctl = mayBeUnit ? Self.manager() : nil
+    systemctl = mayBeUnit ? Self.manager(of: Self.unit) : nil
   }
 
   /// Where people read the log.
@@ -108,7 +108,8 @@ struct DaemonService {
     throw LaunchFailure("'systemctl \(verb) \(Self.unit)' failed:", quoting: outcome.output)
   }
 
-  private static func manager() -> ChildProgram? {
+  /// systemctl, if systemd is in charge here and has this unit.
+  static func manager(of unit: String) -> ChildProgram? {
     // From another network namespace the unit would serve another host than is meant.
     guard FileManager.default.fileExists(atPath: "/run/systemd/system"),
       link("/proc/1/ns/net") == link("/proc/self/ns/net"),

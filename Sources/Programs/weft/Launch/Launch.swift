@@ -2,7 +2,8 @@
 
 // `Launch` and `Stop` are the commands. `LaunchOptions` and `RetiredFlags` read Weave Net's command
 // line, `UnderlayChoice` finds the interface, `LaunchFile` is the text that comes of both, and
-// `LaunchDraft` puts it in place. `DaemonService` starts and ends weftd, and `LaunchSummary` says
+// `LaunchDraft` puts it in place. `DaemonService` starts and ends weftd, `ProxyService` the proxy
+// for Docker, and `LaunchSummary` says
 // what came of it. `WeaveMove` takes a stopped Weave Net over, and `Doctor` looks at the host; both
 // send weftd on an `Errand`.
 
@@ -29,7 +30,7 @@ struct Launch: ParsableCommand {
 
       EXAMPLES
         weft launch
-        weft launch host-a
+        weft launch host-a && eval $(weft env)
         weft launch --password-file secret --ipalloc-range 10.2.0.0/16 host-a
 
       ENVIRONMENT
@@ -176,9 +177,12 @@ struct Launch: ParsableCommand {
     } else {
       try draft?.putInPlace()
       if draft == nil { print("Starting with \(LaunchFile.path) as it is.") }
+      // One that has outlived weftd has the settings from before.
+      if ProxyService.isRunning { try ProxyService.stop() }
       try service.start()
     }
     try service.setStartAtBoot(!noRestart)
+    if file.proxySettings != nil { try ProxyService.start() }
     try LaunchSummary(file: file, service: service).show()
   }
 }

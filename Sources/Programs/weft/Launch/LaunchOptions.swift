@@ -89,6 +89,15 @@ struct LaunchOptions: ParsableArguments {
       "Docker's socket, else the usual one; '' for no Docker.", valueName: "socket"))
   var dockerApi: String?
 
+  @Flag(help: "Start no proxy for Docker.")
+  var noProxy: Bool = false
+
+  @Flag(help: "Have the proxy attach only containers with WEAVE_CIDR.")
+  var noDefaultIpalloc: Bool = false
+
+  @Flag(help: "Have the proxy leave containers' resolver and host name alone.")
+  var withoutDns: Bool = false
+
   @Option(
     help: ArgumentHelp("Serve the API on loopback, to every user.", valueName: "address:port"))
   var httpAddr: String?
@@ -102,7 +111,9 @@ struct LaunchOptions: ParsableArguments {
   var logLevel: String?
 
   /// Whether something is asked for that is neither in `settings()` nor a password.
-  var hasOtherChoices: Bool { noPassword || dockerApi != nil }
+  var hasOtherChoices: Bool {
+    noPassword || dockerApi != nil || noProxy || noDefaultIpalloc || withoutDns
+  }
 
   /// A variable of the environment, unless it is empty.
   static func variable(_ name: String) -> String? {
@@ -167,19 +178,22 @@ struct LaunchOptions: ParsableArguments {
     return (entries + (try names())).compactMap { $0 }
   }
 
-  /// The section for Docker, if that is on this host.
+  /// The section for Docker, which may be installed later.
   func docker() throws -> [LaunchFile.Entry] {
-    let local = Self.variable("DOCKER_HOST").flatMap { $0.hasPrefix("unix://") ? $0 : nil }
-    let usual = "/run/docker.sock"
-    let isThere = FileManager.default.fileExists(atPath: usual) || ChildProgram("dockerd") != nil
-    guard let socket = dockerApi ?? local ?? (isThere ? usual : nil), !socket.isEmpty else {
-      return []
-    }
+    let local = ShellEnvironment.ownDockerHost.flatMap { $0.hasPrefix("unix://") ? $0 : nil }
+    let usual = LaunchFile.usualEngineSocket
+    let socket = dockerApi ?? local ?? usual
+    guard !socket.isEmpty else { return [] }
     let path = String(socket.trimmingPrefix("unix://"))
     guard path.hasPrefix("/") else {
       throw ValidationError("--docker-api is '\(socket)': give a unix socket like \(usual)")
     }
-    return [.text("docker", "engine", path)].compactMap { $0 }
+    let entries: [LaunchFile.Entry?] = [
+      .text("docker", "engine", path), .plain("docker", "proxy", noProxy ? false : nil),
+      .plain("docker", "attach_all", noDefaultIpalloc ? false : nil),
+      .plain("docker", "set_resolver", withoutDns ? false : nil),
+    ]
+    return entries.compactMap { $0 }
   }
 
   private func division() throws -> LaunchFile.Entry? {

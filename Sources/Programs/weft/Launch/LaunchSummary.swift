@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlClient
+import DockerProxy
+import FoundationEssentials
 import Inet
 import Reports
 
@@ -29,6 +31,10 @@ struct LaunchSummary {
     for problem in status.problems { print("Problem: \(TextTable.printable(problem))") }
     if file.socketPath != LaunchOptions.variable("WEFT_SOCKET") ?? ControlClient.defaultSocketPath {
       print("Other commands find it with WEFT_SOCKET=\(file.socketPath).")
+    }
+    if let docker = file.proxySettings?.engineSocket, FileManager.default.fileExists(atPath: docker)
+    {
+      print("Containers of 'docker run' join the overlay after: eval $(weft env)")
     }
     guard status.mesh != nil else { return }
     if !file.peers.isEmpty { showConnections() }

@@ -22,10 +22,10 @@ struct RetiredFlags {
     RetiredFlags(
       names: """
         --proxy -H= --hostname-from-label= --hostname-match= --hostname-replacement= \
-        --rewrite-inspect --no-rewrite-hosts --no-default-ipalloc --without-dns \
-        --no-multicast-route --tls --tlsverify --tlscacert= --tlscert= --tlskey= --no-detect-tls
+        --rewrite-inspect --no-rewrite-hosts --no-multicast-route \
+        --tls --tlsverify --tlscacert= --tlscert= --tlskey= --no-detect-tls
         """,
-      reason: "there is no proxy for Docker's API; see 'weft env --help'"),
+      reason: "the proxy has one unix socket, and WEAVE_CIDR chooses for each container"),
     RetiredFlags(
       names: "--plugin --plugin-v2 --plugin-v2-multicast --plugin-socket= --plugin-mesh-socket=",
       reason: "Docker gets the driver 'weft' wherever it is installed"),
@@ -67,6 +67,8 @@ struct RetiredFlags {
         if !peers.contains(peer) { peers.append(peer) }
       } else if word == "--plugin=false" {
         options.dockerApi = ""
+      } else if word == "--proxy=false" {
+        options.noProxy = true
       } else if name == "--iprange", let range = value ?? rest.popFirst() {
         options.ipallocRange = range
       } else if let flags = all.first(where: { $0.has(name) || $0.has(name + "=") }) {

@@ -9,7 +9,8 @@ struct Stop: ParsableCommand {
     abstract: "Stop Weft on this host, until the next 'weft launch'.",
     usage: "weft stop [--socket <path>] [--to-weave]",
     discussion: """
-      Ends weftd and waits until it is gone. It is not started at boot any more. With the file \
+      Ends weftd and the proxy for Docker, whose open connections go on. \
+      It is not started at boot any more. With the file \
       that 'weft launch' writes, containers keep their interfaces and addresses; their frames are \
       dropped until weftd is back. To leave the cluster for good, run 'weft reset' first.
 
@@ -39,6 +40,7 @@ struct Stop: ParsableCommand {
       let own = (try LaunchFile.read() ?? LaunchFile([])).socketPath
       let path = daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? own
       let service = DaemonService(socketPath: path, mayBeUnit: path == own)
+      if path == own { try ProxyService.stop() }
       let didRun = try service.stop()
       try service.setStartAtBoot(false)
       guard !toWeave else { return try giveBack() }

@@ -27,7 +27,8 @@ struct WeaveContainer {
       ?? container["Config"]["Env"].elements.compactMap(\.string)
       .last { $0.hasPrefix("WEAVE_PASSWORD=") }.map { String($0.drop { $0 != "=" }.dropFirst()) }
     let file: String = (Self.remove("--db-prefix", from: &words) ?? "/weavedb/weave") + "data.db"
-    for flag in ["--no-dns", "--no-discovery", "--resume"] {
+    for flag in ["--no-dns", "--no-discovery", "--resume", "--no-default-ipalloc", "--without-dns"]
+    {
       words = words.filter { $0 != "\(flag)=false" }.map { $0 == "\(flag)=true" ? flag : $0 }
     }
     // The parser takes no empty value behind a sign.

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlAPI
+import Dispatch
+import DockerProxy
+import Inet
+import Logging
+import Reports
+
+/// Keeps what containers that do not run need for their next start: the addresses that they were
+/// given by `--ip`, and the proxy's network.
+actor StoppedContainers {
+  private let engine: DockerEngine
+  private let networks: NetworkDriver
+  private let fixed: FixedAddresses
+  private let proxyNetwork: ProxyNetwork
+  private let logger: Logger
+  private var isLooking: Bool = false
+  private var isLookDue: Bool = false
+
+  /// Works for a Docker that calls the driver by this `name`.
+  init(_ engine: DockerEngine, _ driver: DockerDriver, called name: String, logger: Logger) {
+    self.engine = engine
+    self.logger = logger
+    networks = driver.networks
+    fixed = driver.fixed
+    proxyNetwork = ProxyNetwork(DockerClient(socketPath: engine.socketPath), driver: name)
+  }
+
+  /// Asks Docker for all its containers; many who call meanwhile share one more look.
+  func look() async {
+    isLookDue = true
+    guard !isLooking else { return }
+    isLooking = true
+    defer { isLooking = false }
+    while isLookDue {
+      isLookDue = false
+      guard let all = try? await engine.endpoints() else { continue }
+      await holdAddresses(of: all.values.flatMap(\.values))
+      await reconnect(all.compactMapValues { $0[ProxyEndpoint.network] })
+    }
+  }
+
+  private func holdAddresses(of endpoints: [DockerContainer.Endpoint]) async {
+    var wanted: Set<IPv4Prefix> = []
+    for endpoint in endpoints {
+      guard let address = IPv4Address(endpoint.IPAMConfig?.IPv4Address ?? ""),
+        let subnet = await networks.subnet(of: endpoint.NetworkID ?? "")
+      else { continue }
+      wanted.insert(IPv4Prefix(address, clamping: subnet.length))
+    }
+    await fixed.hold(wanted)
+  }
+
+  private func reconnect(_ endpoints: [String: DockerContainer.Endpoint]) async {
+    let members: [String: [String]] = Dictionary(grouping: endpoints.keys) {
+      // Before its first start a container knows the network by name alone.
+      endpoints[$0]?.NetworkID.flatMap { $0.isEmpty ? nil : $0 } ?? ProxyEndpoint.network
+    }
+    for (network, containers) in members where (try? await engine.hasNetwork(network)) == false {
+      await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+        DispatchQueue(label: "weft.docker").async { [proxyNetwork, logger] in
+          do throws(Refusal) { try proxyNetwork.restore(for: containers) } catch {
+            logger.warning(
+              "network",
+              metadata: ["network": "\(ProxyEndpoint.network)", "problem": "\(error.message)"])
+          }
+          continuation.resume()
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import FoundationEssentials
+import Inet
+import Reports
+
+/// What is done before and after Docker creates a container.
+struct Creation {
+  /// What goes to Docker in the place of a request's body.
+  struct Change {
+    let body: [UInt8]
+    /// Whether the container is to be connected with the `ProxyNetwork` then.
+    let isJoining: Bool
+  }
+
+  /// What a network is to a container that is on it.
+  private enum Kind {
+    /// One of Weft's on the overlay.
+    case overlay
+    /// One that was chosen to keep it apart: `--internal`, or a VLAN of Weft's.
+    case apart
+    case other
+  }
+
+  /// What is read of `docker inspect`.
+  private struct Created: Decodable {
+    struct Configuration: Decodable {
+      let Hostname: String?
+      let Domainname: String?
+      let Env: [String]?
+    }
+
+    struct Settings: Decodable {
+      struct Endpoint: Decodable {}
+
+      let Networks: [String: Endpoint]?
+    }
+
+    let Name: String
+    let Config: Configuration
+    let NetworkSettings: Settings
+  }
+
+  private let settings: ProxySettings
+  private let docker: DockerClient
+  /// Docker before 25 makes two networks of one name for two who ask at once.
+  private let lockPath: String
+
+  init(_ settings: ProxySettings, lockPath: String) {
+    self.settings = settings
+    self.lockPath = lockPath
+    docker = DockerClient(socketPath: settings.engineSocket)
+  }
+
+  /// Nil if the request is to pass as it is.
+  func change(_ message: HeldMessage) throws(Refusal) -> Change? {
+    guard var request = CreateRequest(target: message.head.target, body: message.content),
+      let networks = request.networks, let kinds = try kinds(of: networks)
+    else { return nil }
+    let isAsked: Bool = request.environment.contains { $0.hasPrefix("WEAVE_CIDR=") }
+    if isAsked, try Self.wishes(in: request.environment) == nil { return nil }
+    let isJoining: Bool =
+      isAsked || settings.attachesAll && kinds.contains(.other) && !kinds.contains(.overlay)
+    guard isJoining || kinds.contains(.overlay) else { return nil }
+    if let domain = try domain(), settings.setsResolver {
+      request.put(resolver: NamesReport.resolverAddress)
+      if isJoining { request.putHostName(in: domain) }
+    }
+    return (try? JSONForm.compact(request.body)).map {
+      Change(body: Array($0), isJoining: isJoining)
+    }
+  }
+
+  private static func wishes(in environment: [String]) throws(Refusal) -> [AddressArgument]? {
+    do { return try DockerAttachRequest.addresses(in: ["WEAVE_CIDR="] + environment) } catch {
+      throw Refusal(400, error.description)
+    }
+  }
+
+  /// Nil if one of them is not there, or gives no network of one's own.
+  private func kinds(of networks: some Sequence<String>) throws(Refusal) -> Set<Kind>? {
+    var kinds: Set<Kind> = []
+    for name in networks {
+      guard name != "bridge" else {
+        kinds.insert(.other)
+        continue
+      }
+      guard let network: DockerClient.Network = try docker.network(name),
+        network.Driver != "host", network.Driver != "null"
+      else { return nil }
+      if network.Driver == settings.driver || network.Driver.hasPrefix("weft-swarm") {
+        kinds.insert(network.Options?["parent"] == nil ? .overlay : .apart)
+      } else {
+        kinds.insert(network.Internal == true ? .apart : .other)
+      }
+    }
+    return kinds
+  }
+
+  /// That of containers' names, without its dot; nil if weftd answers no container's queries.
+  private func domain() throws(Refusal) -> String? {
+    do { return try ControlClient(socketPath: settings.daemonSocket).domainOfResolver() } catch {
+      throw Refusal(
+        503, "\(error); for a container without Weft run: eval $(weft env --restore)")
+    }
+  }
+
+  /// Connects the container that Docker's answer names; if that fails it is removed.
+  func join(_ answer: HeldMessage) throws(Refusal) {
+    let created: JSONValue? = try? JSONForm.decode(JSONValue.self, from: Data(answer.content))
+    guard let identifier = created?["Id"].string, DockerName.isIdentifier(identifier) else {
+      throw Refusal(502, "Docker's answer names no container")
+    }
+    // Docker 28.0, with version 1.48 of the API, began to make the namespace first.
+    let version: String = answer.head.values(of: "api-version").first ?? ""
+    let isLate: Bool = Int(version.trimmingPrefix("1.")).map { $0 < 48 } ?? false
+    do { try join(identifier, hasLateNamespace: isLate) } catch {
+      _ = try? docker.send("DELETE", "/containers/\(identifier)?v=1")
+      throw error
+    }
+  }
+
+  private func join(_ identifier: String, hasLateNamespace: Bool) throws(Refusal) {
+    // Its image may have WEAVE_CIDR, too, and Docker may have chosen its name.
+    guard let container: Created = try docker.get("/containers/\(identifier)/json"),
+      let addresses = try Self.wishes(in: container.Config.Env ?? [])
+    else { return }
+    let network: ProxyNetwork = ProxyNetwork(docker, driver: settings.driver)
+    var root: String? = try network.dataRoot()
+    if root == nil {
+      let lock: Descriptor? = try? Descriptor.locking(lockPath, isWaiting: true)
+      defer { lock?.close() }
+      root = try network.dataRoot()
+      if root == nil { root = try network.create() }
+    }
+    // Docker refuses to set an interface up whose subnet reaches into that of another one.
+    let others: Set<Kind>? = try kinds(of: (container.NetworkSettings.Networks ?? [:]).keys)
+    let endpoint: ProxyEndpoint = ProxyEndpoint(
+      container: identifier, addresses: addresses,
+      name: String(container.Name.trimmingPrefix("/")),
+      hosts: DockerHostsFile(
+        path: "\(root ?? "")/containers/\(identifier)/hosts",
+        hostname: container.Config.Hostname, domain: container.Config.Domainname),
+      isMoved: hasLateNamespace && others?.contains(.overlay) != true)
+    try network.connect(identifier, options: endpoint.options)
+  }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import FoundationEssentials
+import Reports
+
+/// Asks Docker, and waits for its answers.
+package struct DockerClient: Sendable {
+  /// What is read of `docker network inspect`.
+  struct Network: Decodable {
+    let Driver: String
+    let Internal: Bool?
+    let Options: [String: String]?
+    let Labels: [String: String]?
+  }
+
+  private let socketPath: String
+
+  /// A client of the API at this socket.
+  package init(socketPath: String) { self.socketPath = socketPath }
+
+  func network(_ name: String) throws(Refusal) -> Network? {
+    try get("/networks/\(FormParameters.encoded(name))")
+  }
+
+  /// Nil if there is no such thing.
+  func get<Value: Decodable>(_ path: String) throws(Refusal) -> Value? {
+    let body: [UInt8]
+    do { body = try send("GET", path) } catch {
+      guard error.status == 404 else { throw error }
+      return nil
+    }
+    guard let value = try? JSONForm.decode(Value.self, from: Data(body)) else {
+      throw Refusal(502, "Docker's answer for \(path) cannot be read")
+    }
+    return value
+  }
+
+  /// Gives the body of a good answer.
+  func send(_ method: String, _ path: String, _ body: JSONValue? = nil) throws(Refusal) -> [UInt8] {
+    let exchange: HTTPExchange = HTTPExchange(
+      socketPath: socketPath, timeout: .seconds(120), answerLengthMax: 64 << 20)
+    let answer: HTTPAnswer
+    do {
+      answer = try exchange.send(
+        method, path, body == nil ? [] : [("Content-Type", "application/json")],
+        body: try body.map { Array(try JSONForm.compact($0)) })
+    } catch {
+      throw Refusal(502, "Docker does not answer \(method) \(path) at \(socketPath): \(error)")
+    }
+    guard answer.status >= 300 else { return answer.body }
+    let said: JSONValue? = try? JSONForm.decode(JSONValue.self, from: Data(answer.body))
+    throw Refusal(
+      Int(answer.status), said?["message"].string ?? "Docker refuses \(method) \(path)")
+  }
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Reports
+import Testing
+
+@testable import DockerProxy
+
+/// What a container is given; `Tests/Clients/articles` has a real Docker take it.
+@Suite struct CreationTests {
+  private func request(_ body: String, name: String = "db") throws -> CreateRequest {
+    try #require(CreateRequest(target: "/containers/create?name=\(name)", body: Array(body.utf8)))
+  }
+
+  @Test func resolverGoesFirstAndAllElseStays() throws {
+    var one = try request(
+      #"{"hostconfig":{"dns":["192.0.2.53"],"Memory":9223372036854775807},"Cmd":null}"#)
+    one.put(resolver: NamesReport.resolverAddress)
+    one.putHostName(in: "weave.local")
+    let expected = try request(
+      #"{"hostconfig":{"dns":["169.254.87.53","192.0.2.53"],"Memory":9223372036854775807},"#
+        + #""Cmd":null,"Hostname":"db","Domainname":"weave.local"}"#)
+    #expect(one.body == expected.body)
+  }
+
+  @Test(arguments: [
+    (#"{"Hostname":"own"}"#, "db"), (#"{"HostConfig":{"UTSMode":"host"}}"#, "db"), ("{}", ""),
+    ("{}", String(repeating: "a", count: 64)),
+  ])
+  func hostNameIsLeftAlone(body: String, name: String) throws {
+    var one = try request(body, name: name)
+    one.putHostName(in: "weave.local")
+    #expect(one.body == (try request(body).body))
+  }
+
+  @Test func onlyContainersWithANetworkOfTheirOwnAreChanged() throws {
+    for mode in ["host", "none", "container:a"] {
+      #expect(try request(#"{"HostConfig":{"NetworkMode":"\#(mode)"}}"#).networks == nil)
+    }
+    let two = #"{"NetworkingConfig":{"EndpointsConfig":{"default":{},"shop":{}}}}"#
+    #expect(try request(two).networks == ["bridge", "shop"])
+  }
+
+  @Test func optionsThatDockerHasStoredAreRead() throws {
+    let identifier = String(repeating: "a", count: 64)
+    let stored = [
+      "weft.container": identifier, "weft.addresses": "net:default net:10.40.0.0/24",
+      "weft.name": "db", "weft.hosts": "/d/containers/\(identifier)/hosts",
+      "weft.hostname": "db.weave.local", "weft.moved": "true",
+    ]
+    let endpoint = try #require(ProxyEndpoint(options: stored))
+    #expect(endpoint.options == stored && endpoint.addresses.first == .defaultSubnet)
+    #expect(ProxyEndpoint(options: ["weft.container": "../a"]) == nil)
+  }
+
+  @Test func hostNameLeadsToTheOverlayAlone() throws {
+    let file = DockerHostsFile(path: "", hostname: "db", domain: "weave.local")
+    let own = [try #require(IPv4Address("10.32.0.1"))]
+    let kept = "127.0.0.1\tlocalhost\n172.17.0.3\tlinked\n"
+    let text = file.text(kept + "172.17.0.2\tdb.weave.local db\n", own, more: ["10.32.0.9\tx"])
+    #expect(text == kept + "10.32.0.9\tx\n10.32.0.1\tdb.weave.local db\n")
+    #expect(file.text(text, own, more: ["10.32.0.9\tx"]) == text)
+  }
+}
