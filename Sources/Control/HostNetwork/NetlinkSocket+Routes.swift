@@ -110,8 +110,8 @@ extension NetlinkSocket {
     } catch .system(let error) where error.errno == EEXIST {}
   }
 
-  /// Has the kernel take addresses as its own, though no interface has them, or no longer; the route
-  /// goes with the interface, and with that one's last address.
+  /// Has the kernel take addresses as its own, though no interface has them, or no longer; the
+  /// route goes with the interface, and with that one's last address.
   mutating func setLocalRoute(
     to addresses: IPv4Prefix, on interface: InterfaceIndex, isThere: Bool
   ) throws(HostNetworkError) {

@@ -42,7 +42,24 @@ struct Hide: ParsableCommand {
   }
 
   func run() throws {
-    try connection.show(hide, as: { TextReport.line(of: $0.addresses) })
+    try connection.show(
+      { client throws(ControlClientError) in
+        let report: HolderReport = try hide(by: client)
+        Self.warnOfDocker(without: report.addresses)
+        return report
+      }, as: { TextReport.line(of: $0.addresses) })
+  }
+
+  /// An earlier `weft env --install` has made an exposed address Docker's name server.
+  private static func warnOfDocker(without hidden: [IPv4Prefix]) {
+    let path: String = "/etc/docker/daemon.json"
+    let servers: [JSONValue] = (try? JSONValue(file: path))?["dns"].elements ?? []
+    for prefix in hidden where servers.contains(.text("\(prefix.address)")) {
+      StandardError.write(
+        "weft: \(path) has Docker's containers ask for names at \(prefix.address), which is gone;"
+          + " put \(NamesReport.resolverAddress) in its place and restart Docker, or run"
+          + " 'weft expose \(prefix)'")
+    }
   }
 
   private func hide(by client: ControlClient) throws(ControlClientError) -> HolderReport {

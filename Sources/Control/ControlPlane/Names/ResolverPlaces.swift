@@ -9,8 +9,8 @@ internal import Reports
 /// The two places at which the resolver's address is served: on the overlay, and on the host for
 /// containers on Docker's bridges.
 ///
-/// The second is there only while it is needed, as it keeps other programs from listening at port 53
-/// of all addresses.
+/// The second is there only while it is needed, as it keeps other programs from listening at port
+/// 53 of all addresses.
 struct ResolverPlaces {
   private static let address: IPv4Address = NamesReport.resolverAddress
 
