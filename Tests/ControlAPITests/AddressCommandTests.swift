@@ -55,6 +55,56 @@ import Testing
     ])
   }
 
+  @Test func whatIsTakenAwayIsPrintedInTheOrderTyped() async throws {
+    let (given, typed) = (
+      "net:10.41.0.0/24 net:10.42.0.0/24 net:default", "net:default net:10.42.0.0/24 10.41.0.1/24"
+    )
+    try await expect([
+      ("expose \(given)", 0, "10.41.0.1 10.42.0.1 10.40.0.1\n"),
+      ("hide \(typed)", 0, "10.40.0.1 10.42.0.1 10.41.0.1\n"),
+      ("attach --netns c1 \(given)", 0, "10.41.0.1 10.42.0.1 10.40.0.1\n"),
+      (
+        "detach --netns c1 net:default net:10.42.0.0/24 net:10.41.0.0/24", 0,
+        "10.40.0.1 10.42.0.1 10.41.0.1\n"
+      ),
+    ])
+  }
+
+  @Test func anAddressMayBeHiddenTwice() async throws {
+    try await expect([
+      ("expose", 0, "10.40.0.1\n"), ("hide 10.40.0.1/16", 0, "10.40.0.1\n"),
+      ("hide 10.40.0.1/16", 0, "weft: this host is not exposed at 10.40.0.1\n"),
+    ])
+  }
+
+  @Test func calledWeaveItPrintsWeavesTexts() async throws {
+    let service = FakeControlService(mesh: Samples.mesh, allocation: Samples.allocation)
+    try await TemporaryDirectory.with { directory in
+      try await RunningServer.run(service, at: "\(directory)/weft.sock") { server in
+        func weave(_ words: String...) async throws -> CommandTests.Outcome {
+          try await CommandTests.run(
+            words, socket: server.path,
+            through: ["/bin/bash", "-c", "exec -a /usr/local/bin/weave \"$@\"", "-"])
+        }
+        let status = try await weave("status").output
+        #expect(status.hasPrefix("\n        Version: ") && status.hasSuffix("\n\n"))
+        #expect(status.contains("Service: router\n") && status.contains("Service: ipam\n"))
+        #expect(try await weave("status", "connections").output.hasPrefix("<- 10.97.0.2:50155 "))
+        #expect(try await weave("status", "ipam").output == WeaveText.shares(Samples.allocation))
+        #expect(try await weave("status", "--json").output.hasPrefix("{"))
+        let nameless = try await weave("status", "dns")
+        #expect(nameless.code == 1 && nameless.errors.contains("names"), "\(nameless)")
+        #expect(try await weave("expose").output == "10.40.0.1\n")
+        #expect(try await weave("attach", "--pid", "42", "10.41.0.5/24").code == 0)
+        #expect(
+          try await weave("ps").output
+            == "weave:expose 02:00:00:00:00:01 10.40.0.1/16\n"
+            + "pid:42 02:00:00:00:00:00 10.41.0.5/24\n"
+        )
+      }
+    }
+  }
+
   @Test func allocationIsShownAndBegun() async throws {
     try await expect([
       ("prime", 0, ""), ("status ipam", 0, TextReport.text(Samples.allocation)),

@@ -67,7 +67,7 @@ extension FakeControlService {
     return TakeoverReport(peer: share.owner, count: share.count)
   }
 
-  func leave() async throws(ServiceError) -> PeerReference? {
+  func leave(isForced: Bool) async throws(ServiceError) -> PeerReference? {
     try await wait().shares.dropFirst().first { $0.isReachable }?.owner
   }
 

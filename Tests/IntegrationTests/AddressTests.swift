@@ -24,7 +24,18 @@ extension RealHosts {
         #expect(detached.output == containers[1].address + "\n")
         #expect(try bed.attachByItself(5, to: b).address == containers[1].address)
         try refusals(at: a, containers)
+        try resetByForce(b, of: containers[2])
       }
+    }
+
+    private func resetByForce(_ host: TestHost, of container: TestContainer) throws {
+      #expect(try host.call("POST", "/ip/somebody").hasPrefix("200"))
+      #expect(try host.ask(["reset"]).errors.contains("weft reset --force"))
+      #expect(try host.attachments().count == 2)
+      let reset = try host.ask(["reset", "--force"])
+      #expect(reset.output.contains("handed over"), "\(reset)")
+      #expect(try host.attachments().isEmpty)
+      #expect(try !container.namespace.run("ip address").contains(container.address))
     }
 
     private func refusals(at host: TestHost, _ containers: [TestContainer]) throws {
@@ -102,9 +113,10 @@ extension RealHosts {
         try eventually("weft0 has its address again", within: .seconds(10)) {
           try host.namespace.run("ip -4 address show dev weft0").contains("\(exposed)/")
         }
-        #expect(try host.ask(["hide", "10.32.9.9"]).status == 1, "it does not have that one")
+        #expect(try host.ask(["hide", "10.32.9.9"]).output == "", "it does not have that one")
         #expect(try host.ask(["hide", exposed]).output == exposed + "\n")
         #expect(try !host.namespace.run("ip -4 address show dev weft0").contains(exposed))
+        #expect(try host.ask(["hide", exposed]).status == 0, "a second time is no error")
       }
     }
   }

@@ -34,8 +34,10 @@ extension ControlRoutes {
       },
       Route(.delete, "/peer") { request in
         _ = try await allocation()
+        let query = FormParameters(encoded: request.uri.query ?? "")
+        let isForced: Bool = query?.values(of: "force").last == "true"
         return try await Self.waiting {
-          let report = LeaveReport(heir: try await service.leave())
+          let report = LeaveReport(heir: try await service.leave(isForced: isForced))
           return Self.wantsJSON(request)
             ? try Self.answer(report) : Response(status: .noContent)
         }

@@ -95,7 +95,9 @@ package protocol ControlService: Sendable {
 
   /// Hands all addresses of this host over to others and gives out no more; returns when they know,
   /// at least one of them. Nobody's: there is no other.
-  func leave() async throws(ServiceError) -> PeerReference?
+  ///
+  /// If it `isForced`, containers are detached first.
+  func leave(isForced: Bool) async throws(ServiceError) -> PeerReference?
 
   /// Gives the host itself addresses on the overlay, and a name for them if there is one; returns
   /// them, also those that it had.

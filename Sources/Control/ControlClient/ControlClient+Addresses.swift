@@ -17,8 +17,10 @@ extension ControlClient {
   }
 
   /// Has the daemon hand its addresses over to another host, and give out no more.
-  package func leave() throws(ControlClientError) -> LeaveReport {
-    try send("DELETE", "/peer")
+  ///
+  /// If it `isForced`, containers are detached first.
+  package func leave(isForced: Bool = false) throws(ControlClientError) -> LeaveReport {
+    try send("DELETE", isForced ? "/peer?force=true" : "/peer")
   }
 
   /// Has the daemon take over the addresses of a host that is gone for good.

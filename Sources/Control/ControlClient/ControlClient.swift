@@ -104,6 +104,12 @@ package struct ControlClient: Sendable {
     return String(decoding: try fetch("GET", "/report" + query), as: UTF8.self)
   }
 
+  /// Asks for Weave's text of the status, or of a part of it like `connections`.
+  package func weaveStatus(_ topic: String?) throws(ControlClientError) -> String {
+    let path: String = "/status" + (topic.map { "/\($0)" } ?? "")
+    return String(decoding: try fetch("GET", path, accepting: "text/plain"), as: UTF8.self)
+  }
+
   /// Has the daemon be connected with peers.
   package func connect(_ request: ConnectRequest) throws(ControlClientError) {
     let form = FormParameters(
@@ -159,12 +165,13 @@ extension ControlClient {
 
   /// The body of a good answer, as it came.
   func fetch(
-    _ method: String, _ path: String, _ contentType: String = "", _ body: [UInt8]? = nil
+    _ method: String, _ path: String, _ contentType: String = "", _ body: [UInt8]? = nil,
+    accepting answerType: String = "application/json"
   ) throws(ControlClientError) -> Data {
     guard 1...Self.pathLengthMax ~= socketPath.utf8.count, !socketPath.utf8.contains(0) else {
       throw .unusablePath(socketPath)
     }
-    var fields = [(name: "Accept", value: "application/json")]
+    var fields = [(name: "Accept", value: answerType)]
     if body != nil { fields.append(("Content-Type", contentType)) }
     let exchange = HTTPExchange(
       socketPath: socketPath, timeout: timeout, answerLengthMax: Self.answerLengthMax)
@@ -176,9 +183,12 @@ extension ControlClient {
     }
     guard ![200, 204].contains(answer.status) else { return Data(answer.body) }
     let report = try? JSONForm.decode(ErrorReport.self, from: Data(answer.body))
-    throw .refused(
-      status: answer.status,
-      report ?? ErrorReport(error: "weftd answered with status \(answer.status)"))
+    // Who asks for text is refused in a sentence.
+    let text: Substring? =
+      answerType == "text/plain"
+      ? String(decoding: answer.body.prefix(1000), as: UTF8.self).split(separator: "\n").first : nil
+    let sentence: String = text.map(String.init) ?? "weftd answered with status \(answer.status)"
+    throw .refused(status: answer.status, report ?? ErrorReport(error: sentence))
   }
 
   private func explain(_ failure: HTTPExchange.Failure) -> ControlClientError {

@@ -44,7 +44,9 @@ package struct Machine: Sendable {
       .mapValues { $0.map(\.prefix.address) }
     let overlay = links.first { $0.name == "weft0" }?.index
     routes = ((try? netlink.routes()) ?? []).filter { route in
-      route.kind == .unicast && !route.isDefault && route.outInterface != overlay
+      // A route with several next hops has no one interface.
+      route.kind == .unicast && !route.isDefault
+        && (overlay == nil || route.outInterface != overlay)
     }.map(\.destination)
     udpReceivers = (try? UDPReceiver.all()) ?? []
   }

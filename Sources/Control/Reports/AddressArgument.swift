@@ -41,6 +41,16 @@ package enum AddressArgument: Hashable, Sendable {
   }
 }
 
+extension [AddressArgument] {
+  /// Addresses in the order of the first argument that stands for each; others come last.
+  package func ordering(_ held: [IPv4Prefix], defaultSubnet: IPv4Prefix?) -> [IPv4Prefix] {
+    let ranks: [Int] = held.map { prefix in
+      firstIndex { $0.means(prefix, defaultSubnet: defaultSubnet) } ?? count
+    }
+    return zip(ranks, held).sorted { $0.0 < $1.0 }.map(\.1)
+  }
+}
+
 extension AddressArgument: LosslessStringConvertible, Codable {
   /// As it is typed, an address without `ip:`.
   package var description: String {

@@ -123,9 +123,9 @@ struct ControlPlaneService: DockerService {
     do { return try await control.takeOver(peer) } catch { throw serviceError(error) }
   }
 
-  func leave() async throws(ServiceError) -> PeerReference? {
+  func leave(isForced: Bool) async throws(ServiceError) -> PeerReference? {
     do throws(ControlPlaneError) {
-      let heir: PeerReference? = try await control.leaveRing()
+      let heir: PeerReference? = try await control.leaveRing(isForced: isForced)
       try await control.keep(record: MachineIdentity.removal)
       return heir
     } catch {

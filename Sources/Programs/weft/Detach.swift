@@ -17,7 +17,8 @@ struct Detach: ParsableCommand {
       """,
     discussion: """
       Without addresses all are taken. The interface goes with the last one. Prints what was \
-      taken away, separated by spaces and without prefix lengths. Others can have it then.
+      taken away, in the order typed, separated by spaces and without prefix lengths. Others can \
+      have it then.
 
       A memif port's client is cut off, and its socket removed. A [[port]] of the configuration \
       is detached by removing it there.
@@ -75,11 +76,17 @@ struct Detach: ParsableCommand {
     if let docker = try dockerRequest() {
       return try connection.show(
         { client throws(ControlClientError) in try client.detach(docker: docker) },
-        as: TextReport.addresses)
+        as: { line(of: $0, typed: docker.addresses) })
     }
-    let request = try request()
+    let (request, typed) = (try request(), try words.map(Reading.heldOrSubnet))
     try connection.show(
       { client throws(ControlClientError) in try client.detach(request) },
-      as: TextReport.addresses)
+      as: { line(of: $0, typed: typed) })
+  }
+
+  private func line(of taken: [AttachmentReport], typed: [AddressArgument]) -> String {
+    let usual: IPv4Prefix? =
+      typed.contains(.defaultSubnet) ? try? connection.daemon.client.defaultSubnet() : nil
+    return TextReport.addresses(taken, typed: typed, defaultSubnet: usual)
   }
 }

@@ -12,7 +12,8 @@ struct Hide: ParsableCommand {
     usage: "weft hide [--socket <path>] [--json] [<address> ...]",
     discussion: """
       Takes away what 'weft expose' gave, all of it without addresses. Prints what was taken \
-      away, separated by spaces and without prefix lengths.
+      away, in the order typed, separated by spaces and without prefix lengths. An address that \
+      the host does not have is no error.
 
       EXAMPLES
         weft hide
@@ -63,13 +64,18 @@ struct Hide: ParsableCommand {
   }
 
   private func hide(by client: ControlClient) throws(ControlClientError) -> HolderReport {
-    guard request.addresses.count < addresses.count else { return try client.hide(request) }
+    guard !addresses.isEmpty else { return try client.hide(request) }
     let usual: IPv4Prefix? = addresses.contains(.defaultSubnet) ? try client.defaultSubnet() : nil
     let meant: [IPv4Prefix] = try client.hostAttachments().flatMap(\.addresses).filter { held in
       addresses.contains { $0.means(held, defaultSubnet: usual) }
     }
+    for typed in request.addresses where !meant.contains(where: { $0.address == typed.address }) {
+      StandardError.write("weft: this host is not exposed at \(typed.address)")
+    }
     // To weftd none would mean all.
     guard !meant.isEmpty else { return HolderReport(holder: HolderReport.host, addresses: []) }
-    return try client.hide(HideRequest(addresses: meant))
+    var report: HolderReport = try client.hide(HideRequest(addresses: meant))
+    report.addresses = addresses.ordering(report.addresses, defaultSubnet: usual)
+    return report
   }
 }

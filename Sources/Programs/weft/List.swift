@@ -17,7 +17,9 @@ struct List: ParsableCommand {
       frame passes. A memif port shows its socket, and '(no client)' while nobody is connected. \
       Containers whose interface is gone are not listed.
 
-      'weft ps weave:expose' lists the host itself. Who is not on the overlay has no line.
+      'weft ps weave:expose' lists the host itself. Who is not on the overlay has no line. \
+      Called by the name 'weave', through a link, it prints the lines of Weave Net: the host \
+      first, and nothing but addresses behind the MAC address.
 
       EXAMPLE
         $ weft ps
@@ -39,13 +41,16 @@ struct List: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws {
-    try connection.show(listed, as: { TextReport.text($0) })
+    try connection.show(
+      listed, as: { WeaveName.isUsed ? WeaveText.containers($0) : TextReport.text($0) })
   }
 
   /// In the order in which they were named.
   private func listed(by client: ControlClient) throws(ControlClientError) -> [AttachmentReport] {
     var all: [AttachmentReport] = try client.attachments()
-    guard !containers.isEmpty else { return all }
+    guard !containers.isEmpty else {
+      return WeaveName.isUsed && !connection.json ? try client.hostAttachments() + all : all
+    }
     if containers.contains(AttachmentReport.host) { all += try client.hostAttachments() }
     return containers.flatMap { Self.meant(by: $0, among: all, client) }
   }

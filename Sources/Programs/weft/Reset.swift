@@ -10,9 +10,9 @@ struct Reset: ParsableCommand {
     abstract: "Hand this host's addresses over to another one, before it leaves for good.",
     usage: "weft reset [--force] [--socket <path>] [--json]",
     discussion: """
-      Says who has them now; from then on this host gives out none. Detach its containers first: \
-      what they have may be given to others. If no other host is there, nothing is done without \
-      --force.
+      Says who has them now; from then on this host gives out none. While containers are attached, \
+      or no other host is there, nothing is done without --force. With it they are detached, as \
+      what they have may be given to others.
 
       EXAMPLES
         weft reset
@@ -26,7 +26,7 @@ struct Reset: ParsableCommand {
         77    no permission to open weftd's socket
       """)
 
-  @Flag(help: "Give the addresses up even if nobody is there to take them over.")
+  @Flag(help: "Detach all containers, and give the addresses up even if nobody takes them over.")
   var force = false
 
   @OptionGroup var connection: ConnectionOptions
@@ -42,7 +42,7 @@ struct Reset: ParsableCommand {
       throw ExitCode.failure
     }
     try connection.show(
-      { client throws(ControlClientError) in try client.leave() },
+      { client throws(ControlClientError) in try client.leave(isForced: force) },
       as: { report in
         guard count > 0 else { return "there were no IPs to hand over\n" }
         guard let heir = report.heir else { return "\(count) IPs left to nobody\n" }

@@ -58,6 +58,8 @@ struct Status: ParsableCommand {
       With 'dns': the names of all hosts' containers in Weave's form, each with its address, its \
       container and the host that it is on.
 
+      Called by the name 'weave', through a link, it prints the texts of Weave Net instead.
+
       EXAMPLES
         weft status
         weft status macs
@@ -82,6 +84,18 @@ struct Status: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws {
+    guard WeaveName.isUsed, !connection.json, topic != .macs else { return try show() }
+    let text: String = try connection.daemon.ask { client throws(ControlClientError) in
+      try client.weaveStatus(topic?.rawValue)
+    }
+    guard topic == nil else { return print(text, terminator: "") }
+    print("\n\(text)")
+    if ProxyService.isRunning {
+      print("        Service: proxy\n        Address: \(ProxyService.address)\n")
+    }
+  }
+
+  private func show() throws {
     switch topic {
     case .macs:
       try connection.show(

@@ -36,7 +36,7 @@ extension Addresses {
     if let other = firstHolder(besides: HolderReport.host) {
       throw .alreadyAttached(
         "\(other) has addresses of this host; detach it, or release them by DELETE /ip/ID of the"
-          + " API")
+          + " API; `weft reset --force` does both")
     }
   }
 

@@ -300,10 +300,12 @@ extension ControlPlane {
   /// Hands all addresses of this host over to others and gives out no more; returns to whom once
   /// all know, or after some seconds.
   ///
-  /// Nil if there is nobody.
-  package func leaveRing() async throws(ControlPlaneError) -> PeerReference? {
-    let heir = try dispatcher.leaveRing()
-    settle()
+  /// Nil if there is nobody. If it `isForced`, containers are detached first.
+  package func leaveRing(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
+    let heir = try change { () throws(ControlPlaneError) in
+      if isForced { try dispatcher.takeAllAddressesBack() }
+      return try dispatcher.leaveRing()
+    }
     for _ in 0..<100 where dispatcher.addresses?.isHandedOver == false {
       guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { break }
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Forwarding
 internal import HostNetwork
 internal import IPAM
 internal import Inet
@@ -93,6 +94,18 @@ extension Dispatcher {
       try addresses.takeOver(peer, at: now, &outbox)
     }
     return TakeoverReport(peer: reference(to: name), count: count)
+  }
+
+  /// Detaches all containers from the overlay, and releases what others than the host and services
+  /// hold; nothing is done if one of them is a port of the configuration.
+  mutating func takeAllAddressesBack() throws(ControlPlaneError) {
+    let ports = containers.ports.filter { containers.all[$0]?.vlan == nil }
+    for port in ports { try containers.all.checkChangeable(port) }
+    for port in ports { _ = try detach([], at: port) }
+    for holder in addresses?.holders.map(\.holder) ?? []
+    where holder != HolderReport.host && !holder.hasPrefix(HolderReport.service("")) {
+      _ = try release(nil, of: holder)
+    }
   }
 
   /// Hands all addresses over to others and gives out no more; nil if nobody is there.

@@ -90,7 +90,7 @@ extension [PortIndex: Attachment] {
   }
 
   /// Throws if the configuration file says what a port is to be.
-  private func checkChangeable(_ port: PortIndex) throws(ControlPlaneError) {
+  func checkChangeable(_ port: PortIndex) throws(ControlPlaneError) {
     guard let known = self[port], known.interface.record.isConfigured else { return }
     throw .alreadyAttached(
       "\(known.place) is a [[port]] of the configuration; change it there, and reload weftd")

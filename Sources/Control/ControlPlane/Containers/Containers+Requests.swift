@@ -41,7 +41,7 @@ extension Containers {
     guard all.values.allSatisfy({ $0.vlan != nil }) else {
       throw .alreadyAttached(
         "containers of this host are attached with addresses; detach them first, `weft ps` lists"
-          + " them")
+          + " them, or run `weft reset --force`, which does")
     }
   }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
+package import Inet
 
 /// Reports as text for terminals; pure functions, each line ends in a line break.
 package enum TextReport {
@@ -63,8 +63,10 @@ package enum TextReport {
   }
 
   /// What Weave prints for attach and detach: addresses without their prefix length, on one line.
-  package static func addresses(_ reports: [AttachmentReport]) -> String {
-    line(of: reports.flatMap(\.addresses))
+  package static func addresses(
+    _ reports: [AttachmentReport], typed: [AddressArgument] = [], defaultSubnet: IPv4Prefix? = nil
+  ) -> String {
+    line(of: typed.ordering(reports.flatMap(\.addresses), defaultSubnet: defaultSubnet))
   }
 
   /// Lines as one text, each with its line break.

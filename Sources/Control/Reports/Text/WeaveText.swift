@@ -25,6 +25,17 @@ package enum WeaveText {
       })
   }
 
+  /// `ps`: a word for each container, its MAC address and its addresses, with one blank between.
+  package static func containers(_ attachments: [AttachmentReport]) -> String {
+    lines(
+      attachments.map { one in
+        let label: String = one.container ?? ContainerNamespace.label(one.netns)
+        // Scripts count fields, and `pid 42` would be two.
+        let word: String = label.split(separator: " ").joined(separator: ":")
+        return ([word, "\(one.mac)"] + one.addresses.map(\.description)).joined(separator: " ")
+      })
+  }
+
   /// Who dialled: we, or the other end.
   package static func arrow(_ isOutbound: Bool) -> String { isOutbound ? "->" : "<-" }
 

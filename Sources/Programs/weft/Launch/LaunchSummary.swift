@@ -36,7 +36,7 @@ struct LaunchSummary {
     {
       print("Containers of 'docker run' join the overlay after: eval $(weft env)")
     }
-    guard status.mesh != nil else { return }
+    guard status.mesh != nil, !RangeOverlap.warn(of: status.allocation) else { return }
     if !file.peers.isEmpty { showConnections() }
     print("\nTo join from the next host\(isSealed ? ", with the same password in FILE" : ""):")
     print("    \(joining(status))")
