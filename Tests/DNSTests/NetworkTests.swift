@@ -64,6 +64,19 @@ import Testing
     #expect(try asking.ask("db", .aaaa).code == .nameError)
   }
 
+  @Test func podmansDomainStandsForShortNames() throws {
+    #expect(try hears("cache.dns.podman", from: shop) == "10.40.0.11")
+    #expect(try hears("Proxy.DNS.podman", from: blog) == "10.41.0.12")
+    #expect(try hears("printer.dns.podman", from: shop) == "192.0.2.7")
+    #expect(try hears("api.v2.dns.podman", from: shop) == "10.40.0.14")
+    #expect(try hears("db.dns.podman", from: usual) == "10.41.0.13")
+    #expect(try hears("db.dns.podman", from: shop) == "none")
+    var (near, far) = (asking(try registry(), from: shop), asking(try registry(), from: outsider))
+    #expect(near.outcome(of: "dns.podman") == .forward(type: .a))
+    #expect(near.outcome(of: "cache.xdns.podman") == .forward(type: .a))
+    #expect(far.outcome(of: "cache.dns.podman") == .forward(type: .a))
+  }
+
   @Test func fullNamesAreForAllWithTheAddressesThatEachReaches() throws {
     #expect(try hears("db.weave.local", from: shop) == "10.41.0.13")
     #expect(try hears("proxy.weave.local", from: shop) == "10.40.0.12")

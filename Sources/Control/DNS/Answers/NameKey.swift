@@ -72,6 +72,24 @@ struct NameKey: Sendable {
     return true
   }
 
+  /// Takes a domain in lower case off the end; false, and nothing changes, unless it is below it.
+  mutating func remove(_ domain: DomainName) -> Bool {
+    let start: Int = byteCount - domain.wire.count
+    var position: Int = 0
+    while position < start { position += Int(byte(at: position)) + 1 }
+    guard start > 0, position == start else { return false }
+    for index in 0..<domain.wire.count where byte(at: start + index) != domain.wire[index] {
+      return false
+    }
+    words[start >> 3] &= (1 &<< UInt64(8 * (start & 7))) &- 1
+    byteCount = start + 1
+    return true
+  }
+
+  private func byte(at index: Int) -> UInt8 {
+    UInt8(truncatingIfNeeded: words[index >> 3] &>> UInt64(8 * (index & 7)))
+  }
+
   /// A number that follows from the name and a secret, so that nobody can choose names that
   /// collide.
   func hash(seed: UInt64) -> UInt64 {

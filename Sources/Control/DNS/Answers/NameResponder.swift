@@ -24,6 +24,9 @@ public enum NameOutcome: Sendable, Equatable {
 /// exist get NXDOMAIN, but SERVFAIL as long as the table is not complete: clients try again then,
 /// and nobody remembers that the name is missing. (To say nothing would cost them a timeout of
 /// seconds.)
+///
+/// For a container `db.dns.podman` is `db`. Those of podman search that domain first, so that a
+/// short name is not looked for in the host's domains before.
 public struct NameResponder: Sendable {
   /// Bytes that the memory for an answer has, at least; by TCP large answers need up to 65,535.
   public static let memorySizeMin = 1024
@@ -35,6 +38,8 @@ public struct NameResponder: Sendable {
   var random: AnswerRandom
   /// The name that is asked about.
   private var name = NameKey()
+  private let podmansDomain: DomainName = DomainName(
+    wire: [3] + Array("dns".utf8) + [6] + Array("podman".utf8) + [0])
   /// How often names were asked for, by a part of their hash.
   var turns = [UInt32](repeating: 0, count: 1024)
 
@@ -60,14 +65,17 @@ public struct NameResponder: Sendable {
       guard let code = error.answer else { return .silence(error) }
       return AnswerDraft.reject(query, code, into: &memory)
     }
-    if question.labelCount == 1 { name.append(table.zone.domain) }
+    let client: NameClient = table.clients[source]
+    let isPodmans: Bool = !client.networks.isEmpty && name.remove(podmansDomain)
+    var form: AddressSelection.Form = isPodmans ? .dotted : .full
+    if question.labelCount == (isPodmans ? 3 : 1) { form = .short }
+    if form != .full { name.append(table.zone.domain) }
     var draft = AnswerDraft(
       question, sizeMax: min(question.sizeMax(transport, udpSizeMax: Int(udpSizeMax)), memory.count)
     )
-    let client: NameClient = table.clients[source]
     if let code = question.refusal {
       draft.refuse(code)
-    } else if let (record, selection) = find(question, in: table, for: client) {
+    } else if let (record, selection) = find(question.type, as: form, in: table, for: client) {
       switch (record.kind, question.type) {
       case (.addresses, .a), (.addresses, .any):
         addAddresses(record, selection, table.zone, to: &draft, &memory)
@@ -75,7 +83,7 @@ public struct NameResponder: Sendable {
       default: draft.addAuthority(query, question, table, &memory)
       }
     } else {
-      switch table.zone.place(of: question, query) {
+      switch isPodmans ? .unknown : table.zone.place(of: question, query) {
       case .elsewhere where question.flags.contains(.recursionDesired) && client.isForwarded:
         return .forward(type: question.type)
       case .elsewhere: draft.refuse(.refused)
@@ -91,10 +99,9 @@ public struct NameResponder: Sendable {
 
   /// What the name that was read has for a client.
   private mutating func find(
-    _ question: borrowing ParsedQuery, in table: NameTable, for client: NameClient
+    _ type: RecordType, as asked: AddressSelection.Form, in table: NameTable, for client: NameClient
   ) -> (PackedRecord, AddressSelection)? {
-    var form: AddressSelection.Form = question.labelCount == 1 ? .short : .full
-    let type: RecordType = question.type
+    var form: AddressSelection.Form = asked
     var record: PackedRecord? = table.find(name)
     // Mail servers and texts of a dotted name are still those of the Internet.
     if record == nil, form == .full, !client.networks.isEmpty,
