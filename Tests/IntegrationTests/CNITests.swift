@@ -33,8 +33,10 @@ extension RealHosts {
         defer { for container in [one, other] { container.namespace.delete() } }
         let added = try call("ADD", one, at: host)
         #expect(added.status == 0 && added.output.contains(one.namespace.name), "\(added)")
+        // podman names a fixed address twice at `network reload`.
         let second = try call(
-          "ADD", other, at: host, arguments: "IgnoreUnknown=1;IP=10.32.7.7;K8S_POD_NAME=pod")
+          "ADD", other, at: host,
+          arguments: "IgnoreUnknown=1;IP=10.32.7.7,10.32.7.7;K8S_POD_NAME=pod")
         #expect(second.output.contains("10.32.7.7"), "\(second)")
         other.address = "10.32.7.7"
         try one.pingEventually(other)

@@ -10,6 +10,8 @@ package enum RecordKind: String, Sendable {
   case service
   /// `false`, by an address of the host that was exposed without masquerade.
   case masquerade
+  /// A `PublishedPorts.Record`, by the hardware address of a container of this host.
+  case publishedPorts = "published ports"
   /// A network of Docker, by its identifier.
   case dockerNetwork = "docker network"
   /// What a container of Docker is to have at each start, by its short identifier.

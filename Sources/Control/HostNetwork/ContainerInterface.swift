@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
+internal import Reports
 
 /// What a container's new interface is to be like.
 package struct AttachSpecification: Hashable, Sendable {
   /// The name of a container's interface if nobody asks for another one.
-  package static let usualInterfaceName = "ethwe"
+  package static let usualInterfaceName: String = HolderReport.usualInterface
 
   /// The container's network namespace, such as `/run/netns/NAME` or `/proc/PID/ns/net`.
   package var namespacePath: String

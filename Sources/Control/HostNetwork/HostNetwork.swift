@@ -29,6 +29,6 @@
 // - `ContainerCondition`: what became of a container's interface.
 // - `IPsecPolicy`, `IPsecMonitor`, `EarlierProgram`: what others have set up that Weft's frames
 //   would pass by, or that takes them first.
-// - `FirewallRules`, `PacketFilter`, `TrackedFlow`: our table of nftables, and flows that are to
-//   follow it. `FirstPacket`, `Ruleset`, `OtherFirewalls`: what the rules of others do.
+// - `FirewallRules`, `Publication`, `PacketFilter`, `TrackedFlow`: our table of nftables, and flows
+//   that are to follow it. `FirstPacket`, `Ruleset`, `OtherFirewalls`: what the rules of others do.
 // - `VLANReception`: what a NIC takes of a VLAN.

@@ -134,12 +134,16 @@ extension NetlinkSocket {
   }
 
   /// Adds a route to the main table; false if one for the same destinations is there already.
+  ///
+  /// One that `isFallback` is added all the same, and holds once those before it are gone.
   @discardableResult
   package mutating func addRoute(
-    _ destination: IPv4Prefix, through interface: InterfaceIndex, gateway: IPv4Address? = nil
+    _ destination: IPv4Prefix, through interface: InterfaceIndex, gateway: IPv4Address? = nil,
+    isFallback: Bool = false
   ) throws(HostNetworkError) -> Bool {
     let message = routeMessage(
-      RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_EXCL, destination, interface, gateway)
+      RTM_NEWROUTE, flags: NLM_F_CREATE | (isFallback ? NLM_F_APPEND : NLM_F_EXCL), destination,
+      interface, gateway)
     do {
       try request(message, call: "RTM_NEWROUTE", subject: destination.description)
       return true

@@ -154,7 +154,8 @@ package struct PreparedInterface: ~Copyable {
       // It may be in another subnet than the container.
       let isNear = record.addresses.contains { $0.contains(gateway) }
       if !isNear { try netlink.addRoute(IPv4Prefix(gateway, clamping: 32), through: link.index) }
-      try netlink.addRoute(all, through: link.index, gateway: gateway)
+      // The container may be taken off the network that has the default route now.
+      try netlink.addRoute(all, through: link.index, gateway: gateway, isFallback: true)
     }
     if specification.hasMulticastRoute { try netlink.addMulticastRoute(through: link.index) }
   }

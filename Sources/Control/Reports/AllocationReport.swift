@@ -182,6 +182,16 @@ package struct HolderReport: Codable, Sendable, Equatable {
   /// `10.32.0.5`, so each request brings another one.
   package static let nameless = "_"
 
+  /// What a container's interface is called unless another name is asked for.
+  package static let usualInterface: String = "ethwe"
+
+  /// The holder of an attachment's addresses: where its namespace is, with the interface's name
+  /// unless that is the usual one, or Docker has chosen it.
+  package static func attachment(netns: String, interface: String) -> String {
+    interface == usualInterface || DockerName.container(linkedBy: netns) != nil
+      ? netns : "\(netns) \(interface)"
+  }
+
   /// The holder of what Docker has asked for a container with this hardware address.
   package static func docker(_ mac: MACAddress) -> String { "docker \(mac)" }
 

@@ -34,6 +34,8 @@ package struct AttachRequest: StrictRequest, Hashable {
   package var isolated: Bool?
   /// Whether it sends multicast by the overlay; nil: it does.
   package var multicastRoute: Bool?
+  /// Ports of the host that lead to its first address; nil: those that do already.
+  package var ports: [PortBinding]?
   /// The VLAN that it is to be on instead of the overlay; then it gets only addresses that are
   /// named.
   package var vlan: Int32?
@@ -99,13 +101,14 @@ package struct AttachRequest: StrictRequest, Hashable {
     (name: "gateway", accepted: "the address of a router like 10.32.0.1"),
     (name: "isolated", accepted: "true or false"),
     (name: "multicast_route", accepted: "true or false"),
+    (name: "ports", accepted: PortBinding.accepted),
     (name: "vlan", accepted: "the number of a VLAN, 1 to 4094"),
     (name: "parent", accepted: "the host's interface that carries the VLAN's tags, like eth1"),
     (name: "memif", accepted: MemifName.accepted),
   ]
 
   private enum CodingKeys: String, CodingKey {
-    case netns, pid, addresses, mac, interface, names, gateway, isolated, vlan, parent
+    case netns, pid, addresses, mac, interface, names, gateway, isolated, vlan, parent, ports
     case multicastRoute = "multicast_route"
     case waitSeconds = "wait_seconds"
     case labels, pod, memif, resolver
@@ -128,6 +131,7 @@ package struct AttachRequest: StrictRequest, Hashable {
     gateway = try container.decodeIfPresent(IPv4Address.self, forKey: .gateway)
     isolated = try container.decodeIfPresent(Bool.self, forKey: .isolated)
     multicastRoute = try container.decodeIfPresent(Bool.self, forKey: .multicastRoute)
+    ports = try container.decodeIfPresent([PortBinding].self, forKey: .ports)
     vlan = try container.decodeNumber(Int32.self, forKey: .vlan, of: Self.self)
     parent = try container.decodeIfPresent(String.self, forKey: .parent)
     memif = try container.decodeIfPresent(String.self, forKey: .memif)
@@ -209,6 +213,7 @@ extension AttachRequest {
         "\(gateway) is not the address of one router", field: "gateway",
         accepted: Self.accepted("gateway"))
     }
+    try PortBinding.check(ports ?? [])
     let vlan = try validatedVLAN()
     return Validated(
       namespace: namespace, addresses: typed, subnets: vlan == nil ? subnets : [], mac: mac,
@@ -264,6 +269,10 @@ extension AttachRequest {
     guard names?.isEmpty ?? true, labels?.isEmpty ?? true, pod == nil, isolated != true else {
       throw RequestError(
         "names, labels and isolation are the overlay's", accepted: "none of them for a VLAN")
+    }
+    guard ports?.isEmpty ?? true else {
+      throw RequestError(
+        "published ports lead to the overlay", field: "ports", accepted: "none for a VLAN")
     }
     return found
   }

@@ -11,6 +11,8 @@
 // need no further check, or throws one `RequestError` that says which field is wrong and what is
 // accepted.
 //
+// `PortBinding` is a port that an attachment publishes.
+//
 // Peers are named by `PeerTarget`; `ConnectRequest` and `ForgetRequest` hold the parameters of
 // forms, as Weave has them, and `FormParameters` writes and reads such forms.
 //

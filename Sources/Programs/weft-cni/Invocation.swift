@@ -283,12 +283,15 @@ struct Invocation {
     guard !wanted.isEmpty else { return [] }
     let usual = try asking { () throws(ControlClientError) in try client.defaultSubnet() }
     let length = Int(try subnet()?.length ?? usual.length)
-    return try wanted.map { (text) throws(PluginError) in
+    let prefixes: [IPv4Prefix] = try wanted.map { (text) throws(PluginError) in
       if let prefix = IPv4Prefix(text) { return prefix }
       guard let address = IPv4Address(text), let prefix = IPv4Prefix(address, length: length)
       else { throw PluginError(.configuration, "'\(text)' is no address like 10.32.0.5") }
       return prefix
     }
+    // At `network reload` podman names the address of `--ip`, and again as one that was there.
+    var seen: Set<IPv4Address> = []
+    return prefixes.filter { seen.insert($0.address).inserted }
   }
 
   /// The gateway of the configuration; nil if it has none.

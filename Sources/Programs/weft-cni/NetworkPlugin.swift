@@ -97,7 +97,7 @@ struct NetworkPlugin {
     }
     // Plugins in Go write an empty one for none.
     let resolvers = [invocation.configuration.dns, home.resolver, result.dns].compactMap(\.self)
-    result.dns = resolvers.first { $0 != .init() } ?? resolver(at: home)
+    result.dns = resolvers.first { $0 != .init() } ?? resolver(for: report, at: home)
     return result
   }
 
@@ -153,10 +153,15 @@ struct NetworkPlugin {
   }
 
   /// This host, for containers whose names are kept here; nil for pods, which have their own.
-  private func resolver(at home: Home) -> Invocation.Configuration.Resolver? {
-    guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, home.isOurs, let gateway = home.gateway,
-      let names = try? client.names()
+  private func resolver(
+    for report: AttachmentReport, at home: Home
+  ) -> Invocation.Configuration.Resolver? {
+    guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let names = try? client.names()
     else { return nil }
+    if report.memif == nil, let server = names.server(behind: report.interface) {
+      return .init(nameservers: ["\(server)"], search: [NamesReport.searchDomain])
+    }
+    guard home.isOurs, let gateway = home.gateway else { return nil }
     return .init(nameservers: ["\(gateway)"], domain: names.domain, search: [names.domain])
   }
 
@@ -172,16 +177,12 @@ struct NetworkPlugin {
 
   /// What podman calls the container; pods have names in Kubernetes' own DNS.
   private var names: [String] {
-    guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, (try? client.names()) != nil
+    guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let known = try? client.names()
     else { return [] }
     let aliases = invocation.configuration.runtimeConfig?.aliases?[invocation.network] ?? []
-    var seen: Set = [String(invocation.containerID.prefix(12))]
-    let names = ([invocation.arguments["K8S_POD_NAME"]].compactMap(\.self) + aliases)
-      .filter { name in
-        let isLabel = name.utf8.allSatisfy { 0x21...0x7E ~= $0 && !".\\".utf8.contains($0) }
-        return isLabel && 1...63 ~= name.utf8.count && seen.insert(name).inserted
-      }
-    return Array(names.prefix(AttachRequest.nameCountMax))
+    return known.names(
+      among: [invocation.arguments["K8S_POD_NAME"]].compactMap(\.self) + aliases,
+      ofContainer: invocation.containerID)
   }
 
   // MARK: DEL, GC and CHECK

@@ -4,7 +4,8 @@
 //
 // `Weft` lists the commands, each of which has a file. `ConnectionOptions`, `NamespaceOptions` and
 // `NameOptions` are what they share. `Failure` is the one place that turns errors into a sentence
-// and an exit code. `Docker/` has what Docker starts for each container, `Launch/` starts weftd.
+// and an exit code. `Docker/` has what Docker starts for each container, `Launch/` starts weftd,
+// and `Netavark/` is the plugin for podman.
 //
 // It is started for a moment, so it is made of little: `TidyTests` knows of what.
 
@@ -70,6 +71,7 @@ struct Weft: ParsableCommand {
     // These only print.
     case "ps", "status", "report": StandardOutput.endIfAbandoned()
     default:
+      NetavarkPlugin.answer(Array(words))
       FormerCommand.answer(words.first ?? "", isHelpWanted: words.dropFirst().first == "--help")
     }
     do {

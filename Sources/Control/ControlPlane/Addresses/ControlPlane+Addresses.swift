@@ -138,8 +138,10 @@ extension ControlPlane {
     let valid: AttachRequest.Validated
     do { valid = try request.validated() } catch { throw .request(error) }
     try dispatcher.checkNames(valid.names ?? [])
+    try checkPorts(of: request, in: valid.namespace)
     let report = try await attach(valid, asked: request.addresses)
     if valid.vlan == nil { await introduce(report, as: request) }
+    await publishPorts(of: request, for: report)
     return report
   }
 

@@ -54,7 +54,8 @@ extension ControlPlane {
         resolvers: try stored.records(.resolver, from: path))
       firewall = SavedFirewall(
         services: try stored.records(.service, from: path),
-        masquerades: try stored.records(.masquerade, from: path))
+        masquerades: try stored.records(.masquerade, from: path),
+        published: try stored.records(.publishedPorts, from: path))
       cluster = SavedCluster(
         documents: try stored.records(.document, from: path),
         badges: try stored.records(.labels, from: path),

@@ -55,11 +55,9 @@ struct Tenants {
     if isGone(holder, from: address) { farewells[address] = nil }
   }
 
-  /// By what the addresses of a container's interface are kept: where its namespace is, with the
-  /// interface's name unless that is the usual one, or Docker has chosen it.
+  /// By what the addresses of a container's interface are kept.
   static func holder(netns: String, interface: String) -> String {
-    interface == AttachSpecification.usualInterfaceName
-      || DockerName.container(linkedBy: netns) != nil ? netns : "\(netns) \(interface)"
+    HolderReport.attachment(netns: netns, interface: interface)
   }
 
   /// By what the addresses of an attachment are kept; it stays so if its interface is renamed.

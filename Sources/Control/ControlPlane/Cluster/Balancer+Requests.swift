@@ -34,6 +34,18 @@ extension Balancer {
     }
   }
 
+  /// Throws if a service has published one of the ports that a container is to have.
+  func checkRoom(for bindings: [PortBinding]) throws(ControlPlaneError) {
+    for other in reports.map(\.service) {
+      for one in other.publish {
+        let taken = PortBinding(
+          hostPort: one.port, port: one.port, transport: one.isUDP ? .udp : .tcp)
+        guard bindings.contains(where: taken.overlaps) else { continue }
+        throw .serviceInTheWay("the service \(other.name) has port \(one.port); give another one")
+      }
+    }
+  }
+
   /// What is to take the place of the service of this name, whose address stays.
   ///
   /// Throws if it wants another address or, unless it `mayDiffer`, anything else.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Forwarding
 internal import HostNetwork
 internal import Inet
 internal import Logging
@@ -14,13 +15,15 @@ struct SavedFirewall {
   var services: [String: ServiceRequest] = [:]
   /// By the text of an address of the host; one that is not here masquerades.
   var masquerades: [String: Bool] = [:]
+  /// By the hardware address of a container.
+  var published: [String: PublishedPorts.Record] = [:]
 }
 
 /// What the host forwards between the overlay and the rest of the world.
 ///
-/// Owns the services. The rules follow from them and from the host's addresses on the overlay. It
-/// has the packet filter compared with them at each change and every few seconds, as other programs
-/// flush it.
+/// Owns the services and the published ports. The rules follow from them and from the host's
+/// addresses on the overlay. It has the packet filter compared with them at each change and every
+/// few seconds, as other programs flush it.
 struct Firewall: Part {
   /// Seconds from one look at the packet filter to the next.
   private static let lookSeconds: Int = 5
@@ -28,6 +31,7 @@ struct Firewall: Part {
   private let logger: Logger
   private let nameServer: FirewallRules.NameServer?
   private var wanted: SavedFirewall
+  private var published: PublishedPorts
   private var exposed: [IPv4Prefix] = []
   /// Nil unless containers on Docker's bridges ask the resolver.
   private var bridgesResolver: IPv4Address?
@@ -50,6 +54,7 @@ struct Firewall: Part {
     nameServer = names.map { FirewallRules.NameServer(port: $0.port, addresses: $0.addresses) }
     logger = surroundings.logger
     wanted = saved
+    published = PublishedPorts(saved: saved.published)
   }
 
   /// A predecessor's rules may be there: they stay until the first look, by when the host has its
@@ -73,6 +78,10 @@ struct Firewall: Part {
       pods.wanted = addresses
       guard openCount == 0 else { return }
     case .namesKnown(let known): targets = known
+    case .occupant(let port, let occupant):
+      guard published.note(occupant, at: port, &outbox) else { return }
+    // It comes after the containers that a predecessor left.
+    case .configured: return published.forgetAbsent(&outbox)
     case .second:
       askForTargets(&outbox)
       secondsToLook -= 1
@@ -121,6 +130,7 @@ struct Firewall: Part {
     }
     rules.unrouted = isolated
     rules.entrances = entrances
+    rules.publications = published.publications(from: exposed)
     rules.localPods = pods.wanted
     rules.redirections = services.map { report in
       FirewallRules.Redirection(
@@ -159,6 +169,22 @@ struct Firewall: Part {
     guard wanted.services.count < ServiceRequest.countMax else {
       throw .serviceInTheWay("this host has \(ServiceRequest.countMax) services; remove one first")
     }
+    try published.check([PortBinding(service)], for: nil)
+  }
+
+  /// Throws if a service, or a container other than that of `netns`, has one of these ports.
+  func check(_ bindings: [PortBinding], for netns: String) throws(ControlPlaneError) {
+    for rival in wanted.services.values where bindings.contains(where: PortBinding(rival).overlaps)
+    {
+      throw .serviceInTheWay("the service \(rival.name) has port \(rival.port); give another one")
+    }
+    try published.check(bindings, for: netns)
+  }
+
+  /// Has ports lead to the container at a port from the next look on, until it is detached.
+  mutating func publish(_ record: PublishedPorts.Record, at port: PortIndex, _ outbox: inout Outbox)
+  {
+    published.set(record, at: port, &outbox)
   }
 
   /// Has a service be so from the next look on, or with nil be gone.
@@ -217,5 +243,6 @@ extension Firewall {
         + " subnet; run `weft expose net:SUBNET`"
     }
     return [failure].compactMap(\.self) + findings.obstacles + unreached
+      + (told == nil ? [] : published.problems(from: exposed))
   }
 }

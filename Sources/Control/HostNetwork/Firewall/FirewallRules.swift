@@ -61,6 +61,8 @@ package struct FirewallRules: Equatable, Sendable {
   package var exposures: [Exposure] = []
   /// Ports that lead elsewhere.
   package var redirections: [Redirection] = []
+  /// Ports that lead to containers of this host; of two that overlap the first holds.
+  package var publications: [Publication] = []
   /// Where it leads into the services of all hosts; no two have one key.
   package var entrances: [Entrance] = []
   /// This node's pods, in order: they answer through it, so they can see who comes from outside.
@@ -117,9 +119,10 @@ extension FirewallRules {
   var commands: String {
     let removal = "add table \(Self.table)\ndelete table \(Self.table)\n"
     guard !isEmpty else { return removal }
+    let arriving: [String] = publications.compactMap(\.arriving) + destinations(from: Self.leaving)
     let chains: [(name: String, hook: String, rules: [String])] = [
-      ("arriving", "nat hook prerouting priority -101", destinations(from: Self.leaving)),
-      ("own", "nat hook output priority -101", destinations(from: "")),
+      ("arriving", "nat hook prerouting priority -101", arriving),
+      ("own", "nat hook output priority -101", publications.map(\.own) + destinations(from: "")),
       ("sources", "nat hook postrouting priority 99", sources),
       ("forwarded", "filter hook forward priority 0", forwarded),
       ("refused", "filter hook output priority 0", entrances.refusals),
@@ -127,11 +130,21 @@ extension FirewallRules {
       // interfaces together.
       ("redirects", "filter hook output priority 0", ["\(Self.entering) icmp type redirect drop"]),
     ]
-    let text = chains.map { name, hook, rules in
+    let text = (chains + loopbackChains).map { name, hook, rules in
       "chain \(name) {\ntype \(hook);\n\(rules.joined(separator: "\n"))\n}\n"
     }
     let others = entrances.chains + [podChain]
     return "\(removal)table \(Self.table) {\n\((others + text).joined())}\n"
+  }
+
+  /// Before conntrack and behind NAT; `Publication` says why.
+  private var loopbackChains: [(name: String, hook: String, rules: [String])] {
+    let rules: [String] = publications.compactMap(\.fromLoopback)
+    guard !rules.isEmpty else { return [] }
+    return [
+      ("from_loopback", "filter hook output priority -300", rules),
+      ("to_loopback", "filter hook input priority 200", [Publication.toLoopback]),
+    ]
   }
 
   /// Leaves a connection from outside to a pod of this node its source, or the pod would take it
@@ -184,11 +197,12 @@ extension FirewallRules {
     let redirected =
       redirections.filter { !$0.targets.isEmpty }.map { one in
         "ct status dnat ip daddr \(Self.set(one.targets)) \(one.transport) dport \(one.targetPort)"
-      } + entrances.entered
+      } + entrances.entered + publications.filter { !$0.keepsSource }.map(\.entered)
     // The narrowest first: a container knows the host only by an address of its own subnet, and
     // `masquerade` takes the first that fits.
     let ordered = exposures.sorted { $0.prefix.length > $1.prefix.length }
     var rules = ["ip daddr 224.0.0.0/4 return"] + entrances.exemptions + podJumps
+    rules += publications.filter(\.keepsSource).map { "\(Self.fromOutside) \($0.entered) return" }
     for one in ordered {
       let inwards = "\(Self.entering) ip daddr \(one.subnet)"
       let strangers = one.masquerades ? ["ip saddr != \(one.subnet)"] : []

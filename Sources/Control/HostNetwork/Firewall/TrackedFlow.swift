@@ -85,7 +85,8 @@ struct StaleFlows {
     init(_ rules: FirewallRules) {
       exposures = rules.exposures
       // As in the rules, a port of this host comes before one of all hosts.
-      for one in rules.entrances + rules.redirected where one.isUDP {
+      let published: [Entrance] = rules.publications.reversed().flatMap(\.udpEntrances)
+      for one in rules.entrances + rules.redirected + published where one.isUDP {
         entrances[SocketAddress(one.address ?? IPv4Address(bits: 0), port: one.port)] = one
       }
     }

@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import Inet
+import Reports
+
+/// One container of podman on one network.
+///
+/// Nothing is kept here: podman names the same namespace and interface when it takes it off.
+struct NetavarkEndpoint {
+  private let network: NetavarkNetwork
+  private let identifier: String
+  /// Its name, or that of its pod, and its aliases.
+  private let words: [String]
+  /// By `--ip`; at `podman network reload` also those that it had, so one may come twice.
+  private let fixed: Set<IPv4Address>
+  /// Without names, addresses and the host as the gateway.
+  private let request: AttachRequest
+  /// By what weftd keeps the interface's addresses.
+  private let holder: String
+
+  private var client: ControlClient { network.client }
+
+  /// Seconds for which weftd is waited for, as at boot or while it is upgraded.
+  private static let patienceSeconds: Int = 15
+
+  /// Reads a call; throws for what can never succeed.
+  init(_ call: JSONValue, in netns: String) throws(RequestError) {
+    let own: JSONValue = call["network_options"]
+    let interface: String = try Self.interface(of: call)
+    network = try NetavarkNetwork(call["network"])
+    identifier = call["container_id"].string ?? ""
+    words = ([call["container_name"]] + own["aliases"].elements).compactMap(\.string)
+    fixed = Set(
+      try own["static_ips"].elements.map { (one) throws(RequestError) in
+        try one.read("--ip", like: "an address of IPv4 like 10.40.0.5") as IPv4Address?
+      }.compactMap(\.self))
+    holder = HolderReport.attachment(netns: netns, interface: interface)
+    var request = AttachRequest(netns: netns, in: network)
+    request.interface = interface
+    request.mac = try own["static_mac"].read("--mac-address", like: AttachRequest.accepted("mac"))
+    let labels = network.labels.merging(try NetavarkNetwork.labels(among: own["options"])) { $1 }
+    request.labels = labels.isEmpty ? nil : labels
+    let ports = try call["port_mappings"].elements.map(PortBinding.all).flatMap(\.self)
+    // As on podman's bridge, nothing is published on an internal network.
+    request.ports = ports.isEmpty || network.isInternal ? nil : ports
+    _ = try request.validated()
+    self.request = request
+  }
+
+  private static func interface(of call: JSONValue) throws(RequestError) -> String {
+    guard let name = call["network_options"]["interface_name"].string, !name.isEmpty else {
+      throw RequestError("network_options has no interface_name", accepted: "one like eth0")
+    }
+    return name
+  }
+
+  // MARK: setup
+
+  /// Attaches the container; returns netavark's status block.
+  func setUp() throws -> JSONValue {
+    _ = DaemonService.wait(seconds: Self.patienceSeconds) { client.isServed() }
+    var request: AttachRequest = request
+    let names: NamesReport? = network.hasNames ? try client.status().names : nil
+    request.names = names?.names(among: words, ofContainer: identifier) ?? []
+    try checkFixed()
+    let isRouted: Bool = network.hasDefaultRoute && request.gateway == nil
+    let host: IPv4Address? = isRouted || request.ports != nil ? try exposeHost() : nil
+    if isRouted { request.gateway = host }
+    let report: AttachmentReport
+    do {
+      request.addresses = try network.subnets.flatMap(addresses)
+      report = try client.attach(request)
+    } catch {
+      // What was taken from a range; an interface that is there has its addresses by now.
+      let isThere = try client.attachments().contains {
+        $0.netns == request.netns && $0.interface == request.interface
+      }
+      if !isThere { try? client.release(holder) }
+      throw error
+    }
+    let server: IPv4Address? = names.flatMap { $0.server(behind: report.interface) ?? host }
+    return status(of: report, gateway: request.gateway, server: server)
+  }
+
+  private func checkFixed() throws(RequestError) {
+    let subnets: [IPv4Prefix] = network.subnets.map(\.prefix)
+    for address in fixed where !subnets.contains(where: { $0.contains(address) }) {
+      throw RequestError(
+        "\(address) is not on this network",
+        accepted: "an --ip of \(subnets.map(\.description).joined(separator: " or "))")
+    }
+  }
+
+  /// Gives the host an address in the first subnet, unless it has one there; returns it.
+  private func exposeHost() throws -> IPv4Address? {
+    guard let subnet = network.subnets.first else { return try expose([]) }
+    let whole = AddressArgument.subnet(subnet.prefix)
+    let held: IPv4Prefix? = try client.hostAttachments().flatMap(\.addresses).first {
+      whole.means($0, defaultSubnet: nil)
+    }
+    return try held?.address ?? expose([any(of: subnet, for: HolderReport.host)])
+  }
+
+  private func expose(_ addresses: [AddressArgument]) throws -> IPv4Address? {
+    try client.expose(ExposeRequest(addresses: addresses)).addresses.first?.address
+  }
+
+  /// What the container is to have in a subnet.
+  private func addresses(in subnet: NetavarkNetwork.Subnet) throws -> [AddressArgument] {
+    let own: [IPv4Address] = fixed.filter(subnet.prefix.contains).sorted()
+    guard !own.isEmpty else { return [try any(of: subnet, for: holder)] }
+    return own.map { .address(IPv4Prefix($0, clamping: subnet.prefix.length)) }
+  }
+
+  /// An address of a range is reserved first, as it has the prefix length of the whole subnet.
+  private func any(of subnet: NetavarkNetwork.Subnet, for holder: String) throws -> AddressArgument
+  {
+    guard let range = subnet.range, let found = try client.allocate(range, for: holder).first else {
+      return .subnet(subnet.prefix)
+    }
+    return .address(IPv4Prefix(found.address, clamping: subnet.prefix.length))
+  }
+
+  /// What containers search; podman 5.4 drops the host's domains if a network names any.
+  private static var searchDomains: [String] {
+    let lines = WholeFile.text("/etc/resolv.conf").split(separator: "\n").map {
+      $0.split(whereSeparator: \.isWhitespace)
+    }
+    let hosts = lines.last { $0.first == "search" || $0.first == "domain" }?.dropFirst() ?? []
+    return [NamesReport.searchDomain] + hosts.filter { $0 != "." }.map(String.init)
+  }
+
+  private func status(
+    of report: AttachmentReport, gateway: IPv4Address?, server: IPv4Address?
+  ) -> JSONValue {
+    let subnets: [JSONValue] = (report.granted ?? report.addresses).map { prefix in
+      var one = JSONValue.object(["ipnet": .text("\(prefix)")])
+      if let gateway, prefix.contains(gateway) { one["gateway"] = .text("\(gateway)") }
+      return one
+    }
+    return .object([
+      "dns_server_ips": .list(server.map { [.text("\($0)")] } ?? []),
+
+      "dns_search_domains": .list(server == nil ? [] : Self.searchDomains.map { .text($0) }),
+      "interfaces": .object([
+        report.interface: .object([
+          "mac_address": .text("\(report.mac)"), "subnets": .list(subnets),
+        ])
+      ]),
+    ])
+  }
+
+  // MARK: teardown
+
+  /// Detaches a container, whatever else is wrong with the call; one that is not there is no error.
+  static func tearDown(_ call: JSONValue, in netns: String) throws {
+    let request = DetachRequest(netns: netns, interface: try interface(of: call))
+    do { _ = try NetavarkNetwork.client(of: call["network"]).detach(request) } catch {
+      guard case .refused(status: 404, _) = error else { throw error }
+    }
+  }
+}
+
+extension PortBinding {
+  /// One for each protocol of a mapping of podman; none if it is at an address of IPv6.
+  fileprivate static func all(of mapping: JSONValue) throws(RequestError) -> [PortBinding] {
+    func number(_ key: String) throws(RequestError) -> UInt16 {
+      if mapping[key] == .null { return 0 }
+      guard case .integer(let given) = mapping[key], let number = UInt16(exactly: given) else {
+        throw RequestError("\(key) of a published port is not usable", accepted: "0 to 65535")
+      }
+      return number
+    }
+    guard mapping["host_ip"].string?.contains(":") != true else { return [] }
+    let address: IPv4Address? = try mapping["host_ip"].read("host_ip", like: "an address")
+    let (hostPort, port) = (try number("host_port"), try number("container_port"))
+    let count: UInt16 = max(1, try number("range"))
+    let words: [Substring] = (mapping["protocol"].string ?? "").split(separator: ",")
+    return try (words.isEmpty ? ["tcp"] : words).map { (word) throws(RequestError) in
+      guard let transport = Transport(rawValue: String(word)) else {
+        throw RequestError(
+          "there is no protocol '\(word.prefix(16))'", accepted: "tcp, udp or sctp")
+      }
+      return PortBinding(
+        hostAddress: address?.bits == 0 ? nil : address, hostPort: hostPort, port: port,
+        count: count, transport: transport)
+    }
+  }
+}

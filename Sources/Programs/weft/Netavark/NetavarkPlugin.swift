@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// podman and netavark start the program that is named like a network's driver, so `weft` is the
+// plugin itself, by a link in their folder. It speaks version 1.0.0 of netavark's plugin API.
+//
+// `NetavarkPlugin` reads a call and prints the answer. `NetavarkNetwork` is what `podman network
+// create` was given, and `NetavarkEndpoint` one container on such a network.
+
+import ControlClient
+import FoundationEssentials
+import Glibc
+import Reports
+
+/// The commands that podman and netavark give: JSON on standard input, and on standard output.
+enum NetavarkPlugin {
+  private enum Call {
+    case info, create
+    case setUp(netns: String)
+    case tearDown(netns: String)
+
+    init?(_ words: [String]) {
+      switch (words.first, words.count) {
+      case ("info", 1): self = .info
+      case ("create", 1): self = .create
+      // Without a namespace it is a command of Weave Net.
+      case ("setup", 2) where !words[1].hasPrefix("-"): self = .setUp(netns: words[1])
+      case ("teardown", 2): self = .tearDown(netns: words[1])
+      default: return nil
+      }
+    }
+  }
+
+  /// Ends the program if the arguments are such a command.
+  static func answer(_ words: [String]) {
+    guard let call = Call(words) else { return }
+    do {
+      if let answer = try run(call) { write(answer) }
+      exit(0)
+    } catch {
+      var text: String = "\(error)"
+      if case ControlClientError.permissionDenied(let path) = error {
+        text = "no permission to open \(path): Weft's networks are for a podman that root runs"
+      }
+      write(.object(["error": .text(Terminal.line(text))]))
+      exit(1)
+    }
+  }
+
+  private static func run(_ call: Call) throws -> JSONValue? {
+    switch call {
+    case .info:
+      return .object(["version": .text(Version.text), "api_version": .text("1.0.0")])
+    case .create: return try NetavarkNetwork.create(input())
+    case .setUp(let netns): return try NetavarkEndpoint(input(), in: netns).setUp()
+    case .tearDown(let netns):
+      try NetavarkEndpoint.tearDown(input(), in: netns)
+      return nil
+    }
+  }
+
+  private static func input() throws -> JSONValue {
+    let accepted = "'weft' to podman as a driver: podman network create -d weft NAME"
+    guard isatty(STDIN_FILENO) == 0 else {
+      throw RequestError("this command is for podman and netavark", accepted: accepted)
+    }
+    guard let bytes = try? WholeFile.rest(of: STDIN_FILENO, named: "standard input"),
+      let value = try? JSONForm.decode(JSONValue.self, from: Data(bytes)), case .object = value
+    else {
+      throw RequestError("standard input is no JSON object of up to 2 MiB", accepted: accepted)
+    }
+    return value
+  }
+
+  private static func write(_ value: JSONValue) {
+    print(String(decoding: (try? JSONForm.compact(value)) ?? Data(), as: UTF8.self))
+  }
+}
+
+extension JSONValue {
+  /// The members of an object that are strings.
+  var texts: [String: String] {
+    if case .object(let members) = self { members.compactMapValues(\.string) } else { [:] }
+  }
+
+  /// What a string stands for; nil if there is none or it is empty.
+  func read<Value: LosslessStringConvertible>(
+    _ subject: String, like example: String
+  ) throws(RequestError) -> Value? {
+    guard self != .null, string != "" else { return nil }
+    guard let value = string.flatMap({ Value($0) }) else {
+      throw RequestError("\(subject) is '\((string ?? "no text").prefix(64))'", accepted: example)
+    }
+    return value
+  }
+}
