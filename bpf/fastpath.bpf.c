@@ -146,13 +146,17 @@ static __always_inline __u16 sum_of(const struct outer* outer) {
 
 /// Hands a frame to the station behind the interface of a port; to a container without a queue in
 /// between.
-static __always_inline int deliver(struct __sk_buff* buffer, __u32 number, __u32 interface) {
-  struct cprograms_port* port = find(&ports, number);
+static __always_inline int deliver(struct __sk_buff* buffer, __u32 from, __u32 number,
+                                   __u32 interface) {
+  struct cprograms_port *source = find(&ports, from), *port = find(&ports, number);
   // The interface that it came by took it for somebody else's.
   bpf_skb_change_type(buffer, PACKET_HOST);
   buffer->mark = 0;
-  // The kernel takes the short way only into another namespace.
-  return port && port->has_near_peer ? bpf_redirect(interface, 0) : bpf_redirect_peer(interface, 0);
+  // The kernel takes the short way only into another namespace. Older ones leave the packet its
+  // entry of conntrack on it, which is the outer flow's, and the container's own would skip it.
+  if ((port && port->has_near_peer) || (source && source->is_behind_netfilter))
+    return bpf_redirect(interface, 0);
+  return bpf_redirect_peer(interface, 0);
 }
 
 /// Whether a container's frame has to follow others through a worker.
@@ -224,7 +228,7 @@ static __always_inline int carry(struct __sk_buff* buffer, struct segments* fram
   if (translate(buffer, &flow, frames))
     return miss(buffer, from);
   count(frames, from, 0, to, 0);
-  return deliver(buffer, to, interface);
+  return deliver(buffer, from, to, interface);
 }
 
 /// On the switch's end of a station's pair: takes everything, also while no daemon runs.
@@ -327,7 +331,7 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
   if (result == SPOILED || set_class(buffer, 0, frames, class) || translate(buffer, &flow, frames))
     return miss(buffer, underlay);
   count(frames, underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
-  return deliver(buffer, to, interface);
+  return deliver(buffer, underlay, to, interface);
 }
 
 /// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
@@ -392,7 +396,7 @@ int weft_opened(struct __sk_buff* buffer) {
   if (!interface || !passes(&flow, &frames, to, INGRESS) || translate(buffer, &flow, &frames))
     return miss(buffer, terms->underlay);
   count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
-  return deliver(buffer, to, interface);
+  return deliver(buffer, terms->underlay, to, interface);
 }
 
 /// Behind a tunnel socket, which gets what has passed the host's stack and was judged by nobody:
@@ -402,10 +406,11 @@ int weft_tunnel(struct __sk_buff* buffer) {
   struct cprograms_tunnel* tunnel = find(&tunnels, buffer->ifindex);
   struct cprograms_lease* terms = find(&lease, 0);
   struct bpf_tunnel_key key;
-  // The kernel tells no key of IPv6 unless it is asked for one.
-  if (!tunnel || !terms || bpf_skb_get_tunnel_key(buffer, &key, sizeof key, 0) ||
-      (tunnel->address && tunnel->address != bpf_htonl(key.local_ipv4)))
+  if (!terms)
     return TC_ACT_SHOT;
+  // The kernel tells no key of IPv6 unless it is asked for one.
+  if (!tunnel || bpf_skb_get_tunnel_key(buffer, &key, sizeof key, 0))
+    return miss(buffer, terms->sockets);
   struct {
     struct outer outer;
     __u16 stations[ETH_ALEN];

@@ -115,6 +115,8 @@ struct CarriedPaths {
     tunnels.closeAll(behind: decapDevice)
     decapDevice = nil
     DecapDevice.removeDevices()
+    // One that could not be deleted has gone with them.
+    tunnels.closeAll(behind: nil)
   }
 
   private mutating func furnish() {
@@ -168,6 +170,9 @@ struct CarriedPaths {
 extension CarriedPaths {
   /// Why a UDP port has no tunnel socket although one is wanted; nil if all have.
   var tunnelTrouble: String? { tunnels.trouble }
+
+  /// A sentence for each UDP port that a tunnel socket has left without a receiver.
+  var tunnelProblems: [String] { tunnels.problems }
 
   /// Has a tunnel socket at each port that paths arrive at, or none at all; due each second.
   mutating func mendTunnels(areWanted: Bool) {

@@ -14,6 +14,8 @@ struct CarriedPorts {
     var isCarried: Bool = true
     /// Whether its interface had no place for filters before.
     var hasOwnHook: Bool = false
+    /// Whether it is an underlay that is a bridge.
+    var isBridge: Bool = false
     /// What its share of the punt path had refused at the last look.
     var refusedCount: UInt64
     /// Looks for which it still counts as having used that share up.
@@ -54,6 +56,11 @@ struct CarriedPorts {
       request: request, before: Counts(of: request.port, programs),
       refusedCount: backlogs.refusedCount(of: request.port))
     ports[request.port] = port
+    if request.kind == .underlay {
+      var netlink = try NetlinkSocket()
+      let link: Link? = try netlink.link(at: InterfaceIndex(rawValue: port.interface))
+      ports[request.port]?.isBridge = link?.kind == "bridge"
+    }
     used.insert(request.port)
     setCarried(true, port: request.port)
     programs.interfaces[request.interfaceIndex] = UInt32(request.port.number)
@@ -85,7 +92,7 @@ struct CarriedPorts {
     programs.ports[UInt32(index.number)] = cprograms_port(
       interface: port.request.interfaceIndex,
       length_max: isCarried ? UInt32(port.request.frameLengthMax) : 0,
-      has_near_peer: index == .host ? 1 : 0)
+      has_near_peer: index == .host ? 1 : 0, is_behind_netfilter: port.isBridge ? 1 : 0)
   }
 
   /// Whether the kernel carries frames of a port.

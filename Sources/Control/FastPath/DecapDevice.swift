@@ -92,14 +92,10 @@ struct DecapDevice: Sendable {
     return device.index
   }
 
-  /// Makes a VXLAN device whose socket, once it is up, has a UDP port of the host; it hands on what
-  /// comes for `address`, or for any if that is 0.0.0.0.
-  func makeTunnel(
-    at port: UInt16, of address: IPv4Address
-  ) throws(HostNetworkError) -> InterfaceIndex {
+  /// Makes a VXLAN device whose socket, once it is up, has a UDP port at all addresses of the host.
+  func makeTunnel(at port: UInt16) throws(HostNetworkError) -> InterfaceIndex {
     let (name, programs) = ("weft-udp\(port)", programs)
-    let tunnel = cprograms_tunnel(
-      address: address.bits.bigEndian, exit: UInt32(exit.rawValue), port: port.bigEndian, zero: 0)
+    let tunnel = cprograms_tunnel(exit: UInt32(exit.rawValue), port: port.bigEndian, zero: 0)
     var netlink = try NetlinkSocket()
     // Above the pair, so that a successor, which cannot enter the namespace, can delete it.
     try netlink.createVXLANReceiver(
@@ -131,8 +127,8 @@ struct DecapDevice: Sendable {
   }
 
   /// Deletes one, if it is still there.
-  func removeTunnel(_ device: InterfaceIndex) {
-    try? room.namespace.run { () throws(HostNetworkError) in
+  func removeTunnel(_ device: InterfaceIndex) throws(HostNetworkError) {
+    try room.namespace.run { () throws(HostNetworkError) in
       var netlink = try NetlinkSocket()
       _ = try netlink.deleteLink(device)
     }

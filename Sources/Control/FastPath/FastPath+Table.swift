@@ -126,7 +126,7 @@ extension FastPath: KernelTable {
 
   package var problems: [String] {
     guard var netlink = try? NetlinkSocket() else { return [] }
-    var found: [String] = []
+    var found: [String] = paths.withLock { $0.tunnelProblems }
     for (index, name) in ports.withLock({ $0.interfaces }) {
       // One that is gone by now is nobody's problem.
       found += ((try? EarlierProgram.all(at: index, named: name, &netlink)) ?? []).map(\.sentence)

@@ -26,6 +26,8 @@ struct TunnelSockets {
   /// Ports that the engine has ceded.
   private var ceded: Set<UInt16> = []
   private var refusals: [UInt16: (reason: String, seconds: Int)] = [:]
+  /// Why a port could not be given back.
+  private var failures: [UInt16: String] = [:]
 
   init(_ engine: any PuntPathEngine) { self.engine = engine }
 
@@ -36,19 +38,31 @@ struct TunnelSockets {
     }
   }
 
+  /// A sentence for each port that the engine's sockets could not take back.
+  var problems: [String] {
+    failures.sorted { $0.key < $1.key }.map {
+      "UDP port \($0.key) may receive nothing through the host's stack, as it cannot be taken back"
+        + " from its tunnel socket; that is tried each second: \($0.value)"
+    }
+  }
+
   /// Opens those that are missing at these ports, beside earlier ones; due each second.
   mutating func open(at ports: Set<UInt16>, behind decapDevice: DecapDevice) {
     refusals = refusals.filter { $0.value.seconds > 1 }.mapValues { ($0.reason, $0.seconds - 1) }
     guard let address else { return }
     for port in ports where devices[port] == nil && refusals[port] == nil {
       do {
-        let device: InterfaceIndex = try decapDevice.makeTunnel(at: port, of: address)
+        guard address.bits == 0 else {
+          throw EngineFailure("mesh.listen names one address, and a tunnel socket takes all")
+        }
+        let device: InterfaceIndex = try decapDevice.makeTunnel(at: port)
         devices[port] = device
         ceded.insert(port)
         guard try engine.cedeUDPPort(port, port: .sockets) else {
           throw EngineFailure("another program has it")
         }
         try decapDevice.setTunnel(device, isUp: true)
+        failures[port] = nil
       } catch {
         close(port, behind: decapDevice)
         refusals[port] = ("\(error)", Self.pauseSeconds)
@@ -59,8 +73,13 @@ struct TunnelSockets {
 
   /// Gives a port back to the engine's sockets.
   mutating func close(_ port: UInt16, behind decapDevice: DecapDevice?) {
-    if let device = devices.removeValue(forKey: port) { decapDevice?.removeTunnel(device) }
     refusals[port] = nil
+    do {
+      if let device = devices[port] { try decapDevice?.removeTunnel(device) }
+      devices[port] = nil
+    } catch {
+      failures[port] = "\(error)"
+    }
     reclaim()
   }
 
@@ -79,9 +98,14 @@ struct TunnelSockets {
 
   /// A port that somebody took in between is tried again by the next call.
   private mutating func reclaim() {
-    let (engine, devices) = (engine, devices)
-    ceded = ceded.filter {
-      devices[$0] != nil || (try? engine.reclaimUDPPort($0, port: .sockets)) == nil
+    for port in ceded where devices[port] == nil {
+      do {
+        try engine.reclaimUDPPort(port, port: .sockets)
+        ceded.remove(port)
+        failures[port] = nil
+      } catch {
+        failures[port] = "\(error)"
+      }
     }
   }
 }

@@ -65,6 +65,8 @@ struct cprograms_port {
   __u32 length_max;
   /// Whether the other end of its pair is in the same network namespace, as that of weft0 is.
   __u32 has_near_peer;
+  /// Whether the host's conntrack may have seen what arrives, as at a bridge with br_netfilter.
+  __u32 is_behind_netfilter;
 };
 
 /// Subnets in a list that programs go through; the engine knows them all.
@@ -140,8 +142,6 @@ struct cprograms_source {
 
 /// A value of `tunnels`, whose keys are the interfaces behind tunnel sockets.
 struct cprograms_tunnel {
-  /// The address that it takes datagrams at; 0 is any.
-  __be32 address;
   /// The interface, in the same network namespace, that leads to the host's.
   __u32 exit;
   __be16 port;
