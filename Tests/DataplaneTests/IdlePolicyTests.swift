@@ -30,6 +30,15 @@ struct IdlePolicyTests {
     #expect(policy.step(after: 0) == .pause(1))
   }
 
+  @Test func workerSleepsSoonerAfterAStreamsPacketAndOnlyThen() {
+    var policy = IdlePolicy(mode: .adaptive)
+    #expect(policy.step(after: 45, isStream: true) == .again)
+    for limit in [IdlePolicy.emptyBreathsAfterStreamMax, IdlePolicy.emptyBreathsMax] {
+      for _ in 0..<limit { #expect(policy.step(after: 0) != .sleep) }
+      #expect(policy.step(after: 0) == .sleep)
+    }
+  }
+
   @Test func spinningWorkerNeverSleeps() {
     var policy = IdlePolicy(mode: .spin)
     for _ in 0..<(10 * IdlePolicy.emptyBreathsMax) { #expect(policy.step(after: 0) != .sleep) }

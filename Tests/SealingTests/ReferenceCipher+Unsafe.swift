@@ -55,9 +55,10 @@ struct RawCipher {
     var (text, tag) = (text, [UInt8](repeating: 0, count: 16))
     let (length, associatedLength) = (UInt64(text.count), UInt64(associated.count))
     if suite == .aes256gcm {
+      let source = text
       unsafe withExpandedKey { expanded in
         unsafe cciphers_aes256gcm_seal(
-          expanded, nonce, associated, associatedLength, &text, length, &tag)
+          expanded, nonce, associated, associatedLength, source, &text, length, &tag)
       }
     } else {
       let seal =

@@ -105,10 +105,10 @@ void cciphers_aes256gcm_expand(const uint8_t* key, void* expanded) {
 }
 
 void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
-                             uint64_t associated_length, uint8_t* text, uint64_t length,
-                             uint8_t* tag) {
+                             uint64_t associated_length, const uint8_t* source, uint8_t* text,
+                             uint64_t length, uint8_t* tag) {
   struct gcm_context_data context;
-  IMB_AES256_GCM_ENC(library, expanded, &context, text, text, length, nonce, associated,
+  IMB_AES256_GCM_ENC(library, expanded, &context, text, source, length, nonce, associated,
                      associated_length, tag, tag_length);
   forget(&context, sizeof context);
 }
@@ -174,10 +174,10 @@ void cciphers_aes256gcm_expand(const uint8_t* key, void* expanded) {
 }
 
 void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
-                             uint64_t associated_length, uint8_t* text, uint64_t length,
-                             uint8_t* tag) {
+                             uint64_t associated_length, const uint8_t* source, uint8_t* text,
+                             uint64_t length, uint8_t* tag) {
   (void)expanded, (void)nonce, (void)associated, (void)associated_length;
-  (void)text, (void)length, (void)tag;
+  (void)source, (void)text, (void)length, (void)tag;
   __builtin_trap();
 }
 

@@ -67,6 +67,8 @@ public struct MeshForwarding: Sendable, Equatable {
     /// Whether it is a host of Weft that loses marks of congestion with the outer header; Weave's
     /// routers have the kernel's VXLAN, which does not.
     public var losesMarks: Bool
+    /// Whether it takes sealed records of sleeve with an unfinished checksum.
+    public var finishesChecksums: Bool
 
     /// Whether frames can be sent to it.
     public var isEstablished: Bool { chosen != nil }
@@ -75,7 +77,7 @@ public struct MeshForwarding: Sendable, Equatable {
     public init(
       name: PeerName, connectionUID: UInt64, local: SocketAddress, isSealed: Bool,
       fastdp: Link?, sleeve: Link?, chosen: OverlayKind?, isFrameByFrame: Bool = false,
-      losesMarks: Bool = false
+      losesMarks: Bool = false, finishesChecksums: Bool = false
     ) {
       self.name = name
       self.connectionUID = connectionUID
@@ -86,6 +88,7 @@ public struct MeshForwarding: Sendable, Equatable {
       self.chosen = chosen
       self.isFrameByFrame = isFrameByFrame
       self.losesMarks = losesMarks
+      self.finishesChecksums = finishesChecksums
     }
   }
 

@@ -43,6 +43,8 @@ public struct EndpointPath: Sendable, Equatable {
     public var fragmentPort: PortIndex
     /// Whether longer datagrams may be sent, for the underlay to fragment.
     public var mayFragment: Bool
+    /// Whether frames end at the next hop, which finishes checksums of those that come sealed.
+    public var finishesChecksums: Bool = false
 
     /// Describes the rest of a path.
     public init(
@@ -90,6 +92,7 @@ public struct EndpointPath: Sendable, Equatable {
     record.datagramLengthMax = UInt32(clamping: sleeve.datagramLengthMax)
     record.fragmentPort = sleeve.fragmentPort
     record.mayFragment = sleeve.mayFragment
+    record.finishesChecksums = sleeve.finishesChecksums && sealing != nil
     return record
   }
 }

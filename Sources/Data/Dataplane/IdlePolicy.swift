@@ -6,7 +6,8 @@ internal import Forwarding
 ///
 /// Under load there is no decision to pay for. After work ends, a bounded number of empty breaths
 /// is spent pausing longer and longer, because the next frame often follows within microseconds;
-/// then the worker sleeps until the kernel has something.
+/// then the worker sleeps until the kernel has something. After a long GSO packet it sleeps sooner:
+/// a stream does not feel a wakeup, and its own ends may be waiting for this core.
 struct IdlePolicy {
   enum Step: Equatable {
     case again
@@ -16,9 +17,12 @@ struct IdlePolicy {
 
   private let mode: IdleMode
   private var emptyBreaths = 0
+  private var wasStream: Bool = false
 
   /// Empty breaths before sleeping: some tens of microseconds with a handful of ports.
   static var emptyBreathsMax: Int { 400 }
+  /// The same after a stream's packet.
+  static var emptyBreathsAfterStreamMax: Int { 20 }
   /// Processor pauses between two empty breaths at most.
   static var pausesMax: Int { 16 }
 
@@ -26,14 +30,16 @@ struct IdlePolicy {
     self.mode = mode
   }
 
-  mutating func step(after drawn: Int) -> Step {
+  /// What follows a breath that drew so many frames, with `isStream` a long GSO packet among them.
+  mutating func step(after drawn: Int, isStream: Bool = false) -> Step {
     guard drawn == 0 else {
-      emptyBreaths = 0
+      (emptyBreaths, wasStream) = (0, isStream)
       return .again
     }
     emptyBreaths &+= 1
-    if mode == .adaptive && emptyBreaths > IdlePolicy.emptyBreathsMax {
-      emptyBreaths = 0
+    let limit: Int = wasStream ? IdlePolicy.emptyBreathsAfterStreamMax : IdlePolicy.emptyBreathsMax
+    if mode == .adaptive && emptyBreaths > limit {
+      (emptyBreaths, wasStream) = (0, false)
       return .sleep
     }
     return .pause(min(emptyBreaths, IdlePolicy.pausesMax))

@@ -46,6 +46,8 @@ public struct Worker: ~Copyable {
   var unfinishedPatience: UInt32 = 0
   /// Whether a breath found nothing since a checksum was looked at.
   var isRested = true
+  /// The last breath that drew a long GSO packet.
+  var streamBreath: UInt32 = 1 << 31
   /// The batch as the filter stage sees it (Filter/).
   var filterRows: [64 of FilterRow] = .init(repeating: FilterRow())
 

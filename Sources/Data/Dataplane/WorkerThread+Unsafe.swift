@@ -65,7 +65,7 @@ final class WorkerThread: @unchecked Sendable {
         box.worker.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
       }
       started = ended
-      switch box.policy.step(after: drawn) {
+      switch box.policy.step(after: drawn, isStream: box.worker.carriesStream) {
       case .again: break
       case .pause(let count): for _ in 0..<count { cintrinsics_pause() }
       case .sleep where box.worker.ports.restlessCount > 0: break

@@ -42,7 +42,10 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   public var opening: UInt16 = EndpointRecord.noKey
   /// Of a link: where the key before that one is, as long as packets sealed with it may come.
   public var formerOpening: UInt16 = EndpointRecord.noKey
-  private var reserved1: UInt32 = 0
+  /// Whether the peer is the next hop, and takes sealed frames with an unfinished checksum.
+  public var finishesChecksums: Bool = false
+  private var reserved0: UInt8 = 0
+  private var reserved1: UInt16 = 0
   private var reserved2: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
 
   /// Stands for no key.

@@ -37,10 +37,28 @@ struct PacketCipher {
     }
   }
 
+  /// Seals a datagram of sleeve, with a key of that layout, whose text is elsewhere: at `source`.
   @inline(__always)
-  private func sealSleeve(
-    _ packet: UnsafeMutableRawPointer, count: Int, number: UInt64, isFragmentable: Bool
+  func seal(
+    from source: UnsafeRawPointer, into packet: UnsafeMutableRawPointer, count: Int, number: UInt64
   ) {
+    guard unsafe attributes.suite == .aes256gcm else {
+      unsafe (packet + PacketLayout.sleeveOverhead)
+        .copyMemory(from: source, byteCount: count &- PacketLayout.sleeveOverhead)
+      return unsafe sealSleeve(packet, count: count, number: number, isFragmentable: false)
+    }
+    let bits: UInt64 = unsafe write(number, isFragmentable: false, into: packet)
+    let parts: Parts = unsafe sleeveParts(packet, count: count, bits)
+    unsafe cciphers_aes256gcm_seal(
+      slot.key, parts.nonce, parts.associated, parts.associatedLength,
+      source.assumingMemoryBound(to: UInt8.self), parts.text, parts.length, parts.tag)
+  }
+
+  /// Writes a datagram's number with the key's identifier; returns all 64 bits.
+  @inline(__always)
+  private func write(
+    _ number: UInt64, isFragmentable: Bool, into packet: UnsafeMutableRawPointer
+  ) -> UInt64 {
     // The identifier of secretbox is 0.
     let identifier = unsafe UInt64(attributes.identifier)
     let bits =
@@ -48,6 +66,14 @@ struct PacketCipher {
       | (isFragmentable ? 0 : PacketLayout.unfragmentableBit)
     unsafe packet.storeBytes(
       of: bits.bigEndian, toByteOffset: PacketLayout.numberOffset, as: UInt64.self)
+    return bits
+  }
+
+  @inline(__always)
+  private func sealSleeve(
+    _ packet: UnsafeMutableRawPointer, count: Int, number: UInt64, isFragmentable: Bool
+  ) {
+    let bits = unsafe write(number, isFragmentable: isFragmentable, into: packet)
     if unsafe attributes.isSecretbox {
       unsafe SecretBoxPacket(packet, count: count, key: slot.key, scratch).seal()
     } else {
@@ -71,8 +97,8 @@ struct PacketCipher {
   private func seal(_ parts: Parts) {
     if unsafe attributes.suite == .aes256gcm {
       unsafe cciphers_aes256gcm_seal(
-        slot.key, parts.nonce, parts.associated, parts.associatedLength, parts.text, parts.length,
-        parts.tag)
+        slot.key, parts.nonce, parts.associated, parts.associatedLength, parts.text, parts.text,
+        parts.length, parts.tag)
     } else {
       unsafe cciphers_chacha20poly1305_seal(
         slot.key, parts.nonce, parts.associated, parts.associatedLength, parts.text, parts.length,

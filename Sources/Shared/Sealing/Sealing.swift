@@ -7,7 +7,8 @@
 // `PasswordFile`. `SecretBox` seals and opens single messages.
 //
 // `FrameKey` is the key of one direction of one link, of a `CipherSuite`. `FrameKeys` seals and
-// opens the packets of a `SealingBatch` where they are, for all workers at once. Behind it are:
+// opens the packets of a `SealingBatch` where they are, for all workers at once; a
+// `DatagramSealer` seals from one place into another. Behind both are:
 //
 // - `KeyTable`: its memory, places of `KeySlot`s; each has `KeyAttributes`, the key, counters that
 //   are told as `KeyCounts`, and `SharedReplayWindow`s.

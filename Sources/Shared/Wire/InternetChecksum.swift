@@ -11,6 +11,7 @@ public enum InternetChecksum {
   /// Cannot overflow below 2³² bytes. A block that follows others must start at an even distance
   /// from the first (RFC 1071, section 2).
   @inlinable
+  @inline(__always)
   public static func sum(_ bytes: Span<UInt8>) -> UInt64 {
     var sum: UInt64 = 0
     var rest = bytes

@@ -76,10 +76,44 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
     }
   }
 
+  private init(plainIPv4 other: SegmentLayout) {
+    (network, transport, isIPv6) = (EthernetHeader.length, Self.usualTransport, false)
+    (headerLength, isUDP) = (other.headerLength, other.isUDP)
+  }
+
+  /// Where TCP or UDP begins behind IPv4 without tag and options.
+  private static var usualTransport: Int { EthernetHeader.length &+ IPv4Layout.minimumLength }
+
+  /// The same with constants for offsets, if it is the usual one and `count` bytes reach to the end
+  /// of TCP's fixed header.
+  ///
+  /// What is inlined for it checks no bounds, and moves whole words.
+  @inline(__always)
+  func usual(in count: Int) -> SegmentLayout? {
+    transport == Self.usualTransport && count >= Self.usualTransport &+ TCPLayout.length
+      ? SegmentLayout(plainIPv4: self) : nil
+  }
+
+  /// Whether a frame with these headers, without a tag, states its length, and the checksum of
+  /// IPv4 is right.
+  @inline(__always)
+  func isSound(_ frame: Span<UInt8>) -> Bool {
+    if isUDP, Int(frame.loadUInt16(at: transport &+ UDPLayout.length)) != frame.count &- transport {
+      return false
+    }
+    guard !isIPv6 else {
+      return Int(frame.loadUInt16(at: network &+ IPv6Layout.payloadLength))
+        == frame.count &- transport
+    }
+    return Int(frame.loadUInt16(at: network &+ IPv4Layout.totalLength)) == frame.count &- network
+      && InternetChecksum.fold(InternetChecksum.sum(frame.extracting(network..<transport))) == .max
+  }
+
   /// Where the checksum of TCP or UDP is.
   public var checksumPlace: Int { transport &+ (isUDP ? UDPLayout.checksum : TCPLayout.checksum) }
 
   /// The sum of the pseudo-header for so many bytes of data (RFC 9293, section 3.1), not folded.
+  @inline(__always)
   public func pseudoSum(_ frame: Span<UInt8>, dataLength: Int) -> UInt64 {
     let length = UInt64(headerLength &- transport &+ dataLength)
     let end = network &+ (isIPv6 ? IPv6Layout.length : IPv4Layout.minimumLength)
@@ -100,6 +134,18 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
   public func cut(
     _ bytes: inout MutableSpan<UInt8>, piece: Int, data: Range<Int>, of dataLength: Int
   ) {
+    if let usual = usual(in: bytes.count), !isUDP {
+      usual.cutInline(&bytes, piece: piece, data: data, of: dataLength)
+    } else {
+      cutInline(&bytes, piece: piece, data: data, of: dataLength)
+    }
+  }
+
+  @inline(__always)
+  @_lifetime(bytes: copy bytes)
+  private func cutInline(
+    _ bytes: inout MutableSpan<UInt8>, piece: Int, data: Range<Int>, of dataLength: Int
+  ) {
     if !isIPv6 {
       let place = network &+ IPv4Layout.identification
       let identification = bytes.span.loadUInt16(at: place)
@@ -117,6 +163,7 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
   }
 
   /// Makes the headers those of so many bytes of data; the checksum is left unfinished.
+  @inline(__always)
   @_lifetime(bytes: copy bytes)
   func resize(_ bytes: inout MutableSpan<UInt8>, dataLength: Int) {
     let pseudo = pseudoSum(bytes.span, dataLength: dataLength)

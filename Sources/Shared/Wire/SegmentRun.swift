@@ -11,9 +11,11 @@ public struct SegmentRun: BitwiseCopyable, Sendable {
   public let size: Int
   /// Frames so far.
   public private(set) var count: Int = 1
-  private var dataLength: Int
-  /// FIN and PSH of the last one; nothing follows either.
+  /// Bytes of data in all of them.
+  public private(set) var dataLength: Int
+  /// FIN and PSH of the last one; nothing follows either, unless `passesPush`.
   private var lastFlags: UInt8 = 0
+  private let passesPush: Bool
 
   /// Frames at most: what Linux takes of UDP (UDP_MAX_SEGMENTS).
   public static var countMax: Int { 64 }
@@ -22,13 +24,18 @@ public struct SegmentRun: BitwiseCopyable, Sendable {
   private static var endFlags: UInt8 { TCPLayout.finish | TCPLayout.push }
 
   /// Begins with a frame; nil if none can follow it.
-  public init?(_ first: Span<UInt8>) {
+  ///
+  /// With `passesPush` frames may follow one with PSH, which moves to the last of them.
+  public init?(_ first: Span<UInt8>, passesPush: Bool = false) {
     guard first.count > Self.sizeMin, first[0] & 1 == 0, let layout = SegmentLayout(plain: first)
     else { return nil }
-    // ACK, and perhaps ECE.
-    guard layout.isUDP || first[layout.transport &+ TCPLayout.flags] & ~0x40 == 0x10 else {
-      return nil
+    if !layout.isUDP {
+      let flags: UInt8 = first[layout.transport &+ TCPLayout.flags]
+      lastFlags = passesPush ? flags & TCPLayout.push : 0
+      // ACK, and perhaps ECE.
+      guard flags & ~(0x40 | lastFlags) == 0x10 else { return nil }
     }
+    self.passesPush = passesPush
     self.layout = layout
     size = first.count &- layout.headerLength
     dataLength = size
@@ -36,10 +43,21 @@ public struct SegmentRun: BitwiseCopyable, Sendable {
 
   /// The run with one more frame; nil if that does not go on with it.
   public func continued(by next: Span<UInt8>, after first: Span<UInt8>) -> SegmentRun? {
+    if let usual = layout.usual(in: min(next.count, first.count)) {
+      return continued(by: next, after: first, usual)
+    }
+    return continued(by: next, after: first, layout)
+  }
+
+  @inline(__always)
+  private func continued(
+    by next: Span<UInt8>, after first: Span<UInt8>, _ layout: SegmentLayout
+  ) -> SegmentRun? {
     let length = next.count &- layout.headerLength
-    guard count < Self.countMax, lastFlags == 0, dataLength == count &* size, length > 0,
-      length <= size, next.count &+ dataLength <= UInt16.max, SegmentLayout(plain: next) == layout,
-      hasSameFlow(next, first)
+    guard count < Self.countMax, lastFlags & ~(passesPush ? TCPLayout.push : 0) == 0,
+      dataLength == count &* size, length > 0, length <= size,
+      next.count &+ dataLength <= UInt16.max, hasSameFlow(next, first, isIPv6: layout.isIPv6),
+      layout.isSound(next)
     else { return nil }
     var run = self
     run.count &+= 1
@@ -48,12 +66,12 @@ public struct SegmentRun: BitwiseCopyable, Sendable {
     let (sequence, flags) =
       (layout.transport &+ TCPLayout.sequence, layout.transport &+ TCPLayout.flags)
     guard next.loadUInt32(at: sequence) &- first.loadUInt32(at: sequence) == dataLength,
-      next[flags] & ~Self.endFlags == first[flags],
+      (next[flags] ^ first[flags]) & ~Self.endFlags == 0,
       Self.areEqual(next, first, (sequence &+ 4)..<flags),
       Self.areEqual(next, first, (flags &+ 1)..<layout.checksumPlace),
       Self.areEqual(next, first, (layout.checksumPlace &+ 2)..<layout.headerLength)
     else { return nil }
-    run.lastFlags = next[flags] & Self.endFlags
+    run.lastFlags |= next[flags] & Self.endFlags
     return run
   }
 
@@ -65,8 +83,9 @@ public struct SegmentRun: BitwiseCopyable, Sendable {
   }
 
   /// Whether all up to the ports is the same, but for what each packet has of its own.
-  private func hasSameFlow(_ next: Span<UInt8>, _ first: Span<UInt8>) -> Bool {
-    guard !layout.isIPv6 else {
+  @inline(__always)
+  private func hasSameFlow(_ next: Span<UInt8>, _ first: Span<UInt8>, isIPv6: Bool) -> Bool {
+    guard !isIPv6 else {
       return Self.areEqual(next, first, 0..<18) && Self.areEqual(next, first, 20..<58)
     }
     // The identification means nothing with don't-fragment (RFC 6864, section 4.1).
@@ -80,8 +99,16 @@ public struct SegmentRun: BitwiseCopyable, Sendable {
   @inline(__always)
   private static func areEqual(_ left: Span<UInt8>, _ right: Span<UInt8>, _ at: Range<Int>) -> Bool
   {
-    var difference: UInt8 = 0
-    for index in at { difference |= left[index] ^ right[index] }
+    var left = left.extracting(at)
+    var right = right.extracting(at)
+    var difference: UInt32 = 0
+    // Shortening the spans keeps the offsets constant, so that four bytes are one load.
+    while left.count >= 4, right.count >= 4 {
+      difference |= left.loadUInt32(at: 0) ^ right.loadUInt32(at: 0)
+      left = left.extracting(droppingFirst: 4)
+      right = right.extracting(droppingFirst: 4)
+    }
+    for index in left.indices { difference |= UInt32(left[index] ^ right[index]) }
     return difference == 0
   }
 }

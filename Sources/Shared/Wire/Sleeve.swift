@@ -111,6 +111,12 @@ public struct SleeveRecordFields: Hashable, Sendable, BitwiseCopyable {
   /// Bytes of the frame.
   public var frameLength: UInt16
 
+  /// The destination of a frame that is for the neighbour itself, and whose checksum of TCP or UDP
+  /// is unfinished.
+  ///
+  /// Only in sealed datagrams, to peers that said that they take it.
+  @inlinable public static var unfinishedDestination: PeerName { .unknown }
+
   /// Names every field.
   @inlinable
   public init(source: PeerName, destination: PeerName, frameLength: UInt16) {

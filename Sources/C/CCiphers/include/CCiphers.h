@@ -38,10 +38,11 @@ uint32_t cciphers_refused_version(void);
 /// Expands a key of 32 bytes into `CCIPHERS_KEY_ROOM` bytes of the caller's.
 void cciphers_aes256gcm_expand(const uint8_t* key, void* expanded);
 
-/// Encrypts a text and writes its tag.
+/// Encrypts `length` bytes of `source` into `text`, and writes the tag; the two are the same bytes
+/// or have none in common.
 void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
-                             uint64_t associated_length, uint8_t* text, uint64_t length,
-                             uint8_t* tag);
+                             uint64_t associated_length, const uint8_t* source, uint8_t* text,
+                             uint64_t length, uint8_t* tag);
 
 /// Decrypts a text; it is to be used only if the tag was right, which is what is returned.
 ///
@@ -50,7 +51,7 @@ bool cciphers_aes256gcm_open(const void* expanded, const uint8_t* nonce, const u
                              uint64_t associated_length, uint8_t* text, uint64_t length,
                              const uint8_t* tag);
 
-/// As `cciphers_aes256gcm_seal`, with a key of 32 bytes.
+/// As `cciphers_aes256gcm_seal`, in place, with a key of 32 bytes.
 void cciphers_chacha20poly1305_seal(const uint8_t* key, const uint8_t* nonce,
                                     const uint8_t* associated, uint64_t associated_length,
                                     uint8_t* text, uint64_t length, uint8_t* tag);

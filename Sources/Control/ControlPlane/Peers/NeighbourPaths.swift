@@ -97,9 +97,11 @@ struct NeighbourPaths {
     }
     let peers = forwarding.peers.map { peer in
       let isNumbered = forwarding.shortID != nil && peer.shortID != nil
-      let path = peer.nextHop.flatMap { neighbours[$0] }.flatMap { hop in
+      var path = peer.nextHop.flatMap { neighbours[$0] }.flatMap { hop in
         carrier(of: hop, isNumbered: isNumbered).flatMap { self.path(to: hop, by: $0) }
       }
+      path?.sleeve?.finishesChecksums =
+        peer.nextHop == peer.name && neighbours[peer.name]?.finishesChecksums == true
       return MeshPicture.Peer(
         name: peer.name, shortID: peer.shortID, path: path, broadcast: reachable(peer.broadcast),
         hasRoute: peer.nextHop != nil, isNeighbour: peer.nextHop == peer.name,

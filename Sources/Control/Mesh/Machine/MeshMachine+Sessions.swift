@@ -62,7 +62,7 @@ extension MeshMachine {
       shortID: topology.own.shortID, isTrusting: isTrusting,
       overlays: OverlayKind.allCases.filter(options.overlays.contains).map(\.rawValue),
       extensions: options.isLively ? [FeatureWord.lively, FeatureWord.ecn] : [])
-    if options.hasSegments { features.extensions.append(FeatureWord.segments) }
+    if options.hasSegments { features.extensions += [FeatureWord.segments, FeatureWord.checksums] }
     if options.passwords != nil {
       features.suites = options.suites.isEmpty ? nil : options.suites.map(\.name)
       features.canReauthenticate = true

@@ -96,7 +96,8 @@ extension MeshMachine {
         isSealed: overlay.key != nil, fastdp: overlay.fastdpLink,
         sleeve: overlay.sleeveLink, chosen: overlay.chosen,
         isFrameByFrame: !words.isEmpty && !words.contains(FeatureWord.segments),
-        losesMarks: !words.isEmpty && !words.contains(FeatureWord.ecn))
+        losesMarks: !words.isEmpty && !words.contains(FeatureWord.ecn),
+        finishesChecksums: words.contains(FeatureWord.checksums))
     }
   }
 

@@ -89,6 +89,8 @@ enum FeatureWord {
   static let segments: String = "segments"
   /// It passes marks of congestion on to the inner packet (RFC 6040); about who says it alone.
   static let ecn: String = "ecn"
+  /// It takes sealed records of sleeve with an unfinished checksum; about who says it alone.
+  static let checksums: String = "checksums"
 }
 
 /// A feature that is missing or wrong.

@@ -85,7 +85,9 @@ enum QueueDriver: BitwiseCopyable, Sendable {
   func transmit(_ packet: Frame, as offload: Offload, memory: inout FrameMemory) {
     switch self {
     case .afPacket(let handle): handle.queue.transmit(packet, as: offload, memory: &memory)
-    case .dpdk(let handle): handle.queue.transmit(packet, as: offload, memory: &memory)
+    case .dpdk(let handle):
+      let fetched: Offload = memory.fetchData(of: packet, offload)
+      handle.queue.transmit(packet, as: fetched, memory: &memory)
     case .afXDP, .udp, .memif, .tap: assertionFailure("it takes GSO")
     }
   }

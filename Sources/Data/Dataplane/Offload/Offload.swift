@@ -12,6 +12,8 @@ struct Offload: BitwiseCopyable {
   let segmentSize: Int
   /// Bytes of data in all of them.
   let dataLength: Int
+  /// Where they are, if not in the packet's chunks; those have its headers alone then.
+  var lent: LentData?
 
   /// More than the smallest segments of TCP make; one packet is not to keep a worker for long.
   private static var segmentCountMax: Int { 2048 }
@@ -59,5 +61,22 @@ struct Offload: BitwiseCopyable {
   /// Where a segment's data are among those of the packet.
   func data(of segment: Int) -> Range<Int> {
     (segment &* segmentSize)..<min((segment &+ 1) &* segmentSize, dataLength)
+  }
+}
+
+/// The data of a GSO packet that were left in the buffer which received them, so that they are
+/// copied once at most: to where they leave from.
+struct LentData: BitwiseCopyable {
+  let buffer: LentBytes
+  /// Where in the buffer those of the first segment begin.
+  let start: Int
+  /// Bytes from those of one segment to those of the next.
+  let stride: Int
+
+  /// Where in the buffer those of a segment are.
+  @inline(__always)
+  func range(of segment: Int, _ offload: Offload) -> Range<Int> {
+    let first: Int = start &+ segment &* stride
+    return first..<(first &+ offload.data(of: segment).count)
   }
 }

@@ -5,17 +5,26 @@ internal import Wire
 /// Cuts GSO packets, wherever they are; nothing else does.
 extension FrameMemory {
   /// Makes a segment of a packet in this memory a frame of its own; nil without a chunk for it.
-  mutating func segment(_ number: Int, of packet: Frame, _ offload: Offload) -> Frame? {
+  ///
+  /// Without `isSummed` it is UDP that says it has no checksum.
+  mutating func segment(
+    _ number: Int, of packet: Frame, _ offload: Offload, isSummed: Bool = true
+  ) -> Frame? {
     let (header, data) = (offload.layout.headerLength, offload.data(of: number))
     guard let frame = takeChain(length: header &+ data.count) else { return nil }
     copyBytes(of: packet, from: 0, count: header, into: frame, at: 0)
-    copyBytes(
-      of: packet, from: header &+ data.lowerBound, count: data.count, into: frame, at: header)
-    finish(frame, as: number, offload, isSummed: true)
+    if let lent = offload.lent {
+      let buffer: LentBytes = lent.buffer
+      scatter(buffer.bytes(lent.range(of: number, offload)), into: frame, at: header)
+    } else {
+      copyBytes(
+        of: packet, from: header &+ data.lowerBound, count: data.count, into: frame, at: header)
+    }
+    finish(frame, as: number, offload, isSummed: isSummed)
     return frame
   }
 
-  /// The same for a packet elsewhere; without `isSummed` it is UDP that says it has no checksum.
+  /// The same for a packet that is elsewhere with its headers.
   mutating func segment(
     _ number: Int, of packet: Span<UInt8>, _ offload: Offload, isSummed: Bool
   ) -> Frame? {
@@ -25,6 +34,19 @@ extension FrameMemory {
     scatter(packet.extracting(droppingFirst: header).extracting(data), into: frame, at: header)
     finish(frame, as: number, offload, isSummed: isSummed)
     return frame
+  }
+
+  /// Copies a packet's data into its chunks, if they are lent; returns its state after that.
+  mutating func fetchData(of packet: Frame, _ offload: Offload) -> Offload {
+    guard let lent = offload.lent else { return offload }
+    let buffer: LentBytes = lent.buffer
+    for number in 0..<offload.segmentCount {
+      let place: Int = offload.layout.headerLength &+ offload.data(of: number).lowerBound
+      scatter(buffer.bytes(lent.range(of: number, offload)), into: packet, at: place)
+    }
+    var fetched: Offload = offload
+    fetched.lent = nil
+    return fetched
   }
 
   /// Readies a GSO packet for whoever cuts it: that goes on from the pseudo-header's sum, whose

@@ -11,9 +11,11 @@ extension FrameMemory {
     read(frame, from: 0, into: &bytes)
   }
 
-  /// Writes the first `length` bytes of the scratch memory into a frame, which has as many.
-  mutating func write(_ scratch: borrowing ScratchMemory, length: Int, into frame: Frame) {
-    scatter(scratch.bytes(length), into: frame, at: 0)
+  /// Writes the first `length` bytes of the scratch memory into a frame that has room at `place`.
+  mutating func write(
+    _ scratch: borrowing ScratchMemory, length: Int, into frame: Frame, at place: Int = 0
+  ) {
+    scatter(scratch.bytes(length), into: frame, at: place)
   }
 }
 

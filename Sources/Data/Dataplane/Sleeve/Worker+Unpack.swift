@@ -35,6 +35,19 @@ struct OpenedDatagrams: ~Copyable {
   mutating func removeAll() { count = 0 }
 }
 
+extension DropReason {
+  /// Why a datagram of sleeve ends that was to be opened; nil if it has opened.
+  @inline(__always)
+  init?(datagram outcome: SealingBatch.Outcome) {
+    switch outcome {
+    case .done: return nil
+    case .replayed: self = .replayed
+    case .malformed: self = .sleeveMalformed
+    case .notAuthentic, .keyMissing, .exhausted, .pending: self = .notAuthentic
+    }
+  }
+}
+
 /// Receives datagrams of sleeve.
 extension Worker {
   // MARK: Opening
@@ -83,13 +96,10 @@ extension Worker {
   /// A datagram that opened is its records from here on.
   @inline(__always)
   mutating func endDatagram(_ row: Int, _ outcome: SealingBatch.Outcome) {
-    switch outcome {
-    case .done: skip(FrameKey.Layout.sleeveTextOffset, of: row)
-    case .replayed: batch.verdicts[row] = .drop(.replayed)
-    case .malformed: batch.verdicts[row] = .drop(.sleeveMalformed)
-    case .notAuthentic, .keyMissing, .exhausted, .pending:
-      batch.verdicts[row] = .drop(.notAuthentic)
+    guard let reason = DropReason(datagram: outcome) else {
+      return skip(FrameKey.Layout.sleeveTextOffset, of: row)
     }
+    batch.verdicts[row] = .drop(reason)
   }
 
   /// The frame begins behind what surrounded the records.
@@ -142,7 +152,14 @@ extension Worker {
           snapshot: snapshot)
         if offset == length { memory.give(datagram.records) }
       } else if let frame = take(start..<offset, of: datagram.records) {
-        enter(frame, record.fields, link, snapshot: snapshot)
+        var fields: SleeveRecordFields = record.fields
+        if fields.destination == SleeveRecordFields.unfinishedDestination,
+          link.opening != EndpointRecord.noKey
+        {
+          fields.destination = snapshot.name
+          _ = memory.finishChecksum(of: frame)
+        }
+        enter(frame, fields, link, snapshot: snapshot)
         if batch.count == Batch.capacity { carryRows(slot, snapshot: snapshot) }
       } else {
         counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
@@ -242,7 +259,7 @@ extension Worker {
   private static var headLossMax: Int { SleeveRecordHeader.length }
 
   /// Puts a frame that came in a record into the next row.
-  private mutating func enter(
+  mutating func enter(
     _ frame: Frame, _ fields: SleeveRecordFields, _ link: EndpointRecord,
     snapshot: ForwardingSnapshot
   ) {

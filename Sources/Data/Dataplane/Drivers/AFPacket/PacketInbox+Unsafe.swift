@@ -8,11 +8,11 @@ internal import Wire
 ///
 /// A message is a frame of any port, with the port's mark beside it. It may lack its checksum,
 /// which is finished while it is copied into chunks, or be a GSO packet. That stays whole if all of
-/// its segments would be judged alike; otherwise it is cut here.
+/// its segments would be judged alike, and its data stay in the buffer; otherwise it is cut here.
 ///
-/// Proof of safety: `buffers` has `messageCountMax` times `stride` bytes and `messages` as many
-/// entries, as long as this value lives; the kernel tells at most what a buffer holds. All else
-/// goes through spans.
+/// Proof of safety: `buffers` has `messageCountMax` times `stride` bytes, and the headroom of
+/// `LentBytes` before them, and `messages` as many entries, as long as this value lives; the kernel
+/// tells at most what a buffer holds. All else goes through spans.
 @safe
 struct PacketInbox: ~Copyable {
   private static var messageCountMax: Int { 32 }
@@ -44,12 +44,13 @@ struct PacketInbox: ~Copyable {
     self.descriptor = descriptor
     self.backlogs = backlogs
     self.isUnderlay = isUnderlay
-    unsafe buffers = .allocate(capacity: Self.messageCountMax * Self.stride)
+    let length: Int = LentBytes.headroom + Self.messageCountMax * Self.stride
+    unsafe buffers = UnsafeMutablePointer<UInt8>.allocate(capacity: length) + LentBytes.headroom
     unsafe messages = .allocate(capacity: Self.messageCountMax)
   }
 
   deinit {
-    unsafe buffers.deallocate()
+    unsafe (buffers - LentBytes.headroom).deallocate()
     unsafe messages.deallocate()
   }
 
@@ -103,9 +104,9 @@ struct PacketInbox: ~Copyable {
     batch.count = 0
     while port != nil, nextPort == port, batch.count < Batch.capacity, case nil = batch.offload {
       let current = unsafe messages[message]
-      let buffer = unsafe UnsafeBufferPointer(
+      let buffer = unsafe LentBytes(
         start: buffers + message &* Self.stride, count: min(Int(current.length), Self.stride))
-      guard draw(unsafe buffer.span, current.offloads, &batch, &memory, losses) else { break }
+      guard draw(buffer, current.offloads, &batch, &memory, losses) else { break }
       message &+= 1
     }
     if message > first { backlogs?.noteDrawn(unsafe messages[message &- 1].mark) }
@@ -116,9 +117,10 @@ struct PacketInbox: ~Copyable {
 
   /// Draws a message with its `virtio_net_hdr`; false if some of it is left for the next batch.
   mutating func draw(
-    _ bytes: Span<UInt8>, _ header: clinux_offloads, _ batch: inout Batch,
+    _ buffer: LentBytes, _ header: clinux_offloads, _ batch: inout Batch,
     _ memory: inout FrameMemory, _ losses: LossCounter
   ) -> Bool {
+    let bytes: Span<UInt8> = buffer.bytes(0..<buffer.count)
     guard header.kind != 0 else {
       Self.drawFrame(bytes, header, &batch, &memory, losses)
       return true
@@ -132,13 +134,13 @@ struct PacketInbox: ~Copyable {
       : SegmentLayout(
         bytes, transport: Int(header.checksum_start), isUDP: header.kind == CLINUX_SEGMENTS_UDP)
     guard let layout,
-      let offload = Offload(layout, segmentSize: Int(header.size), packetLength: bytes.count)
+      var offload = Offload(layout, segmentSize: Int(header.size), packetLength: bytes.count)
     else {
       losses.add(1, .piecesMissing)
       return true
     }
     // Behind other headers than the stages read, each segment could be something else to them.
-    guard !isUnderlay, layout == plain, offload.mayStayWhole else {
+    guard layout.isUDP || !isUnderlay, layout == plain, offload.mayStayWhole else {
       return cut(bytes, offload, &batch, &memory, losses)
     }
     guard batch.count == 0 else { return false }
@@ -146,7 +148,9 @@ struct PacketInbox: ~Copyable {
       losses.add(offload.segmentCount, .noFrameForCopy)
       return true
     }
-    memory.scatter(bytes, into: packet, at: 0)
+    // The stages read whole words, also behind the headers.
+    memory.scatter(bytes.extracting(first: layout.headerLength &+ 64), into: packet, at: 0)
+    offload.lent = LentData(buffer: buffer, start: layout.headerLength, stride: offload.segmentSize)
     batch.append(packet)
     batch.offload = offload
     return true

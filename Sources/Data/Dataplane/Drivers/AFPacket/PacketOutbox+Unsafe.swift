@@ -7,7 +7,7 @@ internal import XDP
 
 /// Sends frames out of an interface, with those in a row joined to GSO packets (GRO).
 ///
-/// Nothing is copied here: a message's vectors point into the chunks.
+/// Nothing is copied here: a message's vectors point into the chunks, or to lent data.
 ///
 /// Proof of safety: frames are this worker's and lie in its memory. `gather` begins
 /// a message only while there is room for it and for the most vectors that one can have. A tag
@@ -61,12 +61,31 @@ struct PacketOutbox: ~Copyable {
     _ flush: inout Flush
   ) {
     memory.leaveChecksum(of: packet, offload)
-    var message = begin(packet, memory)
+    var head: Frame = packet
+    if case .some = offload.lent { head.length = UInt32(offload.layout.headerLength) }
+    var message = begin(head, memory)
+    if let lent = offload.lent { append(lent, offload) }
     message.offloads = Self.offloads(offload.layout, size: offload.segmentSize)
     message.frame_count = UInt32(truncatingIfNeeded: offload.segmentCount)
-    end(&message, first: packet, exit, &memory)
+    end(&message, first: head, exit, &memory)
     call(exit, &flush)
     memory.give(packet)
+  }
+
+  private mutating func append(_ lent: LentData, _ offload: Offload) {
+    guard lent.stride != offload.segmentSize else {
+      return append(lent.start..<(lent.start &+ offload.dataLength), of: lent.buffer)
+    }
+    for number in 0..<offload.segmentCount {
+      append(lent.range(of: number, offload), of: lent.buffer)
+    }
+  }
+
+  @inline(__always)
+  private mutating func append(_ range: Range<Int>, of buffer: LentBytes) {
+    precondition(vectorCount < Self.vectorCountMax, "a whole packet has fewer segments")
+    unsafe vectors[vectorCount] = iovec(iov_base: buffer.address(of: range), iov_len: range.count)
+    vectorCount &+= 1
   }
 
   private mutating func call(_ exit: Exit, _ flush: inout Flush) {

@@ -49,9 +49,13 @@ extension Worker {
   ) -> Bool {
     batch.count = 0
     let losses = ports.losses(of: slot)
-    let isDrawn = inbox.draw(bytes.span, header, &batch, &memory, losses)
-    let snapshot = reader.refresh()
-    _ = serveApart(slot, snapshot: snapshot)
-    return isDrawn
+    var buffer = [UInt8](repeating: 0xEE, count: LentBytes.headroom) + bytes
+    return unsafe buffer.withUnsafeMutableBufferPointer { buffer in
+      let lent = unsafe LentBytes(
+        start: buffer.baseAddress.unsafelyUnwrapped + LentBytes.headroom, count: bytes.count)
+      let isDrawn = inbox.draw(lent, header, &batch, &memory, losses)
+      _ = serveApart(slot, snapshot: reader.refresh())
+      return isDrawn
+    }
   }
 }

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Sealing
+internal import Tables
+internal import Telemetry
+internal import Wire
+
+/// Sends a GSO packet by sealed sleeve, a datagram for each segment, with no copy but the cipher's.
+///
+/// The cipher reads a record where the segment's data were received, and writes into the chunk that
+/// is sent. The record's headers are written before the data for that, over the end of the segment
+/// that was sealed last:
+///
+///     … data that are sealed │ record's header 14 │ the segment's headers │ its data │ data …
+extension Worker {
+  /// Sends the packet of row 0, which is for an endpoint; false, with nothing done, unless its data
+  /// are lent and its segments go by sealed sleeve as they are.
+  ///
+  /// The packet stays the caller's.
+  @inline(never)
+  mutating func sealSegments(
+    of packet: Frame, _ offload: Offload, snapshot: ForwardingSnapshot
+  ) -> Bool {
+    let endpoint: Int = Int(Location(bits: batch.verdicts[0].bits).endpoint.number)
+    // Short segments share their datagrams.
+    guard let lent = offload.lent, offload.segmentSize >= SegmentRun.sizeMin,
+      endpoint < snapshot.endpoints.count
+    else { return false }
+    let record: EndpointRecord = snapshot.endpoints[endpoint]
+    let hop: SleeveHop = SleeveHop(record, isFragmentable: false)
+    guard record.isResolved, record.overlay == .sleeve,
+      offload.frameLengthMax <= min(record.frameLengthMax, hop.frameLengthMax)
+    else { return false }
+    let records: SegmentRecords = SegmentRecords(
+      packet: packet, offload: offload, lent: lent, source: entry(of: 0, snapshot: snapshot).name,
+      destination: record.finishesChecksums ? nil : PeerName(bits: record.name))
+    guard var sealer = keys.sealer(for: offload.segmentCount, key: hop.sealing) else {
+      return false
+    }
+    let buffer: LentBytes = lent.buffer
+    for number in 0..<offload.segmentCount {
+      let range: Range<Int> = records.write(number, from: memory)
+      send(buffer.bytes(range), sealedBy: &sealer, hop, snapshot: snapshot)
+    }
+    return true
+  }
+
+  /// Seals a record into a datagram of its own, and sends that.
+  @inline(__always)
+  private mutating func send(
+    _ record: Span<UInt8>, sealedBy sealer: inout DatagramSealer, _ hop: SleeveHop,
+    snapshot: ForwardingSnapshot
+  ) {
+    let length: Int = FrameKey.Layout.sleeveTextOffset &+ record.count
+    guard let frame = memory.takeChain(length: SleeveEnvelope.length &+ length) else {
+      return counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
+    }
+    var header = memory.mutableBytes(at: frame.address, length: SleeveEnvelope.length)
+    hop.template.writeSleeve(into: &header, payloadLength: length, sourcePort: snapshot.sleevePort)
+    let isSealed: Bool
+    if frame.isChained {
+      isSealed = packer.scratch.seal(record, by: &sealer, from: snapshot.name)
+      memory.write(packer.scratch, length: length, into: frame, at: SleeveEnvelope.length)
+    } else {
+      var datagram = memory.mutableBytes(
+        at: frame.address &+ UInt32(SleeveEnvelope.length), length: length)
+      SleeveFields(sender: snapshot.name).encode(into: &datagram)
+      isSealed = sealer.seal(record, into: &datagram)
+    }
+    guard isSealed else { return drop(frame, .keyMissing) }
+    send(frame, to: hop.port)
+  }
+}
+
+extension ScratchMemory {
+  /// Makes the first bytes a datagram of `sender` with a record; false if it cannot be sealed.
+  fileprivate mutating func seal(
+    _ record: Span<UInt8>, by sealer: inout DatagramSealer, from sender: PeerName
+  ) -> Bool {
+    var datagram = mutableBytes(0..<(FrameKey.Layout.sleeveTextOffset &+ record.count))
+    SleeveFields(sender: sender).encode(into: &datagram)
+    return sealer.seal(record, into: &datagram)
+  }
+}
+
+/// Makes the segments of a GSO packet records of sleeve where its lent data are, in their order.
+private struct SegmentRecords {
+  /// It has the headers, as the stages have left them.
+  let packet: Frame
+  let offload: Offload
+  let lent: LentData
+  let source: PeerName
+  /// Nil for the neighbour, if that finishes checksums.
+  let destination: PeerName?
+
+  /// Writes a segment's record, which spoils the one before; returns where it is in the buffer.
+  @inline(__always)
+  func write(_ number: Int, from memory: borrowing FrameMemory) -> Range<Int> {
+    let (layout, data): (SegmentLayout, Range<Int>) =
+      (offload.layout, lent.range(of: number, offload))
+    let frameStart: Int = data.lowerBound &- layout.headerLength
+    let start: Int = frameStart &- SleeveRecordHeader.length
+    var buffer: LentBytes = lent.buffer
+    var header = buffer.mutableBytes(start..<frameStart)
+    SleeveRecordFields(
+      source: source, destination: destination ?? SleeveRecordFields.unfinishedDestination,
+      frameLength: UInt16(truncatingIfNeeded: data.upperBound &- frameStart)
+    ).encode(into: &header)
+    var head = buffer.mutableBytes(frameStart..<data.lowerBound)
+    memory.read(packet, from: 0, into: &head)
+    layout.cut(&head, piece: number, data: offload.data(of: number), of: offload.dataLength)
+    if case .some = destination {
+      var covered = buffer.mutableBytes((frameStart &+ layout.transport)..<data.upperBound)
+      let checksum: UInt16 = finishedChecksum(of: longSum(covered.span))
+      covered.store(checksum, at: layout.checksumPlace &- layout.transport)
+    }
+    return start..<data.upperBound
+  }
+}

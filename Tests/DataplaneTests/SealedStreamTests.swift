@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Dataplane
+import DataplaneTestSupport
+import Forwarding
+import Inet
+import Routing
+import Sealing
+import TestSupport
+import Testing
+
+/// GSO packets that are sealed from their buffer, and joined datagrams that are opened in theirs.
+struct SealedStreamTests {
+  private let data = (0..<30_500).map { UInt8(truncatingIfNeeded: $0 * 7 + $0 / 251) }
+
+  /// A segment of TCP with the bytes `range` of the data, its checksum finished or not.
+  private func segment(
+    _ range: Range<Int>, to station: Int = 2, flags: UInt8 = 0x10, isFinished: Bool
+  ) -> [UInt8] {
+    var builder = FrameBuilder(sourceMAC: stationMAC(1), destinationMAC: stationMAC(station))
+    builder.dontFragment = true
+    let header =
+      [0, 1, 0, 2] + octets(UInt32(10 + range.lowerBound)) + [0, 0, 0, 1, 0x50, flags, 1, 0]
+      + [0, 0, 0, 0]
+    var frame = builder.ipv4(protocolNumber: 6, payload: header + data[range])
+    let pseudo = Array(frame[26..<34]) + [0, 6] + octets(UInt16(frame.count - 34))
+    let checksum = isFinished ? internetChecksum(pseudo + frame[34...]) : ~internetChecksum(pseudo)
+    frame.replaceSubrange(50..<52, with: octets(checksum))
+    return frame
+  }
+
+  private func ranges(size: Int = 1000) -> [Range<Int>] {
+    stride(from: 0, to: data.count, by: size).map { $0..<min($0 + size, data.count) }
+  }
+
+  /// Without the identification of IPv4 and its checksum, which has to be right.
+  private func unnumbered(_ frames: [[UInt8]]?) -> [[UInt8]] {
+    (frames ?? []).map { frame in
+      #expect(internetChecksum(Array(frame[14..<34])) == 0)
+      return Array(frame[..<18] + frame[20..<24] + frame[26...])
+    }
+  }
+
+  // MARK: Sending
+
+  @Test(arguments: CipherSuite.allCases, [(false, 1000), (true, 1000), (true, 8000)])
+  func eachSegmentIsADatagram(suite: CipherSuite, way: (finishes: Bool, size: Int)) throws {
+    var security = SecurityOptions()
+    (security.ways, security.datagramLengthMax) = ([2: .sealedSleeve(suite)], 8972)
+    let bench = try SecureBench(security) { $0.frameLengthMax = 9014 }
+    var path = try bench.bridge.path(to: 2, security, bench.mesh)
+    path.sleeve?.finishesChecksums = way.finishes
+    bench.bridge.model.setPeer(
+      try #require(bench.mesh.peers[2]), shortID: ShortID(MemorySwitch.peerShortID(2)), path: path,
+      broadcast: [])
+    bench.bridge.publish()
+    var header = OffloadHeader()
+    header.size = UInt16(way.size)
+    let packet = segment(0..<data.count, to: 12, isFinished: false)
+    let outers = bench.bridge.pass(packet, header, into: port(0))[MemorySwitch.underlay] ?? []
+    let frames = try outers.enumerated().map { number, outer in
+      var datagram = Array(outer[42...])
+      #expect(outer == sleeveOuter(toPeer: 2, datagram))
+      #expect(Array(datagram[7..<14]) == octets(UInt64(number), 7))
+      var span = datagram.mutableSpan
+      let outcome = bench.mesh.others.open(&span, key: try #require(bench.mesh.othersOpening[2]))
+      #expect(outcome == .done)
+      let destination = way.finishes ? 0 : MemorySwitch.peerName(2).bits
+      #expect(
+        Array(datagram[30..<44]) == octets(MemorySwitch.peerName(0).bits, 6)
+          + octets(destination, 6) + octets(UInt16(datagram.count - 44)))
+      return Array(datagram[44...])
+    }
+    let expected = ranges(size: way.size).map { segment($0, to: 12, isFinished: !way.finishes) }
+    #expect(unnumbered(frames) == unnumbered(expected))
+    #expect(try bench.bridge.account.sent == expected.count)
+    try bench.check()
+  }
+
+  @Test func nothingLeavesWithoutItsKey() throws {
+    let bench = try SecureBench(ways: [2: .sealedSleeve(.chacha20poly1305)])
+    bench.bridge.keys.remove(try #require(bench.mesh.sealing[2]))
+    let packet = segment(0..<data.count, to: 12, isFinished: false)
+    #expect(bench.bridge.pass(packet, OffloadHeader(), into: port(0)).isEmpty)
+    #expect(try bench.bridge.account.dropped(.keyMissing) == 31)
+    try bench.check()
+  }
+
+  // MARK: Receiving
+
+  private func receiver(_ suite: CipherSuite = .chacha20poly1305) throws -> DecryptBench {
+    try DecryptBench([1: .sealedSleeve(suite), 2: .sealedSleeve(suite)])
+  }
+
+  private func unfinished(_ frame: [UInt8], from peer: Int = 2) -> [UInt8] {
+    octets(MemorySwitch.peerName(peer).bits, 6) + octets(UInt64(0), 6)
+      + octets(UInt16(frame.count)) + frame
+  }
+
+  private func datagrams(_ bench: DecryptBench, size: Int = 1000) throws -> [[UInt8]] {
+    try ranges(size: size).map {
+      try bench.datagram([unfinished(segment($0, isFinished: false))], from: 2)
+    }
+  }
+
+  /// Datagrams come as one packet, as from GRO.
+  private func pass(joined datagrams: [[UInt8]], _ bench: DecryptBench) -> [PortIndex: [[UInt8]]] {
+    var header = OffloadHeader()
+    (header.kind, header.size, header.offset) = (5, UInt16(datagrams[0].count), 6)
+    let packet = sleeveOuter(fromPeer: 2, Array(datagrams.joined()))
+    return bench.bridge.pass(packet, header, into: MemorySwitch.underlay)
+  }
+
+  /// With 300 bytes they are more than are opened at once.
+  @Test(arguments: CipherSuite.allCases, [1000, 300])
+  func checksumsAreFinishedForAPortWithoutGSO(suite: CipherSuite, size: Int) throws {
+    let bench = try receiver(suite)
+    let expected = unnumbered(ranges(size: size).map { segment($0, isFinished: true) })
+    let joined = try datagrams(bench, size: size)
+    #expect(unnumbered(pass(joined: joined, bench)[port(1)]) == expected)
+    #expect(pass(joined: joined, bench).isEmpty)
+    #expect(try bench.bridge.account.dropped(.replayed) == joined.count)
+    let single = try datagrams(bench, size: size).map { sleeveOuter(fromPeer: 2, $0) }
+    #expect(unnumbered(try single.flatMap { try bench.pass($0)[port(1)] ?? [] }) == expected)
+    #expect(try bench.isInOrder())
+  }
+
+  /// That PSH has moved shows that they passed the stages as one.
+  @Test func segmentsAreJoinedAcrossPSH() throws {
+    let bench = try receiver()
+    let joined = try zip(ranges(), [0x10, 0x18, 0x10]).map {
+      try bench.datagram([unfinished(segment($0, flags: $1, isFinished: false))], from: 2)
+    }
+    #expect(pass(joined: joined, bench)[port(1)]?.map { $0[47] } == [0x10, 0x10, 0x18])
+  }
+
+  @Test func damagedAndOtherDatagramsBetweenLeaveTheRestInOrder() throws {
+    let bench = try receiver()
+    var joined = try datagrams(bench)
+    var expected: [[UInt8]?] = ranges().map { segment($0, isFinished: true) }
+    for place in [0, 7, 9, 30] {
+      joined[place][200] ^= 1
+      expected[place] = nil
+    }
+    // One whose checksum is wrong and is said to be finished stays wrong.
+    var wrong = segment(ranges()[15], isFinished: true)
+    wrong[99] ^= 1
+    let other = opaqueFrame(from: 1, to: 2, length: 1054)
+    for (place, frame) in [15: wrong, 20: other] {
+      joined[place] = try bench.datagram([sleeveRecord(from: 2, to: 0, frame)], from: 2)
+      expected[place] = frame
+    }
+    let left = pass(joined: joined, bench)[port(1)] ?? []
+    #expect(left.map { $0[26...] } == expected.compactMap { $0?[26...] })
+    #expect(try bench.bridge.account.dropped(.notAuthentic) == 4)
+    #expect(try bench.isInOrder())
+  }
+
+  @Test func datagramsOfTwoNeighboursInOnePacketOpenWithTheirOwnKeys() throws {
+    let bench = try receiver()
+    let joined = try zip(ranges(), [2, 2, 1, 1]).map {
+      try bench.datagram([unfinished(segment($0, isFinished: false), from: $1)], from: $1)
+    }
+    #expect(pass(joined: joined, bench)[port(1)]?.count == 4)
+    #expect(try bench.isInOrder())
+  }
+
+  @Test func floodGetsFinishedChecksumsAlsoForTheNextPeer() throws {
+    let bench = try receiver()
+    let joined = try ranges().prefix(3).map {
+      try bench.datagram([unfinished(segment($0, to: 9, isFinished: false))], from: 2)
+    }
+    let left = pass(joined: joined, bench)
+    let expected = unnumbered(ranges().prefix(3).map { segment($0, to: 9, isFinished: true) })
+    #expect(unnumbered(left[port(0)]) == expected)
+    let relayed = try (left[MemorySwitch.underlay] ?? []).map { outer in
+      var datagram = Array(outer[42...])
+      var span = datagram.mutableSpan
+      _ = bench.mesh.others.open(&span, key: try #require(bench.mesh.othersOpening[1]))
+      #expect(Array(datagram[30..<36]) == octets(MemorySwitch.peerName(2).bits, 6))
+      return Array(datagram[44...])
+    }
+    #expect(unnumbered(relayed) == expected)
+    #expect(try bench.isInOrder())
+  }
+
+  @Test func linkInClearTakesNoUnfinishedChecksum() throws {
+    let bench = try DecryptBench([2: .plainSleeve])
+    let joined = ranges().prefix(3).map {
+      sleeveDatagram(from: MemorySwitch.peerName(2), [unfinished(segment($0, isFinished: false))])
+    }
+    #expect(pass(joined: joined, bench).isEmpty)
+    #expect(try bench.bridge.account.dropped(.peerUnknown) == 3)
+    #expect(try bench.isInOrder())
+  }
+
+  @Test func recordsWithDamagedHeadersAreAllAccountedFor() throws {
+    var random = SeededGenerator(seed: 31)
+    let bench = try receiver()
+    for _ in 0..<200 {
+      let joined = try ranges().prefix(6).map { range in
+        var record = unfinished(segment(range, isFinished: false))
+        if Int.random(in: 0..<3, using: &random) == 0 {
+          record[Int.random(in: 0..<68, using: &random)] = UInt8.random(in: 0...255, using: &random)
+        }
+        return try bench.datagram([record], from: 2)
+      }
+      _ = pass(joined: joined, bench)
+      try #require(try bench.isInOrder())
+    }
+  }
+}
