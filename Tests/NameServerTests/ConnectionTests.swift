@@ -113,7 +113,8 @@ import Testing
     #expect(ContinuousClock.now - start < .seconds(2))
     for transport in DNSTransport.allCases {
       let socket = try TestSocket(transport)
-      try socket.bind(to: station.place(1))
+      // A process that another test is starting has copies of all sockets for a moment.
+      try station.wait("a free address") { (try? socket.bind(to: station.place(1))) != nil }
     }
     isOver.store(true, ordering: .relaxed)
     ended.wait()
