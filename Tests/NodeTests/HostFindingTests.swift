@@ -8,8 +8,10 @@ import Testing
 
 /// What `weft doctor` makes of hosts that tests cannot have; `Tests/Clients/launch` has real ones.
 @Suite struct HostFindingTests {
-  private func complaints(_ change: (inout HostFacts) throws -> Void) throws -> [String] {
-    let text = "datapath = 'engine'\n[mesh]"
+  private func complaints(
+    datapath: String = "engine", _ change: (inout HostFacts) throws -> Void
+  ) throws -> [String] {
+    let text = "datapath = '\(datapath)'\n[mesh]"
     var facts = HostFacts(configuration: try .parse(text: text, file: "weft.toml"))
     facts.release = "6.1.0-59-amd64"
     facts.wallClock = 1_800_000_000
@@ -57,6 +59,12 @@ import Testing
       (["problem limits"], { $0.tables = [("neighbours", 1000, 1024, "gc_thresh3")] }),
     ]
     for (expected, change) in hosts { #expect(try complaints(change) == expected) }
+  }
+
+  @Test(arguments: ["bridge", "bond", "vlan", "wireguard"])
+  func fastPathTakesInterfacesOnTopOfOthers(kind: String) throws {
+    let found = try complaints(datapath: "automatic") { $0.interface?.kind = kind }
+    #expect(found == (kind == "wireguard" ? ["note interface"] : []))
   }
 
   @Test func portIsCalledClosedOnlyIfNoRuleCanOpenIt() throws {

@@ -30,7 +30,10 @@ extension HostFacts {
     // No frame of the overlay passes the tap.
     if configuration.underlay.mode.isTapped { return false }
     guard let interface, configuration.underlay.mode != .socket else { return true }
-    return configuration.underlay.mode != .xdp && ![nil, "veth"].contains(interface.kind)
+    // As `UnderlayChoice` decides: tc takes those that are on top of others, and XDP does not.
+    let stacked: [String?] = configuration.datapath == .engine ? [] : ["bridge", "bond", "vlan"]
+    return configuration.underlay.mode != .xdp
+      && !([nil, "veth"] + stacked).contains(interface.kind)
   }
 
   /// Ports of segments mind neither queues nor offloads.
