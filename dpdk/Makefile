@@ -3,7 +3,7 @@
 # libweft-dpdk.so, for the release of DPDK that pkg-config finds. OUT=FOLDER puts it elsewhere.
 OUT ?= .
 CFLAGS ?= -O3 -g
-SOURCES = burst.c eal.c library.c link.c pci.c pool.c port.c
+SOURCES = burst.c eal.c library.c link.c pci.c pool.c port.c vhost.c
 HEADERS = library.h ../Sources/C/CDPDK/include/weft_dpdk.h
 # DPDK loads all drivers that are installed. These are always needed, though nothing calls them.
 DRIVERS = -lrte_bus_pci -lrte_bus_vdev -lrte_mempool_ring

@@ -7,6 +7,7 @@
 //   pool.c     mempools whose buffers are a worker's chunks
 //   port.c     opens, starts and closes a device
 //   link.c     follows its link, and a guest's queues and features
+//   vhost.c    keeps the thread of vhost-user away from a port that closes
 //   burst.c    the hot path: mbufs into frames and back
 //   library.c  the table of functions
 
@@ -136,6 +137,12 @@ struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node);
 void chunk_pool_tidy(const struct weft_dpdk_queue*);
 /// The bytes of a worker's memory.
 size_t chunk_pool_length(void);
+
+// --- vhost.c; between `eal_begin` and `eal_end`
+
+/// Waits until the thread of vhost-user stands still, 2 s at most. `vhost_resume` has to follow.
+void vhost_pause(void);
+void vhost_resume(void);
 
 // --- port.c, link.c and burst.c: as in `struct weft_dpdk`
 

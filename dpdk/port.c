@@ -223,7 +223,12 @@ static void release(struct weft_dpdk_port* port) {
     link_unwatch(port);
     stop(port);
     unmap_chunks(port);
+    bool reconnects = port->is_vhost && !port->listening_path[0];
+    if (reconnects)
+      vhost_pause();
     rte_eth_dev_close(port->id);
+    if (reconnects)
+      vhost_resume();
     rte_dev_remove(port->info.device);
     forget_chunks(port);
   }

@@ -160,6 +160,53 @@ extension RealHosts {
       }
     }
 
+    @Test(.timeLimit(.minutes(5))) func aPortThatClosesAsQEMUHangsUpDoesNotConnectAgain() throws {
+      try MeshBed.run(datapath: "automatic") { bed in
+        let host = try bed.addHost(1)
+        try host.start()
+        let socket = host.folder.appendingPathComponent("vm.sock").path
+        let port = """
+
+          [[port]]
+          name = "vm"
+          dpdk = "net_vhost0,iface=\(socket),client=1"
+          address = "10.32.0.5/12"
+
+          """
+        // Half a message keeps DPDK's thread at this connection until the process ends.
+        let server = """
+          import os, socket, struct, sys, time
+          server = socket.socket(socket.AF_UNIX)
+          server.bind(sys.argv[1])
+          server.listen()
+          print("listening", flush=True)
+          link = server.accept()[0]
+          link.send(struct.pack("III", 2, 1, 8))
+          print("connected", flush=True)
+          time.sleep(0.3)
+          os.unlink(sys.argv[1])
+          """
+        func listen() throws -> RunningProcess {
+          let qemu = try host.namespace.start(["python3", "-c", server, socket])
+          try qemu.expect("listening", within: .seconds(30))
+          return qemu
+        }
+        for _ in 0..<8 {
+          let qemu = try listen()
+          try host.reload { $0 + port }
+          try qemu.expect("connected", within: .seconds(30))
+          try host.reload { $0.replacing(port, with: "") }
+          try eventually("both are gone") { try !qemu.isRunning && host.attachments().isEmpty }
+        }
+        // DPDK tries once a second.
+        let qemu = try listen()
+        defer { qemu.stop() }
+        Thread.sleep(forTimeInterval: 1.5)
+        #expect(!qemu.output.contains("connected"))
+        #expect(try host.stop() == 0)
+      }
+    }
+
     @Test(.timeLimit(.minutes(5))) func anUnderlayThatCopiesCarriesESPAndSleeve() throws {
       try MeshBed.run(datapath: "automatic") { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2, password: "one for both"))
