@@ -22,6 +22,7 @@ enum {
   INGRESS = 1 << 22,
   TRANSLATED = 1 << 21,
   HAIRPIN = 1 << 20,
+  OPENED_HERE = 1 << 19,
   STAMP = (1 << 19) - 1,
 };
 
@@ -35,7 +36,12 @@ enum {
   IPV6 = 1 << 9,
   /// It was admitted when it arrived, and is only to be translated.
   JUDGED = 1 << 10,
+  /// It has the DSCP that asks for a return path.
+  ASKS_RETURN = 1 << 11,
 };
+
+/// As `FilterTables.returnCodepoint`.
+enum { RETURN_CODEPOINT = 59 };
 
 /// What `track` says unless it names the slot of a translation.
 enum { PASSES = -1, IS_FOR_WORKERS = -2 };
@@ -63,7 +69,8 @@ static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start
     return (struct flow){.flags = UNREAD};
   return (struct flow){station_at(&words[6]) << 16 | bpf_ntohs(words[9]),
                        (__u32)bpf_ntohs(words[10]) << 16 | bpf_ntohs(words[11]),
-                       (__u32)frames->protocol << 24 | (bpf_ntohs(tcp) & 0x17)};
+                       (__u32)frames->protocol << 24 | (bpf_ntohs(tcp) & 0x17) |
+                           (frames->traffic_class >> 2 == RETURN_CODEPOINT ? ASKS_RETURN : 0)};
 }
 
 /// As `ConnectionTable.locate`: a slot, or -1. `tag` has the key's ports and the direction.
@@ -102,6 +109,9 @@ __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u
     return flags & JUDGED ? PASSES : IS_FOR_WORKERS;
   int slot = locate(addresses, tag, terms->seed);
   struct cprograms_connection* entry = find(&connections_1, slot);
+  if ((flags & (ASKS_RETURN | JUDGED)) == ASKS_RETURN && tag & INGRESS &&
+      !(entry && entry->tag & TRANSLATED))
+    return IS_FOR_WORKERS;
   if (!entry) {
     __u64 target = addresses << 32 | (tag >> 16 & 0xffff0000) | (tag >> 16 & 0xff00) | 1;
     if (tag & EGRESS &&
@@ -141,6 +151,9 @@ static __always_inline int passes(struct flow* flow, struct segments* frames, __
   __u64 other = entry->translation, receiver = entry->marks >> 16;
   // The slot may be another connection's by now.
   if (entry->addresses != key.addresses || (entry->tag ^ tag) >> 24)
+    return 0;
+  // Its client has taken another way than the one that answers go back by.
+  if (direction == INGRESS && !(entry->tag & OPENED_HERE) && receiver != frames->source)
     return 0;
   key =
       (struct flow){key.addresses >> 32 << 32 | (__u32)other, other >> 32, key.flags | TRANSLATED};

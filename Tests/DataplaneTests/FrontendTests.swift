@@ -76,6 +76,24 @@ struct FrontendTests {
     #expect(sent == [port(1): [Bed.frame(front, client, via: 9)]])
   }
 
+  @Test func clientKeepsItsReplicaUntilThatLeavesOrTheTimeIsOver() throws {
+    var number: UInt16 = 2000
+    func receivers(pausing seconds: Int32) throws -> Set<Int> {
+      try (0..<6).reduce(into: []) { found, _ in
+        number += 1
+        bed.wait(seconds)
+        found.formUnion(try bed.send(Bed.frame((1, number), front, 2)).keys)
+      }
+    }
+    bed.serve([2: 1], affinity: 600)
+    #expect(try receivers(pausing: 0) == [2])
+    bed.serve([2: 1, 3: 1, 4: 1], affinity: 500)
+    #expect(try receivers(pausing: 499) == [2])
+    #expect(try receivers(pausing: 500) == [2, 3, 4])
+    bed.serve([0: 1], affinity: 500)
+    #expect(try receivers(pausing: 0) == [0])
+  }
+
   @Test func aReplicaReachesItself() throws {
     let seen: Bed.End = (Bed.service, 999)
     #expect(try bed.send(Bed.frame((2, 999), front, 2)) == [2: Bed.frame(seen, replica, 2)])

@@ -105,6 +105,7 @@ struct ConnectionSweeper {
   private static func lifetime(
     of one: Connection, marks: UInt64, _ shares: ConnectionShares
   ) -> Int32 {
+    if one.key.transport == ConnectionKey.affinity { return Int32(clamping: one.receiver.bits) }
     let holder: Holder = shares.holder(of: one.slot)
     let hasMany: Bool =
       shares.count(of: holder.opener) > crowdedCount

@@ -61,8 +61,15 @@ public final class ConnectionTracker {
 
   init(seed: UInt64) { self.seed = seed }
 
-  /// Whether there is a filter or a frontend.
-  public var isActive: Bool { !filters.isEmpty || !frontends.isEmpty }
+  /// Whether there is a filter, a frontend or a return path.
+  public var isActive: Bool {
+    !filters.isEmpty || !frontends.isEmpty || !image.returnPaths.servers.isEmpty
+  }
+
+  /// These hold from the next commit on.
+  public func setReturnPaths(_ paths: ReturnPaths) {
+    if paths != image.returnPaths { (image.returnPaths, isPending) = (paths, true) }
+  }
 
   /// What is not as it should be, after a commit.
   public var problem: String? {

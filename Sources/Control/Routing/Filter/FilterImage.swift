@@ -29,6 +29,9 @@ struct FilterImage {
   /// Gives memory for a number of words.
   var allocate: (Int) -> WordMemory? = { try? WordMemory(count: $0) }
 
+  /// What the next image is to have beside filters and frontends.
+  var returnPaths: ReturnPaths = ReturnPaths()
+
   /// By the name of each rule that refuses; those without one share the last number.
   private(set) var numbers: [String: UInt16] = [:]
   /// By `FilterTables.key`.
@@ -89,6 +92,7 @@ struct FilterImage {
     var draft: Draft = Draft(head: head, count: head.count)
     append(filters, to: &draft)
     append(wanted, firstTurn: version, to: &draft)
+    for (key, words) in returnPaths.compiled { targets[key] = draft.append(words) }
     if !targets.isEmpty { appendTargets(to: &draft) }
     guard let memory = allocate(draft.count) else { return nil }
     for (index, word) in ([draft.head] + draft.pieces).joined().enumerated() {

@@ -29,7 +29,8 @@ extension Frontend {
       case .connectionHash: .connectionHash
       case .clientHash: .clientHash
       }
-    (words[0], words[1]) = (pair(Int(way.rawValue), all.count), pair(stride, total))
+    words[0] = pair(affinitySeconds << 8 | Int(way.rawValue), all.count)
+    words[1] = pair(stride, total)
     guard way == .connectionHash || way == .clientHash else { return (words, nil) }
     return (words + [0], MaglevTable(all))
   }

@@ -50,16 +50,19 @@ public struct Frontend: Hashable, Sendable {
   public let replicas: [Replica]
   /// Whether workers answer ARP for the address; false if it is a station's own, too.
   public let answersARP: Bool
+  /// For how many seconds after its last new connection a client keeps its replica; 0: not at all.
+  public let affinitySeconds: Int
 
   /// Describes a frontend.
   public init(
     _ address: SocketAddress, isUDP: Bool, choice: Choice, replicas: [Replica],
-    answersARP: Bool = true
+    answersARP: Bool = true, affinitySeconds: Int = 0
   ) {
     self.address = address
     self.isUDP = isUDP
     self.choice = choice
     self.replicas = replicas
     self.answersARP = answersARP
+    self.affinitySeconds = min(max(affinitySeconds, 0), 1 << 20)
   }
 }

@@ -34,7 +34,11 @@ extension Conntrack {
       if verdict == nil, ends.hasMore, tables.isFiltered(port) { expectFragments(ends, as: nil) }
       return verdict
     }
-    switch decide(ends, receiver: receiver) {
+    let hop = Hop(
+      sender: memory.bytes(of: frame).loadMACAddress(at: 6), receiver: receiver,
+      asksReturn: direction == .ingress
+        && memory.bytes(of: frame)[ends.start &+ 1] >> 2 == FilterTables.returnCodepoint)
+    switch decide(ends, hop) {
     case .untracked: return nil
     case .ended(let verdict): return verdict
     case .admitted(let connection):

@@ -21,11 +21,19 @@ struct Conntrack: BitwiseCopyable {
     case ended(Verdict)
   }
 
+  /// The stations between which a frame passes.
+  struct Hop: BitwiseCopyable {
+    let sender: MACAddress
+    let receiver: MACAddress
+    /// Whether the sender has passed it on, and wants the answers.
+    let asksReturn: Bool
+  }
+
   let tables: FilterTables
   let port: PortIndex
   let direction: FlowDirection
 
-  /// Other ports that are tried for a client whose own one is in use with its replica.
+  /// Ports that are tried for a client whose own one is in use, or is not to be seen.
   private static var portTryCount: UInt64 { 16 }
 
   var connections: ConnectionTable { tables.connections }
@@ -47,13 +55,16 @@ struct Conntrack: BitwiseCopyable {
     return connections.shares.hasRoom(for: holder) ? holder : nil
   }
 
-  /// Decides about a packet that goes to one station, `receiver`.
-  func decide(_ ends: FlowEnds, receiver: MACAddress) -> Decision {
+  /// Decides about a packet that goes to one station.
+  func decide(_ ends: FlowEnds, _ hop: Hop) -> Decision {
     let key = key(from: ends.source, to: ends.destination, ends.transport)
     let isRunning = ends.transport == IPProtocol.tcp && !ends.isOpening
     guard let known = connections.find(key, direction) else {
       // It began before its address was a frontend, and somebody else answers it.
-      return open(key, receiver, isBalanced: !isRunning || receiver == FilterTables.frontendMAC)
+      return open(key, hop, isBalanced: !isRunning || hop.receiver == FilterTables.frontendMAC)
+    }
+    if direction == .ingress, !isRunning, hasMoved(known, to: hop) {
+      return open(key, hop, insteadOf: known)
     }
     let stamp = tables.stamp(of: port)
     if known.flags & Flag.stamp == stamp, !ends.isOpening { return .admitted(known) }
@@ -62,10 +73,10 @@ struct Conntrack: BitwiseCopyable {
     let marks = known.marks | (connections.partner(of: known)?.marks ?? Mark.closed)
     let isNew = ends.isOpening && (opening != direction || marks & (Mark.closed | Mark.reset) != 0)
     let mayMove = !isRunning && direction == .egress && opening == .egress
-    if isNew || mayMove && !tables.isCurrent(known) { return open(key, receiver, insteadOf: known) }
+    if isNew || mayMove && !tables.isCurrent(known) { return open(key, hop, insteadOf: known) }
     let rule = known.has(Flag.hairpin) ? 0 : tables.refusal(of: real, opening, at: port)
     if rule != 0, !isRunning, marks & Mark.answered != Mark.answered {
-      return open(key, receiver, insteadOf: known)
+      return open(key, hop, insteadOf: known)
     }
     connections.stamp(known, rule == 0 ? stamp : stamp &- 1)
     if rule == 0 { return .admitted(known) }
@@ -96,13 +107,13 @@ struct Conntrack: BitwiseCopyable {
 
   /// Decides about the first packet that is seen of a connection.
   private func open(
-    _ key: ConnectionKey, _ receiver: MACAddress, insteadOf old: Connection? = nil,
+    _ key: ConnectionKey, _ hop: Hop, insteadOf old: Connection? = nil,
     isBalanced: Bool = true
   ) -> Decision {
     var target = direction == .egress ? tables.target(key.remote, transport: key.transport) : 0
     if !isBalanced { target = min(target, 1) }
-    var (real, receiver) = (key, receiver)
-    if target > 1, let replica = tables.replica(of: target, for: key) {
+    var (real, receiver) = (key, hop.receiver)
+    if target > 1, let replica = replica(of: target, for: key) {
       real = ConnectionKey(local: key.local, remote: replica.address, transport: key.transport)
       receiver = replica.mac
     } else if target > 1 || receiver == FilterTables.frontendMAC {
@@ -112,6 +123,12 @@ struct Conntrack: BitwiseCopyable {
     let rule = isHairpin ? 0 : tables.refusal(of: real, direction, at: port)
     guard rule == 0 else { return refuse(real, direction, by: rule) }
     if let old { connections.remove(old) }
+    if hop.asksReturn, let client = tables.visibleClient(of: key, through: hop.sender) {
+      guard let entered = enter(key, from: client, returningBy: hop.sender) else {
+        return .ended(.drop(.connectionTableFull))
+      }
+      return .admitted(entered)
+    }
     // Who goes to a replica directly is tracked as well, as the answers look like a service's.
     let isNeeded = target > 1 || tables.isFiltered(port)
     guard isNeeded || target == 1 || connections.find(key, .ingress) != nil else {
@@ -148,6 +165,68 @@ struct Conntrack: BitwiseCopyable {
       guard connections.rival(of: forth.inverse) == nil else { continue }
       guard let back = connections.insert(forth.inverse, for: holder) else { return nil }
       if let entered = connections.insert(forth, for: holder) { return entered }
+      connections.remove(back)
+      break
+    }
+    return nil
+  }
+
+  // MARK: Affinity
+
+  /// Who gets a new connection to a frontend; with affinity, who got the client's last one.
+  private func replica(
+    of frontend: Int, for key: ConnectionKey
+  ) -> (address: SocketAddress, mac: MACAddress)? {
+    let timeout = MACAddress(bits: UInt64(tables.affinitySeconds(of: frontend)))
+    guard timeout.bits != 0 else { return tables.replica(of: frontend, for: key) }
+    let client = SocketAddress(key.local.address, port: UInt16(key.transport))
+    let asked = ConnectionKey(local: client, remote: key.remote, transport: ConnectionKey.affinity)
+    var kept: (address: SocketAddress, mac: MACAddress)?
+    if let known = connections.find(asked, .egress) {
+      let address = known.translation.remote
+      if let mac = tables.station(of: address, behind: frontend) { kept = (address, mac) }
+      if kept != nil, known.receiver == timeout {
+        connections.mark(known.slot, Mark.seen)
+        return kept
+      }
+      connections.remove(known)
+    }
+    guard let chosen = kept ?? tables.replica(of: frontend, for: key) else { return nil }
+    guard let holder = holder(of: key) else { return chosen }
+    let reached = ConnectionKey(local: client, remote: chosen.address, transport: asked.transport)
+    let flags = Flag.passes(.egress) | Flag.openedHere
+    _ = connections.insert(
+      Connection(asked, as: reached, flags: flags, receiver: timeout), for: holder)
+    return chosen
+  }
+
+  // MARK: Return paths
+
+  /// Whether the client of a connection now comes by another way than answers take.
+  private func hasMoved(_ known: Connection, to hop: Hop) -> Bool {
+    if known.hasReturnPath { return known.receiver != hop.sender }
+    return hop.asksReturn && !known.has(Flag.openedHere)
+      && tables.visibleClient(of: known.key, through: hop.sender) != nil
+  }
+
+  /// Makes the entries of a connection whose answers go to a gateway, and whose server sees the
+  /// address `client`; returns that of ingress, or nil without room.
+  private func enter(
+    _ key: ConnectionKey, from client: IPv4Address, returningBy gateway: MACAddress
+  ) -> Connection? {
+    guard let holder = holder(of: key) else { return nil }
+    let flags = tables.stamp(of: port) | Flag.passes(.egress) | Flag.translated
+    let isKept = client == key.remote.address
+    for turn in 0..<(isKept ? 1 : Self.portTryCount) {
+      // Below the ports that the gateway takes for connections of its own.
+      let other = 1024 &+ UInt16(key.hash(seed: turn) >> 49) % (32_768 - 1024)
+      let seen = ConnectionKey(
+        local: key.local, remote: isKept ? key.remote : SocketAddress(client, port: other),
+        transport: key.transport)
+      let answers = Connection(seen, as: key, flags: flags, receiver: gateway)
+      guard connections.rival(of: answers) == nil else { continue }
+      guard let back = connections.insert(answers, for: holder) else { return nil }
+      if let entered = connections.insert(answers.inverse, for: holder) { return entered }
       connections.remove(back)
       break
     }

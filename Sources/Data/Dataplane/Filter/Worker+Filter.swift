@@ -85,8 +85,10 @@ extension Worker {
     for row in batch.rows {
       let frame = batch.frames[row]
       filterRows[row].marks = 0
-      guard frame.length >= 48, batch.verdicts[row].isAlive,
-        memory.word(of: frame, at: 12) & 0xFF_FFFF == 0x45_0008
+      guard frame.length >= 48, batch.verdicts[row].isAlive else { continue }
+      let head = UInt32(truncatingIfNeeded: memory.word(of: frame, at: 12))
+      guard head & 0xFF_FFFF == 0x45_0008,
+        direction == .egress || head >> 26 != UInt32(FilterTables.returnCodepoint)
       else { continue }
       // The protocol, and what only fragments have.
       let kind = memory.word(of: frame, at: 20) & 0xFF00_FF3F

@@ -19,6 +19,10 @@ public struct ConnectionKey: BitwiseCopyable, Sendable, Equatable {
 
   /// Stands for the protocol of later fragments, whose "ports" tell of which packet they are.
   public static var fragments: UInt8 { 44 }
+  /// Stands for the protocol of what is no connection, but a client's affinity to a replica.
+  ///
+  /// The local "port" is the frontend's protocol, and the entry's "receiver" the timeout in seconds.
+  public static var affinity: UInt8 { 255 }
 
   /// Takes both words.
   @inlinable
@@ -107,7 +111,7 @@ public struct Connection: BitwiseCopyable, Sendable {
   public let translation: ConnectionKey
   /// See `Flag`.
   public let flags: UInt64
-  /// Whom translated frames of the station go to.
+  /// Whom translated frames of the station go to: a replica, or the gateway of a return path.
   public let receiver: MACAddress
   /// See `Mark`.
   public internal(set) var marks: UInt64 = 0
@@ -126,6 +130,11 @@ public struct Connection: BitwiseCopyable, Sendable {
 
   /// Whether it has a flag.
   public func has(_ flag: UInt64) -> Bool { flags & flag != 0 }
+
+  /// Whether somebody else opened it, and answers go back by the gateway that it came through.
+  public var hasReturnPath: Bool {
+    flags & (Flag.translated | Flag.hairpin | Flag.openedHere) == Flag.translated
+  }
 
   /// The partner that it needs if it is translated.
   public var inverse: Connection {

@@ -15,11 +15,15 @@ public import Inet
 ///   pair of the numbers of address ranges and port ranges; a set's length; for each range in order
 ///   the pair of its beginning and the place of the set of rules that match there, or 0 if none
 ///   does; each rule's decision; the sets. A decision is 0, or the number of the rule that refuses.
-/// - **Targets**, a hash table with linear probing: a key, and the place of a frontend or 1.
-/// - **A frontend**: the pair of its `Choice` and its replicas' number; the pair of a stride and
-///   the sum of weights; connections so far, which alone changes; for each replica the pair of the
-///   weights before it and its address, and its MAC address above its port; for a hash the pair of
-///   the bits of an entry and the place of its table of Maglev, or 0 if it has none.
+/// - **Targets**, a hash table with linear probing: a key, and 1 or the place of a frontend, a
+///   server or a gateway.
+/// - **A frontend**: the pair of its `Choice`, below its seconds of affinity from bit 8 on, and its
+///   replicas' number; the pair of a stride and the sum of weights; connections so far, which alone
+///   changes; for each replica the pair of the weights before it and its address, and its MAC
+///   address above its port; for a hash the pair of the bits of an entry and the place of its table
+///   of Maglev, or 0 if it has none.
+/// - **A server**: the pair of the network and the mask of the clients that it has a route to.
+/// - **A gateway**: the number of its addresses, and each of them.
 /// - **A table of Maglev**: `maglevLength` numbers of replicas, the first lowest in its word.
 public struct FilterTables: BitwiseCopyable, Sendable {
   /// The places of the first words.
@@ -53,11 +57,15 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   /// What ARP says of a frontend's address; no station has it.
   public static var frontendMAC: MACAddress { MACAddress(bits: 0x0277_6566_7453) }
 
+  /// The DSCP by which a host's packet filter asks that answers come back through it; one for local
+  /// use (RFC 2474, section 6).
+  @inlinable public static var returnCodepoint: UInt8 { 59 }
+
   @usableFromInline let words: SharedWords
   /// What was admitted, also by earlier snapshots.
   public let connections: ConnectionTable
 
-  /// Whether there is any frontend.
+  /// Whether there is any frontend or return path.
   public var hasFrontends: Bool { words[Head.targets.rawValue] != 0 }
 
   /// Whether a port has rules.
@@ -161,9 +169,13 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   /// The place of the frontend at an address; 1 for a replica, and 0 for anybody else.
   public func target(_ address: SocketAddress, transport: UInt8) -> Int {
+    place(of: Self.key(of: address, transport: transport))
+  }
+
+  @inline(__always)
+  private func place(of key: UInt64) -> Int {
     let (start, mask) = (pair(Head.targets.rawValue).1, pair(Head.targetMask.rawValue).1)
     guard start != 0 else { return 0 }
-    let key = Self.key(of: address, transport: transport)
     var slot = Self.home(of: key) & mask
     while words[start &+ slot &* 2] != key, words[start &+ slot &* 2] != 0 {
       slot = (slot &+ 1) & mask
@@ -183,7 +195,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   ) -> (address: SocketAddress, mac: MACAddress)? {
     let ((number, count), (stride, total)) = (pair(frontend), pair(frontend &+ 1))
     guard total > 0 else { return nil }
-    let (choice, first) = (UInt64(number), frontend &+ 3)
+    let (choice, first) = (UInt64(number & 0xFF), frontend &+ 3)
     guard choice >= Choice.connectionHash.rawValue else {
       let turn = words.add(1, at: frontend &+ 2)
       let point =
@@ -202,15 +214,51 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     return replica(at: first &+ Int(entry) &* 2)
   }
 
+  /// How long after its last new connection a client keeps its replica; 0 without affinity.
+  public func affinitySeconds(of frontend: Int) -> Int { pair(frontend).0 >> 8 }
+
+  /// The MAC address of one of a frontend's replicas; nil if it is none.
+  public func station(of address: SocketAddress, behind frontend: Int) -> MACAddress? {
+    for index in 0..<pair(frontend).1 {
+      let one = replica(at: frontend &+ 3 &+ index &* 2)
+      if one.address == address { return one.mac }
+    }
+    return nil
+  }
+
   /// Whether a station's connection leads where a new one might.
   public func isCurrent(_ connection: Connection) -> Bool {
     let (asked, reached) = (connection.key.remote, connection.translation.remote)
     let frontend = target(asked, transport: connection.key.transport)
     guard frontend > 1 else { return asked == reached }
-    for index in 0..<pair(frontend).1 {
-      let one = replica(at: frontend &+ 3 &+ index &* 2)
-      if one.address == reached, one.mac == connection.receiver || asked == reached { return true }
+    guard let mac = station(of: reached, behind: frontend) else { return false }
+    return mac == connection.receiver || asked == reached
+  }
+
+  // MARK: Return paths
+
+  /// The key of a container's address at which connections get return paths.
+  public static func key(ofServer address: IPv4Address) -> UInt64 {
+    key(of: SocketAddress(address, port: 0), transport: 255)
+  }
+
+  /// The key of a host that passes connections on.
+  public static func key(ofGateway mac: MACAddress) -> UInt64 { mac.bits << 16 | 2 }
+
+  /// Whom a server is to see as the client of a connection that came through a gateway: the client
+  /// if it has a route there, and else the gateway. Nil if it gets no return path.
+  public func visibleClient(of key: ConnectionKey, through gateway: MACAddress) -> IPv4Address? {
+    let server = place(of: Self.key(ofServer: key.local.address))
+    guard server != 0 else { return nil }
+    let (network, mask) = pair(server)
+    if Int(key.remote.address.bits) & mask == network { return key.remote.address }
+    let list = place(of: Self.key(ofGateway: gateway))
+    // Only these two can be given another port.
+    guard list != 0, key.transport == 6 || key.transport == 17 else { return nil }
+    for index in 0..<pair(list).1 {
+      let address = pair(list &+ 1 &+ index).1
+      if address & mask == network { return IPv4Address(bits: UInt32(truncatingIfNeeded: address)) }
     }
-    return false
+    return nil
   }
 }
