@@ -2,7 +2,7 @@
 #
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
-.PHONY: help build test check demo soak install uninstall deb image plugin clean
+.PHONY: help build test check demo soak install uninstall deb image manifests plugin clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -35,6 +35,9 @@ deb: ## Debian packages, in .build-package
 
 image: build ## the image for Kubernetes
 	@packaging/image
+
+manifests: ## render charts/weft into configs/kubernetes; needs helm
+	@packaging/manifests
 
 plugin: ## the managed plugin for Docker's swarm, in .build/docker-plugin
 	@packaging/docker-plugin .build/docker-plugin

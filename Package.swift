@@ -376,7 +376,7 @@ let upperTests: [Target] = [
       "DataplaneTestSupport", "FastPath", "Forwarding", "HostNetwork", "Inet", "Mesh", "Reports",
       "Routing", "Wire", logging,
     ]),
-  tests("KubeTests", ["Inet", "Policy", "Reports", "weft-kube"]),
+  tests("KubeTests", ["ControlClient", "Inet", "Policy", "Reports", "weft-kube"]),
   tests("DockerProxyTests", ["DockerProxy", "Inet", "Reports"]),
   tests("ControlClientTests", ["ControlClient", "Reports"]),
   tests(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ControlClient
 import FoundationEssentials
 import Inet
 import Policy
@@ -43,8 +44,10 @@ private final class Stage {
     }
   }
 
-  func add(pod: String, to mirror: inout ClusterMirror) {
-    watches["pods"]?.piece.bytes = Array(#"{"type":"ADDED","object":\#(pod)}\#n"#.utf8)
+  func add(pod: String, to mirror: inout ClusterMirror) { tell("ADDED", "pods", pod, to: &mirror) }
+
+  func tell(_ type: String, _ kind: String, _ object: String, to mirror: inout ClusterMirror) {
+    watches[kind]?.piece.bytes = Array(#"{"type":"\#(type)","object":\#(object)}\#n"#.utf8)
     _ = mirror.advance(at: now)
   }
 
@@ -61,6 +64,36 @@ private final class Stage {
   }
 }
 
+/// A weftd that keeps what it is told.
+private final class Daemon: ClusterRecipient {
+  var failure: ControlClientError?
+  var revision: UInt64?
+  /// A word for each request that it has taken.
+  var requests: [String] = []
+  var pods: [String: Workload] = [:]
+  var services: [String: ClusterService] = [:]
+
+  func set(_ state: ClusterState) throws(ControlClientError) {
+    if let failure { throw failure }
+    requests.append("all \(state.pods.count)")
+    revision = state.revision
+    pods = Dictionary(uniqueKeysWithValues: state.pods.map { ($0.fullName, $0) })
+    services = Dictionary(uniqueKeysWithValues: state.services.map { ($0.name, $0) })
+  }
+
+  func apply(_ sent: ClusterChange) throws(ControlClientError) {
+    if let failure { throw failure }
+    guard let change = try? JSONForm.decode(ClusterChange.self, from: JSONForm.compact(sent))
+    else { throw .broken(path: "", reason: "no change") }
+    guard change.revision == revision else { throw .refused(status: 409, ErrorReport(error: "")) }
+    revision = change.revision + 1
+    let keys = (Array(change.pods.keys) + change.services.keys).sorted()
+    requests.append(change.isEmpty ? "sign" : keys.joined(separator: " "))
+    for (key, pod) in change.pods { pods[key] = pod }
+    for (key, service) in change.services { services[key] = service }
+  }
+}
+
 private func pod(
   _ name: String, at ip: String = "", node: String = "a", phase: String = "Running",
   namespace: String = "x", metadata: String = "", spec: String = ""
@@ -72,7 +105,7 @@ private func pod(
 }
 
 @Suite struct MirrorTests {
-  @Test(arguments: ["pods", "namespaces", "networkpolicies", "services", "endpointslices"])
+  @Test(arguments: ["nodes", "pods", "namespaces", "networkpolicies", "services", "endpointslices"])
   func partOfAClusterIsNoState(_ kind: String) throws {
     let stage = Stage()
     stage.missing = kind
@@ -92,7 +125,7 @@ private func pod(
       pod("heir", at: "10.0.0.1", node: "b"),
     ]
     let pods = try stage.mirror().state()?.pods.map { "\($0.fullName) \($0.addresses)" }
-    #expect(pods == ["x/heir [10.0.0.1]", "x/new []", "x/old []"])
+    #expect(pods == ["x/far []", "x/heir [10.0.0.1]", "x/new []", "x/old []"])
   }
 
   @Test func podWaitsWhilePoliciesAreNotWatched() throws {
@@ -130,28 +163,72 @@ private func pod(
     #expect("\(serving)" == "[[10.0.0.1:8080], [10.0.0.3:8080]]")
   }
 
-  @Test func changesGoTogetherAndANewDaemonGetsAll() throws {
-    let stage = Stage()
+  @Test func onlyChangesAreSentAndANewDaemonGetsAll() throws {
+    let (stage, daemon) = (Stage(), Daemon())
     var (mirror, courier) = (try stage.mirror(), Courier { stage.now })
-    var sent: [Int] = []
-    func attend(after seconds: Int, daemon: Int = 1, fails: Bool = false) {
+    func attend(after seconds: Int, start: Int = 1) -> [String] {
       stage.now += .seconds(seconds)
-      courier.attend(to: mirror, daemon: [daemon]) {
-        if fails { throw KubeError("away") }
-        sent.append($0.pods.count)
-      }
+      daemon.requests = []
+      courier.attend(to: &mirror, daemon: [start], daemon)
+      return daemon.requests
     }
     for name in ["a", "b", "c"] {
       stage.add(pod: pod(name), to: &mirror)
-      attend(after: 0)
+      #expect(attend(after: 0) == (name == "a" ? ["all 1"] : []))
     }
-    attend(after: 1, fails: true)
-    attend(after: 1)
-    stage.add(pod: pod("far", node: "b"), to: &mirror)
-    attend(after: 1)
-    #expect(sent == [1, 3])
-    attend(after: 0, daemon: 2)
-    #expect(sent == [1, 3, 3])
+    #expect(attend(after: 1) == ["x/b x/c"])
+    stage.add(pod: pod("a", metadata: #","annotations":{"a":"b"}"#), to: &mirror)
+    #expect(attend(after: 1) == [])
+    #expect(attend(after: 15) == ["sign"])
+    // Somebody else has told it something.
+    daemon.revision = nil
+    stage.add(pod: pod("d"), to: &mirror)
+    #expect(attend(after: 1) == ["all 4"])
+    daemon.failure = .notRunning(path: "")
+    stage.add(pod: pod("e"), to: &mirror)
+    #expect(attend(after: 1) == [] && !courier.hasDelivered)
+    daemon.failure = nil
+    #expect(attend(after: 1) == ["all 5"])
+    #expect(attend(after: 0, start: 2) == ["all 5"])
+    stage.watches["services"]?.piece.isLast = true
+    _ = mirror.advance(at: stage.now)
+    #expect(attend(after: 15, start: 2) == [], "no sign while something is not watched")
+  }
+
+  @Test func changesAddUpToTheState() throws {
+    let (stage, daemon) = (Stage(), Daemon())
+    var (mirror, courier) = (try stage.mirror(), Courier { stage.now })
+    var bits: UInt64 = 1
+    func draw(_ count: Int) -> Int {
+      bits = bits &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+      return Int(bits >> 33) % count
+    }
+    for _ in 0..<600 {
+      let (namespace, name) = (["x", "y"][draw(2)], "n\(draw(4))")
+      let head = #""metadata":{"name":"\#(name)","namespace":"\#(namespace)","resourceVersion":"2""#
+      let objects = [
+        "pods": pod(
+          name, at: "10.0.0.\(draw(3))", namespace: namespace,
+          metadata: #","creationTimestamp":"\#(draw(2))""#),
+        "namespaces": #"{"metadata":{"name":"\#(namespace)","resourceVersion":"2"}}"#,
+        "services": #"{\#(head)},"spec":{"clusterIP":"10.96.0.1","ports":[{"port":80}]}}"#,
+        "endpointslices": #"{\#(head),"labels":{"kubernetes.io/service-name":"n\#(draw(4))"}},"#
+          + #""ports":[{"port":80}],"endpoints":[{"addresses":["10.0.0.\#(draw(9))"]}]}"#,
+      ].sorted { $0.key < $1.key }[draw(4)]
+      stage.tell(draw(4) == 0 ? "DELETED" : "MODIFIED", objects.key, objects.value, to: &mirror)
+      guard draw(3) == 0 else { continue }
+      stage.now += .seconds(1)
+      for _ in 0..<2 {
+        courier.attend(to: &mirror, daemon: [1], daemon)
+        stage.now += .milliseconds(20)
+      }
+      let state = try #require(mirror.state())
+      try #require(daemon.pods.sorted { $0.key < $1.key }.map(\.value) == state.pods)
+      try #require(daemon.services.sorted { $0.key < $1.key }.map(\.value) == state.services)
+      let addresses = state.pods.flatMap(\.addresses)
+      try #require(Set(addresses).count == addresses.count)
+    }
+    #expect(daemon.requests.count { $0.hasPrefix("all") } == 1 && daemon.requests.count > 100)
   }
 
   @Test func listOfPluginsComesOnlyAfterThePolicies() throws {
@@ -166,10 +243,12 @@ private func pod(
       ]))
     try installation.installProgram()
     var courier = Courier { stage.now }
+    var mirror = try stage.mirror()
+    let daemon = Daemon()
     for isHeard in [false, true] {
-      courier.attend(to: try stage.mirror(), daemon: [1]) { _ in
-        if !isHeard { throw KubeError("away") }
-      }
+      daemon.failure = isHeard ? nil : .notRunning(path: "")
+      stage.now += .seconds(1)
+      courier.attend(to: &mirror, daemon: [1], daemon)
       installation.attend(to: courier, at: stage.now)
       #expect(files.fileExists(atPath: folder + "/10-weft.conflist") == isHeard)
     }

@@ -90,6 +90,37 @@ private func event(_ type: String, _ name: String, _ version: Int, _ more: Strin
     #expect(script.nodes?["a"]?.address == IPv4Address("192.0.2.1"))
   }
 
+  @Test(arguments: [
+    AnswerPiece(status: 429, bytes: [], isLast: true, retryAfter: .seconds(90)),
+    AnswerPiece(
+      status: 503, bytes: Array(#"{"details":{"retryAfterSeconds":90}}"#.utf8), isLast: true),
+    AnswerPiece(
+      status: 200,
+      bytes: Array(
+        #"{"type":"ERROR","object":{"code":429,"details":{"retryAfterSeconds":90}}}\#n"#.utf8),
+      isLast: false),
+  ])
+  func serverIsNotAskedBeforeItWantsTo(_ refusal: AnswerPiece) {
+    final class Answer: Transfer {
+      let piece: AnswerPiece
+      init(_ piece: AnswerPiece) { self.piece = piece }
+      func next(waiting: Bool) -> AnswerPiece { piece }
+    }
+    let list = AnswerPiece(status: 200, bytes: Array(page("a").1.utf8), isLast: true)
+    var (now, asked) = (ContinuousClock.now + .seconds(3600), [ContinuousClock.Instant]())
+    var watch = Watch<ClusterNode>(
+      APIServer { request in
+        guard request.path.contains("watch=true") else { return Answer(list) }
+        asked.append(now)
+        return Answer(refusal)
+      })
+    while asked.count < 2 {
+      now += .seconds(1)
+      watch.advance(at: now)
+    }
+    #expect(.seconds(90)...(.seconds(93)) ~= asked[1] - asked[0])
+  }
+
   @Test func pausesGrowToALimit() {
     var backoff = Backoff()
     let pauses = (0..<100).map { _ in backoff.next() }

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Weft as the network of a cluster's pods; `make image` builds the image. Settings are in a
-# ConfigMap and a Secret named weft, which need not exist: see docs/kubernetes.md.
+# Weft as the network of a cluster's pods; see docs/kubernetes.md.
+# 'make manifests' renders this from charts/weft. Checksum of both: 3495007571
+---
+# Source: weft/templates/roles.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: weft, namespace: kube-system}
 ---
+# Source: weft/templates/roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: weft}
@@ -21,6 +24,7 @@ rules:
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
 ---
+# Source: weft/templates/roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: {name: weft}
@@ -28,6 +32,23 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: weft}
 subjects:
   - {kind: ServiceAccount, name: weft, namespace: kube-system}
 ---
+# Source: weft/templates/metrics.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: weft-metrics
+  namespace: kube-system
+  labels: {app.kubernetes.io/name: weft}
+  annotations: {prometheus.io/scrape: "true", prometheus.io/port: "6782"}
+spec:
+  clusterIP: None
+  # The metrics of a pod that is not ready say why.
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: weft}
+  ports:
+    - {name: metrics, port: 6782}
+---
+# Source: weft/templates/daemonset.yaml
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -37,35 +58,40 @@ metadata:
 spec:
   selector:
     matchLabels: {app.kubernetes.io/name: weft}
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   # Time for a node's connections to come back before the next node loses its own.
   minReadySeconds: 5
   template:
     metadata:
-      labels: {app.kubernetes.io/name: weft}
-      annotations: {kubectl.kubernetes.io/default-container: weftd}
+      labels:
+        app.kubernetes.io/name: weft
+      annotations:
+        kubectl.kubernetes.io/default-container: weftd
     spec:
       serviceAccountName: weft
-      priorityClassName: system-node-critical
+      priorityClassName: "system-node-critical"
       hostNetwork: true
       # Some runtimes name a pod's namespace by a process.
       hostPID: true
       # A Service's variables could have the names of settings.
       enableServiceLinks: false
-      nodeSelector: {kubernetes.io/os: linux, kubernetes.io/arch: amd64}
-      tolerations:
-        - operator: Exists
+      nodeSelector: {"kubernetes.io/arch":"amd64","kubernetes.io/os":"linux"}
+      tolerations: [{"operator":"Exists"}]
       initContainers:
         - name: prepare
-          image: &image weft:0.1.0
-          # With the image in a registry of your own: IfNotPresent.
-          imagePullPolicy: &pull Never
+          image: weft:0.1.0
+          imagePullPolicy: Never
           command: [weft-kube, prepare]
-          env: &node
-            - name: WEFT_NODE_NAME
-              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-          envFrom: &settings
+          envFrom:
             - configMapRef: {name: weft, optional: true}
-          securityContext: &modest
+          env:
+            - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: WEFT_KEEP_SOURCE, value: "true"}
+            - {name: WEFT_METRICS_ADDRESS, value: "0.0.0.0:6782"}
+          securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             # The folders of CNI are not root's on every host.
@@ -78,18 +104,26 @@ spec:
             - {name: cni-programs, mountPath: /host/cni/bin}
             - {name: cni-lists, mountPath: /host/cni/net.d, readOnly: true}
       containers:
+        # The Service weft-metrics names its port: here that would keep a second pod off the node.
         - name: weftd
-          image: *image
-          imagePullPolicy: *pull
+          image: weft:0.1.0
+          imagePullPolicy: Never
           command: [weftd, --config, /etc/weft/weft.toml]
           securityContext: {privileged: true}
-          # No limits: all frames of the node's pods pass through this container.
-          resources:
-            requests: {cpu: 250m, memory: 200Mi}
-          readinessProbe:
+          resources: {"requests":{"cpu":"250m","memory":"236Mi"}}
+          # It may wait for other nodes for as long as they take.
+          startupProbe:
             exec: {command: [weft-kube, ready]}
-            periodSeconds: 5
+            periodSeconds: 2
             timeoutSeconds: 5
+            failureThreshold: 1000000
+          readinessProbe:
+            httpGet: {path: /readyz, host: 127.0.0.1, port: 6782}
+            timeoutSeconds: 5
+          livenessProbe:
+            httpGet: {path: /livez, host: 127.0.0.1, port: 6782}
+            periodSeconds: 20
+            timeoutSeconds: 10
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: config, mountPath: /etc/weft, readOnly: true}
@@ -97,23 +131,46 @@ spec:
             - {name: socket, mountPath: /run/weft}
             - {name: store, mountPath: /var/lib/weft}
             - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
+            - {name: probes, mountPath: /run/probes}
         - name: weft-kube
-          image: *image
-          imagePullPolicy: *pull
+          image: weft:0.1.0
+          imagePullPolicy: Never
           command: [weft-kube, follow]
-          env: *node
-          envFrom: *settings
-          securityContext: *modest
-          resources:
-            requests: {cpu: 10m, memory: 32Mi}
+          envFrom:
+            - configMapRef: {name: weft, optional: true}
+          env:
+            - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: WEFT_KEEP_SOURCE, value: "true"}
+            - {name: WEFT_METRICS_ADDRESS, value: "0.0.0.0:6782"}
+            - {name: WEFT_READY_FILE, value: /run/probes/weft-kube}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            # The folders of CNI are not root's on every host.
+            capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
+            seLinuxOptions: {type: spc_t}
+          resources: {"requests":{"cpu":"10m","memory":"64Mi"}}
+          # It may wait for other nodes for as long as they take.
+          startupProbe:
+            exec: {command: [weft-kube, ready]}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 1000000
+          readinessProbe:
+            httpGet: {path: /readyz/kubernetes, host: 127.0.0.1, port: 6782}
+            timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: socket, mountPath: /run/weft}
             - {name: cni-lists, mountPath: /host/cni/net.d}
+            - {name: probes, mountPath: /run/probes}
       volumes:
         - {name: config, emptyDir: {}}
+        - {name: probes, emptyDir: {}}
         # Mode 0400: weftd takes no password that others can read.
-        - {name: secret, secret: {secretName: weft, optional: true, defaultMode: 256}}
+        - name: secret
+          secret: {secretName: weft, optional: true, defaultMode: 256}
         - {name: socket, hostPath: {path: /run/weft, type: DirectoryOrCreate}}
         - {name: store, hostPath: {path: /var/lib/weft, type: DirectoryOrCreate}}
         - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}

@@ -5,6 +5,7 @@
 #include <curl/curl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/select.h>
 
 // Far more than libcurl reads in one turn.
 enum { piece_length_max = 32 << 20 };
@@ -83,6 +84,9 @@ ccurl_progress ccurl_advance(ccurl_transfer* transfer, int milliseconds) {
   ccurl_progress progress = {
       .bytes = transfer->bytes, .length = transfer->length, .is_over = running == 0};
   curl_easy_getinfo(transfer->easy, CURLINFO_RESPONSE_CODE, &progress.status);
+  curl_off_t retry_after = 0;
+  curl_easy_getinfo(transfer->easy, CURLINFO_RETRY_AFTER, &retry_after);
+  progress.retry_after = retry_after;
   const CURLMsg* end = curl_multi_info_read(transfer->multi, &waiting);
   if (code != CURLM_OK) {
     progress.failure = curl_multi_strerror(code);
@@ -91,6 +95,28 @@ ccurl_progress ccurl_advance(ccurl_transfer* transfer, int milliseconds) {
         transfer->failure[0] ? transfer->failure : curl_easy_strerror(end->data.result);
   }
   return progress;
+}
+
+void ccurl_wait(ccurl_transfer* const* transfers, size_t count, int milliseconds) {
+  fd_set reading, writing, failing;
+  FD_ZERO(&reading);
+  FD_ZERO(&writing);
+  FD_ZERO(&failing);
+  int highest = -1;
+  long patience = milliseconds;
+  for (size_t index = 0; index < count; index++) {
+    int own = -1;
+    long due = -1;
+    curl_multi_fdset(transfers[index]->multi, &reading, &writing, &failing, &own);
+    curl_multi_timeout(transfers[index]->multi, &due);
+    // It waits for something that is no socket, and has to be asked again soon.
+    if (own < 0 && (due < 0 || due > 50))
+      due = 50;
+    highest = own > highest ? own : highest;
+    patience = due >= 0 && due < patience ? due : patience;
+  }
+  struct timeval time = {.tv_sec = patience / 1000, .tv_usec = patience % 1000 * 1000};
+  select(highest + 1, &reading, &writing, &failing, &time);
 }
 
 void ccurl_close(ccurl_transfer* transfer) {

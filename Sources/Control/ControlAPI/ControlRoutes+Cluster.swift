@@ -33,13 +33,18 @@ package protocol ClusterControl: Sendable {
   func removeBalanced(_ name: String) async throws(ServiceError) -> BalancedServiceReport
   /// Replaces what is known of Kubernetes.
   func set(_ state: ClusterState) async throws(ServiceError)
+  /// Changes it, by a request of `length` bytes; false if that is about another revision.
+  func apply(_ change: ClusterChange, length: Int) async throws(ServiceError) -> Bool
+  /// Its Services, by name.
+  func kubernetesServices() async -> [KubernetesServiceReport]
 }
 
 extension ControlRoutes {
   /// None for a service that is no `ClusterControl`.
   var clusterRoutes: [Route] {
     guard let control = service as? any ClusterControl else { return [] }
-    return Self.policyRoutes(control) + Self.balancerRoutes(control)
+    return Self.policyRoutes(control) + Self.kubernetesRoutes(control)
+      + Self.balancerRoutes(control)
   }
 
   private static func policyRoutes(_ control: any ClusterControl) -> [Route] {
@@ -61,15 +66,34 @@ extension ControlRoutes {
       Route(.post, "/labels") { request in
         try await answer(control.label(body(of: request, as: LabelRequest.self)))
       },
+    ]
+  }
+
+  private static func kubernetesRoutes(_ control: any ClusterControl) -> [Route] {
+    let accepted: String = "what weft-kube \(Version.text) sends"
+    return [
       long(.put, "/kubernetes", upTo: ClusterState.lengthMax) { body in
         guard let state = try? JSONForm.decode(ClusterState.self, from: body) else {
           throw ServiceError(
-            .invalidRequest, "the body is not the state of a cluster",
-            accepted: "what weft-kube \(Version.text) sends")
+            .invalidRequest, "the body is not the state of a cluster", accepted: accepted)
         }
+        try check(state.check)
         try await control.set(state)
         return Response(status: .noContent)
       },
+      long(.patch, "/kubernetes", upTo: ClusterState.lengthMax) { body in
+        guard let change = try? JSONForm.decode(ClusterChange.self, from: body) else {
+          throw ServiceError(
+            .invalidRequest, "the body is not the change of a cluster", accepted: accepted)
+        }
+        try check(change.check)
+        guard try await control.apply(change, length: body.count) else {
+          throw ServiceError(
+            .conflict, "weftd does not have that revision", accepted: "the whole state, by PUT")
+        }
+        return Response(status: .noContent)
+      },
+      Route(.get, "/kubernetes/services") { _ in try await answer(control.kubernetesServices()) },
     ]
   }
 

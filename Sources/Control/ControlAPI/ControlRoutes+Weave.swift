@@ -85,11 +85,11 @@ extension ControlRoutes {
       } else {
         [] as [ConnectionReport]
       }
+    let services = await (service as? any ClusterControl)?.kubernetesServices() ?? []
+    let text = MetricsText.text(status, connections, gossip: mesh?.counts, services: services)
     return Response(
       status: .ok, headers: [.contentType: PrometheusText.mediaType],
-      body: .init(
-        byteBuffer: ByteBuffer(string: MetricsText.text(status, connections, gossip: mesh?.counts)))
-    )
+      body: .init(byteBuffer: ByteBuffer(string: text)))
   }
 
   private func mesh() async throws(ServiceError) -> MeshReport {

@@ -43,7 +43,7 @@ struct ControlRoutes: Sendable {
   /// Every method of every path, in the order in which they are listed to somebody who got lost.
   private var routes: [Route] = []
 
-  /// Serves `service`; if it `isReadOnly`, only with its status, report and metrics.
+  /// Serves `service`; if it `isReadOnly`, only with its status, report, metrics and probes.
   init(
     _ service: any ControlService, isReadOnly: Bool = false,
     now: @escaping @Sendable () -> Date = { Date() }
@@ -52,11 +52,12 @@ struct ControlRoutes: Sendable {
     self.now = now
     var weaves = weaveRoutes + addressRoutes + nameRoutes
     for index in weaves.indices { weaves[index].isWeaves = true }
-    let own = ownRoutes + ownNameRoutes + dockerRoutes + serviceRoutes + clusterRoutes
+    let own = ownRoutes + ownNameRoutes + dockerRoutes + serviceRoutes + clusterRoutes + probeRoutes
     routes = (own + weaves).filter { route in
       !isReadOnly
         || route.method == .get
-          && ["/status", "/report", "/metrics"].contains(where: route.path.description.hasPrefix)
+          && ["/status", "/report", "/metrics", "/livez", "/readyz"].contains(
+            where: route.path.description.hasPrefix)
     }
   }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Mesh
+import Policy
 import Reports
 
 /// What `GET /metrics` answers: the reports' numbers for Prometheus.
@@ -11,7 +12,8 @@ struct MetricsText {
 
   /// The text of these reports; `connections` is empty without a mesh.
   static func text(
-    _ status: StatusReport, _ connections: [ConnectionReport], gossip: MeshReport.Counts? = nil
+    _ status: StatusReport, _ connections: [ConnectionReport], gossip: MeshReport.Counts? = nil,
+    services: [KubernetesServiceReport] = []
   ) -> String {
     var metrics = MetricsText()
     metrics.write(status)
@@ -24,6 +26,7 @@ struct MetricsText {
     if let tables = status.tables { metrics.write(tables) }
     if let filter = status.filter { metrics.write(filter) }
     if let cluster = status.cluster { metrics.write(cluster) }
+    if let kubernetes = status.cluster?.kubernetes { metrics.write(kubernetes, services) }
     if let gossip { metrics.write(gossip) }
     if let mesh = status.mesh { metrics.write(mesh, connections) }
     metrics.writeSecurity(of: connections)
@@ -170,6 +173,31 @@ struct MetricsText {
     gauge("weft_service_replicas", "Replicas of a service on all hosts, by health.", samples)
   }
 
+  private mutating func write(
+    _ known: ClusterReport.Kubernetes, _ services: [KubernetesServiceReport]
+  ) {
+    let counts = [("pod", known.pods), ("policy", known.policies), ("service", known.services)]
+    gauge(
+      "weft_kubernetes_objects", "What this node knows of its cluster.",
+      counts.map { Sample(UInt64($1), [("kind", $0)]) })
+    gauge(
+      "weft_kubernetes_age_seconds", "Time since weft-kube last said that it watches the cluster.",
+      known.ageSeconds.map { [Sample($0)] } ?? [])
+    // Every node has every Service.
+    let ready = services.map { ($0.kubernetes.readyAddresses.count, $0.kubernetes.name) }
+    gauge(
+      "weft_kubernetes_service_endpoints",
+      "Ready endpoints of a Service; the 1,000 Services with the fewest.",
+      ready.sorted(by: <).prefix(1000).map { Sample(UInt64($0), Self.labels("service", $1)) })
+  }
+
+  /// `namespace/name` as two labels; Prometheus itself sets `namespace`, `pod` and `service`.
+  fileprivate static func labels(_ kind: String, _ name: String) -> [(name: String, value: String)]
+  {
+    let parts: [Substring] = name.split(separator: "/", maxSplits: 1)
+    return zip(["\(kind)_namespace", "\(kind)_name"], parts).map { ($0, String($1)) }
+  }
+
   private mutating func write(_ tables: TableReport) {
     counter("weft_snapshots_total", "Snapshots that were published.", [Sample(tables.snapshots)])
     gauge(
@@ -212,6 +240,7 @@ extension WorkerReport {
 extension PortReport {
   fileprivate var labels: [(name: String, value: String)] {
     [("port", "\(index)"), ("interface", interface), ("kind", kind.rawValue)]
+      + (pod.map { MetricsText.labels("pod", $0) } ?? [])
   }
 }
 

@@ -59,6 +59,7 @@ extension Dispatcher {
   /// The attachment at a port; nil if there is none.
   func attachmentReport(of port: PortIndex) -> AttachmentReport? {
     var report = containers.report(of: port)
+    report?.pod = pod(at: port)
     report?.isolated = isolation.isIsolated(port)
     report?.labels = cluster.directory.badge(at: port).labels.flatMap { $0.isEmpty ? nil : $0 }
     return report
@@ -90,7 +91,7 @@ extension Dispatcher {
     for port in ownPorts + containers.ports + vlans.ports {
       ports[port] = TraceNames.Port(
         interface: interfaceName(of: port), kind: port.kind,
-        netns: containers.namespacePath(of: port))
+        netns: containers.namespacePath(of: port), pod: pod(at: port))
     }
     let names = tables.names
     let bySleeve = peers?.peersBySleeve ?? []
@@ -102,7 +103,7 @@ extension Dispatcher {
       },
       peers: names.peers.mapValues(\.description),
       sleevePeers: Set(names.peers.filter { bySleeve.contains($0.value) }.keys),
-      rules: tables.ruleNames)
+      rules: tables.ruleNames, kubernetes: cluster.directory.kubernetesNames)
   }
 
   /// Where a station is, for people.
@@ -135,6 +136,8 @@ extension Dispatcher {
     }
   }
 
+  private func pod(at port: PortIndex) -> String? { cluster.directory.pod(at: port) }
+
   private var ownPorts: [PortIndex] { [.host, .underlay, .sockets] }
 
   private func interfaceName(of port: PortIndex) -> String {
@@ -148,7 +151,9 @@ extension Dispatcher {
   private func portReports() -> [PortReport] {
     (ownPorts + containers.ports + vlans.ports).compactMap { port in
       surroundings.engine.status(of: port).map {
-        PortReport(port, $0, interface: interfaceName(of: port))
+        var report = PortReport(port, $0, interface: interfaceName(of: port))
+        report.pod = pod(at: port)
+        return report
       }
     }
   }

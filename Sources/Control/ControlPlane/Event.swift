@@ -122,6 +122,8 @@ enum Event {
   case named([NameEntry])
   /// What the API server says now.
   case kubernetes(ClusterState)
+  /// What has changed of that, and the bytes that it came in.
+  case kubernetesChanged(ClusterChange, length: Int)
   /// All that changes the view of the cluster at present has been heard.
   case directoryDue
   /// That view, and the replicas of its services.

@@ -27,8 +27,16 @@ package enum RecordKind: String, Sendable {
   /// The directions in which a container is restricted by what the store has, by its hardware
   /// address.
   case restriction
-  /// The last `ClusterState`.
+  /// The head of `KubernetesRecords`.
   case kubernetes
+  /// A `Workload` of Kubernetes, by `namespace/name`.
+  case pod = "kubernetes pod"
+  /// The labels of a namespace, by its name.
+  case namespace = "kubernetes namespace"
+  /// A `NetworkPolicy` of Kubernetes, by `namespace/name`.
+  case clusterPolicy = "kubernetes policy"
+  /// A `ClusterService`, by `namespace/name`.
+  case clusterService = "kubernetes service"
   /// `Removals.clock`.
   case clock
   /// What the host is called in the mesh, and by what it is known again.
@@ -38,7 +46,7 @@ package enum RecordKind: String, Sendable {
 extension RecordKey {
   /// Whether policies are in its record.
   var isOfPolicies: Bool {
-    kind == RecordKind.kubernetes.rawValue
+    [.kubernetes, .pod, .namespace, .clusterPolicy].contains(RecordKind(rawValue: kind))
       || kind == RecordKind.document.rawValue && name.hasPrefix("\(Document.Kind.policy.rawValue) ")
   }
 }

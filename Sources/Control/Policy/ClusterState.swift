@@ -6,10 +6,32 @@ package import Inet
 ///
 /// Each replaces the one before. Lists are sorted, so equal clusters give equal values.
 package struct ClusterState: Codable, Equatable, Sendable {
+  /// What is known of the node itself.
+  package struct Node: Codable, Equatable, Sendable {
+    /// Its label `topology.kubernetes.io/zone`.
+    package var zone: String?
+    /// Its internal and external addresses.
+    package var addresses: [IPv4Address]
+    /// Whether it is being deleted, or the cluster's autoscaler is about to do that.
+    package var isLeaving: Bool
+
+    /// Describes a node.
+    package init(zone: String? = nil, addresses: [IPv4Address] = [], isLeaving: Bool = false) {
+      self.zone = zone
+      self.addresses = addresses
+      self.isLeaving = isLeaving
+    }
+
+    private enum CodingKeys: String, CodingKey {
+      case zone, addresses
+      case isLeaving = "leaving"
+    }
+  }
+
   /// Bytes of the longest body: room for 150,000 pods, which Kubernetes is made for.
   package static let lengthMax: Int = 64 << 20
 
-  /// Pods of this node, also before they have an address, and those of others that have one.
+  /// Pods that have a node, also before they have an address.
   ///
   /// Not those that have ended or are on their host's network. No address comes twice.
   package var pods: [Workload] = []
@@ -21,12 +43,16 @@ package struct ClusterState: Codable, Equatable, Sendable {
   package var services: [ClusterService] = []
   /// Whether Weft serves node ports, external addresses and the host's own connections, too.
   package var replacesProxy: Bool = false
+  /// Nil if the sender does not say.
+  package var node: Node?
+  /// What the next `ClusterChange` calls this state; nil if its sender makes none.
+  package var revision: UInt64?
 
   /// An empty cluster.
   package init() {}
 
   private enum CodingKeys: String, CodingKey {
-    case pods, namespaces, policies, services
+    case pods, namespaces, policies, services, node, revision
     case replacesProxy = "replaces_proxy"
   }
 }

@@ -135,3 +135,11 @@ package struct LabelSelector: Codable, Hashable, Sendable, CustomStringConvertib
     return parts.isEmpty ? "all" : parts.joined(separator: ",")
   }
 }
+
+extension NetworkPolicy {
+  /// One that isolates all of a namespace in a direction, and admits nobody.
+  package init(closing direction: Direction, in namespace: String) {
+    metadata = Metadata(name: "all-\(direction)", namespace: namespace)
+    spec = Spec(policyTypes: [direction.rawValue])
+  }
+}

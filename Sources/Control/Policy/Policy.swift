@@ -6,6 +6,7 @@
 //
 // `NetworkPolicy` is the model, with `LabelSelector`, and `Workload` is whom it is about.
 // `PolicyFile` reads and checks files, whose `YAMLText` libyaml cuts into `YAMLEvents` and of
-// which `YAMLReader` makes values. `ClusterState` is all that a node has to know of its Kubernetes.
+// which `YAMLReader` makes values. `ClusterState` is all that a node has to know of its Kubernetes,
+// and `ClusterChange` what has changed of that.
 // `PolicyQuestion` asks what would become of a connection; `PolicyAnswer`, with `PolicyVerdict`,
 // and `PolicyReport` are the answers of the API.

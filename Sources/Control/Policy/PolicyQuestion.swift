@@ -14,7 +14,7 @@ package struct PolicyQuestion: StrictRequest {
   /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] = [
     ("from", "an address, a container's name, or a pod as namespace/name"),
-    ("to", "an address, the name of a container or service, or a pod as namespace/name"),
+    ("to", "an address, a container's or service's name, or a pod or Service as namespace/name"),
     ("port", "a text like 80, 53/udp, 9/sctp or icmp"),
   ]
 

@@ -36,12 +36,22 @@ package struct PolicyAnswer: Codable, Equatable, Sendable {
   package let to: SocketAddress
   /// What policies say.
   package let verdict: PolicyVerdict
+  /// The client as `namespace/name`, if it is a pod of Kubernetes.
+  package var fromPod: String?
+  /// The same for the server.
+  package var toPod: String?
 
   /// Describes a connection.
   package init(from: IPv4Address, to: SocketAddress, verdict: PolicyVerdict) {
     self.from = from
     self.to = to
     self.verdict = verdict
+  }
+
+  private enum CodingKeys: String, CodingKey {
+    case from, to, verdict
+    case fromPod = "from_pod"
+    case toPod = "to_pod"
   }
 }
 
@@ -71,7 +81,10 @@ extension TextReport {
     for one in answers {
       let rules = [one.verdict.egress, one.verdict.ingress].map { $0.rule ?? "no policy" }
       let result = one.verdict.admits ? "admitted" : "refused"
-      table.append(["\(one.from)", "\(one.to)", result] + rules)
+      let ends = [("\(one.from)", one.fromPod), ("\(one.to)", one.toPod)].map { address, pod in
+        pod.map { "\(address) (\($0))" } ?? address
+      }
+      table.append(ends + [result] + rules)
     }
     return lines(table.lines())
   }

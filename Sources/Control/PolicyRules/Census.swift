@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
-import Policy
+package import Inet
+package import Policy
 
-/// All workloads, indexed so that a selector looks only at those that it may choose.
-struct Census {
+/// Who has each address, indexed so that a selector looks only at those that it may choose.
+///
+/// It remembers what selectors have chosen until a change concerns them.
+package struct Census: Sendable {
   private struct Label: Hashable {
     let key: String
     let value: String
@@ -16,30 +18,88 @@ struct Census {
     let home: String?
   }
 
-  private let workloads: [Workload]
-  /// Each as a workload, for selectors to look at.
-  private var namespaces: [Workload] = []
-  private var byNamespace: [String: [Int]] = [:]
-  private var byLabel: [Label: [Int]] = [:]
-  private var byPortName: [String: [Int]] = [:]
+  private var workloads: [IPv4Address: Workload] = [:]
+  /// The labels of namespaces, as far as they are known.
+  private var labels: [String: [String: String]] = [:]
+  /// Those with a workload, each as a workload for selectors to look at.
+  private var namespaces: [String: Workload] = [:]
+  private var byNamespace: [String: Set<IPv4Address>] = [:]
+  private var byLabel: [Label: Set<IPv4Address>] = [:]
+  private var byPortName: [String: Set<IPv4Address>] = [:]
   private var answers: [Question: AddressRanges] = [:]
-  /// Ranges of all `answers`.
+  /// `answers` and their ranges.
   private var keptCount: Int = 0
   private static let keptCountMax: Int = 1 << 20
+  /// Changes from which on all answers are forgotten, as that is quicker than to check each.
+  private static let changeCountMax: Int = 256
 
-  init(_ workloads: [Workload], namespaces labels: [String: [String: String]]) {
-    self.workloads = workloads
-    for (index, workload) in workloads.enumerated() {
-      byNamespace[workload.namespace, default: []].append(index)
-      for (key, value) in workload.labels {
-        byLabel[Label(key: key, value: value), default: []].append(index)
+  /// Takes the workloads of all hosts, and the labels of namespaces.
+  ///
+  /// Each namespace has the label `kubernetes.io/metadata.name`, also one that is not listed.
+  package init(_ workloads: [Workload] = [], namespaces: [String: [String: String]] = [:]) {
+    labels = namespaces
+    set(workloads.flatMap { one in one.addresses.map { ($0, one) } })
+  }
+
+  /// Says who has some addresses now; nil: nobody.
+  package mutating func set(_ holders: [(address: IPv4Address, workload: Workload?)]) {
+    let changes = holders.filter { workloads[$0.address] != $0.workload }
+    if changes.count >= Self.changeCountMax { forget() }
+    for (address, new) in changes {
+      if let old = workloads[address] {
+        forget(about: old)
+        index(old, at: address, isThere: false)
       }
-      for port in workload.ports { byPortName[port.name, default: []].append(index) }
+      workloads[address] = new
+      guard let new else { continue }
+      index(new, at: address, isThere: true)
+      forget(about: new)
     }
-    for name in byNamespace.keys {
-      var own = labels[name] ?? [:]
-      own["kubernetes.io/metadata.name"] = name
-      namespaces.append(Workload(namespace: name, labels: own))
+  }
+
+  /// Says which labels a namespace has now; nil: it is not listed.
+  package mutating func set(labels new: [String: String]?, of name: String) {
+    labels[name] = new
+    guard namespaces[name] != nil else { return }
+    namespaces[name] = namespace(name)
+    forget { $0.home == nil }
+  }
+
+  private func namespace(_ name: String) -> Workload {
+    var own: [String: String] = labels[name] ?? [:]
+    own["kubernetes.io/metadata.name"] = name
+    return Workload(namespace: name, labels: own)
+  }
+
+  private mutating func index(_ workload: Workload, at address: IPv4Address, isThere: Bool) {
+    func note<Key: Hashable>(_ key: Key, in index: inout [Key: Set<IPv4Address>]) {
+      guard !isThere else {
+        index[key, default: []].insert(address)
+        return
+      }
+      index[key]?.remove(address)
+      if index[key]?.isEmpty == true { index[key] = nil }
+    }
+    let name: String = workload.namespace
+    note(name, in: &byNamespace)
+    for (key, value) in workload.labels { note(Label(key: key, value: value), in: &byLabel) }
+    for port in workload.ports { note(port.name, in: &byPortName) }
+    namespaces[name] = byNamespace[name] == nil ? nil : namespaces[name] ?? namespace(name)
+  }
+
+  /// Forgets the answers that a workload of the index is, or would be, a part of.
+  private mutating func forget(about workload: Workload) {
+    guard !answers.isEmpty, let place = namespaces[workload.namespace] else { return }
+    forget { question in
+      let isThere: Bool =
+        question.peer.namespaceSelector?.chooses(place) ?? (question.home == workload.namespace)
+      return isThere && question.peer.podSelector?.chooses(workload) != false
+    }
+  }
+
+  private mutating func forget(where isMeant: (Question) -> Bool) {
+    for question in answers.keys.filter(isMeant) {
+      keptCount -= 1 + (answers.removeValue(forKey: question)?.count ?? 0)
     }
   }
 
@@ -50,7 +110,7 @@ struct Census {
       let question = Question(peer: peer, home: peer.namespaceSelector == nil ? home : nil)
       let answer = answers[question] ?? find(peer, from: home)
       if peer.ipBlock == nil, answers.updateValue(answer, forKey: question) == nil {
-        keptCount += answer.count
+        keptCount += 1 + answer.count
         if keptCount > Self.keptCountMax { forget() }
       }
       guard peers.count > 1 else { return answer }
@@ -70,11 +130,10 @@ struct Census {
     of name: String, _ transport: PortTransport, among peers: AddressRanges?
   ) -> [(UInt16, AddressRanges)] {
     var found: [UInt16: AddressRanges] = [:]
-    for index in byPortName[name] ?? [] {
-      for address in workloads[index].addresses where peers?.covers(address) != false {
-        for port in workloads[index].ports where port.name == name && port.transport == transport {
-          found[port.port, default: []].append(address...address)
-        }
+    for address in byPortName[name] ?? [] where peers?.covers(address) != false {
+      for port in workloads[address]?.ports ?? []
+      where port.name == name && port.transport == transport {
+        found[port.port, default: []].append(address...address)
       }
     }
     return found.sorted { $0.key < $1.key }.map { ($0.key, .merged($0.value)) }
@@ -84,17 +143,20 @@ struct Census {
     if let block = peer.ipBlock { return AddressRanges(block: block) }
     // A kind of peer that a later Kubernetes has.
     guard peer.podSelector != nil || peer.namespaceSelector != nil else { return [] }
-    let places = Set(
-      peer.namespaceSelector.map { namespaces.filter($0.chooses).map(\.namespace) } ?? [home])
-    var candidates = places.flatMap { byNamespace[$0] ?? [] }
+    let places: Set<String> = Set(
+      peer.namespaceSelector.map { namespaces.values.filter($0.chooses).map(\.namespace) } ?? [home]
+    )
+    var candidates: [Set<IPv4Address>] = places.compactMap { byNamespace[$0] }
+    var count: Int = candidates.reduce(0) { $0 + $1.count }
     for (key, value) in peer.podSelector?.matchLabels ?? [:] {
-      let bearers = byLabel[Label(key: key, value: value)] ?? []
-      if bearers.count < candidates.count { candidates = bearers }
+      let bearers: Set<IPv4Address> = byLabel[Label(key: key, value: value)] ?? []
+      if bearers.count < count { (candidates, count) = ([bearers], bearers.count) }
     }
-    let chosen = candidates.filter {
-      places.contains(workloads[$0].namespace) && peer.podSelector?.chooses(workloads[$0]) != false
+    let chosen: [IPv4Address] = candidates.joined().filter { address in
+      guard let one = workloads[address], places.contains(one.namespace) else { return false }
+      return peer.podSelector?.chooses(one) != false
     }
-    return .merged(chosen.flatMap { workloads[$0].addresses }.map { $0...$0 })
+    return .merged(chosen.map { $0...$0 })
   }
 }
 

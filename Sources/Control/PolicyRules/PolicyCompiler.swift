@@ -36,6 +36,10 @@ package struct PolicyCompiler: Sendable {
 
   /// What it keeps to.
   package var limits: RuleLimits = RuleLimits()
+  /// By an address of a node, those from which its own connections come on the overlay.
+  ///
+  /// A block of ingress that has the former admits the latter, as for the API server's webhooks.
+  package var nodes: [IPv4Address: [IPv4Address]] = [:]
   /// Groups of earlier filters; they stand in for equal ones, which makes comparing filters cheap.
   package var earlier: Set<RuleGroup> = []
   /// The policies that there is no room for, by `namespace/name`.
@@ -44,24 +48,28 @@ package struct PolicyCompiler: Sendable {
   package var omitted: Set<String> = []
   /// The first address of each workload whose rules were cut at `RuleLimits.ruleCountMax`.
   package private(set) var overlong: Set<IPv4Address> = []
+  /// With what selectors have chosen so far.
+  package private(set) var census: Census
 
   private let policies: [NetworkPolicy]
   private let byNamespace: [String: [Int]]
-  private var census: Census
   private var compiled: [Place: Compiled] = [:]
   /// Of all that is compiled.
   private var entryCount: Int = 0
 
-  /// Takes the workloads of all hosts, and the labels of namespaces.
-  ///
-  /// Each namespace has the label `kubernetes.io/metadata.name`, also one that is not listed.
+  /// Takes the policies, and who there is on all hosts.
+  package init(policies: [NetworkPolicy], census: Census) {
+    self.policies = policies
+    self.census = census
+    byNamespace = Dictionary(grouping: policies.indices) { policies[$0].namespace }
+      .mapValues { $0.sorted { policies[$0].name < policies[$1].name } }
+  }
+
+  /// The same with a census of its own.
   package init(
     policies: [NetworkPolicy], workloads: [Workload], namespaces: [String: [String: String]] = [:]
   ) {
-    let sorted = policies.sorted { $0.name < $1.name }
-    self.policies = sorted
-    byNamespace = Dictionary(grouping: sorted.indices) { sorted[$0].namespace }
-    census = Census(sorted.isEmpty ? [] : workloads, namespaces: namespaces)
+    self.init(policies: policies, census: Census(workloads, namespaces: namespaces))
   }
 
   /// The filter of a workload, which need not be a known one; empty if no policy is about it.
@@ -132,7 +140,8 @@ package struct PolicyCompiler: Sendable {
     compiled[place] = one
     while entryCount > limits.entryCountMax,
       let largest = compiled.max(by: {
-        ($0.value.entryCount, $0.key.policy) < ($1.value.entryCount, $1.key.policy)
+        ($0.value.entryCount, policies[$0.key.policy].name, policies[$0.key.policy].namespace)
+          < ($1.value.entryCount, policies[$1.key.policy].name, policies[$1.key.policy].namespace)
       })
     {
       omit(policies[largest.key.policy].fullName)
@@ -187,7 +196,13 @@ package struct PolicyCompiler: Sendable {
   ) -> [FilterRule] {
     let name = "\(policy.fullName) \(direction)[\(index)]"
     let given = (direction == .ingress ? rule.from : rule.to) ?? []
-    let peers = given.isEmpty ? nil : census.addresses(of: given, from: policy.namespace)
+    var peers = given.isEmpty ? nil : census.addresses(of: given, from: policy.namespace)
+    if direction == .ingress, !nodes.isEmpty, given.contains(where: { $0.ipBlock != nil }) {
+      let blocks: AddressRanges = .merged(
+        given.compactMap(\.ipBlock).flatMap(AddressRanges.init(block:)))
+      let own: [IPv4Address] = nodes.filter { blocks.covers($0.key) }.flatMap(\.value)
+      peers = peers.map { own.isEmpty ? $0 : .merged($0 + own.map { $0...$0 }) }
+    }
     let ports = rule.ports ?? []
     let numbered = ports.isEmpty ? nil : ports.compactMap(\.numbered)
     var list = [FilterRule(name, admits: true, peers: peers, ports: numbered)]

@@ -33,6 +33,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var granted: [IPv4Prefix]?
   /// The short identifier that Docker has for the container; nil if it is none of Docker's.
   package var container: String?
+  /// What Kubernetes calls it, `namespace/name`; nil on other hosts.
+  package var pod: String?
   /// Whether it is kept to its own addresses and subnets; nil in the answer to a detach.
   package var isolated: Bool?
   /// What policies and services choose it by; nil if it has none.
@@ -63,10 +65,13 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     self.granted = granted
   }
 
+  /// What lists call it: its pod, its identifier in Docker, or its namespace.
+  package var title: String { pod ?? container ?? ContainerNamespace.label(netns) }
+
   private enum CodingKeys: String, CodingKey {
     case labels
     case hostInterface = "host_interface"
     case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
-    case vlan, parent, memif, dpdk
+    case vlan, parent, memif, dpdk, pod
   }
 }

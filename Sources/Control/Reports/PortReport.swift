@@ -57,6 +57,8 @@ package struct PortReport: Codable, Sendable, Equatable {
   package var kernelDrops: KernelDropReport
   /// What is done to its frames on purpose; nil if nothing.
   package var faults: FaultReport?
+  /// The pod of Kubernetes behind it, as `namespace/name`.
+  package var pod: String?
 
   /// Describes one port.
   package init(
@@ -81,7 +83,7 @@ package struct PortReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case index, interface, kind, mode, reason, queues, faults
+    case index, interface, kind, mode, reason, queues, faults, pod
     case zeroCopy = "zero_copy"
     case receivedFrames = "received_frames"
     case receivedBytes = "received_bytes"

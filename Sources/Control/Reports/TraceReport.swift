@@ -24,6 +24,8 @@ package struct TraceReport: Codable, Sendable, Equatable {
     package var kind: PortReport.Kind
     /// The network namespace behind it, if it is a container's.
     package var netns: String?
+    /// The pod of Kubernetes behind it, as `namespace/name`.
+    package var pod: String?
     /// Bytes as received.
     package var length: UInt32
     /// Its beginning as received, at most 128 bytes in hexadecimal.
@@ -53,7 +55,7 @@ package struct TraceReport: Codable, Sendable, Equatable {
     }
 
     private enum CodingKeys: String, CodingKey {
-      case worker, milliseconds, port, kind, netns, length, bytes, steps, end
+      case worker, milliseconds, port, kind, netns, pod, length, bytes, steps, end
       case dropReason = "drop_reason"
     }
   }

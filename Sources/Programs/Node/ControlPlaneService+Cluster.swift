@@ -47,4 +47,14 @@ extension ControlPlaneService: ClusterControl {
   func set(_ state: ClusterState) async throws(ServiceError) {
     do { try await control.set(state) } catch { throw serviceError(error) }
   }
+
+  func apply(_ change: ClusterChange, length: Int) async throws(ServiceError) -> Bool {
+    do { return try await control.apply(change, length: length) } catch {
+      throw serviceError(error)
+    }
+  }
+
+  func kubernetesServices() async -> [KubernetesServiceReport] {
+    await control.kubernetesServices()
+  }
 }

@@ -74,16 +74,37 @@ struct APIServer {
     return try open(Request(path: path, seconds: seconds + 30))
   }
 
-  /// Says that a node has its network; in some clouds it gets no pods before.
-  func announceNetwork(of node: String) throws(KubeError) {
-    let now = Date().ISO8601Format()
-    let patch = """
-      {"status":{"conditions":[{"type":"NetworkUnavailable","status":"False","reason":"WeftIsUp",\
-      "message":"Weft runs on this node","lastHeartbeatTime":"\(now)",\
-      "lastTransitionTime":"\(now)"}]}}
+  /// Sets the condition `NetworkUnavailable` of a node, or with nil removes it.
+  func set(_ verdict: NetworkCondition.Verdict?, of node: String) throws(KubeError) {
+    let now: String = Date().ISO8601Format()
+    let fields: String? = verdict.map {
       """
+      "status":"\($0 == .up ? "False" : "True")","reason":"\($0.rawValue)",\
+      "message":"\($0.message)","lastHeartbeatTime":"\(now)","lastTransitionTime":"\(now)"
+      """
+    }
+    let condition: String = #"{"type":"NetworkUnavailable",\#(fields ?? #""$patch":"delete""#)}"#
     _ = try send(
-      Request(path: "/api/v1/nodes/\(FormParameters.encoded(node))/status", patch: patch))
+      Request(
+        path: "/api/v1/nodes/\(FormParameters.encoded(node))/status",
+        patch: #"{"status":{"conditions":[\#(condition)]}}"#))
+  }
+
+  /// Whether a pod of Weft in a namespace is ready on a node.
+  func hasReadyPod(on node: String, in namespace: String) throws(KubeError) -> Bool {
+    struct Pod: Decodable {
+      struct Condition: Decodable, Equatable { let type, status: String }
+      struct Status: Decodable { let conditions: [Condition]? }
+      let status: Status?
+    }
+    let path: String =
+      "/api/v1/namespaces/\(FormParameters.encoded(namespace))/pods?labelSelector="
+      + FormParameters.encoded("app.kubernetes.io/name=weft") + "&fieldSelector="
+      + FormParameters.encoded("spec.nodeName=\(node)")
+    let pods: [Pod] = try Self.decode(Page<Pod>.self, send(Request(path: path))).items ?? []
+    return pods.contains {
+      $0.status?.conditions?.contains(.init(type: "Ready", status: "True")) == true
+    }
   }
 
   /// Reads what the API server has sent.

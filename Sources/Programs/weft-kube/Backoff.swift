@@ -7,9 +7,9 @@ struct Backoff {
 
   private var limit: Duration = .seconds(1)
 
-  /// The pause after one more failure.
-  mutating func next() -> Duration {
+  /// The pause after one more failure, behind the one that the server has asked for.
+  mutating func next(after error: KubeError? = nil) -> Duration {
     defer { limit = min(limit * 2, Self.pauseMax) }
-    return limit * Double.random(in: 0.5...1)
+    return (error?.retryAfter ?? .zero) + limit * Double.random(in: 0.5...1)
   }
 }

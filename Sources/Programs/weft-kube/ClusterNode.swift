@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import Policy
 
 /// The little that is kept of a node of Kubernetes.
 struct ClusterNode: Equatable {
@@ -9,8 +10,10 @@ struct ClusterNode: Equatable {
   var address: IPv4Address?
   /// Whether it is of the system and architecture that the DaemonSet selects.
   var canRunWeft: Bool = true
-  /// Whether its condition `NetworkUnavailable` is there, and false.
-  var hasNetwork: Bool = false
+  /// Its condition `NetworkUnavailable`; nil if that is not there, or unknown.
+  var isNetworkUnavailable: Bool?
+  /// What its own weftd is told of it.
+  var facts: ClusterState.Node = ClusterState.Node()
 }
 
 extension ClusterNode: Watched {
@@ -25,6 +28,13 @@ extension ClusterNode: Watched {
     struct Metadata: Decodable {
       let name: String
       let labels: [String: String]?
+      let deletionTimestamp: String?
+    }
+
+    struct Spec: Decodable {
+      struct Taint: Decodable { let key: String? }
+
+      let taints: [Taint]?
     }
 
     struct Entry: Decodable {
@@ -39,6 +49,7 @@ extension ClusterNode: Watched {
     }
 
     let metadata: Metadata
+    let spec: Spec?
     let status: Status?
   }
 
@@ -47,9 +58,14 @@ extension ClusterNode: Watched {
     let (labels, all) = (object.metadata.labels ?? [:], object.status?.addresses ?? [])
     let usable = all.filter { $0.type == "InternalIP" } + all.filter { $0.type == "ExternalIP" }
     name = object.metadata.name
-    address = usable.compactMap { IPv4Address($0.address ?? "") }.first(where: \.isUnicast)
+    facts.addresses = usable.compactMap { IPv4Address($0.address ?? "") }.filter(\.isUnicast)
+    facts.zone = labels["topology.kubernetes.io/zone"]
+    facts.isLeaving =
+      object.metadata.deletionTimestamp != nil
+      || object.spec?.taints?.contains { $0.key == "ToBeDeletedByClusterAutoscaler" } == true
+    address = facts.addresses.first
     canRunWeft = labels["kubernetes.io/os"] == "linux" && labels["kubernetes.io/arch"] == "amd64"
     let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
-    hasNetwork = condition?.status == "False"
+    isNetworkUnavailable = ["True": true, "False": false][condition?.status ?? ""]
   }
 }

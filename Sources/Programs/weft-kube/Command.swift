@@ -7,15 +7,17 @@ import Reports
 /// The command line.
 enum Command {
   private static let usage = """
-    usage: weft-kube prepare | follow | ready | --version | --help
+    usage: weft-kube prepare | follow | ready | remove | rest | --version | --help
 
       prepare   writes the file of weftd, and installs weft-cni on the host
       follow    tells weftd of nodes, pods, policies and services, until it is stopped;
                 installs the list of plugins once weftd knows them
-      ready     ends with 0 if weftd gives out addresses
+      ready     ends with 0 if weftd gives out addresses, and WEFT_READY_FILE is there or not set
+      remove    takes all of Weft off the host; its pods lose their network
+      rest      does nothing, until it is stopped
 
-    It runs in the pods of configs/kubernetes/weft.yaml. Its settings are in the environment;
-    docs/kubernetes.md lists them.
+    It runs in the pods of the manifests in configs/kubernetes. Its settings are in the
+    environment; docs/kubernetes.md lists them.
     """
 
   /// Does what the arguments say; returns the exit code.
@@ -27,6 +29,8 @@ enum Command {
       case ["prepare"]: try prepare(settings)
       case ["follow"]: try follow(settings)
       case ["ready"]: try checkReadiness(settings)
+      case ["remove"]: try remove(settings)
+      case ["rest"]: while true { Host.sleep(.seconds(3600)) }
       case ["--version"]: print(Version.text)
       case ["--help"], ["-h"]: print(usage)
       default:
@@ -41,8 +45,25 @@ enum Command {
   }
 
   private static func prepare(_ settings: Settings) throws(KubeError) {
+    try write(DaemonFile(settings), settings)
+    try Installation(settings).installProgram()
+  }
+
+  private static func remove(_ settings: Settings) throws(KubeError) {
     let (server, name) = (try APIServer(settings), try settings.nodeName())
-    var file = try DaemonFile(settings)
+    let removal: Removal = Removal(settings)
+    try removal.check()
+    try write(DaemonFile(settings, keepsContainers: false), settings)
+    try removal.run()
+    // Not every network that may follow sets it, and while it is true the node gets no pods.
+    persisting { () throws(KubeError) in try server.set(nil, of: name) }
+    Log.info("Weft is removed from this node")
+  }
+
+  /// Completes the file of weftd by what the cluster says, and writes it.
+  private static func write(_ draft: DaemonFile, _ settings: Settings) throws(KubeError) {
+    let (server, name) = (try APIServer(settings), try settings.nodeName())
+    var file: DaemonFile = draft
     // A wrong setting stops the pod here, where its message is looked for.
     _ = try settings.replacesProxy()
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
@@ -57,29 +78,44 @@ enum Command {
     Log.info(
       "wrote \(settings.daemonFile): peer \(cluster.peer(of: name).name), \(nodes.count) nodes,"
         + (isEncrypted ? " encrypted" : " not encrypted"))
-    try Installation(settings).installProgram()
   }
 
   private static func follow(_ settings: Settings) throws(KubeError) {
     let (server, options) = (try APIServer(settings), try Follower.Options(settings))
     var mirror = try ClusterMirror(server, settings)
+    var readyFile: String? = settings.readyFile
+    if let readyFile { try Host.remove(readyFile) }
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
-    var watch = Watch<ClusterNode>(server)
     let client = ControlClient(socketPath: settings.socket)
     var (follower, courier) = (Follower(options, cluster, server, client), Courier { .now })
-    var installation = Installation(settings)
-    while true {
-      let progress = [watch.advance(at: .now), mirror.advance(at: .now)]
-      courier.attend(to: mirror, daemon: Host.identity(ofFile: settings.socket)) {
-        try client.set($0)
-      }
+    var (installation, turn) = (Installation(settings), Turn(socket: settings.socket))
+    Host.delayEndOnSignals()
+    while !Host.isEnding {
+      let mayHaveMore: Bool = mirror.advance(at: .now)
+      let hasTurn: Bool = turn.take()
+      courier.attend(
+        to: &mirror, daemon: hasTurn ? Host.identity(ofFile: settings.socket) : nil, client)
       installation.attend(to: courier, at: .now)
-      if let nodes = watch.objects { follower.attend(to: nodes, at: .now) }
-      if !progress.contains(true) { Host.sleep(.milliseconds(50)) }
+      if hasTurn, let nodes = mirror.nodes { follower.attend(to: nodes, at: .now) }
+      if let path = readyFile, hasTurn ? courier.hasDelivered : mirror.isListed {
+        try Host.replace(path, with: Data(), mode: 0o644)
+        readyFile = nil
+      }
+      guard !mayHaveMore else { continue }
+      // A new weftd, and the end of a pause, are noticed only by looking.
+      let usual: Duration = courier.hasDelivered ? .milliseconds(500) : .milliseconds(100)
+      CurlTransfer.wait(
+        for: mirror.transfers, atMost: min(usual, courier.pause(for: mirror) ?? usual))
     }
+    guard turn.leave() else { return }
+    try server.set(.stopped, of: options.node)
+    Log.info("NetworkUnavailable is set to True, as this pod ends")
   }
 
   private static func checkReadiness(_ settings: Settings) throws(KubeError) {
+    if let path = settings.readyFile, Host.identity(ofFile: path) == nil {
+      throw KubeError("this container has not started yet: see its log")
+    }
     let client = ControlClient(socketPath: settings.socket, timeout: .seconds(4))
     let report: AllocationReport
     do { report = try client.allocation() } catch { throw KubeError("\(error)") }
@@ -92,8 +128,10 @@ enum Command {
   private static func persisting<Value>(_ body: () throws(KubeError) -> Value) -> Value {
     var backoff = Backoff()
     while true {
-      do { return try body() } catch { Log.warning("\(error)") }
-      Host.sleep(backoff.next())
+      do { return try body() } catch {
+        Log.warning("\(error)")
+        Host.sleep(backoff.next(after: error))
+      }
     }
   }
 }

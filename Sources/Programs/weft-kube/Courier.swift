@@ -1,48 +1,99 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ControlClient
 import Policy
 import Reports
 
-/// Brings weftd the state of the cluster: when it has changed, and when weftd is a new one.
+/// Whom a courier tells.
+protocol ClusterRecipient {
+  /// Replaces what it knows.
+  func set(_ state: ClusterState) throws(ControlClientError)
+  /// Changes that.
+  func apply(_ change: ClusterChange) throws(ControlClientError)
+}
+
+extension ControlClient: ClusterRecipient {}
+
+/// Brings weftd the state of the cluster once, and from then on what changes.
 struct Courier {
   /// Changes that come sooner after a delivery go together.
-  private static let pauseMin: Duration = .milliseconds(100)
+  private static let pauseMin: Duration = .milliseconds(10)
+  /// From one sign that the cluster is watched to the next.
+  private static let signPeriod: Duration = .seconds(ClusterReport.Kubernetes.ageSecondsMax / 4)
 
   private let clock: () -> ContinuousClock.Instant
   private var daemon: [Int]?
-  /// What that daemon has, and the mirror's count of changes then.
-  private var delivered: (state: ClusterState, changeCount: Int)?
+  /// What that daemon has; nil if it needs the whole state.
+  private var revision: UInt64?
+  /// Nothing is delivered before.
   private var next: ContinuousClock.Instant?
+  private var lastSign: ContinuousClock.Instant?
+  private var backoff: Backoff = Backoff()
   /// Why the last delivery failed, which is not said again.
   private var problem: String?
 
   init(clock: @escaping () -> ContinuousClock.Instant) { self.clock = clock }
 
   /// Whether weftd has the state, on its disk too.
-  var hasDelivered: Bool { delivered != nil }
+  var hasDelivered: Bool { revision != nil }
+
+  /// How long changes that wait have to; nil if none do.
+  func pause(for mirror: ClusterMirror) -> Duration? {
+    mirror.hasChanged ? next.map { $0 - clock() } : nil
+  }
 
   /// Delivers if that is due; `daemon` tells one start of weftd from another, nil: it is away.
   mutating func attend(
-    to mirror: ClusterMirror, daemon: [Int]?, send: (ClusterState) throws -> Void
+    to mirror: inout ClusterMirror, daemon: [Int]?, _ recipient: some ClusterRecipient
   ) {
-    if daemon != self.daemon { (self.daemon, delivered, next) = (daemon, nil, nil) }
-    let start = clock()
-    guard daemon != nil, start >= next ?? start, delivered?.changeCount != mirror.changeCount,
-      let state = mirror.state()
-    else { return }
+    if daemon != self.daemon {
+      (self.daemon, revision, next, backoff) = (daemon, nil, nil, Backoff())
+    }
+    if revision == nil { mirror.forgetChanges() }
+    let start: ContinuousClock.Instant = clock()
+    guard daemon != nil, start >= next ?? start, mirror.isListed else { return }
     do {
-      if state != delivered?.state { try send(state) }
-      if delivered == nil {
-        Log.info(
-          "weftd knows \(state.pods.count) pods, \(state.policies.count) policies and"
-            + " \(state.services.count) services")
-      }
-      (delivered, problem) = ((state, mirror.changeCount), nil)
-      // In a large cluster that never rests, this takes a quarter of the time at most.
-      next = clock() + min(max(Self.pauseMin, (clock() - start) * 3), .seconds(10))
+      guard try deliver(&mirror, to: recipient, at: start) else { return }
+      (problem, backoff) = (nil, Backoff())
+      // In a cluster that never rests, weftd has half of its time for other things.
+      next = clock() + min(max(Self.pauseMin, clock() - start), .seconds(1))
     } catch {
       if problem != "\(error)" { Log.warning("policies and services are not set: \(error)") }
-      (delivered, problem, next) = (nil, "\(error)", clock() + .seconds(1))
+      (revision, problem, next) = (nil, "\(error)", clock() + min(backoff.next(), .seconds(5)))
     }
+  }
+
+  /// Returns whether there was something to deliver.
+  private mutating func deliver(
+    _ mirror: inout ClusterMirror, to recipient: some ClusterRecipient,
+    at now: ContinuousClock.Instant
+  ) throws(ControlClientError) -> Bool {
+    if let known = revision {
+      let isSignDue: Bool = mirror.isWatching && now - (lastSign ?? now) >= Self.signPeriod
+      guard isSignDue || mirror.hasChanged else { return false }
+      var change: ClusterChange = isSignDue ? ClusterChange() : mirror.takeChange()
+      change.revision = known
+      if isSignDue { lastSign = now }
+      do {
+        try recipient.apply(change)
+        revision = known &+ 1
+        return true
+      } catch {
+        // 409: weftd has another revision. 405: it is of a version that takes no changes.
+        guard case .refused(let status, _) = error, [405, 409].contains(status) else { throw error }
+      }
+    }
+    guard var state = mirror.state() else { return false }
+    mirror.forgetChanges()
+    // By chance, so that a change of another sender does not fit.
+    state.revision = UInt64.random(in: 2..<1 << 52)
+    try recipient.set(state)
+    if revision == nil {
+      Log.info(
+        "weftd knows \(state.pods.count) pods, \(state.policies.count) policies and"
+          + " \(state.services.count) services")
+    }
+    (revision, lastSign) = (state.revision, now)
+    return true
   }
 }

@@ -39,6 +39,16 @@ import FoundationEssentials
     return unsafe AnswerPiece(
       status: progress.status,
       bytes: Array(UnsafeBufferPointer(start: progress.bytes, count: progress.length)),
-      isLast: progress.is_over)
+      isLast: progress.is_over, retryAfter: .seconds(max(progress.retry_after, 0)))
+  }
+
+  /// Returns when one of some transfers has news, upon a signal, or after a time.
+  static func wait(for transfers: [any Transfer], atMost time: Duration) {
+    let handles: [OpaquePointer?] = unsafe transfers.map { unsafe ($0 as? CurlTransfer)?.handle }
+      .filter { unsafe $0 != nil }
+    let milliseconds: Int32 = Int32(clamping: Int((time / .milliseconds(1)).rounded(.up)))
+    withExtendedLifetime(transfers) {
+      unsafe ccurl_wait(handles, handles.count, max(milliseconds, 0))
+    }
   }
 }

@@ -10,13 +10,13 @@ struct DaemonFile {
   private let otherPeers: [String]
 
   /// All that the environment says.
-  init(_ settings: Settings) throws(KubeError) {
+  init(_ settings: Settings, keepsContainers: Bool = true) throws(KubeError) {
     otherPeers = try settings.otherPeers()
     let levels = ["trace", "debug", "info", "notice", "warning", "error", "critical"]
     set("", "log_level", text: try settings.word("WEFT_LOG_LEVEL", of: levels))
     set("api", "socket", text: settings.socket)
     // Pods outlive the pod of Weft, and have their names in the cluster's own DNS.
-    set("attachments", "on_stop", text: "keep")
+    set("attachments", "on_stop", text: keepsContainers ? "keep" : "remove")
     set("dns", "domain", text: "")
     let range = try settings.value("WEFT_RANGE", "a network like 10.32.0.0/12", Settings.network)
     set("ipam", "range", text: range ?? "10.32.0.0/12")
@@ -30,6 +30,10 @@ struct DaemonFile {
     let trusted = try settings.list(
       "WEFT_TRUSTED_SUBNETS", of: "networks like 192.0.2.0/24", Settings.network)
     set("mesh", "trusted_subnets", list: trusted.map(Self.quoted))
+    let metrics = try settings.value("WEFT_METRICS_ADDRESS", "an address like 0.0.0.0:6782") {
+      SocketAddress($0) == nil ? nil : $0
+    }
+    set("metrics", "address", text: metrics)
     let cores = try settings.list("WEFT_CORES", of: "numbers of cores") { UInt16($0) }
     set("workers", "cores", list: cores.map(\.description))
   }

@@ -11,12 +11,15 @@ struct Follower {
   /// What the environment says about it.
   struct Options {
     let node: String
+    /// That of the pods of Weft.
+    let namespace: String
     let otherPeers: [String]
     /// How long a deleted node has to be out of reach before it loses its addresses.
     let grace: Duration
 
     init(_ settings: Settings) throws(KubeError) {
       node = try settings.nodeName()
+      namespace = settings.namespace
       otherPeers = try settings.otherPeers()
       grace = .seconds(try settings.number("WEFT_TAKEOVER_SECONDS", in: 1...604_800) ?? 60)
     }
@@ -29,6 +32,9 @@ struct Follower {
   private let server: APIServer
   private let client: ControlClient
   private var departures: Departures
+  private var condition: NetworkCondition
+  /// The API server has asked not to be asked before.
+  private var quietUntil: ContinuousClock.Instant?
   private var nodes: [String: ClusterNode] = [:]
   private var lastRound: ContinuousClock.Instant?
   /// How long weftd had run at the last round; nil if it did not answer.
@@ -43,6 +49,7 @@ struct Follower {
     self.server = server
     self.client = client
     departures = Departures(of: cluster, seenFrom: options.node, grace: options.grace)
+    condition = NetworkCondition(of: cluster, seenFrom: options.node)
   }
 
   /// Makes a round if one is due.
@@ -50,17 +57,28 @@ struct Follower {
     let pause = nodes == self.nodes && isExposed ? Self.period : .seconds(1)
     if let lastRound, now - lastRound < pause { return }
     self.nodes = nodes
-    var found: Set<String> = []
-    do {
-      let shares = try look(at: now)
-      // None waits for another: the host's own address may be one that has to be taken over.
-      do { try dial() } catch { found.insert("peers are not set: \(error)") }
-      do { try takeOver(shares, at: now) } catch { found.insert("no takeover yet: \(error)") }
-      do { try announce() } catch { found.insert("the network is not announced: \(error)") }
-    } catch {
+    var (found, quiet): (Set<String>, ContinuousClock.Instant?) = ([], quietUntil)
+    var shares: [AllocationReport.Share]?
+    do { shares = try look(at: now) } catch {
       (uptime, isExposed) = (nil, false)
       found.insert("\(error)")
     }
+    // None waits for another: the host's own address may be one that has to be taken over.
+    func attempt(_ failure: String, isOfServer: Bool = true, _ step: () throws -> Void) {
+      guard !isOfServer || now >= quiet ?? now else { return }
+      do { try step() } catch {
+        found.insert("\(failure): \(error)")
+        if let pause = (error as? KubeError)?.retryAfter, pause > .zero { quiet = .now + pause }
+      }
+    }
+    if let shares {
+      attempt("peers are not set", isOfServer: false) { try dial() }
+      attempt("no takeover yet") { try takeOver(shares, at: now) }
+      attempt("this node has no address", isOfServer: false) { try expose() }
+      attempt("other nodes' conditions are not set") { try speakForOthers(shares, at: now) }
+    }
+    attempt("NetworkUnavailable is not set") { try announce(at: now) }
+    quietUntil = quiet
     for problem in found.subtracting(problems).sorted() { Log.warning(problem) }
     if found.isEmpty, !problems.isEmpty { Log.info("all is well again") }
     // From its end, so that slow rounds leave time for the watch.
@@ -100,14 +118,26 @@ struct Follower {
   }
 
   /// A node needs an address of its own before it has a pod, to reach those of other nodes.
-  private mutating func announce() throws {
-    if !isExposed {
-      let addresses = try client.expose(ExposeRequest(addresses: [])).addresses
-      isExposed = true
-      Log.info("this node has \(addresses.map(\.description).joined(separator: " "))")
+  private mutating func expose() throws {
+    guard !isExposed else { return }
+    let addresses = try client.expose(ExposeRequest(addresses: [])).addresses
+    isExposed = true
+    Log.info("this node has \(addresses.map(\.description).joined(separator: " "))")
+  }
+
+  private mutating func announce(at now: ContinuousClock.Instant) throws {
+    guard let verdict = condition.own(among: nodes, isUp: isExposed, at: now) else { return }
+    try server.set(verdict, of: options.node)
+    Log.info("NetworkUnavailable is set to \(verdict == .up ? "False" : "True")")
+  }
+
+  private mutating func speakForOthers(
+    _ shares: [AllocationReport.Share], at now: ContinuousClock.Instant
+  ) throws {
+    for name in condition.suspects(among: nodes, shares: shares, at: now).shuffled().prefix(16)
+    where try !server.hasReadyPod(on: name, in: options.namespace) {
+      try server.set(.gone, of: name)
+      Log.info("Weft is gone from node \(name): its NetworkUnavailable is set to True")
     }
-    guard nodes[options.node]?.hasNetwork == false else { return }
-    try server.announceNetwork(of: options.node)
-    Log.info("NetworkUnavailable is set to False")
   }
 }

@@ -4,18 +4,75 @@ import FoundationEssentials
 import Glibc
 import Inet
 import Reports
+import Synchronization
 
 /// What is asked of the kernel.
 ///
 /// Sound: texts and bytes are lent for the length of a call. The list of interfaces is read before
-/// it is freed, and an address is read as one of IPv4 only if its family says so.
+/// it is freed, and an address is read as one of IPv4 only if its family says so. The
+/// arguments of a program are freed after it is started.
 enum Host {
+  private static let wasToldToEnd: Atomic<Bool> = Atomic(false)
+
+  /// Whether SIGTERM or SIGINT has come since `delayEndOnSignals`.
+  static var isEnding: Bool { wasToldToEnd.load(ordering: .relaxed) }
+
   /// Has SIGTERM and SIGINT end the process, also the first one of a container.
   ///
   /// There is nothing to save: all that it knows it can ask for again.
   static func endOnSignals() {
     for number in [SIGTERM, SIGINT] { signal(number) { _exit(128 + $0) } }
     signal(SIGPIPE, SIG_IGN)
+  }
+
+  /// Leaves the process 5 s after these signals for its last words.
+  static func delayEndOnSignals() {
+    // A handler must not be the one that makes it.
+    wasToldToEnd.store(false, ordering: .relaxed)
+    signal(SIGALRM) { _ in _exit(128 + SIGTERM) }
+    for number in [SIGTERM, SIGINT] {
+      signal(number) { _ in
+        Host.wasToldToEnd.store(true, ordering: .relaxed)
+        alarm(5)
+      }
+    }
+  }
+
+  /// Starts a program of the `PATH`; returns its process.
+  static func start(_ words: [String]) throws(KubeError) -> pid_t {
+    let arguments: [UnsafeMutablePointer<CChar>?] = unsafe words.map { unsafe strdup($0) } + [nil]
+    defer { for index in words.indices { unsafe free(arguments[index]) } }
+    var process: pid_t = 0
+    let code: Int32 = unsafe posix_spawnp(&process, words[0], nil, nil, arguments, [nil])
+    guard code == 0 else {
+      throw KubeError("\(words[0]) cannot be started: \(unsafe String(cString: strerror(code)))")
+    }
+    return process
+  }
+
+  /// Ends a process of `start`; returns whether it ended well.
+  static func end(_ process: pid_t) -> Bool {
+    var status: Int32 = 0
+    kill(process, SIGTERM)
+    return unsafe waitpid(process, &status, 0) == process && status == 0
+  }
+
+  /// Opens a file for `flock`, until the process ends; nil if that cannot be done.
+  static func openLock(_ path: String) -> Int32? {
+    let file: Int32 = unsafe open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+    return file >= 0 ? file : nil
+  }
+
+  /// Locks such a file; false if another process is in the way.
+  static func lock(_ file: Int32, isShared: Bool = false) -> Bool {
+    flock(file, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) == 0 || errno != EWOULDBLOCK
+  }
+
+  /// Removes a file, or a folder with all in it, if it is there.
+  static func remove(_ path: String) throws(KubeError) {
+    guard identity(ofFile: path) != nil else { return }
+    do { try FileManager.default.removeItem(atPath: path) } catch { throw failure("removed", path) }
+    Log.info("removed \(path)")
   }
 
   /// Writes a line to standard error.

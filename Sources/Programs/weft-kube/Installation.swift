@@ -39,6 +39,13 @@ struct Installation {
     }
   }
 
+  /// Takes both off the host, the list first.
+  func remove() throws(KubeError) {
+    for path in ["\(listFolder)/\(Self.listName)", "\(programFolder)/weft-cni"] {
+      try Host.remove(path)
+    }
+  }
+
   /// What else on the host keeps pods from getting their network.
   var problems: [String] {
     struct List: Decodable {

@@ -5,6 +5,11 @@ struct KubeError: Error, Equatable, CustomStringConvertible {
   let description: String
   /// The status of HTTP, if the API server has refused.
   let status: Int?
+  /// For how long it does not want to be asked again.
+  private(set) var retryAfter: Duration = .zero
+
+  /// A server that asks for more is asked again after this, or one answer could end all changes.
+  private static let retryAfterMax: Duration = .seconds(600)
 
   init(_ description: String, status: Int? = nil) {
     self.description = description
@@ -12,7 +17,7 @@ struct KubeError: Error, Equatable, CustomStringConvertible {
   }
 
   /// What the API server says, with advice.
-  init(refusal status: Int, _ message: String?) {
+  init(refusal status: Int, _ message: String?, retryAfter: Duration = .zero) {
     let advice =
       switch status {
       case 401: "; it does not take the token: delete this pod to get a new one"
@@ -21,5 +26,6 @@ struct KubeError: Error, Equatable, CustomStringConvertible {
       }
     let reason = message.map { ": \($0.prefix(500))" } ?? ""
     self.init("the API server answers with \(status)\(reason)\(advice)", status: status)
+    self.retryAfter = min(retryAfter, Self.retryAfterMax)
   }
 }

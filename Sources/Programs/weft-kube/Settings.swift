@@ -26,6 +26,13 @@ struct Settings {
     self["WEFT_ACCOUNT_DIR"] ?? "/var/run/secrets/kubernetes.io/serviceaccount"
   }
 
+  /// The folder of weftd's store.
+  var storeFolder: String { "/var/lib/weft" }
+  /// The file by which a container shows its probe that it has started; nil if there is none.
+  var readyFile: String? { self["WEFT_READY_FILE"] }
+  /// That of this pod.
+  var namespace: String { self["WEFT_NAMESPACE"] ?? "kube-system" }
+
   /// The node that this pod runs on.
   func nodeName() throws(KubeError) -> String {
     guard let name = self["WEFT_NODE_NAME"] else {

@@ -8,6 +8,8 @@ struct AnswerPiece {
   var status: Int
   var bytes: [UInt8]
   var isLast: Bool
+  /// The field `Retry-After` (RFC 9110, section 10.2.3); zero without one.
+  var retryAfter: Duration = .zero
 }
 
 /// A request that is under way.
@@ -18,8 +20,14 @@ protocol Transfer: AnyObject {
 
 /// What the API server says instead of an answer.
 struct Refusal: Decodable {
+  struct Details: Decodable { let retryAfterSeconds: UInt32? }
+
   let code: Int?
   let message: String?
+  let details: Details?
+
+  /// What it says of that; inside of a watch there are no header fields.
+  var retryAfter: Duration { .seconds(details?.retryAfterSeconds ?? 0) }
 }
 
 extension Transfer {
@@ -33,7 +41,9 @@ extension Transfer {
     }
     guard piece.status == 200 else {
       let refusal = try? JSONDecoder().decode(Refusal.self, from: body)
-      throw KubeError(refusal: piece.status, refusal?.message)
+      throw KubeError(
+        refusal: piece.status, refusal?.message,
+        retryAfter: max(piece.retryAfter, refusal?.retryAfter ?? .zero))
     }
     return body
   }

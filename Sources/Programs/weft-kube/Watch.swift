@@ -59,17 +59,18 @@ struct Watch<Object: Watched> {
 
   /// By key; nil until they are listed, and as they were last while the server does not answer.
   private(set) var objects: [String: Object]?
-  /// Grows whenever they may have changed.
-  private(set) var changeCount: Int = 0
   /// Whether the server has accepted a watch that is still open.
   private(set) var isWatching: Bool = false
+  /// The watch that is open or being opened.
+  private(set) var transfer: (any Transfer)?
 
   private let server: APIServer
+  /// What those were that have changed since `takeChanges`; nil for one that is new.
+  private var changes: [String: Object?] = [:]
   /// Which of the kind's paths is asked.
   private var pathIndex: Int = 0
   /// Nil: they have to be listed.
   private var version: String?
-  private var transfer: (any Transfer)?
   /// The beginning of an event whose end has not arrived.
   private var line: [UInt8] = []
   private var backoff: Backoff = Backoff()
@@ -82,6 +83,7 @@ struct Watch<Object: Watched> {
   @discardableResult
   mutating func advance(at now: ContinuousClock.Instant) -> Bool {
     if let start, now < start { return false }
+    var failure: KubeError?
     do throws(KubeError) {
       guard let transfer else {
         try begin(at: now)
@@ -93,15 +95,33 @@ struct Watch<Object: Watched> {
       try take(piece.bytes)
       guard piece.isLast else { return !piece.bytes.isEmpty }
     } catch {
+      failure = error
       // 410: the server has forgotten our version. 504: it has not come as far, after a restore.
       if error.status == 410 || error.status == 504 { version = nil }
       if error.status == 404 { (version, pathIndex) = (nil, (pathIndex + 1) % Object.paths.count) }
       let isUsual = error.status == 410 || error.status == 404 && pathIndex > 0
       if !isUsual { Log.warning("\(Object.paths[pathIndex]): \(error)") }
     }
-    if let start, now - start >= Self.healthyTime { backoff = Backoff() }
-    (transfer, line, start, isWatching) = (nil, [], now + backoff.next(), false)
-    return false
+    let wasLong: Bool = start.map { now - $0 >= Self.healthyTime } ?? false
+    if wasLong { backoff = Backoff() }
+    // A list may have taken long before it was refused, and the pause begins behind it.
+    let pause: Duration = wasLong && failure == nil ? .zero : backoff.next(after: failure)
+    (transfer, line, start, isWatching) = (nil, [], max(now, .now) + pause, false)
+    return pause == .zero
+  }
+
+  /// What the objects were that have changed since the last call, by key; nil for one that is new.
+  mutating func takeChanges() -> [String: Object?] {
+    defer { changes = [:] }
+    return changes
+  }
+
+  private mutating func set(_ object: Object?, for key: String) {
+    let old: Object? = objects?[key]
+    // Most events are about something that is not kept.
+    guard old != object else { return }
+    if changes[key] == nil { changes.updateValue(old, forKey: key) }
+    objects?[key] = object
   }
 
   private mutating func begin(at now: ContinuousClock.Instant) throws(KubeError) {
@@ -110,8 +130,9 @@ struct Watch<Object: Watched> {
       transfer = try server.watch(Object.paths[pathIndex], after: version)
     } else {
       let list = try server.list(Object.self, at: Object.paths[pathIndex])
-      (objects, version) = (list.objects, list.version)
-      changeCount += 1
+      (objects, version) = (objects ?? [:], list.version)
+      for key in objects?.keys.filter({ list.objects[$0] == nil }) ?? [] { set(nil, for: key) }
+      for (key, object) in list.objects { set(object, for: key) }
     }
   }
 
@@ -127,8 +148,8 @@ struct Watch<Object: Watched> {
       guard line.count <= APIServer.answerLengthMax else { throw APIServer.tooLong }
       guard objects?.count ?? 0 <= Object.countMax else { throw Object.tooMany }
     } catch {
-      // From the same version the same would come again.
-      version = nil
+      // From the same version the same would come again, unless the server is only busy.
+      if error.status != 429 { version = nil }
       throw error
     }
   }
@@ -136,18 +157,14 @@ struct Watch<Object: Watched> {
   private mutating func apply(_ event: Event) throws(KubeError) {
     switch event {
     case .present(let object, let next):
-      // Most events are about something else; untouched, the objects compare as equal at once.
-      if objects?[object.key] != object {
-        objects?[object.key] = object
-        changeCount += 1
-      }
+      set(object, for: object.key)
       version = next
     case .deleted(let object, let next):
-      objects?[object.key] = nil
-      changeCount += 1
+      set(nil, for: object.key)
       version = next
     case .bookmark(let next): version = next
-    case .refused(let refusal): throw KubeError(refusal: refusal.code ?? 500, refusal.message)
+    case .refused(let refusal):
+      throw KubeError(refusal: refusal.code ?? 500, refusal.message, retryAfter: refusal.retryAfter)
     }
   }
 }

@@ -11,8 +11,8 @@ struct List: ParsableCommand {
     commandName: "ps",
     abstract: "List the containers on the overlay.",
     discussion: """
-      One line per container: its identifier in Docker or its network namespace, its MAC \
-      address and its addresses. A \
+      One line per container: its pod in Kubernetes, its identifier in Docker or its network \
+      namespace, its MAC address and its addresses. A \
       namespace in /run/netns is shown by its name. A line ends in 'down' and the reason if no \
       frame passes. A memif port shows its socket, and '(no client)' while nobody is connected. \
       Containers whose interface is gone are not listed.
@@ -61,7 +61,7 @@ struct List: ParsableCommand {
   ) -> [AttachmentReport] {
     let addresses: [String] = (try? client.lookUp(word)) ?? []
     let named: [AttachmentReport] = all.filter { one in
-      word == one.netns || word == ContainerNamespace.label(one.netns)
+      word == one.pod || word == one.netns || word == ContainerNamespace.label(one.netns)
         || one.addresses.contains { addresses.contains("\($0.address)") }
     }
     guard named.isEmpty, addresses.isEmpty, !word.isEmpty else { return named }

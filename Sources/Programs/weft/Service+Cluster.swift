@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import Policy
 import Reports
 
 // The commands for services of all hosts.
@@ -108,10 +109,14 @@ extension Service {
   struct Listing: Encodable {
     private let own: [ServiceReport]
     private var balanced: [BalancedServiceReport] = []
+    private var kubernetes: [KubernetesServiceReport] = []
 
     init(_ client: ControlClient) throws(ControlClientError) {
       own = try client.services()
-      do { balanced = try client.balancedServices() } catch {
+      do {
+        balanced = try client.balancedServices()
+        kubernetes = try client.kubernetesServices()
+      } catch {
         // The weftd that runs may be older than this program.
         guard case .refused(404, _) = error else { throw error }
       }
@@ -123,14 +128,19 @@ extension Service {
     }
 
     var text: String {
-      let (first, last) = (TextReport.text(ofServices: own), TextReport.text(ofBalanced: balanced))
-      return balanced.isEmpty ? first : own.isEmpty ? last : "\(first)\n\(last)"
+      let further: [String] =
+        (balanced.isEmpty ? [] : [TextReport.text(ofBalanced: balanced)])
+        + (kubernetes.isEmpty ? [] : [TextReport.text(ofKubernetes: kubernetes)])
+      let first: [String] =
+        own.isEmpty && !further.isEmpty ? [] : [TextReport.text(ofServices: own)]
+      return (first + further).joined(separator: "\n")
     }
 
     func encode(to encoder: any Encoder) throws {
       var list = encoder.unkeyedContainer()
       try list.encode(contentsOf: own)
       try list.encode(contentsOf: balanced)
+      try list.encode(contentsOf: kubernetes)
     }
   }
 }

@@ -130,7 +130,8 @@ struct Service: ParsableCommand {
 
   struct ListAll: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "ls", abstract: "List the services of this host, and those of all hosts.")
+      commandName: "ls",
+      abstract: "List the services of this host, of all hosts, and of Kubernetes.")
 
     @OptionGroup var connection: ConnectionOptions
 

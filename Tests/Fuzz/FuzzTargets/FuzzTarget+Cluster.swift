@@ -42,7 +42,7 @@ extension FuzzTarget {
       one.all == other.all && one.policies == other.policies && one.services == other.services
         && one.rosters == other.rosters && one.unreadable == other.unreadable, "hosts agree")
     (view.policies, view.services) = (Array(one.policies.values), Array(one.services.values))
-    for roster in one.rosters.values { view.add(roster, isLocal: false, isReachable: true) }
+    view.house(one.rosters.values.map { .init(roster: $0, isLocal: false, isReachable: true) })
     try follow(view)
   }
 
@@ -53,9 +53,9 @@ extension FuzzTarget {
       labels: ["app": "db"])
     var view = heard
     view.own = Roster(addresses: [IPv4Address(bits: 0x0A20_0001)], members: [db])
-    view.add(view.own, isLocal: true, isReachable: true)
+    view.house(view.homes + [.init(roster: view.own, isLocal: true, isReachable: true)])
     var evaluator = PolicyEvaluator(view, namePort: 53)
-    for one in view.inhabitants.values {
+    for one in view.inhabitants {
       let filter = evaluator.filter(of: one.member, host: one.home.addresses)
       for case let last? in [Array(filter.ingress).last, Array(filter.egress).last] {
         try hold(last == FilterRule(last.name, admits: false), "what is not admitted is refused")

@@ -19,6 +19,8 @@ typedef struct {
   size_t length;
   /// The status of HTTP; 0 until it has arrived.
   long status;
+  /// The seconds of the field `Retry-After`; 0 without one.
+  long retry_after;
   bool is_over;
   /// Why it broke off; NULL if it did not.
   const char* failure;
@@ -33,6 +35,9 @@ ccurl_transfer* ccurl_open(const char* url, const char* authority, const char* t
 
 /// Waits at most so long for something to happen.
 ccurl_progress ccurl_advance(ccurl_transfer* transfer, int milliseconds);
+
+/// Returns when one of some transfers can be advanced, upon a signal, or after so long.
+void ccurl_wait(ccurl_transfer* const* transfers, size_t count, int milliseconds);
 
 /// Ends a transfer, be it over or not.
 void ccurl_close(ccurl_transfer* transfer);

@@ -3,7 +3,6 @@
 internal import FoundationEssentials
 internal import IPAM
 internal import Inet
-internal import Policy
 internal import Reports
 package import Store
 
@@ -60,8 +59,7 @@ extension ControlPlane {
         documents: try stored.records(.document, from: path),
         badges: try stored.records(.labels, from: path),
         restrictions: try stored.records(.restriction, from: path))
-      let states: [String: ClusterState] = try stored.records(.kubernetes, from: path)
-      cluster.kubernetes = states[SavedCluster.stateName]
+      (cluster.kubernetes, cluster.records) = try KubernetesRecords.read(stored, from: path)
       let clocks: [String: UInt32] = try stored.records(.clock, from: path)
       cluster.clock = Int(clocks[SavedCluster.clockName] ?? 0)
     }

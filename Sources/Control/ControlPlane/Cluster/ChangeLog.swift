@@ -39,21 +39,14 @@ struct ChangeLog {
   }
 
   /// Kubernetes has other policies than before, or the same.
-  func note(kubernetes new: [NetworkPolicy], after old: [NetworkPolicy]) {
-    guard new != old else { return }
-    var before = Dictionary(old.map { ($0.fullName, $0) }) { $1 }
-    for policy in new {
-      let known: NetworkPolicy? = before.removeValue(forKey: policy.fullName)
-      guard known != policy else { continue }
-      logger.notice(
-        "policy \(known == nil ? "created" : "changed")",
-        metadata: [
-          "name": "\(policy.fullName)", "by": "kubernetes",
-          "definition": Self.shortened(Document.body(policy)),
-        ])
-    }
-    for name in before.keys.sorted() {
-      logger.notice("policy removed", metadata: ["name": "\(name)", "by": "kubernetes"])
+  func note(
+    kubernetes new: Catalog<String, NetworkPolicy>, after old: Catalog<String, NetworkPolicy>
+  ) {
+    for name in new.changes(since: old).sorted() {
+      var fields: Logger.Metadata = ["name": "\(name)", "by": "kubernetes"]
+      fields["definition"] = new[name].map { Self.shortened(Document.body($0)) }
+      let verb: String = new[name] == nil ? "removed" : old[name] == nil ? "created" : "changed"
+      logger.notice("policy \(verb)", metadata: fields)
     }
   }
 

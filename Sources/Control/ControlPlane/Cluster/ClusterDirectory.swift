@@ -52,6 +52,10 @@ struct ClusterDirectory: Part {
   private var attendance: Attendance
   /// What of a view is this host's own.
   private var base: ClusterView = ClusterView()
+  /// The last view that was told.
+  private var view: ClusterView = ClusterView()
+  private var records: KubernetesRecords
+  private var feed: KubernetesFeed = KubernetesFeed()
   private var agenda: Agenda = Agenda()
 
   init(_ options: ControlPlane.Options, saved: ControlPlane.Saved, _ surroundings: Surroundings) {
@@ -61,6 +65,7 @@ struct ClusterDirectory: Part {
     attendance = Attendance(at: surroundings.clock())
     documents = Documents(Array(saved.cluster.documents.values), clock: saved.cluster.clock)
     log = ChangeLog(surroundings.logger)
+    records = saved.cluster.records
     agenda.storedClock = documents.removals.clock
     agenda.clockZero = Int(surroundings.clock().seconds) - documents.removals.clock
     base.kubernetes = saved.cluster.kubernetes
@@ -83,15 +88,32 @@ struct ClusterDirectory: Part {
     case .named(let entries): for entry in entries { residents.note(entry) }
     case .overlayAddresses(let addresses): base.own.addresses = addresses
     case .health(let health): base.own.health = health
-    case .kubernetes(let state) where state != base.kubernetes || base.isOutdated:
-      log.note(kubernetes: state.policies, after: base.kubernetes?.policies ?? [])
-      (base.kubernetes, base.isOutdated) = (state, false)
+    case .kubernetes(let state):
+      feed.begin(at: state.revision, now: now)
+      guard changeKubernetes(&outbox, by: { $0.replace(by: state) }) else { return }
+    case .kubernetesChanged(let change, let length):
+      feed.advance(by: change, length: length, now: now)
+      guard changeKubernetes(&outbox, by: { $0.apply(change) }) else { return }
     case .held(let held): base.held = held
     case .policiesOutdated: base.isOutdated = true
     case .configured where !residents.isComplete: residents.complete(&outbox)
     default: return follow(event, at: now, &outbox)
     }
     renew(&outbox)
+  }
+
+  /// Changes what is known of Kubernetes, and has that stored; false if it is no news.
+  private mutating func changeKubernetes(
+    _ outbox: inout Outbox, by change: (inout KubernetesObjects) -> Void
+  ) -> Bool {
+    var objects: KubernetesObjects = base.kubernetes ?? KubernetesObjects()
+    change(&objects)
+    let changes: [StoreChange] = records.changes(for: objects)
+    if !changes.isEmpty { outbox.tell(.note(changes)) }
+    guard objects != base.kubernetes || base.isOutdated else { return false }
+    log.note(kubernetes: objects.policies, after: base.kubernetes?.policies ?? Catalog())
+    (base.kubernetes, base.isOutdated) = (objects, false)
+    return true
   }
 
   /// Hears what is no change of this host, and so may wait for others of its kind.
@@ -248,27 +270,32 @@ struct ClusterDirectory: Part {
       agenda.roster.isWanted = false
       // It takes less room than the roster did.
       try? write(.host, ["\(name)": ""], &outbox)
-      return outbox.tell(.cluster(ClusterView(), []))
+      view = ClusterView()
+      return outbox.tell(.cluster(view, []))
     }
-    if let pods = base.kubernetes?.pods {
-      residents.recognise(base.held.keys, among: pods, &outbox)
+    if let objects = base.kubernetes {
+      residents.recognise(base.held.keys, among: objects, &outbox)
     }
     base.ports = members
     base.own.isNode = base.kubernetes == nil ? nil : true
+    base.own.nodeAddresses = base.kubernetes?.node?.addresses
     base.own.members = base.ports.values.filter { $0.labels != nil }
       .sorted { $0.mac.bits < $1.mac.bits }
     agenda.roster.isWanted = base.own != documents.rosters[name]
-    var view = base
+    let before: ClusterView = view
+    view = base
     view.policies = documents.policies.sorted { $0.key < $1.key }.map(\.value)
     view.services = documents.services.sorted { $0.key < $1.key }.map(\.value)
-    view.add(base.own, isLocal: true, isReachable: true)
+    var hosts: [ClusterView.Home] = [.init(roster: base.own, isLocal: true, isReachable: true)]
     let others = documents.rosters.filter { $0.key != name }.sorted { $0.key < $1.key }
     // The addresses of a host that is gone may be those of other containers by now.
     for isPresent in [true, false] {
       for (peer, roster) in others where attendance.present.contains(peer) == isPresent {
-        view.add(roster, isLocal: false, isReachable: attendance.isReachable(peer))
+        let isReachable: Bool = attendance.isReachable(peer)
+        hosts.append(.init(roster: roster, isLocal: false, isReachable: isReachable))
       }
     }
+    view.house(hosts, after: before)
     outbox.tell(.cluster(view, view.replicas()))
   }
 
@@ -325,13 +352,35 @@ extension ClusterDirectory {
   /// This host's containers.
   var members: [PortIndex: Member] { residents.members(base.short) }
 
+  /// What pods and Services are called.
+  var kubernetesNames: KubernetesNames { KubernetesNames(view) }
+
+  /// The pod of Kubernetes behind a port, as `namespace/name`.
+  func pod(at port: PortIndex) -> String? {
+    guard let objects = base.kubernetes else { return nil }
+    return residents.badge(at: port).pod
+      ?? base.ports[port]?.addresses.first.flatMap { objects.pod(at: $0)?.fullName }
+  }
+
+  /// What the next change of Kubernetes has to name; nil: only a whole state is taken.
+  var kubernetesRevision: UInt64? { feed.revision }
+
+  /// Nil outside of Kubernetes.
+  var kubernetesReport: ClusterReport.Kubernetes? {
+    guard let objects = base.kubernetes else { return nil }
+    let silence: Duration? = feed.heardAt?.duration(to: surroundings.clock())
+    return ClusterReport.Kubernetes(
+      pods: objects.pods.count, policies: objects.policies.count, services: objects.services.count,
+      isListed: feed.hasBegun, ageSeconds: silence.map { UInt64(clamping: $0.components.seconds) })
+  }
+
   /// Who is behind a port.
   func badge(at port: PortIndex) -> Badge { residents.badge(at: port) }
 
   /// What is wrong, and what to do.
   var problems: [String] {
     let full = "there is no room for all policies, services or labels of the cluster; remove some"
-    return (agenda.overflow > 0 ? [full] : [])
+    return (agenda.overflow > 0 ? [full] : []) + [kubernetesReport?.problem].compactMap(\.self)
       + (agenda.refusal.seconds > 0 ? [agenda.refusal.problem] : [])
       + documents.unreadable.sorted().prefix(8).map {
         "the \($0) cannot be read, and has no effect here; run one version of Weft on all hosts"

@@ -7,8 +7,6 @@ internal import Reports
 
 /// What was known of the cluster when weftd stopped.
 struct SavedCluster {
-  /// The name of the one record of Kubernetes.
-  static let stateName: String = "state"
   /// The name of the record of `clock`.
   static let clockName: String = "removals"
 
@@ -18,7 +16,9 @@ struct SavedCluster {
   var badges: [String: Badge] = [:]
   /// By hardware address.
   var restrictions: [String: [FilterDirection]] = [:]
-  var kubernetes: ClusterState?
+  var kubernetes: KubernetesObjects?
+  /// What the store has of them.
+  var records: KubernetesRecords = KubernetesRecords()
   /// What `Removals.clock` said lately.
   var clock: Int = 0
   /// Why the store cannot be read; nil if it can.
@@ -48,12 +48,15 @@ struct ClusterParts {
     checks.hear(event, at: now, &outbox)
   }
 
-  /// Nil without a policy or service.
+  /// Nil without a policy or service, unless it is a node of Kubernetes.
   var report: ClusterReport? {
-    guard policies.count + balancer.count > 0 else { return nil }
-    return ClusterReport(
+    let kubernetes: ClusterReport.Kubernetes? = directory.kubernetesReport
+    guard policies.count + balancer.count > 0 || kubernetes != nil else { return nil }
+    var report: ClusterReport = ClusterReport(
       policies: policies.count, restricted: policies.restrictedCount, services: balancer.count,
       own: balancer.reports)
+    report.kubernetes = kubernetes
+    return report
   }
 
   /// What is wrong with them.

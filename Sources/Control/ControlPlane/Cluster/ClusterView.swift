@@ -28,12 +28,22 @@ struct Roster: Codable, Equatable {
   var health: Health = [:]
   /// True for a node of Kubernetes; elsewhere podman, too, calls its containers pods.
   var isNode: Bool?
+  /// The addresses that Kubernetes knows such a node by.
+  var nodeAddresses: [IPv4Address]?
 }
 
 /// All that policies and services follow from; empty while there are none.
-struct ClusterView {
+struct ClusterView: Equatable {
+  /// A host of the mesh.
+  struct Home: Equatable {
+    let roster: Roster
+    let isLocal: Bool
+    /// Whether it is in the mesh.
+    let isReachable: Bool
+  }
+
   /// A container of any host.
-  struct Inhabitant {
+  struct Inhabitant: Equatable {
     let member: Member
     /// What its host says.
     let home: Roster
@@ -47,7 +57,7 @@ struct ClusterView {
   /// In the order of their names.
   var services: [BalancedService] = []
   /// Nil outside of Kubernetes.
-  var kubernetes: ClusterState?
+  var kubernetes: KubernetesObjects?
   /// This host's containers.
   var ports: [PortIndex: Member] = [:]
   /// Those of them that stay closed in some directions, as their rules cannot be known.
@@ -58,16 +68,31 @@ struct ClusterView {
   var own: Roster = Roster()
   /// What follows a short name, such as `.weave.local`.
   var suffix: String = ""
-  private(set) var inhabitants: [IPv4Address: Inhabitant] = [:]
+  /// Those of the last `house`.
+  private(set) var homes: [Home] = []
+  private(set) var inhabitants: Catalog<IPv4Address, Inhabitant> = Catalog()
 
-  /// Adds the containers of a host; an address stays with who was added first.
-  mutating func add(_ roster: Roster, isLocal: Bool, isReachable: Bool) {
-    for member in roster.members {
-      for address in member.addresses where inhabitants[address] == nil {
-        inhabitants[address] = Inhabitant(
-          member: member, home: roster, isLocal: isLocal, isReachable: isReachable)
+  /// Has the containers of hosts be the inhabitants; an address is of the first that has it.
+  ///
+  /// What is as in an earlier view stays shared with it.
+  mutating func house(_ homes: [Home], after earlier: ClusterView = ClusterView()) {
+    (self.homes, inhabitants) = (homes, earlier.inhabitants)
+    guard homes != earlier.homes else { return }
+    // Those before and behind the hosts that differ have kept their order.
+    let start: Int = zip(homes, earlier.homes).prefix { $0 == $1 }.count
+    let (new, old) = (homes[start...], earlier.homes[start...])
+    let end: Int = zip(new.reversed(), old.reversed()).prefix { $0 == $1 }.count
+    let differing: [Home] = Array(new.dropLast(end)) + old.dropLast(end)
+    var open: Set<IPv4Address> = Set(differing.flatMap { $0.roster.members.flatMap(\.addresses) })
+    for home in homes {
+      for member in home.roster.members {
+        for address in member.addresses where open.remove(address) != nil {
+          inhabitants[address] = Inhabitant(
+            member: member, home: home.roster, isLocal: home.isLocal, isReachable: home.isReachable)
+        }
       }
     }
+    for address in open { inhabitants[address] = nil }
   }
 
   /// Whether this host has an address in the subnet of a service.
@@ -89,9 +114,9 @@ extension ClusterView {
     guard !services.isEmpty else { return [] }
     // By name and by `key=value`, so that no service goes through all containers.
     var index: [String: Set<IPv4Address>] = [:]
-    for (address, one) in inhabitants {
-      guard let labels = one.member.labels else { continue }
-      for word in one.member.names + labels.map({ "\($0)=\($1)" }) {
+    for address in inhabitants.keys {
+      guard let member = inhabitants[address]?.member, let labels = member.labels else { continue }
+      for word in member.names + labels.map({ "\($0)=\($1)" }) {
         index[word, default: []].insert(address)
       }
     }

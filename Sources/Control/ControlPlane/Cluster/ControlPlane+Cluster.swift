@@ -55,17 +55,26 @@ extension ControlPlane {
     return try dispatcher.cluster.answers(to: question)
   }
 
-  /// Replaces what is known of Kubernetes; it is encoded beside the queue, as it may be long.
-  package nonisolated func set(_ state: ClusterState) async throws(ControlPlaneError) {
-    try await set(state, StoreChange(.kubernetes, SavedCluster.stateName, state))
+  // MARK: Kubernetes
+
+  /// Replaces what is known of Kubernetes.
+  package func set(_ state: ClusterState) async throws(ControlPlaneError) {
+    try await keep { dispatcher.pass(.kubernetes(state)) }
   }
 
-  private func set(_ state: ClusterState, _ change: StoreChange) async throws(ControlPlaneError) {
-    try await keep {
-      dispatcher.pass(.kubernetes(state))
-      dispatcher.pass(.note([change]))
-    }
+  /// Changes it, by a request of `length` bytes; false if that is about another revision.
+  package func apply(_ change: ClusterChange, length: Int) async throws(ControlPlaneError) -> Bool {
+    guard dispatcher.cluster.directory.kubernetesRevision == change.revision else { return false }
+    try await keep { dispatcher.pass(.kubernetesChanged(change, length: length)) }
+    return true
   }
+
+  /// Its Services, by name; they are put together beside the queue, as they may be many.
+  package nonisolated func kubernetesServices() async -> [KubernetesServiceReport] {
+    await kubernetesNames().services
+  }
+
+  private func kubernetesNames() -> KubernetesNames { dispatcher.cluster.directory.kubernetesNames }
 
   /// Returns when a new pod sees its clients from outside, after 10 s at most: until then they
   /// would pass for its node.

@@ -18,6 +18,8 @@ struct Policies: Part {
   /// Where this host answers queries for names; nil if it does not.
   private let namePort: UInt16?
   private var view: ClusterView = ClusterView()
+  /// Empty while there is no policy.
+  private var population: Population = Population()
   private var told: [PortIndex: PortFilter] = [:]
   /// Since when containers have been closed because it is not known who they are.
   private var unknown: [PortIndex: MeshInstant] = [:]
@@ -32,8 +34,10 @@ struct Policies: Part {
     self.limits = limits
   }
 
+  /// For the last view, or one that has other policies.
   private func evaluator(of view: ClusterView) -> PolicyEvaluator {
-    var evaluator: PolicyEvaluator = PolicyEvaluator(view, namePort: namePort)
+    var evaluator: PolicyEvaluator = PolicyEvaluator(
+      view, namePort: namePort, census: isActive ? population.census : nil)
     evaluator.compiler.limits = limits
     for filter in told.values {
       evaluator.compiler.earlier.formUnion(filter.ingress.groups + filter.egress.groups)
@@ -41,26 +45,36 @@ struct Policies: Part {
     return evaluator
   }
 
+  private var isActive: Bool { count > 0 || !view.held.isEmpty }
+
   mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
     guard case .cluster(let view, _) = event else { return }
+    var unchanged: ClusterView = self.view
     self.view = view
+    unchanged.kubernetes = view.kubernetes.flatMap { unchanged.kubernetes?.withServices(of: $0) }
+    // Most changes of a cluster are those of endpoints.
+    if view.kubernetes != nil, view.held.isEmpty, view == unchanged { return }
     var filters: [PortIndex: PortFilter] = [:]
     let before = unknown
     unknown = [:]
     var known: [PortIndex: Set<FilterDirection>] = [:]
     (omitted, overlong) = ([], [])
-    if count > 0 || !view.held.isEmpty {
+    if isActive {
+      population.follow(view)
       var evaluator = evaluator(of: view)
       filters = evaluator.filters()
+      population.census = evaluator.compiler.census
       (omitted, overlong) = (evaluator.compiler.omitted, evaluator.compiler.overlong)
       for (port, member) in view.ports where filters[port] != nil {
         if view.held[port]?.isEmpty == false {
           let directions = evaluator.restrictedDirections(of: member)
           if !directions.isEmpty { known[port] = directions }
-        } else if evaluator.workload(of: member) == nil {
+        } else if view.workload(of: member) == nil {
           unknown[port] = before[port] ?? now
         }
       }
+    } else {
+      population = Population()
     }
     if filters != told { outbox.tell(.filters(filters)) }
     told = filters
@@ -112,14 +126,13 @@ extension Policies {
 
   /// All policies.
   var reports: [PolicyReport] {
-    let workloads = Dictionary(
-      grouping: PolicyEvaluator(view, namePort: nil).workloads, by: \.namespace)
+    let workloads = Dictionary(grouping: view.workloads, by: \.namespace)
     func report(_ policy: NetworkPolicy, _ source: PolicyReport.Source) -> PolicyReport {
       let subjects = workloads[policy.namespace]?.count(where: policy.selects) ?? 0
       return PolicyReport(policy, source: source, subjects: subjects)
     }
     return view.policies.map { report($0, .weft) }
-      + (view.kubernetes?.policies ?? []).map { report($0, .kubernetes) }
+      + (view.kubernetes?.policies.sorted ?? []).map { report($0, .kubernetes) }
   }
 
   /// Those that were given to Weft, and not to Kubernetes.
@@ -166,11 +179,16 @@ extension Policies {
     var evaluator = evaluator(of: view)
     evaluator.compiler.omitted = omitted
     let clients = try evaluator.addresses(of: question.from, field: "from")
-    let service = view.services.first { $0.name == view.short(question.to) }?.prefix
-    var servers = service.map { [$0.address] } ?? []
-    if servers.isEmpty { servers = try evaluator.addresses(of: question.to, field: "to") }
+    let service: IPv4Address? = service(called: question.to)
+    let servers: [IPv4Address]
+    if let service {
+      servers = [service]
+    } else {
+      servers = try evaluator.addresses(of: question.to, field: "to")
+    }
     let targets = servers.flatMap { address -> [SocketAddress] in
       let target = SocketAddress(address, port: port)
+      if let endpoints = endpoints(behind: target, transport: transport) { return endpoints }
       let frontend = frontends.first { $0.address == target && transport == ($0.isUDP ? 17 : 6) }
       return frontend?.replicas.map(\.address) ?? (service == nil ? [target] : [])
     }
@@ -182,5 +200,27 @@ extension Policies {
     return clients.flatMap { client in
       targets.map { evaluator.answer(from: client, to: $0, transport: transport) }
     }
+  }
+
+  /// The address of a service of Weft, or of a Service of Kubernetes.
+  ///
+  /// The latter is `service/namespace/name`, or `namespace/name` if no pod is called so.
+  private func service(called text: String) -> IPv4Address? {
+    let name: String = view.short(text)
+    if let own = view.services.first(where: { $0.name == name })?.prefix { return own.address }
+    guard let objects = view.kubernetes, objects.pods[name] == nil else { return nil }
+    let parts: [Substring] = name.split(separator: "/")
+    let isSpelled: Bool = parts.count == 3 && ["service", "svc"].contains(parts[0])
+    return objects.services[isSpelled ? "\(parts[1])/\(parts[2])" : name]?.clusterIP
+  }
+
+  /// Who serves a port of a cluster IP, for a client on any node; nil at other addresses.
+  private func endpoints(behind target: SocketAddress, transport: UInt8) -> [SocketAddress]? {
+    guard let objects = view.kubernetes, let name = objects.serviceName(at: target.address)
+    else { return nil }
+    let port: ClusterService.Port? = objects.services[name]?.ports.first {
+      $0.port == target.port && $0.transport.number == transport
+    }
+    return port?.serving(onlyLocal: false).map(\.address) ?? []
   }
 }

@@ -12,57 +12,22 @@ struct PolicyEvaluator {
   private let view: ClusterView
   private let namePort: UInt16?
   private let policies: [NetworkPolicy]
-  private var podsByName: [String: Workload] = [:]
-  private var podsByAddress: [IPv4Address: Workload] = [:]
   /// Has what was compiled so far, and what there was no room for.
-  var compiler: PolicyCompiler = PolicyCompiler(policies: [], workloads: [])
-  /// Containers and pods of all hosts; no address comes twice.
-  private(set) var workloads: [Workload] = []
+  var compiler: PolicyCompiler
 
-  /// `namePort` is where hosts answer queries for names.
-  init(_ view: ClusterView, namePort: UInt16?) {
+  /// `namePort` is where hosts answer queries for names; without the view's `census` it makes one.
+  init(_ view: ClusterView, namePort: UInt16?, census: Census? = nil) {
     self.view = view
     self.namePort = namePort
-    policies = view.policies + (view.kubernetes?.policies ?? [])
-    // A host knows sooner than the API server who has an address.
-    for var pod in view.kubernetes?.pods ?? [] {
-      podsByName[pod.fullName] = pod
-      for address in pod.addresses { podsByAddress[address] = pod }
-      pod.addresses.removeAll { view.inhabitants[$0] != nil }
-      if !pod.addresses.isEmpty { workloads.append(pod) }
+    policies = view.policies + Array(view.kubernetes?.policies ?? Catalog())
+    var population: Population = Population()
+    if census == nil { population.follow(view) }
+    compiler = PolicyCompiler(policies: policies, census: census ?? population.census)
+    for home in view.homes where home.isReachable {
+      // Those of a node that has just gone may be a pod's by now.
+      let own: [IPv4Address] = home.roster.addresses.filter { view.inhabitants[$0] == nil }
+      for address in home.roster.nodeAddresses ?? [] { compiler.nodes[address, default: []] += own }
     }
-    for (address, one) in view.inhabitants where !isForeignPod(one) {
-      let own = one.member.addresses.filter { view.inhabitants[$0]?.member == one.member }
-      guard address == own.first, var workload = workload(of: one.member) else { continue }
-      workload.addresses = own
-      workloads.append(workload)
-    }
-    compiler = PolicyCompiler(
-      policies: policies, workloads: workloads, namespaces: view.kubernetes?.namespaces ?? [:])
-  }
-
-  /// Who a container is; nil while that is not known.
-  func workload(of member: Member) -> Workload? {
-    guard let labels = member.labels else { return nil }
-    if var pod = pod(of: member) {
-      pod.addresses = member.addresses
-      return pod
-    }
-    guard member.pod == nil || view.kubernetes == nil else { return nil }
-    return Workload(
-      names: member.names + member.names.map { $0 + view.suffix }, labels: labels,
-      addresses: member.addresses)
-  }
-
-  /// A host outside of Kubernetes knows no labels of pods, which would so pass a `NotIn`.
-  private func isForeignPod(_ one: ClusterView.Inhabitant) -> Bool {
-    view.kubernetes == nil && one.home.isNode == true && one.member.pod != nil
-  }
-
-  /// One that an earlier version attached is known by its address alone.
-  private func pod(of member: Member) -> Workload? {
-    if let name = member.pod { return podsByName[name] }
-    return member.addresses.first.flatMap { podsByAddress[$0] }
   }
 
   /// The filter of a container whose host has the addresses `host`.
@@ -73,7 +38,7 @@ struct PolicyEvaluator {
   ) -> PortFilter {
     let peers = host.sorted().map { $0...$0 }
     var filter =
-      workload(of: member).map { compiler.filter(of: $0, host: host) }
+      view.workload(of: member).map { compiler.filter(of: $0, host: host) }
       ?? Self.closed(possibleDirections(of: member), as: "labels not yet known", but: peers)
     let fallback = Self.closed(held, as: "rules not known", but: peers)
     let outdated: Set<FilterDirection> = view.isOutdated ? held : []
@@ -116,7 +81,7 @@ struct PolicyEvaluator {
 
   /// The directions in which policies restrict a container; none while it is not known who it is.
   mutating func restrictedDirections(of member: Member) -> Set<FilterDirection> {
-    workload(of: member).map { compiler.filter(of: $0).directions } ?? []
+    view.workload(of: member).map { compiler.filter(of: $0).directions } ?? []
   }
 
   /// The directions in which some policy may turn out to be about a container.
@@ -143,7 +108,7 @@ struct PolicyEvaluator {
   func addresses(of text: String, field: String) throws(RequestError) -> [IPv4Address] {
     if let address = IPv4Address(text) { return [address] }
     let name = view.short(text)
-    let found = workloads.filter { $0.names.contains(name) || $0.fullName == name }
+    let found = view.workloads.filter { $0.names.contains(name) || $0.fullName == name }
     guard !found.isEmpty else {
       throw RequestError(
         "nobody is called '\(TextTable.printable(String(text.prefix(128))))'", field: field,
@@ -163,15 +128,18 @@ struct PolicyEvaluator {
       }), let member = view.ports[held.key] {
         return filter(of: member, host: view.own.addresses, held: held.value)
       }
-      if let one = view.inhabitants[address], !isForeignPod(one) {
+      if let one = view.inhabitants[address], !view.isForeignPod(one) {
         return filter(of: one.member, host: one.home.addresses)
       }
-      return podsByAddress[address].map { compiler.filter(of: $0) } ?? PortFilter()
+      return view.kubernetes?.pod(at: address).map { compiler.filter(of: $0) } ?? PortFilter()
     }
     let port = server.port
     let verdict = PolicyVerdict(
       egress: .init(by: ends[0].egress, peer: server.address, transport: transport, port: port),
       ingress: .init(by: ends[1].ingress, peer: client, transport: transport, port: port))
-    return PolicyAnswer(from: client, to: server, verdict: verdict)
+    var answer: PolicyAnswer = PolicyAnswer(from: client, to: server, verdict: verdict)
+    let names: KubernetesNames = KubernetesNames(view)
+    (answer.fromPod, answer.toPod) = (names.pod(at: client), names.pod(at: server.address))
+    return answer
   }
 }

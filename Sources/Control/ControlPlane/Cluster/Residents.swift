@@ -78,11 +78,11 @@ struct Residents {
   ///
   /// They are no newcomers, whose address the API server may still show for an earlier pod.
   mutating func recognise(
-    _ ports: some Sequence<PortIndex>, among pods: [Workload], _ outbox: inout Outbox
+    _ ports: some Sequence<PortIndex>, among objects: KubernetesObjects, _ outbox: inout Outbox
   ) {
     for port in ports where badge(at: port).labels == nil {
       guard let address = identities[port]?.addresses.first?.address,
-        let pod = pods.first(where: { $0.addresses.contains(address) })
+        let pod = objects.pod(at: address)
       else { continue }
       set(Badge(labels: [:], pod: pod.fullName), at: port, &outbox)
     }

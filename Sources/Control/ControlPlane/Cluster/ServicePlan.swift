@@ -36,7 +36,7 @@ struct ServicePlan {
   init(_ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?) {
     self.view = view
     self.gateway = gateway
-    let foreign: [ClusterService] = view.kubernetes?.services ?? []
+    let foreign: [ClusterService] = view.kubernetes?.services.sorted ?? []
     let sizes: [(Int, String)] =
       services.map { ($0.entryCount, $0.service.name) } + foreign.map { ($0.entryCount, $0.name) }
     entryCount = sizes.reduce(0) { $0 + $1.0 }

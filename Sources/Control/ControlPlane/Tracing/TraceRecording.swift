@@ -48,14 +48,15 @@ struct TraceRecording {
 }
 
 extension TraceNames {
-  /// The port that a person calls `name`: by its interface, or by the namespace behind it as
-  /// `weft ps` shows it or as a path.
+  /// The port that a person calls `name`: by its interface, or by the pod or namespace behind it
+  /// as `weft ps` shows it or as a path.
   func port(named name: String) throws(RequestError) -> PortIndex {
     let exact = ports.filter { $0.value.interface == name }
     let matching =
       exact.isEmpty
       ? ports.filter { port in
-        port.value.netns.map { $0 == name || ContainerNamespace.label($0) == name } ?? false
+        port.value.pod == name
+          || port.value.netns.map { $0 == name || ContainerNamespace.label($0) == name } ?? false
       } : exact
     if matching.count == 1, let port = matching.first?.key { return port }
     let all = ports.sorted { $0.key.number < $1.key.number }.map { text($0.key) }

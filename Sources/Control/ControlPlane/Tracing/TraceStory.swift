@@ -13,6 +13,8 @@ struct TraceNames: Sendable {
     var kind: PortReport.Kind
     /// A container's network namespace.
     var netns: String?
+    /// Its pod of Kubernetes.
+    var pod: String?
   }
 
   /// An endpoint.
@@ -30,10 +32,13 @@ struct TraceNames: Sendable {
   var sleevePeers: Set<EndpointIndex> = []
   /// Rules that refuse.
   var rules: [UInt16: String] = [:]
+  /// Pods and Services.
+  var kubernetes: KubernetesNames = KubernetesNames()
 
   /// `weft-1a2b (c1)`; a port that is gone by now has only its number.
   func text(_ port: PortIndex) -> String {
     guard let named = ports[port] else { return "port \(port.number)" }
+    if let pod = named.pod { return "\(named.interface) (\(pod))" }
     return TraceNames.text(named.interface, named.kind, named.netns)
   }
 
@@ -72,12 +77,14 @@ struct TraceStory {
     let port = names.ports[record.port]
     let end: TraceReport.Frame.End =
       record.sentCount == 0 ? .dropped : record.isFlood ? .flooded : .sent
-    return TraceReport.Frame(
+    var frame: TraceReport.Frame = TraceReport.Frame(
       worker: UInt32(record.worker), milliseconds: milliseconds,
       port: port?.interface ?? names.text(record.port),
       kind: port?.kind ?? (record.isUnderlay ? .underlay : .container), netns: port?.netns,
       length: record.receivedLength, bytes: TraceStory.hexadecimal(bytes[...]), steps: steps,
       end: end, dropReason: record.drop?.identifier)
+    frame.pod = port?.pod
+    return frame
   }
 
   /// The frame's beginning as received.
@@ -94,9 +101,13 @@ struct TraceStory {
     if record.isUnderlay { say(.open, opened) }
     if let vlan = names.vlan(at: record.port) { say(.open, "tag of VLAN \(vlan) taken off") }
     if last.isAtOrAfter(.parse) { say(.parse, parsed) }
+    if last.isAtOrAfter(.parse), let ends {
+      steps.append(TraceReport.Step(stage: "names", text: ends))
+    }
     if record.acquaintance != .notAsked { say(.learn, learned) }
     if record.replica.bits != 0 {
-      steps.append(TraceReport.Step(stage: "service", text: "to replica \(record.replica)"))
+      let pod: String = names.kubernetes.pod(at: record.replica).map { " (\($0))" } ?? ""
+      steps.append(TraceReport.Step(stage: "service", text: "to replica \(record.replica)\(pod)"))
     }
     if record.finding != .notAsked { say(.lookUp, found) }
     if record.rule != 0 {
@@ -142,6 +153,20 @@ struct TraceStory {
     guard let header = EthernetHeader(inner.span) else { return "no Ethernet header" }
     let summary = TraceSummary.text(inner, length: Int(record.innerLength)) ?? ""
     return "\(header.source) > \(header.destination)  \(summary)"
+  }
+
+  /// Source and destination of a packet of IPv4; nil unless one is a pod or a Service.
+  private var ends: String? {
+    let inner: [UInt8] = Array(bytes.dropFirst(Int(record.innerOffset)))
+    // The addresses are the last of the 20 bytes that every header has.
+    let end: Int = EthernetHeader.length + 20
+    guard inner.count >= end, inner.span.loadUInt16(at: 12) == EtherType.ipv4.rawValue
+    else { return nil }
+    let both: [IPv4Address] = [end - 8, end - 4].map { start in
+      IPv4Address(bits: inner[start..<start + 4].reduce(0) { $0 << 8 | UInt32($1) })
+    }
+    guard both.contains(where: { names.kubernetes.title(of: $0) != nil }) else { return nil }
+    return both.map { names.kubernetes.title(of: $0) ?? "\($0)" }.joined(separator: " > ")
   }
 
   private var learned: String {

@@ -47,6 +47,46 @@ package struct BalancedServiceReport: Codable, Equatable, Sendable {
 
 /// What holds on all hosts, in numbers; those of Kubernetes count, too.
 package struct ClusterReport: Codable, Equatable, Sendable {
+  /// What a node knows of its Kubernetes.
+  package struct Kubernetes: Codable, Equatable, Sendable {
+    /// Seconds without a word of weft-kube after which it is taken not to follow the cluster.
+    package static let ageSecondsMax: UInt64 = 60
+
+    /// Pods of all nodes that are on the overlay.
+    package let pods: Int
+    /// Network policies.
+    package let policies: Int
+    /// Services with a cluster IP.
+    package let services: Int
+    /// Whether weft-kube has told of them since weftd started; else they are from the store.
+    package let isListed: Bool
+    /// Since weft-kube last said that it watches the cluster; nil if it has not, as earlier
+    /// versions never do.
+    package let ageSeconds: UInt64?
+
+    /// Puts the numbers together.
+    package init(pods: Int, policies: Int, services: Int, isListed: Bool, ageSeconds: UInt64?) {
+      self.pods = pods
+      self.policies = policies
+      self.services = services
+      self.isListed = isListed
+      self.ageSeconds = ageSeconds
+    }
+
+    /// What is wrong, and what to do.
+    package var problem: String? {
+      guard let ageSeconds, ageSeconds > Self.ageSecondsMax else { return nil }
+      return "pods, policies and Services are as they were when weft-kube last reached the API"
+        + " server; see its log"
+    }
+
+    private enum CodingKeys: String, CodingKey {
+      case pods, policies, services
+      case isListed = "listed"
+      case ageSeconds = "age_seconds"
+    }
+  }
+
   /// Network policies.
   package let policies: Int
   /// Containers of this host that they restrict.
@@ -55,6 +95,8 @@ package struct ClusterReport: Codable, Equatable, Sendable {
   package let services: Int
   /// For each of Weft's own services, how many replicas are in each state that some are in.
   package let replicas: [String: [String: Int]]
+  /// Nil outside of Kubernetes.
+  package var kubernetes: Kubernetes?
 
   /// Puts the numbers together.
   package init(policies: Int, restricted: Int, services: Int, own: [BalancedServiceReport]) {
@@ -97,6 +139,6 @@ extension TextReport {
     return [
       ("Policies", "\(report.policies), restricting \(report.restricted) of the containers here"),
       ("Services", "\(report.services) on all hosts"),
-    ]
+    ] + (report.kubernetes.map { [("Pods", "\($0.pods) on all nodes")] } ?? [])
   }
 }

@@ -54,7 +54,7 @@ package struct LiveView {
   private func ports(_ attachments: [AttachmentReport]) -> [String] {
     let earlier = Dictionary(before.ports.map { ($0.interface, $0) }) { first, _ in first }
     let labels = Dictionary(
-      attachments.map { ($0.hostInterface, $0.container ?? ContainerNamespace.label($0.netns)) }
+      attachments.map { ($0.hostInterface, $0.title) }
     ) { first, _ in first }
     let rows = now.ports.map { port in
       let old = earlier[port.interface]

@@ -20,7 +20,8 @@ extension TextReport {
       case .underlay, .uplink: ""
       case .host: " (host)"
       case .container:
-        frame.netns.map { " (\(TextTable.printable(ContainerNamespace.label($0))))" } ?? ""
+        (frame.pod ?? frame.netns.map { ContainerNamespace.label($0) })
+          .map { " (\(TextTable.printable($0)))" } ?? ""
       }
     let head =
       "#\(number)  worker \(frame.worker)  \(milliseconds(frame.milliseconds)) ms  "

@@ -34,7 +34,7 @@ package enum TextReport {
         last.append(attachment.detail.isEmpty ? "down" : "down: \(attachment.detail)")
       }
       let cells = [
-        attachment.container ?? ContainerNamespace.label(attachment.netns),
+        attachment.title,
         attachment.mac.description,
       ]
       table.append(cells + [last.joined(separator: " ")])

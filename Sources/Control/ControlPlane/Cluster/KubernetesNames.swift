@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Policy
+
+/// What people call the addresses of a cluster: pods and Services, as `namespace/name`.
+struct KubernetesNames: Sendable {
+  private let inhabitants: Catalog<IPv4Address, ClusterView.Inhabitant>
+  private let objects: KubernetesObjects?
+
+  init(_ view: ClusterView = ClusterView()) {
+    (inhabitants, objects) = (view.inhabitants, view.kubernetes)
+  }
+
+  /// The pod at an address; nil outside of Kubernetes.
+  func pod(at address: IPv4Address) -> String? {
+    // A host knows sooner than the API server who has an address.
+    objects.flatMap { inhabitants[address]?.member.pod ?? $0.pod(at: address)?.fullName }
+  }
+
+  /// The pod at an address, or `Service` and the name of the one whose cluster IP it is.
+  func title(of address: IPv4Address) -> String? {
+    pod(at: address) ?? objects?.serviceName(at: address).map { "Service \($0)" }
+  }
+
+  /// All Services, by name.
+  var services: [KubernetesServiceReport] {
+    (objects?.services.sorted ?? []).map { service in
+      var pods: [String: String] = [:]
+      for endpoint in service.ports.flatMap(\.endpoints) {
+        if let name = pod(at: endpoint.address.address) {
+          pods["\(endpoint.address.address)"] = name
+        }
+      }
+      return KubernetesServiceReport(service, pods: pods)
+    }
+  }
+}

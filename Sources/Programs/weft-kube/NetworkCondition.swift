@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Reports
+
+/// Decides on the condition `NetworkUnavailable` of nodes, which keeps new pods off them.
+///
+/// Each node speaks for itself. For one whose pod of Weft is gone the others do, the first three by
+/// name, one after the other.
+struct NetworkCondition {
+  /// What is said of a node; the words are its reason.
+  enum Verdict: String {
+    case up = "WeftIsUp"
+    case down = "WeftIsDown"
+    case stopped = "WeftIsStopped"
+    case gone = "WeftIsGone"
+
+    var message: String {
+      switch self {
+      case .up: "Weft runs on this node"
+      case .down: "weftd does not serve on this node; see the logs of its pod"
+      case .stopped: "The pod of Weft on this node has ended"
+      case .gone: "Other nodes do not reach weftd, and no pod of Weft is ready on this node"
+      }
+    }
+  }
+
+  /// For how long weftd may be away, as it is for a restart.
+  static let patience: Duration = .seconds(10)
+  private static let speakerCount: Int = 3
+
+  private let cluster: Cluster
+  private let node: String
+  private var downSince: ContinuousClock.Instant?
+  /// Since when nodes are out of reach that are said to have their network.
+  private var missing: [String: ContinuousClock.Instant] = [:]
+
+  init(of cluster: Cluster, seenFrom node: String) { (self.cluster, self.node) = (cluster, node) }
+
+  /// What is to be said of this node; nil if it has been.
+  mutating func own(
+    among nodes: [String: ClusterNode], isUp: Bool, at now: ContinuousClock.Instant
+  ) -> Verdict? {
+    downSince = isUp ? nil : downSince ?? now
+    guard let own = nodes[node] else { return nil }
+    guard let downSince else { return own.isNetworkUnavailable == false ? nil : .up }
+    return now - downSince >= Self.patience && own.isNetworkUnavailable != true ? .down : nil
+  }
+
+  /// The nodes that are `gone` unless their pod is ready; each comes again after the same time.
+  mutating func suspects(
+    among nodes: [String: ClusterNode], shares: [AllocationReport.Share],
+    at now: ContinuousClock.Instant
+  ) -> [String] {
+    let absent: Set<PeerReference> = Set(shares.filter { !$0.isReachable }.map(\.owner))
+    let speakers: [PeerReference] = shares.filter { $0.isReachable && cluster.owns($0.owner) }
+      .map(\.owner).sorted { $0.name < $1.name }
+    guard !absent.isEmpty,
+      let rank = speakers.prefix(Self.speakerCount).firstIndex(of: cluster.peer(of: node))
+    else {
+      missing = [:]
+      return []
+    }
+    let names: [String] = nodes.values
+      .filter { $0.isNetworkUnavailable == false && absent.contains(cluster.peer(of: $0.name)) }
+      .map(\.name)
+    missing = Dictionary(uniqueKeysWithValues: names.map { ($0, missing[$0] ?? now) })
+    let due: [String] = missing.filter { now - $1 >= Self.patience * (rank + 1) }.keys.sorted()
+    for name in due { missing[name] = now }
+    return due
+  }
+}

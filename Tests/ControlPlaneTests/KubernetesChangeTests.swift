@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlaneTestSupport
+import Forwarding
+import FoundationEssentials
+import Inet
+import Policy
+import Reports
+import Routing
+import Store
+import TestSupport
+import Testing
+
+@testable import ControlPlane
+
+/// What weft-kube sends after the first state.
+@Suite struct KubernetesChangeTests {
+  private func policy(
+    _ name: String, in namespace: String, from peer: String
+  ) throws
+    -> NetworkPolicy
+  {
+    let text =
+      "{metadata: {name: \(name), namespace: \(namespace)}, spec: {ingress: [{from: [\(peer)]}]}}"
+    return try PolicyFile.read(text.utf8, name: "test")[0]
+  }
+
+  private func service(_ number: Int, _ endpoints: [Int]) -> ClusterService {
+    let all = endpoints.map { ClusterService.Endpoint(read("10.32.0.\($0):80")) }
+    return ClusterService(
+      name: "x/s\(number)", clusterIP: read("10.96.0.\(number)"),
+      ports: [.init(transport: .tcp, port: 80, nodePort: UInt16(3000 + number), endpoints: all)])
+  }
+
+  private func shop() throws -> ClusterState {
+    var state = ClusterState()
+    state.namespaces = ["x": [:]]
+    state.pods = [(2, "db"), (3, "web")].map { number, name in
+      Workload(
+        names: [name], namespace: "x", labels: ["app": name],
+        addresses: [read("10.32.0.\(number)")])
+    }
+    state.policies = [try policy("p", in: "x", from: "{podSelector: {matchLabels: {app: web}}}")]
+    state.services = [service(1, [2]), service(2, [3])]
+    return state
+  }
+
+  /// Two nodes go through random changes; a node that starts from the first one's store, and so
+  /// computes everything anew, has to come to the same.
+  @Test(arguments: 1...4 as ClosedRange<UInt64>)
+  func changesComeToWhatAStartComesTo(seed: UInt64) throws {
+    var bits = seed
+    func draw(_ count: Int) -> Int {
+      bits = bits &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+      return Int(bits >> 33) % count
+    }
+    let peers = [
+      "{podSelector: {}}", "{podSelector: {matchLabels: {app: a0}}}",
+      "{namespaceSelector: {matchLabels: {team: t0}}}",
+      "{namespaceSelector: {}, podSelector: {matchLabels: {app: a1}}}",
+    ]
+    let (host, other) = (try ClusterHost(1), try ClusterHost(2))
+    var state = ClusterState()
+    state.replacesProxy = seed % 2 == 0
+    for node in [host, other] { node.pass(.kubernetes(state)) }
+    host.arrive(2, labels: [:], pod: "x/p2")
+    host.arrive(3, labels: [:], pod: "y/p3")
+    var sizes: Set<Int> = []
+    for _ in 0..<80 {
+      var change = ClusterChange()
+      let (number, isGone) = (2 + draw(6), draw(5) == 0)
+      let namespace = ["x", "y"][number % 2]
+      switch draw(6) {
+      case 0, 1:
+        let pod = Workload(
+          names: ["p\(number)"], namespace: namespace, labels: ["app": "a\(draw(2))"],
+          addresses: draw(3) == 0 ? [] : [read("10.32.0.\(number)")])
+        change.pods = [pod.fullName: isGone ? nil : pod]
+      case 2: change.namespaces = [namespace: isGone ? nil : ["team": "t\(draw(2))"]]
+      case 3:
+        let one = try policy("n\(draw(2))", in: namespace, from: peers[draw(4)])
+        change.policies = [one.fullName: isGone ? nil : one]
+      case 4:
+        let one = service(number, Array(Set([2 + draw(6), 2 + draw(6)])).sorted())
+        change.services = [one.name: isGone ? nil : one]
+      default:
+        let (port, pod) = (UInt16(4 + draw(4)), 4 + draw(4))
+        other.pass(.occupant(PortIndex(port), nil))
+        if !isGone { other.arrive(port, labels: [:], pod: "\(["x", "y"][pod % 2])/p\(pod)") }
+        other.meet(host)
+      }
+      host.pass(.kubernetesChanged(change, length: 1))
+      let fresh = try ClusterHost(1, disk: host.disk, finding: [2, 3])
+      try #require(host.filters.last ?? [:] == fresh.filters.last ?? [:])
+      try #require(Set(host.frontends.last ?? []) == Set(fresh.frontends.last ?? []))
+      try #require(host.entrances == fresh.entrances)
+      sizes.insert((host.filters.last ?? [:]).hashValue)
+    }
+    #expect(sizes.count > 5)
+  }
+
+  @Test func blockWithTheAddressOfANodeAdmitsThatNode() throws {
+    let hosts = try (1...3).map { try ClusterHost($0) }
+    var state = try shop()
+    let block = "{ipBlock: {cidr: 192.0.2.0/24, except: [192.0.2.3/32]}}"
+    state.policies = [try policy("p", in: "x", from: block)]
+    for (index, host) in hosts.enumerated() {
+      state.node = ClusterState.Node(addresses: [read("192.0.2.\(index + 1)")])
+      host.pass(.kubernetes(state))
+    }
+    hosts[0].arrive(2, labels: [:], pod: "x/db")
+    for host in hosts.dropFirst() { host.meet(hosts[0]) }
+    let verdicts = try ["10.32.9.2", "10.32.9.3", "192.0.2.2"].map {
+      try hosts[0].parts.answers(to: PolicyQuestion(from: $0, to: "x/db", port: "80"))[0].verdict
+    }
+    #expect(verdicts.map(\.admits) == [true, false, true])
+  }
+
+  @Test func changeOfAnEndpointWritesOneRecord() throws {
+    let host = try ClusterHost(1)
+    host.pass(.kubernetes(try shop()))
+    let before = host.disk.records
+    var change = ClusterChange()
+    change.services = ["x/s1": service(1, [2, 3])]
+    host.pass(.kubernetesChanged(change, length: 1))
+    let changed = host.disk.records.filter { before[$0.key] != $0.value }.keys
+    #expect(changed.map { "\($0.kind) \($0.name)" } == ["kubernetes service x/s1"])
+  }
+
+  @Test func storeOfAnEarlierVersionIsReadAlsoAfterADowngrade() throws {
+    let key = RecordKey(kind: "kubernetes", name: "state")
+    let first = try ClusterHost(1)
+    first.pass(.kubernetes(try shop()))
+    let head = try JSONForm.decode(ClusterState.self, from: Data(first.disk.records[key]!.utf8))
+    #expect(head.pods.isEmpty && head.policies == [NetworkPolicy(closing: .ingress, in: "x")])
+    var disk = first.disk
+    disk.records[key] = """
+      {"namespaces":{},"pods":[],"policies":[],"replaces_proxy":false,"services":[{\
+      "affinity":false,"cluster_ip":"10.96.0.9","external_ips":[],\
+      "external_local":false,"internal_local":false,\
+      "name":"x/old","ports":[]}]}
+      """
+    func names(_ host: ClusterHost) -> [String] {
+      host.parts.directory.kubernetesNames.services.map(\.kubernetes.name)
+    }
+    let upgraded = try ClusterHost(1, disk: disk)
+    #expect(names(upgraded) == ["x/old"] && upgraded.parts.policies.count == 0)
+    upgraded.pass(
+      .kubernetes(try JSONForm.decode(ClusterState.self, from: Data(disk.records[key]!.utf8))))
+    #expect(names(try ClusterHost(1, disk: upgraded.disk)) == ["x/old"])
+  }
+
+  @Test func wholeStateIsAskedForAfterAsManyBytesOfChanges() throws {
+    let host = try ClusterHost(1)
+    var (state, change) = (try shop(), ClusterChange())
+    state.revision = 7
+    change.namespaces = ["y": [:]]
+    host.pass(.kubernetes(state), .kubernetesChanged(change, length: 100))
+    #expect(host.parts.directory.kubernetesRevision == 8)
+    host.pass(.kubernetesChanged(change, length: ClusterState.lengthMax))
+    #expect(host.parts.directory.kubernetesRevision == nil)
+    change.services = ["x/s2": service(1, [])]
+    #expect(throws: RequestError.self) { try change.check() }
+  }
+
+  @Test func silenceIsAProblemUnlessTheSenderIsAnEarlierOne() throws {
+    let host = try ClusterHost(1)
+    var state = try shop()
+    for revision in [nil, 5 as UInt64] {
+      state.revision = revision
+      host.pass(.kubernetes(state))
+      host.wait(61)
+      #expect(host.parts.directory.problems.count == (revision == nil ? 0 : 1))
+    }
+    host.pass(.kubernetesChanged(ClusterChange(), length: 1))
+    #expect(host.parts.directory.problems.isEmpty)
+  }
+
+  @Test func podsAndServicesAreKnownByTheirNames() throws {
+    let host = try ClusterHost(1)
+    host.pass(.kubernetes(try shop()))
+    host.arrive(2, labels: [:], pod: "x/db")
+    #expect(host.parts.directory.pod(at: PortIndex(2)) == "x/db")
+    for name in ["x/s1", "svc/x/s1", "10.96.0.1"] {
+      let answers = try host.parts.answers(to: PolicyQuestion(from: "x/web", to: name, port: "80"))
+      let text = TextReport.text(ofAnswers: answers)
+      #expect(text.contains("10.32.0.3 (x/web)  10.32.0.2:80 (x/db)  admitted"), "\(text)")
+    }
+    #expect(throws: ControlPlaneError.self) {
+      try host.parts.answers(to: PolicyQuestion(from: "x/web", to: "x/s1", port: "81"))
+    }
+    let names = host.parts.directory.kubernetesNames
+    #expect(names.title(of: read("10.96.0.2")) == "Service x/s2")
+    #expect(
+      TextReport.text(ofKubernetes: names.services).contains("80:3001/TCP  10.32.0.2:80 x/db"))
+  }
+}

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Reports
+import Testing
+
+@testable import weft_kube
+
+@Suite struct NetworkConditionTests {
+  let cluster = Cluster(identity: "it")
+  let start = ContinuousClock.now
+
+  @Test func nodeIsUnavailableOnceWeftdIsAwayForLongerThanARestart() {
+    var condition = NetworkCondition(of: cluster, seenFrom: "a")
+    func verdict(_ said: Bool?, isUp: Bool, at second: Int) -> NetworkCondition.Verdict? {
+      let node = ClusterNode(name: "a", isNetworkUnavailable: said)
+      return condition.own(among: ["a": node], isUp: isUp, at: start + .seconds(second))
+    }
+    #expect(verdict(nil, isUp: true, at: 0) == .up)
+    #expect(verdict(false, isUp: false, at: 1) == nil)
+    #expect(verdict(false, isUp: true, at: 9) == nil)
+    #expect(verdict(false, isUp: false, at: 15) == nil)
+    #expect(verdict(false, isUp: false, at: 25) == .down)
+    #expect(verdict(true, isUp: false, at: 26) == nil)
+    #expect(verdict(true, isUp: true, at: 27) == .up)
+  }
+
+  @Test func firstThreeNodesSpeakForOneThatIsOutOfReach() {
+    let names = ["a", "b", "c", "d", "gone", "known"]
+    let nodes = Dictionary(
+      uniqueKeysWithValues: names.map {
+        ($0, ClusterNode(name: $0, isNetworkUnavailable: $0 == "known"))
+      })
+    let shares = names.map {
+      AllocationReport.Share(
+        owner: cluster.peer(of: $0), count: 1, isReachable: $0.count == 1, goneSeconds: nil)
+    }
+    let times = names.prefix(4).compactMap { name in
+      var condition = NetworkCondition(of: cluster, seenFrom: name)
+      return (0...100).first { second in
+        condition.suspects(among: nodes, shares: shares, at: start + .seconds(second)) == ["gone"]
+      }
+    }
+    #expect(times.sorted() == [10, 20, 30])
+  }
+}

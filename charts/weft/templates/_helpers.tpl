@@ -1,0 +1,47 @@
+{{/* SPDX-License-Identifier: Apache-2.0 */}}
+
+{{- define "weft.image" -}}
+image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- end }}
+
+{{/* What weft-kube reads; further entries of `env` may follow. */}}
+{{- define "weft.environment" -}}
+{{- $metrics := printf "%s:%d" .Values.metrics.address (int .Values.metrics.port) }}
+{{- $all := dict "WEFT_METRICS_ADDRESS" $metrics "WEFT_KEEP_SOURCE" .Values.keepSource }}
+{{- if .Values.replaceKubeProxy }}
+{{- $_ := required "replaceKubeProxy needs apiServer.host" .Values.apiServer.host }}
+{{- $_ := set $all "WEFT_REPLACE_KUBE_PROXY" true }}
+{{- end }}
+{{- if .Values.apiServer.host }}
+{{- $_ := set $all "KUBERNETES_SERVICE_HOST" .Values.apiServer.host }}
+{{- $_ := set $all "KUBERNETES_SERVICE_PORT" .Values.apiServer.port }}
+{{- end -}}
+envFrom:
+  - configMapRef: {name: weft, optional: true}
+env:
+  - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+  - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+  {{- range $name, $value := mergeOverwrite $all .Values.settings }}
+  - {name: {{ $name }}, value: {{ toJson $value | trimAll "\"" | quote }}}
+  {{- end }}
+{{- end }}
+
+{{- define "weft.modest" -}}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  # The folders of CNI are not root's on every host.
+  capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
+  seLinuxOptions: {type: spc_t}
+{{- end }}
+
+{{/* Only a command can tell this pod from the one before it, which has the same ports. */}}
+{{- define "weft.startupProbe" -}}
+# It may wait for other nodes for as long as they take.
+startupProbe:
+  exec: {command: [weft-kube, ready]}
+  periodSeconds: 2
+  timeoutSeconds: 5
+  failureThreshold: 1000000
+{{- end }}

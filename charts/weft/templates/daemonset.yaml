@@ -1,0 +1,135 @@
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: weft
+  namespace: {{ .Release.Namespace }}
+  labels: {app.kubernetes.io/name: weft}
+spec:
+  selector:
+    matchLabels: {app.kubernetes.io/name: weft}
+  {{- if .Values.remove }}
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 100%}
+  {{- else }}
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
+  # Time for a node's connections to come back before the next node loses its own.
+  minReadySeconds: 5
+  {{- end }}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: weft
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      annotations:
+        kubectl.kubernetes.io/default-container: {{ ternary "rest" "weftd" .Values.remove }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      serviceAccountName: weft
+      priorityClassName: {{ .Values.priorityClassName | quote }}
+      hostNetwork: true
+      # Some runtimes name a pod's namespace by a process.
+      hostPID: true
+      # A Service's variables could have the names of settings.
+      enableServiceLinks: false
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets:
+        {{- range . }}
+        - name: {{ quote . }}
+        {{- end }}
+      {{- end }}
+      {{- if .Values.remove }}
+      initContainers:
+        - name: remove
+          {{- include "weft.image" . | nindent 10 }}
+          command: [weft-kube, remove]
+          {{- include "weft.environment" . | nindent 10 }}
+          securityContext: {privileged: true}
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: config, mountPath: /etc/weft}
+            - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
+            - {name: socket, mountPath: /run/weft}
+            - {name: store, mountPath: /var/lib/weft}
+            - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
+            - {name: cni-programs, mountPath: /host/cni/bin}
+            - {name: cni-lists, mountPath: /host/cni/net.d}
+      containers:
+        # The pod is ready when its node is clean.
+        - name: rest
+          {{- include "weft.image" . | nindent 10 }}
+          command: [weft-kube, rest]
+          {{- include "weft.modest" . | nindent 10 }}
+      {{- else }}
+      {{- $probe := printf "host: 127.0.0.1, port: %d" (int .Values.metrics.port) }}
+      initContainers:
+        - name: prepare
+          {{- include "weft.image" . | nindent 10 }}
+          command: [weft-kube, prepare]
+          {{- include "weft.environment" . | nindent 10 }}
+          {{- include "weft.modest" . | nindent 10 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: config, mountPath: /etc/weft}
+            - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
+            - {name: cni-programs, mountPath: /host/cni/bin}
+            - {name: cni-lists, mountPath: /host/cni/net.d, readOnly: true}
+      containers:
+        # The Service weft-metrics names its port: here that would keep a second pod off the node.
+        - name: weftd
+          {{- include "weft.image" . | nindent 10 }}
+          command: [weftd, --config, /etc/weft/weft.toml]
+          securityContext: {privileged: true}
+          resources: {{ toJson .Values.resources.weftd }}
+          {{- include "weft.startupProbe" . | nindent 10 }}
+          readinessProbe:
+            httpGet: {path: /readyz, {{ $probe }}}
+            timeoutSeconds: 5
+          livenessProbe:
+            httpGet: {path: /livez, {{ $probe }}}
+            periodSeconds: 20
+            timeoutSeconds: 10
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: config, mountPath: /etc/weft, readOnly: true}
+            - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
+            - {name: socket, mountPath: /run/weft}
+            - {name: store, mountPath: /var/lib/weft}
+            - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
+            - {name: probes, mountPath: /run/probes}
+        - name: weft-kube
+          {{- include "weft.image" . | nindent 10 }}
+          command: [weft-kube, follow]
+          {{- include "weft.environment" . | nindent 10 }}
+            - {name: WEFT_READY_FILE, value: /run/probes/weft-kube}
+          {{- include "weft.modest" . | nindent 10 }}
+          resources: {{ toJson .Values.resources.weftKube }}
+          {{- include "weft.startupProbe" . | nindent 10 }}
+          readinessProbe:
+            httpGet: {path: /readyz/kubernetes, {{ $probe }}}
+            timeoutSeconds: 5
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: socket, mountPath: /run/weft}
+            - {name: cni-lists, mountPath: /host/cni/net.d}
+            - {name: probes, mountPath: /run/probes}
+      {{- end }}
+      volumes:
+        - {name: config, emptyDir: {}}
+        - {name: probes, emptyDir: {}}
+        # Mode 0400: weftd takes no password that others can read.
+        - name: secret
+          secret: {secretName: {{ .Values.passwordSecret }}, optional: true, defaultMode: 256}
+        - {name: socket, hostPath: {path: /run/weft, type: DirectoryOrCreate}}
+        - {name: store, hostPath: {path: /var/lib/weft, type: DirectoryOrCreate}}
+        - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
+        - {name: cni-programs, hostPath: {path: {{ .Values.cni.binDir }}, type: DirectoryOrCreate}}
+        - {name: cni-lists, hostPath: {path: {{ .Values.cni.confDir }}, type: DirectoryOrCreate}}

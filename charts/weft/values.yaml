@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# docs/kubernetes.md explains them.
+
+image:
+  # `make image` builds it. In a registry of your own: its name there, and IfNotPresent.
+  repository: weft
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullPolicy: Never
+  pullSecrets: []
+
+# Variables of the pods, such as {WEFT_MTU: 8950}. They go before those of the ConfigMap weft.
+settings: {}
+
+# The Secret with the keys `password` and `accepted`; without it nothing is encrypted.
+passwordSecret: weft
+
+# Whether policies judge the true source of what comes in by a node port.
+keepSource: true
+
+# For a cluster without kube-proxy; it needs the API server's own address.
+replaceKubeProxy: false
+apiServer: {host: "", port: 6443}
+
+# Where the nodes' runtime looks for plugins, and for their lists.
+cni:
+  binDir: /opt/cni/bin
+  confDir: /etc/cni/net.d
+
+metrics:
+  # Whoever reaches it reads the status, too. With 127.0.0.1 only the probes do.
+  address: 0.0.0.0
+  port: 6782
+  # For the Prometheus operator; others find the Service weft-metrics by its annotations.
+  serviceMonitor: {enabled: false, labels: {}}
+
+# Enough for 5,000 Services, 20,000 endpoints and 1,000 policies. No limits: the node's pods have
+# no network without weftd.
+resources:
+  weftd:
+    requests: {cpu: 250m, memory: 236Mi}
+  weftKube:
+    requests: {cpu: 10m, memory: 64Mi}
+
+nodeSelector: {kubernetes.io/os: linux, kubernetes.io/arch: amd64}
+tolerations: [{operator: Exists}]
+priorityClassName: system-node-critical
+podAnnotations: {}
+podLabels: {}
+
+# True: the DaemonSet takes Weft off the nodes instead, whose pods lose their network.
+remove: false

@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Takes Weft off all nodes, whose pods lose their network; see docs/kubernetes.md.
+# 'make manifests' renders this from charts/weft. Checksum of both: 1957711180
+---
+# Source: weft/templates/roles.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: weft, namespace: kube-system}
+---
+# Source: weft/templates/roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: weft}
+rules:
+  # Whom to dial, and who is gone.
+  - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
+  # The condition NetworkUnavailable.
+  - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
+  # Its UID tells this cluster from others in the same mesh.
+  - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
+  # Who may talk to whom, and who answers for a Service.
+  - {apiGroups: [""], resources: [namespaces, pods, services], verbs: [list, watch]}
+  - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+---
+# Source: weft/templates/roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: weft}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: weft}
+subjects:
+  - {kind: ServiceAccount, name: weft, namespace: kube-system}
+---
+# Source: weft/templates/metrics.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: weft-metrics
+  namespace: kube-system
+  labels: {app.kubernetes.io/name: weft}
+  annotations: {prometheus.io/scrape: "true", prometheus.io/port: "6782"}
+spec:
+  clusterIP: None
+  # The metrics of a pod that is not ready say why.
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: weft}
+  ports:
+    - {name: metrics, port: 6782}
+---
+# Source: weft/templates/daemonset.yaml
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: weft
+  namespace: kube-system
+  labels: {app.kubernetes.io/name: weft}
+spec:
+  selector:
+    matchLabels: {app.kubernetes.io/name: weft}
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 100%}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: weft
+      annotations:
+        kubectl.kubernetes.io/default-container: rest
+    spec:
+      serviceAccountName: weft
+      priorityClassName: "system-node-critical"
+      hostNetwork: true
+      # Some runtimes name a pod's namespace by a process.
+      hostPID: true
+      # A Service's variables could have the names of settings.
+      enableServiceLinks: false
+      nodeSelector: {"kubernetes.io/arch":"amd64","kubernetes.io/os":"linux"}
+      tolerations: [{"operator":"Exists"}]
+      initContainers:
+        - name: remove
+          image: weft:0.1.0
+          imagePullPolicy: Never
+          command: [weft-kube, remove]
+          envFrom:
+            - configMapRef: {name: weft, optional: true}
+          env:
+            - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: WEFT_KEEP_SOURCE, value: "true"}
+            - {name: WEFT_METRICS_ADDRESS, value: "0.0.0.0:6782"}
+          securityContext: {privileged: true}
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: config, mountPath: /etc/weft}
+            - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
+            - {name: socket, mountPath: /run/weft}
+            - {name: store, mountPath: /var/lib/weft}
+            - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
+            - {name: cni-programs, mountPath: /host/cni/bin}
+            - {name: cni-lists, mountPath: /host/cni/net.d}
+      containers:
+        # The pod is ready when its node is clean.
+        - name: rest
+          image: weft:0.1.0
+          imagePullPolicy: Never
+          command: [weft-kube, rest]
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            # The folders of CNI are not root's on every host.
+            capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
+            seLinuxOptions: {type: spc_t}
+      volumes:
+        - {name: config, emptyDir: {}}
+        - {name: probes, emptyDir: {}}
+        # Mode 0400: weftd takes no password that others can read.
+        - name: secret
+          secret: {secretName: weft, optional: true, defaultMode: 256}
+        - {name: socket, hostPath: {path: /run/weft, type: DirectoryOrCreate}}
+        - {name: store, hostPath: {path: /var/lib/weft, type: DirectoryOrCreate}}
+        - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
+        - {name: cni-programs, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
+        - {name: cni-lists, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}
