@@ -37,8 +37,9 @@ import Testing
     asking.table.clients.containers = [
       address(shop): client("10.40.0.2/24"), address(blog): client("10.41.0.2/24"),
       address(both): client("10.40.0.12/24", "10.41.0.12/24"),
-      address(usual): client("10.32.0.2/16"),
+      address(usual): client("10.32.0.2/12"),
     ]
+    asking.table.clients.containers[address(usual)]?.enclosingNetwork = IPv4Prefix("10.32.0.2/12")
     asking.table.clients.containers[address(usual)]?.hearsAllNetworks = true
     asking.table.clients.containers[address(blog)]?.isForwarded = false
     return asking

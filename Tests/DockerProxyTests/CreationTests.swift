@@ -33,6 +33,12 @@ import Testing
     #expect(one.body == (try request(body).body))
   }
 
+  @Test func successorOfComposeHasTheNameThatItWillGet() throws {
+    var one = try request("{}", name: "0123456789ab_shop-web-1")
+    one.putHostName(in: "weave.local")
+    #expect(one.body["Hostname"] == .text("shop-web-1"))
+  }
+
   @Test func onlyContainersWithANetworkOfTheirOwnAreChanged() throws {
     for mode in ["host", "none", "container:a"] {
       #expect(try request(#"{"HostConfig":{"NetworkMode":"\#(mode)"}}"#).networks == nil)

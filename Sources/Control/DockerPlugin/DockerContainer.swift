@@ -40,6 +40,7 @@ struct DockerContainer: Decodable, Sendable {
     let Gateway: String?
     let Aliases: [String]?
     let IPAMConfig: Wish?
+    let DriverOpts: [String: String]?
   }
 
   let Id: String
@@ -55,6 +56,14 @@ struct DockerContainer: Decodable, Sendable {
 
   /// As `docker ps` shows it.
   var shortIdentifier: String { String(Id.prefix(DockerName.shortLength)) }
+
+  /// Without the slash that Docker puts before it.
+  var name: String { String(Name.drop { $0 == "/" }) }
+
+  /// What the proxy has stored with it, or with the container that it is a copy of.
+  var proxyEndpoint: ProxyEndpoint? {
+    NetworkSettings.Networks?[ProxyEndpoint.network]?.DriverOpts.flatMap(ProxyEndpoint.init)
+  }
 
   /// Whether it runs, in a network namespace of its own.
   var hasNamespace: Bool {
@@ -76,8 +85,11 @@ struct DockerContainer: Decodable, Sendable {
       servers: servers)
   }
 
-  /// Whether it names the resolver, and is on none of `ours`, which would lead it there.
-  func asksOnHost(among ours: [String: Bool]) -> Bool {
+  /// Whether it names the resolver, and is on none of `ours` nor on the proxy's network, which would
+  /// lead it there unless it `isDetached` by hand.
+  func asksOnHost(among ours: [String: Bool], isDetached: Bool) -> Bool {
+    let isJoining: Bool = State.Pid == 0 && Config.Labels?[ProxyEndpoint.label] != nil
+    guard !isJoining, proxyEndpoint == nil || isDetached else { return false }
     let networks: [String: Endpoint] = NetworkSettings.Networks ?? [:]
     return servers.contains(NamesReport.resolverAddress)
       && networks.allSatisfy { name, endpoint in
@@ -94,9 +106,13 @@ struct DockerContainer: Decodable, Sendable {
   func names(at address: IPv4Address, in domain: String) -> [String] {
     let aliases = NetworkSettings.Networks?.values.first { $0.IPAddress == "\(address)" }?.Aliases
     let labelled = Config.Labels?[Self.label]?.split { $0 == "," || $0.isWhitespace } ?? []
-    let hostname = [Config.Hostname, Config.Domainname].compactMap(\.self).filter { !$0.isEmpty }
+    var hostname = [Config.Hostname, Config.Domainname].compactMap(\.self).filter { !$0.isEmpty }
+    // The proxy has made that of its name, which it may have given up since.
+    if let first = proxyEndpoint?.name, hostname == [first, String(domain.dropLast())] {
+      hostname = []
+    }
     let names =
-      [String(Name.drop { $0 == "/" }), hostname.joined(separator: ".")]
+      [name, hostname.joined(separator: ".")]
       + labelled.map(String.init) + (aliases ?? [])
     return Self.qualified(names.filter { $0 != shortIdentifier }, in: domain)
   }

@@ -98,15 +98,45 @@ struct DockerEngine: Sendable {
     }
   }
 
-  private func get<Value: Decodable>(_ path: String) async throws(ServiceError) -> Value? {
+  /// Puts a container on a network, with options for the driver; one that does not run may be on it.
+  func connect(
+    _ container: String, to network: String, options: [String: String]
+  ) async throws(ServiceError) {
+    let endpoint: JSONValue = .object(["DriverOpts": .object(options.mapValues { .text($0) })])
+    try await post(
+      "/networks/\(network)/connect", ["Container": .text(container), "EndpointConfig": endpoint])
+  }
+
+  /// Takes a container off a network.
+  func disconnect(_ container: String, from network: String) async throws(ServiceError) {
+    try await post("/networks/\(network)/disconnect", ["Container": .text(container)])
+  }
+
+  private func post(_ path: String, _ members: [String: JSONValue]) async throws(ServiceError) {
+    let body: [UInt8] = Array((try? JSONForm.compact(JSONValue.object(members))) ?? Data())
+    let answer: HTTPAnswer? = await send("POST", path, body)
+    guard answer?.status != 200 else { return }
+    let said: JSONValue? = try? JSONForm.decode(JSONValue.self, from: Data(answer?.body ?? []))
+    throw ServiceError(
+      .unavailable,
+      "Docker refuses POST \(path): \(said?["message"].string ?? "it does not answer")")
+  }
+
+  private func send(_ method: String, _ path: String, _ body: [UInt8]? = nil) async -> HTTPAnswer? {
     let exchange = HTTPExchange(
       socketPath: socketPath, timeout: .seconds(10), answerLengthMax: 16 << 20)
-    let answer = await withCheckedContinuation { continuation in
+    return await withCheckedContinuation { continuation in
       // A queue of its own gets a thread, however many others wait.
       DispatchQueue(label: "weft.docker").async {
-        continuation.resume(returning: try? exchange.send("GET", path))
+        continuation.resume(
+          returning: try? exchange.send(
+            method, path, body == nil ? [] : [("Content-Type", "application/json")], body: body))
       }
     }
+  }
+
+  private func get<Value: Decodable>(_ path: String) async throws(ServiceError) -> Value? {
+    let answer: HTTPAnswer? = await send("GET", path)
     guard answer?.status != 404 else { return nil }
     guard let answer, answer.status == 200,
       let value = try? JSONForm.decode(Value.self, from: Data(answer.body))

@@ -80,13 +80,18 @@ extension DockerWatch {
         InterfaceName: nil, StaticRoutes: [], DisableGatewayService: true)
       let isThere: Bool = NamespaceLinks.exists(sandbox)
       // Then the runtime's hook attaches it, or else the look after its start.
-      guard isThere || arrival.endpoint.isMoved else { return answer }
+      let isAlone: Bool = await addresses(in: sandbox).isEmpty
+      guard isThere || arrival.endpoint.isMoved && isAlone else { return answer }
       if !(await isAttached(short, in: sandbox)) {
+        // A copy of a container that runs; the look after its start gives it an endpoint of its own.
+        if await attachment(of: short) != nil, NamespaceLinks.exists(links.path(short)) {
+          return answer
+        }
         let made = try await plug(arrival, as: request.endpointID, into: sandbox, now: isThere)
         if !isThere {
           answer = DockerAnswer.Join(
             InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
-            StaticRoutes: await routes(of: short, in: sandbox), DisableGatewayService: true)
+            StaticRoutes: routes(of: short), DisableGatewayService: true)
           Task { await self.follow(move: made.name, of: arrival) }
         }
       }
@@ -114,9 +119,8 @@ extension DockerWatch {
     return try await service.join(endpoint, wanted, isSwarms: false, mtu: nil)
   }
 
-  /// Those for Docker to add; none if another network has given them, as that would end the start.
-  private func routes(of short: String, in sandbox: String) async -> [DockerAnswer.Join.Route] {
-    guard await addresses(in: sandbox).isEmpty else { return [] }
+  /// Those for Docker to add.
+  private func routes(of short: String) -> [DockerAnswer.Join.Route] {
     let multicast: [String] = records[short]?.multicastRoute == false ? [] : ["224.0.0.0/4"]
     return (multicast + ["\(NamesReport.resolverAddress)/32"]).map { .init(Destination: $0) }
   }
@@ -127,7 +131,10 @@ extension DockerWatch {
     let (endpoint, short) = (arrival.endpoint, Self.short(arrival.endpoint.container))
     let own: [String] = [endpoint.name, endpoint.hosts.hostname].filter { $0 != short }
     var names: Set<Name> = known[short]?.names ?? []
-    for hostname in Set(records[short]?.names ?? DockerContainer.qualified(own, in: domain)) {
+    // It may have been renamed since its creation.
+    let last: [String] =
+      names.isEmpty ? DockerContainer.qualified(own, in: domain) : names.map(\.hostname)
+    for hostname in Set(records[short]?.names ?? last) {
       let addresses: [IPv4Address] = arrival.addresses.map(\.address)
       // The look after its start tries again, and says why it fails.
       try? await service.addAlias(
@@ -136,6 +143,28 @@ extension DockerWatch {
     }
     known[short] = Known(
       identifier: endpoint.container, sandbox: sandbox, names: names, hasOwnServers: true)
+  }
+
+  /// Gives a container an endpoint of its own if it has that of another one, as tools copy them
+  /// that make a container anew from a new image; returns whether it had.
+  func renewEndpoint(of container: DockerContainer) async throws(ServiceError) -> Bool {
+    guard let copied = container.proxyEndpoint, copied.container != container.Id else {
+      return false
+    }
+    let addresses: [AddressArgument]? = try Self.wishes(in: container)
+    if container.State.Pid > 0 || addresses == nil {
+      try await engine.disconnect(container.Id, from: ProxyEndpoint.network)
+    }
+    guard let addresses else { return true }
+    // A container that has not run has no path of its own for that file yet.
+    let path: String = copied.hosts.path.replacing(copied.container, with: container.Id)
+    let own: ProxyEndpoint = ProxyEndpoint(
+      container: container.Id, addresses: addresses, name: container.name,
+      hosts: DockerHostsFile(
+        path: path, hostname: container.Config.Hostname, domain: container.Config.Domainname),
+      isMoved: copied.isMoved)
+    try await engine.connect(container.Id, to: ProxyEndpoint.network, options: own.options)
+    return true
   }
 
   /// Docker 26 and 27 write /etc/hosts anew just before they move the interface, and tell nobody.

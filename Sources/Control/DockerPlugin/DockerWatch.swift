@@ -122,9 +122,11 @@ package actor DockerWatch {
     guard !Task.isCancelled else { return }
     do throws(ServiceError) {
       // Not within its turn: a container's start waits for one, and this for that start.
-      let container = try await engine.container(short)
+      let container = try await inspect(short)
       let ours: [String: Bool] = await networks.internals
-      await resolver.note(short, asksOnHost: container?.asksOnHost(among: ours) ?? false)
+      let isDetached: Bool = records[short]?.addresses.isEmpty == true
+      await resolver.note(
+        short, asksOnHost: container?.asksOnHost(among: ours, isDetached: isDetached) ?? false)
       try await inTurn(of: short) { () throws(ServiceError) in
         guard let container else { return try await forget(short) }
         guard container.hasNamespace, NamespaceLinks.lives(container.State.Pid) else { return }
@@ -148,13 +150,19 @@ package actor DockerWatch {
     }
   }
 
+  /// What Docker says of a container, once that has no endpoint of another one.
+  private func inspect(_ short: String) async throws(ServiceError) -> DockerContainer? {
+    guard let container = try await engine.container(short) else { return nil }
+    return try await renewEndpoint(of: container) ? try await engine.container(short) : container
+  }
+
   /// What a container is to have at a start: what was chosen for it goes before its environment.
   func wishes(of short: String, _ own: [AddressArgument]?) -> [AddressArgument]? {
     guard let record = records[short] else { return own }
     return record.addresses.isEmpty ? nil : record.addresses.map { .address($0) }
   }
 
-  private static func wishes(
+  static func wishes(
     in container: DockerContainer
   ) throws(ServiceError) -> [AddressArgument]? {
     let isProxys = container.NetworkSettings.Networks?[ProxyEndpoint.network] != nil
@@ -254,7 +262,8 @@ package actor DockerWatch {
         logger.info("no name", metadata: ["container": "\(short)", "reason": "\(error.message)"])
       }
     }
-    let labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
+    var labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
+    labels[ProxyEndpoint.label] = nil
     await service.introduce(
       [sandbox, links.path(short)].compactMap(\.self), labels: Labels.usable(labels))
   }
@@ -382,6 +391,9 @@ extension DockerWatch {
         chosen.addresses = left
       }
       try await record(chosen, of: short)
+      let ours: [String: Bool] = await networks.internals
+      await resolver.note(
+        short, asksOnHost: container.asksOnHost(among: ours, isDetached: left.isEmpty))
       let taken = try await service.detach(
         DetachRequest(
           netns: path, addresses: meant, interface: await attachment(of: short)?.interface))

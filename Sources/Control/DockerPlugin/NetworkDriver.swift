@@ -17,6 +17,8 @@ actor NetworkDriver {
   private let logger: Logger
   private var networks: [String: DockerRecords.Network]
   private var interfaces: [String: Interface] = [:]
+  /// The last of the joins that come after their answer, which take turns to choose a name.
+  private var lateJoin: Task<Void, Never>?
 
   /// Endpoints at most, and networks.
   private static let countMax: Int = 4096
@@ -189,12 +191,44 @@ actor NetworkDriver {
       wanted.interface = try Self.name(for: interface, beside: others)
     }
     if wanted.interface != nil { wanted.multicastRoute = network?.hasMulticast }
+    if wanted.interface != nil, let awaited = others.first(where: Self.isAwaitedByProxy) {
+      Task { await self.join(request, in: scope, after: awaited.hostInterface) }
+      return .init(InterfaceName: nil, StaticRoutes: [])
+    }
     let made = try await service.join(
       request.endpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu)
     guard wanted.interface == nil else { return .init(InterfaceName: nil, StaticRoutes: []) }
     return DockerAnswer.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
+  }
+
+  /// Whether Docker, before 28, has yet to move the interface of the proxy's network.
+  private static func isAwaitedByProxy(_ attachment: AttachmentReport) -> Bool {
+    DockerName.container(linkedBy: attachment.netns) != nil
+      && !attachment.interface.hasPrefix(NamespaceLinks.interface)
+  }
+
+  /// Makes an endpoint's interface once Docker has set up the one with this host's end, which it
+  /// would refuse beside ours.
+  private func join(
+    _ request: DockerRequest.Endpoint, in scope: DockerDriver.Scope, after hostEnd: String
+  ) async {
+    while await service.attachments().contains(where: {
+      $0.hostInterface == hostEnd && Self.isAwaitedByProxy($0)
+    }) {
+      // Docker deletes the endpoints of a start that fails.
+      guard interfaces[request.endpointID] != nil else { return }
+      try? await Task.sleep(for: .milliseconds(2))
+    }
+    lateJoin = Task { [earlier = lateJoin] in
+      await earlier?.value
+      guard interfaces[request.endpointID] != nil else { return }
+      do { _ = try await join(request, in: scope) } catch {
+        logger.warning(
+          "endpoint", metadata: ["endpoint": "\(request.endpointID)", "problem": "\(error)"])
+      }
+    }
   }
 
   /// What an interface is called that we make in its container; nil if Docker is to move it there.
@@ -206,7 +240,9 @@ actor NetworkDriver {
     let linked: [AttachmentReport] = others.filter {
       DockerName.container(linkedBy: $0.netns) != nil
     }
-    guard !linked.isEmpty, NamespaceLinks.exists(linked[0].netns) else { return nil }
+    guard linked.contains(where: { isAwaitedByProxy($0) || NamespaceLinks.exists($0.netns) }) else {
+      return nil
+    }
     let subnet: IPv4Prefix = IPv4Prefix(
       interface.address.network, clamping: interface.address.length)
     guard !linked.flatMap(\.addresses).contains(where: { $0.covers(subnet) && subnet.covers($0) })

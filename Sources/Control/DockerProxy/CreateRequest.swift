@@ -67,6 +67,14 @@ struct CreateRequest {
     host[anyCase: "Dns"] = .list([server] + host[anyCase: "Dns"].elements.filter { $0 != server })
   }
 
+  /// Gives it a label.
+  mutating func put(label: String) {
+    switch body[anyCase: "Labels"] {
+    case .null, .object: body[anyCase: "Labels"][label] = .text("true")
+    default: break
+    }
+  }
+
   /// Makes its name its host name, as Weave Net does, unless it has one.
   mutating func putHostName(in domain: String) {
     let isUnset: Bool = ["Hostname", "Domainname"].allSatisfy {
@@ -75,7 +83,12 @@ struct CreateRequest {
     guard isUnset, let name, DockerName.isName(name), name.utf8.count < 64, domain.utf8.count < 64,
       host[anyCase: "UTSMode"].string != "host"
     else { return }
-    body[anyCase: "Hostname"] = .text(name)
+    // Compose makes a container's successor as IDENTIFIER_NAME, and then renames it.
+    let head: Substring = name.prefix(while: \.isHexDigit)
+    let rest: Substring = name[head.endIndex...]
+    let isSuccessor: Bool =
+      head.count == DockerName.shortLength && rest.first == "_" && rest.count > 1
+    body[anyCase: "Hostname"] = .text(isSuccessor ? String(rest.dropFirst()) : name)
     body[anyCase: "Domainname"] = .text(domain)
   }
 }

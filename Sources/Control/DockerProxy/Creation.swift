@@ -65,7 +65,10 @@ struct Creation {
     guard isJoining || kinds.contains(.overlay) else { return nil }
     if let domain = try domain(), settings.setsResolver {
       request.put(resolver: NamesReport.resolverAddress)
-      if isJoining { request.putHostName(in: domain) }
+      if isJoining {
+        request.putHostName(in: domain)
+        request.put(label: ProxyEndpoint.label)
+      }
     }
     return (try? JSONForm.compact(request.body)).map {
       Change(body: Array($0), isJoining: isJoining)

@@ -9,6 +9,8 @@ package struct ProxyEndpoint: Equatable, Sendable {
   package static let network: String = "weft-env"
   /// The option by which the driver knows that network.
   package static let networkOption: String = "weft.proxy"
+  /// The label of a container that is created to join it, which tells so before it has.
+  package static let label: String = "weft.proxy"
 
   /// The container's whole identifier.
   package let container: String

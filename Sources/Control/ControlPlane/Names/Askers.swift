@@ -151,6 +151,7 @@ struct Askers {
     if let usual = defaultSubnet {
       client.hearsAllNetworks = networks.contains { $0.covers(usual) }
     }
+    client.enclosingNetwork = networks.first { options.zone.ranges.contains(where: $0.covers) }
     let choices: [ResolverOptions] = container.map { one in
       one.mac.flatMap { chosen["\($0)"] } ?? ResolverOptions()
     }

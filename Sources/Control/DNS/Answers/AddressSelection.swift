@@ -8,8 +8,11 @@ struct AddressSelection {
     case full
     /// As a single label.
     case short
-    /// Without the domain, and with dots: it may as well be a name of the Internet.
+    /// With dots, and with podman's domain in place of ours.
     case dotted
+    /// With dots and no domain: it may as well be a name of the Internet, which an alias must hide
+    /// from nobody but its own network.
+    case bare
   }
 
   private enum Kind {
@@ -22,12 +25,16 @@ struct AddressSelection {
 
   private let kind: Kind
   private let client: NameClient
+  private let isStrict: Bool
 
   /// Nil if the name does not exist for the client.
   init?(of record: PackedRecord, askedAs form: Form, by client: NameClient) {
-    self.client = client
+    let isStrict: Bool = form == .bare
+    (self.client, self.isStrict) = (client, isStrict)
     let places: Range<Int> = 0..<(record.kind == .addresses ? record.count : 0)
-    if !client.networks.isEmpty, places.contains(where: { client.reaches(record.address($0)) }) {
+    if !client.networks.isEmpty,
+      places.contains(where: { client.reaches(record.address($0), isStrict: isStrict) })
+    {
       kind = .reachable
     } else if form == .full || form == .short && client.hearsAllNetworks {
       kind = .all
@@ -42,7 +49,8 @@ struct AddressSelection {
   func contains(_ index: Int, of record: PackedRecord) -> Bool {
     switch kind {
     case .all: true
-    case .reachable: record.scope(index) == .outside || client.reaches(record.address(index))
+    case .reachable:
+      record.scope(index) == .outside || client.reaches(record.address(index), isStrict: isStrict)
     case .common: record.scope(index) != .network
     }
   }

@@ -10,6 +10,8 @@ public struct NameClient: Hashable, Sendable {
   public var networks: [IPv4Prefix]
   /// Whether it hears the short names of other networks, too.
   public var hearsAllNetworks: Bool
+  /// The one of its networks that holds other networks, as a whole range of addresses does.
+  public var enclosingNetwork: IPv4Prefix?
   /// Whether other servers are asked for it; if not, it is refused what is not ours.
   public var isForwarded: Bool = true
   /// The other servers that are asked for it; none: those of the host.
@@ -21,9 +23,11 @@ public struct NameClient: Hashable, Sendable {
     self.hearsAllNetworks = hearsAllNetworks
   }
 
-  /// Whether an address is on one of its networks.
-  func reaches(_ address: UInt32) -> Bool {
-    for network in networks where network.contains(IPv4Address(bits: address)) { return true }
+  /// Whether an address is on one of its networks; with `isStrict` the enclosing one is none.
+  func reaches(_ address: UInt32, isStrict: Bool = false) -> Bool {
+    for network in networks where network.contains(IPv4Address(bits: address)) {
+      if !isStrict || network != enclosingNetwork { return true }
+    }
     return false
   }
 }

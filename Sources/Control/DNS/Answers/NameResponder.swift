@@ -108,7 +108,7 @@ public struct NameResponder: Sendable {
       type == .a || type == .aaaa || type == .any,
       name.append(table.zone.domain)
     {
-      (form, record) = (.dotted, table.find(name))
+      (form, record) = (.bare, table.find(name))
     }
     guard let record, let selection = AddressSelection(of: record, askedAs: form, by: client)
     else { return nil }
