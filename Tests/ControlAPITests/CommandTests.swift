@@ -235,7 +235,7 @@ import Testing
       #expect(outcome.code == 69 && outcome.output == "")
       #expect(
         outcome.errors
-          == "weft: weftd does not answer on /nonexistent/weft.sock: is it running? "
+          == "weft: weftd does not answer on /nonexistent/weft.sock: run 'weft launch', or "
           + "give --socket or WEFT_SOCKET\n")
     }
   }

@@ -21,7 +21,7 @@ package enum ControlClientError: Error, Equatable, Sendable, CustomStringConvert
   package var description: String {
     switch self {
     case .notRunning(let path):
-      "weftd does not answer on \(path): is it running? give --socket or WEFT_SOCKET"
+      "weftd does not answer on \(path): run 'weft launch', or give --socket or WEFT_SOCKET"
     case .permissionDenied(let path):
       "no permission to open \(path): run as root"
     case .unusablePath(let path):

@@ -10,6 +10,8 @@ struct DockerContainer: Decodable, Sendable {
     let Pid: Int32
     /// Whether Docker is going to start it again by itself.
     let Restarting: Bool?
+    /// Why its last start failed.
+    let Error: String?
   }
 
   struct Configuration: Decodable {
@@ -20,6 +22,9 @@ struct DockerContainer: Decodable, Sendable {
   }
 
   struct Place: Decodable {
+    struct Policy: Decodable { let Name: String? }
+
+    let RestartPolicy: Policy?
     let NetworkMode: String?
     /// What `--dns` says.
     let Dns: [String]?
@@ -85,8 +90,8 @@ struct DockerContainer: Decodable, Sendable {
       servers: servers)
   }
 
-  /// Whether it names the resolver, and is on none of `ours` nor on the proxy's network, which would
-  /// lead it there unless it `isDetached` by hand.
+  /// Whether it names the resolver, and is on none of `ours` nor on the proxy's network, which
+  /// would lead it there unless it `isDetached` by hand.
   func asksOnHost(among ours: [String: Bool], isDetached: Bool) -> Bool {
     let isJoining: Bool = State.Pid == 0 && Config.Labels?[ProxyEndpoint.label] != nil
     guard !isJoining, proxyEndpoint == nil || isDetached else { return false }
@@ -104,7 +109,10 @@ struct DockerContainer: Decodable, Sendable {
   /// Its name, its host name if it was given one, those of its label, and its aliases on the
   /// network of an address; each with a `domain` that ends in a dot.
   func names(at address: IPv4Address, in domain: String) -> [String] {
-    let aliases = NetworkSettings.Networks?.values.first { $0.IPAddress == "\(address)" }?.Aliases
+    // On the proxy's network there are none but those that Docker has made up.
+    let aliases = NetworkSettings.Networks?.first {
+      $0.key != ProxyEndpoint.network && $0.value.IPAddress == "\(address)"
+    }?.value.Aliases
     let labelled = Config.Labels?[Self.label]?.split { $0 == "," || $0.isWhitespace } ?? []
     var hostname = [Config.Hostname, Config.Domainname].compactMap(\.self).filter { !$0.isEmpty }
     // The proxy has made that of its name, which it may have given up since.

@@ -57,6 +57,18 @@ struct DockerEngine: Sendable {
     return listed?.map(\.Id) ?? []
   }
 
+  /// The identifiers of the containers that have ended with the code of a failed start.
+  func failed() async throws(ServiceError) -> [String] {
+    let filters: String = FormParameters.encoded(#"{"exited":["128","255"]}"#)
+    let listed: [Listed]? = try await get("/containers/json?all=1&filters=\(filters)")
+    return listed?.map(\.Id) ?? []
+  }
+
+  /// Starts a container.
+  func start(_ container: String) async throws(ServiceError) {
+    try await post("/containers/\(container)/start", nil)
+  }
+
   /// The endpoints of all containers, those that do not run too, each by its network's name.
   func endpoints() async throws(ServiceError) -> [String: [String: DockerContainer.Endpoint]] {
     let listed: [Listed] = try await get("/containers/json?all=1") ?? []
@@ -98,7 +110,7 @@ struct DockerEngine: Sendable {
     }
   }
 
-  /// Puts a container on a network, with options for the driver; one that does not run may be on it.
+  /// Puts a container on a network, with options for the driver; if it is stopped, also anew.
   func connect(
     _ container: String, to network: String, options: [String: String]
   ) async throws(ServiceError) {
@@ -112,10 +124,10 @@ struct DockerEngine: Sendable {
     try await post("/networks/\(network)/disconnect", ["Container": .text(container)])
   }
 
-  private func post(_ path: String, _ members: [String: JSONValue]) async throws(ServiceError) {
-    let body: [UInt8] = Array((try? JSONForm.compact(JSONValue.object(members))) ?? Data())
+  private func post(_ path: String, _ members: [String: JSONValue]?) async throws(ServiceError) {
+    let body: [UInt8]? = members.flatMap { try? Array(JSONForm.compact(JSONValue.object($0))) }
     let answer: HTTPAnswer? = await send("POST", path, body)
-    guard answer?.status != 200 else { return }
+    if let answer, answer.status < 400 { return }
     let said: JSONValue? = try? JSONForm.decode(JSONValue.self, from: Data(answer?.body ?? []))
     throw ServiceError(
       .unavailable,

@@ -83,7 +83,7 @@ extension DockerWatch {
       let isAlone: Bool = await addresses(in: sandbox).isEmpty
       guard isThere || arrival.endpoint.isMoved && isAlone else { return answer }
       if !(await isAttached(short, in: sandbox)) {
-        // A copy of a container that runs; the look after its start gives it an endpoint of its own.
+        // A copy of a container that runs; the look after its start renews its endpoint.
         if await attachment(of: short) != nil, NamespaceLinks.exists(links.path(short)) {
           return answer
         }

@@ -113,6 +113,7 @@ package actor DockerWatch {
       }
     }
     await stopped.look()
+    Task { [stopped] in await stopped.startFailed() }
     let holding = await service.holders().compactMap { DockerName.container(linkedBy: $0.holder) }
     return Set(try await engine.running().map(Self.short) + holding)
       .union(records.keys).union(known.keys)
@@ -457,7 +458,8 @@ extension DockerWatch {
     guard !ours.contains(where: { servers.contains(.text("\($0)")) }) else { return found }
     return found + [
       "Docker does not ask weftd for the names of other hosts' containers, as for \(first); create"
-        + " containers after `eval $(weft env)`, or run `weft env --install` and restart Docker"
+        + " containers after `eval $(weft env)` (with compose: up --force-recreate), or run"
+        + " `weft env --install` and restart Docker"
     ]
   }
 }

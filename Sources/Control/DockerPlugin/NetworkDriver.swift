@@ -83,8 +83,8 @@ actor NetworkDriver {
     guard hasOurAddresses || scope == .global || vlan != nil else {
       throw ServiceError(
         .invalidRequest,
-        "Docker itself would give the same addresses on each host: have Weft give them,"
-          + " --ipam-driver with the name that -d has")
+        "Docker itself would give the same addresses on each host: have Weft give them, by"
+          + " `-d weft --ipam-driver weft` or the same name for both")
     }
     guard networks.count < Self.countMax else {
       throw ServiceError(.unavailable, "there are \(Self.countMax) networks; remove one first")

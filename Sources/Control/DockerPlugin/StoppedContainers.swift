@@ -8,12 +8,13 @@ import Logging
 import Reports
 
 /// Keeps what containers that do not run need for their next start: the addresses that they were
-/// given by `--ip`, and the proxy's network.
+/// given by `--ip`, and the proxy's network. Starts those that Docker could not start without us.
 actor StoppedContainers {
   private let engine: DockerEngine
   private let networks: NetworkDriver
   private let fixed: FixedAddresses
   private let proxyNetwork: ProxyNetwork
+  private let driverName: String
   private let logger: Logger
   private var isLooking: Bool = false
   private var isLookDue: Bool = false
@@ -22,6 +23,7 @@ actor StoppedContainers {
   init(_ engine: DockerEngine, _ driver: DockerDriver, called name: String, logger: Logger) {
     self.engine = engine
     self.logger = logger
+    driverName = name
     networks = driver.networks
     fixed = driver.fixed
     proxyNetwork = ProxyNetwork(DockerClient(socketPath: engine.socketPath), driver: name)
@@ -38,6 +40,25 @@ actor StoppedContainers {
       guard let all = try? await engine.endpoints() else { continue }
       await holdAddresses(of: all.values.flatMap(\.values))
       await reconnect(all.compactMapValues { $0[ProxyEndpoint.network] })
+    }
+  }
+
+  /// Starts the containers that Docker did not restart for lack of the driver; it tries once.
+  func startFailed() async {
+    let signs: [String] = ["plugin \"\(driverName)\" not found", "/\(driverName).sock"]
+    for identifier in (try? await engine.failed()) ?? [] {
+      guard let container = try? await engine.container(identifier),
+        ["always", "unless-stopped"].contains(container.HostConfig.RestartPolicy?.Name),
+        let error = container.State.Error, signs.contains(where: { error.contains($0) })
+      else { continue }
+      let metadata: Logger.Metadata = ["container": "\(container.shortIdentifier)"]
+      do {
+        try await engine.start(identifier)
+        logger.notice("started for Docker", metadata: metadata)
+      } catch {
+        logger.warning(
+          "container", metadata: metadata.merging(["problem": "\(error.message)"]) { $1 })
+      }
     }
   }
 

@@ -14,15 +14,6 @@ struct Creation {
     let isJoining: Bool
   }
 
-  /// What a network is to a container that is on it.
-  private enum Kind {
-    /// One of Weft's on the overlay.
-    case overlay
-    /// One that was chosen to keep it apart: `--internal`, or a VLAN of Weft's.
-    case apart
-    case other
-  }
-
   /// What is read of `docker inspect`.
   private struct Created: Decodable {
     struct Configuration: Decodable {
@@ -56,13 +47,13 @@ struct Creation {
   /// Nil if the request is to pass as it is.
   func change(_ message: HeldMessage) throws(Refusal) -> Change? {
     guard var request = CreateRequest(target: message.head.target, body: message.content),
-      let networks = request.networks, let kinds = try kinds(of: networks)
+      let networks = request.networks, let isOnOverlay = try hasOverlay(among: networks)
     else { return nil }
     let isAsked: Bool = request.environment.contains { $0.hasPrefix("WEAVE_CIDR=") }
     if isAsked, try Self.wishes(in: request.environment) == nil { return nil }
-    let isJoining: Bool =
-      isAsked || settings.attachesAll && kinds.contains(.other) && !kinds.contains(.overlay)
-    guard isJoining || kinds.contains(.overlay) else { return nil }
+    // Whoever makes networks keeps containers apart by them, which the overlay would undo.
+    let isJoining: Bool = isAsked || settings.attachesAll && networks == ["bridge"]
+    guard isJoining || isOnOverlay else { return nil }
     if let domain = try domain(), settings.setsResolver {
       request.put(resolver: NamesReport.resolverAddress)
       if isJoining {
@@ -81,24 +72,17 @@ struct Creation {
     }
   }
 
-  /// Nil if one of them is not there, or gives no network of one's own.
-  private func kinds(of networks: some Sequence<String>) throws(Refusal) -> Set<Kind>? {
-    var kinds: Set<Kind> = []
-    for name in networks {
-      guard name != "bridge" else {
-        kinds.insert(.other)
-        continue
-      }
+  /// Whether one is Weft's and no VLAN; nil if one is not there, or gives no network of one's own.
+  private func hasOverlay(among networks: some Sequence<String>) throws(Refusal) -> Bool? {
+    var isFound: Bool = false
+    for name in networks where name != "bridge" {
       guard let network: DockerClient.Network = try docker.network(name),
         network.Driver != "host", network.Driver != "null"
       else { return nil }
-      if network.Driver == settings.driver || network.Driver.hasPrefix("weft-swarm") {
-        kinds.insert(network.Options?["parent"] == nil ? .overlay : .apart)
-      } else {
-        kinds.insert(network.Internal == true ? .apart : .other)
-      }
+      let isOurs: Bool = network.Driver == settings.driver || network.Driver.hasPrefix("weft-swarm")
+      if isOurs, network.Options?["parent"] == nil { isFound = true }
     }
-    return kinds
+    return isFound
   }
 
   /// That of containers' names, without its dot; nil if weftd answers no container's queries.
@@ -138,14 +122,14 @@ struct Creation {
       if root == nil { root = try network.create() }
     }
     // Docker refuses to set an interface up whose subnet reaches into that of another one.
-    let others: Set<Kind>? = try kinds(of: (container.NetworkSettings.Networks ?? [:]).keys)
+    let isOnOverlay: Bool? = try hasOverlay(among: (container.NetworkSettings.Networks ?? [:]).keys)
     let endpoint: ProxyEndpoint = ProxyEndpoint(
       container: identifier, addresses: addresses,
       name: String(container.Name.trimmingPrefix("/")),
       hosts: DockerHostsFile(
         path: "\(root ?? "")/containers/\(identifier)/hosts",
         hostname: container.Config.Hostname, domain: container.Config.Domainname),
-      isMoved: hasLateNamespace && others?.contains(.overlay) != true)
+      isMoved: hasLateNamespace && isOnOverlay != true)
     try network.connect(identifier, options: endpoint.options)
   }
 }

@@ -9,7 +9,6 @@ package struct DockerClient: Sendable {
   /// What is read of `docker network inspect`.
   struct Network: Decodable {
     let Driver: String
-    let Internal: Bool?
     let Options: [String: String]?
     let Labels: [String: String]?
   }

@@ -24,7 +24,9 @@ extension AddressAllocator {
     if hasLeft { return .done(.failure(.hasLeft)) }
     if let reason = obstacle() { return .wait(reason) }
     let hosts = AddressRange(hostsOf: subnet)
-    guard let address = free.lowest(in: hosts),
+    // An address within a smaller subnet would be on that network, too.
+    let apart: [AddressRange] = [hosts].subtracting(holdings.subnets(within: subnet))
+    guard let address = apart.lazy.compactMap(free.lowest).first ?? free.lowest(in: hosts),
       let prefix = IPv4Prefix(IPv4Address(bits: address), length: Int(subnet.length))
     else { return .wait(seekSpace(hosts.intersection(universe))) }
     hold(prefix, for: isNamed ? holder : prefix.address.description)

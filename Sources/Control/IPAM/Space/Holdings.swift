@@ -21,6 +21,8 @@ struct Holdings: Sendable {
   private var byAddress: [UInt32: HeldAddress] = [:]
   /// The addresses of each holder, in ascending order.
   private var byHolder: [String: [UInt32]] = [:]
+  /// How many addresses are held in each subnet, by its first address and length.
+  private var countBySubnet: [IPv4Prefix: Int] = [:]
   /// All addresses that are given out; set before anything is held.
   var universe = AddressRange(0, 0)
   /// How many of them are held here.
@@ -38,7 +40,10 @@ struct Holdings: Sendable {
   /// Records an address, which nobody else has; a known one gets another subnet.
   mutating func insert(_ held: HeldAddress) {
     let address = held.prefix.address.bits
-    guard byAddress.updateValue(held, forKey: address) == nil else { return }
+    count(1, in: held.prefix)
+    if let known = byAddress.updateValue(held, forKey: address) {
+      return count(-1, in: known.prefix)
+    }
     if universe.contains(address) { activeCount += 1 }
     let index = byHolder[held.holder]?.firstIndex { $0 > address }
     if let index {
@@ -49,10 +54,26 @@ struct Holdings: Sendable {
   }
 
   mutating func remove(_ address: UInt32) {
-    guard let holder = byAddress.removeValue(forKey: address)?.holder else { return }
+    guard let held = byAddress.removeValue(forKey: address) else { return }
+    let holder: String = held.holder
+    count(-1, in: held.prefix)
     if universe.contains(address) { activeCount -= 1 }
     byHolder[holder]?.removeAll { $0 == address }
     if byHolder[holder]?.isEmpty == true { byHolder[holder] = nil }
+  }
+
+  private mutating func count(_ change: Int, in prefix: IPv4Prefix) {
+    // One of a single address is no network.
+    guard prefix.length <= 30 else { return }
+    let subnet: IPv4Prefix = IPv4Prefix(prefix.network, clamping: prefix.length)
+    let count: Int = countBySubnet[subnet, default: 0] + change
+    countBySubnet[subnet] = count == 0 ? nil : count
+  }
+
+  /// The subnets in use that lie within one and are smaller, as ranges.
+  func subnets(within outer: IPv4Prefix) -> [AddressRange] {
+    countBySubnet.keys.filter { $0.length > outer.length && outer.contains($0.address) }
+      .map { AddressRange($0) }.joined()
   }
 
   /// What somebody has, in the order of addresses.

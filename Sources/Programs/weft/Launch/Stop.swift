@@ -45,6 +45,9 @@ struct Stop: ParsableCommand {
       try service.setStartAtBoot(false)
       guard !toWeave else { return try giveBack() }
       print(didRun ? "Weft has stopped; 'weft launch' starts it again." : "Weft does not run.")
+      if path == own, LaunchOptions.variable("DOCKER_HOST") == ProxyService.address {
+        StandardError.write("weft: for docker in this shell until then: eval $(weft env --restore)")
+      }
     }
   }
 

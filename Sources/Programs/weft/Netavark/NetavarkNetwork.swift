@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlClient
+import FoundationEssentials
 import Inet
 import Reports
 
@@ -82,6 +83,7 @@ struct NetavarkNetwork {
     let network = try NetavarkNetwork(given)
     _ = try AttachRequest(pid: 1, in: network).validated()
     try network.checkSubnets(within: try network.client.allocation())
+    try network.checkApart(from: otherSubnets(of: given["driver"]))
     var kept: JSONValue = given
     if network.subnets.isEmpty {
       kept["subnets"] = .list([.object(["subnet": .text("\(try network.client.defaultSubnet())")])])
@@ -116,6 +118,27 @@ struct NetavarkNetwork {
       StandardError.write(
         "weft: --gateway has no effect: each host is the gateway of its containers, at an address"
           + " of its own; -o gateway=ADDRESS names another router")
+    }
+  }
+
+  /// The subnets of podman's networks with this driver, where it keeps those of root by default.
+  private static func otherSubnets(of driver: JSONValue) -> [IPv4Prefix] {
+    let folder: String = "/etc/containers/networks"
+    let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+    return names.filter { $0.hasSuffix(".json") }
+      .compactMap { try? JSONValue(file: "\(folder)/\($0)") }.filter { $0["driver"] == driver }
+      .flatMap(\.["subnets"].elements).compactMap { IPv4Prefix($0["subnet"].string ?? "") }
+  }
+
+  /// Throws if it would hold another network or lie within one, other than the default subnet.
+  private func checkApart(from others: [IPv4Prefix]) throws {
+    let usual: IPv4Prefix? = others.isEmpty ? nil : try client.defaultSubnet()
+    for own in subnets.map(\.prefix) where own != usual {
+      guard let other = others.first(where: { $0 != usual && $0.covers(own) != own.covers($0) })
+      else { continue }
+      throw RequestError(
+        "\(own) has addresses of \(other), which is another network",
+        accepted: "one of the two, or a subnet beside it")
     }
   }
 
