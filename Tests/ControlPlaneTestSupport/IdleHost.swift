@@ -37,6 +37,9 @@ extension IdleHost {
   package func runningConnections(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> [RunningConnection] { [] }
+  package func routes(
+    of interface: ContainerInterface
+  ) throws(HostNetworkError) -> ContainerRoutes { ContainerRoutes() }
   package func removeHostPair() throws(HostNetworkError) {}
   package func give(_ address: IPv4Prefix, to link: Link) throws(HostNetworkError) {}
   package func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError) {}

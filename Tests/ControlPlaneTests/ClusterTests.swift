@@ -149,7 +149,7 @@ import Testing
     #expect(host.entrances.isEmpty)
     state.replacesProxy = true
     host.pass(.kubernetes(state))
-    #expect(host.entrances.map(\.port) == [80, 99])
+    #expect(host.entrances.map(\.key.port) == [80, 99])
   }
 
   @Test func podIsNoContainerOfTheDefaultNamespaceToAHostOutside() throws {

@@ -35,7 +35,8 @@ extension KernelTests {
         let number = try #require(peer.namespace)
         #expect(outcome.1.isEmpty)
         #expect(outcome.2.isEmpty, "the host's own changes are another monitor's")
-        #expect(outcome.3 == [.changed(peer.index, namespace: number)])
+        #expect(
+          outcome.3 == [.changed(peer.index, namespace: number), .rerouted(namespace: number)])
       }
     }
   }

@@ -159,7 +159,8 @@ private func pod(
     }
     let services = try #require(stage.mirror().state()?.services)
     try #require(services.map { "\($0.clusterIP) \($0.externalIPs)" } == ["10.96.0.2 [192.0.2.8]"])
-    let serving = [false, true].map { services[0].ports[0].serving(onlyLocal: $0).map(\.address) }
+    let port = services[0].ports[0]
+    let serving = [port.servers(in: nil), port.localServers].map { $0.map(\.address) }
     #expect("\(serving)" == "[[10.0.0.1:8080], [10.0.0.3:8080]]")
   }
 

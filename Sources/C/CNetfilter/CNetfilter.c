@@ -3,6 +3,7 @@
 #include "CNetfilter.h"
 
 #include <errno.h>
+#include <malloc.h>
 #include <net/if.h>
 #include <netinet/in.h>
 #include <stdlib.h>
@@ -33,6 +34,9 @@ int cnetfilter_run(const char* commands, char** text) {
     *text = said != NULL ? strdup(said) : NULL;
   }
   nft_ctx_free(context);
+  // Long commands take many MiB in small pieces, which would stay with the process.
+  if (strlen(commands) > 65536)
+    malloc_trim(0);
   return result;
 }
 

@@ -47,6 +47,8 @@ package actor ControlPlane {
     var timer: DeadlineTimer?
     /// Hears what routers say of packets that are too long; nil if it may not, or without a mesh.
     var watcher: PathMTUWatcher?
+    /// Nil until a load balancer may ask.
+    var health: HealthServer?
   }
 
   /// What the start needs.
@@ -149,6 +151,7 @@ package actor ControlPlane {
     listening.sources = []
     listening.timer?.cancel()
     listening.watcher?.stop()
+    listening.health?.serve([:]) { _ in }
     for continuation in waiting.values { continuation.resume(returning: .failure(.stopping)) }
     waiting = [:]
     dispatcher.stop(keepsAttachments: keepsAttachments, keepsHostPair: keepsHostPair)
@@ -264,6 +267,12 @@ package actor ControlPlane {
     case .check(let key, let probe):
       probe.run { [weak self] hasPassed in
         self?.enqueue { $0.pass(.checked(key, hasPassed: hasPassed)) }
+      }
+    case .answerChecks(let answers):
+      guard !isStopping else { return }
+      listening.health = listening.health ?? HealthServer()
+      listening.health?.serve(answers) { [weak self] taken in
+        self?.enqueue { $0.pass(.healthPortsTaken(taken)) }
       }
     case .expose(let subnet): Task { await expose(forServicesIn: subnet) }
     case .grant(let number, let result):

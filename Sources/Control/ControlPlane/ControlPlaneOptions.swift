@@ -40,6 +40,8 @@ extension ControlPlane {
     package var names: NameOptions?
     /// Whether the host's packet filter gets rules of ours.
     package var hasFirewall: Bool = false
+    /// Whether policies judge the clients of ports that hosts pass on.
+    package var keepsSource: Bool = false
     /// Whether the kernel carries what it can, if the engine has a table for it.
     package var isKernelCarrying: Bool = true
     /// Whether outer headers get a packet's DSCP.

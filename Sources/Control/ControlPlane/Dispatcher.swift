@@ -31,6 +31,8 @@ struct Dispatcher: ~Copyable {
     case enforce(FirewallRules)
     /// Check a replica; what comes of it is `Event.checked`.
     case check(String, HealthProbe)
+    /// Answer health checks; what comes of it is `Event.healthPortsTaken`.
+    case answerChecks([UInt16: HealthAnswer])
     /// Give the host an address in a subnet.
     case expose(IPv4Prefix)
   }
@@ -101,7 +103,7 @@ struct Dispatcher: ~Copyable {
     }
     cluster = ClusterParts(options, saved: saved, surroundings)
     if options.hasFirewall {
-      firewall = Firewall(saved: saved.firewall, names: options.names, surroundings)
+      firewall = Firewall(saved: saved.firewall, options, surroundings)
     }
     tables = Tables(model, surroundings)
   }
@@ -155,6 +157,7 @@ struct Dispatcher: ~Copyable {
         case .granted(let number, let result): own.effects.append(.grant(number, result))
         case .enforce(let rules): own.effects.append(.enforce(rules))
         case .check(let key, let probe): own.effects.append(.check(key, probe))
+        case .healthAnswers(let answers): own.effects.append(.answerChecks(answers))
         case .exposureWanted(let subnet): own.effects.append(.expose(subnet))
         default: hear(event, at: now, &outbox)
         }

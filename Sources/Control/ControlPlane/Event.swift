@@ -47,6 +47,8 @@ enum Event {
   case policiesUnsaved(Bool)
   /// What came of `enforce`.
   case enforced(FirewallFindings)
+  /// The ports of `healthAnswers` that cannot be had.
+  case healthPortsTaken([UInt16])
 
   // MARK: From the underlay
 
@@ -86,6 +88,8 @@ enum Event {
   case detached(AttachmentReport, isWanted: Bool)
   /// These connections run in the container at a port, which is getting its first rules.
   case running(PortIndex, [RunningConnection])
+  /// Whether the container at a port sends all that it sends by that; at first it does not.
+  case onlyWayOut(PortIndex, Bool)
   /// Containers are to be looked at.
   case look([PortIndex])
   /// Somebody else on the segment says that it has addresses.
@@ -146,6 +150,14 @@ enum Event {
   case entrances([Entrance])
   /// These addresses, in order, are to see the clients that come from outside, and no others.
   case localPods([IPv4Address])
+  /// These containers can answer through this host without source NAT; nil: it hides all clients.
+  case servers(FirewallRules.Servers?)
+  /// Hosts are to tell of their containers, also without a policy or service.
+  case membersWanted
+  /// The interfaces of this node of Kubernetes have these addresses.
+  case localAddresses(Set<IPv4Address>)
+  /// Load balancers are to get these answers at these ports, and none at others.
+  case healthAnswers([UInt16: HealthAnswer])
   /// The addresses of all services, by their names.
   case serviceAddresses([String: IPv4Prefix])
   /// A service needs the host to have an address in a subnet.
@@ -157,6 +169,8 @@ enum Event {
   case filters([PortIndex: PortFilter])
   /// These addresses stand for replicas, and no others.
   case frontends([Frontend])
+  /// Answers can go back by these gateways, and by no others.
+  case returnPaths(ReturnPaths)
 
   // MARK: From endpoints and peers
 

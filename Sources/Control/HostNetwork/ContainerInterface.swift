@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
-internal import Reports
+package import Reports
 
 /// What a container's new interface is to be like.
 package struct AttachSpecification: Hashable, Sendable {
@@ -41,6 +41,9 @@ package struct AttachSpecification: Hashable, Sendable {
   package var isDPDK: Bool = false
   /// As in `AttachmentRecord`.
   package var isConfigured: Bool = false
+
+  /// How fast the container may receive and send; nil: without a limit.
+  package var bandwidth: Bandwidth?
 
   /// Whether there is a container.
   var hasNamespace: Bool { memif != namespacePath && !isDPDK }

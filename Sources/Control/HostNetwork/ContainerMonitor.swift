@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
+internal import Inet
 
 /// A reason to look at a container's interface.
 package enum ContainerEvent: Hashable, Sendable {
   /// Something of the interface changed, came or went, its addresses included.
   case changed(InterfaceIndex, namespace: Int32)
+  /// A default route or an address came or went in a namespace, at any interface.
+  case rerouted(namespace: Int32)
   /// Events were lost: every container is to be looked at.
   case overflow
 }
 
-/// Hears of changes to links and IPv4 addresses inside of other network namespaces.
+/// Hears of changes to links, IPv4 addresses and default routes inside of other network namespaces.
 ///
 /// The kernel tells of those that have a number in this one, as each has where the other end of a
 /// veth of ours is. It tells nothing of a namespace that came before it had one; a slow look at
@@ -23,7 +26,7 @@ package struct ContainerMonitor: ~Copyable, Sendable {
 
   /// Begins to listen to the neighbours of the calling thread's namespace.
   package init() throws(HostNetworkError) {
-    let groups = [RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR]
+    let groups = [RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE]
     let listening = try NetlinkSocket(
       listeningTo: groups.map(\.rawValue), receiveBufferLength: Self.receiveBufferLength)
     try listening.listenEverywhere()
@@ -41,8 +44,9 @@ package struct ContainerMonitor: ~Copyable, Sendable {
         guard let datagram = try socket.receive(call: "monitor") else { return events }
         guard let namespace = datagram.namespace else { continue }
         for reply in try NetlinkReply.parse(datagram.bytes, call: "monitor") {
-          guard let index = try NetworkEvent(reply)?.interface else { continue }
-          events.insert(.changed(index, namespace: namespace))
+          guard let event = try NetworkEvent(reply) else { continue }
+          if let index = event.interface { events.insert(.changed(index, namespace: namespace)) }
+          if event.isRerouting { events.insert(.rerouted(namespace: namespace)) }
         }
       } catch .repliesLost, .malformedReply {
         events.insert(.overflow)
@@ -53,6 +57,15 @@ package struct ContainerMonitor: ~Copyable, Sendable {
 }
 
 extension NetworkEvent {
+  /// Whether it may change `ContainerRoutes`.
+  fileprivate var isRerouting: Bool {
+    switch self {
+    case .routeChanged(let route, _): route.destination.contains(.faraway)
+    case .addressChanged: true
+    case .linkChanged, .linkRemoved, .neighbourChanged, .overflow: false
+    }
+  }
+
   /// The interface that a link or an address is about.
   fileprivate var interface: InterfaceIndex? {
     switch self {

@@ -105,6 +105,8 @@ package protocol Host: Sendable {
   func runningConnections(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> [RunningConnection]
+  /// How a container reaches addresses outside of its subnets.
+  func routes(of interface: ContainerInterface) throws(HostNetworkError) -> ContainerRoutes
   /// Deletes a container's pair, if it is there.
   func delete(_ interface: ContainerInterface) throws(HostNetworkError)
 
@@ -363,6 +365,10 @@ package final class KernelHost: Host {
   package func runningConnections(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> [RunningConnection] { try interface.runningConnections() }
+
+  package func routes(
+    of interface: ContainerInterface
+  ) throws(HostNetworkError) -> ContainerRoutes { try interface.routes() }
 
   package func delete(_ interface: ContainerInterface) throws(HostNetworkError) {
     try interface.detach()

@@ -26,9 +26,10 @@
 //   that is one.
 // - `TestFrameSender`: frames from the far end of a pair, to see whether they come through.
 // - `AddressWatch`: who else says that it has an address.
-// - `ContainerCondition`: what became of a container's interface.
+// - `ContainerCondition`, `ContainerRoutes`: what became of a container's interface and routes.
 // - `IPsecPolicy`, `IPsecMonitor`, `EarlierProgram`: what others have set up that Weft's frames
 //   would pass by, or that takes them first.
-// - `FirewallRules`, `Publication`, `PacketFilter`, `TrackedFlow`: our table of nftables, and flows
-//   that are to follow it. `FirstPacket`, `Ruleset`, `OtherFirewalls`: what the rules of others do.
+// - `FirewallRules`, `Entrance`, `Publication`: our table of nftables. `PacketFilter` writes it by
+//   a `TableChange`, checks it by a `TableSurvey`, and has each `TrackedFlow` follow it.
+// - `FirstPacket`, `Ruleset`, `OtherFirewalls`: what the rules of others do.
 // - `VLANReception`: what a NIC takes of a VLAN.

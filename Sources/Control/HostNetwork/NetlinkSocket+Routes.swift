@@ -180,8 +180,15 @@ extension NetlinkSocket {
     return route
   }
 
+  /// The router of the best route to an address among those of one interface; nil without one.
+  mutating func gateway(
+    to address: IPv4Address, through interface: InterfaceIndex
+  ) throws(HostNetworkError) -> IPv4Address? {
+    try askForRoute(to: address, flags: 0, through: interface)?.gateway
+  }
+
   private mutating func askForRoute(
-    to address: IPv4Address, flags: UInt32
+    to address: IPv4Address, flags: UInt32, through interface: InterfaceIndex? = nil
   ) throws(HostNetworkError) -> Route? {
     var header = rtmsg()
     header.rtm_family = UInt8(AF_INET)
@@ -189,6 +196,9 @@ extension NetlinkSocket {
     header.rtm_flags = flags
     var message = NetlinkMessage(type: RTM_GETROUTE, header: header)
     message.append(Int(RTA_DST.rawValue), address)
+    if let interface {
+      message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
+    }
     var found: Route?
     do {
       try request(message, call: "RTM_GETROUTE", subject: address.description) {

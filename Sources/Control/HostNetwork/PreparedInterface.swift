@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Inet
+internal import Reports
 
 /// A container's pair that is there and still down on both ends, so that nothing passes yet.
 ///
@@ -149,6 +150,7 @@ package struct PreparedInterface: ~Copyable {
     for prefix in record.addresses {
       try netlink.addAddress(prefix, to: link.index)
     }
+    if let bandwidth = specification.bandwidth { try netlink.limit(link, to: bandwidth) }
     try netlink.change(link.index, .up)
     if let gateway = specification.gateway, let all = IPv4Prefix(IPv4Address(bits: 0), length: 0) {
       // It may be in another subnet than the container.

@@ -31,7 +31,8 @@ extension TextReport {
     var table: TextTable = TextTable(columns: titles.map { ($0, .left) })
     for report in reports {
       let service: ClusterService = report.kubernetes
-      let external: String = service.externalIPs.map(\.description).joined(separator: ",")
+      let outer: [IPv4Address] = service.externalIPs + (service.restriction?.addresses ?? [])
+      let external: String = outer.map(\.description).joined(separator: ",")
       var head: [String] = [
         service.name, "\(service.clusterIP)", external.isEmpty ? "-" : external,
       ]

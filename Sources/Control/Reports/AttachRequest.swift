@@ -36,6 +36,8 @@ package struct AttachRequest: StrictRequest, Hashable {
   package var multicastRoute: Bool?
   /// Ports of the host that lead to its first address; nil: those that do already.
   package var ports: [PortBinding]?
+  /// Limits for a new veth; nil: none.
+  package var bandwidth: Bandwidth?
   /// The VLAN that it is to be on instead of the overlay; then it gets only addresses that are
   /// named.
   package var vlan: Int32?
@@ -102,6 +104,7 @@ package struct AttachRequest: StrictRequest, Hashable {
     (name: "isolated", accepted: "true or false"),
     (name: "multicast_route", accepted: "true or false"),
     (name: "ports", accepted: PortBinding.accepted),
+    (name: "bandwidth", accepted: Bandwidth.accepted),
     (name: "vlan", accepted: "the number of a VLAN, 1 to 4094"),
     (name: "parent", accepted: "the host's interface that carries the VLAN's tags, like eth1"),
     (name: "memif", accepted: MemifName.accepted),
@@ -111,7 +114,7 @@ package struct AttachRequest: StrictRequest, Hashable {
     case netns, pid, addresses, mac, interface, names, gateway, isolated, vlan, parent, ports
     case multicastRoute = "multicast_route"
     case waitSeconds = "wait_seconds"
-    case labels, pod, memif, resolver
+    case labels, pod, memif, resolver, bandwidth
   }
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
@@ -132,6 +135,7 @@ package struct AttachRequest: StrictRequest, Hashable {
     isolated = try container.decodeIfPresent(Bool.self, forKey: .isolated)
     multicastRoute = try container.decodeIfPresent(Bool.self, forKey: .multicastRoute)
     ports = try container.decodeIfPresent([PortBinding].self, forKey: .ports)
+    bandwidth = try container.decodeIfPresent(Bandwidth.self, forKey: .bandwidth)
     vlan = try container.decodeNumber(Int32.self, forKey: .vlan, of: Self.self)
     parent = try container.decodeIfPresent(String.self, forKey: .parent)
     memif = try container.decodeIfPresent(String.self, forKey: .memif)
@@ -167,6 +171,8 @@ extension AttachRequest {
     package var memif: String?
     /// The device of a port of DPDK.
     package var dpdk: DPDKDevice?
+    /// Limits for its veth; nil: none.
+    package var bandwidth: Bandwidth?
     /// Whether the configuration file asks for it.
     package var isConfigured: Bool = false
 
@@ -214,13 +220,19 @@ extension AttachRequest {
         accepted: Self.accepted("gateway"))
     }
     try PortBinding.check(ports ?? [])
+    try bandwidth?.check()
+    guard bandwidth == nil || memif == nil && dpdk == nil else {
+      throw RequestError(
+        "only a veth can be limited", field: "bandwidth", accepted: "either memif or bandwidth")
+    }
     let vlan = try validatedVLAN()
     return Validated(
       namespace: namespace, addresses: typed, subnets: vlan == nil ? subnets : [], mac: mac,
       interface: interface ?? vlan.map { "vlan\($0.number)" }
         ?? memif.map { _ in MemifName.usualInterface } ?? dpdk.map { _ in "dpdk0" },
       patience: .seconds(wait), names: names, gateway: gateway, isIsolated: isolated,
-      hasMulticastRoute: multicastRoute ?? (vlan == nil), vlan: vlan, memif: memif, dpdk: dpdk)
+      hasMulticastRoute: multicastRoute ?? (vlan == nil), vlan: vlan, memif: memif, dpdk: dpdk,
+      bandwidth: bandwidth)
   }
 
   /// The namespace that it names, or else its socket; throws if that is none.

@@ -41,6 +41,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var labels: [String: String]?
   /// In the answer to the attach of a container of Docker, its first process; nil elsewhere.
   package var pid: Int32?
+  /// Where its default route by this interface leads; nil if it has none, or that is not known.
+  package var gateway: IPv4Address?
   /// The number of its VLAN; nil on the overlay.
   package var vlan: UInt16?
   /// The host's interface to that VLAN.
@@ -72,6 +74,6 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     case labels
     case hostInterface = "host_interface"
     case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
-    case vlan, parent, memif, dpdk, pod
+    case vlan, parent, memif, dpdk, pod, gateway
   }
 }

@@ -6,8 +6,8 @@ internal import NIOPosix
 
 /// One look at whether a server is healthy.
 package struct HealthProbe: Sendable {
-  /// Its thread is started by the first probe.
-  private static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+  /// Its thread is started by the first probe, or by a `HealthServer`.
+  static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
 
   private let server: Inet.SocketAddress
   private let path: String?

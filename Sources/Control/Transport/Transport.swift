@@ -8,7 +8,8 @@
 // `SessionTable` owns them, `SessionHandler` is one of them, `Outbox` holds what waits to be sent
 // on it, and `AcceptGate` lets in new ones at the rate of a `TokenBucket`. PathMTU/ has
 // `PathMTUWatcher`, which reports a `PathMTUComplaint` when a router could not pass on a datagram.
-// `HealthProbe` looks whether a replica of a service answers.
+// `HealthProbe` looks whether a replica of a service answers, and `HealthServer` answers the
+// checks of load balancers.
 //
 // What the other ends do can make this module and its receiver hold no more than, with the limits'
 // defaults:

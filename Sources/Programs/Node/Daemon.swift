@@ -288,6 +288,7 @@ package struct Daemon: Sendable {
       mesh: Daemon.meshOptions(of: configuration),
       allocation: configuration.allocationOptions(on: facts), names: configuration.nameOptions)
     options.isKernelCarrying = configuration.datapath == .automatic
+    options.keepsSource = configuration.keepsSource
     options.copiesDSCP = configuration.underlay.copiesDSCP
     options.isolation = configuration.isolation
     options.tappedUnderlay = configuration.underlay.tapped

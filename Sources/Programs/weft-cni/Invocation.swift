@@ -61,9 +61,11 @@ struct Invocation {
       var aliases: [String: [String]]?
       /// A pod's, from runtimes that know this capability.
       var annotations: [String: String]?
+      /// Rates and bursts in bits, by names like `ingressRate`.
+      var bandwidth: [String: UInt64]?
 
       private enum CodingKeys: String, CodingKey {
-        case ips, mac, aliases
+        case ips, mac, aliases, bandwidth
         case annotations = "io.kubernetes.cri.pod-annotations"
       }
     }
@@ -225,6 +227,33 @@ struct Invocation {
       guard let prefix = IPv4Prefix(ip.address), !present.contains(prefix) else { continue }
       throw PluginError(.changed, "\(interface) has lost \(prefix): start the container anew")
     }
+  }
+
+  /// Throws if `ADD` gave the interface a default route, and that does not lead to `present` now.
+  func checkEarlierGateway(is present: IPv4Address?) throws(PluginError) {
+    let result: NetworkResult? = configuration.prevResult
+    let own = result?.interfaces?.firstIndex { $0.name == interface && $0.sandbox == namespace }
+    guard let gateway = result?.ips?.first(where: { $0.interface == own })?.gateway,
+      result?.routes?.contains(where: { $0.dst == Self.everywhere && $0.gw == gateway }) == true,
+      IPv4Address(gateway) != present
+    else { return }
+    throw PluginError(
+      .changed, "\(interface) has lost its default route by \(gateway): start the container anew")
+  }
+
+  /// The limits that the runtime asks for; nil if there are none.
+  var bandwidth: Bandwidth? {
+    // containerd begins the names with capitals.
+    let given = configuration.runtimeConfig?.bandwidth ?? [:]
+    let numbers = Dictionary(given.map { ($0.key.lowercased(), $0.value) }) { max($0, $1) }
+    let limits: [Bandwidth.Limit?] = ["ingress", "egress"].map { direction in
+      guard let rate = numbers["\(direction)rate"], rate > 0 else { return nil }
+      // Annotations have no burst. Runtimes say the largest number of 32 bits for them, by which
+      // hundreds of MB would pass without a limit.
+      let burst = numbers["\(direction)burst"].flatMap { 1..<0x7FFF_FFF0 ~= $0 ? $0 : nil }
+      return Bandwidth.Limit(rate: rate, burst: burst)
+    }
+    return limits == [nil, nil] ? nil : Bandwidth(ingress: limits[0], egress: limits[1])
   }
 
   /// The version in which answers are written.

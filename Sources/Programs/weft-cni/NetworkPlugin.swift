@@ -58,7 +58,7 @@ struct NetworkPlugin {
       request.pod = invocation.arguments["K8S_POD_NAMESPACE"].map {
         "\($0)/\(invocation.arguments["K8S_POD_NAME"] ?? "")"
       }
-      request.memif = memif
+      (request.memif, request.bandwidth) = (memif, invocation.bandwidth)
       mayBeAttached = true
       let report = try asking { () throws(ControlClientError) in try client.attach(request) }
       receipt.mac = report.mac
@@ -232,5 +232,7 @@ struct NetworkPlugin {
       throw PluginError(.changed, "\(place) passes no frames: \(report.detail)")
     }
     try invocation.checkEarlierAddresses(areAmong: report.addresses)
+    // The client of a memif port has its own routes.
+    if report.memif == nil { try invocation.checkEarlierGateway(is: report.gateway) }
   }
 }

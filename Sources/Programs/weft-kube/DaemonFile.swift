@@ -18,6 +18,8 @@ struct DaemonFile {
     // Pods outlive the pod of Weft, and have their names in the cluster's own DNS.
     set("attachments", "on_stop", text: keepsContainers ? "keep" : "remove")
     set("dns", "domain", text: "")
+    let keepsSource = try settings.word("WEFT_KEEP_SOURCE", of: ["true", "false"])
+    if let keepsSource { keepFirst("firewall", "keep_source", keepsSource) }
     let range = try settings.value("WEFT_RANGE", "a network like 10.32.0.0/12", Settings.network)
     set("ipam", "range", text: range ?? "10.32.0.0/12")
     set("ipam", "host_count", number: try settings.number("WEFT_HOST_COUNT", in: 1...4096))

@@ -18,12 +18,20 @@ struct ServiceObject: Watched {
   }
 
   struct Spec: Decodable, Equatable {
+    struct Affinity: Decodable, Equatable {
+      struct Client: Decodable, Equatable { let timeoutSeconds: Int? }
+
+      let clientIP: Client?
+    }
+
     let clusterIP: String?
     let clusterIPs: [String]?
     let ports: [Port]?
     let externalIPs: [String]?
     let loadBalancerSourceRanges: [String]?
+    let healthCheckNodePort: UInt16?
     let sessionAffinity: String?
+    let sessionAffinityConfig: Affinity?
     let internalTrafficPolicy: String?
     let externalTrafficPolicy: String?
   }
@@ -50,7 +58,7 @@ struct ServiceObject: Watched {
   /// As a node sees it; nil without a cluster IP of IPv4, and if it asks for another proxy.
   func service(with slices: [SliceObject], at node: String) -> ClusterService? {
     let addresses = (spec.clusterIPs ?? [spec.clusterIP ?? ""]).compactMap { IPv4Address($0) }
-    guard let address = addresses.first,
+    guard let address = addresses.first, !metadata.isHeadless,
       metadata.labels?["service.kubernetes.io/service-proxy-name"] == nil
     else { return nil }
     let ports = (spec.ports ?? []).compactMap { port -> ClusterService.Port? in
@@ -59,23 +67,43 @@ struct ServiceObject: Watched {
       var seen: Set<SocketAddress> = []
       let endpoints = slices.flatMap { $0.endpoints(of: port, at: node) }
         .sorted { $0.rank < $1.rank }.filter { seen.insert($0.address).inserted }
-      return .init(
-        transport: transport, port: number, nodePort: port.nodePort, endpoints: endpoints)
+      let nodePort: UInt16? = port.nodePort == 0 ? nil : port.nodePort
+      return .init(transport: transport, port: number, nodePort: nodePort, endpoints: endpoints)
     }
     var service = ClusterService(name: key, clusterIP: address, ports: ports)
-    let external = ((spec.externalIPs ?? []) + balancerAddresses).compactMap { IPv4Address($0) }
-    service.externalIPs = Set(external).sorted()
+    let external = Set((spec.externalIPs ?? []).compactMap { IPv4Address($0) })
+    let (balancers, sources) = (balancerAddresses, sourceRanges)
+    if sources.isEmpty || balancers.isEmpty {
+      service.externalIPs = external.union(balancers).sorted()
+    } else {
+      service.externalIPs = external.subtracting(balancers).sorted()
+      service.restriction = .init(of: balancers.sorted(), to: sources)
+    }
     service.hasAffinity = spec.sessionAffinity == "ClientIP"
+    service.affinitySeconds = spec.sessionAffinityConfig?.clientIP?.timeoutSeconds
+    service.healthPort = spec.healthCheckNodePort == 0 ? nil : spec.healthCheckNodePort
     service.isInternalLocal = spec.internalTrafficPolicy == "Local"
     service.isExternalLocal = spec.externalTrafficPolicy == "Local"
     return service
   }
 
-  /// None if they are for some clients only, as weftd would let all in.
-  private var balancerAddresses: [String] {
-    let sources = spec.loadBalancerSourceRanges ?? []
-    guard sources.isEmpty || sources.contains("0.0.0.0/0") else { return [] }
-    return (status?.loadBalancer?.ingress ?? []).filter { $0.ipMode != "Proxy" }.compactMap(\.ip)
+  /// Not those of a balancer that makes connections of its own, which nobody is to pass by.
+  private var balancerAddresses: Set<IPv4Address> {
+    let entrances = (status?.loadBalancer?.ingress ?? []).filter { $0.ipMode != "Proxy" }
+    return Set(entrances.compactMap { IPv4Address($0.ip ?? "") })
+  }
+
+  /// Those of IPv4; none if they admit everybody.
+  ///
+  /// The API server lets blanks around them pass, and numbers that begin with zeros.
+  private var sourceRanges: [IPv4Prefix] {
+    let ranges: [IPv4Prefix] = (spec.loadBalancerSourceRanges ?? []).compactMap { text in
+      let numbers = text.split { !$0.isNumber }.compactMap { UInt8($0) }
+      guard !text.contains(":"), numbers.count == 5 else { return nil }
+      let bits: UInt32 = numbers.prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
+      return IPv4Prefix(IPv4Address(bits: bits), clamping: numbers[4])
+    }
+    return ranges.contains { $0.length == 0 } ? [] : ranges
   }
 }
 
@@ -87,9 +115,17 @@ struct SliceObject: Watched {
     let terminating: Bool?
   }
 
+  struct Hints: Decodable, Equatable {
+    struct Place: Decodable, Equatable { let name: String? }
+
+    let forZones: [Place]?
+    let forNodes: [Place]?
+  }
+
   struct Endpoint: Decodable, Equatable {
     let addresses: [String]?
     let conditions: Conditions?
+    let hints: Hints?
     let nodeName: String?
     /// Has the node before Kubernetes 1.21.
     let topology: [String: String]?
@@ -102,6 +138,7 @@ struct SliceObject: Watched {
   static let pageLength: Int = 40
 
   let metadata: ObjectMetadata
+  let addressType: String?
   let ports: [ServiceObject.Port]?
   let endpoints: [Endpoint]?
 
@@ -115,18 +152,27 @@ struct SliceObject: Watched {
   func endpoints(of port: ServiceObject.Port, at node: String) -> [ClusterService.Endpoint] {
     let name = port.name ?? ""
     let own = ports?.first { $0.name ?? "" == name && $0.transport == port.transport }
-    guard let number = own?.number else { return [] }
+    guard let number = own?.number, addressType != "FQDN", !metadata.isHeadless else { return [] }
     return (endpoints ?? []).compactMap { one in
       let isReady = one.conditions?.ready ?? true
       let isTerminating = one.conditions?.terminating ?? false
       guard let address = IPv4Address(one.addresses?.first ?? ""),
         isReady || isTerminating && one.conditions?.serving != false
       else { return nil }
-      return ClusterService.Endpoint(
+      var endpoint = ClusterService.Endpoint(
         SocketAddress(address, port: number), isReady: isReady, isTerminating: isTerminating,
         isLocal: (one.nodeName ?? one.topology?["kubernetes.io/hostname"]) == node)
+      let (zones, nodes) = (one.hints?.forZones ?? [], one.hints?.forNodes ?? [])
+      if !zones.isEmpty { endpoint.zones = zones.compactMap(\.name) }
+      if !nodes.isEmpty { endpoint.isForThisNode = nodes.contains { $0.name == node } }
+      return endpoint
     }
   }
+}
+
+extension ObjectMetadata {
+  /// Whether it has the label by which kube-proxy leaves a Service or a slice out.
+  fileprivate var isHeadless: Bool { labels?["service.kubernetes.io/headless"] != nil }
 }
 
 extension ClusterService.Endpoint {

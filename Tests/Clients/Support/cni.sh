@@ -45,12 +45,16 @@ add_machine() {
 
 # Makes both machines, and the image box:1 of busybox.
 begin() {
-  local applet
   begin_machines findmnt
   trap 'echo "$title: FAIL: in ${FUNCNAME[*]:-main}, lines $LINENO ${BASH_LINENO[*]}" >&2' ERR
   add_machine a
   add_machine b
   join_machines a b
+  make_box_image
+}
+
+make_box_image() {
+  local applet
   install -D -t "$scratch/box/bin" "$(command -v busybox)"
   for applet in httpd ip ping sh sleep wget; do ln -s busybox "$scratch/box/bin/$applet"; done
   echo hello >"$scratch/box/index.html"

@@ -192,17 +192,9 @@ try_policy_through_service() {
 }
 
 try_without_proxy() {
-  local machine client way
+  local client way
   say "kube-proxy is left out"
-  for machine in a b; do
-    end "$machine" kube-proxy KILL
-    on "$machine" kube-proxy --cleanup >/dev/null 2>&1 || true
-    if on "$machine" iptables -t nat -S | grep KUBE-SVC; then fail "kube-proxy's rules stay"; fi
-  done
-  system patch configmap weft -p "data: {WEFT_REPLACE_KUBE_PROXY: 'true',
-    KUBERNETES_SERVICE_HOST: ${address[a]}, KUBERNETES_SERVICE_PORT: '6443'}" >/dev/null
-  system rollout restart daemonset/weft >/dev/null
-  rolled_out
+  replace_proxy a b
   try_policy_through_service
   say "a Service answers pods, its own pod and nodes, also at node ports and an external address"
   add_service blue-web 82 'externalIPs: [10.96.0.200]'

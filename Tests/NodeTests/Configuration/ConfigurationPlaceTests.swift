@@ -97,7 +97,7 @@ import Testing
         "ipam.default_subnet", "ipam.host_count", "ipam.seed", "ipam.observer",
         "dns.domain", "dns.addresses", "dns.port", "dns.ttl_seconds", "dns.resolv_conf",
         "docker.plugin", "docker.engine", "docker.settings", "docker.proxy", "docker.attach_all",
-        "docker.set_resolver", "firewall.enabled", "metrics.address",
+        "docker.set_resolver", "firewall.enabled", "firewall.keep_source", "metrics.address",
       ])
     #expect(running.logLevel == file.logLevel && running.overlay == file.overlay)
     #expect(running.attachments.onStop == file.attachments.onStop && running.vteps == file.vteps)
@@ -166,6 +166,7 @@ private let changedFiles = [
   ("docker.attach_all", "attach_all = false", "attach_all = true"),
   ("docker.set_resolver", "set_resolver = false", "set_resolver = true"),
   ("api.address", ":6790", ":6791"),
+  ("firewall.keep_source", "keep_source = true", "keep_source = false"),
   ("firewall.enabled", "enabled = false", "enabled = true"),
   ("isolation.attachments", "\"all\"", "\"off\""),
   ("isolation.subnets", "172.20.", "172.21."),

@@ -100,6 +100,7 @@ import Testing
         api.socket = "/run/other.sock"
         api.address = "127.0.0.1:6790"
         firewall.enabled = false
+        firewall.keep_source = true
         isolation = { attachments = 'all', subnets = ['172.20.0.0/16'], other_ether_types = 'drop',\
          ipv6_prefixes = ['FD00:0001:0::/64'], ether_types = ['0x88F7'] }
         metrics = { address = "0.0.0.0:6782" }
@@ -265,6 +266,7 @@ let completeFile = """
 
   [firewall]
   enabled = false
+  keep_source = true
 
   [isolation]
   attachments = "all"

@@ -199,6 +199,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "docker.proxy": [.init("\"no\"", "\"no\" is text, not a truth value")],
   "docker.attach_all": [.init("\"no\"", "\"no\" is text, not a truth value")],
   "docker.set_resolver": [.init("\"no\"", "\"no\" is text, not a truth value")],
+  "firewall.keep_source": [.init("\"no\"", "\"no\" is text, not a truth value")],
   "firewall.enabled": [.init("\"no\"", "\"no\" is text, not a truth value")],
   "isolation.attachments": words("allocated"),
   "isolation.subnets": texts("10.0.0.0/8", "is not an IPv4 network"),

@@ -15,6 +15,7 @@ struct Balancer: Part {
   private var view: ClusterView = ClusterView()
   private var services: [BalancedServiceReport] = []
   private var gateway: MACAddress?
+  private var localAddresses: Set<IPv4Address> = []
   private var plan: ServicePlan = ServicePlan(ClusterView(), [], gateway: nil)
   private var addresses: [String: IPv4Prefix] = [:]
   /// Subnets in which the host has asked for an address in this minute.
@@ -24,11 +25,12 @@ struct Balancer: Part {
     switch event {
     case .cluster(let view, let services): (self.view, self.services) = (view, services)
     case .hostStation(let mac): gateway = mac
+    case .localAddresses(let addresses): localAddresses = addresses
     case .minute: asked = []
     default: return
     }
     let before = plan
-    plan = ServicePlan(view, services, gateway: gateway)
+    plan = ServicePlan(view, services, gateway: gateway, localAddresses: localAddresses)
     if plan.frontends != before.frontends { outbox.tell(.frontends(plan.frontends)) }
     if plan.entrances != before.entrances { outbox.tell(.entrances(plan.entrances)) }
     if plan.localPods != before.localPods { outbox.tell(.localPods(plan.localPods)) }

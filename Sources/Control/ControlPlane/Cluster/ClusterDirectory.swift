@@ -46,6 +46,7 @@ struct ClusterDirectory: Part {
 
   private let surroundings: Surroundings
   private let name: PeerName
+  private let keepsSource: Bool
   private var documents: Documents
   private var log: ChangeLog
   private var residents: Residents
@@ -61,6 +62,7 @@ struct ClusterDirectory: Part {
   init(_ options: ControlPlane.Options, saved: ControlPlane.Saved, _ surroundings: Surroundings) {
     self.surroundings = surroundings
     name = options.mesh?.name ?? .unknown
+    keepsSource = options.keepsSource
     residents = Residents(badges: saved.cluster.badges, names: saved.names.names)
     attendance = Attendance(at: surroundings.clock())
     documents = Documents(Array(saved.cluster.documents.values), clock: saved.cluster.clock)
@@ -87,6 +89,7 @@ struct ClusterDirectory: Part {
       residents.set(badge, at: port, &outbox)
     case .named(let entries): for entry in entries { residents.note(entry) }
     case .overlayAddresses(let addresses): base.own.addresses = addresses
+    case .hostStation(let mac) where keepsSource: base.own.gateway = mac
     case .health(let health): base.own.health = health
     case .kubernetes(let state):
       feed.begin(at: state.revision, now: now)
@@ -134,6 +137,7 @@ struct ClusterDirectory: Part {
       agenda.overflow = max(0, agenda.overflow - 1)
       agenda.refusal.seconds = max(0, agenda.refusal.seconds - 1)
       documents.removals.clock = Int(now.seconds) - agenda.clockZero
+    case .membersWanted where agenda.vigil < 30: wake(.everybody, &outbox)
     case .minute: sweep(at: now, &outbox)
     case .directoryDue: tellView(&outbox)
     case .due: break

@@ -30,13 +30,17 @@ struct ClusterParts {
   var restrictions: Restrictions
   var directory: ClusterDirectory
   var policies: Policies
+  private var sources: SourceKeeping = SourceKeeping()
+  private var addresses: LocalAddresses
   var balancer: Balancer = Balancer()
+  private var health: NodeHealth = NodeHealth()
   var checks: Checks
 
   init(_ options: ControlPlane.Options, saved: ControlPlane.Saved, _ surroundings: Surroundings) {
     restrictions = Restrictions(options, saved: saved.cluster, surroundings)
     directory = ClusterDirectory(options, saved: saved, surroundings)
     policies = Policies(options)
+    addresses = LocalAddresses(surroundings)
     checks = Checks(surroundings)
   }
 
@@ -44,7 +48,11 @@ struct ClusterParts {
     restrictions.hear(event, at: now, &outbox)
     directory.hear(event, at: now, &outbox)
     policies.hear(event, at: now, &outbox)
+    // Before the balancer: the packet filter has to know a server before it leads anybody there.
+    sources.hear(event, at: now, &outbox)
+    addresses.hear(event, at: now, &outbox)
     balancer.hear(event, at: now, &outbox)
+    health.hear(event, at: now, &outbox)
     checks.hear(event, at: now, &outbox)
   }
 
@@ -62,7 +70,7 @@ struct ClusterParts {
   /// What is wrong with them.
   func problems(at now: MeshInstant, hasFirewall: Bool) -> [String] {
     restrictions.problems + directory.problems + policies.problems(at: now)
-      + balancer.problems(hasFirewall: hasFirewall)
+      + balancer.problems(hasFirewall: hasFirewall) + health.problems
   }
 
   /// What would become of a connection.

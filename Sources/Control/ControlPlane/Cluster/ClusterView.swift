@@ -30,6 +30,8 @@ struct Roster: Codable, Equatable {
   var isNode: Bool?
   /// The addresses that Kubernetes knows such a node by.
   var nodeAddresses: [IPv4Address]?
+  /// The hardware address of its weft0, if it has `firewall.keep_source`.
+  var gateway: MACAddress?
 }
 
 /// All that policies and services follow from; empty while there are none.

@@ -39,6 +39,7 @@ extension ControlPlane {
     do { try dispatcher.cluster.policies.checkRoom(for: policies) } catch { throw .request(error) }
     let bodies = Dictionary(policies.map { ($0.fullName, Document.body($0)) }) { $1 }
     try await keep { () throws(ControlPlaneError) in try dispatcher.write(.policy, bodies) }
+    await awaitPacketFilter()
     return dispatcher.cluster.policies.own.filter { bodies[$0.policy.fullName] != nil }
   }
 

@@ -221,6 +221,6 @@ extension Policies {
     let port: ClusterService.Port? = objects.services[name]?.ports.first {
       $0.port == target.port && $0.transport.number == transport
     }
-    return port?.serving(onlyLocal: false).map(\.address) ?? []
+    return port?.servers(in: view.kubernetes?.node?.zone).map(\.address) ?? []
   }
 }

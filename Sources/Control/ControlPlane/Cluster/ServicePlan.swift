@@ -31,9 +31,14 @@ struct ServicePlan {
   private let view: ClusterView
   /// That of weft0, behind which all replicas are that are no containers.
   private let gateway: MACAddress?
-  private var taken: Set<String> = []
+  /// Whether replicas are to be judged by the clients of published ports.
+  private var keepsSource: Bool { view.own.gateway != nil }
+  private var taken: (frontends: Set<Entrance.Key>, entrances: Set<Entrance.Key>) = ([], [])
 
-  init(_ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?) {
+  init(
+    _ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?,
+    localAddresses: Set<IPv4Address> = []
+  ) {
     self.view = view
     self.gateway = gateway
     let foreign: [ClusterService] = view.kubernetes?.services.sorted ?? []
@@ -56,21 +61,27 @@ struct ServicePlan {
       return member.addresses.contains(where: pods.contains)
     }.flatMap(\.value.addresses).sorted()
     guard let state = view.kubernetes else { return }
+    let node = ClusterServicePlan.Node(
+      replacesProxy: state.replacesProxy, zone: state.node?.zone, addresses: localAddresses)
     for service in foreign where !left.contains(service.name) {
-      for port in service.ports where port.transport != .sctp {
-        addFrontends(port, of: service, pods: pods)
-        if state.replacesProxy { addEntrances(port, of: service) }
+      // The host of a pod may tell nothing, as one of an earlier version does.
+      let plan = ClusterServicePlan(service, on: node) {
+        view.inhabitants[$0]?.member.mac ?? (pods.contains($0) ? nil : gateway)
       }
+      for frontend in plan.frontends { add(frontend, of: service.name) }
+      for entrance in plan.entrances { add(entrance, of: service.name) }
     }
   }
 
   private mutating func add(_ frontend: Frontend, of name: String) {
-    let isFree = taken.insert("\(frontend.address) \(frontend.isUDP)").inserted
+    let (address, port) = (frontend.address.address, frontend.address.port)
+    let key = Entrance.Key(address, port: port, frontend.isUDP ? .udp : .tcp)
+    let isFree = taken.frontends.insert(key).inserted
     if isFree { frontends.append(frontend) } else { rivals.insert(name) }
   }
 
   private mutating func add(_ entrance: Entrance, of name: String) {
-    let isFree = taken.insert(entrance.key).inserted
+    let isFree = taken.entrances.insert(entrance.key).inserted
     if isFree { entrances.append(entrance) } else { rivals.insert(name) }
   }
 
@@ -108,8 +119,10 @@ struct ServicePlan {
     }
     let local = report.replicas.filter { view.inhabitants[$0.address]?.isLocal == true }
     let hasOutsider = report.replicas.contains { view.inhabitants[$0.address] == nil }
-    // The host would not take its own packets back from weft0, to route them to an outsider.
-    let direct = service.mode == .host ? Self.serving(local) : hasOutsider ? weights : nil
+    // The host would not take its own packets back from weft0, to route them to an outsider. And it
+    // has to know the replica to know whether that needs source NAT.
+    let direct =
+      service.mode == .host ? Self.serving(local) : hasOutsider || keepsSource ? weights : nil
     for published in service.publish {
       guard let port = service.port(behind: published) else { continue }
       var entrance = Entrance(nil, port: published.port, isUDP: port.isUDP)
@@ -126,60 +139,11 @@ struct ServicePlan {
       unexposed[service.name] = IPv4Prefix(prefix.network, clamping: prefix.length)
     }
   }
-
-  // MARK: Those of Kubernetes
-
-  private mutating func addFrontends(
-    _ port: ClusterService.Port, of service: ClusterService, pods: Set<IPv4Address>
-  ) {
-    let hasProxy = view.kubernetes?.replacesProxy == false
-    for address in [service.clusterIP] + service.externalIPs {
-      let onlyLocal = service.isInternalLocal && address == service.clusterIP
-      let serving = port.serving(onlyLocal: onlyLocal).map(\.address)
-      let known = serving.filter {
-        view.inhabitants[$0.address] != nil || !pods.contains($0.address)
-      }
-      // Their hosts tell nothing, as those of an earlier version do: the packet filter finds them.
-      if known.isEmpty, !serving.isEmpty { continue }
-      // A load balancer may do more than to pass connections on.
-      if hasProxy, address != service.clusterIP { continue }
-      let frontend = Frontend(
-        SocketAddress(address, port: port.port), isUDP: port.transport == .udp,
-        choice: service.hasAffinity ? .clientHash : .connectionHash,
-        replicas: known.compactMap { replica($0, weight: 1) }, answersARP: false)
-      add(frontend, of: service.name)
-    }
-  }
-
-  private mutating func addEntrances(_ port: ClusterService.Port, of service: ClusterService) {
-    let isUDP = port.transport == .udp
-    var all = ([service.clusterIP] + service.externalIPs).map {
-      Entrance($0, port: port.port, isUDP: isUDP)
-    }
-    if let number = port.nodePort { all.append(Entrance(nil, port: number, isUDP: isUDP)) }
-    for var entrance in all {
-      let isInternal = entrance.address == service.clusterIP
-      let onlyLocal = isInternal ? service.isInternalLocal : service.isExternalLocal
-      for one in port.serving(onlyLocal: onlyLocal) { entrance.targets[one.address] = 1 }
-      entrance.choice = service.hasAffinity ? .clientHash : .random
-      entrance.keepsSource = onlyLocal && !isInternal
-      add(entrance, of: service.name)
-    }
-  }
 }
 
 extension BalancedServiceReport {
   /// What it takes of `ServicePlan.entryCountMax`.
   var entryCount: Int { (service.ports.count + service.publish.count) * (1 + replicas.count) }
-}
-
-extension ClusterService {
-  /// What it takes of `ServicePlan.entryCountMax`.
-  fileprivate var entryCount: Int {
-    ports.reduce(0) { sum, port in
-      sum + (1 + externalIPs.count + (port.nodePort == nil ? 0 : 1)) * (1 + port.endpoints.count)
-    }
-  }
 }
 
 extension BalancedService.Balance {

@@ -51,6 +51,8 @@ struct Attachment {
   var mtu = 0
   /// The one by which the data plane limits its frames.
   var servedMTU = 0
+  /// As they were found last.
+  var routes: ContainerRoutes = ContainerRoutes()
   /// Addresses that somebody took off it.
   private(set) var lostCount = 0
   /// When the port may be opened again for another one.
@@ -273,6 +275,7 @@ struct Attachment {
       hostInterface: interface.hostEnd, interface: record.containerInterface,
       netns: record.namespacePath, mac: ownMAC ?? record.mac, addresses: record.addresses,
       state: trouble == nil ? .attached : .down, detail: trouble ?? "")
+    report.gateway = routes.gateway
     (report.vlan, report.parent) = (vlan?.number, vlan?.parent)
     report.memif = memif.map { MemifReport(socket: $0, mac: record.mac, mtu: mtu) }
     if record.isDPDK { report.dpdk = DPDKReport(path: record.namespacePath, mtu: mtu) }

@@ -80,6 +80,9 @@ extension [PortIndex: Attachment] {
     {
       throw .alreadyAttached("the container is attached with another isolation; detach it first")
     }
+    guard request.bandwidth == nil else {
+      throw .alreadyAttached("\(known.place) is attached, and gets no limits now; detach it first")
+    }
     guard let memif = request.memif else { return }
     let mac = known.interface.record.mac
     guard memif == known.memif, request.mac ?? mac == mac else {
@@ -149,10 +152,17 @@ extension [PortIndex: Attachment] {
   }
 
   func ports(concernedBy event: ContainerEvent) -> [PortIndex] {
+    if case .rerouted = event { return [] }
     guard case .changed(let index, let namespace) = event else { return Array(keys) }
     let peer = ContainerInterface.Peer(index: index, namespace: namespace)
     return values.filter { $0.interface.peer == peer || $0.interface.record.isAwaited }
       .map(\.port)
+  }
+
+  /// Those whose routes may have changed; an interface that goes down loses them without a word.
+  func ports(reroutedBy event: ContainerEvent) -> [PortIndex] {
+    guard case .rerouted(let namespace) = event else { return ports(concernedBy: event) }
+    return values.filter { $0.interface.peer?.namespace == namespace }.map(\.port)
   }
 
   func holder(of address: IPv4Address) -> Attachment? {

@@ -46,6 +46,7 @@ struct ContainerMaker {
     specification.mac = mac
     specification.vlan = request.vlan
     specification.gateway = request.gateway
+    specification.bandwidth = request.bandwidth
     specification.isIsolated = request.isIsolated
     specification.hasMulticastRoute = request.hasMulticastRoute
     specification.keepsOffloads = surroundings.engine.kernelTable != nil

@@ -64,6 +64,9 @@ struct Containers: Part {
       look(at: events.flatMap(attachments.ports(concernedBy:)), at: now, &outbox)
     case .containersChanged(let events):
       look(at: events.flatMap(attachments.ports(concernedBy:)), at: now, &outbox)
+      for port in Set(events.flatMap(attachments.ports(reroutedBy:))) { readRoutes(port, &outbox) }
+    case .attached(let report):
+      if let port = port(behind: report.hostInterface) { readRoutes(port, &outbox) }
     case .look(let ports): look(at: ports, at: now, &outbox)
     case .filters(let filters):
       firstFilters.follow(Set(filters.keys), attachments, surroundings, &outbox)
@@ -89,6 +92,15 @@ struct Containers: Part {
   private func applyFaults(to port: PortIndex) {
     faults.apply(
       to: port, configuredAs: PortFault.containers, interface: interfaceName(of: port))
+  }
+
+  /// Routes that cannot be read, as the namespace's path is gone, count as none.
+  private mutating func readRoutes(_ port: PortIndex, _ outbox: inout Outbox) {
+    guard let attachment = attachments[port], attachment.departure == nil else { return }
+    let routes = (try? surroundings.host.routes(of: attachment.interface)) ?? ContainerRoutes()
+    attachments[port]?.routes = routes
+    guard routes.isOnlyWayOut != attachment.routes.isOnlyWayOut else { return }
+    outbox.tell(.onlyWayOut(port, routes.isOnlyWayOut))
   }
 
   // MARK: Start

@@ -30,6 +30,7 @@ struct Firewall: Part {
 
   private let logger: Logger
   private let nameServer: FirewallRules.NameServer?
+  private let keepsSource: Bool
   private var wanted: SavedFirewall
   private var published: PublishedPorts
   private var exposed: [IPv4Prefix] = []
@@ -41,6 +42,7 @@ struct Firewall: Part {
   private var targets: [String: [IPv4Address]] = [:]
   /// Where it leads into the services of all hosts.
   private var entrances: [Entrance] = []
+  private var servers: FirewallRules.Servers?
   /// This node's pods, and those that the packet filter is known to have.
   private var pods: (wanted: [IPv4Address], enforced: [IPv4Address]) = ([], [])
   /// What the packet filter was told last; nil while a predecessor's rules may be there.
@@ -50,8 +52,11 @@ struct Firewall: Part {
   private var secondsToLook: Int = Firewall.lookSeconds
   private var findings: FirewallFindings = FirewallFindings()
 
-  init(saved: SavedFirewall, names: ControlPlane.NameOptions?, _ surroundings: Surroundings) {
-    nameServer = names.map { FirewallRules.NameServer(port: $0.port, addresses: $0.addresses) }
+  init(saved: SavedFirewall, _ options: ControlPlane.Options, _ surroundings: Surroundings) {
+    nameServer = options.names.map {
+      FirewallRules.NameServer(port: $0.port, addresses: $0.addresses)
+    }
+    keepsSource = options.keepsSource
     logger = surroundings.logger
     wanted = saved
     published = PublishedPorts(saved: saved.published)
@@ -74,6 +79,9 @@ struct Firewall: Part {
       entrances = all
       // They may change faster than they can be written.
       guard openCount == 0 else { return }
+    case .servers(let all):
+      servers = all
+      guard openCount == 0 else { return }
     case .localPods(let addresses):
       pods.wanted = addresses
       guard openCount == 0 else { return }
@@ -89,7 +97,7 @@ struct Firewall: Part {
       return
     case .enforced(let found):
       note(found)
-      guard told?.entrances != entrances || told?.localPods != pods.wanted else { return }
+      guard openCount == 0 else { return }
     default: return
     }
     if let told, told != rules { look(&outbox) }
@@ -107,6 +115,10 @@ struct Firewall: Part {
   private func askForTargets(_ outbox: inout Outbox) {
     let names = Set(wanted.services.values.map(\.target.host)).filter { IPv4Address($0) == nil }
     if !names.isEmpty { outbox.tell(.namesWanted(names)) }
+    // Only their own hosts know whether targets can answer without source NAT.
+    if keepsSource, wanted.services.values.contains(where: { $0.direction == .export }) {
+      outbox.tell(.membersWanted)
+    }
   }
 
   private mutating func note(_ found: FirewallFindings) {
@@ -131,7 +143,7 @@ struct Firewall: Part {
     rules.unrouted = isolated
     rules.entrances = entrances
     rules.publications = published.publications(from: exposed)
-    rules.localPods = pods.wanted
+    (rules.localPods, rules.servers) = (pods.wanted, servers)
     rules.redirections = services.map { report in
       FirewallRules.Redirection(
         port: report.service.port, isUDP: report.service.transport == .udp,

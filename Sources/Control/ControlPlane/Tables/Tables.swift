@@ -90,6 +90,7 @@ struct Tables: Part, ~Copyable {
       model.setFilters(filters)
     case .running(let port, let connections): model.tracker.adopt(connections, at: port)
     case .frontends(let frontends): model.setFrontends(frontends)
+    case .returnPaths(let paths): model.tracker.setReturnPaths(paths)
     case .configured(let options):
       isHeld = false
       kernel?.vxlanPort = options.vxlanPort

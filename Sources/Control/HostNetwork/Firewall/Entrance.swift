@@ -16,100 +16,251 @@ package struct Entrance: Equatable, Sendable {
     case clientHash = "jhash ip saddr"
   }
 
-  /// Nil: every address of the host.
-  package let address: IPv4Address?
-  /// Where clients connect.
-  package let port: UInt16
-  /// Whether it is one of UDP, and not of TCP.
-  package let isUDP: Bool
-  /// Who gets the connections, with weights above 0; without one they are refused.
+  /// A protocol with ports, in the word of nft(8).
+  package enum Transport: String, Sendable {
+    /// RFC 9293.
+    case tcp
+    /// RFC 768.
+    case udp
+    /// RFC 9260.
+    case sctp
+  }
+
+  /// What clients ask for; no two entrances have the same.
+  package struct Key: Hashable, Sendable {
+    /// Nil: every address of the host.
+    package let address: IPv4Address?
+    /// Where they connect.
+    package let port: UInt16
+    /// What that is a port of.
+    package let transport: Transport
+
+    /// Describes it.
+    package init(_ address: IPv4Address?, port: UInt16, _ transport: Transport) {
+      self.address = address
+      self.port = port
+      self.transport = transport
+    }
+  }
+
+  /// Has a client's address keep its target.
+  package struct Affinity: Equatable, Sendable {
+    /// The same for all entrances between which clients keep their targets.
+    let group: Key
+    /// For how long after its last new connection.
+    let seconds: Int
+
+    /// Describes it.
+    package init(group: Key, seconds: Int) {
+      self.group = group
+      self.seconds = seconds
+    }
+  }
+
+  /// What clients ask for.
+  package let key: Key
+  /// Who gets the connections, with weights above 0.
   package var targets: [SocketAddress: UInt16] = [:]
-  /// How one is found.
+  /// If set, these get the connections of machines outside instead and see their addresses, as
+  /// they answer through this host; without one such connections are dropped.
+  package var localTargets: [SocketAddress: UInt16]?
+  /// How a target is found.
   package var choice: Choice = .roundRobin
-  /// Whether targets see the addresses of machines outside, as they answer through this host.
-  package var keepsSource: Bool = false
+  /// Nil: each connection finds its own.
+  package var affinity: Affinity?
+  /// The clients whose connections are not dropped; empty: all.
+  package var sources: [IPv4Prefix] = []
+  /// Whether connections are dropped if there is no target, and not refused.
+  package var isSilent: Bool = false
+  /// Whether it is one of kube-proxy's, which has its port also if a program listens there.
+  package var isOfKubernetes: Bool = false
 
   /// One that leads nowhere yet.
+  package init(_ key: Key) { self.key = key }
+
+  /// The same for TCP or UDP.
   package init(_ address: IPv4Address?, port: UInt16, isUDP: Bool) {
-    self.address = address
-    self.port = port
-    self.isUDP = isUDP
+    key = Key(address, port: port, isUDP ? .udp : .tcp)
   }
 
-  /// What no other one may have, as an element of a set.
-  package var key: String { "\(address.map { "\($0) . " } ?? "")\(transport) . \(port)" }
+  /// Whether it is a port of the host that is left to a program which listens there.
+  var yieldsToPrograms: Bool { key.address == nil && !isOfKubernetes }
 
-  fileprivate var transport: String { isUDP ? "udp" : "tcp" }
-
-  /// What matches a translated connection whose client asked for it.
-  fileprivate var asked: String {
-    "ct status dnat meta l4proto \(transport) ct original proto-dst \(port)"
-      + (address.map { " ct original ip daddr \($0)" } ?? "")
-  }
-
-  /// Each rule takes its share of what those before it have left.
-  fileprivate var rules: [String] {
-    var rest = targets.values.reduce(0) { $0 + Int($1) }
-    let ordered = targets.sorted { ($0.key.address, $0.key.port) < ($1.key.address, $1.key.port) }
-    return ordered.map { target, weight in
-      defer { rest -= Int(weight) }
-      let seed = choice == .roundRobin || choice == .random ? "" : " seed \(target.address.bits)"
-      let share = rest == weight ? "" : "\(choice.rawValue) mod \(rest)\(seed) < \(weight) "
-      return "meta l4proto \(transport) \(share)dnat to \(target)"
-    }
+  /// Whether some client may be sent there.
+  func leads(to target: SocketAddress) -> Bool {
+    targets[target] != nil || localTargets?[target] != nil
   }
 }
 
-// In the words of nft(8). A connection finds its entrance's chain by one look into a map.
-extension [Entrance] {
-  private static let port: String = "meta l4proto . th dport"
-  private static let socket: String = "ip daddr . \(port)"
+// MARK: - In the words of nft(8)
 
-  /// One for each.
-  var chains: [String] {
-    enumerated().map { "chain entrance\($0) {\n\($1.rules.joined(separator: "\n"))\n}\n" }
-  }
+extension Entrance.Key {
+  /// That of its chain.
+  var name: String { "\(transport.rawValue)_\(address?.description ?? "host")_\(port)" }
 
-  /// The rules that lead into these chains.
-  var jumps: [String] {
-    let local = "ip daddr != 127.0.0.0/8 fib daddr type local \(Self.port)"
-    return [(Self.socket, true), (local, false)].flatMap { start, hasAddress in
-      let chosen = enumerated().filter { ($1.address != nil) == hasAddress }
-      return Self.match("\(start) vmap", chosen.map { "\($1.key) : jump entrance\($0)" })
+  /// As an element of a set.
+  var element: String { "\(address.map { "\($0) . " } ?? "")\(transport.rawValue) . \(port)" }
+}
+
+// An entrance is a chain, which a connection finds by one look into a map, and elements of sets. So
+// one can be changed without a word about the others.
+extension Entrance {
+  /// The sets that entrances are in; each is there for addresses, and for ports of the host.
+  enum Role: String, CaseIterable {
+    /// The map that leads into their chains.
+    case entrance
+    /// Those that refuse connections.
+    case closed
+    /// Those of Kubernetes.
+    case proxied
+    /// Those of them with `localTargets`.
+    case local
+
+    func name(hasAddress: Bool) -> String { "\(rawValue)_\(hasAddress ? "addresses" : "ports")" }
+
+    /// What follows `add` for both sets.
+    var declarations: [String] {
+      [true, false].map { hasAddress in
+        let type: String = (hasAddress ? "ipv4_addr . " : "") + "inet_proto . inet_service"
+        let (kind, value) = self == .entrance ? ("map", " : verdict") : ("set", "")
+        return "\(kind) \(FirewallRules.table) \(name(hasAddress: hasAddress))"
+          + " { type \(type)\(value); }"
+      }
     }
   }
 
-  /// The rules for addresses without a target; the kernel refuses a port of the host by itself.
-  var refusals: [String] {
-    let closed = filter { $0.address != nil && $0.targets.isEmpty }
-    return Self.match("ct state new \(Self.socket)", closed.map(\.key)).map { "\($0) reject" }
+  /// What the names of the sets of `affinity` begin with.
+  static let clientsPrefix: String = "clients_"
+
+  /// The sets that it is in.
+  var roles: Set<Role> {
+    var roles: Set<Role> = [.entrance]
+    // The kernel refuses a port of the host by itself, where no program has it.
+    if targets.isEmpty, !isSilent, !yieldsToPrograms { roles.insert(.closed) }
+    if isOfKubernetes { roles.insert(.proxied) }
+    if localTargets != nil { roles.insert(.local) }
+    return roles
+  }
+
+  /// The sets in which the kernel keeps the clients of each target.
+  var clientSets: Set<String> {
+    guard affinity != nil else { return [] }
+    return Set((Array(targets.keys) + Array((localTargets ?? [:]).keys)).compactMap(clients))
+  }
+
+  var chain: FirewallChain {
+    var rules: [String] = []
+    if !sources.isEmpty {
+      let subnets: [String] = sources.map { "\($0.network)/\($0.length)" }
+      rules.append("ip saddr != \(FirewallRules.set(subnets)) drop")
+    }
+    if let localTargets, !targets.isEmpty {
+      rules += (translations(to: localTargets) + ["drop"]).map {
+        "\(FirewallRules.fromOutside) \($0)"
+      }
+    }
+    rules += targets.isEmpty && isSilent ? ["drop"] : translations(to: targets)
+    return FirewallChain(key.name, rules: rules)
+  }
+
+  private func clients(of target: SocketAddress) -> String? {
+    affinity.map { "\(Self.clientsPrefix)\($0.group.name)_\(target.address)_\(target.port)" }
+  }
+
+  /// Each rule takes its share of what those before it have left.
+  private func translations(to targets: [SocketAddress: UInt16]) -> [String] {
+    var rest: Int = targets.values.reduce(0) { $0 + Int($1) }
+    let ordered = targets.sorted { ($0.key.address, $0.key.port) < ($1.key.address, $1.key.port) }
+    var (kept, chosen, plain): ([String], [String], [String]) = ([], [], [])
+    for (target, weight) in ordered {
+      let seed = choice == .roundRobin || choice == .random ? "" : " seed \(target.address.bits)"
+      let share = rest == weight ? "" : "\(choice.rawValue) mod \(rest)\(seed) < \(weight) "
+      rest -= Int(weight)
+      plain.append("\(share)dnat to \(target)")
+      guard let affinity, let set = clients(of: target) else { continue }
+      let note: String = "update @\(set) { ip saddr timeout \(affinity.seconds)s }"
+      kept.append("ip saddr @\(set) \(note) dnat to \(target)")
+      chosen.append("\(share)\(note) dnat to \(target)")
+    }
+    // A rule whose set is full does not match, so the plain ones come in any case.
+    return (kept + chosen + plain).map { "meta l4proto \(key.transport.rawValue) \($0)" }
+  }
+}
+
+// The rules that all entrances have in common.
+extension [Entrance] {
+  private static let port: String = "meta l4proto . th dport"
+  private static let socket: String = "ip daddr . \(port)"
+  private static let hostPort: String = "ip daddr != 127.0.0.0/8 fib daddr type local \(port)"
+  private static let translated: String = "ct status dnat meta l4proto { tcp, udp, sctp }"
+  private static let askedPort: String = "meta l4proto . ct original proto-dst"
+  private static let askedSocket: String = "ct original ip daddr . \(askedPort)"
+
+  /// The rules that lead into their chains.
+  var jumps: [String] {
+    isEmpty
+      ? [] : ["\(Self.socket) vmap @entrance_addresses", "\(Self.hostPort) vmap @entrance_ports"]
+  }
+
+  /// Whether some are kube-proxy's.
+  var replaceProxy: Bool { contains(where: \.isOfKubernetes) }
+
+  /// The rules that refuse a connection to an address without a target.
+  var refusals: [String] { Self.refusing(isEmpty ? [] : ["\(Self.socket) @closed_addresses"]) }
+
+  /// The same for what would reach a program of the host.
+  var inputRefusals: [String] {
+    ["ct status dnat accept"] + refusals + Self.refusing(["\(Self.hostPort) @closed_ports"])
+  }
+
+  /// By a reset, as errors of ICMP are limited in rate.
+  private static func refusing(_ matches: [String]) -> [String] {
+    matches.flatMap {
+      ["ct state new \($0) meta l4proto tcp reject with tcp reset", "ct state new \($0) reject"]
+    }
+  }
+
+  /// What matches the connections that have entered one of Kubernetes.
+  private var proxied: [String] {
+    guard replaceProxy else { return [] }
+    return [
+      "\(Self.translated) \(Self.askedSocket) @proxied_addresses",
+      "\(Self.translated) \(Self.askedPort) @proxied_ports",
+    ]
   }
 
   /// What matches the connections that have entered.
   var entered: [String] {
-    let targets = flatMap { one in
-      one.targets.keys.map { "\($0.address) . \(one.transport) . \($0.port)" }
+    let targets: [String] = filter { !$0.isOfKubernetes }.flatMap { one in
+      one.targets.keys.map { "\($0.address) . \(one.key.transport.rawValue) . \($0.port)" }
     }
-    return Self.match("ct status dnat \(Self.socket)", Set(targets).sorted())
+    return proxied + Self.match("ct status dnat \(Self.socket)", Set(targets).sorted())
   }
 
-  /// What matches the connections that have entered and go to one of `addresses`.
+  /// What matches those of them that go to one of `addresses`, among connections that do.
   ///
-  /// It goes by what the client asked for, as others may lead to the same target. There is a rule
-  /// for each, as libnftables 1.0.6 cannot list a set that is keyed by the original port and more.
+  /// It goes by what the client asked for, too, as kube-proxy may lead to the same target.
   func entered(towards addresses: Set<IPv4Address>) -> [String] {
-    flatMap { one in
-      let targets = Set(one.targets.keys.map(\.address)).intersection(addresses).sorted()
-      return Self.match("\(one.asked) ip daddr", targets.map(\.description))
-    }
+    proxied
+      + filter { !$0.isOfKubernetes }.flatMap { one in
+        let targets = Set(one.targets.keys.map(\.address)).intersection(addresses).sorted()
+        let asked: String =
+          "ct status dnat meta l4proto \(one.key.transport.rawValue) ct original proto-dst"
+          + " \(one.key.port)" + (one.key.address.map { " ct original ip daddr \($0)" } ?? "")
+        return Self.match("\(asked) ip daddr", targets.map(\.description))
+      }
   }
 
-  /// The rules that leave connections from outside their sources.
+  /// The rules that leave connections from outside to local targets their sources.
   var exemptions: [String] {
-    filter(\.keepsSource).map { "\(FirewallRules.fromOutside) \($0.asked) return" }
+    guard replaceProxy else { return [] }
+    return [
+      "\(Self.askedSocket) @local_addresses",
+      "\(Self.askedSocket) != @proxied_addresses \(Self.askedPort) @local_ports",
+    ].map { "\(FirewallRules.fromOutside) \(Self.translated) \($0) return" }
   }
 
   private static func match(_ start: String, _ elements: [String]) -> [String] {
-    elements.isEmpty ? [] : ["\(start) { \(elements.joined(separator: ", ")) }"]
+    elements.isEmpty ? [] : ["\(start) \(FirewallRules.set(elements))"]
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Forwarding
 package import Inet
 
 /// What the host's packet filter is to do for the overlay.
@@ -57,6 +58,18 @@ package struct FirewallRules: Equatable, Sendable {
     }
   }
 
+  /// Containers that can answer through this host without source NAT, so that their policies judge
+  /// the clients that it passes on.
+  package struct Servers: Equatable, Sendable {
+    /// Those of all hosts.
+    package var all: Set<IPv4Address> = []
+    /// Those of them that are on this one.
+    package var local: Set<IPv4Address> = []
+
+    /// None.
+    package init() {}
+  }
+
   /// The host's addresses on the overlay; without one there is no table.
   package var exposures: [Exposure] = []
   /// Ports that lead elsewhere.
@@ -67,6 +80,8 @@ package struct FirewallRules: Equatable, Sendable {
   package var entrances: [Entrance] = []
   /// This node's pods, in order: they answer through it, so they can see who comes from outside.
   package var localPods: [IPv4Address] = []
+  /// Nil if clients are hidden from all containers but pods.
+  package var servers: Servers?
   /// Subnets among which the host is no router; none is within another.
   package var unrouted: [IPv4Prefix] = []
   /// Nil if containers have no names.
@@ -115,54 +130,104 @@ extension FirewallRules {
   private static let entering: String = "oifname \"\(interface)\""
   private static let leaving: String = "iifname \"\(interface)\""
 
-  /// Replaces our table in one transaction, whether it is there or not.
-  var commands: String {
-    let removal = "add table \(Self.table)\ndelete table \(Self.table)\n"
-    guard !isEmpty else { return removal }
-    let arriving: [String] = publications.compactMap(\.arriving) + destinations(from: Self.leaving)
-    let chains: [(name: String, hook: String, rules: [String])] = [
-      ("arriving", "nat hook prerouting priority -101", arriving),
-      ("own", "nat hook output priority -101", publications.map(\.own) + destinations(from: "")),
-      ("sources", "nat hook postrouting priority 99", sources),
-      ("forwarded", "filter hook forward priority 0", forwarded),
-      ("refused", "filter hook output priority 0", entrances.refusals),
-      // Who followed one would pass the translation by. The kernel's setting is one for all
-      // interfaces together.
-      ("redirects", "filter hook output priority 0", ["\(Self.entering) icmp type redirect drop"]),
-    ]
-    let text = (chains + loopbackChains).map { name, hook, rules in
-      "chain \(name) {\ntype \(hook);\n\(rules.joined(separator: "\n"))\n}\n"
+  /// A set of addresses.
+  struct AddressSet {
+    let name: String
+    let addresses: Set<IPv4Address>
+    /// Whether each is paired with itself, by which a rule can compare source and destination.
+    var isOfPairs: Bool = false
+
+    var type: String { isOfPairs ? "ipv4_addr . ipv4_addr" : "ipv4_addr" }
+
+    func element(_ address: IPv4Address) -> String {
+      isOfPairs ? "\(address) . \(address)" : "\(address)"
     }
-    let others = entrances.chains + [podChain]
-    return "\(removal)table \(Self.table) {\n\((others + text).joined())}\n"
   }
 
-  /// Before conntrack and behind NAT; `Publication` says why.
-  private var loopbackChains: [(name: String, hook: String, rules: [String])] {
-    let rules: [String] = publications.compactMap(\.fromLoopback)
-    guard !rules.isEmpty else { return [] }
-    return [
-      ("from_loopback", "filter hook output priority -300", rules),
-      ("to_loopback", "filter hook input priority 200", [Publication.toLoopback]),
+  /// The sets beside those of entrances; always the same ones.
+  var addressSets: [AddressSet] {
+    [
+      AddressSet(name: "pods", addresses: Set(localPods)),
+      AddressSet(name: "servers", addresses: servers?.all ?? [], isOfPairs: true),
+      AddressSet(name: "local_servers", addresses: servers?.local ?? []),
     ]
+  }
+
+  /// The chains beside those of entrances.
+  var chains: [FirewallChain] {
+    let arriving: [String] = publications.compactMap(\.arriving) + destinations(from: Self.leaving)
+    let own: [String] = publications.map(\.own) + destinations(from: "")
+    let loopback: [String] = publications.compactMap(\.fromLoopback)
+    let all: [FirewallChain] = [
+      FirewallChain("arriving", hook: "nat hook prerouting priority -101", rules: arriving),
+      FirewallChain("own", hook: "nat hook output priority -101", rules: own),
+      FirewallChain("sources", hook: "nat hook postrouting priority 99", rules: sources),
+      FirewallChain("forwarded", hook: "filter hook forward priority 0", rules: forwarded),
+      FirewallChain("refused", hook: "filter hook output priority 0", rules: entrances.refusals),
+      FirewallChain(
+        "refused_input", hook: "filter hook input priority 0",
+        rules: entrances.replaceProxy ? entrances.inputRefusals : []),
+      // Who followed one would pass the translation by. The kernel's setting is one for all
+      // interfaces together.
+      FirewallChain(
+        "redirects", hook: "filter hook output priority 0",
+        rules: ["\(Self.entering) icmp type redirect drop"]),
+      // Before conntrack and behind NAT; `Publication` says why.
+      FirewallChain("from_loopback", hook: "filter hook output priority -300", rules: loopback),
+      FirewallChain(
+        "to_loopback", hook: "filter hook input priority 200",
+        rules: loopback.isEmpty ? [] : [Publication.toLoopback]),
+      FirewallChain("to_pods", rules: toPods),
+      FirewallChain("to_servers", rules: toServers),
+    ]
+    return all.filter { !$0.rules.isEmpty || $0.hook?.hasPrefix("nat") == true }
+  }
+
+  /// Its rules and the elements of its sets.
+  var entryCount: Int {
+    chains.reduce(0) { $0 + $1.rules.count } + addressSets.reduce(0) { $0 + $1.addresses.count }
+      + entrances.reduce(0) { $0 + $1.chain.rules.count + $1.roles.count }
   }
 
   /// Leaves a connection from outside to a pod of this node its source, or the pod would take it
   /// for its node's, which every policy admits.
   ///
-  /// What kube-proxy or portmap has translated they masquerade themselves if they need to. What
-  /// this table has translated goes on to its usual rules.
-  private var podChain: String {
-    guard !localPods.isEmpty else { return "" }
-    let pods = Set(localPods)
-    let ours = entrances.filter { !$0.keepsSource } + redirections.map { $0.entrance(at: nil) }
-    let rules = ours.entered(towards: pods).map { "\($0) return" } + ["accept"]
-    return "chain pods {\n\(rules.joined(separator: "\n"))\n}\n"
+  /// Without `servers`, what kube-proxy or portmap has translated they masquerade themselves if
+  /// they need to, and what this table has translated goes on to its usual rules.
+  private var toPods: [String] {
+    guard !localPods.isEmpty else { return [] }
+    guard servers == nil else { return ["ct status dnat \(Self.keep)", "accept"] }
+    let ours = entrances + redirections.map { $0.entrance(at: nil) }
+    return ours.entered(towards: Set(localPods)).map { "\($0) return" } + ["accept"]
   }
 
-  private var podJumps: [String] {
-    guard !localPods.isEmpty else { return [] }
-    return ["\(Self.entering) ip daddr \(Self.set(localPods)) \(Self.fromOutside) jump pods"]
+  /// A translation that changes nothing, after which no later chain makes another one.
+  private static let keep: String = "snat to ip saddr"
+  private static let toServer: String =
+    "ct status dnat \(entering) ip daddr . ip daddr @servers ip saddr . ip daddr != @servers"
+
+  /// Marks the first packets of a connection for which its server's port is to keep a return path.
+  ///
+  /// Those who answer through this host by their default route need none. An isolated container of
+  /// another host would not hear a client of another subnet.
+  private var toServers: [String] {
+    guard servers != nil else { return [] }
+    let mark: String = "ip dscp set \(FilterTables.returnCodepoint)"
+    let routed: [String] = ["ip daddr @pods"] + publications.filter(\.keepsSource).map(\.entered)
+    let heard: [String] =
+      ["ip daddr @local_servers"] + exposures.map { "ip saddr \($0.subnet) ip daddr \($0.subnet)" }
+    return routed.map { "\(Self.fromOutside) \($0) return" } + heard.map { "\($0) \(mark) return" }
+      + [unrouted.isEmpty ? mark : "ip saddr != \(Self.set(unrouted)) \(mark)"]
+  }
+
+  /// What comes before all masquerade.
+  private var keptSources: [String] {
+    let marked: String =
+      "\(Self.toServer) ip dscp \(FilterTables.returnCodepoint) fib saddr type != local"
+    let pods: String = "\(Self.entering) ip daddr @pods \(Self.fromOutside) jump to_pods"
+    return (servers == nil ? [] : ["\(marked) \(Self.keep)"]) + entrances.exemptions
+      + (localPods.isEmpty ? [] : [pods])
+      + publications.filter(\.keepsSource).map { "\(Self.fromOutside) \($0.entered) return" }
   }
 
   /// Containers on Docker's bridges, as those of other networks are, reach services and no more.
@@ -176,8 +241,9 @@ extension FirewallRules {
     let outwards = (usual + further).map { "\(Self.leaving) oifname \"\($0)\" drop" }
     let among = "ip saddr \(Self.set(unrouted)) ip daddr \(Self.set(unrouted))"
     let apart = unrouted.isEmpty ? [] : ["\(Self.leaving) \(Self.entering) \(among) drop"]
-    return ["ct state established,related accept", "ct status dnat accept"] + inwards + outwards
-      + apart + entrances.refusals
+    let marking = servers == nil ? [] : ["\(Self.toServer) jump to_servers"]
+    return ["ct state established,related accept"] + marking + ["ct status dnat accept"] + inwards
+      + outwards + apart + entrances.refusals
   }
 
   private func destinations(from overlay: String) -> [String] {
@@ -201,8 +267,7 @@ extension FirewallRules {
     // The narrowest first: a container knows the host only by an address of its own subnet, and
     // `masquerade` takes the first that fits.
     let ordered = exposures.sorted { $0.prefix.length > $1.prefix.length }
-    var rules = ["ip daddr 224.0.0.0/4 return"] + entrances.exemptions + podJumps
-    rules += publications.filter(\.keepsSource).map { "\(Self.fromOutside) \($0.entered) return" }
+    var rules = ["ip daddr 224.0.0.0/4 return"] + keptSources
     for one in ordered {
       let inwards = "\(Self.entering) ip daddr \(one.subnet)"
       let strangers = one.masquerades ? ["ip saddr != \(one.subnet)"] : []
@@ -218,7 +283,8 @@ extension FirewallRules {
       }
   }
 
-  private static func set(_ addresses: [some CustomStringConvertible]) -> String {
+  /// An anonymous set, or the elements of a named one.
+  static func set(_ addresses: [some CustomStringConvertible]) -> String {
     "{ \(addresses.map(\.description).joined(separator: ", ")) }"
   }
 }

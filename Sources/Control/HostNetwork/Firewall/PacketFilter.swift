@@ -50,13 +50,18 @@ package final class KernelPacketFilter: PacketFilter {
 
 /// Compares the kernel's rules with what is wanted, and remembers what spares the next look.
 private struct RuleKeeper {
-  /// Rules, and how the kernel listed them right after they were written.
-  private var written: (rules: FirewallRules, listing: String)?
+  /// Entrances and servers up to which a table is cheap to write whole, and to read back at once.
+  private static let smallCount: Int = 256
+
+  /// The rules that the kernel has, and the digest of its table if that was read since.
+  private var written: (rules: FirewallRules, digest: Int?)?
   /// The tables of others, and the generation of nftables in which they were read and ours was
   /// right.
   private var seen: (generation: UInt64, ruleset: Ruleset)?
   /// What all flows of UDP are known to follow.
   private var followed: StaleFlows.Translations?
+  /// Whether those are the translations of `written`.
+  private var isFollowed: Bool = false
 
   mutating func enforce(_ rules: FirewallRules) -> FirewallFindings {
     var findings = FirewallFindings()
@@ -67,20 +72,28 @@ private struct RuleKeeper {
       rules.dockerBridges = FirewallRules.dockerBridges(among: links)
       // Who publishes a port on all hosts cannot know whose clients that would take away.
       let taken = rules.entrances.filter {
-        $0.address == nil && Netfilter.isTaken(port: $0.port, isUDP: $0.isUDP)
+        $0.yieldsToPrograms && Netfilter.isTaken(port: $0.key.port, isUDP: $0.key.transport == .udp)
       }
-      rules.entrances.removeAll(where: taken.contains)
-      let generation = try Netfilter.generation()
-      if written?.rules != rules || seen?.generation != generation { seen = nil }
-      if seen == nil { findings.wasChanged = try write(rules) }
-      if findings.wasChanged { followed = nil }
+      if !taken.isEmpty { rules.entrances.removeAll(where: taken.contains) }
+      var generation = try Netfilter.generation()
+      if seen?.generation != generation {
+        seen = nil
+        findings.wasChanged = !verify()
+      }
+      let count: UInt64 = try write(rules)
+      // Our own transactions are no reason to read anything anew.
+      if count > 0, let start = generation, try Netfilter.generation() == start + count {
+        generation = start + count
+      }
+      // A large table is read when it has come to rest.
+      if written?.digest == nil, count == 0 || Self.isSmall(rules), !verify() { generation = nil }
       if !rules.isEmpty { try Self.forward() }
-      findings.obstacles = [moveFlows(to: rules, &netlink)].compactMap(\.self)
+      if !isFollowed { findings.obstacles = [moveFlows(to: rules, &netlink)].compactMap(\.self) }
       // Any address that is in no network of the host's own leads to the default route.
-      let uplink = try? netlink.socketRoute(to: IPv4Address(bits: 0xcb00_7101))?.interface
+      let uplink = try? netlink.socketRoute(to: .faraway)?.interface
       findings.obstacles += try admit(OtherFirewalls(rules, uplink: uplink), in: generation)
       findings.obstacles += taken.map {
-        "port \($0.port) is not published here, as a program has it; `ss -lntup` shows which"
+        "port \($0.key.port) is not published here, as a program has it; `ss -lntup` shows which"
       }
     } catch {
       // A kernel without nftables has nothing to remove.
@@ -89,24 +102,51 @@ private struct RuleKeeper {
     return findings
   }
 
-  /// Returns whether the same rules had to be written again.
-  private mutating func write(_ rules: FirewallRules) throws(HostNetworkError) -> Bool {
-    let list = "list table \(FirewallRules.table)"
-    let before = written
-    if let before, before.rules == rules, (try? Netfilter.run(list)) == before.listing {
+  private static func isSmall(_ rules: FirewallRules) -> Bool {
+    rules.entrances.count + (rules.servers?.all.count ?? 0) <= smallCount
+  }
+
+  /// Whether the table is as it was written; if it is not, all is written anew.
+  private mutating func verify() -> Bool {
+    // While others write without a pause it cannot be read, and the next look tries again.
+    guard let (rules, digest) = written, !rules.isEmpty, let found = try? TableSurvey() else {
+      return true
+    }
+    guard digest.map({ $0 == found.digest }) ?? (found.entryCount == rules.entryCount) else {
+      (written, followed) = (nil, nil)
       return false
     }
-    written = nil
-    // Removing the table once more would count as a change, and each look be a full one.
-    if !rules.isEmpty || before?.rules.isEmpty != true { try Netfilter.run(rules.commands) }
-    guard !rules.isEmpty else {
-      written = (rules, "")
-      return false
+    written?.digest = found.digest
+    return true
+  }
+
+  /// Returns the number of transactions.
+  private mutating func write(_ rules: FirewallRules) throws(HostNetworkError) -> UInt64 {
+    let before: FirewallRules? = written?.rules
+    guard before != rules else { return 0 }
+    (written, isFollowed) = (nil, false)
+    var count: UInt64 = 0
+    func run(_ change: TableChange) throws(HostNetworkError) {
+      for commands in change.transactions {
+        try Netfilter.run(commands)
+        count += 1
+      }
     }
-    let listing = try Netfilter.run(list)
-    // A table that was flushed just now is no pattern for later looks.
-    if listing.contains("\"rule\"") { written = (rules, listing) }
-    return before?.rules == rules
+    do throws(HostNetworkError) {
+      if let before, !before.isEmpty, !rules.isEmpty {
+        try run(TableChange(from: before, to: rules))
+      } else if !Self.isSmall(rules) || rules.entrances.contains(where: { $0.affinity != nil }) {
+        try run(TableChange(from: try TableSurvey(), to: rules))
+      } else if !rules.isEmpty || before?.isEmpty != true {
+        try run(TableChange(replacingBy: rules))
+      }
+    } catch {
+      // Somebody has changed the table just now, or left in it what cannot be taken apart.
+      followed = nil
+      try run(TableChange(replacingBy: rules))
+    }
+    written = (rules, nil)
+    return count
   }
 
   /// Has flows of UDP follow the rules; returns why they do not, and then the next look tries
@@ -115,12 +155,13 @@ private struct RuleKeeper {
     to rules: FirewallRules, _ netlink: inout NetlinkSocket
   ) -> String? {
     let wanted = StaleFlows.Translations(rules)
-    guard wanted != followed, followed != nil || !rules.isEmpty else { return nil }
+    isFollowed = wanted == followed || followed == nil && rules.isEmpty
+    guard !isFollowed else { return nil }
     do throws(HostNetworkError) {
       let local = Set(try netlink.addresses(of: nil).map(\.prefix.address))
       try TrackedFlow.delete(
         where: StaleFlows(before: followed, now: wanted, local: local).contains)
-      followed = wanted
+      (followed, isFollowed) = (wanted, true)
       return nil
     } catch {
       return "flows of UDP stay with targets that are gone: \(error); it takes a kernel with"
@@ -130,7 +171,7 @@ private struct RuleKeeper {
 
   /// Gives iptables our exceptions, or takes them out; returns what is in the way all the same.
   ///
-  /// `generation` is from before this look, so one that wrote something is followed by a full one.
+  /// `generation` is from before this, so a look that writes here is followed by a full one.
   private mutating func admit(
     _ others: OtherFirewalls, in generation: UInt64?
   ) throws(HostNetworkError) -> [String] {

@@ -32,7 +32,7 @@ package struct Publication: Equatable, Sendable {
       addresses.map { address in
         var entrance = Entrance(address, port: hostPort, isUDP: true)
         entrance.targets[SocketAddress(target, port: port)] = 1
-        entrance.keepsSource = keepsSource
+        if keepsSource { entrance.localTargets = entrance.targets }
         return entrance
       }
     }

@@ -86,8 +86,8 @@ struct StaleFlows {
       exposures = rules.exposures
       // As in the rules, a port of this host comes before one of all hosts.
       let published: [Entrance] = rules.publications.reversed().flatMap(\.udpEntrances)
-      for one in rules.entrances + rules.redirected + published where one.isUDP {
-        entrances[SocketAddress(one.address ?? IPv4Address(bits: 0), port: one.port)] = one
+      for one in rules.entrances + rules.redirected + published where one.key.transport == .udp {
+        entrances[SocketAddress(one.key.address ?? IPv4Address(bits: 0), port: one.key.port)] = one
       }
     }
   }
@@ -102,9 +102,9 @@ struct StaleFlows {
     let (old, new) = (before.flatMap { entrance(of: flow, $0) }, entrance(of: flow, now))
     let isTranslated = flow.target != flow.asked
     if let new {
-      guard new.targets[flow.target] != nil else { return isTranslated || !new.targets.isEmpty }
-      if let old, old.keepsSource != new.keepsSource { return true }
-    } else if isTranslated, old?.targets[flow.target] != nil {
+      guard new.leads(to: flow.target) else { return isTranslated || !new.targets.isEmpty }
+      if let old, (old.localTargets == nil) != (new.localTargets == nil) { return true }
+    } else if isTranslated, old?.leads(to: flow.target) == true {
       return true
     }
     let isMasqueraded = flow.seen.address != flow.client.address

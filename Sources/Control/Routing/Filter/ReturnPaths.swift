@@ -8,7 +8,7 @@ public import Inet
 /// That host, the gateway, then needs no source NAT, and the server's rules see the client.
 public struct ReturnPaths: Equatable, Sendable {
   /// By the addresses of this host's containers: the clients that each has a route to through its
-  /// port. For others it sees the gateway.
+  /// port; for others it sees the gateway.
   public var servers: [IPv4Address: IPv4Prefix] = [:]
   /// The addresses of hosts on the overlay, by the hardware address of their weft0.
   public var gateways: [MACAddress: [IPv4Address]] = [:]

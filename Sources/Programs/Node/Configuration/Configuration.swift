@@ -40,6 +40,8 @@ package struct Configuration: Sendable {
   package var docker: Docker?
   /// Whether the host's packet filter gets rules of ours.
   package var hasFirewall: Bool
+  /// Whether policies judge the clients of ports that hosts pass on.
+  package var keepsSource: Bool = false
   /// Which containers are isolated, and how.
   package var isolation: IsolationOptions
   /// Where status and metrics are served by TCP; nil: nowhere.
@@ -153,7 +155,7 @@ extension Configuration: Equatable {
       && left.hasMesh == right.hasMesh && left.mesh == right.mesh
       && left.addresses == right.addresses && left.names == right.names
       && left.docker == right.docker && left.hasFirewall == right.hasFirewall
-      && left.isolation == right.isolation
+      && left.keepsSource == right.keepsSource && left.isolation == right.isolation
       && left.metrics == right.metrics && left.store == right.store
       && left.vteps == right.vteps && left.ports == right.ports && left.faults == right.faults
   }

@@ -91,6 +91,7 @@ struct ConfigurationPlace: Sendable {
     dockerKey(ConfigurationSettings.attachesAll, at: \.attachesAll),
     dockerKey(ConfigurationSettings.setsResolver, at: \.setsResolver),
     key(ConfigurationSettings.hasFirewall, at: \.hasFirewall),
+    key(ConfigurationSettings.keepsSource, at: \.keepsSource),
     key(ConfigurationSettings.isolationScope, at: \.isolation.scope),
     key(ConfigurationSettings.isolatedSubnets, at: \.isolation.subnets),
     key(ConfigurationSettings.ipv6Prefixes, at: \.isolation.ipv6Prefixes),

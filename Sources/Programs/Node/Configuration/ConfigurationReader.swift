@@ -34,6 +34,7 @@ struct ConfigurationReader {
     let workers = section("workers", of: root)
     let overlay = section("overlay", of: root)
     let api = section("api", of: root)
+    let firewall = section("firewall", of: root)
     let attachments = section("attachments", of: root)
     origin.interfaceLine = underlay.members[ConfigurationSettings.interface.key.name]?.line
     origin.vxlanPortLine =
@@ -64,8 +65,8 @@ struct ConfigurationReader {
       addresses: addresses(of: section("ipam", of: root)),
       names: names(of: section("dns", of: root)),
       docker: docker(of: section("docker", of: root)),
-      hasFirewall: value(ConfigurationSettings.hasFirewall, in: section("firewall", of: root))
-        ?? true,
+      hasFirewall: value(ConfigurationSettings.hasFirewall, in: firewall) ?? true,
+      keepsSource: value(ConfigurationSettings.keepsSource, in: firewall) ?? false,
       isolation: isolation(of: section("isolation", of: root)),
       metrics: metrics(of: section("metrics", of: root)),
       store: value(ConfigurationSettings.storePath, in: section("store", of: root)) ?? nil,

@@ -11,6 +11,14 @@ extension ConfigurationSettings {
         + "that weftd keeps; without it there is no masquerade, and there are no services."),
     default: true)
 
+  static let keepsSource: ConfigurationSetting<Bool> = .flag(
+    .init(
+      table: "firewall", name: "keep_source", takesEffect: .restart,
+      meaning: "Whether policies judge the clients of published ports, node ports and exports, and "
+        + "not the host that passes them on. It holds between hosts that both have it; "
+        + "`weft launch` sets it on a new host."),
+    default: false)
+
   static let apiAddress: ConfigurationSetting<SocketAddress?> = .optionalText(
     .init(
       table: "api", name: "address", takesEffect: .restart,

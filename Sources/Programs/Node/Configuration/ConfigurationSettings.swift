@@ -222,7 +222,7 @@ extension ConfigurationTable {
       ]),
     ConfigurationTable(
       name: "firewall", isRepeated: false, meaning: "The host's packet filter.",
-      keys: [ConfigurationSettings.hasFirewall.key]),
+      keys: [ConfigurationSettings.hasFirewall.key, ConfigurationSettings.keepsSource.key]),
     ConfigurationTable(
       name: "isolation", isRepeated: false,
       meaning: "Containers that are kept to their own addresses and subnets.",

@@ -114,6 +114,7 @@ struct Launch: ParsableCommand {
       return try start(old, draft: nil)
     }
     var all = settings + (try options.docker()) + mesh(peers, isSealed: password != nil, old: old)
+    all += options.firewall(after: old)
     if options.interface == nil {
       let hosts = (resume ? old?.peers ?? [] : peers).map(\.host)
       let found = UnderlayChoice.interface(towards: options.host.map { [$0] } ?? hosts)

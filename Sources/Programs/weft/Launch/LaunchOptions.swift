@@ -98,6 +98,11 @@ struct LaunchOptions: ParsableArguments {
   @Flag(help: "Have the proxy leave containers' resolver and host name alone.")
   var withoutDns: Bool = false
 
+  @Flag(
+    inversion: .prefixedNo,
+    help: "Have policies judge the clients of published ports; else as before, and at first so.")
+  var keepSource: Bool?
+
   @Option(
     help: ArgumentHelp("Serve the API on loopback, to every user.", valueName: "address:port"))
   var httpAddr: String?
@@ -113,6 +118,16 @@ struct LaunchOptions: ParsableArguments {
   /// Whether something is asked for that is neither in `settings()` nor a password.
   var hasOtherChoices: Bool {
     noPassword || dockerApi != nil || noProxy || noDefaultIpalloc || withoutDns
+      || keepSource != nil
+  }
+
+  /// The key `firewall.keep_source`.
+  ///
+  /// A host that was launched without it stays so, as its policies may admit hosts in the place of
+  /// their clients.
+  func firewall(after old: LaunchFile?) -> [LaunchFile.Entry] {
+    let before: Bool = old?.isStarter != false || old?.texts(of: "firewall.keep_source") == ["true"]
+    return [.plain("firewall", "keep_source", keepSource ?? before ? true : nil)].compactMap { $0 }
   }
 
   /// A variable of the environment, unless it is empty.

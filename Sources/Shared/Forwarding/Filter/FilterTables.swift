@@ -246,7 +246,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   public static func key(ofGateway mac: MACAddress) -> UInt64 { mac.bits << 16 | 2 }
 
   /// Whom a server is to see as the client of a connection that came through a gateway: the client
-  /// if it has a route there, and else the gateway. Nil if it gets no return path.
+  /// if it has a route there, and else the gateway; nil if it gets no return path.
   public func visibleClient(of key: ConnectionKey, through gateway: MACAddress) -> IPv4Address? {
     let server = place(of: Self.key(ofServer: key.local.address))
     guard server != 0 else { return nil }

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import HostNetwork
+internal import Inet
+internal import Policy
+internal import Routing
+
+/// What one node does for one Service of Kubernetes, which is what kube-proxy would do.
+struct ClusterServicePlan {
+  /// What a plan depends on beside the Service and the stations of its endpoints.
+  struct Node: Equatable {
+    /// Whether Weft serves node ports, and what does not come from pods.
+    var replacesProxy: Bool = false
+    /// Its label `topology.kubernetes.io/zone`.
+    var zone: String?
+    /// Those of its interfaces.
+    var addresses: Set<IPv4Address> = []
+  }
+
+  /// The timeout of affinity that Kubernetes has by default.
+  private static let usualAffinitySeconds: Int = 10_800
+
+  /// For pods.
+  private(set) var frontends: [Frontend] = []
+  /// For the packet filter.
+  private(set) var entrances: [Entrance] = []
+
+  private let service: ClusterService
+  private let node: Node
+
+  /// `station` says to whom frames for an endpoint are sent; nil if that is not known.
+  init(_ service: ClusterService, on node: Node, station: (IPv4Address) -> MACAddress?) {
+    self.service = service
+    self.node = node
+    for port in service.ports {
+      let all: [ClusterService.Endpoint] = port.servers(in: node.zone)
+      let inner: [ClusterService.Endpoint] = service.isInternalLocal ? port.localServers : all
+      // A program such as NodeLocal DNSCache stands in for a Service by taking its address.
+      if !node.addresses.contains(service.clusterIP) {
+        addFrontend(at: service.clusterIP, port, to: inner, station)
+      }
+      for address in service.externalIPs { addFrontend(at: address, port, to: all, station) }
+      if node.replacesProxy { addEntrances(port, inner: inner, all: all) }
+    }
+  }
+
+  private var affinitySeconds: Int? {
+    service.hasAffinity
+      ? min(max(service.affinitySeconds ?? Self.usualAffinitySeconds, 1), 86_400) : nil
+  }
+
+  /// What gets no frontend is left to the packet filter.
+  private mutating func addFrontend(
+    at address: IPv4Address, _ port: ClusterService.Port, to servers: [ClusterService.Endpoint],
+    _ station: (IPv4Address) -> MACAddress?
+  ) {
+    let replicas: [Frontend.Replica] = servers.compactMap { one in
+      station(one.address.address).map { Frontend.Replica(one.address, mac: $0) }
+    }
+    // A frontend without replicas refuses, which is right only if there is no endpoint anywhere.
+    guard port.transport != .sctp, !replicas.isEmpty || port.endpoints.isEmpty else { return }
+    frontends.append(
+      Frontend(
+        SocketAddress(address, port: port.port), isUDP: port.transport == .udp, choice: .random,
+        replicas: replicas, answersARP: false, affinitySeconds: affinitySeconds ?? 0))
+  }
+
+  private mutating func addEntrances(
+    _ port: ClusterService.Port, inner: [ClusterService.Endpoint], all: [ClusterService.Endpoint]
+  ) {
+    let transport: Entrance.Transport =
+      switch port.transport {
+      case .tcp: .tcp
+      case .udp: .udp
+      case .sctp: .sctp
+      }
+    let own: Entrance.Key = Entrance.Key(service.clusterIP, port: port.port, transport)
+    let affinity = affinitySeconds.map { Entrance.Affinity(group: own, seconds: $0) }
+    func entrance(_ key: Entrance.Key, to targets: [SocketAddress: UInt16]) -> Entrance {
+      var entrance: Entrance = Entrance(key)
+      (entrance.targets, entrance.choice, entrance.affinity) = (targets, .random, affinity)
+      (entrance.isSilent, entrance.isOfKubernetes) = (!port.endpoints.isEmpty, true)
+      return entrance
+    }
+    let targets: [SocketAddress: UInt16] = Self.targets(all)
+    entrances.append(entrance(own, to: service.isInternalLocal ? Self.targets(inner) : targets))
+    let restricted: [IPv4Address] = service.restriction?.addresses ?? []
+    let keys: [Entrance.Key] =
+      (service.externalIPs + restricted).map { Entrance.Key($0, port: port.port, transport) }
+      + [port.nodePort].compactMap { $0.map { Entrance.Key(nil, port: $0, transport) } }
+    for key in keys {
+      var outer: Entrance = entrance(key, to: targets)
+      if service.isExternalLocal { outer.localTargets = Self.targets(port.localServers) }
+      if let address = key.address, restricted.contains(address) {
+        outer.sources = sources(of: address)
+      }
+      entrances.append(outer)
+    }
+  }
+
+  /// A node that has the balancer's address itself asks from that one.
+  private func sources(of address: IPv4Address) -> [IPv4Prefix] {
+    let ranges: [IPv4Prefix] = service.restriction?.sources ?? []
+    let hasNode: Bool = ranges.contains { node.addresses.contains(where: $0.contains) }
+    return ranges + (hasNode ? [IPv4Prefix(address, clamping: 32)] : [])
+  }
+
+  private static func targets(_ servers: [ClusterService.Endpoint]) -> [SocketAddress: UInt16] {
+    Dictionary(servers.map { ($0.address, 1) }) { first, _ in first }
+  }
+}
+
+extension ClusterService {
+  /// What it takes of `ServicePlan.entryCountMax`.
+  var entryCount: Int {
+    let addressCount: Int = 1 + externalIPs.count + (restriction?.addresses.count ?? 0)
+    return ports.reduce(0) { sum, port in
+      sum + (addressCount + (port.nodePort == nil ? 0 : 1)) * (1 + port.endpoints.count)
+    }
+  }
+}

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import HostNetwork
+internal import Inet
+internal import Mesh
+
+/// Which addresses the interfaces of a node of Kubernetes have; Services depend on that.
+struct LocalAddresses: Part {
+  /// Where kube-proxy with IPVS puts the addresses of all Services, for which nobody stands in.
+  private static let ipvsInterface: String = "kube-ipvs0"
+
+  private let host: any Host
+  /// Nil outside of Kubernetes.
+  private var told: Set<IPv4Address>?
+
+  init(_ surroundings: Surroundings) { host = surroundings.host }
+
+  mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch event {
+    case .cluster(let view, _) where told == nil && view.kubernetes != nil: told = []
+    case .hostChanged(let events) where told != nil && events.contains(where: Self.isConcern): break
+    case .minute where told != nil: break
+    default: return
+    }
+    guard let found = try? read(), found != told else { return }
+    told = found
+    outbox.tell(.localAddresses(found))
+  }
+
+  private static func isConcern(_ event: NetworkEvent) -> Bool {
+    if case .addressChanged = event { true } else { event == .overflow }
+  }
+
+  /// An address counts if some other interface than that of IPVS has it.
+  private func read() throws(HostNetworkError) -> Set<IPv4Address> {
+    var counts: [IPv4Address: Int] = [:]
+    for one in try host.addresses(of: nil) { counts[one.address, default: 0] += 1 }
+    if let ipvs = try host.link(named: Self.ipvsInterface) {
+      for one in try host.addresses(of: ipvs.index) { counts[one.address, default: 0] -= 1 }
+    }
+    return Set(counts.filter { $0.value > 0 }.keys)
+  }
+}

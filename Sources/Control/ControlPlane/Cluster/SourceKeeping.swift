@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import HostNetwork
+internal import Inet
+internal import Mesh
+internal import Routing
+
+/// Has policies judge the clients of ports that hosts pass on (`firewall.keep_source`).
+///
+/// It takes both ends: the packet filter of the host that a connection enters leaves its source
+/// alone, and the port of the container that gets it sends the answers back there. Hosts that do
+/// this say so by `Roster.gateway`.
+struct SourceKeeping: Part {
+  /// Nil unless this host takes part, and the directory is awake.
+  private var view: ClusterView?
+  private var subnets: [PortIndex: [IPv4Prefix]] = [:]
+  /// The containers that send all that they send by their ports.
+  private var routed: Set<PortIndex> = []
+  private var paths: ReturnPaths = ReturnPaths()
+  private var servers: FirewallRules.Servers?
+
+  mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch event {
+    case .cluster(let new, _):
+      let found: FirewallRules.Servers? = new.own.gateway == nil ? nil : servers(in: new)
+      view = found == nil ? nil : new
+      if found != servers { outbox.tell(.servers(found)) }
+      servers = found
+    // A view follows.
+    case .occupant(let port, let occupant):
+      subnets[port] = occupant?.identity.addresses
+      if occupant == nil { routed.remove(port) }
+      return
+    case .onlyWayOut(let port, true): routed.insert(port)
+    case .onlyWayOut(let port, false): routed.remove(port)
+    default: return
+    }
+    let found: ReturnPaths = view.map(returnPaths) ?? ReturnPaths()
+    if found != paths { outbox.tell(.returnPaths(found)) }
+    paths = found
+  }
+
+  /// Looks only at what differs from the last view.
+  private func servers(in new: ClusterView) -> FirewallRules.Servers {
+    var found: FirewallRules.Servers = servers ?? FirewallRules.Servers()
+    let local: Set<IPv4Address> = Set(new.ports.values.flatMap(\.addresses))
+    let moved: [IPv4Address] = new.inhabitants.changes(since: view?.inhabitants ?? Catalog())
+    for address in local.symmetricDifference(found.local).union(moved) {
+      let isServer: Bool = local.contains(address) || new.inhabitants[address]?.home.gateway != nil
+      guard isServer != found.all.contains(address) else { continue }
+      found.all.formSymmetricDifference([address])
+    }
+    found.local = local
+    return found
+  }
+
+  private func returnPaths(in view: ClusterView) -> ReturnPaths {
+    var paths: ReturnPaths = ReturnPaths()
+    for home in view.homes {
+      if let mac = home.roster.gateway { paths.gateways[mac] = home.roster.addresses }
+    }
+    for (port, prefixes) in subnets {
+      for one in prefixes {
+        paths.servers[one.address] =
+          routed.contains(port) ? IPv4Prefix(one.address, clamping: 0) : one
+      }
+    }
+    return paths
+  }
+}

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import NIOCore
+internal import NIOPosix
+
+/// What a load balancer is told at one port, by HTTP.
+package struct HealthAnswer: Equatable, Sendable {
+  /// Whether it is to send connections here.
+  let isHealthy: Bool
+  /// Whether it is told so at the path `/livez`.
+  let isAlive: Bool
+  /// The share that this host wants; nil if it says none.
+  let weight: Int?
+  /// JSON.
+  let body: String
+
+  /// Describes one; `isAlive` is nil if all paths have the same.
+  package init(isHealthy: Bool, isAlive: Bool? = nil, weight: Int? = nil, body: String) {
+    self.isHealthy = isHealthy
+    self.isAlive = isAlive ?? isHealthy
+    self.weight = weight
+    self.body = body
+  }
+
+  fileprivate func text(for request: [UInt8]) -> String {
+    let words: [ArraySlice<UInt8>] = request.split(separator: UInt8(ascii: " "), maxSplits: 2)
+    let isGood: Bool =
+      words.dropFirst().first?.starts(with: "/livez".utf8) == true ? isAlive : isHealthy
+    return "HTTP/1.1 \(isGood ? "200 OK" : "503 Service Unavailable")\r\n"
+      + "Content-Type: application/json\r\nX-Content-Type-Options: nosniff\r\n"
+      + (weight.map { "X-Load-Balancing-Endpoint-Weight: \($0)\r\n" } ?? "")
+      + "Content-Length: \(body.utf8.count)\r\nConnection: close\r\n\r\n"
+      + (request.starts(with: "HEAD ".utf8) ? "" : body)
+  }
+}
+
+/// Answers the health checks of load balancers, at ports of all addresses of the host.
+package final class HealthServer: Sendable {
+  /// All state; only the thread of `loop` touches it.
+  fileprivate final class Desk {
+    /// Connections that are open at most, and those of one address.
+    private static let countMax: (all: Int, each: Int) = (1024, 128)
+
+    var answers: [UInt16: HealthAnswer] = [:]
+    var listeners: [UInt16: EventLoopFuture<any Channel>] = [:]
+    private var counts: [String: Int] = [:]
+    private var count: Int = 0
+
+    /// Counts a connection; false if there is no room for it.
+    func admit(_ client: String) -> Bool {
+      guard count < Self.countMax.all, counts[client, default: 0] < Self.countMax.each else {
+        return false
+      }
+      counts[client, default: 0] += 1
+      count += 1
+      return true
+    }
+
+    func release(_ client: String) {
+      counts[client] = counts[client].flatMap { $0 > 1 ? $0 - 1 : nil }
+      count -= 1
+    }
+  }
+
+  private let loop: any EventLoop = HealthProbe.loop
+  private let desk: NIOLoopBoundBox<Desk?>
+
+  /// One that listens nowhere yet.
+  package init() { desk = .makeEmptyBox(eventLoop: loop) }
+
+  /// Listens at these ports and at no others; `then` is told those that cannot be had.
+  package func serve(
+    _ answers: [UInt16: HealthAnswer], then: @escaping @Sendable ([UInt16]) -> Void
+  ) {
+    loop.execute { [self] in
+      let desk: Desk = self.desk.value ?? Desk()
+      (self.desk.value, desk.answers) = (desk, answers)
+      var steps: [EventLoopFuture<UInt16?>] = []
+      for port in desk.listeners.keys where answers[port] == nil {
+        guard let listener = desk.listeners.removeValue(forKey: port) else { continue }
+        steps.append(listener.flatMap { $0.close() }.map { nil }.recover { _ in nil })
+      }
+      for port in answers.keys {
+        let listener: EventLoopFuture<any Channel> = desk.listeners[port] ?? listen(at: port)
+        desk.listeners[port] = listener
+        steps.append(
+          listener.map { _ in nil }.recover { [self] _ in
+            if self.desk.value?.listeners[port] === listener {
+              self.desk.value?.listeners[port] = nil
+            }
+            return port
+          })
+      }
+      EventLoopFuture.whenAllSucceed(steps, on: loop).whenSuccess {
+        then($0.compactMap(\.self).sorted())
+      }
+    }
+  }
+
+  private func listen(at port: UInt16) -> EventLoopFuture<any Channel> {
+    ServerBootstrap(group: loop).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+      .childChannelOption(.allowRemoteHalfClosure, value: true)
+      .childChannelInitializer { [self] channel in
+        let client: String = channel.remoteAddress?.ipAddress ?? ""
+        guard let desk = desk.value, desk.admit(client) else { return channel.close() }
+        let timer = loop.scheduleTask(in: .seconds(5)) { channel.close(promise: nil) }
+        channel.closeFuture.whenComplete { [self] _ in
+          timer.cancel()
+          self.desk.value?.release(client)
+        }
+        return loop.makeCompletedFuture {
+          try channel.pipeline.syncOperations.addHandler(RequestReader(desk, port: port))
+        }
+      }
+      .bind(host: "0.0.0.0", port: Int(port))
+  }
+}
+
+/// Reads the head of one request, answers it and closes.
+private final class RequestReader: ChannelInboundHandler {
+  typealias InboundIn = ByteBuffer
+
+  /// Bytes of a head at most.
+  private static let lengthMax: Int = 8192
+
+  private let desk: HealthServer.Desk
+  private let port: UInt16
+  /// Without carriage returns; nil once it is answered.
+  private var head: [UInt8]? = []
+
+  init(_ desk: HealthServer.Desk, port: UInt16) {
+    self.desk = desk
+    self.port = port
+  }
+
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    guard var bytes = head.take() else { return }
+    let channel: any Channel = context.channel
+    for byte in unwrapInboundIn(data).readableBytesView where byte != 13 {
+      guard bytes.count < Self.lengthMax, let answer = desk.answers[port] else {
+        return channel.close(promise: nil)
+      }
+      if byte == 10, bytes.last == 10 {
+        return channel.writeAndFlush(ByteBuffer(string: answer.text(for: bytes))).whenComplete {
+          _ in
+          channel.close(promise: nil)
+        }
+      }
+      bytes.append(byte)
+    }
+    head = bytes
+  }
+
+  func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+    if head != nil, event as? ChannelEvent == .inputClosed { context.close(promise: nil) }
+  }
+
+  func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+}
