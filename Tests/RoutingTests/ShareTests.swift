@@ -59,7 +59,7 @@ import Testing
     var image = FilterImage()
     image.maglevWordCountMax = 512
     let count = image.memory(of: [:], at: [:], frontends, version: 1)?.words.count ?? 0
-    #expect(512..<2048 ~= count && image.withoutTable == frontends.suffix(4).map(\.address))
+    #expect(512..<2048 ~= count && image.targets.withoutTable == frontends.suffix(4).map(\.address))
   }
 
   @Test func floodsOfStationsLeaveRoomForOthersAndAgeSoon() throws {

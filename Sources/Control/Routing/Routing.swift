@@ -13,5 +13,5 @@
 // `StationShares` divide the room for stations among ports and endpoints.
 // `IsolationRules` say what ports may send and receive; a snapshot has them as `PortGuard`s.
 // `PortFilter`s, whose `RuleList`s share `RuleGroup`s, and `Frontend`s are compiled into a
-// `FilterImage` of `Classifier`s and `MaglevTable`s; the `ConnectionTracker` keeps
+// `FilterImage` of `Classifier`s and a `TargetImage`; the `ConnectionTracker` keeps
 // that and the table of connections, which it ages.

@@ -17,6 +17,7 @@ struct Balancer: Part {
   private var gateway: MACAddress?
   private var localAddresses: Set<IPv4Address> = []
   private var plan: ServicePlan = ServicePlan(ClusterView(), [], gateway: nil)
+  private var foreign: ClusterServicePlans = ClusterServicePlans()
   private var addresses: [String: IPv4Prefix] = [:]
   /// Subnets in which the host has asked for an address in this minute.
   private var asked: Set<IPv4Prefix> = []
@@ -30,7 +31,8 @@ struct Balancer: Part {
     default: return
     }
     let before = plan
-    plan = ServicePlan(view, services, gateway: gateway, localAddresses: localAddresses)
+    foreign.follow(view, gateway: gateway, localAddresses: localAddresses)
+    plan = ServicePlan(view, services, gateway: gateway, foreign: &foreign)
     if plan.frontends != before.frontends { outbox.tell(.frontends(plan.frontends)) }
     if plan.entrances != before.entrances { outbox.tell(.entrances(plan.entrances)) }
     if plan.localPods != before.localPods { outbox.tell(.localPods(plan.localPods)) }

@@ -61,6 +61,11 @@ struct KubernetesObjects: Equatable, Sendable {
   /// Whether the status of a pod shows an address.
   func hasPod(at address: IPv4Address) -> Bool { podNames[address] != nil }
 
+  /// The addresses that have gone to another pod, or to none, since an earlier copy.
+  func podAddresses(changedSince old: KubernetesObjects) -> [IPv4Address] {
+    podNames.changes(since: old.podNames)
+  }
+
   /// The name of the Service that has a cluster IP.
   func serviceName(at address: IPv4Address) -> String? { serviceNames[address] }
 

@@ -35,15 +35,26 @@ struct ServicePlan {
   private var keepsSource: Bool { view.own.gateway != nil }
   private var taken: (frontends: Set<Entrance.Key>, entrances: Set<Entrance.Key>) = ([], [])
 
+  /// From nothing.
   init(
     _ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?,
     localAddresses: Set<IPv4Address> = []
   ) {
+    var foreign: ClusterServicePlans = ClusterServicePlans()
+    foreign.follow(view, gateway: gateway, localAddresses: localAddresses)
+    self.init(view, services, gateway: gateway, foreign: &foreign)
+  }
+
+  /// With plans for Kubernetes that have followed the view.
+  init(
+    _ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?,
+    foreign: inout ClusterServicePlans
+  ) {
     self.view = view
     self.gateway = gateway
-    let foreign: [ClusterService] = view.kubernetes?.services.sorted ?? []
     let sizes: [(Int, String)] =
-      services.map { ($0.entryCount, $0.service.name) } + foreign.map { ($0.entryCount, $0.name) }
+      services.map { ($0.entryCount, $0.service.name) }
+      + foreign.entries.map { ($0.entryCount, $0.name) }
     entryCount = sizes.reduce(0) { $0 + $1.0 }
     if entryCount > Self.entryCountMax {
       for (size, name) in sizes.sorted(by: >) where entryCount > Self.entryCountMax {
@@ -53,23 +64,17 @@ struct ServicePlan {
     }
     let left: Set<String> = Set(omitted)
     for report in services where !left.contains(report.service.name) { add(report) }
-    let pods = Set(view.kubernetes?.pods.flatMap(\.addresses) ?? [])
     localPods = view.ports.filter { port, member in
       // One that is held may be a pod: that was lost with its rules.
       if view.held[port]?.contains(.ingress) == true { return true }
       if view.kubernetes != nil, member.pod != nil { return true }
-      return member.addresses.contains(where: pods.contains)
+      return member.addresses.contains { view.kubernetes?.hasPod(at: $0) == true }
     }.flatMap(\.value.addresses).sorted()
-    guard let state = view.kubernetes else { return }
-    let node = ClusterServicePlan.Node(
-      replacesProxy: state.replacesProxy, zone: state.node?.zone, addresses: localAddresses)
-    for service in foreign where !left.contains(service.name) {
-      // The host of a pod may tell nothing, as one of an earlier version does.
-      let plan = ClusterServicePlan(service, on: node) {
-        view.inhabitants[$0]?.member.mac ?? (pods.contains($0) ? nil : gateway)
-      }
-      for frontend in plan.frontends { add(frontend, of: service.name) }
-      for entrance in plan.entrances { add(entrance, of: service.name) }
+    for index in foreign.entries.indices {
+      let name: String = foreign.entries[index].name
+      guard !left.contains(name), let plan = foreign.plan(at: index) else { continue }
+      for frontend in plan.frontends { add(frontend, of: name) }
+      for entrance in plan.entrances { add(entrance, of: name) }
     }
   }
 

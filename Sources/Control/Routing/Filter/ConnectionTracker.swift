@@ -114,7 +114,7 @@ public final class ConnectionTracker {
     enterRunning(in: table)
     writer.setFilter((copy, memory))
     (terms.seed, terms.version, isPending) = (table.seed, table.version, image.isMakeshift)
-    (terms.ports, terms.targets) = (Set(filters.keys), Set(image.targets.keys))
+    (terms.ports, terms.targets) = (Set(filters.keys), image.targets.keys)
   }
 
   private func openTable() -> WordMemory? {

@@ -34,16 +34,12 @@ struct FilterImage {
 
   /// By the name of each rule that refuses; those without one share the last number.
   private(set) var numbers: [String: UInt16] = [:]
-  /// By `FilterTables.key`.
-  private(set) var targets: [UInt64: Int] = [:]
-  /// Frontends for whose table of Maglev there was no room.
-  private(set) var withoutTable: [SocketAddress] = []
+  /// Frontends and return paths.
+  private(set) var targets: TargetImage = TargetImage()
   /// Whether memory was short, so that the last image is not what was asked for.
   private(set) var isMakeshift: Bool = false
 
   private var classifiers: [[RuleGroup]: [UInt64]] = [:]
-  private var frontends: [Frontend: (words: [UInt64], table: MaglevTable?)] = [:]
-  private var tables: [MaglevTable: [UInt64]] = [:]
   /// The filters of the last image that was what was asked for.
   private var written: [PortIndex: PortFilter] = [:]
   /// Numbers go round, so that what workers still count is not put down to another rule.
@@ -57,8 +53,12 @@ struct FilterImage {
     of filters: [PortIndex: PortFilter], at stations: [PortIndex: MACAddress], _ wanted: [Frontend],
     version: UInt64
   ) -> WordMemory? {
+    // In steps, so that the targets seldom move.
+    let headLength: Int = FilterTables.Head.ports.rawValue + Self.portCount(for: filters) * 2
+    let start: Int = (headLength + 127) / 128 * 128
+    targets.follow(wanted, returnPaths, at: start, room: maglevWordCountMax)
     var next: FilterImage = self
-    if let memory = next.write(filters, stations, wanted, version) {
+    if let memory = next.write(filters, stations, version) {
       (next.written, next.isMakeshift) = (filters, false)
       self = next
       return memory
@@ -69,35 +69,48 @@ struct FilterImage {
       PortFilter(sharing: $0.ingress.isEmpty ? [] : refusal, $0.egress.isEmpty ? [] : refusal)
     }
     (written, isMakeshift) = ([:], true)
-    return write(closed, stations, wanted, version) ?? write(closed, stations, [], version)
+    if let memory = write(closed, stations, version) { return memory }
+    targets = TargetImage()
+    targets.follow([], returnPaths, at: start, room: 0)
+    return write(closed, stations, version)
   }
 
   /// No image is in use any more.
   mutating func clear() {
-    (classifiers, frontends, tables, written) = ([:], [:], [:], [:])
-    (targets, withoutTable, isMakeshift) = ([:], [], false)
+    (classifiers, written, targets, isMakeshift) = ([:], [:], TargetImage(), false)
+  }
+
+  private static func portCount(for filters: [PortIndex: PortFilter]) -> Int {
+    filters.keys.map { Int($0.number) + 1 }.max() ?? 0
   }
 
   private mutating func write(
-    _ filters: [PortIndex: PortFilter], _ stations: [PortIndex: MACAddress], _ wanted: [Frontend],
-    _ version: UInt64
+    _ filters: [PortIndex: PortFilter], _ stations: [PortIndex: MACAddress], _ version: UInt64
   ) -> WordMemory? {
-    let portCount = filters.keys.map { Int($0.number) + 1 }.max() ?? 0
-    var head = [UInt64](repeating: 0, count: FilterTables.Head.ports.rawValue + portCount * 2)
+    let portCount: Int = Self.portCount(for: filters)
+    var head = [UInt64](repeating: 0, count: targets.start)
     head[FilterTables.Head.version.rawValue] = version
     head[FilterTables.Head.portCount.rawValue] = UInt64(portCount)
     for port in filters.keys {
       head[FilterTables.Head.ports.rawValue + Int(port.number) * 2 + 1] = stations[port]?.bits ?? 0
     }
     var draft: Draft = Draft(head: head, count: head.count)
-    append(filters, to: &draft)
-    append(wanted, firstTurn: version, to: &draft)
-    for (key, words) in returnPaths.compiled { targets[key] = draft.append(words) }
-    if !targets.isEmpty { appendTargets(to: &draft) }
-    guard let memory = allocate(draft.count) else { return nil }
-    for (index, word) in ([draft.head] + draft.pieces).joined().enumerated() {
-      memory.words[index] = word
+    _ = draft.append(targets.words)
+    if !targets.keys.isEmpty {
+      let place: Int = draft.append(targets.slots)
+      draft.head[FilterTables.Head.targets.rawValue] = UInt64(place)
+      draft.head[FilterTables.Head.targetMask.rawValue] = UInt64(targets.slots.count / 2 - 1)
     }
+    append(filters, to: &draft)
+    guard let memory = allocate(draft.count) else { return nil }
+    let words: SharedWords = memory.words
+    var place: Int = 0
+    for piece in [draft.head] + draft.pieces {
+      for (index, word) in piece.enumerated() { words[place + index] = word }
+      place += piece.count
+    }
+    // Not always the same replica has the first turn, as changes may be as many as connections.
+    for place in targets.turnPlaces { words[place] = version }
     return memory
   }
 
@@ -172,51 +185,6 @@ struct FilterImage {
       numbers[name] = lastNumber
     }
   }
-
-  // MARK: Frontends
-
-  /// Not always the same replica has the first turn, as changes may be as many as connections.
-  private mutating func append(_ wanted: [Frontend], firstTurn: UInt64, to draft: inout Draft) {
-    let (known, knownTables) = (frontends, tables)
-    (frontends, tables, targets, withoutTable) = ([:], [:], [:], [])
-    for one in wanted {
-      for replica in one.replicas {
-        targets[FilterTables.key(of: replica.address, transport: one.transport)] = 1
-      }
-      guard one.answersARP else { continue }
-      targets[FilterTables.key(of: SocketAddress(one.address.address, port: 0), transport: 0)] = 1
-    }
-    var (places, room): ([MaglevTable: Int], Int) = ([:], maglevWordCountMax)
-    for one in wanted {
-      let compiled = known[one] ?? one.compiled
-      frontends[one] = compiled
-      var words: [UInt64] = compiled.words
-      words[2] = firstTurn
-      if let table = compiled.table {
-        if places[table] == nil, table.wordCount <= room {
-          let entries: [UInt64] = knownTables[table] ?? table.words
-          (tables[table], places[table]) = (entries, draft.append(entries))
-          room -= entries.count
-        }
-        words[words.count - 1] = pair(table.width, places[table] ?? 0)
-        if places[table] == nil { withoutTable.append(one.address) }
-      }
-      targets[FilterTables.key(of: one.address, transport: one.transport)] = draft.append(words)
-    }
-  }
-
-  private func appendTargets(to draft: inout Draft) {
-    let mask: Int = Int.max >> (targets.count.leadingZeroBitCount - 2)
-    var words: [UInt64] = Array(repeating: 0, count: (mask + 1) * 2)
-    for (key, place) in targets {
-      var slot = FilterTables.home(of: key) & mask
-      while words[slot * 2] != 0 { slot = (slot + 1) & mask }
-      (words[slot * 2], words[slot * 2 + 1]) = (key, UInt64(place))
-    }
-    let start: Int = draft.append(words)
-    draft.head[FilterTables.Head.targets.rawValue] = UInt64(start)
-    draft.head[FilterTables.Head.targetMask.rawValue] = UInt64(mask)
-  }
 }
 
 extension ConnectionTracker {
@@ -225,10 +193,11 @@ extension ConnectionTracker {
     let closed: String =
       "containers that policies restrict are closed, as there is no memory for their rules; free"
       + " some, or raise the limit of weftd"
-    let plain: String? = image.withoutTable.first.map {
-      "\(image.withoutTable.count) ports of services, such as \($0), move more clients than needed"
-        + " when replicas change, as tables of Maglev have \(image.maglevWordCountMax >> 17) MiB"
-        + " together; remove services, or balance them by round-robin"
+    let plain: String? = image.targets.withoutTable.first.map {
+      "\(image.targets.withoutTable.count) ports of services, such as \($0), move more clients"
+        + " than needed when replicas change, as tables of Maglev have"
+        + " \(image.maglevWordCountMax >> 17) MiB together;"
+        + " remove services, or balance them by round-robin"
     }
     return [image.isMakeshift ? closed : nil, plain].compactMap(\.self)
   }

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Policy
+
+/// The plans of all Services of Kubernetes, each made anew only when something about it changes.
+struct ClusterServicePlans {
+  /// One of them.
+  struct Entry {
+    /// `namespace/name`.
+    let name: String
+    /// What it takes of `ServicePlan.entryCountMax`.
+    let entryCount: Int
+    /// Nil until it is asked for.
+    fileprivate var plan: ClusterServicePlan?
+  }
+
+  /// In the order of their names.
+  private(set) var entries: [Entry] = []
+
+  private var objects: KubernetesObjects = KubernetesObjects()
+  private var inhabitants: Catalog<IPv4Address, ClusterView.Inhabitant> = Catalog()
+  private var node: ClusterServicePlan.Node = ClusterServicePlan.Node()
+  private var gateway: MACAddress?
+  /// The names of the Services that have an endpoint at an address.
+  private var users: [IPv4Address: [String]] = [:]
+
+  /// `gateway` is weft0, behind which all endpoints are that are no containers.
+  mutating func follow(_ view: ClusterView, gateway: MACAddress?, localAddresses: Set<IPv4Address>)
+  {
+    let new: KubernetesObjects = view.kubernetes ?? KubernetesObjects()
+    let node = ClusterServicePlan.Node(
+      replacesProxy: new.replacesProxy, zone: new.node?.zone, addresses: localAddresses)
+    if node != self.node || gateway != self.gateway { self = ClusterServicePlans() }
+    let old: KubernetesObjects = objects
+    var names: Set<String> = Set(new.services.changes(since: old.services))
+    for name in names { note(name, old.services[name], new.services[name]) }
+    if !users.isEmpty {
+      let moved: [IPv4Address] = view.inhabitants.changes(since: inhabitants).filter {
+        view.inhabitants[$0]?.member.mac != inhabitants[$0]?.member.mac
+      }
+      for address in moved + new.podAddresses(changedSince: old) {
+        names.formUnion(users[address] ?? [])
+      }
+    }
+    (objects, inhabitants, self.node, self.gateway) = (new, view.inhabitants, node, gateway)
+    for name in names.sorted() { renew(name) }
+  }
+
+  /// The plan of an entry; it is not made for a Service that there is no room for.
+  mutating func plan(at index: Int) -> ClusterServicePlan? {
+    if let plan = entries[index].plan { return plan }
+    guard let service = objects.services[entries[index].name] else { return nil }
+    // The host of a pod may tell nothing, as one of an earlier version does.
+    let plan = ClusterServicePlan(service, on: node) {
+      inhabitants[$0]?.member.mac ?? (objects.hasPod(at: $0) ? nil : gateway)
+    }
+    entries[index].plan = plan
+    return plan
+  }
+
+  private mutating func note(_ name: String, _ old: ClusterService?, _ new: ClusterService?) {
+    let (before, now) = (old?.endpointAddresses ?? [], new?.endpointAddresses ?? [])
+    for address in before.subtracting(now) {
+      users[address]?.removeAll { $0 == name }
+      if users[address]?.isEmpty == true { users[address] = nil }
+    }
+    for address in now.subtracting(before) { users[address, default: []].append(name) }
+  }
+
+  private mutating func renew(_ name: String) {
+    var (low, high): (Int, Int) = (0, entries.count)
+    while low < high {
+      let middle: Int = (low + high) / 2
+      if entries[middle].name < name { low = middle + 1 } else { high = middle }
+    }
+    let isThere: Bool = low < entries.count && entries[low].name == name
+    let new: [Entry] =
+      objects.services[name].map { [Entry(name: name, entryCount: $0.entryCount)] } ?? []
+    entries.replaceSubrange(low..<low + (isThere ? 1 : 0), with: new)
+  }
+}
+
+extension ClusterService {
+  fileprivate var endpointAddresses: Set<IPv4Address> {
+    Set(ports.flatMap { $0.endpoints.map(\.address.address) })
+  }
+}
