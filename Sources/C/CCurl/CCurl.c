@@ -3,6 +3,7 @@
 #include "CCurl.h"
 
 #include <curl/curl.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/select.h>
@@ -127,3 +128,5 @@ void ccurl_close(ccurl_transfer* transfer) {
   free(transfer->bytes);
   free(transfer);
 }
+
+void ccurl_trim_memory(void) { malloc_trim(0); }

@@ -92,9 +92,11 @@ enum Command {
     Host.delayEndOnSignals()
     while !Host.isEnding {
       let mayHaveMore: Bool = mirror.advance(at: .now)
-      let hasTurn: Bool = turn.take()
+      let (hasTurn, hadDelivered): (Bool, Bool) = (turn.take(), courier.hasDelivered)
       courier.attend(
         to: &mirror, daemon: hasTurn ? Host.identity(ofFile: settings.socket) : nil, client)
+      // The whole state takes many times the room of what is kept.
+      if courier.hasDelivered, !hadDelivered { Host.trimMemory() }
       installation.attend(to: courier, at: .now)
       if hasTurn, let nodes = mirror.nodes { follower.attend(to: nodes, at: .now) }
       if let path = readyFile, hasTurn ? courier.hasDelivered : mirror.isListed {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CCurl
 import FoundationEssentials
 import Glibc
 import Inet
@@ -67,6 +68,9 @@ enum Host {
   static func lock(_ file: Int32, isShared: Bool = false) -> Bool {
     flock(file, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) == 0 || errno != EWOULDBLOCK
   }
+
+  /// Gives the kernel the memory that is free.
+  static func trimMemory() { ccurl_trim_memory() }
 
   /// Removes a file, or a folder with all in it, if it is there.
   static func remove(_ path: String) throws(KubeError) {

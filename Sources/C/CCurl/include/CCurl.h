@@ -42,4 +42,7 @@ void ccurl_wait(ccurl_transfer* const* transfers, size_t count, int milliseconds
 /// Ends a transfer, be it over or not.
 void ccurl_close(ccurl_transfer* transfer);
 
+/// Gives the kernel what answers have taken and is free again; Swift does not see `malloc_trim`.
+void ccurl_trim_memory(void);
+
 #endif
