@@ -10,7 +10,7 @@ image:
   pullPolicy: Never
   pullSecrets: []
 
-# Variables of the pods, such as {WEFT_MTU: 8950}. They go before those of the ConfigMap weft.
+# Variables of the pods, such as {WEFT_MTU: 8950}. A ConfigMap named weft overrides them.
 settings: {}
 
 # The Secret with the keys `password` and `accepted`; without it nothing is encrypted.

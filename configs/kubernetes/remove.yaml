@@ -1,12 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Takes Weft off all nodes, whose pods lose their network; see docs/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 1957711180
+# 'make manifests' renders this from charts/weft. Checksum of both: 564627542
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: weft, namespace: kube-system}
+---
+# Source: weft/templates/settings.yaml
+# Settings of your own go into a ConfigMap named weft, and take the place of these.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: weft-chart, namespace: kube-system}
+data:
+  WEFT_KEEP_SOURCE: "true"
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -67,6 +75,8 @@ spec:
         app.kubernetes.io/name: weft
       annotations:
         kubectl.kubernetes.io/default-container: rest
+        # Pods read their settings when they start.
+        checksum/settings: "1656096659"
     spec:
       serviceAccountName: weft
       priorityClassName: "system-node-critical"
@@ -83,11 +93,12 @@ spec:
           imagePullPolicy: Never
           command: [weft-kube, remove]
           envFrom:
+            - configMapRef: {name: weft-chart}
             - configMapRef: {name: weft, optional: true}
           env:
             - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
-            - {name: WEFT_KEEP_SOURCE, value: "true"}
+            # The probes ask there.
             - {name: WEFT_METRICS_ADDRESS, value: "0.0.0.0:6782"}
           securityContext: {privileged: true}
           terminationMessagePolicy: FallbackToLogsOnError

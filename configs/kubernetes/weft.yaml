@@ -1,12 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 3495007571
+# 'make manifests' renders this from charts/weft. Checksum of both: 2987967505
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: weft, namespace: kube-system}
+---
+# Source: weft/templates/settings.yaml
+# Settings of your own go into a ConfigMap named weft, and take the place of these.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: weft-chart, namespace: kube-system}
+data:
+  WEFT_KEEP_SOURCE: "true"
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -69,6 +77,8 @@ spec:
         app.kubernetes.io/name: weft
       annotations:
         kubectl.kubernetes.io/default-container: weftd
+        # Pods read their settings when they start.
+        checksum/settings: "1656096659"
     spec:
       serviceAccountName: weft
       priorityClassName: "system-node-critical"
@@ -85,11 +95,12 @@ spec:
           imagePullPolicy: Never
           command: [weft-kube, prepare]
           envFrom:
+            - configMapRef: {name: weft-chart}
             - configMapRef: {name: weft, optional: true}
           env:
             - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
-            - {name: WEFT_KEEP_SOURCE, value: "true"}
+            # The probes ask there.
             - {name: WEFT_METRICS_ADDRESS, value: "0.0.0.0:6782"}
           securityContext:
             allowPrivilegeEscalation: false
@@ -137,11 +148,12 @@ spec:
           imagePullPolicy: Never
           command: [weft-kube, follow]
           envFrom:
+            - configMapRef: {name: weft-chart}
             - configMapRef: {name: weft, optional: true}
           env:
             - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
-            - {name: WEFT_KEEP_SOURCE, value: "true"}
+            # The probes ask there.
             - {name: WEFT_METRICS_ADDRESS, value: "0.0.0.0:6782"}
             - {name: WEFT_READY_FILE, value: /run/probes/weft-kube}
           securityContext:

@@ -19,6 +19,22 @@ pod_of() {
     -o "jsonpath={.items[0]$2}"
 }
 
+# Needs the account of try_credentials.
+try_busy_server() {
+  local log=$scratch/a-weft-kube.log own=$scratch/server
+  say "weft-kube leaves a server alone that says Retry-After"
+  printf '%s\r\n' 'HTTP/1.1 429 Busy' 'Retry-After: 300' 'Content-Length: 0' '' >"$scratch/busy"
+  start a socat "OPENSSL-LISTEN:6444,fork,verify=0,cert=$own.crt,key=$own.key" \
+    "SYSTEM:cat $scratch/busy; sleep 5"
+  KUBERNETES_SERVICE_HOST=${address[a]} KUBERNETES_SERVICE_PORT=6444 WEFT_NODE_NAME=a \
+    WEFT_ACCOUNT_DIR=$scratch/account start a weft-kube follow
+  within 60 grep 'answers with 429' "$log"
+  sleep 5
+  expect '^1$' grep -c 'answers with 429' "$log"
+  end a weft-kube KILL
+  end a socat KILL
+}
+
 # Needs the pods far, on a, and web, on b, and the Service web.
 try_names() {
   local targets

@@ -5,10 +5,9 @@ image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppV
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
 
-{{/* What weft-kube reads; further entries of `env` may follow. */}}
-{{- define "weft.environment" -}}
-{{- $metrics := printf "%s:%d" .Values.metrics.address (int .Values.metrics.port) }}
-{{- $all := dict "WEFT_METRICS_ADDRESS" $metrics "WEFT_KEEP_SOURCE" .Values.keepSource }}
+{{/* The variables that follow from the values. */}}
+{{- define "weft.settings" -}}
+{{- $all := dict "WEFT_KEEP_SOURCE" .Values.keepSource }}
 {{- if .Values.replaceKubeProxy }}
 {{- $_ := required "replaceKubeProxy needs apiServer.host" .Values.apiServer.host }}
 {{- $_ := set $all "WEFT_REPLACE_KUBE_PROXY" true }}
@@ -16,15 +15,22 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- if .Values.apiServer.host }}
 {{- $_ := set $all "KUBERNETES_SERVICE_HOST" .Values.apiServer.host }}
 {{- $_ := set $all "KUBERNETES_SERVICE_PORT" .Values.apiServer.port }}
-{{- end -}}
+{{- end }}
+{{- range $name, $value := mergeOverwrite $all .Values.settings }}
+  {{ $name }}: {{ toJson $value | trimAll "\"" | quote }}
+{{- end }}
+{{- end }}
+
+{{/* What weft-kube reads; further entries of `env` may follow. */}}
+{{- define "weft.environment" -}}
 envFrom:
+  - configMapRef: {name: weft-chart}
   - configMapRef: {name: weft, optional: true}
 env:
   - {name: WEFT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
   - {name: WEFT_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
-  {{- range $name, $value := mergeOverwrite $all .Values.settings }}
-  - {name: {{ $name }}, value: {{ toJson $value | trimAll "\"" | quote }}}
-  {{- end }}
+  # The probes ask there.
+  - {name: WEFT_METRICS_ADDRESS, value: "{{ .Values.metrics.address }}:{{ .Values.metrics.port }}"}
 {{- end }}
 
 {{- define "weft.modest" -}}

@@ -27,6 +27,8 @@ spec:
         {{- end }}
       annotations:
         kubectl.kubernetes.io/default-container: {{ ternary "rest" "weftd" .Values.remove }}
+        # Pods read their settings when they start.
+        checksum/settings: {{ include "weft.settings" . | adler32sum | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
