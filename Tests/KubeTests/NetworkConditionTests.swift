@@ -23,6 +23,8 @@ import Testing
     #expect(verdict(false, isUp: false, at: 25) == .down)
     #expect(verdict(true, isUp: false, at: 26) == nil)
     #expect(verdict(true, isUp: true, at: 27) == .up)
+    // It hangs, so the next question ends late.
+    #expect(verdict(false, isUp: false, at: 57) == .down)
   }
 
   @Test func firstThreeNodesSpeakForOneThatIsOutOfReach() {
@@ -41,6 +43,6 @@ import Testing
         condition.suspects(among: nodes, shares: shares, at: start + .seconds(second)) == ["gone"]
       }
     }
-    #expect(times.sorted() == [10, 20, 30])
+    #expect(times.sorted() == [15, 30, 45])
   }
 }

@@ -77,7 +77,7 @@ struct Follower {
       attempt("this node has no address", isOfServer: false) { try expose() }
       attempt("other nodes' conditions are not set") { try speakForOthers(shares, at: now) }
     }
-    attempt("NetworkUnavailable is not set") { try announce(at: now) }
+    attempt("NetworkUnavailable is not set") { try announce(at: .now) }
     quietUntil = quiet
     for problem in found.subtracting(problems).sorted() { Log.warning(problem) }
     if found.isEmpty, !problems.isEmpty { Log.info("all is well again") }
@@ -86,7 +86,7 @@ struct Follower {
   }
 
   private mutating func look(at now: ContinuousClock.Instant) throws -> [AllocationReport.Share] {
-    let status = try client.status()
+    let status = try ControlClient(socketPath: client.socketPath, timeout: .seconds(10)).status()
     if status.uptimeSeconds < uptime ?? .max {
       isExposed = false
       departures.postponeAll(at: now)

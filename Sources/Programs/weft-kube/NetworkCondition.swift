@@ -26,12 +26,13 @@ struct NetworkCondition {
   }
 
   /// For how long weftd may be away, as it is for a restart.
-  static let patience: Duration = .seconds(10)
+  static let patience: Duration = .seconds(15)
   private static let speakerCount: Int = 3
 
   private let cluster: Cluster
   private let node: String
-  private var downSince: ContinuousClock.Instant?
+  /// When weftd was last seen to serve, or first asked; one that hangs is slow to fail.
+  private var lastUp: ContinuousClock.Instant?
   /// Since when nodes are out of reach that are said to have their network.
   private var missing: [String: ContinuousClock.Instant] = [:]
 
@@ -41,10 +42,11 @@ struct NetworkCondition {
   mutating func own(
     among nodes: [String: ClusterNode], isUp: Bool, at now: ContinuousClock.Instant
   ) -> Verdict? {
-    downSince = isUp ? nil : downSince ?? now
+    let since: ContinuousClock.Instant = isUp ? now : lastUp ?? now
+    lastUp = since
     guard let own = nodes[node] else { return nil }
-    guard let downSince else { return own.isNetworkUnavailable == false ? nil : .up }
-    return now - downSince >= Self.patience && own.isNetworkUnavailable != true ? .down : nil
+    guard !isUp else { return own.isNetworkUnavailable == false ? nil : .up }
+    return now - since >= Self.patience && own.isNetworkUnavailable != true ? .down : nil
   }
 
   /// The nodes that are `gone` unless their pod is ready; each comes again after the same time.
