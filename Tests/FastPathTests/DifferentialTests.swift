@@ -112,6 +112,41 @@ extension LoadedPrograms {
       }
     }
 
+    @Test(arguments: [0, 8] as [UInt8]) func answersTakeTheirReturnPath(length: UInt8) throws {
+      try FastPathBench.run { bench in
+        var (comparison, paths) = (try Comparison(bench), ReturnPaths())
+        let server = Site.stations[0].address
+        paths.servers[server] = IPv4Prefix(server, clamping: length)
+        for host in [1, 5] {
+          paths.gateways[Site.stations[host].mac] = [Site.stations[host].address]
+        }
+        bench.tell(.returnPaths(paths))
+        // The second host takes the flow over from the first.
+        for host in [1, 5] {
+          var builder = Site.builder(from: host, to: 0)
+          builder.source = IPv4Address(bits: 0xC633_6407)
+          let later = builder.udp(sourcePort: 1000, destinationPort: 53)
+          var first = later
+          (first[15], first[24], first[25]) = (FilterTables.returnCodepoint << 2, 0, 0)
+          first[24...25] = octets(internetChecksum(Array(first[14..<34])))[...]
+          var arrived: [UInt8] = []
+          for frame in [first, later] {
+            let (packet, entry) = host == 1 ? (frame, port(5)) : (outer(from: 0, frame), .underlay)
+            arrived = try #require(comparison.pass(packet, into: entry).first)
+          }
+          let ends = FlowEnds(arrived.span, at: 14)
+          let seen = try #require(ends).source
+          builder = Site.builder(from: 0, to: 2)
+          builder.destination = seen.address
+          let answer = builder.udp(sourcePort: 53, destinationPort: seen.port)
+          let sent = try #require(comparison.pass(answer, into: port(4)).first)
+          #expect(Array(sent[..<6]) == octets(Site.stations[host].mac.bits, 6))
+        }
+        #expect(comparison.differences.count == 0, "\(comparison.firstDifferences)")
+        #expect(comparison.carriedCount == 4)
+      }
+    }
+
     private static let frontend = Frontend(
       SocketAddress(IPv4Address(bits: 0x0A60_0001), port: 53), isUDP: true, choice: .roundRobin,
       replicas: [

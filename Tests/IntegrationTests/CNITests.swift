@@ -43,12 +43,50 @@ extension RealHosts {
         #expect(try host.ask(["dns-lookup", "pod"]).output == "10.32.7.7\n")
         #expect(try one.namespace.run("ip route").contains("default via "))
         #expect(try call("CHECK", one, at: host).status == 0)
+        let earlier = #","prevResult":\#(added.output)"#
+        #expect(try call("CHECK", one, at: host, earlier).status == 0)
+        try one.namespace.ip("route del default")
+        try eventually("CHECK misses the default route") {
+          try call("CHECK", one, at: host, earlier).output.contains("has lost its default route")
+        }
         #expect(try call("STATUS", nil, at: host).status == 0)
         // Runtimes ask more than once, and for what never was.
         for _ in 0..<2 { #expect(try call("DEL", one, at: host).status == 0) }
         #expect(try host.attachments().map(\.netns) == [other.namespace.path])
         let gone = try call("CHECK", one, at: host)
         #expect(gone.status == 1 && gone.output.contains("\"code\":101"), "\(gone)")
+      }
+    }
+
+    /// A busy machine makes a transfer only slower.
+    @Test(.timeLimit(.minutes(5))) func bandwidthIsLimitedInBothDirections() throws {
+      try MeshBed.run { bed in
+        let host = try bed.addHost(1)
+        try host.start()
+        let (free, slow) = (try TestContainer(1), try TestContainer(2))
+        defer { for container in [free, slow] { container.namespace.delete() } }
+        // As containerd says it.
+        let limits = ["Ingress", "Egress"].map { #""\#($0)Rate":4000000,"\#($0)Burst":4294967295"# }
+        let more = #","runtimeConfig":{"bandwidth":{\#(limits.joined(separator: ","))}}"#
+        #expect(try call("ADD", free, at: host, arguments: "IP=10.32.7.1").status == 0)
+        let added = try call("ADD", slow, at: host, more, arguments: "IP=10.32.7.2")
+        #expect(added.status == 0, "\(added)")
+        let sink = """
+          import socket
+          server = socket.create_server(("", 99))
+          print("ready", flush=True)
+          with server.accept()[0] as one: one.send(b"%d" % len(one.makefile("rb").read()))
+          """
+        for (from, to, address) in [(free, slow, "10.32.7.2"), (slow, free, "10.32.7.1")] {
+          let server = try to.namespace.start(["python3", "-c", sink])
+          defer { server.stop() }
+          try server.expect("ready", within: .seconds(30))
+          let (start, line) = (
+            ContinuousClock.now, "head -c 300000 /dev/zero | nc -N \(address) 99"
+          )
+          #expect(try from.namespace.run(["sh", "-c", line]) == "300000")
+          #expect(ContinuousClock.now - start > .milliseconds(500))
+        }
       }
     }
 

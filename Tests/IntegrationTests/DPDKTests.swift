@@ -203,7 +203,7 @@ extension RealHosts {
         defer { qemu.stop() }
         Thread.sleep(forTimeInterval: 1.5)
         #expect(!qemu.output.contains("connected"))
-        #expect(try host.stop() == 0)
+        #expect(host.stop() == 0)
       }
     }
 

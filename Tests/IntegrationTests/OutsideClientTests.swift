@@ -14,6 +14,7 @@ extension RealHosts {
       let services = [(1, 88, false), (2, 89, true)].map { number, port, isLocal in
         """
         {"name": "default/s\(number)", "cluster_ip": "10.96.0.\(number)", "external_ips": [],
+         "health_port": \(isLocal ? "1089" : "null"),
          "affinity": false, "internal_local": false, "external_local": \(isLocal), "ports": [
          {"transport": "TCP", "port": 8, "node_port": \(port), "endpoints": [
           {"address": "\(pod.address):80", "ready": true, "terminating": false, "local": true}]}]}
@@ -61,6 +62,66 @@ extension RealHosts {
         try host.order("service export out --port 91 \(pod.address):80")
         try Talk.expect("pod", outside, "tcp 192.0.2.1 91")
         withExtendedLifetime(talk) {}
+      }
+    }
+
+    /// The replica is on host a; without a default route it answers as if that led to docker0.
+    @Test(.timeLimit(.minutes(5)), arguments: ["automatic", "engine"])
+    func policiesJudgeTheClientsOfPublishedPortsAndExports(datapath: String) throws {
+      try MeshBed.run(datapath: datapath) { bed in
+        let key = "[firewall]\nkeep_source = true"
+        let (a, b) = (try bed.addHost(1, mesh: key), try bed.addHost(2, peers: [1], mesh: key))
+        let (friend, stranger, talk) = (try bed.addStranger(3), try bed.addStranger(4), Talk())
+        for host in bed.hosts { try host.start() }
+        try a.waitUntilConnected(2)
+        let web = try bed.attachByItself(1, to: a, "--name", "web")
+        try talk.serve("@", in: web.namespace)
+        let (ofA, ofB) = (try a.order("expose"), try b.order("expose"))
+        try web.namespace.ip("route add default via \(ofA)")
+        try b.order("service export out --port 91 web:80")
+        try Talk.expect("192.0.2.3", friend, "tcp 192.0.2.2 91")
+
+        try a.order("service create shop --port 80 --port 80/udp --replica web")
+        try a.order("service update shop --publish 90:80 --publish 90:80/udp")
+        let admitted = ["192.0.2.3", ofB].map { "{ipBlock: {cidr: \($0)/32}}" }
+        try a.apply(policy: "in", "ingress: [{from: [\(admitted.joined(separator: ", "))]}]")
+        let ways = ["tcp 192.0.2.1 90", "udp 192.0.2.1 90", "udp 192.0.2.2 90", "tcp 192.0.2.2 91"]
+        for isRouted in [true, false] {
+          for way in ways {
+            let gateway = way.contains("192.0.2.1") ? ofA : ofB
+            try Talk.expect(isRouted ? "192.0.2.3" : gateway, friend, way)
+            try Talk.expect("silence", stranger, way)
+          }
+          if isRouted { try web.namespace.ip("route del default") }
+        }
+        // Hosts themselves, and a replica that reaches itself, are who they are.
+        try Talk.expect(ofA, a.namespace, "tcp 192.0.2.1 90")
+        try Talk.expect(ofB, b.namespace, "tcp 192.0.2.2 90")
+        try Talk.expect(ofA, web.namespace, "tcp \(ofA) 90")
+        #expect(try a.status().problems + b.status().problems == [])
+        withExtendedLifetime(talk) {}
+      }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func nodeAnswersLoadBalancers() throws {
+      try MeshBed.run { bed in
+        let (host, outside) = (try bed.addHost(1), try bed.addStranger(3))
+        try host.start()
+        let pod = try bed.attachByItself(1, to: host)
+        func answer(_ place: String) throws -> String {
+          try attempt(outside.command(words("curl -si --noproxy * -m 9 192.0.2.1:\(place)"))).output
+        }
+        try describe(pod, to: host, replacesProxy: true)
+        for (place, text) in [
+          ("1089/healthz", #""localEndpoints": 1"#), ("1089/", "Endpoint-Weight: 1"),
+          ("10256/healthz", "200 OK"),
+        ] {
+          try eventually("\(place) says \(text)") { try answer(place).contains(text) }
+        }
+        try describe(pod, to: host, replacesProxy: false)
+        try eventually("its ports are kube-proxy's") {
+          try answer("10256/") + answer("1089/") == ""
+        }
       }
     }
   }

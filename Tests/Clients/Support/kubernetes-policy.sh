@@ -187,8 +187,8 @@ try_policy_through_service() {
       expect nobody ask "$pod" "$way"
     done
   done
-  # As docs/kubernetes.md warns: what the pod's own node passes on counts as that node's.
-  answers red-db blue-web "TCP:${address[a]}:30081"
+  # The client counts, and not the node that passes it on, which is red-db's own.
+  expect nobody ask blue-web "TCP:${address[a]}:30081"
 }
 
 try_without_proxy() {

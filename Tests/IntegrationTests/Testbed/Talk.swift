@@ -6,19 +6,20 @@ import Foundation
 final class Talk {
   private var processes: [RunningProcess] = []
 
-  /// SIGUSR1 makes it answer HTTP with 503.
+  /// SIGUSR1 makes it answer HTTP with 503; an @ in its name stands for the client's address.
   private static let server: String = """
     import signal, socketserver as s, sys, threading
     name, status = sys.argv[1].encode() + b"\\n", [200]
     signal.signal(signal.SIGUSR1, lambda *_: status.append(503))
+    def told(handler): return name.replace(b"@", handler.client_address[0].encode())
     class Stream(s.StreamRequestHandler):
         def handle(self):
             for line in self.rfile:
-                if line == b"?\\n": self.wfile.write(name)
+                if line == b"?\\n": self.wfile.write(told(self))
                 if line == b"\\r\\n":
                     return self.wfile.write(b"HTTP/1.0 %d\\r\\n\\r\\n" % status[-1])
     class Datagram(s.DatagramRequestHandler):
-        def handle(self): self.wfile.write(name)
+        def handle(self): self.wfile.write(told(self))
     for port in 80, 81:
         for one in s.ThreadingTCPServer(("", port), Stream), s.UDPServer(("", port), Datagram):
             threading.Thread(target=one.serve_forever, daemon=True).start()

@@ -206,7 +206,7 @@ extension FirewallRules {
   private static let toServer: String =
     "ct status dnat \(entering) ip daddr . ip daddr @servers ip saddr . ip daddr != @servers"
 
-  /// Marks the first packets of a connection for which its server's port is to keep a return path.
+  /// Marks packets of a connection for which its server's port is to keep a return path.
   ///
   /// Those who answer through this host by their default route need none. An isolated container of
   /// another host would not hear a client of another subnet.
@@ -241,8 +241,10 @@ extension FirewallRules {
     let outwards = (usual + further).map { "\(Self.leaving) oifname \"\($0)\" drop" }
     let among = "ip saddr \(Self.set(unrouted)) ip daddr \(Self.set(unrouted))"
     let apart = unrouted.isEmpty ? [] : ["\(Self.leaving) \(Self.entering) \(among) drop"]
-    let marking = servers == nil ? [] : ["\(Self.toServer) jump to_servers"]
-    return ["ct state established,related accept"] + marking + ["ct status dnat accept"] + inwards
+    // A flow of UDP may have been away, by another host. A DSCP of its own is worth more.
+    let marked: [String] = ["ct state new", "meta l4proto udp ip dscp 0 ct direction original"]
+    let marking = servers == nil ? [] : marked.map { "\($0) \(Self.toServer) jump to_servers" }
+    return marking + ["ct state established,related accept", "ct status dnat accept"] + inwards
       + outwards + apart + entrances.refusals
   }
 

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HostNetwork
+import Inet
+import Policy
+import Routing
+import TestSupport
+import Testing
+
+@testable import ControlPlane
+
+struct ClusterServicePlanTests {
+  private var service: ClusterService
+
+  /// A load balancer whose one endpoint is on another node.
+  init() {
+    let endpoint = ClusterService.Endpoint(read("10.32.0.2:81"))
+    let port = ClusterService.Port(transport: .tcp, port: 80, nodePort: 99, endpoints: [endpoint])
+    service = ClusterService(name: "a/b", clusterIP: read("10.96.0.1"), ports: [port])
+    service.externalIPs = [read("203.0.113.7")]
+  }
+
+  private func plan(replacesProxy: Bool = true, own: String = "192.0.2.1") -> ClusterServicePlan {
+    let node = ClusterServicePlan.Node(replacesProxy: replacesProxy, addresses: [read(own)])
+    return ClusterServicePlan(service, on: node) { _ in MACAddress(bits: 2) }
+  }
+
+  private func frontends(_ plan: ClusterServicePlan) -> [String] {
+    plan.frontends.map { "\($0.address.address) \($0.replicas.count)" }
+  }
+
+  @Test mutating func podsReachABalancerByTheirOwnPortsBesideKubeProxy() {
+    service.isExternalLocal = true
+    #expect(frontends(plan(replacesProxy: false)) == ["10.96.0.1 1", "203.0.113.7 1"])
+  }
+
+  @Test func clusterIPThatTheNodeHasIsLeftToIt() {
+    #expect(frontends(plan(own: "10.96.0.1")) == ["203.0.113.7 1"])
+    #expect(frontends(plan(own: "203.0.113.7")).count == 2)
+  }
+
+  @Test mutating func localPoliciesDropAndOnlyNoEndpointAtAllRefuses() {
+    (service.isInternalLocal, service.isExternalLocal) = (true, true)
+    #expect(frontends(plan()) == ["203.0.113.7 1"])
+    #expect(plan().entrances.map(\.targets.count) == [0, 1, 1])
+    #expect(plan().entrances.map(\.localTargets) == [nil, [:], [:]])
+    #expect(plan().entrances.map(\.isSilent) == [true, true, true])
+    service.ports[0].endpoints = []
+    #expect(frontends(plan()) == ["10.96.0.1 0", "203.0.113.7 0"])
+    #expect(plan().entrances.map(\.isSilent) == [false, false, false])
+  }
+
+  @Test mutating func restrictedAddressIsThePacketFiltersAlone() {
+    service.restriction = .init(of: [read("203.0.113.8")], to: [read("192.0.2.0/24")])
+    #expect(frontends(plan()).count == 2)
+    #expect("\(plan().entrances.map(\.sources))" == "[[], [], [192.0.2.0/24, 203.0.113.8/32], []]")
+    #expect(plan(own: "198.51.100.1").entrances[2].sources.count == 1)
+  }
+
+  @Test mutating func sctpIsThePacketFiltersAlone() {
+    service.ports[0].transport = .sctp
+    #expect(plan().frontends.isEmpty)
+    #expect(plan().entrances.map(\.key.transport) == [.sctp, .sctp, .sctp])
+  }
+}
