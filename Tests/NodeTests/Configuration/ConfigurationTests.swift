@@ -81,7 +81,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 83)
+    #expect(keys.count == 84)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {

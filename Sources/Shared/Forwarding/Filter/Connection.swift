@@ -21,7 +21,7 @@ public struct ConnectionKey: BitwiseCopyable, Sendable, Equatable {
   public static var fragments: UInt8 { 44 }
   /// Stands for the protocol of what is no connection, but a client's affinity to a replica.
   ///
-  /// The local "port" is the frontend's protocol, and the entry's "receiver" the timeout in seconds.
+  /// The local "port" is the frontend's protocol, and the "receiver" the timeout in seconds.
   public static var affinity: UInt8 { 255 }
 
   /// Takes both words.

@@ -257,13 +257,8 @@ def attachments(node):
 def find_namespace(pod, is_it):
     found = next(filter(is_it, attachments(home[pod])))
     ip[pod] = found["addresses"][0].split("/")[0]
-    namespaces[pod] = f"/proc/{FIRST[home[pod]]}/root/run/netns/{os.path.basename(found['netns'])}"
-
-
-def overlay_address(node):
-    return json.loads(on(node, "ip", "-j", "-4", "address", "show", "weft0"))[0]["addr_info"][0][
-        "local"
-    ]
+    folder = os.path.join("/proc", FIRST[home[pod]], "root", "run/netns")
+    namespaces[pod] = os.path.join(folder, os.path.basename(found["netns"]))
 
 
 def ports(number=8, target=80):

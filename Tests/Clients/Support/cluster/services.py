@@ -5,6 +5,7 @@ The situations are those that Kubernetes tests its own networking with, and thos
 have to know the client. Each node has a server, such as `sa`, and a client, such as `ca`.
 """
 
+import itertools
 import json
 import socket
 import struct
@@ -147,6 +148,47 @@ def is_repeated(client, place, kind, length):
             return bool(answer.readline()) and answer.read(length) == sent
     except OSError:
         return False
+
+
+def first_packets_of_sctp_pass_both_ways():
+    """By raw sockets, which a kernel without SCTP has, too."""
+    service = Service(
+        "sb", type="NodePort", ports=[{"protocol": "SCTP", "port": 8, "targetPort": 80}]
+    )
+    numbers = itertools.count(5000)
+
+    def is_answered(client, place):
+        with (
+            open_socket(client, socket.SOCK_RAW, socket.IPPROTO_SCTP) as asking,
+            open_socket("sb", socket.SOCK_RAW, socket.IPPROTO_SCTP) as serving,
+        ):
+            asking.settimeout(2)
+            serving.settimeout(2)
+            try:
+                asking.sendto(sctp_init(next(numbers), place[1]), (place[0], 0))
+                packet, seen = serving.recvfrom(200)
+                port, own = struct.unpack("!HH", packet[20:24])
+                serving.sendto(sctp_init(own, port, is_answer=True), seen)
+                packet, seen = asking.recvfrom(200)
+            except OSError:
+                return False
+        return (own, seen[0], struct.unpack("!H", packet[20:22])[0]) == (80, *place)
+
+    cases = [(client, service.place) for client in ("ca", "cb", "a")]
+    for case in cases + [("far", place) for place in service.node_ports]:
+        until(lambda: is_answered(*case), True, case)
+
+
+def sctp_init(source, destination, is_answer=False):
+    """A packet with the chunk INIT or INIT ACK (RFC 9260, section 3)."""
+    head = struct.pack("!HHI", source, destination, 7 * is_answer)
+    chunk = struct.pack("!BBHIIHHI", 1 + is_answer, 0, 20, 7, 1500, 1, 1, 1)
+    crc = 0xFFFFFFFF
+    for byte in head + bytes(4) + chunk:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
+    return head + struct.pack("<I", crc ^ 0xFFFFFFFF) + chunk
 
 
 # --- Node ports and load balancers ---------------------------------------------------------------
@@ -447,6 +489,7 @@ SCENARIOS = [
     unready_endpoint_is_used_only_if_the_service_says_so,
     terminating_endpoint_serves_while_there_is_no_other,
     long_messages_pass,
+    first_packets_of_sctp_pass_both_ways,
     node_ports_and_external_addresses_answer_everybody,
     service_changes_its_type,
     internal_policy_local_keeps_to_the_node,
