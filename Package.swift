@@ -195,6 +195,7 @@ let lowerLayers: [Target] = [
   shim("CIntrinsics"),
   shim("CMemif"),
   shim("CRelay"),
+  shim("CHandover"),
   shim("CDPDK"),
   shim("CSodium", linking: ["sodium"]),
   .systemLibrary(name: "CSQLite", path: "Sources/C/CSQLite"),
@@ -240,7 +241,8 @@ let partsOfControlPlane: [Target.Dependency] = [
 let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
   module(
-    "HostNetwork", ["CLinux", "CNetfilter", "CSurvey", "Forwarding", "Inet", "Reports", logging]),
+    "HostNetwork",
+    ["CHandover", "CLinux", "CNetfilter", "CSurvey", "Forwarding", "Inet", "Reports", logging]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("Reports", ["Inet"]),

@@ -38,6 +38,8 @@ enum {
   JUDGED = 1 << 10,
   /// It has the DSCP that asks for a return path.
   ASKS_RETURN = 1 << 11,
+  /// It asks for an echo, so its connection is to be one that was opened from its side.
+  ECHO_REQUEST = 1 << 12,
 };
 
 /// As `FilterTables.returnCodepoint`.
@@ -61,16 +63,26 @@ static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start
     return (struct flow){};
   if (frames->is_ipv6)
     return (struct flow){.flags = IPV6};
-  __u16 words[12], tcp = bpf_htons(16);
-  if ((frames->protocol != IPPROTO_TCP && frames->protocol != IPPROTO_UDP) ||
+  __u16 words[14], tcp = bpf_htons(16);
+  int is_icmp = frames->protocol == IPPROTO_ICMP;
+  if ((frames->protocol != IPPROTO_TCP && frames->protocol != IPPROTO_UDP && !is_icmp) ||
       bpf_skb_load_bytes(buffer, start + ETH_HLEN, words, sizeof words) ||
       bpf_ntohs(words[0]) >> 8 != 0x45 || words[3] & bpf_htons(0x3fff) ||
       (frames->protocol == IPPROTO_TCP && bpf_skb_load_bytes(buffer, start + 46, &tcp, sizeof tcp)))
     return (struct flow){.flags = UNREAD};
-  return (struct flow){station_at(&words[6]) << 16 | bpf_ntohs(words[9]),
-                       (__u32)bpf_ntohs(words[10]) << 16 | bpf_ntohs(words[11]),
-                       (__u32)frames->protocol << 24 | (bpf_ntohs(tcp) & 0x17) |
-                           (frames->traffic_class >> 2 == RETURN_CODEPOINT ? ASKS_RETURN : 0)};
+  struct flow flow = {station_at(&words[6]) << 16 | bpf_ntohs(words[9]),
+                      (__u32)bpf_ntohs(words[10]) << 16 | bpf_ntohs(words[11]),
+                      (__u32)frames->protocol << 24 | (bpf_ntohs(tcp) & 0x17) |
+                          (frames->traffic_class >> 2 == RETURN_CODEPOINT ? ASKS_RETURN : 0)};
+  if (!is_icmp)
+    return flow;
+  // As `FlowEnds`: who asks for an echo has its identifier as port, who answers the complement.
+  __u32 type = flow.ports >> 24, identifier = bpf_ntohs(words[12]);
+  if (type & ~8 || bpf_ntohs(words[1]) < sizeof words)
+    return (struct flow){.flags = UNREAD};
+  flow.ports = (identifier << 16 | identifier) ^ (type ? 0xffff : 0xffff0000);
+  flow.flags |= type ? ECHO_REQUEST : 0;
+  return flow;
 }
 
 /// As `ConnectionTable.locate`: a slot, or -1. `tag` has the key's ports and the direction.
@@ -122,6 +134,12 @@ __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u
   }
   __u64 found = entry->tag, stamp = (terms->version + port * 324027) & STAMP;
   if (!(flags & JUDGED) && ((found & (STAMP | HAIRPIN)) != stamp || (flags & 0x12) == 2))
+    return IS_FOR_WORKERS;
+  // `translate` knows TCP and UDP alone.
+  if (flags >> 24 == IPPROTO_ICMP && found & TRANSLATED)
+    return flags & JUDGED ? PASSES : IS_FOR_WORKERS;
+  if ((flags & (ECHO_REQUEST | JUDGED)) == ECHO_REQUEST &&
+      !(found & OPENED_HERE) != !(tag & EGRESS))
     return IS_FOR_WORKERS;
   // As `Connection.Mark.of`.
   __u64 marks = 1 | ((flags & 16) >> 3 | (flags & 1) << 3) << !(tag & EGRESS) | (flags & 4) << 3;

@@ -7,111 +7,20 @@
 // punts: it sends it to an interface that the workers read, marked with the port's number. So
 // whatever is in doubt is the workers', which learn, flood, answer and count drops.
 
+#include <linux/errno.h>
 #include <linux/if_packet.h>
-#include <linux/pkt_cls.h>
 
 #include "connections.h"
 #include "flow_hash.h"
-#include "isolation.h"
 #include "order.h"
 #include "punt.h"
+#include "switch.h"
 #include "traffic_class.h"
-
-/// The port of each interface that has one of these programs.
-HASH(interfaces, CPROGRAMS_PORT_COUNT, __u32, __u32);
-HASH(stations, 131072, __u64, struct cprograms_station);
-/// The path to each endpoint, by its location.
-HASH(ways, 8192, __u32, struct cprograms_path);
-HASH(sources, 8192, struct cprograms_source_key, struct cprograms_source);
-/// Where outer packets for us arrive; the values mean nothing.
-HASH(addresses, CPROGRAMS_OVERLAY_ADDRESS_COUNT, struct cprograms_overlay_address, __u32);
-HASH(associations, CPROGRAMS_SECURITY_ASSOCIATION_COUNT, struct cprograms_security_association,
-     __u32);
-HASH(tunnels, CPROGRAMS_TUNNEL_COUNT, __u32, struct cprograms_tunnel);
-MAP(guards, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_guard);
-MAP(guard_terms, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_guard_terms);
-MAP(ports, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_port);
-MAP(counts, BPF_MAP_TYPE_PERCPU_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_counts);
-/// Frames that `weft_opened` has seen.
-MAP(opened, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, __u64);
-MAP(lease, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_lease);
-
-/// The headers before an inner frame, with IPv4's at a multiple of four.
-struct outer {
-  __u16 unused;
-  __u16 ethernet[7];
-  union {
-    struct iphdr ip;
-    __u16 ip_words[10];
-  };
-  union {
-    struct udphdr udp;
-    /// The SPI of ESP, or both ports of UDP.
-    __be32 security;
-  };
-  __be32 flags;
-  __be32 network;
-};
-
-enum {
-  /// Of a location.
-  IS_ENDPOINT = 1u << 31,
-  /// Bytes of the longest frame that one packet of IPv4 can hold.
-  INNER_LENGTH_MAX = 65499,
-  /// How long a stream stays with the decap device that a packet of it needed, to keep its order.
-  QUEUE_NANOSECONDS = 100000000,
-  /// The first word of VXLAN's header (RFC 7348, section 5).
-  VXLAN_FLAGS = 0x08000000,
-  /// VLAN tags that a frame may have behind a tunnel socket.
-  TAG_COUNT_MAX = 3,
-  /// `BPF_F_ADJ_ROOM_DECAP_L4_UDP`; kernels that do not know it refuse it, and change nothing.
-  ENDS_TUNNEL = 1 << 10,
-  /// No verdict: the frame is as it was, and is the engine's.
-  NOT_CARRIED = TC_ACT_UNSPEC,
-  /// The same, but only as earlier frames of its flow are still with a worker.
-  FOLLOWS = -2,
-};
-
-/// The lease, as long as a daemon renews it.
-static __always_inline struct cprograms_lease* valid_lease(__u64 now) {
-  struct cprograms_lease* found = find(&lease, 0);
-  return found && now < found->end ? found : 0;
-}
-
-/// Whether a station is where its frame came from; then it is seen.
-static __always_inline int is_at(__u64 address, __u32 location) {
-  struct cprograms_station* station = bpf_map_lookup_elem(&stations, &address);
-  if (!station || station->location != location)
-    return 0;
-  // Other processors keep the line in their caches as long as nobody writes.
-  if (!station->is_seen)
-    station->is_seen = 1;
-  return 1;
-}
-
-/// Where a station is; nowhere that any map knows if it is not known.
-static __always_inline __u32 location_of(__u64 address) {
-  struct cprograms_station* station = bpf_map_lookup_elem(&stations, &address);
-  return station ? station->location : ~0u;
-}
-
-/// The interface of a port that takes frames of a length; 0 if there is none.
-static __always_inline __u32 interface_for(__u32 number, __u32 length) {
-  struct cprograms_port* port = find(&ports, number);
-  return port && length <= port->length_max ? port->interface : 0;
-}
-
-/// The same for a station, which also has to be allowed these frames of the port `from`.
-static __always_inline __u32 container_for(__u32 number, __u32 from,
-                                           const struct segments* frames) {
-  return may_receive(find(&guards, number), find(&guard_terms, 0), from, frames)
-             ? interface_for(number, frames->longest)
-             : 0;
-}
+#include "unattended.h"
 
 /// Hands a frame of a port to the engine; the mark is `PortIndex.mark` below `position`.
 static __always_inline int punt(struct __sk_buff* buffer, __u32 port, __u32 position) {
-  struct cprograms_lease* terms = find(&lease, 0);
+  struct cprograms_lease* terms = find(&lease_2, 0);
   buffer->mark = position | (port + 1);
   return terms ? bpf_redirect(terms->punt_device, 0) : TC_ACT_SHOT;
 }
@@ -133,15 +42,6 @@ static __always_inline int miss(struct __sk_buff* buffer, __u32 port) {
   if (of_port)
     of_port->missed += buffer->gso_segs ?: 1;
   return TC_ACT_SHOT;
-}
-
-/// The sum of an IPv4 header (RFC 1071): 0xffff if its checksum is right.
-static __always_inline __u16 sum_of(const struct outer* outer) {
-  __u32 sum = 0;
-  for (int index = 0; index < 10; index++)
-    sum += outer->ip_words[index];
-  sum = (sum & 0xffff) + (sum >> 16);
-  return sum + (sum >> 16);
 }
 
 /// Hands a frame to the station behind the interface of a port; to a container without a queue in
@@ -188,12 +88,7 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
     struct outer outer;
     __u16 inner[ETH_HLEN / 2];
   } head;
-  __builtin_memcpy(head.outer.ethernet, path->outer, CPROGRAMS_OUTER_LENGTH);
-  head.outer.ip.tot_len = bpf_htons(bpf_ntohs(head.outer.ip.tot_len) + length);
-  head.outer.ip.tos = frames->traffic_class & path->copied_class;
-  head.outer.ip.check = 0;
-  head.outer.ip.check = ~sum_of(&head.outer);
-  head.outer.udp.len = bpf_htons(bpf_ntohs(head.outer.udp.len) + length);
+  fill(&head.outer, path, length, frames->traffic_class);
   if (translate(buffer, flow, frames))
     return miss(buffer, from);
   __u16 source_port = outer_source_port(buffer);
@@ -208,16 +103,23 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   return bpf_redirect(interface, 0);
 }
 
+/// Carries a frame of a container; `frames` has a count of 0 if its shape is not known.
 static __always_inline int carry(struct __sk_buff* buffer, struct segments* frames, __u32 from,
                                  __u32 length_max, __u64 now) {
   struct cprograms_lease* terms = valid_lease(now);
-  if (!terms || terms->is_paused || buffer->vlan_present || frames->longest > length_max ||
-      !may_send(find(&guards, from), find(&guard_terms, 0), frames) || !is_at(frames->source, from))
+  if (!terms || terms->is_paused)
+    return NOT_CARRIED;
+  __u64 lapse = lapse_of(terms, now);
+  if (!frames->count)
+    return lapse && switch_arp(buffer, from, terms->underlay, lapse) ? TC_ACT_STOLEN : NOT_CARRIED;
+  frames->lapse = lapse;
+  if (buffer->vlan_present || frames->longest > length_max ||
+      !may_send(find(&guards, from), find(&guard_terms, 0), frames) || !is_at(frames, from))
     return NOT_CARRIED;
   struct flow flow = flow_of(buffer, 0, frames);
   if (!passes(&flow, frames, from, EGRESS))
     return NOT_CARRIED;
-  __u32 to = location_of(frames->destination);
+  __u32 to = receiver_of(frames);
   if (to & IS_ENDPOINT)
     return encapsulate(buffer, frames, &flow, from, to, terms->underlay, now);
   __u32 interface = container_for(to, from, frames);
@@ -240,15 +142,15 @@ int weft_station(struct __sk_buff* buffer) {
     return TC_ACT_SHOT;
   __u64 now = bpf_ktime_get_coarse_ns();
   struct segments frames = {};
-  int verdict = measure(buffer, 0, &frames) == SHAPE_KNOWN
-                    ? carry(buffer, &frames, *number, port->length_max, now)
-                    : NOT_CARRIED;
+  if (measure(buffer, 0, &frames) != SHAPE_KNOWN)
+    frames.count = 0;
+  int verdict = carry(buffer, &frames, *number, port->length_max, now);
   if (verdict != NOT_CARRIED && verdict != FOLLOWS)
     return verdict;
   __u16 receiver[ETH_ALEN / 2] = {};
   __u32 cost = buffer->len / 1024 + 1;
   if (cost < FLOOD_COST &&
-      (load(buffer, 0, receiver, ETH_ALEN) || location_of(station_at(receiver)) == ~0u))
+      (load(buffer, 0, receiver, ETH_ALEN) || entered_location(station_at(receiver)) == ~0u))
     cost = FLOOD_COST;
   __s64 position = book(*number, cost);
   if (position < 0)
@@ -276,6 +178,32 @@ static __always_inline enum stripping strip(struct __sk_buff* buffer) {
   return bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0) ? SPOILED : STRIPPED;
 }
 
+/// Whether an interface is not there, as the decap device is not once its daemon has ended.
+static __always_inline int is_gone(struct __sk_buff* buffer, __u32 interface) {
+  __u32 length = 0;
+  return !interface || bpf_check_mtu(buffer, interface, &length, 0, 0) == -ENODEV;
+}
+
+/// Takes the outer headers off a packet that the decap device should have; 0 if that is done.
+///
+/// An older kernel still takes a GSO packet for a tunnel's afterwards, which a socket does not
+/// mind; only a container that sends it on cannot cut it. Global, so that the kernel checks it
+/// once.
+__attribute__((noinline)) int strip_anyway(struct __sk_buff* buffer, __u32 is_ipv6) {
+  __u16 inner[ETH_HLEN / 2];
+  // The change of protocol makes room for the longer header.
+  int room = -CPROGRAMS_OUTER_LENGTH - (is_ipv6 ? 20 : 0);
+  __u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO;
+  if (bpf_skb_load_bytes(buffer, CPROGRAMS_OUTER_LENGTH, inner, ETH_HLEN) ||
+      (is_ipv6 && bpf_skb_change_proto(buffer, bpf_htons(ETH_P_IPV6), 0)))
+    return 1;
+  if ((!buffer->gso_size ||
+       bpf_skb_adjust_room(buffer, room, BPF_ADJ_ROOM_MAC, flags | ENDS_TUNNEL)) &&
+      bpf_skb_adjust_room(buffer, room, BPF_ADJ_ROOM_MAC, flags))
+    return 1;
+  return !!bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0);
+}
+
 /// Until when segments of a stream may wait in the decap device, by the end of its outer source
 /// port.
 MAP(queue_ends, BPF_MAP_TYPE_ARRAY, 0, 1024, __u32, __u64);
@@ -299,17 +227,12 @@ static __always_inline __u32 outer_flow(const struct outer* outer, __u32 underla
 /// Carries a packet that `DecapStage` would take and that is for a container.
 static __always_inline int decapsulate(struct __sk_buff* buffer, const struct outer* outer,
                                        struct segments* frames, __u32 underlay, __u64 now) {
-  __u32 length = buffer->len - ETH_HLEN;
   int class = class_behind(outer->ip.tos, frames->traffic_class);
-  if (sum_of(outer) != 0xffff || bpf_ntohs(outer->ip.tot_len) != length ||
-      bpf_ntohs(outer->udp.len) != length - sizeof outer->ip || class < 0)
-    return NOT_CARRIED;
-  struct cprograms_source_key key = {outer->ip.saddr, outer->network, outer->udp.dest, 0};
-  struct cprograms_source* source = bpf_map_lookup_elem(&sources, &key);
-  if (!source || !is_at(frames->source, source->location))
+  struct cprograms_source* source = source_of(buffer, outer);
+  if (class < 0 || !source || !is_at(frames, source->location))
     return NOT_CARRIED;
   struct flow flow = flow_of(buffer, CPROGRAMS_OUTER_LENGTH, frames);
-  __u32 to = location_of(frames->destination), interface = container_for(to, underlay, frames);
+  __u32 to = receiver_of(frames), interface = container_for(to, underlay, frames);
   __u64* queue_end = find(&queue_ends, bpf_ntohs(outer->udp.source) % 1024);
   if (!interface || !queue_end || !passes(&flow, frames, to, INGRESS))
     return NOT_CARRIED;
@@ -321,6 +244,8 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
   enum stripping result = waits || frames->is_ipv6 ? UNCHANGED : strip(buffer);
   if (is_stream)
     set_time(queue_end, result == UNCHANGED ? now + QUEUE_NANOSECONDS : 0);
+  if (result == UNCHANGED && is_gone(buffer, source->decap_device))
+    result = strip_anyway(buffer, frames->is_ipv6) ? SPOILED : STRIPPED;
   if (result == UNCHANGED) {
     struct cprograms_counts* of_underlay = find(&counts, underlay);
     if (of_underlay)
@@ -334,10 +259,23 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
   return deliver(buffer, underlay, to, interface);
 }
 
+/// What becomes of a packet of VXLAN that is not carried while no daemon runs.
+static __always_inline int stand_in(struct __sk_buff* buffer, const struct outer* outer,
+                                    __u32 underlay, __u64 lapse) {
+  struct cprograms_source* source = source_of(buffer, outer);
+  if (!source)
+    return TC_ACT_UNSPEC;
+  __u32 origin = source->location;
+  if (answer_probe(buffer, origin))
+    return bpf_redirect(buffer->ifindex, 0);
+  return switch_arp(buffer, origin, underlay, lapse) ? TC_ACT_STOLEN : TC_ACT_UNSPEC;
+}
+
 /// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
 ///
 /// Packets with options, fragments and the like reach the engine through the host: by its UDP
-/// sockets, or by a tunnel socket.
+/// sockets, or by a tunnel socket. So does all that is not carried while no daemon runs, as another
+/// program may have the ports by then.
 SEC("tc")
 int weft_outer(struct __sk_buff* buffer) {
   struct outer outer;
@@ -359,15 +297,19 @@ int weft_outer(struct __sk_buff* buffer) {
   if (!is_for_us(&outer))
     return TC_ACT_UNSPEC;
   __u32 underlay = terms->underlay;
+  __u64 lapse = lapse_of(terms, now);
   if (outer.flags != bpf_htonl(VXLAN_FLAGS))
-    return punt(buffer, underlay, 0);
+    return lapse ? TC_ACT_UNSPEC : punt(buffer, underlay, 0);
   struct segments frames = {};
   int is_known = measure(buffer, CPROGRAMS_OUTER_LENGTH, &frames) == SHAPE_KNOWN;
-  int verdict = is_known && !terms->is_paused && port->length_max
-                    ? decapsulate(buffer, &outer, &frames, underlay, now)
-                    : NOT_CARRIED;
+  int is_carrying = !terms->is_paused && port->length_max;
+  frames.lapse = lapse;
+  int verdict =
+      is_known && is_carrying ? decapsulate(buffer, &outer, &frames, underlay, now) : NOT_CARRIED;
   if (verdict != NOT_CARRIED && verdict != FOLLOWS)
     return verdict;
+  if (lapse)
+    return is_carrying ? stand_in(buffer, &outer, underlay, lapse) : TC_ACT_UNSPEC;
   struct cprograms_backlog* backlog = find(&backlogs, underlay);
   if (!backlog || !frames.protocol || frames.is_syn)
     return punt(buffer, underlay, 0);
@@ -379,7 +321,7 @@ int weft_outer(struct __sk_buff* buffer) {
 /// On the decap device's VXLAN devices, which get only what `weft_outer` has judged.
 SEC("tc")
 int weft_opened(struct __sk_buff* buffer) {
-  struct cprograms_lease* terms = find(&lease, 0);
+  struct cprograms_lease* terms = find(&lease_2, 0);
   __u64* seen = find(&opened, 0);
   struct segments frames;
   if (!terms || !seen)
@@ -388,8 +330,8 @@ int weft_opened(struct __sk_buff* buffer) {
   *seen += shape == SHAPE_KNOWN ? frames.count : buffer->gso_segs ?: 1;
   if (shape != SHAPE_KNOWN)
     return miss(buffer, terms->underlay);
-  __u32 to = location_of(frames.destination),
-        interface = container_for(to, terms->underlay, &frames);
+  frames.lapse = lapse_of(terms, bpf_ktime_get_coarse_ns());
+  __u32 to = receiver_of(&frames), interface = container_for(to, terms->underlay, &frames);
   struct flow flow = flow_of(buffer, 0, &frames);
   if (flow.flags)
     flow.flags |= JUDGED;
@@ -404,7 +346,7 @@ int weft_opened(struct __sk_buff* buffer) {
 SEC("tc")
 int weft_tunnel(struct __sk_buff* buffer) {
   struct cprograms_tunnel* tunnel = find(&tunnels, buffer->ifindex);
-  struct cprograms_lease* terms = find(&lease, 0);
+  struct cprograms_lease* terms = find(&lease_2, 0);
   struct bpf_tunnel_key key;
   if (!terms)
     return TC_ACT_SHOT;
@@ -466,7 +408,7 @@ int weft_tunnel(struct __sk_buff* buffer) {
 /// what comes to its UDP sockets.
 SEC("tc")
 int weft_datagram(struct __sk_buff* buffer) {
-  struct cprograms_lease* terms = find(&lease, 0);
+  struct cprograms_lease* terms = find(&lease_2, 0);
   if (!terms)
     return TC_ACT_SHOT;
   __s64 position = book(terms->sockets, buffer->len / 1024 + 1);

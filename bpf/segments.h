@@ -27,6 +27,8 @@ struct segments {
   __u8 is_syn;
   /// The source address, of IPv6 its first half, in the machine's byte order.
   __u64 sender;
+  /// Since when no daemon runs, or 0; not measured, but set by whoever looks stations up.
+  __u64 lapse;
 };
 
 /// What `measure` makes of a frame.

@@ -34,10 +34,8 @@ extension Dispatcher {
     var mesh = ControlPlane.MeshOptions(nickname: "h")
     mesh.name = name
     mesh.targets = targets
-    try startMesh(
-      mesh, name: name, after: StoredTargets(configured: [], wanted: []),
-      random: SeededGenerator(seed: 1)
-    ) { _ in transport }
+    try openMesh(mesh, name: name, random: SeededGenerator(seed: 1)) { _ in transport }
+    joinMesh(after: StoredTargets(configured: [], wanted: []))
   }
 
   /// The names that are to be looked up since the last call.

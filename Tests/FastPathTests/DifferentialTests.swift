@@ -147,6 +147,26 @@ extension LoadedPrograms {
       }
     }
 
+    @Test func echoesAreCarriedBesideAServiceAndUnderAPolicyThatHasAdmittedThem() throws {
+      try compare { comparison throws in
+        let filters = [port(5): PortFilter(ingress: [FilterRule("none", admits: false)])]
+        comparison.follow(IsolationRules(), filters, [Self.frontend])
+        func echo(from: Int, to: Int, isReply: Bool = false) throws -> Bool {
+          var frame = Site.builder(from: from, to: to).echoRequest()
+          if isReply { frame[34] = 0 }
+          let before = comparison.carriedCount
+          try comparison.pass(frame, into: Site.ports[from].0)
+          return comparison.carriedCount > before
+        }
+        #expect(try [echo(from: 0, to: 2), echo(from: 2, to: 0, isReply: true)] == [true, true])
+        #expect(try [echo(from: 1, to: 0), echo(from: 1, to: 0)] == [false, true])
+        #expect(try echo(from: 0, to: 1, isReply: true))
+        // An answer that nobody has asked for opens no way for requests.
+        #expect(try !echo(from: 1, to: 2, isReply: true))
+        #expect(try [echo(from: 2, to: 1), echo(from: 0, to: 1)] == [false, false])
+      }
+    }
+
     private static let frontend = Frontend(
       SocketAddress(IPv4Address(bits: 0x0A60_0001), port: 53), isUDP: true, choice: .roundRobin,
       replicas: [

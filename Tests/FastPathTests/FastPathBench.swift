@@ -28,6 +28,8 @@ enum Fate: Equatable {
   case punted([UInt8], from: PortIndex)
   /// It is the host's.
   case passed([UInt8])
+  /// The program has sent copies of it.
+  case copied
   case dropped
 }
 
@@ -178,6 +180,7 @@ final class FastPathBench {
     switch try #require(run.action) {
     case .next: return .passed(run.frame)
     case .drop: return .dropped
+    case .stolen: return .copied
     case .redirect where run.mark != 0:
       if unsentMarks?.append(run.mark) == nil { noteSent(run.mark) }
       return .punted(run.frame, from: PortIndex(mark: run.mark))

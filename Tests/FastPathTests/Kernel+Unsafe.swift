@@ -34,6 +34,7 @@ struct ProgramRun {
   enum Action: Int32 {
     case next = -1
     case drop = 2
+    case stolen = 4
     case redirect = 7
   }
 

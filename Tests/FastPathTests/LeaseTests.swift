@@ -15,9 +15,8 @@ extension LoadedPrograms {
     @Test func nothingIsCarriedOrTakenFromTheHostOnceTheLeaseHasEnded() throws {
       try FastPathBench.run { bench in
         var lease = try #require(bench.programs.lease[0])
-        #expect(lease.end <= DispatchTime.now().uptimeNanoseconds + 10_000_000_000)
-        // As 11 s later.
-        lease.end -= 11_000_000_000
+        #expect(lease.end <= DispatchTime.now().uptimeNanoseconds + 300_000_000_000)
+        lease.end -= 300_000_000_000
         bench.programs.lease[0] = lease
         let (frame, packet) = (
           Site.datagram(from: 0, to: 1), outer(from: 0, Site.datagram(from: 5, to: 0))
@@ -27,6 +26,17 @@ extension LoadedPrograms {
         bench.tell(.second)
         #expect(try bench.carries(from: 0, to: 1))
         #expect(try bench.carries(from: 5, to: 0))
+      }
+    }
+
+    @Test func leaseIsAsLongAsTheConfigurationSays() throws {
+      try FastPathBench.run { bench in
+        var options = Site.options
+        options.leaseSeconds = 5000
+        let before = DispatchTime.now().uptimeNanoseconds
+        bench.tell(.configured(options))
+        let begin = try #require(bench.programs.lease[0]).end - 5_000_000_000_000
+        #expect(before...DispatchTime.now().uptimeNanoseconds ~= begin)
       }
     }
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 2987967505
+# 'make manifests' renders this from charts/weft. Checksum of both: 2675805137
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -68,8 +68,9 @@ spec:
     matchLabels: {app.kubernetes.io/name: weft}
   updateStrategy:
     type: RollingUpdate
-    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
-  # Time for a node's connections to come back before the next node loses its own.
+    # The new weftd starts beside the old one, and takes its place when it is ready.
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  # Time for a pod that fails to show it, before the next node gets one.
   minReadySeconds: 5
   template:
     metadata:
@@ -119,7 +120,9 @@ spec:
         - name: weftd
           image: weft:0.1.0
           imagePullPolicy: Never
-          command: [weftd, --config, /etc/weft/weft.toml]
+          command: [weftd, --config, /etc/weft/weft.toml, --rolling]
+          env:
+            - {name: WEFT_READY_FILE, value: /run/probes/weftd}
           securityContext: {privileged: true}
           resources: {"requests":{"cpu":"250m","memory":"236Mi"}}
           # It may wait for other nodes for as long as they take.

@@ -60,13 +60,12 @@ int ctraffic_remove_idle_hook(int interface) {
              : 0;
 }
 
-/// Has a map be the one of its name that our filter at an interface uses; returns whether it is.
-static bool inherit_from(int interface, struct bpf_map* wanted) {
+int ctraffic_open_map(int interface, const char* name, unsigned key_size, unsigned value_size) {
   HOOK(hook, interface);
   LIBBPF_OPTS(bpf_tc_opts, filter, PLACE);
   int program = bpf_tc_query(&hook, &filter) ?: bpf_prog_get_fd_by_id(filter.prog_id);
   if (program < 0)
-    return false;
+    return program;
   __u32 maps[32] = {0}, length = sizeof(struct bpf_prog_info);
   struct bpf_prog_info facts;
   memset(&facts, 0, sizeof facts);
@@ -74,18 +73,18 @@ static bool inherit_from(int interface, struct bpf_map* wanted) {
   facts.map_ids = (__u64)maps;
   bpf_obj_get_info_by_fd(program, &facts, &length);
   close(program);
-  bool is_done = false;
-  for (int index = 0; maps[index] && !is_done; index++) {
+  for (int index = 0; maps[index]; index++) {
     int map = bpf_map_get_fd_by_id(maps[index]);
     if (map < 0)
       continue;
     struct bpf_map_info found;
     memset(&found, 0, length = sizeof found);
-    is_done = !bpf_obj_get_info_by_fd(map, &found, &length) &&
-              !strcmp(found.name, bpf_map__name(wanted)) && !bpf_map__reuse_fd(wanted, map);
+    if (!bpf_obj_get_info_by_fd(map, &found, &length) && !strcmp(found.name, name) &&
+        found.key_size == key_size && found.value_size == value_size)
+      return map;
     close(map);
   }
-  return is_done;
+  return -ENOENT;
 }
 
 void ctraffic_inherit(struct bpf_object* object, const char* name) {
@@ -93,9 +92,15 @@ void ctraffic_inherit(struct bpf_object* object, const char* name) {
   struct if_nameindex* all = wanted ? if_nameindex() : NULL;
   if (!all)
     return;
-  for (struct if_nameindex* one = all; one->if_index; one++)
-    if (inherit_from(one->if_index, wanted))
-      break;
+  bool is_done = false;
+  for (struct if_nameindex* one = all; one->if_index && !is_done; one++) {
+    int map = ctraffic_open_map(one->if_index, name, bpf_map__key_size(wanted),
+                                bpf_map__value_size(wanted));
+    if (map < 0)
+      continue;
+    is_done = !bpf_map__reuse_fd(wanted, map);
+    close(map);
+  }
   if_freenameindex(all);
 }
 

@@ -101,7 +101,7 @@ struct RouterReport: Sendable {
     case .failed: return "\(connection.problem), retry: \(retryTime(of: connection))"
     case .waiting: return "until: \(retryTime(of: connection))"
     case .retrying: return connection.problem
-    case .connecting, .suspended: return ""
+    case .connecting, .suspended, .restarting: return ""
     }
   }
 

@@ -35,6 +35,8 @@ package actor ControlPlane {
   /// Nil if it is left alone.
   let packetFilter: (any PacketFilter)?
   private(set) var isStopping = false
+  /// Whether it stops, but keeps its sessions alive for a successor that starts.
+  private var isRetired: Bool = false
   var isTracing = false
   /// Who waits for an address.
   var waiting: Waiting = [:]
@@ -94,10 +96,14 @@ package actor ControlPlane {
 
   /// Takes the host's network up, and listens to it.
   ///
-  /// If it throws, everything it made is taken down again and the host is as before.
-  package func start() async throws(ControlPlaneError) {
+  /// If it throws, everything it made is taken down again and the host is as before. A
+  /// `predecessor` is relieved of each task when this one can do it.
+  package func start(beside predecessor: (any RetiredDaemon)? = nil) async throws(ControlPlaneError)
+  {
     do throws(ControlPlaneError) {
-      try dispatcher.start(after: beginning.targets, random: beginning.random) { address throws in
+      try dispatcher.start(after: beginning.targets, beside: predecessor, random: beginning.random)
+      {
+        address throws in
         try self.beginning.openTransport(address) { [weak self] input in
           self?.enqueue { $0.pass(.mesh(input)) }
         }
@@ -107,32 +113,39 @@ package actor ControlPlane {
       throw error
     }
     watch()
-    answerNames()
+    if predecessor == nil { answerNames() }
     settle()
     ports.adopt(dispatcher.options.ports, host: dispatcher.options.identity)
     await followPorts(mayWait: false)
+    guard let predecessor, dispatcher.names != nil else { return }
+    // It knows the names of other hosts, which take us a moment to hear.
+    while dispatcher.names?.isComplete == false { try? await Task.sleep(for: .milliseconds(10)) }
+    answerNames(at: predecessor.takeNameSockets())
+    settle()
   }
 
   /// Starts the server that answers queries for names; without it all the rest works.
-  private func answerNames() {
+  private func answerNames(at inherited: NameSockets? = nil) {
     guard let options = dispatcher.options.names, let table = dispatcher.names?.table else {
       return
     }
     var server = NameServer.Options(resolverFile: options.resolverFile)
     server.port = options.port
+    server.inheritedSockets = inherited?.ofHost ?? []
     do throws(NameServerError) {
       dispatcher.names?.begin(
         try NameServer(server, table: table) { [weak self] note in
           self?.enqueue { $0.pass(.nameServer(note)) }
-        })
+        }, after: inherited)
     } catch {
       dispatcher.names?.noteFailure(error)
     }
   }
 
-  /// Takes everything down, in the opposite order; containers as the configuration says.
-  package func stop() async {
-    let keepsAttachments = dispatcher.options.keepsAttachments
+  /// Takes everything down, in the opposite order; containers as the configuration says, unless a
+  /// successor `isWaiting` for them.
+  package func stop(forSuccessor isWaiting: Bool = false) async {
+    let keepsAttachments = dispatcher.options.keepsAttachments || isWaiting
     await end(
       keepsAttachments: keepsAttachments,
       keepsHostPair: keepsAttachments
@@ -146,20 +159,32 @@ package actor ControlPlane {
 
   private func end(keepsAttachments: Bool, keepsHostPair: Bool) async {
     guard !isStopping else { return }
-    isStopping = true
-    for source in listening.sources { source.cancel() }
-    listening.sources = []
-    listening.timer?.cancel()
-    listening.watcher?.stop()
-    listening.health?.serve([:]) { _ in }
-    for continuation in waiting.values { continuation.resume(returning: .failure(.stopping)) }
-    waiting = [:]
+    refuseRequests()
+    stopListening()
     dispatcher.stop(keepsAttachments: keepsAttachments, keepsHostPair: keepsHostPair)
     if !keepsHostPair, dispatcher.firewall?.hasRules == true, let packetFilter {
       await withCheckedContinuation { continuation in
         packetFilter.enforce(FirewallRules()) { _ in continuation.resume() }
       }
     }
+    await closeStore()
+  }
+
+  private func refuseRequests() {
+    isStopping = true
+    listening.watcher?.stop()
+    listening.health?.serve([:]) { _ in }
+    for continuation in waiting.values { continuation.resume(returning: .failure(.stopping)) }
+    waiting = [:]
+  }
+
+  private func stopListening() {
+    for source in listening.sources { source.cancel() }
+    listening.sources = []
+    listening.timer?.cancel()
+  }
+
+  private func closeStore() async {
     guard let store = keeping.writer else { return }
     // Elsewhere, as what is still written is told on this actor's queue.
     await withCheckedContinuation { continuation in
@@ -171,6 +196,32 @@ package actor ControlPlane {
     if let error = store.condition.failure, !store.condition.backlog.isEmpty {
       surroundings.logger.error("changes are lost", metadata: ["problem": "\(error)"])
     }
+  }
+
+  // MARK: Handing over
+
+  /// Leaves the store, the host's ports and all decisions to a successor; frames and queries for
+  /// names are served as before.
+  package func retire() async {
+    refuseRequests()
+    isRetired = true
+    // The first is that of the workers' reports, which has the neighbours' heartbeats.
+    for source in listening.sources.dropFirst() { source.cancel() }
+    dispatcher.retire()
+    await closeStore()
+  }
+
+  /// Closes the mesh's sessions, once the successor's programs have all frames.
+  package func endSessions() { dispatcher.leaveMesh() }
+
+  /// Takes no more queries for names, and gives the sockets at which they wait.
+  package func yieldNameSockets() -> NameSockets? { dispatcher.names?.yield() }
+
+  /// Ends what has gone on since `retire()`.
+  package func vanish() {
+    isRetired = false
+    stopListening()
+    dispatcher.vanish()
   }
 
   /// Takes over what can be changed while frames pass (`Dispatcher.reload`).
@@ -243,7 +294,10 @@ package actor ControlPlane {
 
   /// Has the parts hear an event, unless all is over.
   func pass(_ event: Event) {
-    guard !isStopping else { return }
+    switch event {
+    case .mesh, .due, .workersReported: guard !isStopping || isRetired else { return }
+    default: guard !isStopping else { return }
+    }
     dispatcher.pass(event)
     settle()
   }

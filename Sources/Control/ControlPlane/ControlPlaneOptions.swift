@@ -44,6 +44,8 @@ extension ControlPlane {
     package var keepsSource: Bool = false
     /// Whether the kernel carries what it can, if the engine has a table for it.
     package var isKernelCarrying: Bool = true
+    /// How long the kernel goes on carrying after this process was killed.
+    package var leaseSeconds: Int = Options.usualLeaseSeconds
     /// Whether outer headers get a packet's DSCP.
     package var copiesDSCP: Bool = false
     /// Which containers are isolated, and how.
@@ -52,6 +54,9 @@ extension ControlPlane {
     package var tappedUnderlay: TappedUnderlay?
     /// What is to be attached without anybody asking; each passes `validated()`.
     package var ports: [AttachRequest] = []
+
+    /// The default of `leaseSeconds`.
+    package static let usualLeaseSeconds: Int = 300
 
     /// What tells this host from others, and stays the same over restarts.
     var identity: String { "\(hostName) \(mesh?.name.map { "\($0)" } ?? "")" }

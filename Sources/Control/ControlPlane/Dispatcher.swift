@@ -43,6 +43,8 @@ struct Dispatcher: ~Copyable {
     let surroundings: Surroundings
     var loads: WorkerLoads = WorkerLoads()
     var effects: [Effect] = []
+    /// Whether a successor has the host, and only the mesh's sessions are kept alive.
+    var isRetired: Bool = false
   }
 
   private var own: Own
@@ -109,6 +111,10 @@ struct Dispatcher: ~Copyable {
   }
 
   private mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    guard !own.isRetired else {
+      peers?.hear(event, at: now, &outbox)
+      return tables.hear(event, at: now, &outbox)
+    }
     underlay.hear(event, at: now, &outbox)
     hostPort.hear(event, at: now, &outbox)
     containers.hear(event, at: now, &outbox)
@@ -133,7 +139,8 @@ struct Dispatcher: ~Copyable {
 
   /// When the parts want to hear `Event.due`; nil: not by themselves.
   var deadline: MeshInstant? {
-    [peers?.deadline, addresses?.deadline, names?.deadline, cluster.directory.deadline]
+    guard !own.isRetired else { return peers?.deadline }
+    return [peers?.deadline, addresses?.deadline, names?.deadline, cluster.directory.deadline]
       .compactMap(\.self).min()
   }
 
@@ -169,7 +176,7 @@ struct Dispatcher: ~Copyable {
   /// What is to be done since the last call.
   mutating func takeEffects() -> [Effect] {
     defer { own.effects = [] }
-    return own.effects
+    return own.isRetired ? [] : own.effects
   }
 
   /// Notes how busy the workers were since the last call.
@@ -181,9 +188,10 @@ struct Dispatcher: ~Copyable {
   /// predecessor left, endpoints, the mesh.
   ///
   /// What of the underlay is not there yet, as at boot, is waited for. `targets` are whom the mesh
-  /// was to be connected with when weftd stopped.
+  /// was to be connected with when weftd stopped. A `predecessor` carries frames meanwhile.
   mutating func start(
-    after targets: StoredTargets, random: any RandomNumberGenerator & Sendable,
+    after targets: StoredTargets, beside predecessor: (any RetiredDaemon)? = nil,
+    random: any RandomNumberGenerator & Sendable,
     openTransport: (SocketAddress) throws -> any MeshTransport
   ) throws(ControlPlaneError) {
     let now = surroundings.clock()
@@ -199,14 +207,22 @@ struct Dispatcher: ~Copyable {
     pass(&outbox)
     guard !tables.isShortOfEndpoints else { throw .tablesFull }
     if let mesh = options.mesh, let name = mesh.name {
-      try startMesh(mesh, name: name, after: targets, random: random, openTransport)
+      try openMesh(mesh, name: name, random: random, openTransport)
     }
+    if let table = surroundings.engine.kernelTable, table.inheritance != nil {
+      pass(.stationsInherited(table.inheritedStations))
+      table.takeOver()
+    }
+    // Peers would take a second session of our name for that of another host.
+    predecessor?.endSessions()
+    joinMesh(after: targets)
     // Hardware addresses that a predecessor asked for go now.
     pass(.minute)
   }
 
-  mutating func startMesh(
-    _ mesh: ControlPlane.MeshOptions, name: PeerName, after targets: StoredTargets,
+  /// Opens the mesh's sockets, and dials nobody yet.
+  mutating func openMesh(
+    _ mesh: ControlPlane.MeshOptions, name: PeerName,
     random: any RandomNumberGenerator & Sendable,
     _ openTransport: (SocketAddress) throws -> any MeshTransport
   ) throws(ControlPlaneError) {
@@ -216,9 +232,10 @@ struct Dispatcher: ~Copyable {
     } catch {
       throw .mesh("\(error)")
     }
+    let isCarried: Bool = options.isKernelCarrying && surroundings.engine.kernelTable != nil
     peers = Peers(
       mesh, name: name, vxlanPort: options.vxlanPort, copiesDSCP: options.copiesDSCP,
-      facts: underlay.facts,
+      facts: underlay.facts, leaseSeconds: isCarried ? options.leaseSeconds : nil,
       channels: channels, transport: transport,
       random: random, surroundings)
     surroundings.logger.info(
@@ -226,6 +243,13 @@ struct Dispatcher: ~Copyable {
       metadata: [
         "name": "\(name)", "port": "\(mesh.port)", "encrypted": "\(mesh.password != nil)",
       ])
+    var outbox = Outbox()
+    peers?.inherit(&outbox)
+    pass(&outbox)
+  }
+
+  /// Dials whom the mesh is to be connected with.
+  mutating func joinMesh(after targets: StoredTargets) {
     var outbox = Outbox()
     peers?.begin(after: targets, at: own.surroundings.clock(), &outbox)
     pass(&outbox)
@@ -243,11 +267,40 @@ struct Dispatcher: ~Copyable {
     pass(&outbox)
   }
 
-  /// Takes everything down, in the opposite order; each step is done whatever happens to others.
-  mutating func stop(keepsAttachments: Bool, keepsHostPair: Bool) {
-    names?.end()
+  /// Leaves to a successor all that no two daemons can have at once.
+  ///
+  /// Workers, sessions and the server of names go on, by what holds now.
+  mutating func retire() {
+    own.isRetired = true
+    peers?.retire()
+    surroundings.engine.kernelTable?.retire()
+    containers.closeExclusivePorts()
+    for port in PortIndex.uplinks.map({ PortIndex($0) }) + [.sockets]
+    where surroundings.engine.status(of: port) != nil {
+      surroundings.closePort(port)
+    }
+    fences.vlans.end()
+  }
+
+  /// Closes the mesh's sessions.
+  mutating func leaveMesh() {
     peers?.end()
     peers = nil
+  }
+
+  /// Ends what `retire` has left running, and changes nothing of the host.
+  mutating func vanish() {
+    names?.end()
+    leaveMesh()
+    _ = surroundings.engine.stop(keepsPrograms: true)
+    surroundings.logger.info("stopped", metadata: ["attachments": "handed over"])
+  }
+
+  /// Takes everything down, in the opposite order; each step is done whatever happens to others.
+  mutating func stop(keepsAttachments: Bool, keepsHostPair: Bool) {
+    peers?.sayGoodbye()
+    names?.end()
+    leaveMesh()
     var left: [(what: String, problem: String)] = []
     if !keepsAttachments { left += containers.removeAll() }
     left += surroundings.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }

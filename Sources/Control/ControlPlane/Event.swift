@@ -45,6 +45,8 @@ enum Event {
   case saved(problem: String?)
   /// Whether the store lacks a change of the policies that could not be written.
   case policiesUnsaved(Bool)
+  /// A predecessor's programs know these stations.
+  case stationsInherited([MACAddress: KernelInheritance.Place])
   /// What came of `enforce`.
   case enforced(FirewallFindings)
   /// The ports of `healthAnswers` that cannot be had.
@@ -223,6 +225,9 @@ enum Event {
   case peersFound([PeerName])
   /// These peers are gone: whatever is kept about them is to be forgotten.
   case peersForgotten([PeerName])
+  /// The daemons of these peers are gone, but their containers are reached; `peersFound` or
+  /// `peersForgotten` follows.
+  case peersRestarting([PeerName])
   /// The owner of a channel says something.
   case say(GossipChannel, [UInt8], to: GossipAudience)
   /// The owner of a channel says that no peer can mean a message, and why.

@@ -28,6 +28,8 @@ struct CarriedPaths {
   private var silentCount: UInt64 = 0
   /// Frames that were queued and never came out.
   private(set) var lostCount: UInt64 = 0
+  /// Whether the programs do without a decap device, as a successor is to make its own.
+  private var isRetired: Bool = false
 
   init(_ programs: TrafficPrograms, _ engine: any PuntPathEngine) {
     self.programs = programs
@@ -119,6 +121,15 @@ struct CarriedPaths {
     tunnels.closeAll(behind: nil)
   }
 
+  /// Gives up the decap device and the tunnel sockets, and has packets carried all the same.
+  mutating func retire() {
+    isRetired = true
+    enter(paths)
+    tunnels.abandon(behind: decapDevice)
+    decapDevice = nil
+    DecapDevice.removeDevices()
+  }
+
   private mutating func furnish() {
     do {
       try decapDevice?.receive(
@@ -144,10 +155,13 @@ struct CarriedPaths {
         source: outbound.source, destination: outbound.destination,
         destinationPort: outbound.destinationPort, network: outbound.network
       ).write(into: &span, innerLength: 0, sourcePort: 0)
-      programs.paths[location.bits] = cprograms_path(
+      var entry: cprograms_path = cprograms_path(
         outer: bytes, lengthMax: outbound.innerLengthMax, copiedClass: outbound.copiedClass.bits)
-      programs.sources[Self.key(path)] = decapDevice.map {
-        cprograms_source(location: location.bits, decap_device: UInt32($0.entrance.rawValue))
+      (entry.arriving_port, entry.peer) = (path.arrivingPort, path.peer?.bits ?? 0)
+      programs.paths[location.bits] = entry
+      let device: Int32? = isRetired ? 0 : decapDevice?.entrance.rawValue
+      programs.sources[Self.key(path)] = device.map {
+        cprograms_source(location: location.bits, decap_device: UInt32($0))
       }
     }
   }

@@ -14,6 +14,8 @@ struct CarriedPorts {
     var isCarried: Bool = true
     /// Whether its interface had no place for filters before.
     var hasOwnHook: Bool = false
+    /// Whether a predecessor's filter could not be replaced.
+    var hasForeignFilter: Bool = false
     /// Whether it is an underlay that is a bridge.
     var isBridge: Bool = false
     /// What its share of the punt path had refused at the last look.
@@ -45,7 +47,17 @@ struct CarriedPorts {
   /// All that were ever open.
   private var used: Set<PortIndex> = []
 
-  init(_ programs: TrafficPrograms) { self.programs = programs }
+  /// Nil once its filters are replaced.
+  private var predecessor: InheritedMaps?
+  /// Open ports that have a predecessor's filter yet, which knows them by the same number.
+  private(set) var inherited: Set<PortIndex> = []
+  /// Those that had.
+  private(set) var replaced: Set<PortIndex> = []
+
+  init(_ programs: TrafficPrograms, after predecessor: InheritedMaps? = nil) {
+    self.programs = programs
+    self.predecessor = predecessor
+  }
 
   /// Has a port's frames judged; the engine serves it already.
   mutating func open(_ request: PortRequest) throws(HostNetworkError) {
@@ -64,8 +76,39 @@ struct CarriedPorts {
     used.insert(request.port)
     setCarried(true, port: request.port)
     programs.interfaces[request.interfaceIndex] = UInt32(request.port.number)
-    ports[request.port]?.hasOwnHook = try programs.attach(
-      request.kind == .underlay ? .outer : .station, to: port.interface, named: request.interface)
+    if let predecessor, predecessor.inheritance.ports[request.interfaceIndex] == request.port {
+      inherited.insert(request.port)
+      ports[request.port]?.hasOwnHook = predecessor.hasOwnHook(request.port)
+    } else {
+      let hasOwnHook: Bool = try attach(port)
+      ports[request.port]?.hasOwnHook = hasOwnHook
+    }
+    setCarried(true, port: request.port)
+  }
+
+  /// Returns whether a hook had to be made.
+  private func attach(_ port: Port) throws(HostNetworkError) -> Bool {
+    try programs.attach(
+      port.request.kind == .underlay ? .outer : .station, to: port.interface,
+      named: port.request.interface)
+  }
+
+  /// Puts our filters in the place of the predecessor's, each in one step.
+  ///
+  /// That of `weft0` is first, as a successor reads the maps that it leads to. The underlay's is
+  /// last: the predecessor's workers have keys, and ours none yet.
+  mutating func replaceFilters() {
+    let order = inherited.sorted { $0.number < $1.number }
+    for index in order.filter({ $0 != .underlay }) + order.filter({ $0 == .underlay }) {
+      guard let port = ports[index] else { continue }
+      if (try? attach(port)) != nil {
+        replaced.insert(index)
+      } else {
+        // `status` then has the control plane open the port again.
+        ports[index]?.hasForeignFilter = true
+      }
+    }
+    (predecessor, inherited) = (nil, [])
   }
 
   /// From now on a station's frames are dropped, and the underlay's are the host's; returns whether
@@ -73,7 +116,7 @@ struct CarriedPorts {
   @discardableResult
   mutating func close(_ index: PortIndex) -> Bool {
     guard let port = ports.removeValue(forKey: index) else { return false }
-    if port.request.kind == .underlay {
+    if inherited.remove(index) == nil, port.request.kind == .underlay {
       TrafficPrograms.detach(from: port.interface, withHook: port.hasOwnHook)
     }
     programs.interfaces[port.request.interfaceIndex] = nil
@@ -92,7 +135,8 @@ struct CarriedPorts {
     programs.ports[UInt32(index.number)] = cprograms_port(
       interface: port.request.interfaceIndex,
       length_max: isCarried ? UInt32(port.request.frameLengthMax) : 0,
-      has_near_peer: index == .host ? 1 : 0, is_behind_netfilter: port.isBridge ? 1 : 0)
+      has_near_peer: index == .host ? 1 : 0, is_behind_netfilter: port.isBridge ? 1 : 0,
+      has_own_hook: port.hasOwnHook ? 1 : 0)
   }
 
   /// Whether the kernel carries frames of a port.
@@ -149,7 +193,8 @@ struct CarriedPorts {
     if port.request.vlanRole == .member { status.reason = "workers carry all of a VLAN" }
     // The interface has no XDP program. A number that it does not have has the control plane open
     // the port again.
-    status.programIdentifier = TrafficPrograms.isAttached(to: port.interface) ? 0 : .max
+    status.programIdentifier =
+      !port.hasForeignFilter && TrafficPrograms.isAttached(to: port.interface) ? 0 : .max
     return status
   }
 }

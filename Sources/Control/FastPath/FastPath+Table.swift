@@ -11,8 +11,6 @@ package import Routing
 import Synchronization
 
 extension FastPath: KernelTable {
-  /// How long the table holds without a word of the daemon.
-  private static let leaseNanoseconds: UInt64 = 10_000_000_000
   private static let problemCountMax: Int = 8
   static let offReason: String = "workers carry all, as datapath is \"segments\""
 
@@ -66,9 +64,16 @@ extension FastPath: KernelTable {
 
   package func setCarrying(_ isCarrying: Bool) { writeLease { $0.isOff = !isCarrying } }
 
+  package func setLease(seconds: Int) {
+    terms.withLock { $0.leaseSeconds = seconds }
+    renewLease()
+  }
+
   package func renew() {
+    renewLease()
     writeLease { terms in
       guard !terms.puntPath.isIntact else { return }
+      terms.puntPath.remove()
       do throws(EngineFailure) {
         (terms.puntPath, terms.trouble) = (try PuntPath(programs, engine), nil)
       } catch {
@@ -96,11 +101,17 @@ extension FastPath: KernelTable {
   }
 
   /// By the kernel's own clock, as that is what the programs compare it with.
+  func renewLease() {
+    writeLease {
+      $0.end = DispatchTime.now().uptimeNanoseconds + UInt64($0.leaseSeconds) * 1_000_000_000
+    }
+  }
+
   func writeLease(_ change: (inout Terms) -> Void = { _ in }) {
     terms.withLock { terms in
       change(&terms)
       programs.lease[0] = cprograms_lease(
-        end: DispatchTime.now().uptimeNanoseconds + Self.leaseNanoseconds,
+        end: terms.end, attendance_end: terms.pulse == nil ? 0 : Self.attendanceEnd,
         underlay: UInt32(PortIndex.underlay.number),
         is_paused: terms.isOff || terms.isTraced ? 1 : 0,
         punt_device: UInt32(terms.puntPath.near.rawValue),

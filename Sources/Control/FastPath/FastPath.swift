@@ -14,7 +14,8 @@ import Synchronization
 // gets one of the `TrafficPrograms`, which sends what it does not carry on the `PuntPath`.
 // `CarriedPorts` and `CarriedPaths` keep those programs' maps, and the `DecapDevice` takes outer
 // headers off. `TunnelSockets` have the kernel and NICs treat our UDP ports as VXLAN's.
-// `FastPath+Table` is the side that the control plane's tables see.
+// `FastPath+Table` is the side that the control plane's tables see. The programs outlive the
+// process, and `FastPath+Succession` takes over from those of a predecessor by its `InheritedMaps`.
 
 /// The engine, with the kernel beside it.
 package final class FastPath: ForwardingEngine {
@@ -27,6 +28,14 @@ package final class FastPath: ForwardingEngine {
     var isOff: Bool = false
     /// Whether they do for now, as somebody traces them.
     var isTraced: Bool = false
+    /// How long the table holds after it was last renewed.
+    var leaseSeconds: Int = ControlPlane.Options.usualLeaseSeconds
+    /// Until when it holds, in nanoseconds of the kernel's clock.
+    var end: UInt64 = 0
+    /// Shows the programs that this process runs; nil if they are to take that for granted.
+    var pulse: (any DispatchSourceTimer)?
+    /// Whether filters and maps are left as they are at the end, for a successor.
+    var isRetired: Bool = false
   }
 
   let engine: any PuntPathEngine
@@ -36,27 +45,39 @@ package final class FastPath: ForwardingEngine {
   let terms: Mutex<Terms>
   /// Whether the underlay is read by AF_XDP all the same.
   let isUnderlayOnXDP: Bool
+  /// Nil once its filters are replaced.
+  let predecessor: Mutex<Predecessor?>
 
   /// Tries all that ports on packet sockets need of the kernel.
+  ///
+  /// The filters of a `predecessor` stay until `takeOver()`.
   package init(
-    _ programs: TrafficPrograms, beside engine: any PuntPathEngine, isUnderlayOnXDP: Bool
+    _ programs: TrafficPrograms, beside engine: any PuntPathEngine, isUnderlayOnXDP: Bool,
+    after predecessor: Predecessor? = nil
   ) throws(EngineFailure) {
     let puntPath = try PuntPath(programs, engine)
     self.engine = engine
     self.programs = programs
     self.isUnderlayOnXDP = isUnderlayOnXDP
-    ports = Mutex(CarriedPorts(programs))
+    self.predecessor = Mutex(predecessor)
+    ports = Mutex(CarriedPorts(programs, after: predecessor?.maps))
     paths = Mutex(CarriedPaths(programs, engine))
     terms = Mutex(Terms(puntPath: puntPath))
-    writeLease()
+    renewLease()
   }
 
-  /// Takes a predecessor's filter off the underlay's interface, and its devices away.
+  /// Ends a predecessor's lease, and takes its filter off the underlay and its devices away.
   ///
   /// Containers' filters stay: they let nothing into the host, and XDP comes before them.
   package static func removeLeftovers(underlay: String?) {
+    InheritedMaps()?.end()
     if let underlay { removeFilter(from: underlay) }
-    PuntPath.remove()
+    removeDevices()
+  }
+
+  /// Deletes the interfaces that a predecessor had for its workers.
+  package static func removeDevices() {
+    PuntPath.removeAll()
     DecapDevice.removeDevices()
   }
 
@@ -167,17 +188,23 @@ package final class FastPath: ForwardingEngine {
   }
 
   package func stop(keepsPrograms: Bool) -> [EngineFailure] {
-    let kept = ports.withLock { $0.closeAll() }.filter { keepsPrograms && $0 != .underlay }
+    let (puntPath, isRetired): (PuntPath, Bool) = terms.withLock { terms in
+      terms.pulse?.cancel()
+      return (terms.puntPath, terms.isRetired)
+    }
+    if !isRetired { writeLease { $0.end = 0 } }
+    let kept: [PortIndex] =
+      isRetired ? [] : ports.withLock { $0.closeAll() }.filter { keepsPrograms && $0 != .underlay }
     paths.withLock { $0.abandonTunnels() }
     // Each of these waits for the kernel some 15 ms, while kept containers wait for a successor.
     let ending = DispatchGroup()
-    for end in engine.puntPathClosers + [{ @Sendable in PuntPath.remove() }] {
+    for end in engine.puntPathClosers + [{ @Sendable in puntPath.remove() }] {
       DispatchQueue(label: "weft.stop").async(group: ending, execute: end)
     }
     let failures = engine.stop(keepsPrograms: keepsPrograms)
     ending.wait()
     // Else the kernel deletes the decap device, a moment after this process.
-    if kept.isEmpty { paths.withLock { $0.end() } }
+    if kept.isEmpty, !isRetired { paths.withLock { $0.end() } }
     return failures
   }
 }

@@ -33,23 +33,26 @@ struct PuntPath: Sendable {
   /// Whether the engine takes and sends GSO packets of UDP.
   let takesUDP: Bool
 
-  private static let names: (near: String, far: String) = ("weft-near", "weft-far")
+  /// The second are for a daemon that starts while its predecessor's workers read the first.
+  private static let names: [(near: String, far: String)] = [
+    ("weft-near", "weft-far"), ("weft-near2", "weft-far2"),
+  ]
   private static let offloads: Set<String> = [
     "tx-checksum-ip-generic", "tx-tcp-segmentation", "tx-tcp6-segmentation",
     "tx-tcp-ecn-segmentation",
   ]
 
-  /// Makes a new pair: a killed predecessor's filters lead to the old one, with its numbers of
-  /// ports.
+  /// Makes a new pair, beside that of a predecessor if there is one.
   init(_ programs: TrafficPrograms, _ engine: any PuntPathEngine) throws(EngineFailure) {
-    Self.remove()
+    let names = Self.names[Self.link(named: Self.names[0].near) == nil ? 0 : 1]
+    Self.remove(named: names.near)
     do {
       var netlink = try NetlinkSocket()
-      var options = VethOptions(name: Self.names.near, peerName: Self.names.far)
+      var options = VethOptions(name: names.near, peerName: names.far)
       options.mtu = Int(UInt16.max)
-      let ends = try [netlink.createVethPair(options), netlink.existingLink(named: Self.names.far)]
+      let ends = try [netlink.createVethPair(options), netlink.existingLink(named: names.far)]
       (near, far) = (ends[0].index, ends[1].index)
-      try programs.attach(.puntSink, to: far.rawValue, named: Self.names.far)
+      try programs.attach(.puntSink, to: far.rawValue, named: names.far)
       for end in ends {
         try netlink.silence(end)
         try netlink.change(end.index, .up)
@@ -57,9 +60,9 @@ struct PuntPath: Sendable {
       takesUDP = try engine.openPuntPath(
         at: near.rawValue, underlay: .underlay, backlogs: programs.backlogs)
       let kept = Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : [])
-      try Offloads().finishFrames(of: Self.names.near) { kept.contains($0) }
+      try Offloads().finishFrames(of: names.near) { kept.contains($0) }
     } catch {
-      Self.remove()
+      Self.remove(named: names.near)
       throw EngineFailure("\(error)")
     }
   }
@@ -71,11 +74,22 @@ struct PuntPath: Sendable {
       && TrafficPrograms.isAttached(to: far.rawValue)
   }
 
-  /// Deletes the pair, if there is one.
-  static func remove() {
-    guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: names.near) else {
-      return
-    }
+  /// Deletes the pair, if it is still there.
+  func remove() {
+    guard var netlink = try? NetlinkSocket() else { return }
+    _ = try? netlink.deleteLink(near)
+  }
+
+  /// Deletes those of any daemon.
+  static func removeAll() { for (near, _) in names { remove(named: near) } }
+
+  private static func remove(named name: String) {
+    guard var netlink = try? NetlinkSocket(), let link = link(named: name) else { return }
     _ = try? netlink.deleteLink(link.index)
+  }
+
+  private static func link(named name: String) -> HostNetwork.Link? {
+    guard var netlink = try? NetlinkSocket() else { return nil }
+    return try? netlink.link(named: name)
   }
 }

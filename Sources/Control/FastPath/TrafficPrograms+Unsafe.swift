@@ -37,7 +37,7 @@ package final class TrafficPrograms: @unchecked Sendable {
   var tunnels: KernelMap<UInt32, cprograms_tunnel> { map("tunnels") }
   var guards: KernelMap<UInt32, cprograms_guard> { map("guards") }
   var guardTerms: KernelMap<UInt32, cprograms_guard_terms> { map("guard_terms") }
-  var lease: KernelMap<UInt32, cprograms_lease> { map("lease") }
+  var lease: KernelMap<UInt32, cprograms_lease> { map("lease_2") }
   var tracking: KernelMap<UInt32, cprograms_tracking> { map("tracking") }
   var filtered: KernelMap<UInt32, UInt32> { map("filtered") }
   var targets: KernelMap<UInt64, UInt32> { map("targets") }
@@ -126,11 +126,19 @@ package final class TrafficPrograms: @unchecked Sendable {
   }
 }
 
-/// A map that programs read; valid as long as its `TrafficPrograms` live.
+/// A map that programs read; valid as long as its `TrafficPrograms` live, or until it is closed.
 struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
   let descriptor: Int32
 
   fileprivate init(descriptor: Int32) { self.descriptor = descriptor }
+
+  /// Opens the one of a name that our filter at an interface uses, whoever has loaded that; nil if
+  /// there is none with keys and values of these sizes.
+  init?(named name: String, at interface: Int32) {
+    descriptor = unsafe ctraffic_open_map(
+      interface, name, UInt32(MemoryLayout<Key>.size), UInt32(MemoryLayout<Value>.size))
+    if descriptor < 0 { return nil }
+  }
 
   /// An entry; one that cannot be written is removed, so that no old value holds in its place.
   subscript(key: Key) -> Value? {
@@ -146,7 +154,25 @@ struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
   }
 }
 
+extension KernelMap where Key: FixedWidthInteger {
+  /// All entries; of a map that changes meanwhile, those that stay and some of the others.
+  var entries: [Key: Value] {
+    var (found, key): ([Key: Value], Key) = ([:], 0)
+    var result: Int32 = unsafe bpf_map_get_next_key(descriptor, nil, &key)
+    // The kernel begins anew after a key that was removed, which must not go on for ever.
+    for _ in 0..<1 << 19 {
+      guard result == 0 else { break }
+      found[key] = self[key]
+      result = unsafe bpf_map_get_next_key(descriptor, [key], &key)
+    }
+    return found
+  }
+}
+
 extension cprograms_path {
+  /// The outer headers.
+  var bytes: [UInt8] { unsafe withUnsafeBytes(of: outer) { unsafe Array($0) } }
+
   /// Takes the outer headers' bytes, as far as they fit.
   init(outer bytes: [UInt8], lengthMax: Int, copiedClass: UInt8) {
     self.init()

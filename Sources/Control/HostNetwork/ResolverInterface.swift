@@ -46,6 +46,28 @@ package final class ResolverInterface {
     self.addresses = addresses
   }
 
+  /// Goes on in the namespace of a predecessor, which has routes to `clients`; closes the
+  /// descriptor.
+  package init(
+    addresses: IPv4Prefix, in descriptor: Int32, clients: Set<IPv4Address>
+  ) throws(HostNetworkError) {
+    defer { close(descriptor) }
+    let namespace = try NetworkNamespace(path: "/proc/self/fd/\(descriptor)")
+    netlink = try namespace.run { () throws(HostNetworkError) in SocketBox(try NetlinkSocket()) }
+    index = try netlink.socket.withLock { (inside) throws(HostNetworkError) in
+      try inside.link(named: Self.name).flatMap { $0.isUp ? $0.index : nil }
+    }
+    self.namespace = namespace
+    self.addresses = addresses
+    self.clients = clients
+  }
+
+  /// What a successor goes on with: a new descriptor of the namespace, and the clients.
+  package func yield() -> (namespace: Int32?, clients: Set<IPv4Address>) {
+    let descriptor: Int32 = dup(namespace.rawDescriptor)
+    return (descriptor < 0 ? nil : descriptor, clients)
+  }
+
   /// Runs `body` in its namespace and waits; sockets that are opened there stay there.
   package func run<Value: Sendable>(
     _ body: @escaping @Sendable () -> Value

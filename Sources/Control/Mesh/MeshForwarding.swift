@@ -69,6 +69,8 @@ public struct MeshForwarding: Sendable, Equatable {
     public var losesMarks: Bool
     /// Whether it takes sealed records of sleeve with an unfinished checksum.
     public var finishesChecksums: Bool
+    /// Whether both ends carry frames without their daemons, and keep their paths for that.
+    public var outlivesDaemon: Bool = false
 
     /// Whether frames can be sent to it.
     public var isEstablished: Bool { chosen != nil }

@@ -39,6 +39,10 @@ public final class NameServer: Sendable {
   private let shareLog: ShareLog
   private let thread: AnsweringThread
   private let isRunning = Mutex(true)
+  /// The sockets of `listenHere`.
+  private let elsewhere: Mutex<[DatagramSocket]> = Mutex([])
+  /// Whether a successor has the sockets.
+  private let hasYielded: Atomic<Bool> = Atomic(false)
 
   /// Starts to answer from `table`, as soon as it is told where to listen.
   ///
@@ -91,11 +95,13 @@ public final class NameServer: Sendable {
   /// Listens at all addresses of the network namespace of the calling thread, too, until the stop.
   ///
   /// Nobody else is to have the port there. Other servers are still asked from the first namespace.
-  public func listenHere() throws(NameServerError) {
+  /// It takes over the `inherited` descriptors of a predecessor's sockets there.
+  public func listenHere(inheriting inherited: [Int32] = []) throws(NameServerError) {
     let local = Inet.SocketAddress(IPv4Address(bits: 0), port: port)
     let (datagrams, stream): ([DatagramSocket], Int32)
     do throws(SystemFailure) {
-      datagrams = try DatagramSocket.forClients(at: local)
+      let found: [DatagramSocket] = DatagramSocket.inherited(inherited)[local] ?? []
+      datagrams = found.isEmpty ? try DatagramSocket.forClients(at: local) : found
       stream = try boundStreamSocket(port: port)
     } catch {
       throw .system(call: error.call, errno: error.number)
@@ -107,6 +113,26 @@ public final class NameServer: Sendable {
       throw .other("\(error)")
     }
     for socket in datagrams { sockets.add(socket) }
+    elsewhere.withLock { $0 += datagrams }
+  }
+
+  /// Listens nowhere any more, and gives new descriptors of its UDP sockets, at which queries go on
+  /// arriving: those of `listen(at:)`, and those of `listenHere`.
+  public func yield() -> (own: [Int32], elsewhere: [Int32]) {
+    hasYielded.store(true, ordering: .relaxed)
+    let (side, others) = (side, elsewhere.withLock { $0 })
+    for socket in others { sockets.remove(socket) }
+    let own: [DatagramSocket] = (try? loop.submit { side.value.listeners.yield() }.wait()) ?? []
+    return (own.compactMap { $0.duplicate() }, others.compactMap { $0.duplicate() })
+  }
+
+  /// Waits until other servers have answered what they were asked, for 2 s at most.
+  private func drain() {
+    let side = side
+    for _ in 0..<100 {
+      let open = loop.scheduleTask(in: .milliseconds(20)) { side.value.forwarder.openCount }
+      guard (try? open.futureResult.wait()) ?? 0 > 0 else { return }
+    }
   }
 
   /// What was counted since the start.
@@ -129,6 +155,7 @@ public final class NameServer: Sendable {
       return running
     }
     guard isFirst else { return }
+    if hasYielded.load(ordering: .relaxed) { drain() }
     sockets.stop()
     thread.join()
     let side = side

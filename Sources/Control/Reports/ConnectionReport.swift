@@ -40,6 +40,8 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
     case waiting
     /// Is not dialled as long as there are too many connections, or one with that peer.
     case suspended
+    /// There is no connection, as a daemon has ended or just begun; frames in clear still pass.
+    case restarting
     /// There is no connection; frames go through another peer.
     case relayed
     /// There is no connection and no way through other peers.

@@ -18,4 +18,10 @@ package protocol MeshTransport: Sendable {
   func close(_ session: SessionIdentifier)
   /// Closes everything.
   func stop()
+  /// Frees the port, and waits for that; sessions go on.
+  func stopListening()
+}
+
+extension MeshTransport {
+  package func stopListening() {}
 }

@@ -80,6 +80,11 @@ package final class SocketTransport: MeshTransport {
     perform { $0.close(session) }
   }
 
+  /// Frees the port, and waits for that; sessions go on.
+  package func stopListening() {
+    if isRunning.withLock({ $0 }) { try? listener.close().wait() }
+  }
+
   /// Closes everything and waits until all threads have ended; then nothing more is told.
   ///
   /// Not to be called by `receive`, whose thread it would wait for.

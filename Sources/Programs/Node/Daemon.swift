@@ -74,19 +74,31 @@ package struct Daemon: Sendable {
     if !coresLeft.isEmpty { machine.restrict(to: coresLeft) }
   }
 
-  /// Runs until SIGTERM or SIGINT; SIGHUP has it read its file again.
+  /// Ends what the kernel carries for a weftd that was killed; does nothing while one runs.
+  package static func endLease() {
+    let claim: ClaimHolder = ClaimHolder(after: nil, at: "")
+    do { try claim.take(canOverlap: false) } catch { return }
+    FastPath.removeLeftovers(underlay: nil)
+    claim.release()
+  }
+
+  /// Runs until SIGTERM or SIGINT, or until another weftd has taken its place; SIGHUP has it read
+  /// its file again.
   ///
   /// Whatever happens, nothing is left behind that a file in the configuration did not ask to
-  /// keep.
-  package func run(replacing predecessor: Predecessor? = nil) async throws(DaemonError) {
+  /// keep. If it `isRolling` it stays, idle, after it was replaced.
+  package func run(
+    replacing predecessor: Predecessor? = nil, isRolling: Bool = false
+  ) async throws(DaemonError) {
+    let readiness: ReadyFile? = isRolling ? ReadyFile() : nil
     configuration.remarks.log(to: logger)
     warnIfNoCoreIsLeft()
     let shortage = Daemon.shortageOfFiles(
       limit: Machine.raiseOpenFileLimit(), workers: cores.count,
       cores: cores.count + coresLeft.count)
     if let shortage { throw DaemonError(.unavailable, shortage) }
-    let claim = ClaimHolder(after: predecessor)
-    if predecessor == nil { try claim.take() }
+    let claim = ClaimHolder(after: predecessor, at: configuration.api.socket)
+    if predecessor == nil { try claim.take(canOverlap: false) }
     defer { withExtendedLifetime(claim) {} }
     let hostProblems = HostProblems(logger: logger, clock: { .now }) { [configuration, cores] in
       HostFacts(configuration, workerCount: cores.count, wallClock: time(nil)).findings
@@ -101,6 +113,7 @@ package struct Daemon: Sendable {
       logger.notice("ready", metadata: ["socket": "\(configuration.api.socket)"])
       // packaging/upgrade waits for this status.
       ServiceManager.notify("READY=1\nSTATUS=process \(getpid()) serves")
+      readiness?.make()
     }
     server.crowding = side.service.crowding
     var group = ServiceGroupConfiguration(
@@ -108,15 +121,64 @@ package struct Daemon: Sendable {
       gracefulShutdownSignals: [.sigterm, .sigint],
       logger: quiet)
     group.maximumGracefulShutdownDuration = .seconds(12)
+    var watch: SuccessorWatch?
     do {
       try server.prepare()
+      watch = watchForSuccessor()
+      group.services += [watch].compactMap(\.self).map {
+        .init(service: $0, successTerminationBehavior: .gracefullyShutdownGroup)
+      }
       try await ServiceGroup(configuration: group).run()
     } catch {
+      _ = watch?.end()
       await control.abandon()
       throw DaemonError(.unavailable, "the API cannot be served at api.socket: \(error)")
     }
-    await control.stop()
+    guard let successor = watch?.end() else { return await control.stop() }
+    logger.notice("handing over")
+    let signals = isRolling ? await UnixSignalsSequence(trapping: .sigterm, .sigint) : nil
+    try await successor.follow(
+      control, canOverlap: canOverlap && found.fastPathObstacle == nil, release: claim.release)
+    if let signals { try await idle(until: signals) }
   }
+
+  /// Nil if there can be no socket for it; a successor then stops this daemon by SIGTERM.
+  private func watchForSuccessor() -> SuccessorWatch? {
+    do { return try SuccessorWatch(beside: configuration.api.socket) } catch {
+      logger.warning("an upgrade will lose frames", metadata: ["problem": "\(error)"])
+      return nil
+    }
+  }
+
+  /// Waits for a signal, as a kubelet would start a container again that ends, which would take the
+  /// host back; throws once that is wanted, as nobody serves it.
+  private func idle(until signals: UnixSignalsSequence) async throws(DaemonError) {
+    let isDeserted: Bool = await withTaskGroup(of: Bool.self) { group in
+      group.addTask {
+        for await _ in signals { break }
+        return false
+      }
+      group.addTask {
+        var missedCount: Int = 0
+        while missedCount < 3, (try? await Task.sleep(for: .seconds(1))) != nil {
+          missedCount = HostClaim.isTaken ? 0 : missedCount + 1
+        }
+        return true
+      }
+      defer { group.cancelAll() }
+      return await group.next() ?? false
+    }
+    guard isDeserted else { return }
+    throw DaemonError(
+      .failed, "the weftd that took this one's place has ended; start this one again")
+  }
+
+  /// Whether the workers of two daemons can run at once: XDP and DPDK leave an interface to one.
+  private var canOverlap: Bool {
+    configuration.datapath != .engine && !isUnderlayOnXDP && configuration.dpdkDevices.isEmpty
+  }
+
+  private var isUnderlayOnXDP: Bool { [.xdp, .memif, .dpdk].contains(configuration.underlay.mode) }
 
   /// Says that so few files may be open that no container could be attached; nil if they suffice.
   ///
@@ -169,14 +231,24 @@ package struct Daemon: Sendable {
     _ engine: Engine, _ found: inout Findings, _ claim: ClaimHolder
   ) throws(DaemonError) -> any ForwardingEngine {
     let programs = configuration.datapath == .engine ? nil : Result { try TrafficPrograms() }
-    try claim.take()
-    FastPath.removeLeftovers(underlay: configuration.underlay.interface)
+    let canInherit: Bool = (try? programs?.get()) != nil && !isUnderlayOnXDP
+    try claim.take(canOverlap: canOverlap && canInherit)
+    let hasWorkers: Bool = claim.retired != nil
+    let maps: InheritedMaps? = canInherit ? InheritedMaps() : nil
+    if maps == nil {
+      FastPath.removeLeftovers(underlay: configuration.underlay.interface)
+    } else if !hasWorkers {
+      FastPath.removeDevices()
+    }
     guard let programs else { return engine }
     do {
-      return try FastPath(
-        programs.get(), beside: engine,
-        isUnderlayOnXDP: [.xdp, .memif, .dpdk].contains(configuration.underlay.mode))
+      let fastPath: FastPath = try FastPath(
+        programs.get(), beside: engine, isUnderlayOnXDP: isUnderlayOnXDP,
+        after: maps.map { FastPath.Predecessor($0, hasWorkers: hasWorkers) })
+      fastPath.beginPulse()
+      return fastPath
     } catch {
+      FastPath.removeLeftovers(underlay: configuration.underlay.interface)
       found.fastPathObstacle = "this kernel cannot carry frames: \(error)"
       logger.warning("no fast path", metadata: ["problem": "\(error)"])
       return engine
@@ -215,7 +287,7 @@ package struct Daemon: Sendable {
       throw DaemonError(.unavailable, "\(error)")
     }
     do {
-      try await started.start()
+      try await started.start(beside: claim.retired.take())
     } catch {
       throw DaemonError(.unavailable, error.description)
     }
@@ -289,6 +361,7 @@ package struct Daemon: Sendable {
       allocation: configuration.allocationOptions(on: facts), names: configuration.nameOptions)
     options.isKernelCarrying = configuration.datapath == .automatic
     options.keepsSource = configuration.keepsSource
+    options.leaseSeconds = configuration.attachments.leaseSeconds
     options.copiesDSCP = configuration.underlay.copiesDSCP
     options.isolation = configuration.isolation
     options.tappedUnderlay = configuration.underlay.tapped
@@ -300,15 +373,25 @@ package struct Daemon: Sendable {
 /// Keeps the claim on the host for as long as the daemon runs.
 private final class ClaimHolder {
   private let predecessor: Predecessor?
+  /// That of the API.
+  private let socket: String
   private var claim: HostClaim?
   private var isHeld: Bool = false
+  /// The predecessor, if it goes on serving until it is relieved.
+  var retired: (any RetiredDaemon)?
 
-  init(after predecessor: Predecessor?) { self.predecessor = predecessor }
+  init(after predecessor: Predecessor?, at socket: String) {
+    self.predecessor = predecessor
+    self.socket = socket
+  }
 
-  /// Ends the predecessor and claims the host, unless that is done.
-  func take() throws(DaemonError) {
+  /// Leaves the host to a successor.
+  func release() { claim = nil }
+
+  /// Relieves the predecessor and claims the host, unless that is done.
+  func take(canOverlap: Bool) throws(DaemonError) {
     if isHeld { return }
-    try predecessor?.end()
+    retired = try predecessor?.relieve(at: socket, canOverlap: canOverlap)
     let found: HostClaim?
     do { found = try HostClaim() } catch { throw DaemonError(.unavailable, "\(error)") }
     guard let taken = consume found else {

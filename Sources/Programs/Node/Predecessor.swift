@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ControlPlane
 internal import FoundationEssentials
 internal import Glibc
 internal import HostNetwork
@@ -27,6 +28,20 @@ package struct Predecessor: Sendable {
     }
   }
 
+  /// Whichever weftd serves at the socket of the API; nil if none does.
+  ///
+  /// Throws if its process cannot be seen from here.
+  package static func serving(at socket: String) throws(DaemonError) -> Predecessor? {
+    guard HostClaim.isTaken else { return nil }
+    guard let process = MessageSocket.listener(at: socket) else {
+      throw DaemonError(
+        .unavailable,
+        "--rolling: a weftd has this host's network, but none that can be seen from here serves at"
+          + " \(socket); try again when it is ready, and share its folder and the host's processes")
+    }
+    return try Predecessor(process: process)
+  }
+
   /// As proc_pid_status(5) says; nil if there is no such process.
   private var status: String? {
     let path: String = "/proc/\(process)/status"
@@ -39,17 +54,47 @@ package struct Predecessor: Sendable {
     return lines.contains("State:\tZ (zombie)") && lines.contains("Threads:\t1")
   }
 
-  /// Takes its place at the service manager, stops it, and waits until it is gone.
-  func end() throws(DaemonError) {
+  /// Takes its place at the service manager, and waits until it has left the host to us.
+  ///
+  /// Returns it if it goes on serving for a while, which it does only where that `canOverlap`. One
+  /// that does not listen beside the API's `socket`, as no earlier version does, is stopped.
+  func relieve(at socket: String, canOverlap: Bool) throws(DaemonError) -> (any RetiredDaemon)? {
     ServiceManager.notify("MAINPID=\(getpid())")
-    kill(process, SIGTERM)
-    for _ in 0..<Self.stopSecondsMax * 500 {
-      if hasEnded { return }
+    let connection: MessageSocket? = MessageSocket.connect(to: HandoverWord.path(beside: socket))
+    var tries: Int = Self.stopSecondsMax * 500
+    if let connection, connection.peer == process, connection.say(canOverlap ? .retire : .stop) {
+      if connection.hear(seconds: Int32(Self.stopSecondsMax)) == .retired {
+        return Retired(connection: connection)
+      }
+      // It may stay, idle, with `--rolling`; else it takes a moment to give DPDK's devices back.
+      if !HostClaim.isTaken { tries = 500 }
+    } else {
+      kill(process, SIGTERM)
+    }
+    for _ in 0..<tries {
+      if hasEnded { return nil }
       usleep(2000)
     }
+    guard HostClaim.isTaken else { return nil }
     throw DaemonError(
       .unavailable,
-      "--replace: process \(process) has not ended \(Self.stopSecondsMax) s after SIGTERM; kill it,"
+      "--replace: process \(process) has not ended within \(Self.stopSecondsMax) s; kill it,"
         + " and start weftd again")
+  }
+}
+
+/// A predecessor that serves until it is relieved, or this value ends.
+private struct Retired: RetiredDaemon {
+  private static let answerSecondsMax: Int32 = 10
+
+  let connection: MessageSocket
+
+  func endSessions() {
+    if connection.say(.switched) { _ = connection.hear(seconds: Self.answerSecondsMax) }
+  }
+
+  func takeNameSockets() -> NameSockets? {
+    guard connection.say(.names) else { return nil }
+    return connection.receive(seconds: Self.answerSecondsMax).map(NameSockets.init)
   }
 }

@@ -21,7 +21,8 @@ struct Weftd: ParsableCommand {
       Runs in the foreground and logs one line for each event to standard error. SIGTERM or SIGINT
       stops it cleanly: containers' interfaces, programs and sockets are removed, unless the file
       says attachments.on_stop = "keep". If it is killed, containers stay attached, the host's own
-      network goes on, and the next start takes everything over.
+      network goes on, the kernel carries what it did for attachments.lease_seconds, and the next
+      start takes everything over.
 
       SIGHUP has it read the file again, and the files with passwords. Endpoints, faults, peers,
       passwords and mesh.rekey_seconds, log_level, overlay.mtu and attachments.on_stop change
@@ -38,6 +39,8 @@ struct Weftd: ParsableCommand {
         WEFT_PASSWORD, WEAVE_PASSWORD
             the mesh's secret, if there is a mesh and mesh.password_file does not name a file; the
             first that is not empty counts. To change it without a restart, it has to be in a file
+        WEFT_READY_FILE
+            with --rolling, a file that is made once this weftd serves, for a probe to look for
 
       EXIT STATUS
         0   stopped as asked, or the checked file is right
@@ -61,11 +64,19 @@ struct Weftd: ParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "Get ready, then stop this weftd and take its place: a restart with a shorter pause.",
+      "Take the place of this weftd, which serves until all is ready: an upgrade.",
       valueName: "pid"))
   var replace: Int32?
 
-  /// What `weft` has no means to do itself: `doctor FILE`, or a step of taking Weave Net over.
+  @Flag(
+    help: """
+      For a DaemonSet: take the place of whichever weftd serves here, and after being replaced \
+      wait for SIGTERM.
+      """)
+  var rolling: Bool = false
+
+  /// What `weft` has no means to do itself: `doctor FILE`, `end lease`, or a step of taking
+  /// Weave Net over.
   @Option(parsing: .remaining, help: .private)
   var errand: [String] = []
 
@@ -89,6 +100,9 @@ struct Weftd: ParsableCommand {
       throw ValidationError("give either --config FILE or --check FILE")
     }
     if replace != nil, config == nil { throw ValidationError("--replace needs --config FILE") }
+    if rolling, config == nil || replace != nil {
+      throw ValidationError("--rolling needs --config FILE, and finds by itself whom to replace")
+    }
   }
 
   func run() throws {
@@ -112,6 +126,10 @@ struct Weftd: ParsableCommand {
 
   private func runErrand() throws(DaemonError) -> String {
     do {
+      if errand == ["end", "lease"] {
+        Daemon.endLease()
+        return ""
+      }
       if errand[0] == "doctor" { return try Examination.report(of: errand[1]) }
       return try WeaveHandover.run(errand[0], at: errand[1], file: errand.dropFirst(2).first)
     } catch {
@@ -148,15 +166,21 @@ struct Weftd: ParsableCommand {
       configuration: configuration, file: file, machine: machine, logger: logger,
       threshold: threshold)
     daemon.leaveCoresToWorkers(machine)
-    try wait(for: daemon, replacing: replace.map { try Predecessor(process: $0) })
+    let predecessor: Predecessor? =
+      try rolling
+      ? Predecessor.serving(at: configuration.api.socket)
+      : replace.map { try Predecessor(process: $0) }
+    try wait(for: daemon, replacing: predecessor)
   }
 
   /// Runs the daemon to its end; only from here on are there other threads.
   private func wait(for daemon: Daemon, replacing predecessor: Predecessor?) throws {
     let done = DispatchSemaphore(value: 0)
     let outcome = Mutex<DaemonError?>(nil)
-    Task {
-      do throws(DaemonError) { try await daemon.run(replacing: predecessor) } catch {
+    Task { [rolling] in
+      do throws(DaemonError) {
+        try await daemon.run(replacing: predecessor, isRolling: rolling)
+      } catch {
         outcome.withLock { $0 = error }
       }
       done.signal()

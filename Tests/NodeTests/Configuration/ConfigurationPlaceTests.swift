@@ -80,7 +80,7 @@ import Testing
     #expect(
       changes.taken == [
         "log_level", "datapath", "underlay.copy_dscp", "overlay.mtu", "attachments.on_stop",
-        "mesh.peers",
+        "attachments.lease_seconds", "mesh.peers",
         "mesh.password_file",
         "mesh.accepted_password_files", "mesh.rekey_seconds", "ipam.takeover_hours",
         "isolation.attachments", "isolation.subnets", "isolation.ipv6_prefixes",
@@ -134,6 +134,7 @@ private let changedFiles = [
   ("workers.frames", "frames = 4096", "frames = 8192"),
   ("overlay.mtu", "mtu = 1376\n", ""),
   ("api.socket", "other.sock", "else.sock"),
+  ("attachments.lease_seconds", "lease_seconds = 90", "lease_seconds = 30"),
   ("attachments.on_stop", "on_stop = \"keep\"", "on_stop = \"remove\""),
   ("attachments.xdp", "xdp = \"native\"", "xdp = \"automatic\""),
   ("mesh.name", "02:00:00:00:00:0a", "02:00:00:00:00:0b"),

@@ -38,7 +38,7 @@ import Testing
     #expect(
       configuration.api
         == .init(socket: "/run/other.sock", address: SocketAddress("127.0.0.1:6790")))
-    #expect(configuration.attachments == .init(onStop: .keep, xdp: .native))
+    #expect(configuration.attachments == .init(onStop: .keep, leaseSeconds: 90, xdp: .native))
     #expect(configuration.hasMesh)
     #expect(
       configuration.mesh
@@ -81,7 +81,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 84)
+    #expect(keys.count == 85)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -107,7 +107,7 @@ import Testing
         overlay.mtu = +1376
         vtep = [ { address = "192.0.2.2", vni = 42 },
           { address = "192.0.2.3", vni = 0b101011, port = 99 } ]
-        attachments = { on_stop = "keep", xdp = "native" }
+        attachments = { on_stop = "keep", lease_seconds = 90, xdp = "native" }
         mesh = { name = "2::a", nickname = "l\\u0065ft", port = 6_780, listen = '192.0.2.1', \
         peers = ["host-b",
           "192.0.2.3:6784"], password_file = "/etc/weft/password", discovery = false, \
@@ -222,6 +222,7 @@ let completeFile = """
 
   [attachments]
   on_stop = "keep"
+  lease_seconds = 90
   xdp = "native"
 
   [store]

@@ -105,6 +105,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"/\(String(repeating: "x", count: 90))\"", "is 91 bytes long"),
     .init("\"unix:/run/weft.sock\"", "is not an absolute path"),
   ],
+  "attachments.lease_seconds": numbers(10...86_400, unit: "s"),
   "attachments.on_stop": words("keep") + [
     .init("\"keeep\"", "\"keeep\" is not one of its words; did you mean \"keep\"?")
   ],

@@ -14,8 +14,9 @@ spec:
   {{- else }}
   updateStrategy:
     type: RollingUpdate
-    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
-  # Time for a node's connections to come back before the next node loses its own.
+    # The new weftd starts beside the old one, and takes its place when it is ready.
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  # Time for a pod that fails to show it, before the next node gets one.
   minReadySeconds: 5
   {{- end }}
   template:
@@ -88,7 +89,9 @@ spec:
         # The Service weft-metrics names its port: here that would keep a second pod off the node.
         - name: weftd
           {{- include "weft.image" . | nindent 10 }}
-          command: [weftd, --config, /etc/weft/weft.toml]
+          command: [weftd, --config, /etc/weft/weft.toml, --rolling]
+          env:
+            - {name: WEFT_READY_FILE, value: /run/probes/weftd}
           securityContext: {privileged: true}
           resources: {{ toJson .Values.resources.weftd }}
           {{- include "weft.startupProbe" . | nindent 10 }}

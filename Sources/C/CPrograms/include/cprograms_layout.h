@@ -67,6 +67,8 @@ struct cprograms_port {
   __u32 has_near_peer;
   /// Whether the host's conntrack may have seen what arrives, as at a bridge with br_netfilter.
   __u32 is_behind_netfilter;
+  /// For a successor: whether the interface had no hook for filters before Weft's.
+  __u32 has_own_hook;
 };
 
 /// Subnets in a list that programs go through; the engine knows them all.
@@ -109,6 +111,14 @@ struct cprograms_station {
   __u32 is_seen;
 };
 
+/// A value of `guesses`, with the same keys.
+struct cprograms_guess {
+  /// The `attendance_end` of the lease at which it was made; it holds for no other.
+  __u64 lapse;
+  __u32 location;
+  __u32 zero;
+};
+
 /// A value of `ways`, whose keys are locations.
 struct cprograms_path {
   /// With the lengths and the checksum of an inner frame without bytes.
@@ -118,7 +128,16 @@ struct cprograms_path {
   /// The bits of a packet's traffic class that its outer header gets.
   __u8 copied_class;
   __u8 zero;
+  /// For a successor: our UDP port at which that host's packets arrive.
+  __u16 arriving_port;
+  /// Its `PeerName.bits` if it is a peer that keeps its path to us through a restart; else 0.
+  __u64 peer;
 };
+
+/// What heartbeats have in the place of a connection's number, as `RestartSignal`.
+#define CPROGRAMS_PROBE 0x7765667400000001ull
+#define CPROGRAMS_BEACON 0x7765667400000002ull
+#define CPROGRAMS_ANSWER 0x7765667400000003ull
 
 /// A key of `sources`, in network byte order as in the packet.
 struct cprograms_source_key {
@@ -148,10 +167,12 @@ struct cprograms_tunnel {
   __u16 zero;
 };
 
-/// The one value of `lease`.
+/// The one value of `lease_2`.
 struct cprograms_lease {
   /// From then on nothing is carried or taken from the host, in nanoseconds of CLOCK_MONOTONIC.
   __u64 end;
+  /// From then on no daemon counts as running, by the same clock; 0: one always does.
+  __u64 attendance_end;
   /// The number of the underlay's port.
   __u32 underlay;
   /// Whether all frames go to the engine for now.
@@ -186,7 +207,10 @@ struct cprograms_backlog {
   __u64 refused;
   /// Until then a flow of the port may have frames with the workers; the same clock.
   __u64 order_end;
-  __u64 unused[3];
+  /// While no daemon runs: the floods of ARP in one second of that clock, and which second.
+  __u64 flood_count;
+  __u64 flood_second;
+  __u64 unused;
   /// `punted` as of the last frame that a worker has drawn; workers write this cache line alone.
   __u64 drawn;
   __u64 rest[7];

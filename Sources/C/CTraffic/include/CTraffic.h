@@ -25,5 +25,8 @@ void ctraffic_silence(void);
 /// Removes the hook of an interface, unless it has filters.
 int ctraffic_remove_idle_hook(int interface);
 
+/// Opens the map of a name and of these sizes that our filter at an interface uses.
+int ctraffic_open_map(int interface, const char* name, unsigned key_size, unsigned value_size);
+
 /// Has an object that is not loaded yet go on with a map of a predecessor's filters, if any has it.
 void ctraffic_inherit(struct bpf_object* object, const char* name);

@@ -92,7 +92,8 @@ struct Addresses: Part {
         allocator.setTakeover(after: settings.takesOverAfter)
       }
     case .peersFound(let peers): allocator.peersFound(peers)
-    case .peersForgotten(let peers): allocator.peersForgotten(peers, at: now.time)
+    case .peersForgotten(let peers), .peersRestarting(let peers):
+      allocator.peersForgotten(peers, at: now.time)
     case .attached(let report) where !DockerEndpoint.isSwarms(report):
       follow(
         Tenants.Tenant(holder: tenants.holder(of: report), addresses: report.addresses),

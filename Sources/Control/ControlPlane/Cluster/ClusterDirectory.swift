@@ -129,7 +129,7 @@ struct ClusterDirectory: Part {
         $0.kind != .host || $0.writer == name || attendance.present.contains($0.writer)
       }
       say(known.sorted { $0.key < $1.key }, to: audience, &outbox)
-    case .peersFound(let peers): note(peers, arePresent: true)
+    case .peersFound(let peers), .peersRestarting(let peers): note(peers, arePresent: true)
     case .peersForgotten(let peers): note(peers, arePresent: false)
     case .second:
       if attendance.endTrust(at: now) && isAwake || agenda.vigil == 1 { renew(&outbox) }

@@ -120,8 +120,15 @@ struct Containers: Part {
     } catch {
       logger.error("unfinished interfaces stay", metadata: ["problem": "\(error)"])
     }
-    for interface in listing.attachments {
-      guard let port = attachments.freePort else { return }
+    // A predecessor's programs, and its entries of conntrack, know ports by their numbers.
+    let known: [UInt32: PortIndex] = surroundings.engine.kernelTable?.inheritance?.ports ?? [:]
+    let numbered: [(interface: ContainerInterface, port: PortIndex?)] = listing.attachments.map {
+      ($0, known[UInt32($0.hostEndIndex.rawValue)])
+    }
+    for (interface, before) in numbered.filter({ $0.port != nil })
+      + numbered.filter({ $0.port == nil })
+    {
+      guard let port = before ?? attachments.freePort else { return }
       var attachment = Attachment(interface, at: port)
       attachment.device = devices.first { $0.path == interface.record.namespacePath }
       attachments[port] = attachment
@@ -433,6 +440,16 @@ struct Containers: Part {
   /// Throws why a container is still on the switch that was to be taken off it.
   mutating func confirmDetached(_ port: PortIndex) throws(ControlPlaneError) {
     if let refusal = refusals.removeValue(forKey: port) { throw .host(refusal) }
+  }
+
+  /// Closes the ports that no two daemons can have at once: all but those with a filter of tc.
+  func closeExclusivePorts() {
+    for (port, attachment) in attachments where attachment.isOpen {
+      let hasFilter: Bool =
+        attachment.interface.record.isVeth
+        && surroundings.engine.status(of: port)?.mode == .segments
+      if !hasFilter { surroundings.closePort(port, keepsProgram: true) }
+    }
   }
 
   /// Closes all ports and deletes the pairs, whatever fails; gives what is left behind.

@@ -84,12 +84,25 @@ struct Names: Part {
   /// What the server is to answer with when it starts.
   var table: NameTable { registry.table }
 
+  /// Whether the names of other hosts were heard, or are waited for no longer.
+  var isComplete: Bool { registry.isComplete }
+
   /// The server runs; it is this part's from now on.
-  mutating func begin(_ server: NameServer) {
+  mutating func begin(_ server: NameServer, after inherited: NameSockets? = nil) {
     self.server = server
-    places.begin(server)
+    // Queries may wait at inherited sockets, and each is to be answered as its sender's.
     publish()
+    places.begin(server, after: inherited)
+    places.follow()
     listen()
+  }
+
+  /// Leaves the sockets to a successor; queries that other servers were asked are still answered.
+  mutating func yield() -> NameSockets? {
+    guard let server else { return nil }
+    var sockets: NameSockets = places.yield()
+    (sockets.ofHost, sockets.ofResolver) = server.yield()
+    return sockets
   }
 
   /// Hands the server the names, and who hears which.

@@ -25,20 +25,32 @@ struct ResolverPlaces {
 
   init(_ surroundings: Surroundings) { self.surroundings = surroundings }
 
-  /// Has a server answer on the overlay.
-  mutating func begin(_ server: NameServer) {
+  /// Has a server answer on the overlay, at the interface of a predecessor if there is one.
+  mutating func begin(_ server: NameServer, after inherited: NameSockets?) {
+    let (addresses, sockets) = (NamesReport.resolverAddresses, inherited?.ofResolver ?? [])
     do throws(HostNetworkError) {
-      guard
-        let made = try surroundings.host.makeResolverInterface(at: NamesReport.resolverAddresses)
-      else { return }
+      let found: ResolverInterface? =
+        if let inherited, let namespace = inherited.namespace {
+          try ResolverInterface(addresses: addresses, in: namespace, clients: inherited.clients)
+        } else {
+          try surroundings.host.makeResolverInterface(at: addresses)
+        }
+      guard let made = found else { return }
       let outcome: Result<Void, NameServerError> = try made.run {
-        Result { () throws(NameServerError) in try server.listenHere() }
+        Result { () throws(NameServerError) in try server.listenHere(inheriting: sockets) }
       }
       if case .failure(let error) = outcome { return note(error.description) }
       interface = made
     } catch {
       note(error.description)
     }
+  }
+
+  /// Leaves the interface to a successor; the sockets are the server's to add.
+  mutating func yield() -> NameSockets {
+    var sockets: NameSockets = NameSockets()
+    (sockets.namespace, sockets.clients) = interface.take()?.yield() ?? (nil, [])
+    return sockets
   }
 
   mutating func end() {

@@ -105,7 +105,8 @@ struct NeighbourPaths {
       return MeshPicture.Peer(
         name: peer.name, shortID: peer.shortID, path: path, broadcast: reachable(peer.broadcast),
         hasRoute: peer.nextHop != nil, isNeighbour: peer.nextHop == peer.name,
-        isFrameByFrame: neighbours[peer.name]?.isFrameByFrame ?? false)
+        isFrameByFrame: neighbours[peer.name]?.isFrameByFrame ?? false,
+        outlivesDaemon: neighbours[peer.name]?.outlivesDaemon ?? false)
     }
     return MeshPicture(
       name: name, shortID: forwarding.shortID, vxlanPort: MeshPorts.vxlan(sleevePort),

@@ -59,6 +59,7 @@ extension ConnectionReport.State {
       case .connecting: .connecting
       case .waiting: .waiting
       case .suspended: .suspended
+      case .restarting: .restarting
       }
   }
 }

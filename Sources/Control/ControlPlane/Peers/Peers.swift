@@ -23,6 +23,9 @@ struct Peers: Part {
   private var machine: MeshMachine
   private var targets: PeerTargets
   private var keys: LinkKeys
+  private var restarting: RestartingNeighbours
+  /// Those of them that the machine does not know, and that others were told of as restarting.
+  private var absent: Set<PeerName> = []
   /// How each neighbour's underlay address is reached.
   private var ways: [IPv4Address: OuterWay] = [:]
   private var copiesDSCP: Bool
@@ -37,10 +40,11 @@ struct Peers: Part {
     var targets = StoredTargets(configured: [], wanted: [])
   }
 
-  /// A mesh with nobody in it.
+  /// A mesh with nobody in it but the neighbours of a predecessor; `leaseSeconds` is nil if the
+  /// kernel carries nothing.
   init(
     _ options: ControlPlane.MeshOptions, name: PeerName, vxlanPort: UInt16, copiesDSCP: Bool,
-    facts: UnderlayFacts,
+    facts: UnderlayFacts, leaseSeconds: Int? = nil,
     channels: Set<GossipChannel>, transport: any MeshTransport,
     random: any RandomNumberGenerator & Sendable,
     _ surroundings: Surroundings
@@ -55,11 +59,28 @@ struct Peers: Part {
     told.facts = facts
     var random = random
     let uid = UInt64.random(in: 1 ... .max, using: &random)
-    machine = MeshMachine(
-      options.machineOptions(
-        name: name, uid: uid, facts: facts, channels: channels,
-        hasSegments: surroundings.engine.kernelTable != nil), random: random
-    )
+    let table: (any KernelTable)? = surroundings.engine.kernelTable
+    // With a password that is new, nothing goes on in clear that may not.
+    let inherited: [KernelInheritance.Neighbour] = (table?.inheritance?.neighbours ?? []).filter {
+      one in
+      options.password == nil || options.trustedSubnets.contains { $0.contains(one.remote.address) }
+    }
+    restarting = RestartingNeighbours(
+      inheriting: inherited,
+      patience: .seconds(leaseSeconds ?? ControlPlane.Options.usualLeaseSeconds),
+      at: surroundings.clock())
+    var wanted: MeshMachine.Options = options.machineOptions(
+      name: name, uid: uid, facts: facts, channels: channels, hasSegments: table != nil)
+    wanted.outlivesDaemon = leaseSeconds != nil
+    wanted.shortID = inherited.first?.network.source
+    machine = MeshMachine(wanted, random: random)
+  }
+
+  /// Has the tables know the neighbours of a predecessor, before anybody is dialled.
+  mutating func inherit(_ outbox: inout Outbox) {
+    followForwarding(&outbox)
+    absent = Set(restarting.neighbours.map(\.name))
+    if !absent.isEmpty { outbox.tell(.peersRestarting(absent.sorted())) }
   }
 
   /// Begins to look for peers: those of the configuration, or what somebody made of these since, as
@@ -70,6 +91,23 @@ struct Peers: Part {
     followForwarding(&outbox)
     let isSame = stored.configured == options.targets
     connect(isSame ? stored.wanted : options.targets, isReplacing: false, at: now, &outbox)
+  }
+
+  /// Tells neighbours that this host's kernel is about to carry nothing any more.
+  func sayGoodbye() {
+    let goodbyes: [OverlayProbe] = restarting.goodbyes
+    if !goodbyes.isEmpty { send(goodbyes) }
+  }
+
+  /// Leaves the mesh's port to a successor, and tells neighbours to expect it; sessions go on.
+  func retire() {
+    transport.stopListening()
+    let neighbours: [MeshForwarding.Neighbour] = machine.forwarding.neighbours.filter(
+      \.outlivesDaemon)
+    send(
+      neighbours.flatMap { one in
+        one.overlays.map { RestartSignal.upgrade.probe(for: one.name, by: $0) }
+      })
   }
 
   /// Closes the sockets.
@@ -101,7 +139,8 @@ struct Peers: Part {
   // MARK: Events
 
   var deadline: MeshInstant? {
-    [machine.nextDeadline, targets.deadline, keys.deadline].compactMap(\.self).min()
+    [machine.nextDeadline, targets.deadline, keys.deadline, restarting.deadline].compactMap(\.self)
+      .min()
   }
 
   mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
@@ -112,6 +151,7 @@ struct Peers: Part {
     case .second: lookAgain(at: now, &outbox)
     case .configured(let wanted):
       adopt(wanted.mesh, at: now, &outbox)
+      restarting.patience = .seconds(wanted.leaseSeconds)
       guard wanted.copiesDSCP != copiesDSCP else { break }
       copiesDSCP = wanted.copiesDSCP
       tellPicture(&outbox)
@@ -147,6 +187,12 @@ struct Peers: Part {
     for dial in targets.advance(to: now) { transport.dial(dial.link, dial.remote) }
     lookUp(&outbox)
     if let deadline = keys.deadline, deadline <= now { outbox.tell(.readersWanted) }
+    if let deadline = restarting.deadline, deadline <= now {
+      takeControlFrames(at: now, &outbox)
+      let (hasEnded, probes) = restarting.advance(to: now)
+      if hasEnded { followForwarding(&outbox) }
+      if !probes.isEmpty { outbox.tellOncePublished(.probes(probes)) }
+    }
     guard let deadline = machine.nextDeadline, deadline <= now else { return }
     // What is there already has come in time, whenever this runs.
     takeControlFrames(at: now, &outbox)
@@ -227,14 +273,27 @@ struct Peers: Part {
       case .heard(let message): outbox.tell(.heard(message))
       case .stateWanted(let channel, let audience):
         outbox.tell(.stateWanted(channel, by: audience))
-      case .peersFound(let peers): outbox.tell(.peersFound(peers))
-      case .peersForgotten(let peers): outbox.tell(.peersForgotten(peers))
+      case .peersFound(let peers):
+        absent.subtract(peers)
+        outbox.tell(.peersFound(peers))
+      case .peersForgotten(let peers): tellForgotten(peers, &outbox)
       case .note(let note): log(note)
       }
     }
     // The tables have to know the links that these are for.
     if !probes.isEmpty { outbox.tellOncePublished(.probes(probes)) }
     lookUp(&outbox)
+  }
+
+  /// Has others forget peers, but not yet those whose containers are still reached.
+  private mutating func tellForgotten(_ peers: [PeerName], _ outbox: inout Outbox) {
+    let (kept, gone) = (
+      peers.filter(restarting.isExpected), peers.filter { !restarting.isExpected($0) }
+    )
+    absent.formUnion(kept)
+    absent.subtract(gone)
+    if !kept.isEmpty { outbox.tell(.peersRestarting(kept)) }
+    if !gone.isEmpty { outbox.tell(.peersForgotten(gone)) }
   }
 
   /// Has names looked up that are due, by whoever may wait.
@@ -258,7 +317,20 @@ struct Peers: Part {
   private mutating func takeControlFrames(at now: MeshInstant, _ outbox: inout Outbox) {
     var frames: [OverlaySpecial] = []
     surroundings.engine.takeControlFrames { frames.append(OverlaySpecial($0)) }
-    for frame in frames { take(.special(frame), at: now, &outbox) }
+    for frame in frames {
+      if case .heartbeat(let number, _) = frame.content,
+        let signal = RestartSignal(rawValue: number)
+      {
+        if signal == .upgrade,
+          let one = machine.forwarding.neighbours.first(where: { $0.name == frame.peer })
+        {
+          restarting.expectUpgrade(of: one)
+        }
+        if restarting.hear(signal, from: frame.peer, at: now) { followForwarding(&outbox) }
+      } else {
+        take(.special(frame), at: now, &outbox)
+      }
+    }
   }
 
   /// Has the workers send what the machine wants sent.
@@ -276,9 +348,17 @@ struct Peers: Part {
 
   // MARK: What follows for the data plane
 
-  /// Has everybody know what the machine says of routes and neighbours.
+  /// What the machine says of routes and neighbours, with those that restart.
+  private var forwarding: MeshForwarding { restarting.added(to: machine.forwarding) }
+
+  /// Has everybody know it.
   private mutating func followForwarding(_ outbox: inout Outbox) {
-    let neighbours = machine.forwarding.neighbours
+    restarting.follow(machine.forwarding, at: surroundings.clock())
+    let neighbours = forwarding.neighbours
+    // One that has connected again is about to be found.
+    let ended: [PeerName] = absent.filter { name in !neighbours.contains { $0.name == name } }
+      .sorted()
+    tellForgotten(ended, &outbox)
     keys.follow(neighbours)
     tell(neighbours.addresses, as: \.hosts, &outbox) { .reach($0, for: .neighbour) }
     tell(otherPorts, as: \.ports, &outbox) { .meshPorts($0) }
@@ -304,7 +384,7 @@ struct Peers: Part {
   private func tellPicture(_ outbox: inout Outbox) {
     guard let name = options.name else { return }
     outbox.tell(
-      .picture(paths.picture(of: machine.forwarding, name: name, otherPorts: told.ports)))
+      .picture(paths.picture(of: forwarding, name: name, otherPorts: told.ports)))
   }
 
   private var paths: NeighbourPaths {
@@ -317,7 +397,7 @@ struct Peers: Part {
   ///
   /// There is room for four, in order that the choice stays the same.
   private var otherPorts: [UInt16] {
-    let ports = Set(machine.forwarding.neighbours.compactMap(\.fastdp?.localPort))
+    let ports = Set(forwarding.neighbours.compactMap(\.fastdp?.localPort))
     let others: Set<UInt16> = [0, MeshPorts.vxlan(options.port), options.port, vxlanPort]
     return Array(ports.subtracting(others).sorted().prefix(4))
   }
@@ -380,6 +460,15 @@ extension Peers {
         report.connections[index].problem =
           "no frames are sent to it: no short number of its own, or the forwarding tables are full"
       }
+    }
+    for neighbour in restarting.neighbours where neighbours[neighbour.name] == nil {
+      var line = MeshReport.Connection(
+        address: neighbour.fastdp?.remote.map { "\($0)" } ?? "", isOutbound: true,
+        state: .restarting)
+      (line.peer, line.overlay) = (neighbour.name, OverlayKind.fastdp.rawValue)
+      line.overlayReason = "its kernel carries frames until both daemons are connected again"
+      line.isEncrypted = false
+      report.connections.append(line)
     }
     return report
   }

@@ -28,8 +28,18 @@ package protocol KernelTable: Sendable {
   var obstacle: String? { get }
   /// Whether a frame of a station was carried since the last call.
   func takeMark(of mac: MACAddress) -> Bool
-  /// Has the table hold for some more seconds, and mends what others took away; due each second.
+  /// Has the table hold for so long after it was last renewed, also without this process.
+  func setLease(seconds: Int)
+  /// Renews the lease, and mends what others took away; due each second.
   func renew()
+  /// What a predecessor's table says; nil if none carries frames, and after `takeOver()`.
+  var inheritance: KernelInheritance? { get }
+  /// Where stations are by that table, as far as their ports are open under the same numbers.
+  var inheritedStations: [MACAddress: KernelInheritance.Place] { get }
+  /// Has frames go by this table from now on, where they went by a predecessor's.
+  func takeOver()
+  /// Leaves the host's UDP ports to a successor, and has the table outlast the engine's stop.
+  func retire()
   /// What others have put before its programs, a sentence each.
   var problems: [String] { get }
   /// Which containers lose frames at present for want of a larger share of the punt path.
@@ -46,6 +56,8 @@ package struct KernelPath: Equatable, Sendable {
   package let arrivingNetwork: VirtualNetwork
   /// Our UDP port at which that arrives.
   package let arrivingPort: UInt16
+  /// Who is there, if it keeps its path to us through a restart.
+  package fileprivate(set) var peer: PeerName?
 
   /// Nil if the path needs the engine.
   fileprivate init?(_ path: EndpointPath?, arriving network: VirtualNetwork, at port: UInt16) {
@@ -104,6 +116,7 @@ struct KernelTableWriter {
       toPeers[Location(peer: index)] = KernelPath(
         path, arriving: VirtualNetwork(from: number, to: own),
         at: isAtOtherPort ? path.destinationPort : picture.vxlanPort)
+      if peer.outlivesDaemon { toPeers[Location(peer: index)]?.peer = peer.name }
     }
   }
 

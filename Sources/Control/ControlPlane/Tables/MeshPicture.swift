@@ -37,6 +37,7 @@ struct MeshPicture {
     var isNeighbour: Bool
     /// As in `MeshForwarding.Neighbour`.
     var isFrameByFrame: Bool = false
+    var outlivesDaemon: Bool = false
   }
 
   /// Our name.

@@ -95,6 +95,8 @@ struct Tables: Part, ~Copyable {
       isHeld = false
       kernel?.vxlanPort = options.vxlanPort
       surroundings.engine.kernelTable?.setCarrying(options.isKernelCarrying)
+      surroundings.engine.kernelTable?.setLease(seconds: options.leaseSeconds)
+    case .stationsInherited(let stations): learn(stations, at: now)
     case .second:
       surroundings.engine.kernelTable?.renew()
       learnOccupants(Array(occupants.keys), at: now)
@@ -120,6 +122,23 @@ struct Tables: Part, ~Copyable {
     var hints: [Hint] = []
     surroundings.engine.takeHints { hints.append($0) }
     for hint in hints { model.learn(hint, nowSeconds: now.seconds) }
+  }
+
+  /// Learns what a predecessor knew, as far as its places are there.
+  private mutating func learn(
+    _ stations: [MACAddress: KernelInheritance.Place], at now: MeshInstant
+  ) {
+    for (mac, place) in stations {
+      let location: Location? =
+        switch place {
+        case .port(let port): Location(port)
+        case .peer(let name): peers[name].map { Location(peer: $0) }
+        case .endpoint(let address, let network):
+          endpoints[EndpointRoute.Name(address: address, network: network)].map { Location($0) }
+        }
+      guard let location else { continue }
+      model.learn(Hint(mac: mac.bits, location: location), nowSeconds: now.seconds)
+    }
   }
 
   /// Enters containers without a hint while somebody floods the table, whose hints crowd theirs out

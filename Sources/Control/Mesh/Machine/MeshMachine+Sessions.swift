@@ -63,6 +63,7 @@ extension MeshMachine {
       overlays: OverlayKind.allCases.filter(options.overlays.contains).map(\.rawValue),
       extensions: options.isLively ? [FeatureWord.lively, FeatureWord.ecn] : [])
     if options.hasSegments { features.extensions += [FeatureWord.segments, FeatureWord.checksums] }
+    if options.outlivesDaemon { features.extensions.append(FeatureWord.restart) }
     if options.passwords != nil {
       features.suites = options.suites.isEmpty ? nil : options.suites.map(\.name)
       features.canReauthenticate = true

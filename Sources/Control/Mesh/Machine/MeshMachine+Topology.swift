@@ -91,13 +91,15 @@ extension MeshMachine {
       }
       let overlay = peering.overlay
       let words = peering.features.extensions
-      return MeshForwarding.Neighbour(
+      var neighbour = MeshForwarding.Neighbour(
         name: name, connectionUID: peering.uid, local: connection.local,
         isSealed: overlay.key != nil, fastdp: overlay.fastdpLink,
         sleeve: overlay.sleeveLink, chosen: overlay.chosen,
         isFrameByFrame: !words.isEmpty && !words.contains(FeatureWord.segments),
         losesMarks: !words.isEmpty && !words.contains(FeatureWord.ecn),
         finishesChecksums: words.contains(FeatureWord.checksums))
+      neighbour.outlivesDaemon = options.outlivesDaemon && words.contains(FeatureWord.restart)
+      return neighbour
     }
   }
 

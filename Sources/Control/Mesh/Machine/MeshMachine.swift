@@ -53,6 +53,10 @@ public struct MeshMachine: Sendable {
     public var channels: Set<GossipChannel> = []
     /// Whether our ports take GSO packets, which neighbours are told.
     public var hasSegments: Bool = false
+    /// Whether our kernel carries frames without this process, which neighbours are told.
+    public var outlivesDaemon: Bool = false
+    /// The short number to begin with; nil: any.
+    public var shortID: ShortID?
 
     /// The defaults, for a peer.
     public init(name: PeerName, uid: UInt64, nickname: String) {
@@ -123,7 +127,7 @@ public struct MeshMachine: Sendable {
   /// A mesh with nobody in it.
   public init(_ options: Options, random: any RandomNumberGenerator & Sendable) {
     var random = random
-    let shortID = ShortID(truncating: random.next())
+    let shortID = options.shortID ?? ShortID(truncating: random.next())
     let own = PeerDescription(
       name: options.name, nickname: options.nickname, uid: options.uid, version: 0,
       shortID: shortID, connections: [])

@@ -9,6 +9,8 @@ public struct MeshReport: Sendable, Equatable {
     /// The words of `weft status connections`.
     public enum State: String, Sendable {
       case pending, established, failed, retrying, connecting, waiting, suspended
+      /// Not of the machine: its path is kept without a connection.
+      case restarting
     }
 
     /// The other end's address.

@@ -91,6 +91,9 @@ enum FeatureWord {
   static let ecn: String = "ecn"
   /// It takes sealed records of sleeve with an unfinished checksum; about who says it alone.
   static let checksums: String = "checksums"
+  /// Its kernel carries frames without its daemon, and it keeps the path to a neighbour whose
+  /// kernel does; about who says it alone.
+  static let restart: String = "restart"
 }
 
 /// A feature that is missing or wrong.

@@ -65,6 +65,21 @@ final class DatagramSocket: Sendable {
     return [first, second]
   }
 
+  /// Takes over the descriptors of a predecessor's sockets for clients, by where they are bound.
+  static func inherited(_ descriptors: [Int32]) -> [SocketAddress: [DatagramSocket]] {
+    Dictionary(grouping: descriptors.map { DatagramSocket($0, .clients, port: 0) }) { socket in
+      // An address of IPv4 is where IPv6 has its flow label.
+      let bits: UInt32 = UInt32(bigEndian: name(of: socket.descriptor).sin6_flowinfo)
+      return SocketAddress(IPv4Address(bits: bits), port: socket.port)
+    }
+  }
+
+  /// Another descriptor of it, which the caller closes; nil if there is none left.
+  func duplicate() -> Int32? {
+    let other: Int32 = dup(descriptor)
+    return other < 0 ? nil : other
+  }
+
   /// Opens a socket at a port that the kernel chooses; without IPv6 in the kernel, of IPv4.
   static func forServers() throws(SystemFailure) -> DatagramSocket {
     let kind = Int32(SOCK_DGRAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
@@ -113,14 +128,18 @@ final class DatagramSocket: Sendable {
     }
   }
 
+  /// Both families have the port in one place.
   private static func port(of descriptor: Int32) -> UInt16 {
-    // Both families have the port in one place.
+    UInt16(bigEndian: name(of: descriptor).sin6_port)
+  }
+
+  private static func name(of descriptor: Int32) -> sockaddr_in6 {
     var name = sockaddr_in6()
     unsafe withName(&name) { pointer, length in
       var length = length
       _ = unsafe getsockname(descriptor, pointer, &length)
     }
-    return UInt16(bigEndian: name.sin6_port)
+    return name
   }
 
   private func set(_ level: Int32, _ option: Int32, to value: Int32) -> Bool {

@@ -77,6 +77,9 @@ final class Forwarder {
     file = ResolverFile(options.resolverFile)
   }
 
+  /// Queries that wait for another server.
+  var openCount: Int { questions.count }
+
   func close() {
     isClosed = true
     timer?.cancel()

@@ -34,6 +34,8 @@ final class Listeners {
   private var lastNumber = 0
   /// Those that others have opened.
   private var adopted: [any Channel] = []
+  /// A predecessor's sockets at addresses that nobody has asked for yet.
+  private var inherited: [Inet.SocketAddress: [DatagramSocket]]
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: DatagramSockets,
@@ -44,6 +46,16 @@ final class Listeners {
     self.sockets = sockets
     self.clients = NIOLoopBound(clients, eventLoop: loop)
     self.note = note
+    inherited = DatagramSocket.inherited(options.inheritedSockets)
+    guard !inherited.isEmpty else { return }
+    // Some addresses are known only once Docker has answered.
+    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [self] in inherited = [:] }
+  }
+
+  /// Listens nowhere any more; gives the UDP sockets, which stay open while somebody has them.
+  func yield() -> [DatagramSocket] {
+    defer { close() }
+    return places.values.flatMap(\.datagrams) + inherited.values.joined()
   }
 
   /// Listens at these addresses and at no others.
@@ -80,7 +92,8 @@ final class Listeners {
     let local = Inet.SocketAddress(address, port: options.port)
     if place.datagrams.isEmpty {
       do throws(SystemFailure) {
-        place.datagrams = try DatagramSocket.forClients(at: local)
+        let found: [DatagramSocket] = inherited.removeValue(forKey: local) ?? []
+        place.datagrams = found.isEmpty ? try DatagramSocket.forClients(at: local) : found
         places[address] = place
         for socket in place.datagrams { sockets.add(socket) }
       } catch {

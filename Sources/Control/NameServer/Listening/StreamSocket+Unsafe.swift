@@ -13,6 +13,9 @@ internal import Glibc
 func boundStreamSocket(port: UInt16) throws(SystemFailure) -> Int32 {
   let descriptor: Int32 = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
   guard descriptor >= 0 else { throw SystemFailure(call: "socket", number: errno) }
+  // A predecessor's connections may linger in a namespace that is taken over.
+  var isOn: Int32 = 1
+  unsafe setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, 4)
   var name = sockaddr_in()
   name.sin_family = sa_family_t(AF_INET)
   name.sin_port = port.bigEndian

@@ -9,6 +9,8 @@ extension NameServer {
     public var resolverFile: String
     /// The port that clients ask at.
     public var port: UInt16 = 53
+    /// Descriptors of a predecessor's UDP sockets, which the server takes over.
+    public var inheritedSockets: [Int32] = []
     /// The port of other servers, which the file cannot tell.
     public var upstreamPort: UInt16 = 53
     /// How long another server is waited for before the next one is asked as well; after four such

@@ -122,6 +122,8 @@ package struct Configuration: Sendable {
   package struct Attachments: Equatable, Sendable {
     /// What a clean stop does with them.
     package var onStop: OnStop
+    /// How long the kernel carries their frames after a crash.
+    package var leaseSeconds: Int = 300
     /// How the XDP programs of their ports, and of the host's own, are attached.
     package var xdp: XDPMode
   }

@@ -51,6 +51,7 @@ struct ConfigurationPlace: Sendable {
     key(ConfigurationSettings.socket, at: \.api.socket),
     key(ConfigurationSettings.apiAddress, at: \.api.address),
     key(ConfigurationSettings.onStop, at: \.attachments.onStop),
+    key(ConfigurationSettings.leaseSeconds, at: \.attachments.leaseSeconds),
     key(ConfigurationSettings.attachmentsXDP, at: \.attachments.xdp),
     key(ConfigurationSettings.storePath, at: \.store),
     ConfigurationPlace(

@@ -60,6 +60,7 @@ struct ConfigurationReader {
         address: value(ConfigurationSettings.apiAddress, in: api) ?? nil),
       attachments: .init(
         onStop: value(ConfigurationSettings.onStop, in: attachments) ?? .remove,
+        leaseSeconds: value(ConfigurationSettings.leaseSeconds, in: attachments) ?? 0,
         xdp: value(ConfigurationSettings.attachmentsXDP, in: attachments) ?? .automatic),
       hasMesh: mesh.line != nil, mesh: settings(of: mesh, beside: underlay),
       addresses: addresses(of: section("ipam", of: root)),

@@ -114,6 +114,13 @@ enum ConfigurationSettings {
         + "dropping every frame, for the next start to take over (keep)."),
     default: .remove, of: Configuration.OnStop.allCases.map { ($0.rawValue, $0) })
 
+  static let leaseSeconds = ConfigurationSetting<Int>.number(
+    .init(
+      table: "attachments", name: "lease_seconds", takesEffect: .reload,
+      meaning: "How long the kernel goes on carrying containers' frames, by the policies of that "
+        + "moment, after weftd has crashed or was killed."),
+    in: 10...86_400, default: 300, unit: "seconds")
+
   static let attachmentsXDP = ConfigurationSetting<XDPMode>.choice(
     .init(
       table: "attachments", name: "xdp", takesEffect: .restart,
@@ -178,7 +185,10 @@ extension ConfigurationTable {
       keys: [ConfigurationSettings.socket.key, ConfigurationSettings.apiAddress.key]),
     ConfigurationTable(
       name: "attachments", isRepeated: false, meaning: "What happens to containers' interfaces.",
-      keys: [ConfigurationSettings.onStop.key, ConfigurationSettings.attachmentsXDP.key]),
+      keys: [
+        ConfigurationSettings.onStop.key, ConfigurationSettings.leaseSeconds.key,
+        ConfigurationSettings.attachmentsXDP.key,
+      ]),
     ConfigurationTable(
       name: "store", isRepeated: false, meaning: "What is kept on the disk.",
       keys: [ConfigurationSettings.storePath.key]),

@@ -42,6 +42,8 @@ struct Stop: ParsableCommand {
       let service = DaemonService(socketPath: path, mayBeUnit: path == own)
       if path == own { try ProxyService.stop() }
       let didRun = try service.stop()
+      // The kernel would go on carrying frames for a weftd that was killed.
+      _ = try? Errand(name: "end", failure: "").run(["lease"])
       try service.setStartAtBoot(false)
       guard !toWeave else { return try giveBack() }
       print(didRun ? "Weft has stopped; 'weft launch' starts it again." : "Weft does not run.")

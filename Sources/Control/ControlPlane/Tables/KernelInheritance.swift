@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Forwarding
+package import Inet
+
+/// What the kernel's table of a predecessor says, which still carries frames.
+package struct KernelInheritance: Sendable {
+  /// A peer that the kernel has a path to, and that keeps its path to us through a restart.
+  package struct Neighbour: Sendable {
+    package let name: PeerName
+    /// Where its packets arrive, and where ours go.
+    package let local: SocketAddress
+    package let remote: SocketAddress
+    /// That of our packets, made of both short numbers.
+    package let network: VirtualNetwork
+    /// Bytes of the longest inner frame.
+    package let frameLengthMax: Int
+    /// As in `MeshForwarding.Neighbour`.
+    package let losesMarks: Bool
+
+    package init(
+      name: PeerName, local: SocketAddress, remote: SocketAddress, network: VirtualNetwork,
+      frameLengthMax: Int, losesMarks: Bool
+    ) {
+      (self.name, self.local, self.remote, self.network) = (name, local, remote, network)
+      (self.frameLengthMax, self.losesMarks) = (frameLengthMax, losesMarks)
+    }
+  }
+
+  /// Where a station is.
+  package enum Place: Sendable {
+    case port(PortIndex)
+    case peer(PeerName)
+    case endpoint(IPv4Address, VirtualNetwork)
+  }
+
+  /// By the index of their interfaces.
+  package let ports: [UInt32: PortIndex]
+  package var neighbours: [Neighbour] = []
+
+  package init(ports: [UInt32: PortIndex]) { self.ports = ports }
+}

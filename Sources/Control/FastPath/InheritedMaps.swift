@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CPrograms
+import ControlPlane
+import Dispatch
+import Forwarding
+import Glibc
+import HostNetwork
+import Inet
+import Wire
+
+/// The maps of a predecessor whose programs still carry frames.
+///
+/// Nothing is pinned: a filter holds its program, and that its maps. They are found by the filter
+/// of `weft0`, and by the name of the lease, which has their version. Maps of another version are
+/// not read, and a start is then as after a stop.
+package final class InheritedMaps: Sendable {
+  /// Where the predecessor's ports were, and who its neighbours.
+  let inheritance: KernelInheritance
+
+  private let lease: KernelMap<UInt32, cprograms_lease>
+  private let interfaces: KernelMap<UInt32, UInt32>
+  private let ports: KernelMap<UInt32, cprograms_port>
+  private let stations: KernelMap<UInt64, cprograms_station>
+  private let guesses: KernelMap<UInt64, cprograms_guess>
+  /// Who is behind the locations of other hosts, by their bits.
+  private let hosts: [UInt32: KernelInheritance.Place]
+  private let descriptors: [Int32]
+
+  /// Nil if there are none, or their lease has ended.
+  package init?() {
+    guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: "weft0-sw") else {
+      return nil
+    }
+    var opened: [Int32] = []
+    func open<Key, Value>(_ name: String) -> KernelMap<Key, Value>? {
+      let map: KernelMap<Key, Value>? = KernelMap(named: name, at: link.index.rawValue)
+      if let map { opened.append(map.descriptor) }
+      return map
+    }
+    guard let lease: KernelMap<UInt32, cprograms_lease> = open("lease_2"),
+      lease[0]?.end ?? 0 > DispatchTime.now().uptimeNanoseconds,
+      let interfaces: KernelMap<UInt32, UInt32> = open("interfaces"),
+      let ports: KernelMap<UInt32, cprograms_port> = open("ports"),
+      let stations: KernelMap<UInt64, cprograms_station> = open("stations"),
+      let guesses: KernelMap<UInt64, cprograms_guess> = open("guesses"),
+      let paths: KernelMap<UInt32, cprograms_path> = open("ways")
+    else {
+      for descriptor in opened { Glibc.close(descriptor) }
+      return nil
+    }
+    (self.lease, self.interfaces, self.ports) = (lease, interfaces, ports)
+    (self.stations, self.guesses, descriptors) = (stations, guesses, opened)
+    var found: KernelInheritance = KernelInheritance(
+      ports: interfaces.entries.mapValues { PortIndex(UInt16(clamping: $0)) })
+    var hosts: [UInt32: KernelInheritance.Place] = [:]
+    for (bits, path) in paths.entries {
+      let neighbour: KernelInheritance.Neighbour = Self.neighbour(behind: path)
+      if !Location(bits: bits).isPeer {
+        hosts[bits] = .endpoint(neighbour.remote.address, neighbour.network)
+      } else if path.peer != 0 {
+        hosts[bits] = .peer(neighbour.name)
+        found.neighbours.append(neighbour)
+      }
+    }
+    (inheritance, self.hosts) = (found, hosts)
+  }
+
+  deinit { for descriptor in descriptors { Glibc.close(descriptor) } }
+
+  private static func neighbour(behind path: cprograms_path) -> KernelInheritance.Neighbour {
+    let bytes: [UInt8] = path.bytes
+    let outer: Span<UInt8> = bytes.span
+    return KernelInheritance.Neighbour(
+      name: PeerName(bits: path.peer),
+      local: SocketAddress(outer.loadIPv4Address(at: 26), port: path.arriving_port),
+      remote: SocketAddress(outer.loadIPv4Address(at: 30), port: outer.loadUInt16(at: 36)),
+      network: VirtualNetwork(bits: outer.loadUInt32(at: 46) >> 8),
+      frameLengthMax: Int(path.length_max),
+      losesMarks: path.copied_class & TrafficClass.Copied.ecn.rawValue == 0)
+  }
+
+  /// Whether the interface of a port had no place for filters before Weft's.
+  func hasOwnHook(_ port: PortIndex) -> Bool { ports[UInt32(port.number)]?.has_own_hook == 1 }
+
+  /// Where stations are by now, as far as that is at another host or at one of these ports.
+  func stations(at kept: Set<PortIndex>) -> [MACAddress: KernelInheritance.Place] {
+    let lapse: UInt64? = lease[0]?.attendance_end
+    let guessed = guesses.entries.filter { $0.value.lapse == lapse }.mapValues(\.location)
+    var found: [MACAddress: KernelInheritance.Place] = [:]
+    for (mac, bits) in stations.entries.mapValues(\.location).merging(
+      guessed, uniquingKeysWith: { $1 })
+    {
+      let location: Location = Location(bits: bits)
+      let own: KernelInheritance.Place? = kept.contains(location.port) ? .port(location.port) : nil
+      found[MACAddress(bits: mac)] = location.isEndpoint ? hosts[bits] : own
+    }
+    return found
+  }
+
+  /// Has the predecessor's programs serve no ports but these.
+  func close(except kept: Set<PortIndex>) {
+    for (interface, port) in inheritance.ports where !kept.contains(port) {
+      if port == .underlay {
+        TrafficPrograms.detach(from: Int32(interface), withHook: hasOwnHook(port))
+      }
+      interfaces[interface] = nil
+      ports[UInt32(port.number)] = cprograms_port()
+    }
+  }
+
+  /// Has them punt to another device, at which workers read until a time of the kernel's clock.
+  func punt(to device: InterfaceIndex, until end: UInt64) {
+    guard var terms = lease[0] else { return }
+    (terms.punt_device, terms.attendance_end) = (UInt32(device.rawValue), end)
+    lease[0] = terms
+  }
+
+  /// Has them carry nothing any more, and takes the underlay's off.
+  func end() {
+    close(except: [])
+    guard var terms = lease[0] else { return }
+    terms.end = 0
+    lease[0] = terms
+  }
+}

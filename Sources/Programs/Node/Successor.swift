@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlPlane
+internal import Dispatch
+internal import FoundationEssentials
+internal import Glibc
+internal import HostNetwork
+internal import ServiceLifecycle
+internal import Synchronization
+
+/// Waits for a weftd that is ready to take this one's place, and ends when one has come.
+final class SuccessorWatch: Service {
+  private let path: String
+  private let listener: MessageSocket
+  private let found: Mutex<Successor?> = Mutex(nil)
+
+  /// Listens beside the API's socket.
+  init(beside socket: String) throws(HostNetworkError) {
+    path = HandoverWord.path(beside: socket)
+    listener = try MessageSocket.listen(at: path)
+  }
+
+  func run() async {
+    await withTaskCancellationOrGracefulShutdownHandler {
+      await blocking { self.wait() }
+    } onCancelOrGracefulShutdown: {
+      self.listener.shutDown()
+    }
+  }
+
+  private func wait() {
+    while let connection = listener.accept() {
+      guard let word = connection.hear(seconds: 2), word == .stop || word == .retire else {
+        continue
+      }
+      return found.withLock {
+        $0 = Successor(connection: connection, allowsOverlap: word == .retire)
+      }
+    }
+  }
+
+  /// Listens no more; returns who has come.
+  func end() -> Successor? {
+    listener.shutDown()
+    try? FileManager.default.removeItem(atPath: path)
+    return found.withLock { $0.take() }
+  }
+}
+
+/// The weftd that takes this one's place.
+struct Successor: Sendable {
+  /// How long its start may take.
+  private static let startSecondsMax: Int32 = 120
+
+  fileprivate let connection: MessageSocket
+  /// Whether it can start while this one's workers run.
+  fileprivate let allowsOverlap: Bool
+
+  /// Leaves the host to it, which `release` says; with an overlap step by step, if both can.
+  ///
+  /// Throws if it ends before it carries frames. The kernel then goes on as after a crash.
+  func follow(
+    _ control: ControlPlane, canOverlap: Bool, release: () -> Void
+  ) async throws(DaemonError) {
+    defer { connection.shutDown() }
+    guard canOverlap, allowsOverlap else {
+      await control.stop(forSuccessor: true)
+      return release()
+    }
+    await control.retire()
+    release()
+    connection.say(.retired)
+    let hasSwitched: Bool = await hear() == .switched
+    if hasSwitched {
+      await control.endSessions()
+      connection.say(.closed)
+      if await hear() == .names, let sockets = await control.yieldNameSockets() {
+        connection.send(sockets)
+        for descriptor in sockets.descriptors { close(descriptor) }
+      }
+      connection.shutDown()
+    }
+    await control.vanish()
+    guard !hasSwitched else { return }
+    throw DaemonError(
+      .failed,
+      "the weftd that was to take this one's place has not started: see its log, and start weftd"
+        + " again; until then the kernel carries what it can")
+  }
+
+  private func hear() async -> HandoverWord? {
+    await blocking { connection.hear(seconds: Self.startSecondsMax) }
+  }
+}
+
+/// Runs something that waits on a thread of its own.
+private func blocking<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
+  await withCheckedContinuation { continuation in
+    DispatchQueue(label: "weft.handover").async { continuation.resume(returning: body()) }
+  }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Mesh
+import Testing
+
+@testable import ControlPlane
+
+@Suite struct RestartingNeighboursTests {
+  private static let peer = PeerName(bits: 0x0200_0000_000B)
+  private static let alone = MeshForwarding(
+    shortID: ShortID(1), neighbours: [], peers: [], broadcast: [])
+
+  private static func connected(
+    uid: UInt64 = 7, shortID: Int = 2, _ change: (inout MeshForwarding.Neighbour) -> Void = { _ in }
+  ) -> MeshForwarding {
+    let link = MeshForwarding.Neighbour.Link(
+      remote: SocketAddress(IPv4Address(bits: 0xC000_0202), port: 6784), localPort: 6784,
+      isWorking: true, frameLengthMax: 1390, datagramLengthMax: 0, mayFragment: false)
+    var neighbour = MeshForwarding.Neighbour(
+      name: peer, connectionUID: uid, local: SocketAddress(IPv4Address(bits: 0xC000_0201), port: 1),
+      isSealed: false, fastdp: link, sleeve: nil, chosen: .fastdp)
+    neighbour.outlivesDaemon = true
+    change(&neighbour)
+    let hop = neighbour.isEstablished ? peer : nil
+    return MeshForwarding(
+      shortID: ShortID(1), neighbours: [neighbour],
+      peers: [.init(name: peer, shortID: ShortID(shortID), nextHop: hop, broadcast: [])],
+      broadcast: hop.map { [$0] } ?? [])
+  }
+
+  private static func at(_ halves: Int) -> MeshInstant {
+    MeshInstant(nanoseconds: UInt64(halves) * 500_000_000)
+  }
+
+  private static func after(_ states: MeshForwarding...) -> RestartingNeighbours {
+    var all = RestartingNeighbours(inheriting: [], patience: .seconds(30), at: at(0))
+    for state in states { all.follow(state, at: at(0)) }
+    return all
+  }
+
+  /// Half seconds for which it is kept, up to 200, if it says something after each probe.
+  private static func lifetime(hearing signal: RestartSignal?) -> Int {
+    var all = after(connected(), alone)
+    for step in 0..<200 {
+      if all.advance(to: at(step)).hasEnded { return step }
+      if let signal { _ = all.hear(signal, from: peer, at: at(step)) }
+    }
+    return 200
+  }
+
+  @Test func pathIsKeptAsItWas() {
+    #expect(Self.after(Self.connected(), Self.alone).added(to: Self.alone) == Self.connected())
+  }
+
+  @Test func onlyAKernelKeepsItForLongerThanTheLease() {
+    // Two daemons that have only lost their session hear each other's probes.
+    #expect([nil, .probe, .beacon, .answer].map(Self.lifetime) == [8, 8, 68, 200])
+  }
+
+  @Test func noPathIsKeptThatNoKernelCarries() {
+    let changes: [(inout MeshForwarding.Neighbour) -> Void] = [
+      { $0.isSealed = true }, { $0.outlivesDaemon = false }, { $0.chosen = .sleeve },
+    ]
+    for change in changes {
+      #expect(
+        !Self.after(Self.connected(), Self.connected(uid: 7, shortID: 2, change), Self.alone)
+          .contains(Self.peer))
+    }
+  }
+
+  @Test func goodbyeEndsItWhetherItComesBeforeOrAfterTheSessionsEnd() {
+    var (early, late) = (Self.after(Self.connected()), Self.after(Self.connected(), Self.alone))
+    _ = early.hear(.goodbye, from: Self.peer, at: Self.at(0))
+    early.follow(Self.alone, at: Self.at(0))
+    let hasEnded = late.hear(.goodbye, from: Self.peer, at: Self.at(0))
+    #expect(hasEnded && !early.contains(Self.peer) && !late.contains(Self.peer))
+  }
+
+  @Test func encryptedNeighbourIsExpectedForAMomentIfItHasAnnouncedAnUpgrade() {
+    let sealed = Self.connected(uid: 7, shortID: 2) { $0.isSealed = true }
+    #expect(!Self.after(sealed, Self.alone).isExpected(Self.peer))
+    var all = Self.after(sealed)
+    all.expectUpgrade(of: sealed.neighbours[0])
+    all.follow(Self.alone, at: Self.at(0))
+    #expect(all.isExpected(Self.peer) && all.added(to: Self.alone) == Self.alone)
+    let end = (0..<20).first { all.advance(to: Self.at($0)).hasEnded }
+    #expect(end == 8 && !all.isExpected(Self.peer))
+  }
+
+  @Test func itIsKeptUntilTheNewConnectionCarriesFrames() {
+    let pending = Self.connected(uid: 8) { $0.chosen = nil }
+    let all = Self.after(Self.connected(), pending)
+    #expect(all.added(to: pending) == Self.connected(uid: 8))
+    #expect(!Self.after(Self.connected(), pending, Self.connected(uid: 8)).contains(Self.peer))
+  }
+
+  @Test func hostThatComesBackOtherwiseIsNotKept() {
+    var rival = Self.alone
+    rival.peers = [.init(name: PeerName(bits: 9), shortID: ShortID(2), nextHop: nil, broadcast: [])]
+    let others = [
+      Self.connected(uid: 8, shortID: 3) { $0.chosen = nil },
+      Self.connected(uid: 8) { ($0.chosen, $0.isSealed) = (nil, true) },
+      Self.connected(uid: 8) { ($0.chosen, $0.outlivesDaemon) = (nil, false) }, rival,
+    ]
+    for other in others {
+      #expect(!Self.after(Self.connected(), Self.alone, other).contains(Self.peer))
+    }
+  }
+}

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CPrograms
+import DataplaneTestSupport
+import Forwarding
+import HostNetwork
+import Inet
+import Routing
+import TestSupport
+import Testing
+
+@testable import ControlPlane
+@testable import FastPath
+
+extension LoadedPrograms {
+  /// What the programs do while no daemon runs; `Tests/Clients/restarts` has it with real ones.
+  @Suite struct UnattendedTests {
+    @Test func arpIsTheWorkersAsLongAsADaemonRunsAndAfterTheLease() throws {
+      try FastPathBench.run { bench throws in
+        let frame = Self.request(from: 0)
+        #expect(try bench.fate(of: frame, at: port(4)) == .punted(frame, from: port(4)))
+        bench.lapse()
+        #expect(try bench.fate(of: frame, at: port(4)) == .copied)
+        #expect(try bench.fate(of: outer(from: 0, Self.request(from: 5)), at: .underlay) == .copied)
+        bench.programs.lease[0]?.end = 1
+        #expect(try bench.fate(of: frame, at: port(4)) == .punted(frame, from: port(4)))
+      }
+    }
+
+    @Test func stationThatMovesIsFollowedUntilTheDaemonIsBack() throws {
+      try FastPathBench.run { bench throws in
+        func exit() throws -> PortIndex? {
+          let fate = try bench.fate(of: Site.datagram(from: 0, to: 1), at: port(4))
+          if case .carried(_, let exit) = fate { return exit }
+          return nil
+        }
+        bench.lapse()
+        #expect(try bench.fate(of: outer(from: 0, Self.request(from: 1)), at: .underlay) == .copied)
+        #expect(try exit() == .underlay)
+        bench.tell(.second)
+        #expect(try exit() == port(5))
+        bench.lapse(since: 2)
+        #expect(try exit() == port(5))
+      }
+    }
+
+    @Test func isolatedContainerClaimsNoOtherAddressAndNobodyThatOfServices() throws {
+      try FastPathBench.run { bench throws in
+        var rules = IsolationRules()
+        let own = Site.stations[0]
+        rules.ports[port(4)] = .init(
+          mac: own.mac, addresses: [IPv4Prefix(own.address, clamping: 24)])
+        bench.tell(.isolation(rules))
+        bench.lapse()
+        #expect(try bench.fate(of: Self.request(from: 0), at: port(4)) == .copied)
+        // The frame's source, and both addresses of its sender.
+        for place in [11, 27, 31] {
+          var frame = Self.request(from: 0)
+          frame[place] ^= 0x40
+          #expect(try bench.fate(of: frame, at: port(4)) == .punted(frame, from: port(4)))
+        }
+        var frame = Self.request(from: 1)
+        frame[6..<12] = Self.bytes(FilterTables.frontendMAC.bits, 6)[...]
+        #expect(try bench.fate(of: frame, at: port(5)) == .punted(frame, from: port(5)))
+      }
+    }
+
+    @Test func onlyProbesAndBeaconsAreAnsweredAndOnlyWithoutADaemon() throws {
+      try FastPathBench.run { bench throws in
+        var mesh = Site.mesh
+        mesh.peers[0].outlivesDaemon = true
+        bench.tell(.picture(mesh))
+        func heartbeat(_ signal: RestartSignal) -> [UInt8] {
+          [UInt8](repeating: 0, count: 14) + Self.bytes(signal.rawValue, 8) + [0, 64]
+            + [UInt8](repeating: 0, count: 40)
+        }
+        func answer(to signal: RestartSignal) throws -> [UInt8]? {
+          let run = try ProgramRun(
+            bench.programs.descriptor(of: .outer),
+            Site.arrival(of: heartbeat(signal), from: 7).frame,
+            at: try #require(bench.links[.underlay]).own.index)
+          guard run.action == .redirect, run.mark == 0 else { return nil }
+          #expect(Array(run.frame[30..<34]) == Self.bytes(UInt64(peerAddress(1).bits), 4))
+          return Array(run.frame.dropFirst(50))
+        }
+        #expect(try answer(to: .probe) == nil)
+        bench.lapse()
+        let answers = try [.probe, .beacon, .answer, .goodbye].map(answer)
+        #expect(answers == [heartbeat(.answer), heartbeat(.answer), nil, nil])
+      }
+    }
+
+    @Test func packetOfIPv6IsStrippedWithoutTheDecapDevice() throws {
+      try FastPathBench.run { bench throws in
+        let frame = Site.builder(from: 5, to: 0).ipv6(
+          nextHeader: 17, payload: [0, 1, 0, 2, 0, 8, 0, 0])
+        // As the kernel does after a crash.
+        DecapDevice.removeDevices()
+        #expect(
+          try bench.fate(of: outer(from: 0, frame), at: .underlay) == .carried(frame, to: port(4)))
+        #expect(!bench.usedDecapDevice)
+      }
+    }
+
+    private static func bytes(_ number: UInt64, _ count: Int) -> [UInt8] {
+      (0..<count).reversed().map { UInt8(truncatingIfNeeded: number >> UInt64(8 * $0)) }
+    }
+
+    /// A station asks everybody for an address.
+    private static func request(from number: Int) -> [UInt8] {
+      let station = Site.stations[number]
+      let mac = bytes(station.mac.bits, 6)
+      let parts = [
+        bytes(.max, 6), mac, [8, 6, 0, 1, 8, 0, 6, 4, 0, 1], mac,
+        bytes(UInt64(station.address.bits), 4), bytes(0, 6), [10, 32, 0, 99],
+      ]
+      return Array(parts.joined())
+    }
+  }
+}
+
+extension FastPathBench {
+  /// Has the programs take the daemon for dead, until the lease is written again.
+  fileprivate func lapse(since nanoseconds: UInt64 = 1) {
+    programs.lease[0]?.attendance_end = nanoseconds
+  }
+}

@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
+//
+// What the fast path knows of ports, stations and other hosts, and how it is looked up.
+#pragma once
+
+#include <linux/pkt_cls.h>
+
+#include "isolation.h"
+#include "tables.h"
+
+/// The port of each interface that has one of these programs.
+HASH(interfaces, CPROGRAMS_PORT_COUNT, __u32, __u32);
+HASH(stations, 131072, __u64, struct cprograms_station);
+/// Stations that were seen while no daemon ran; they count for that time alone.
+MAP(guesses, BPF_MAP_TYPE_LRU_HASH, 0, 8192, __u64, struct cprograms_guess);
+/// The path to each endpoint, by its location.
+HASH(ways, 8192, __u32, struct cprograms_path);
+HASH(sources, 8192, struct cprograms_source_key, struct cprograms_source);
+/// Where outer packets for us arrive; the values mean nothing.
+HASH(addresses, CPROGRAMS_OVERLAY_ADDRESS_COUNT, struct cprograms_overlay_address, __u32);
+HASH(associations, CPROGRAMS_SECURITY_ASSOCIATION_COUNT, struct cprograms_security_association,
+     __u32);
+HASH(tunnels, CPROGRAMS_TUNNEL_COUNT, __u32, struct cprograms_tunnel);
+MAP(guards, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_guard);
+MAP(guard_terms, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_guard_terms);
+MAP(ports, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_port);
+MAP(counts, BPF_MAP_TYPE_PERCPU_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_counts);
+/// Frames that `weft_opened` has seen.
+MAP(opened, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, __u64);
+/// Its name ends with the version of all maps that a successor reads (`InheritedMaps`).
+MAP(lease_2, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_lease);
+
+/// The headers before an inner frame, with IPv4's at a multiple of four.
+struct outer {
+  __u16 unused;
+  __u16 ethernet[7];
+  union {
+    struct iphdr ip;
+    __u16 ip_words[10];
+  };
+  union {
+    struct udphdr udp;
+    /// The SPI of ESP, or both ports of UDP.
+    __be32 security;
+  };
+  __be32 flags;
+  __be32 network;
+};
+
+enum {
+  /// Of a location.
+  IS_ENDPOINT = 1u << 31,
+  /// Bytes of the longest frame that one packet of IPv4 can hold.
+  INNER_LENGTH_MAX = 65499,
+  /// How long a stream stays with the decap device that a packet of it needed, to keep its order.
+  QUEUE_NANOSECONDS = 100000000,
+  /// The first word of VXLAN's header (RFC 7348, section 5).
+  VXLAN_FLAGS = 0x08000000,
+  /// VLAN tags that a frame may have behind a tunnel socket.
+  TAG_COUNT_MAX = 3,
+  /// `BPF_F_ADJ_ROOM_DECAP_L4_UDP`; kernels that do not know it refuse it, and change nothing.
+  ENDS_TUNNEL = 1 << 10,
+  /// No verdict: the frame is as it was, and is the engine's.
+  NOT_CARRIED = TC_ACT_UNSPEC,
+  /// The same, but only as earlier frames of its flow are still with a worker.
+  FOLLOWS = -2,
+};
+
+/// `FilterTables.frontendMAC`, which is nobody's station.
+static const __u64 FRONTEND_STATION = 0x027765667453;
+
+/// The lease, as long as it holds.
+static __always_inline struct cprograms_lease* valid_lease(__u64 now) {
+  struct cprograms_lease* found = find(&lease_2, 0);
+  return found && now < found->end ? found : 0;
+}
+
+/// Since when no daemon has shown a sign of life; 0 while one runs.
+static __always_inline __u64 lapse_of(const struct cprograms_lease* terms, __u64 now) {
+  __u64 end = terms->attendance_end;
+  return now < end ? 0 : end;
+}
+
+static __always_inline __u32 entered_location(__u64 address) {
+  struct cprograms_station* station = bpf_map_lookup_elem(&stations, &address);
+  return station ? station->location : ~0u;
+}
+
+/// Where a station is while no daemon runs. This and `learn` are global, so that the kernel checks
+/// each once.
+__attribute__((noinline)) int guessed_location(__u64 address, __u64 lapse) {
+  struct cprograms_guess* guess = bpf_map_lookup_elem(&guesses, &address);
+  return guess && guess->lapse == lapse ? guess->location : entered_location(address);
+}
+
+/// Notes where a station is while no daemon runs; returns whether it is known to be there then.
+__attribute__((noinline)) int learn(__u64 address, __u32 location, __u64 lapse) {
+  if (!address || address >> 40 & GROUP_BIT || address == FRONTEND_STATION)
+    return 0;
+  struct cprograms_guess guess = {lapse, location};
+  return guessed_location(address, lapse) == location ||
+         !bpf_map_update_elem(&guesses, &address, &guess, BPF_ANY);
+}
+
+/// Whether a frame's sender is where the frame came from; then it is seen.
+static __always_inline int is_at(const struct segments* frames, __u32 location) {
+  __u64 address = frames->source;
+  if (frames->lapse)
+    return learn(address, location, frames->lapse);
+  struct cprograms_station* station = bpf_map_lookup_elem(&stations, &address);
+  if (!station || station->location != location)
+    return 0;
+  // Other processors keep the line in their caches as long as nobody writes.
+  if (!station->is_seen)
+    station->is_seen = 1;
+  return 1;
+}
+
+/// Where a frame's receiver is; nowhere that any map knows if it is not known.
+static __always_inline __u32 receiver_of(const struct segments* frames) {
+  return frames->lapse ? guessed_location(frames->destination, frames->lapse)
+                       : entered_location(frames->destination);
+}
+
+/// The interface of a port that takes frames of a length; 0 if there is none.
+static __always_inline __u32 interface_for(__u32 number, __u32 length) {
+  struct cprograms_port* port = find(&ports, number);
+  return port && length <= port->length_max ? port->interface : 0;
+}
+
+/// The same for a station, which also has to be allowed these frames of the port `from`.
+static __always_inline __u32 container_for(__u32 number, __u32 from,
+                                           const struct segments* frames) {
+  return may_receive(find(&guards, number), find(&guard_terms, 0), from, frames)
+             ? interface_for(number, frames->longest)
+             : 0;
+}
+
+/// The sum of an IPv4 header (RFC 1071): 0xffff if its checksum is right.
+static __always_inline __u16 sum_of(const struct outer* outer) {
+  __u32 sum = 0;
+  for (int index = 0; index < 10; index++)
+    sum += outer->ip_words[index];
+  sum = (sum & 0xffff) + (sum >> 16);
+  return sum + (sum >> 16);
+}
+
+/// Writes the outer headers of a path for an inner frame of a length, all but the source port.
+static __always_inline void fill(struct outer* outer, const struct cprograms_path* path,
+                                 __u32 length, __u8 traffic_class) {
+  __builtin_memcpy(outer->ethernet, (const __u16*)path->outer, CPROGRAMS_OUTER_LENGTH);
+  barrier();
+  outer->ip.tot_len = bpf_htons(bpf_ntohs(outer->ip.tot_len) + length);
+  outer->ip.tos = traffic_class & path->copied_class;
+  outer->ip.check = 0;
+  outer->ip.check = ~sum_of(outer);
+  outer->udp.len = bpf_htons(bpf_ntohs(outer->udp.len) + length);
+}
+
+/// Who has sent a packet of VXLAN that `DecapStage` would take; null for any other.
+static __always_inline struct cprograms_source* source_of(struct __sk_buff* buffer,
+                                                          const struct outer* outer) {
+  __u32 length = buffer->len - ETH_HLEN;
+  if (sum_of(outer) != 0xffff || bpf_ntohs(outer->ip.tot_len) != length ||
+      bpf_ntohs(outer->udp.len) != length - sizeof outer->ip)
+    return 0;
+  struct cprograms_source_key key = {outer->ip.saddr, outer->network, outer->udp.dest, 0};
+  return bpf_map_lookup_elem(&sources, &key);
+}

@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
+//
+// What the programs do in the workers' place while no daemon runs and the lease holds: they switch
+// ARP, and answer neighbours who ask whether frames are still carried (docs/restarts.md).
+#pragma once
+
+#include "connections.h"
+#include "punt.h"
+#include "switch.h"
+
+enum {
+  /// Floods of a container in a second, and of all other hosts together.
+  FLOOD_COUNT_MAX = 64,
+  OUTER_FLOOD_COUNT_MAX = 4096,
+  /// Bytes of the longest frame of ARP that is passed on.
+  ARP_LENGTH_MAX = 128,
+  /// The outer source port of what belongs to no flow.
+  FLOWLESS_PORT = 0xc000,
+};
+
+/// A frame of ARP for IPv4 over Ethernet (RFC 826).
+struct arp {
+  __u16 destination[3], source[3];
+  __be16 type, hardware, protocol, lengths, operation;
+  __u16 sender[3], sender_address[2], target[3], target_address[2];
+};
+
+/// A frame of ARP on its way.
+struct passage {
+  struct __sk_buff* buffer;
+  /// Its bytes, and the address of its sender.
+  __u32 length, sender;
+  /// The port that it came from, and the underlay's.
+  __u32 from, underlay;
+};
+
+static __always_inline __u32 address_at(const __u16* words) {
+  return (__u32)bpf_ntohs(words[0]) << 16 | bpf_ntohs(words[1]);
+}
+
+/// Sends a copy to a port if that may have it; the arguments are those of an entry of `interfaces`.
+static long copy_to_port(void* map, __u32* interface, __u32* number, struct passage* passage) {
+  __u32 to = *number;
+  // Isolation judges the sender's address as that of a packet of IPv4.
+  struct segments frames = {.longest = passage->length, .sender = passage->sender};
+  __u32 exit = container_for(to, passage->from, &frames);
+  if (exit && to != passage->from && to != passage->underlay)
+    bpf_clone_redirect(passage->buffer, exit, 0);
+  return 0;
+}
+
+/// The same to a host, for an entry of `ways`; the frame has room for outer headers.
+static long copy_to_host(void* map, __u32* location, struct cprograms_path* path,
+                         struct passage* passage) {
+  struct outer outer;
+  __u32 length = passage->length;
+  __u32 exit = interface_for(passage->underlay, length + CPROGRAMS_OUTER_LENGTH);
+  fill(&outer, path, length, 0);
+  outer.udp.source = bpf_htons(FLOWLESS_PORT);
+  if (exit && !bpf_skb_store_bytes(passage->buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH, 0))
+    bpf_clone_redirect(passage->buffer, exit, 0);
+  return 0;
+}
+
+/// Whether a port has floods left in this second, of 2³⁰ ns; then it has one less.
+static __always_inline int may_flood(__u32 port, __u64 count_max) {
+  volatile struct cprograms_backlog* backlog = find(&backlogs, port);
+  __u64 second = bpf_ktime_get_coarse_ns() >> 30;
+  if (!backlog)
+    return 0;
+  if (backlog->flood_second != second) {
+    backlog->flood_second = second;
+    backlog->flood_count = 0;
+  }
+  return __sync_fetch_and_add(&backlog->flood_count, 1) < count_max;
+}
+
+/// Turns a request for a frontend's address into its reply, as `Conntrack.answerARP` does; returns
+/// whether it was one.
+static __always_inline int answer_for_frontend(struct __sk_buff* buffer, struct arp* arp) {
+  __u32 sought = address_at(arp->target_address);
+  __u64 target = (__u64)sought << 32 | 1;
+  if (arp->operation != bpf_htons(1) || sought == address_at(arp->sender_address) ||
+      !bpf_map_lookup_elem(&targets, &target))
+    return 0;
+  arp->operation = bpf_htons(2);
+  for (int index = 0; index < 3; index++) {
+    arp->destination[index] = arp->target[index] = arp->sender[index];
+    __u16 word = FRONTEND_STATION >> (32 - 16 * index);
+    arp->source[index] = arp->sender[index] = bpf_htons(word);
+  }
+  for (int index = 0; index < 2; index++) {
+    __u16 word = arp->target_address[index];
+    arp->target_address[index] = arp->sender_address[index];
+    arp->sender_address[index] = word;
+  }
+  return !bpf_skb_store_bytes(buffer, 0, arp, sizeof *arp, 0);
+}
+
+/// What `judge_arp` says of a frame.
+enum arp_verdict { ARP_REFUSED, ARP_ANSWERED, ARP_PASSES };
+
+/// Looks at a frame from a location, which came by the port `from`, and learns its sender.
+///
+/// This and `spread_arp` are global, so that the kernel checks each once, and apart, as both
+/// together would need more stack than there is.
+__attribute__((noinline)) int judge_arp(struct __sk_buff* buffer, __u32 origin, __u32 from,
+                                        __u64 lapse) {
+  __u32 start = origin & IS_ENDPOINT ? CPROGRAMS_OUTER_LENGTH : 0, length = buffer->len - start;
+  struct cprograms_guard* guard = find(&guards, from);
+  __u32 entrance = interface_for(from, length);
+  struct arp arp;
+  if (!guard || !entrance || buffer->vlan_present || length > ARP_LENGTH_MAX ||
+      bpf_skb_load_bytes(buffer, start, &arp, sizeof arp) || arp.type != bpf_htons(ETH_P_ARP) ||
+      arp.hardware != bpf_htons(1) || arp.protocol != bpf_htons(ETH_P_IP) ||
+      arp.lengths != bpf_htons(0x0604))
+    return ARP_REFUSED;
+  __u64 source = station_at(arp.source);
+  __u32 sender = address_at(arp.sender_address);
+  // As `IsolateStage`; a probe names no sender (RFC 5227, section 2.1.1).
+  if (guard->station && (guard->station != source || guard->station != station_at(arp.sender) ||
+                         (sender && !matches(&guard->addresses, sender, ~0ull))))
+    return ARP_REFUSED;
+  // Bridges pass nothing on for these groups (IEEE 802.1Q, table 8-1).
+  if (station_at(arp.destination) >> 4 == 0x0180c200000 || !learn(source, origin, lapse))
+    return ARP_REFUSED;
+  if (start || !answer_for_frontend(buffer, &arp))
+    return ARP_PASSES;
+  bpf_clone_redirect(buffer, entrance, 0);
+  return ARP_ANSWERED;
+}
+
+/// Sends copies of a frame that passes to its receiver, or floods it; what came from a host goes to
+/// no other. The result means nothing.
+__attribute__((noinline)) int spread_arp(struct __sk_buff* buffer, __u32 from, __u32 underlay,
+                                         __u64 lapse) {
+  __u32 start = from == underlay ? CPROGRAMS_OUTER_LENGTH : 0;
+  __u16 ethernet[ETH_HLEN / 2], sender[2];
+  if (bpf_skb_load_bytes(buffer, start, ethernet, sizeof ethernet) ||
+      bpf_skb_load_bytes(buffer, start + __builtin_offsetof(struct arp, sender_address), sender,
+                         sizeof sender))
+    return 0;
+  struct passage passage = {buffer, buffer->len - start, address_at(sender), from, underlay};
+  __u32 to = guessed_location(station_at(ethernet), lapse);
+  int is_flood = to == ~0u;
+  if (is_flood && !may_flood(from, start ? OUTER_FLOOD_COUNT_MAX : FLOOD_COUNT_MAX))
+    return 0;
+  if (start && (bpf_skb_adjust_room(buffer, -CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, 0) ||
+                bpf_skb_store_bytes(buffer, 0, ethernet, sizeof ethernet, 0)))
+    return 0;
+  buffer->mark = 0;
+  if (is_flood)
+    bpf_for_each_map_elem(&interfaces, copy_to_port, &passage, 0);
+  else if (!(to & IS_ENDPOINT))
+    return copy_to_port(0, 0, &to, &passage);
+  if (start || bpf_skb_change_head(buffer, CPROGRAMS_OUTER_LENGTH, 0))
+    return 0;
+  struct cprograms_path* path = find(&ways, to);
+  if (path)
+    copy_to_host(0, 0, path, &passage);
+  else if (is_flood)
+    bpf_for_each_map_elem(&ways, copy_to_host, &passage, 0);
+  return 0;
+}
+
+/// Switches a frame of ARP from a location, with outer headers if that is another host; false if it
+/// is none, or may not pass. Else the buffer is to be dropped, as copies of it were sent.
+static __always_inline int switch_arp(struct __sk_buff* buffer, __u32 origin, __u32 underlay,
+                                      __u64 lapse) {
+  __u32 from = origin & IS_ENDPOINT ? underlay : origin;
+  enum arp_verdict verdict = judge_arp(buffer, origin, from, lapse);
+  if (verdict == ARP_PASSES)
+    spread_arp(buffer, from, underlay, lapse);
+  return verdict != ARP_REFUSED;
+}
+
+/// Makes the answer to a neighbour's probe or beacon out of its packet; returns whether it was one.
+///
+/// An answer is neither, so two hosts without a daemon do not toss it back and forth.
+__attribute__((noinline)) int answer_probe(struct __sk_buff* buffer, __u32 origin) {
+  struct cprograms_path* path = find(&ways, origin);
+  struct __attribute__((packed, aligned(8))) {
+    __u16 unused, ethernet[7];
+    __be64 number;
+  } inner = {};
+  __u32 length = buffer->len - CPROGRAMS_OUTER_LENGTH, size = ETH_HLEN + sizeof inner.number;
+  if (!path || !path->peer ||
+      bpf_skb_load_bytes(buffer, CPROGRAMS_OUTER_LENGTH, inner.ethernet, size))
+    return 0;
+  __u64 number = bpf_be64_to_cpu(inner.number);
+  if (station_at(inner.ethernet) || station_at(&inner.ethernet[3]) || inner.ethernet[6] ||
+      (number != CPROGRAMS_PROBE && number != CPROGRAMS_BEACON))
+    return 0;
+  struct outer outer;
+  fill(&outer, path, length, 0);
+  outer.udp.source = bpf_htons(FLOWLESS_PORT);
+  inner.number = bpf_cpu_to_be64(CPROGRAMS_ANSWER);
+  return !bpf_skb_store_bytes(buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH, 0) &&
+         !bpf_skb_store_bytes(buffer, CPROGRAMS_OUTER_LENGTH, inner.ethernet, size, 0);
+}
