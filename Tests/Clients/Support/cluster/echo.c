@@ -4,7 +4,8 @@
 // on, it tells each client its $NAME and the client's address, and then repeats what it gets.
 //
 // The port after these is open while it is ready, which the datagrams "ready" and "unready" decide.
-// After SIGTERM it serves for $LINGER seconds more, or until the datagram "exit".
+// After SIGTERM it serves for $LINGER seconds more, or until the datagram "exit"; with $DRAINS it
+// is not ready meanwhile.
 
 #include <arpa/inet.h>
 #include <pthread.h>
@@ -102,5 +103,7 @@ int main(void) {
   set_ready(!getenv("UNREADY"));
   int received;
   sigwait(&endings, &received);
+  if (getenv("DRAINS"))
+    set_ready(0);
   sleep(atoi(setting("LINGER", "0")));
 }

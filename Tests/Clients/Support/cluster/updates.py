@@ -102,10 +102,11 @@ def roll(name, namespace, place, node_port, question, is_right):
 
 
 def deployment_is_updated_under_load():
+    # kube-proxy leaves flows of UDP with an endpoint until that fails its probe.
     service = Service(type="NodePort")
     template = {
         "metadata": {"labels": service.labels},
-        "spec": pod_spec(None, True, settings={"LINGER": 5}),
+        "spec": pod_spec(None, True, settings={"LINGER": 10, "DRAINS": 1}),
     }
     spec = {"replicas": 3, "selector": {"matchLabels": service.labels}, "template": template}
     create("deployments", "web", spec=spec)
