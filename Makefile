@@ -2,7 +2,7 @@
 #
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
-.PHONY: help build test check demo soak install uninstall deb image manifests plugin clean
+.PHONY: help build test check demo bench soak install uninstall deb image manifests plugin clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -18,6 +18,9 @@ check: ## all that CI runs: make test, Debian's own kernel, sanitizers, make dem
 
 demo: ## two hosts with two containers each, on this machine
 	@.ci/run install demo
+
+bench: build ## Weft beside its competitors on this machine; a page in .build/bench.html
+	@.build/release/pktbench all --json .build/bench.json --html .build/bench.html
 
 soak: ## make check with full counts, the fuzzer, all real clients and the package
 	@WEFT_SOAK=1 .ci/run install format bpf compile test clients vm sanitize fuzz hostile bench

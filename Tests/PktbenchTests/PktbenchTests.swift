@@ -27,7 +27,8 @@ struct PktbenchTests {
   func everyScenarioHasASubcommand() throws {
     let names = Pktbench.configuration.subcommands.map { $0.configuration.commandName }
     #expect(
-      names == Scenarios.all.map { $0.description.name } + ["run", "replay", "load", "serve-load"])
+      names == ["all", "doctor", "compare", "report"] + Scenarios.all.map { $0.description.name }
+        + ["run", "replay", "load", "serve-load"])
     for scenario in Scenarios.all {
       let description = scenario.description
       #expect(!description.abstract.isEmpty && !description.method.isEmpty)

@@ -5,154 +5,94 @@ import Testing
 
 @testable import pktbench
 
-/// A forwarder that carries so many frames a second, behind a generator that sends so many, on a
-/// machine that is now and then busy elsewhere.
-private struct PretendMachine {
-  var capacity: Double
-  var generator = 1e6
-  /// Of 100 trials, those that fall into a bad moment and lose up to a fifth.
-  var badTrialsOf100 = 0
-  var random = SeededGenerator(seed: 1)
-  /// What was asked for.
-  var paces: [Double?] = []
+/// Loses what is above its capacity, and a frame in 1,000 from `clean` on.
+private func trial(
+  _ order: RateSearch.Order, capacity: Double, clean: Double = .infinity
+)
+  -> RateSearch.Trial
+{
+  let passing = min(order.load, capacity) * (order.load > clean ? 0.999 : 1)
+  return .init(
+    sent: Int(order.load * order.seconds), seconds: order.seconds,
+    arrived: Int(passing * order.seconds))
+}
 
-  mutating func trial(_ pace: RateSearch.Pace) -> RateSearch.Trial {
-    paces.append(pace.rate)
-    let rate = min(pace.rate ?? generator, generator)
-    var arrived = min(rate, capacity)
-    if random.number(below: 100) < badTrialsOf100 {
-      arrived *= 1 - Double(1 + random.number(below: 20)) / 100
-    }
-    return RateSearch.Trial(sent: Int(rate), seconds: 1, arrived: Int(arrived))
-  }
+private func search(_ make: (Int, RateSearch.Order) -> RateSearch.Trial) -> RateSearch {
+  var search = RateSearch(loadMax: 10e6, seconds: 1)
+  while let order = search.next { search.take(make(search.trialCount, order)) }
+  return search
+}
 
-  /// Searches alone.
-  mutating func search() throws -> RateSearch {
-    try #require(RateSearch.inTurn(sides: 1) { trial($1) }.first)
-  }
+private func isJustBelow(_ rate: Double?, _ limit: Double) -> Bool {
+  rate.map { $0 <= limit && $0 >= limit * (1 - RateSearch.width) } ?? false
 }
 
 @Suite struct RateSearchTests {
-  @Test(arguments: fixedSeeds)
-  func theRateFoundIsNearWhatTheForwarderCarries(seed: UInt64) throws {
-    var random = SeededGenerator(seed: seed)
-    for _ in 0..<50 {
-      let generator = Double(500_000 + random.number(below: 3_000_000))
-      let capacity = generator * Double(5 + random.number(below: 94)) / 100
-      var machine = PretendMachine(capacity: capacity, generator: generator)
-      let rate = try #require(machine.search().found, "\(random)")
-      // 0.5 % more than is carried may be sent; then come the 2 % of the search.
-      #expect(rate <= capacity * 1.0051, "\(random)")
-      #expect(rate >= capacity - 0.021 * generator, "\(random)")
-      #expect(machine.paces.count <= 28, "\(random)")
+  @Test(arguments: [0.3e6, 2e6, 5.5e6, 9.7e6])
+  func bothRatesAreFoundToTheWidth(capacity: Double) {
+    var seconds = 0.0
+    let found = search { _, order in
+      seconds += order.seconds
+      return trial(order, capacity: capacity, clean: capacity * 0.6)
     }
+    #expect(isJustBelow(found.rate(for: .partialDrop), capacity / 0.996))
+    #expect(isJustBelow(found.rate(for: .noDrop), capacity * 0.6))
+    // Two halvings by full trials would take 40 s and more.
+    #expect(seconds < 26)
   }
 
   @Test(arguments: fixedSeeds)
-  func fiveSearchesOnANoisyMachineHaveTheRightMiddle(seed: UInt64) throws {
+  func stallsInOneTrialOfSixLeaveTheMiddleOfFiveRight(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
-    for _ in 0..<20 {
-      let capacity = Double(100_000 + random.number(below: 850_000))
-      var machine = PretendMachine(capacity: capacity, badTrialsOf100: 10, random: random)
-      var rates: [Double] = []
-      for _ in 0..<5 { rates.append(try #require(machine.search().found, "\(random)")) }
-      let middle = try #require(Spread(rates)?.median)
-      #expect(abs(middle - capacity) <= 0.025 * capacity, "\(random)")
-      #expect(machine.paces.count <= 5 * 50, "\(random)")
-      random = machine.random
+    let rates = (0..<5).map { _ in
+      search { _, order in
+        let isStalled = Double.random(in: 0..<1, using: &random) < order.seconds / 6
+        return trial(order, capacity: isStalled ? order.load * 0.9 : 4e6)
+      }.rate(for: .partialDrop) ?? 0
     }
+    #expect(isJustBelow(Spread(rates)?.median, 4e6 / 0.995), "seed \(seed): \(rates)")
   }
 
-  @Test func theGeneratorsRateIsFoundWhenNothingIsLost() throws {
-    var machine = PretendMachine(capacity: 9e6)
-    let search = try machine.search()
-    #expect(search.found == 1e6)
-    // The first one is only there to warm up.
-    #expect(machine.paces == [nil, nil, nil])
+  @Test(arguments: 0..<20)
+  func aBadSpellDoesNotHideWhatIsAboveIt(first: Int) {
+    let found = search { trial($1, capacity: (first..<(first + 3)).contains($0) ? 1e6 : 4e6) }
+    #expect(found.rate(for: .partialDrop) ?? 0 > 3.8e6)
   }
 
-  @Test func oneBadMomentIsForgiven() throws {
-    var count = 0
-    let search = RateSearch.inTurn(sides: 1) { _, _ in
-      count += 1
-      // The second trial, the first that counts, falls into a bad moment.
-      return RateSearch.Trial(sent: 1_000_000, seconds: 1, arrived: count == 2 ? 1 : 1_000_000)
-    }
-    #expect(search.first?.found == 1e6)
-    #expect(count == 4)
+  @Test func whatHoldsOnlyInShortTrialsIsNotTheRate() {
+    let found = search { trial($1, capacity: $1.seconds < 1 ? 8e6 : 3e6) }
+    #expect(isJustBelow(found.rate(for: .noDrop), 3e6))
   }
 
-  @Test(arguments: [2, 4, 6, 9])
-  func aBadMinuteDoesNotHideWhatIsAboveIt(first: Int) throws {
-    var machine = PretendMachine(capacity: 820_000)
-    var count = 0
-    let searches = RateSearch.inTurn(sides: 1) { _, pace in
-      count += 1
-      var trial = machine.trial(pace)
-      // Enough for a pace to be refused, wherever the search is.
-      if first...(first + 1) ~= count { trial.arrived = 0 }
-      return trial
-    }
-    let search = try #require(searches.first)
-    #expect(abs(try #require(search.found) - 820_000) <= 0.021e6)
-    #expect(search.reopenings <= RateSearch.reopeningsMax)
-  }
-
-  @Test func aBoundThatHoldsLaterIsReopened() throws {
-    var refused = 0
-    let searches = RateSearch.inTurn(sides: 1) { _, pace in
-      let rate = pace.rate ?? 1e6
-      // The first pace below the full rate is carried, but not the first two times.
-      let isStall = rate < 750_000 && refused < 2
-      if isStall { refused += 1 }
-      return RateSearch.Trial(
-        sent: Int(rate), seconds: 1, arrived: isStall ? 0 : Int(min(rate, 750_000)))
-    }
-    let search = try #require(searches.first)
-    #expect(search.reopenings == 1)
-    #expect(abs(try #require(search.found) - 750_000) <= 0.021e6)
-  }
-
-  @Test func bothSidesAreTriedInTurnUntilBothAreFound() throws {
-    var order: [Int] = []
-    var machines = [PretendMachine(capacity: 700_000), PretendMachine(capacity: 9e6)]
-    let searches = RateSearch.inTurn(sides: 2) { side, pace in
-      order.append(side)
-      return machines[side].trial(pace)
-    }
-    #expect(order.prefix(6) == [0, 1, 1, 0, 0, 1])
-    #expect(order.dropFirst(6).allSatisfy { $0 == 0 }, "the other one was found in three trials")
-    #expect(abs(try #require(searches[0].found) - 700_000) <= 0.021e6)
-    #expect(searches[1].found == 1e6)
+  @Test func aGeneratorThatFallsBehindGivesItsOwnRate() {
+    let found = search { trial(.init(load: min($1.load, 7e6), seconds: $1.seconds), capacity: 9e6) }
+    #expect(found.rate(for: .noDrop) == 7e6)
   }
 
   @Test func whatAlwaysLosesHasNoRate() {
-    var count = 0
-    let searches = RateSearch.inTurn(sides: 1) { _, pace in
-      count += 1
-      return RateSearch.Trial(sent: Int(pace.rate ?? 1e6), seconds: 1, arrived: 0)
-    }
-    #expect(searches.first?.found == nil)
-    #expect(count <= 32)
-  }
-
-  @Test func aGeneratorThatSendsNothingHasNoRate() {
-    let searches = RateSearch.inTurn(sides: 1) { _, _ in
-      RateSearch.Trial(sent: 0, seconds: 1, arrived: 0)
-    }
-    #expect(searches.first?.found == nil)
-  }
-
-  @Test func whatArrivesTwiceIsNoGain() {
+    let some = search { trial($1, capacity: 4e6, clean: 0) }
+    #expect(some.rate(for: .noDrop) == nil && some.rate(for: .partialDrop) != nil)
+    #expect(
+      search { .init(sent: 0, seconds: $1.seconds, arrived: 0) }.rate(for: .partialDrop) == nil)
     #expect(RateSearch.Trial(sent: 10, seconds: 1, arrived: 12).lostShare == 0)
-    #expect(RateSearch.Trial(sent: 10, seconds: 1, arrived: 9).lostShare == 0.1)
   }
 
-  @Test func anErrorOfATrialEndsTheSearch() {
-    #expect(throws: Interruption.error) {
-      _ = try RateSearch.inTurn(sides: 2) { _, _ throws -> RateSearch.Trial in
-        throw Interruption.error
-      }
+  @Test func sidesTakeTurns() {
+    var searches = Array(repeating: RateSearch(loadMax: 10e6, seconds: 1), count: 2)
+    var order: [Int] = []
+    RateSearch.inTurn(&searches) {
+      order.append($0)
+      return trial($1, capacity: [2e6, 6e6][$0])
     }
+    #expect(order.prefix(4) == [0, 1, 1, 0])
+    #expect(isJustBelow(searches[0].rate(for: .noDrop), 2e6))
+    #expect(isJustBelow(searches[1].rate(for: .noDrop), 6e6))
+  }
+
+  @Test func percentilesAreThoseOfTheNearestRank() {
+    var histogram = LatencyHistogram()
+    #expect(histogram.microseconds(at: 50) == nil)
+    for time in 1...1000 { histogram.add(1, upTo: time * 1000) }
+    #expect([50, 99, 99.9].map(histogram.microseconds) == [500, 990, 999])
   }
 }

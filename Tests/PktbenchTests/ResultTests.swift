@@ -90,7 +90,7 @@ struct ResultTests {
     try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(at: folder) }
     let path = folder.appending(path: "results.json").path
-    let destination = ReportDestination(argument: path)
+    let destination = ReportOutput(json: path, html: nil)
     for _ in 0..<2 {
       try destination.check()
       try destination.write(Self.report)
@@ -99,10 +99,46 @@ struct ResultTests {
     #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == ["results.json"])
     for wrong in [folder.path, folder.appending(path: "missing/results.json").path] {
       #expect {
-        try ReportDestination(argument: wrong).check()
+        try ReportOutput(json: nil, html: wrong).check()
       } throws: { ($0 as? ScenarioError)?.status == .cannotWrite }
     }
-    #expect(ReportDestination(argument: "-") == .standardOutput)
+    #expect(try Report(file: path) == Self.report)
+    for wrong in [folder.path, "/dev/zero", "/proc/version"] {
+      #expect { try Report(file: wrong) } throws: { ($0 as? ScenarioError)?.status == .file }
+    }
+  }
+
+  @Test func thePageSaysWhoIsFasterAndKeepsNamesAsText() {
+    let name = #"<script>"&'"#
+    var report = Self.report
+    report.measures = [64, 512, 1400].map { size in
+      var one = Self.measure
+      (one.size, one.name, one.against, one.unit) = (size, name, name, name)
+      return one
+    }
+    (report.machine.cpu, report.absent, report.failures) = (name, [name], [name])
+    let page = ReportPage(report).html
+    #expect(page.contains("<h1>Weft is faster in 1 of 1 comparison</h1>"))
+    #expect(page.contains("<polyline") && page.contains("&#60;script&#62;&#34;&#38;&#39;"))
+    #expect(!page.contains("<script"))
+    report.measures[0].lost = 1
+    #expect(ReportPage(report).html.contains("<h1>This run is void</h1>"))
+  }
+
+  @Test(arguments: [0, -1, 1e308, 1e-300])
+  func absurdFiguresOfAFileMakeAPageAndATable(value: Double) {
+    var report = Self.report
+    report.measures = ["encap", "latency.memif.50.p50", "pipeline.stage.parse"].flatMap { name in
+      [1, 2, Int.max].map { size in
+        var one = Self.measure
+        (one.name, one.size, one.ours, one.theirs) = (name, size, value, value)
+        one.cores = .init(nanoseconds: value, pairs: size)
+        one.ratio = .init(median: value, min: value, max: value, pairs: size)
+        return one
+      }
+    }
+    #expect(ReportPage(report).html.hasSuffix("</html>\n") && report.text().contains("encap"))
+    #expect(RunComparison(report, report, threshold: 0).lines.count == 10)
   }
 }
 

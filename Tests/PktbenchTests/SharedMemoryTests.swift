@@ -122,6 +122,22 @@ extension LiveScenarioTests {
     #expect(measures[0].ours > 0 && measures[0].lost == 0 && measures[0].client == "dpdk")
   }
 
+  @Test func pacedFramesAreCountedAndTimedFromWhenTheyWereDue() throws {
+    let run = ScenarioRun()
+    defer { run.cleanUps.run() }
+    let bench = SharedMemoryBench(
+      way: .encap, client: try .own(), cores: try LaboratoryCores.available(), run: run)
+    let ours = try SharedMemoryWeft(
+      "weft", program: DaemonPair.path(of: "weftd"), .init(), on: bench)
+    _ = try ours.begin(size: 1400, flows: 1)
+    let (slow, missing) = try ours.load.trial(.init(load: 1000, seconds: 0.2))
+    #expect(missing == 0 && slow.sent == slow.arrived && (1...200).contains(slow.sent))
+    // All 200,000 are due within 0.2 ms, and no switch carries half of them in 1 ms.
+    let times = try ours.load.latencies(.init(load: 1e9, seconds: 0.0002))
+    #expect(times.microseconds(at: 50) ?? 0 > 1000)
+    #expect(times.microseconds(at: 99) ?? 0 > times.microseconds(at: 1) ?? 0)
+  }
+
   @Test func aSwitchThatDoesAnotherJobFailsTheProof() throws {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }

@@ -13,6 +13,12 @@
 //                              "proof LOST WRONG"
 //     run COUNT MICROSECONDS   sends for so many slices of this length; prints for each
 //                              "slice FRAMES NANOSECONDS WAITED LOST WRONG DISTANCE DISTANCE"
+//     pace RATE MICROSECONDS   offers so many frames a second, and drops those that are due while
+//                              the window is full; prints
+//                              "paced OFFERED ARRIVED NANOSECONDS LOST WRONG"
+//     time RATE MICROSECONDS   the same, but frames wait instead; then prints for each bucket of
+//     the
+//                              times from being due to arriving "bucket NANOSECONDS FRAMES"
 //
 // Frames enter the switch by port 0 and leave it by port 1. With `seal` only the switch's peer can
 // read them. Port 2 is then the peer's underlay and port 3 its container, and this program is the
@@ -44,6 +50,10 @@ enum {
   OPENED_BURSTS = 4096,
   MILLISECOND = 1000 * 1000,
   ESP = 50,
+  /// Frames by which the generator may be behind its pace and still catch up.
+  BACKLOG = 256,
+  /// Nanoseconds for which a switch is fed before a trial, which has it awake and in the caches.
+  WARMING = 5 * MILLISECOND,
 };
 
 static struct load_port* ports[PORTS];
@@ -258,6 +268,68 @@ static void run(unsigned slices, uint64_t length) {
   }
 }
 
+static void warm_up(unsigned rate) {
+  uint64_t first = sent;
+  for (uint64_t begun = load_now(), passed = 0; passed < WARMING; passed = load_now() - begun) {
+    if (sent - first < passed * rate / 1000000000)
+      generate(8);
+    take(OUTLET);
+  }
+}
+
+static void pace(unsigned rate, uint64_t length) {
+  warm_up(rate);
+  uint64_t lost = drain(), first = sent, offered = 0, passed = 0, skipped = 0;
+  wrong = 0;
+  for (uint64_t begun = load_now(); passed < length; passed = load_now() - begun) {
+    // First, so that only the switch fills the window.
+    while (take(OUTLET) == LOAD_BURST) {
+    }
+    uint64_t due = (uint64_t)((double)passed * rate / 1e9) - offered - skipped;
+    // What the generator itself has missed was never offered.
+    skipped += due > BACKLOG ? due - BACKLOG : 0;
+    unsigned count = due < LOAD_BURST ? (unsigned)due : LOAD_BURST;
+    uint64_t room = WINDOW - (sent - received);
+    if (count > 0 && room > 0)
+      generate(count < room ? count : (unsigned)room);
+    offered += count;
+  }
+  lost += drain();
+  printf("paced %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", offered,
+         sent - first, passed, lost, wrong);
+}
+
+/// Frames leave in their order, so the number of each says when it was due.
+static void time_frames(unsigned rate, uint64_t length) {
+  static uint64_t buckets[LOAD_BUCKETS];
+  memset(buckets, 0, sizeof buckets);
+  warm_up(rate);
+  uint64_t lost = drain(), first = sent, timed = 0, passed = 0;
+  const double interval = 1e9 / rate;
+  const uint64_t total = (uint64_t)((double)length / interval) + 1, begun = load_now();
+  wrong = 0;
+  // A switch that is too slow for the pace gets some time more; what is left then counts as so
+  // late.
+  while (timed < total && passed < 2 * length + 1000 * MILLISECOND) {
+    uint64_t due = (uint64_t)((double)passed / interval) + 1;
+    due = (due < total ? due : total) - (sent - first);
+    if (due > 0)
+      generate(due < LOAD_BURST ? (unsigned)due : LOAD_BURST);
+    take(OUTLET);
+    passed = load_now() - begun;
+    for (; timed < received - first && timed < sent - first; timed++)
+      buckets[load_bucket(passed - (uint64_t)((double)timed * interval))]++;
+  }
+  for (; timed < total; timed++)
+    buckets[load_bucket(passed - (uint64_t)((double)timed * interval))]++;
+  lost += drain();
+  printf("paced %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", total, sent - first,
+         passed, lost, wrong);
+  for (unsigned bucket = 0; bucket < LOAD_BUCKETS; bucket++)
+    if (buckets[bucket] > 0)
+      printf("bucket %" PRIu64 " %" PRIu64 "\n", load_bucket_limit(bucket), buckets[bucket]);
+}
+
 static bool set_traffic(const char* way, unsigned size, unsigned flows) {
   static const char* const ways[] = {"plain", "encap", "decap", "seal"};
   if (size < 60 || size > LOAD_INNER_MAX || flows < 1 || flows > LOAD_FLOWS_MAX)
@@ -289,6 +361,10 @@ static void carry_out(const char* line) {
     prove();
   else if (is_ready && sscanf(line, "run %u %u", &first, &second) == 2)
     run(first, (uint64_t)second * 1000);
+  else if (is_ready && sscanf(line, "pace %u %u", &first, &second) == 2)
+    pace(first, (uint64_t)second * 1000);
+  else if (is_ready && sscanf(line, "time %u %u", &first, &second) == 2 && first > 0)
+    time_frames(first, (uint64_t)second * 1000);
   else if (sscanf(line, "traffic %255s %u %u", text, &first, &second) != 3 ||
            !set_traffic(text, first, second))
     load_fail("this is no command, or none for now: %s", line);

@@ -18,6 +18,21 @@ enum {
   LOAD_BUFFER = 25 * 64,
 };
 
+/// Times are counted as HdrHistogram does: exactly below 128 ns, then in 64 buckets for each power
+/// of two.
+enum { LOAD_BUCKETS = 59 * 64 };
+
+static inline unsigned load_bucket(uint64_t nanoseconds) {
+  unsigned shift = 57 - (unsigned)__builtin_clzll(nanoseconds | 64);
+  return shift * 64 + (unsigned)(nanoseconds >> shift);
+}
+
+/// The longest time in a bucket.
+static inline uint64_t load_bucket_limit(unsigned bucket) {
+  unsigned shift = bucket < 128 ? 0 : bucket / 64 - 1;
+  return ((uint64_t)(bucket - shift * 64 + 1) << shift) - 1;
+}
+
 /// A client's end of a port. A driver's own state follows it in memory.
 struct load_port {
   /// Gives `count` buffers to write frames into, or false. They hold what `load_fill` writes, or

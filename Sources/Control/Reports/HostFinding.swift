@@ -6,7 +6,7 @@ package struct HostFinding: Codable, Sendable, Equatable {
   package enum Check: String, Codable, Sendable, CaseIterable {
     case configuration, kernel, interface, queues, offloads, dpdk, mtu, ports, firewall
     case reversePath = "rp_filter"
-    case clock, limits, daemon
+    case clock, limits, tuning, daemon
   }
 
   /// How much it matters.

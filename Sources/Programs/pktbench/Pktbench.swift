@@ -10,6 +10,7 @@
 // `MachineReport`, `ProcessorTimes`. Pipeline/, Table/, Publish/ and Sealing/ have the scenarios
 // that need no network; Live/ has those with a real kernel, on the benches of Laboratory/.
 // SharedMemory/ has whole daemons between ports in shared memory (`SharedMemoryComparison`).
+// Search/ looks for rates without loss, and Page/ makes a page of a report.
 // Replay/ measures nothing: it runs capture files through the switch.
 
 import ArgumentParser
@@ -33,6 +34,8 @@ struct Pktbench: ParsableCommand {
       them: compare ratios, and rates only on an idle machine.
 
       EXAMPLES
+        pktbench all --html weft.html --json a.json    the standard set
+        pktbench compare a.json b.json                 what has changed
         pktbench pipeline                              all sizes and tables
         pktbench pipeline --size 64 --entries 65536    one of them
         pktbench table --entries 65536                 the table beside plain C
@@ -44,7 +47,8 @@ struct Pktbench: ParsableCommand {
       \(ExitStatus.help)
       """,
     version: Daemon.version,
-    subcommands: Scenarios.all.map { command(for: $0) }
+    subcommands: [AllCommand.self, DoctorCommand.self, CompareCommand.self, ReportCommand.self]
+      + Scenarios.all.map { command(for: $0) }
       + [RunFile.self, Replay.self, LoadCommand.self, LoadServer.self])
 
   private static func command<Measured: Scenario>(

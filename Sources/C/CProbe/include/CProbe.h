@@ -48,3 +48,6 @@ void cprobe_free_copier(uint64_t copier);
 
 /// Copies the first block to the second.
 void cprobe_copy(uint64_t copier);
+
+/// Works for about so many cycles of the processor; returns how many.
+uint64_t cprobe_spend_cycles(uint64_t count);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ControlPlane
+internal import Forwarding
 internal import FoundationEssentials
 internal import Glibc
 internal import HostNetwork
@@ -38,6 +39,12 @@ package struct Examination {
     let facts: HostFacts = HostFacts(configuration, workerCount: cores.count, wallClock: time(nil))
     found += facts.findings
     found += DPDKExamination(configuration, on: machine, isServed: HostClaim.isTaken).findings
+    if configuration.workers.idle == .spin || !configuration.dpdkDevices.isEmpty {
+      let isOnXDP: Bool = underlay.mode == .xdp || configuration.datapath == .engine
+      let tuning: TuningExamination = TuningExamination(
+        pollers: cores, on: machine, interface: isOnXDP ? facts.interface?.name : nil)
+      found += configuration.dpdkDevices.isEmpty ? tuning.findings : tuning.findingsBesidePlacement
+    }
     tryFeatures(needsFilter: configuration.hasFirewall)
     guard !HostClaim.isTaken else { return add(.ports, .ok, "weftd has them") }
     if let link = machine.links.first(where: { $0.isNamed(underlay.interface) }),

@@ -23,7 +23,7 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
   static let help = """
     EXIT STATUS
       0    everything was measured, and every frame is accounted for
-      1    something failed, or frames are missing from the books
+      1    something failed, or the run is void: frames are not accounted for
       64   the command line is wrong
       69   something the scenario needs is missing on this machine
       73   the result file cannot be written

@@ -46,13 +46,7 @@ struct LoadCommand: ParsableCommand {
   func run() throws {
     let run: ScenarioRun = ScenarioRun()
     defer { run.cleanUps.run() }
-    do {
-      print(try send(in: run))
-    } catch {
-      let known: ScenarioError = error as? ScenarioError ?? ScenarioError(.failed, "\(error)")
-      ScenarioRunner.complain(known.description)
-      throw ArgumentParser.ExitCode(known.status.rawValue)
-    }
+    try ScenarioRunner.told { print(try send(in: run)) }
   }
 
   private func send(in run: ScenarioRun) throws -> String {

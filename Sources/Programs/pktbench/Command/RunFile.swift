@@ -62,9 +62,6 @@ struct RunFile: ParsableCommand {
       }
       throw ArgumentParser.ExitCode(ExitStatus.file.rawValue)
     }
-    try ScenarioRunner(
-      scenario: read.scenario, plan: read.plan,
-      destination: results.json.map(ReportDestination.init(argument:)), isQuiet: results.quiet
-    ).run()
+    try ScenarioRunner.run(read.scenario, read.plan, results: results)
   }
 }

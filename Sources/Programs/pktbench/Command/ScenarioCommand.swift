@@ -211,6 +211,11 @@ struct ResultOptions: ParsableArguments {
       valueName: "file"))
   var json: String?
 
+  @Option(
+    help: ArgumentHelp(
+      "Write a page with plots to this file, which needs no network.", valueName: "file"))
+  var html: String?
+
   @Flag(help: "Write no progress to standard error.")
   var quiet = false
 }
@@ -229,10 +234,7 @@ struct ScenarioCommand<Measured: Scenario>: ParsableCommand {
   func validate() throws { _ = try plan() }
 
   func run() throws {
-    try ScenarioRunner(
-      scenario: Measured.self, plan: try plan(),
-      destination: results.json.map(ReportDestination.init(argument:)), isQuiet: results.quiet
-    ).run()
+    try ScenarioRunner.run(Measured.self, try plan(), results: results)
   }
 
   private func plan() throws -> ScenarioPlan {

@@ -37,6 +37,12 @@ struct Sample: Equatable, Sendable {
     self.lost = lost
   }
 
+  /// One that is nothing but its figure.
+  init(value: Double) {
+    self.init(frames: 0, seconds: 0)
+    self.value = value
+  }
+
   /// Frames in a second.
   var rate: Double { seconds > 0 ? Double(frames) / seconds : 0 }
 
@@ -125,6 +131,7 @@ struct AlternatingPairs {
     var measure = Measure(
       name: subject.name, size: subject.size, ours: ours.median, unit: subject.unit.rawValue,
       lost: pairs.reduce(0) { $0 + abs($1.ours.lost) + abs($1.theirs?.lost ?? 0) })
+    measure.rounds = pairs.map { subject.unit.figure(of: $0.ours) }
     measure.entries = subject.entries
     measure.batch = subject.batch
     measure.peers = subject.peers
@@ -150,7 +157,7 @@ struct AlternatingPairs {
     }
     if let ratio = Spread(ratios) {
       measure.ratio = .init(
-        median: ratio.median, min: ratio.min, max: ratio.max, pairs: ratio.count)
+        median: ratio.median, min: ratio.min, max: ratio.max, pairs: ratio.count, rounds: ratios)
     }
     return measure
   }

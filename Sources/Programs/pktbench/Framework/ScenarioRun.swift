@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import Glibc
 import Synchronization
 
 /// What a running scenario is given: somebody to tell, and somebody to clean up after it.
@@ -35,12 +36,35 @@ final class ScenarioRun: Sendable {
   /// Makes a folder that is gone when the run is over, with a path short enough for sockets.
   func makeFolder() throws -> String {
     let folder: String =
-      FileManager.default.temporaryDirectory.path + "/pktbench-"
-      + UUID().uuidString.prefix(13)
+      "\(FileManager.default.temporaryDirectory.path)/\(Self.folderStart)\(getpid())-"
+      + UUID().uuidString.prefix(8)
     atEnd { try? FileManager.default.removeItem(atPath: folder) }
     try FileManager.default.createDirectory(
       atPath: folder, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
     return folder
+  }
+
+  /// How the folders of this namespace of processes are called, up to their owner's number.
+  private static let folderStart: String = {
+    let link: String? = try? FileManager.default.destinationOfSymbolicLink(
+      atPath: "/proc/self/ns/pid")
+    return "pktbench-\((link ?? "").filter(\.isNumber))-"
+  }()
+
+  /// Removes the folders of runs that were killed; all else of theirs has gone with their process.
+  static func removeLeftovers() {
+    let manager: FileManager = .default
+    let top: String = manager.temporaryDirectory.path
+    for name in (try? manager.contentsOfDirectory(atPath: top)) ?? []
+    where name.hasPrefix(folderStart) {
+      let path: String = "\(top)/\(name)"
+      guard let owner = Int32(name.dropFirst(folderStart.count).prefix { $0 != "-" }),
+        !manager.fileExists(atPath: "/proc/\(owner)"),
+        (try? manager.attributesOfItem(atPath: path))?[.ownerAccountID] as? UInt == UInt(geteuid())
+      else { continue }
+      if manager.fileExists(atPath: "\(path)/\(DPDK.hugePageMark)") { DPDK.withdrawHugePages() }
+      try? manager.removeItem(atPath: path)
+    }
   }
 
   /// Throws if the user wants the run to end.

@@ -3,42 +3,47 @@
 import ArgumentParser
 import Foundation
 import HostNetwork
+import Reports
 
-/// Runs a scenario from its plan to its results.
+/// Runs a measurement from its start to its results.
 struct ScenarioRunner {
-  let scenario: any Scenario.Type
-  let plan: ScenarioPlan
-  /// Where the results go besides the terminal.
-  let destination: ReportDestination?
-  /// Whether to be silent while running.
-  let isQuiet: Bool
+  /// The command's, for messages.
+  let name: String
+  let needsRoot: Bool
+  let results: ResultOptions
 
-  /// Measures and shows what was found; throws the status to exit with.
-  func run() throws {
-    do {
-      try destination?.check()
-      let report = try measured()
-      try destination?.write(report)
-      if destination != .standardOutput { print(report.text(), terminator: "") }
+  /// Runs one scenario; throws the status to exit with.
+  static func run(
+    _ scenario: any Scenario.Type, _ plan: ScenarioPlan, results: ResultOptions
+  ) throws {
+    let description: ScenarioDescription = scenario.description
+    try ScenarioRunner(name: description.name, needsRoot: description.needsRoot, results: results)
+      .run { run, report in report.measures = try scenario.measure(plan, in: run) }
+  }
+
+  /// Has `measure` fill a report, and shows that; throws the status to exit with.
+  func run(_ measure: (ScenarioRun, inout Report) throws -> Void) throws {
+    try Self.told {
+      let output: ReportOutput = ReportOutput(json: results.json, html: results.html)
+      try output.check()
+      let report: Report = try measured(measure)
+      try output.write(report)
       guard report.lost == 0 else {
         throw ScenarioError(
-          .failed, "\(report.lost) frames are missing from the books; the figures are not valid")
+          .failed, "the run is void: nobody can say where \(report.lost) frames went")
       }
-    } catch {
-      let known = error as? ScenarioError ?? ScenarioError(.failed, "\(error)")
-      ScenarioRunner.complain(known.description)
-      throw ArgumentParser.ExitCode(known.status.rawValue)
+      if let failures = report.failures {
+        throw ScenarioError(.failed, "\(failures.count) steps have failed; the results say why")
+      }
     }
   }
 
-  private func measured() throws -> Report {
-    let name = scenario.description.name
-    guard !scenario.description.needsRoot || Machine.isRoot else {
+  private func measured(_ measure: (ScenarioRun, inout Report) throws -> Void) throws -> Report {
+    guard !needsRoot || Machine.isRoot else {
       throw ScenarioError(
         .permission, "\(name) needs to be root, to make network namespaces; start it as root")
     }
-    let isQuiet = isQuiet
-    let run = ScenarioRun { line in
+    let run = ScenarioRun { [isQuiet = results.quiet] line in
       if !isQuiet { ScenarioRunner.complain(line) }
     }
     let trap = SignalTrap(run)
@@ -46,10 +51,24 @@ struct ScenarioRunner {
       run.cleanUps.run()
       extendLifetime(trap)
     }
+    ScenarioRun.removeLeftovers()
     let watch = MachineWatch()
-    let measures = try scenario.measure(plan, in: run)
+    var report: Report = Report(machine: watch.report(), measures: [])
+    try measure(run, &report)
     try run.check()
-    return Report(machine: watch.report(), measures: measures)
+    report.machine = watch.report()
+    report.machine.gigahertz = ProcessorClock.gigahertz()
+    report.limits = try? DoctorCommand.findings().filter { $0.level != .ok }.map(\.sentence)
+    return report
+  }
+
+  /// Runs `body`; tells its error, and throws that one's status to exit with.
+  static func told(_ body: () throws -> Void) throws {
+    do { try body() } catch {
+      let known = error as? ScenarioError ?? ScenarioError(.failed, "\(error)")
+      complain(known.description)
+      throw ArgumentParser.ExitCode(known.status.rawValue)
+    }
   }
 
   /// Writes a line to standard error.

@@ -21,8 +21,12 @@ final class DaemonPair: Sendable {
   /// A program that was built with this one, at whose side it is; nil if it is not there.
   static func program(_ name: String) -> URL? {
     let own = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath()
-    let url = own.deletingLastPathComponent().appending(path: name)
-    return FileManager.default.isExecutableFile(atPath: url.path) ? url : nil
+    let folder = own.deletingLastPathComponent()
+    // Installed, weftd is in sbin.
+    return [folder, folder.deletingLastPathComponent().appending(path: "sbin")]
+      .map { $0.appending(path: name) }.first {
+        FileManager.default.isExecutableFile(atPath: $0.path)
+      }
   }
 
   /// The path of such a program; throws if it is not there.

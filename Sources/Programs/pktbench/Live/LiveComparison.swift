@@ -14,7 +14,7 @@ struct LiveComparison {
   /// The scenario's name.
   let name: String
   /// Measures ours and, if there is a competitor, theirs; both are awake.
-  typealias Pairing = (WeftSwitch, (any Forwarder)?) throws -> AlternatingPairs.Pair
+  typealias Pairing = ([any Forwarder], AlternatingPairs.Subject) throws -> [Measure]
   /// Nil: as much as goes, one side after the other.
   let pairing: Pairing?
   let cores: LaboratoryCores
@@ -45,16 +45,16 @@ struct LiveComparison {
       try ours.prove()
       for competitor in plan.against {
         try run.check()
-        measures.append(try compare(ours, with: competitor))
+        measures += try compare(ours, with: competitor)
       }
       if plan.against.isEmpty {
-        measures.append(try measure(ours, nil, pairs(flows, nil)))
+        measures += try measure(ours, nil, pairs(flows, nil))
       }
     }
     return measures
   }
 
-  private func compare(_ ours: WeftSwitch, with competitor: String) throws -> Measure {
+  private func compare(_ ours: WeftSwitch, with competitor: String) throws -> [Measure] {
     let flows = ours.bench.flows
     let theirs = try forwarder(competitor, flows)
     defer { theirs.close() }
@@ -64,17 +64,14 @@ struct LiveComparison {
 
   private func measure(
     _ ours: WeftSwitch, _ theirs: (any Forwarder)?, _ pairs: AlternatingPairs
-  ) throws -> Measure {
+  ) throws -> [Measure] {
     guard let pairing else {
-      return try pairs.measure(
-        in: run, ours: { try sample(ours) }, theirs: theirs.map { theirs in { try sample(theirs) } }
-      )
+      let other: (() throws -> Sample)? = theirs.map { theirs in { try sample(theirs) } }
+      return [try pairs.measure(in: run, ours: { try sample(ours) }, theirs: other)]
     }
-    return try pairs.measurePairs(in: run) { _ in
-      try ours.awake {
-        guard let theirs else { return try pairing(ours, nil) }
-        return try theirs.awake { try pairing(ours, theirs) }
-      }
+    return try ours.awake {
+      guard let theirs else { return try pairing([ours], pairs.subject) }
+      return try theirs.awake { try pairing([ours, theirs], pairs.subject) }
     }
   }
 

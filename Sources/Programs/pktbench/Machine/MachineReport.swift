@@ -29,11 +29,13 @@ struct MachineReport: Codable, Equatable, Sendable {
   var seconds: Double
   /// Weft's version.
   var weft: String
+  /// Cycles of a core in a nanosecond, as measured after the run.
+  var gigahertz: Double?
 
   enum CodingKeys: String, CodingKey {
     case cpu, cores, kernel, memory, hypervisor
     case loadAverage = "load_average"
-    case steal, seconds, weft
+    case steal, seconds, weft, gigahertz
   }
 
   /// The machine and the run in two lines.

@@ -136,6 +136,7 @@ enum PipelineScenario: Scenario {
       name: name, size: options.size, ours: spread.median, unit: "ns/frame", lost: lost)
     measure.entries = options.entries
     measure.range = .init(min: spread.min, max: spread.max, rounds: spread.count)
+    measure.rounds = rounds
     return measure
   }
 }

@@ -47,6 +47,8 @@ struct Measure: Codable, Equatable, Sendable {
     var max: Double
     /// Pairs measured in turn.
     var pairs: Int
+    /// That of each pair; nil in files of earlier versions.
+    var rounds: [Double]?
   }
 
   /// How far ours was apart in the rounds of a measure without a competitor.
@@ -121,6 +123,8 @@ struct Measure: Codable, Equatable, Sendable {
   var ratio: Ratio?
   /// How steady ours was; nil beside a competitor, where `ratio` says it.
   var range: Range?
+  /// Our figure of each round; nil where a scenario keeps none.
+  var rounds: [Double]?
   /// Frames of either side that nobody can account for, or that were counted twice, summed over all
   /// rounds; 0 in every valid run.
   var lost: Int
@@ -135,8 +139,11 @@ struct Measure: Codable, Equatable, Sendable {
     case theirVersion = "their_version"
     case longestPacket = "longest_packet"
     case generatorWaiting = "generator_waiting"
-    case flows, client, cores, ratio, range, lost
+    case flows, client, cores, ratio, range, rounds, lost
   }
+
+  /// Whether one of our rounds is more than 10 % from their median.
+  var isNoisy: Bool { rounds?.contains { abs($0 - ours) > 0.1 * ours } ?? false }
 
   /// Gathers the figures of a measure; the others can be set afterwards.
   init(name: String, size: Int?, ours: Double, unit: String, lost: Int) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
+import Foundation
 import Reports
 
 /// All that a run found, and on which machine; the whole of the result file.
@@ -11,6 +11,12 @@ struct Report: Codable, Equatable, Sendable {
   var schema = Report.schema
   var machine: MachineReport
   var measures: [Measure]
+  /// For each competitor that was left out as it is not on the machine, how to get it.
+  var absent: [String]?
+  /// The steps of the standard set that failed, each with its reason.
+  var failures: [String]?
+  /// What `pktbench doctor` has found to limit the machine.
+  var limits: [String]?
 
   /// Gathers a run's results.
   init(machine: MachineReport, measures: [Measure]) {
@@ -19,51 +25,33 @@ struct Report: Codable, Equatable, Sendable {
   }
 
   /// Frames of ours that nobody can account for.
-  var lost: Int { measures.reduce(0) { $0 + $1.lost } }
+  var lost: Int { measures.reduce(0) { $0 &+ $1.lost } }
 
   /// The result file's text, with a line break at the end.
   func json() throws -> String { try JSONForm.pretty(self) + "\n" }
 }
 
-/// Where results go besides the terminal.
-enum ReportDestination: Equatable {
-  /// Standard output, instead of the table.
-  case standardOutput
-  /// A file that is replaced as a whole or not at all.
-  case file(String)
+extension Report {
+  /// Bytes of a result file at most; the standard set has a hundredth of that.
+  private static let fileLengthMax: Int = 8 << 20
 
-  /// Reads an argument: `-` is standard output.
-  init(argument: String) {
-    self = argument == "-" ? .standardOutput : .file(argument)
-  }
-
-  /// Throws if it is clear already that the file cannot be written, as a run takes minutes.
-  func check() throws(ScenarioError) {
-    guard case .file(let path) = self else { return }
-    let manager = FileManager.default
-    var isFolder = false
-    if manager.fileExists(atPath: path, isDirectory: &isFolder), isFolder {
-      throw ScenarioError(.cannotWrite, "--json: \(path) is a folder; accepted: a file's path or -")
-    }
-    let folder = URL(filePath: path).deletingLastPathComponent().path
-    guard manager.isWritableFile(atPath: folder) else {
-      throw ScenarioError(
-        .cannotWrite,
-        "--json: no file can be made in \(folder); accepted: a path in a folder that exists and "
-          + "may be written, or - for standard output")
-    }
-  }
-
-  /// Writes the file; whoever reads it at the same time sees the old or the new one whole.
-  func write(_ report: Report) throws(ScenarioError) {
+  /// Reads a result file.
+  init(file path: String) throws(ScenarioError) {
+    let advice: String = "accepted: a file that pktbench has written by --json"
+    var bytes: Data
     do {
-      let text = try report.json()
-      switch self {
-      case .standardOutput: print(text, terminator: "")
-      case .file(let path): try Data(text.utf8).write(to: URL(filePath: path), options: .atomic)
-      }
+      let file: FileHandle = try FileHandle(forReadingFrom: URL(filePath: path))
+      bytes = try file.read(upToCount: Self.fileLengthMax + 1) ?? Data()
     } catch {
-      throw ScenarioError(.cannotWrite, "--json: the results cannot be written: \(error)")
+      throw ScenarioError(.file, "\(path) is missing or cannot be read; \(advice)")
     }
+    if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { bytes.removeFirst(3) }
+    guard bytes.count <= Self.fileLengthMax, let read = try? JSONForm.decode(Self.self, from: bytes)
+    else { throw ScenarioError(.file, "\(path) is no JSON of results, of up to 8 MiB; \(advice)") }
+    guard read.schema == Self.schema else {
+      throw ScenarioError(
+        .file, "\(path) has the schema \(read.schema), not \(Self.schema); take a newer pktbench")
+    }
+    self = read
   }
 }

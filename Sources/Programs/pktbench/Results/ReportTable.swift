@@ -6,7 +6,23 @@ import Reports
 extension Report {
   /// The report for people: a line about the machine, a line for each measure.
   func text() -> String {
-    (machine.lines + [""] + table.lines() + notes).joined(separator: "\n") + "\n"
+    let remarks: [String] = (warnings + notes + (absent ?? [])).flatMap { ["", $0] }
+    return
+      ((machine.lines + [""]).map(TextTable.printable) + table.lines()
+      + remarks.map(TextTable.printable)).joined(separator: "\n") + "\n"
+  }
+
+  /// Why figures are missing or not to be trusted.
+  var warnings: [String] {
+    var warnings: [String] = (failures ?? []).map { "Failed: \($0)" }
+    if lost != 0 { warnings.append("VOID: nobody can say where \(lost) frames went.") }
+    let noisy: Int = measures.count(where: \.isNoisy)
+    if noisy > 0 {
+      warnings.append(
+        "The machine is too noisy for \(noisy) of \(measures.count) measures: their rounds differ"
+          + " by more than 10 % from their median. See pktbench doctor.")
+    }
+    return warnings
   }
 
   /// A row for each measure, without the columns that no measure has anything for.
@@ -21,24 +37,27 @@ extension Report {
   }
 
   /// What the figures alone would not tell.
-  private var notes: [String] {
+  var notes: [String] {
     var notes: [String] = []
     if measures.contains(where: { ($0.idleBreaths ?? 0) > Measure.idleBreathsMax }) {
-      notes += [
-        "", "Where IDLE is above 5 % the generator was the limit: the ratio is a lower bound.",
-      ]
+      notes.append(
+        "Where IDLE is above 5 % the generator was the limit: the ratio is a lower bound.")
     }
     let waiting: [Double] = measures.compactMap { $0.generatorWaiting }
       .map { min($0.ours, $0.theirs ?? 1) }
     if waiting.contains(where: { $0 <= Measure.generatorWaitingMin }) {
-      notes += [
-        "", "Where WAITING is 5 % or less the generator was the limit: that rate is a lower bound.",
-      ]
+      notes.append(
+        "Where WAITING is 5 % or less the generator was the limit: that rate is a lower bound.")
     }
-    let versions: [String] = measures.compactMap { measure in
+    return notes + versions
+  }
+
+  /// A sentence for each competitor that has told its version.
+  var versions: [String] {
+    let all: [String] = measures.compactMap { measure in
       measure.theirVersion.map { "\(measure.against ?? "The competitor") is version \($0)." }
     }
-    return notes + Set(versions).sorted().flatMap { ["", $0] }
+    return Set(all).sorted()
   }
 }
 
@@ -58,7 +77,7 @@ extension Measure {
     ("AGAINST", .left), ("OURS", .right), ("RANGE", .left), ("THEIRS", .right),
     ("UNIT", .left), ("RATIO", .left),
     ("PER CPU SECOND", .left), ("FORWARDER NS", .left), ("IDLE", .right), ("WAITING", .left),
-    ("LONGEST PACKET", .left), ("LOST", .right),
+    ("LONGEST PACKET", .left), ("LOST", .right), ("NOISY", .left),
   ]
 
   fileprivate var cells: [String] {
@@ -70,13 +89,13 @@ extension Measure {
       ratio.map { String(format: "%.2f (%.2f to %.2f)", $0.median, $0.min, $0.max) },
       perCPUSecond.map(sides), forwarderTime.map(sides),
       idleBreaths.map { String(format: "%.1f %%", $0 * 100) }, generatorWaiting.map(percents),
-      longestPacket.map(lengths), "\(lost)",
+      longestPacket.map(lengths), "\(lost)", isNoisy ? "yes" : nil,
     ]
     return cells.map { $0 ?? Measure.nothing }
   }
 
   private func distance(_ cores: Cores) -> String {
-    (cores.place.map { "\($0.rawValue), " } ?? "") + "\(Int(cores.nanoseconds)) ns"
+    (cores.place.map { "\($0.rawValue), " } ?? "") + String(format: "%.0f ns", cores.nanoseconds)
   }
 
   private func percents(_ sides: Sides) -> String {
@@ -85,7 +104,8 @@ extension Measure {
   }
 
   private func lengths(_ sides: Sides) -> String {
-    [sides.ours, sides.theirs].compactMap { $0 }.map { "\(Int($0))" }.joined(separator: " : ")
+    [sides.ours, sides.theirs].compactMap { $0 }.map { String(format: "%.0f", $0) }.joined(
+      separator: " : ")
   }
 
   private func sides(_ sides: Sides) -> String {

@@ -30,10 +30,17 @@ struct LoadClient: Sendable {
     }
   }
 
+  /// What the compiler needs to find DPDK.
+  static func compilerFlags() throws -> String {
+    let command: [String] = ["pkg-config", "--cflags", "--libs-only-L", "libdpdk"]
+    guard let flags = try? Room("compiler").output(of: command) else {
+      throw ScenarioError(.unavailable, "pkg-config does not know libdpdk; \(advice)")
+    }
+    return flags
+  }
+
   private static func build(in run: ScenarioRun) throws -> LoadClient {
-    let room: Room = try Room("compiler")
-    guard let flags = try? room.output(of: ["pkg-config", "--cflags", "--libs-only-L", "libdpdk"])
-    else { throw ScenarioError(.unavailable, "pkg-config does not know libdpdk; \(advice)") }
+    let (room, flags): (Room, String) = (try Room("compiler"), try compilerFlags())
     let root: String = try repository()
     let shared: [String] = ["load", "load_distance", "load_frames", "load_memif"].map {
       "\(root)/Sources/C/CLaboratory/\($0).c"
@@ -48,14 +55,15 @@ struct LoadClient: Sendable {
     return LoadClient(choice: .dpdk, program: program)
   }
 
-  /// Weft's sources: above this program, or above the current folder.
+  /// Weft's sources, or what the package has of them: above this program or the current folder.
   private static func repository() throws(ScenarioError) -> String {
     for start in ["/proc/self/exe", "/proc/self/cwd"] {
       var parts: [Substring] = URL(filePath: start).resolvingSymlinksInPath().path
         .split(separator: "/")
       while !parts.isEmpty {
         let folder: String = "/" + parts.joined(separator: "/")
-        if FileManager.default.fileExists(atPath: "\(folder)/\(source)") { return folder }
+        for root in [folder, folder + "/share/weft-pktbench"]
+        where FileManager.default.fileExists(atPath: "\(root)/\(source)") { return root }
         parts.removeLast()
       }
     }
@@ -83,20 +91,26 @@ enum DPDK {
 
   /// Of 2 MiB; Open vSwitch takes about 400, each other program about 20.
   private static let hugePages: Int = 768
+  private static var limit: KernelSetting { KernelSetting("vm/nr_overcommit_hugepages") }
+  /// A file in a run's folder, by which a later run knows that the limit was not set back.
+  static let hugePageMark: String = "huge-pages"
 
   /// Lets the kernel make huge pages on demand until the run ends.
   ///
   /// Such pages go back with their process, however it ends; only the limit is set back.
   static func allowHugePages(in run: ScenarioRun) throws {
-    let limit: KernelSetting = KernelSetting("vm/nr_overcommit_hugepages")
     guard let before = try limit.value().flatMap({ Int($0) }) else {
       throw ScenarioError(.unavailable, "DPDK needs huge pages, and this kernel has none")
     }
+    let mark: String = try run.makeFolder() + "/" + hugePageMark
     try limit.set("\(before + hugePages)")
-    // Only our share is taken back, as another run may have added its own meanwhile.
-    run.atEnd {
-      guard let text = try? limit.value(), let now = Int(text) else { return }
-      _ = try? limit.set("\(max(0, now - DPDK.hugePages))")
-    }
+    _ = FileManager.default.createFile(atPath: mark, contents: nil)
+    run.atEnd { withdrawHugePages() }
+  }
+
+  /// Takes one run's share back, as another run may have added its own meanwhile.
+  static func withdrawHugePages() {
+    guard let text = try? limit.value(), let now = Int(text) else { return }
+    _ = try? limit.set("\(max(0, now - hugePages))")
   }
 }

@@ -63,7 +63,7 @@ struct LoadProcess: Sendable {
     try process.say(command)
     try run.wait(seconds: seconds)
     return try answer().split(separator: "\n")
-      .filter { $0.hasPrefix("slice ") || $0.hasPrefix("proof ") }
+      .filter { ["slice ", "proof ", "paced ", "bucket "].contains(where: $0.hasPrefix) }
       .map { line in line.split(separator: " ").compactMap { Int($0) } }
   }
 
@@ -97,6 +97,32 @@ struct LoadProcess: Sendable {
       throw ScenarioError(
         .failed, "\(name): of the frames that are compared \(proof[0]) are lost, \(proof[1]) wrong")
     }
+  }
+
+  /// Sends at a pace, and drops what is due while too many are under way.
+  func trial(_ order: RateSearch.Order) throws -> (RateSearch.Trial, unaccounted: Int) {
+    let total: [Int] = try paced("pace", order)[0]
+    return (.init(sent: total[0], seconds: Double(total[2]) / 1e9, arrived: total[1]), total[3])
+  }
+
+  /// Sends at a pace, and tells how long after it was due each frame arrived.
+  func latencies(_ order: RateSearch.Order) throws -> LatencyHistogram {
+    let lines: [[Int]] = try paced("time", order)
+    guard lines[0][3] == 0 else {
+      throw ScenarioError(.failed, "\(name): nobody can say where \(lines[0][3]) frames went")
+    }
+    var histogram: LatencyHistogram = LatencyHistogram()
+    for line in lines[1...] where line.count == 2 { histogram.add(line[1], upTo: line[0]) }
+    return histogram
+  }
+
+  private func paced(_ command: String, _ order: RateSearch.Order) throws -> [[Int]] {
+    let lines: [[Int]] = try ask(
+      "\(command) \(max(1, Int(order.load))) \(Int(order.seconds * 1e6))", taking: order.seconds)
+    guard let total = lines.first, total.count == 5, total[4] == 0 else {
+      throw ScenarioError(.failed, "\(name): frames have arrived wrong: \(lines.first ?? [])")
+    }
+    return lines
   }
 
   /// Sends as fast as frames come back; throws if one is wrong.

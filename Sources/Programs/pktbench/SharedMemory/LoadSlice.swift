@@ -88,9 +88,7 @@ struct LikePairs: Equatable, Sendable {
   /// Their figures: a side's rate in a pair is the median of its slices.
   func measure(of subject: AlternatingPairs.Subject) throws(ScenarioError) -> Measure {
     func sample(_ slices: [LoadSlice]) -> Sample {
-      var sample: Sample = Sample(frames: 0, seconds: 0)
-      sample.value = LoadSlice.median(slices) { $0.rate }
-      return sample
+      Sample(value: LoadSlice.median(slices) { $0.rate })
     }
     var measure: Measure = try AlternatingPairs.measure(
       of: subject, from: pairs.map { .init(ours: sample($0.ours), theirs: $0.theirs.map(sample)) })

@@ -9,13 +9,17 @@ struct SharedMemoryComparison {
   private let bench: SharedMemoryBench
   private let rivals: [SharedMemoryRival]
   private let program: String
+  /// Nil: as much as goes.
+  private let pacing: SharedMemoryPacing?
 
   private var run: ScenarioRun { bench.run }
 
   /// Finds or builds all that it takes; what is missing is told before anything has taken its time.
-  init(_ way: Way, _ plan: ScenarioPlan, _ setting: SharedMemorySetting, in run: ScenarioRun) throws
-  {
-    (self.plan, self.setting) = (plan, setting)
+  init(
+    _ way: Way, _ plan: ScenarioPlan, _ setting: SharedMemorySetting, in run: ScenarioRun,
+    pacing: SharedMemoryPacing? = nil
+  ) throws {
+    (self.plan, self.setting, self.pacing) = (plan, setting, pacing)
     let cores: LaboratoryCores = try LaboratoryCores.available()
     let rivals: [SharedMemoryRival] = plan.against.compactMap { SharedMemoryRival(rawValue: $0) }
     let program: String = try setting.program ?? DaemonPair.path(of: "weftd")
@@ -44,7 +48,7 @@ struct SharedMemoryComparison {
   private var name: String {
     let ports: SharedPorts = setting.ports
     let parts: [String?] = [
-      bench.way.rawValue, ports.containers.rawValue,
+      pacing == nil ? bench.way.rawValue : "loss", ports.containers.rawValue,
       ports.underlay == ports.containers ? nil : "underlay-\(ports.underlay.rawValue)",
       plan.isEncrypted ? "encrypted" : nil,
       setting.hasPolicy ? "policy" : nil,
@@ -86,7 +90,6 @@ struct SharedMemoryComparison {
     }
   }
 
-  /// A measure for each distance that the cores had.
   private func compare(
     _ ours: SharedMemoryWeft, with theirs: (any SharedMemorySide)?, size: Int, flows: Int
   ) throws -> [Measure] {
@@ -97,17 +100,27 @@ struct SharedMemoryComparison {
     var chosen: String?
     if let theirs { chosen = try theirs.awake { try theirs.begin(size: size, flows: flows) } }
     _ = try ours.awake { try ours.begin(size: size, flows: flows) }
-    let pairs: [SlicedPair] =
-      try setting.holdSeconds.map { seconds in try ours.awake { try hold(ours, seconds: seconds) } }
-      ?? alternate(ours, theirs)
+    let measures: [Measure] =
+      try pacing?.measures(of: [ours] + (theirs.map { [$0] } ?? []), subject)
+      ?? rates(ours, theirs, subject)
     try ours.awake { try ours.verify(flows: flows) }
     if let theirs { try theirs.awake { try theirs.verify(flows: flows) } }
-    var measures: [Measure] = try LikePairs.sorted(pairs).map { like in
-      var measure: Measure = try like.measure(of: subject)
+    return measures.map { found in
+      var measure: Measure = found
       (measure.flows, measure.theirSetting) = (flows, chosen)
       measure.client = bench.client.choice.rawValue
       return measure
     }
+  }
+
+  /// A measure for each distance that the cores had.
+  private func rates(
+    _ ours: SharedMemoryWeft, _ theirs: (any SharedMemorySide)?, _ subject: AlternatingPairs.Subject
+  ) throws -> [Measure] {
+    let pairs: [SlicedPair] =
+      try setting.holdSeconds.map { seconds in try ours.awake { try hold(ours, seconds: seconds) } }
+      ?? alternate(ours, theirs)
+    var measures: [Measure] = try LikePairs.sorted(pairs).map { try $0.measure(of: subject) }
     // Also of the slices that were left out.
     measures[0].lost = pairs.flatMap { $0.slices }.reduce(0) { $0 + $1.lost }
     return measures

@@ -94,7 +94,10 @@ extension ScenarioDescription {
         setting.client == .own ? [.testpmd] : [.openVSwitch, .testpmd]
       }
     var description: ScenarioDescription = self
-    description.sizes = SharedMemorySetting.sizes
+    description.sizes = NumberSetting(
+      range: SharedMemorySetting.sizes.range,
+      fallback: sizes?.fallback.count == 1 ? [64] : SharedMemorySetting.sizes.fallback,
+      unit: "bytes")
     description.competitors = SharedMemoryRival.allCases.map { $0.rawValue }
     description.usualCompetitors = usual.map { $0.rawValue }
     description.competitorsOfEncrypted = competitorsOfEncrypted.map { _ in [] }
@@ -109,7 +112,7 @@ extension ScenarioDescription {
       return given.filter { !hasStreams || $0 != "weftd" }.map {
         OptionProblem(
           option: $0, message: "\(name) has no such option",
-          accepted: "it with \($0 == "weftd" ? "stream, " : "")encap, decap and bridge only")
+          accepted: "it with \($0 == "weftd" ? "stream, " : "")encap, decap, bridge and loss only")
       }
     }
     guard let setting = wishes.sharedMemorySetting else {
@@ -136,6 +139,7 @@ extension ScenarioDescription {
         hold.flatMap { SharedMemorySetting.holdRange.contains($0) ? nil : "\($0) is out of range" },
         "a number of seconds from 0.1 to 3600"
       ),
+      ("hold", hold != nil && name == "loss" ? "a search is not held" : nil, "it with encap"),
       ("against", hold == nil || against.isEmpty ? nil : "what is held runs alone", "none"),
       (
         "client",

@@ -62,39 +62,8 @@ extension DPDKExamination {
 
   /// Whether the workers, which poll, have cores to themselves, and near each NIC.
   var coreFindings: [HostFinding] {
-    var found: [HostFinding] = []
-    if Set(workerCores).isSuperset(of: cores) {
-      found.append(
-        note(
-          "workers poll on all cores, which leaves none to the control plane and the host",
-          cores.count > 1 ? choice(among: cores) : "give this host a second core"))
-    } else if workerCores.contains(0) {
-      found.append(
-        note(
-          "a worker polls on core 0, where the kernel does its own work", choice(among: cores)))
-    }
-    for nic in nics where hasSeveralNodes {
-      guard let node = nic.node else { continue }
-      let near: [Int] = files.cores("\(Self.nodes)/node\(node)/cpulist")
-      guard let far = workerCores.first(where: { !near.contains($0) }),
-        near.contains(where: { $0 != 0 && cores.contains($0) })
-      else { continue }
-      found.append(
-        note(
-          "\(nic.address) is on NUMA node \(node), and the worker on core \(far) is not",
-          choice(among: near.filter(cores.contains))))
-    }
-    for core in workerCores {
-      guard let other = siblings(of: core).first(where: { $0 > core && workerCores.contains($0) })
-      else { continue }
-      found.append(
-        note(
-          "the workers on cores \(core) and \(other) are threads of one physical core (SMT)",
-          "name one thread of each in workers.cores; `lscpu -e` shows them"))
-      break
-    }
-    let list: String = workerCores.map { "\($0)" }.joined(separator: ", ")
-    return found.isEmpty ? [HostFinding(.dpdk, .ok, "cores of the workers: \(list)")] : found
+    CoreExamination(pollers: workerCores, cores: cores, files: files, check: .dpdk)
+      .findings(near: nics.compactMap { nic in nic.node.map { (nic.address, $0) } })
   }
 
   /// DPDK's own, in MiB; without a figure in the file, what `needs_of` in `dpdk/eal.c` comes to.
@@ -112,19 +81,6 @@ extension DPDKExamination {
   private var frameMebibytes: Int { workerCores.count * configuration.workers.frames / 256 }
 
   private var hasSeveralNodes: Bool { files.cores("\(Self.nodes)/online").count > 1 }
-
-  private func siblings(of core: Int) -> [Int] {
-    files.cores("/sys/devices/system/cpu/cpu\(core)/topology/thread_siblings_list")
-  }
-
-  /// Names as many cores as there are workers: isolated ones first, and a thread of each but 0.
-  private func choice(among candidates: [Int]) -> String {
-    let others: [Int] = candidates.filter { $0 != 0 }
-    let whole: [Int] = others.filter { siblings(of: $0).first ?? $0 == $0 }
-    let (usable, isolated): ([Int], [Int]) = (whole.isEmpty ? others : whole, files.isolatedCores)
-    let ordered: [Int] = usable.filter(isolated.contains) + usable.filter { !isolated.contains($0) }
-    return "set workers.cores = \(ordered.prefix(min(workerCores.count, cores.count - 1)).sorted())"
-  }
 
   /// Of huge pages of all sizes, whose folders are named like `hugepages-2048kB`.
   private func freeMebibytes(below folder: String) -> Int {

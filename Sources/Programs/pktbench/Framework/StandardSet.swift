@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// What `pktbench all` measures, one step after the other.
+struct StandardSet {
+  /// One run of a scenario.
+  struct Step: Sendable {
+    let title: String
+    let scenario: any Scenario.Type
+    /// With all the competitors that it may have.
+    let wishes: ScenarioWishes
+    /// About how many samples of one side it takes for each pair, which is what takes its time.
+    let samples: Double
+  }
+
+  static let steps: [Step] = [
+    stream("TCP over a wire", .init(isWire: true), against: ["kernel-vxlan"], samples: 4),
+    stream(
+      "TCP on each path", .init(paths: [.overlay, .local, .outward, .inward, .host]),
+      against: ["kernel-vxlan", "kernel-bridge"], samples: 20),
+    stream(
+      "TCP, encrypted", isEncrypted: true, against: ["kernel-vxlan", "wireguard-go"], samples: 10),
+    stream(
+      "round trips, encrypted", .init(isRoundTrip: true), isEncrypted: true,
+      against: ["kernel-vxlan", "wireguard-go"], samples: 8),
+    memif(
+      "memif into VXLAN, by frame size", EncapScenario.self, sizes: [64, 256, 512, 1024, 1400],
+      against: ["ovs-dpdk", "testpmd"], samples: 38),
+    memif(
+      "memif into VXLAN, by flows", EncapScenario.self, flows: [100, 10_000, 60_000],
+      against: ["ovs-dpdk"], samples: 16),
+    memif("loss, and latency under load", LossScenario.self, against: ["ovs-dpdk"], samples: 55),
+    Step(
+      title: "AF_XDP into VXLAN", scenario: EncapScenario.self,
+      wishes: .init(sizes: [64], against: ["kernel-vxlan-rps"]), samples: 3),
+    Step(
+      title: "one worker's stages, by stations", scenario: PipelineScenario.self,
+      wishes: .init(sizes: [64], entries: [16, 1024, 65_536], against: []), samples: 20),
+  ]
+
+  let pairs: Int
+  let seconds: Double
+
+  private static func stream(
+    _ title: String, _ streams: StreamWishes = .init(), isEncrypted: Bool? = nil,
+    against: [String], samples: Double
+  ) -> Step {
+    Step(
+      title: title, scenario: StreamScenario.self,
+      wishes: .init(isEncrypted: isEncrypted, against: against, streams: streams), samples: samples)
+  }
+
+  private static func memif(
+    _ title: String, _ scenario: any Scenario.Type, sizes: [Int] = [64], flows: [Int]? = nil,
+    against: [String], samples: Double
+  ) -> Step {
+    Step(
+      title: title, scenario: scenario,
+      wishes: .init(
+        sizes: sizes, against: against, sharedMemory: .init(ports: .memif, flows: flows)),
+      samples: samples)
+  }
+
+  /// For each competitor that is not on this machine, how to get it.
+  static func absentCompetitors() -> [String: String] {
+    let looks: [String: () throws -> Void] = [
+      "ovs-dpdk": {
+        _ = try OpenVSwitch.root()
+        _ = try LoadClient.compilerFlags()
+      },
+      "testpmd": { try TestpmdSwitch.check() }, "wireguard-go": { _ = try WireGuardGo.find() },
+    ]
+    return looks.compactMapValues { look in
+      do { try look() } catch { return "\(error)" }
+      return nil
+    }
+  }
+
+  /// The plan of each step.
+  func plans(without absent: Set<String>) throws(OptionProblems) -> [ScenarioPlan] {
+    try Self.steps.map { (step) throws(OptionProblems) in
+      var wishes: ScenarioWishes = step.wishes
+      (wishes.pairs, wishes.seconds) = (pairs, seconds)
+      wishes.against?.removeAll(where: absent.contains)
+      return try step.scenario.description.plan(for: wishes)
+    }
+  }
+
+  /// Measures all steps; what one of them has made is gone before the next begins.
+  func measure(in run: ScenarioRun, into report: inout Report) throws {
+    let absent: [String: String] = Self.absentCompetitors()
+    let notes: [String] = absent.sorted { $0.key < $1.key }.map(\.value)
+    for note in notes { run.report(note) }
+    report.absent = notes.isEmpty ? nil : notes
+    let (start, plans): (UInt64, [ScenarioPlan]) =
+      (Stopwatch.now, try plans(without: Set(absent.keys)))
+    let inner: ScenarioRun = ScenarioRun(interruption: run.interruption, cleanUps: run.cleanUps)
+    for (number, step) in Self.steps.enumerated() {
+      let left: Double = secondsLeft(at: number, after: Double(Stopwatch.now - start) / 1e9)
+      run.report(
+        "step \(number + 1) of \(plans.count): \(step.title);"
+          + " about \(Int((left / 60).rounded(.up))) min left")
+      defer { run.cleanUps.run() }
+      do { report.measures += try step.scenario.measure(plans[number], in: inner) } catch {
+        try run.check()
+        run.report("  failed: \(error)")
+        report.failures = (report.failures ?? []) + ["\(step.title): \(error)"]
+      }
+    }
+  }
+
+  /// When a step begins; the estimate follows how long the steps before it took.
+  func secondsLeft(at number: Int, after passed: Double) -> Double {
+    // Each step takes a few seconds to set up.
+    let costs: [Double] = Self.steps.map { 5 + $0.samples * Double(pairs) * seconds }
+    let (done, left): (Double, Double) = (
+      costs[..<number].reduce(0, +), costs[number...].reduce(0, +)
+    )
+    return left * (passed + 60) / (done + 60)
+  }
+}

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+
+/// Where results go: to the terminal as a table, and to the files that options name.
+struct ReportOutput: Equatable {
+  /// Paths; `-` is standard output, instead of the table.
+  let json: String?
+  let html: String?
+
+  private var files: [(option: String, path: String)] {
+    [("--json", json), ("--html", html)].compactMap { option, path in path.map { (option, $0) } }
+  }
+
+  /// Throws if it is clear already that a file cannot be written, as a run takes minutes.
+  func check() throws(ScenarioError) {
+    guard json == nil || json != html else {
+      throw ScenarioError(.usage, "--json and --html name the same place; accepted: one for each")
+    }
+    let manager = FileManager.default
+    for (option, path) in files where path != "-" {
+      var isFolder = false
+      if manager.fileExists(atPath: path, isDirectory: &isFolder), isFolder {
+        throw ScenarioError(
+          .cannotWrite, "\(option): \(path) is a folder; accepted: a file's path or -")
+      }
+      let folder = URL(filePath: path).deletingLastPathComponent().path
+      guard manager.isWritableFile(atPath: folder) else {
+        throw ScenarioError(
+          .cannotWrite,
+          "\(option): no file can be made in \(folder); accepted: a path in a folder that exists "
+            + "and may be written, or - for standard output")
+      }
+    }
+  }
+
+  /// Writes all; whoever reads a file at the same time sees the old or the new one whole.
+  func write(_ report: Report) throws(ScenarioError) {
+    if !files.contains(where: { $0.path == "-" }) { print(report.text(), terminator: "") }
+    for (option, path) in files {
+      do {
+        let text: String = option == "--json" ? try report.json() : ReportPage(report).html
+        if path == "-" {
+          print(text, terminator: "")
+        } else {
+          try Data(text.utf8).write(to: URL(filePath: path), options: .atomic)
+        }
+      } catch {
+        throw ScenarioError(.cannotWrite, "\(option): the results cannot be written: \(error)")
+      }
+    }
+  }
+}

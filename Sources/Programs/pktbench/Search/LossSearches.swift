@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Rounds of searches for the rates without loss on one side or two, and their measures.
+struct LossSearches {
+  /// A switch with its generator.
+  struct Side {
+    let name: String
+    /// Gives the frames in a second that the generator gets rid of at most.
+    let loadMax: () throws -> Double
+    /// Makes a trial; also gives the frames that nobody can account for.
+    let trial: (RateSearch.Order) throws -> (RateSearch.Trial, unaccounted: Int)
+  }
+
+  /// Ours, and perhaps a competitor.
+  let sides: [Side]
+  let plan: ScenarioPlan
+  let run: ScenarioRun
+
+  /// A measure for each goal that all sides have met in all rounds; the one without loss is called
+  /// `NAME.none`.
+  func measures(of subject: AlternatingPairs.Subject) throws -> [Measure] {
+    var rounds: [[RateSearch]] = []
+    var unaccounted: Int = 0
+    for round in 1...plan.pairs {
+      run.report("\(subject.title): round \(round) of \(plan.pairs)")
+      var searches: [RateSearch] = try sides.map {
+        RateSearch(loadMax: try $0.loadMax(), seconds: plan.seconds)
+      }
+      try RateSearch.inTurn(&searches) { side, order in
+        try run.check()
+        let (trial, missing): (RateSearch.Trial, Int) = try sides[side].trial(order)
+        unaccounted += abs(missing)
+        return trial
+      }
+      for (side, search) in zip(sides, searches) { report(search, of: side) }
+      rounds.append(searches)
+    }
+    return try RateSearch.Goal.allCases.compactMap { goal in
+      var measure: Measure? = try measure(goal, of: subject, from: rounds)
+      measure?.lost = goal == .partialDrop ? unaccounted : 0
+      return measure
+    }
+  }
+
+  private func measure(
+    _ goal: RateSearch.Goal, of subject: AlternatingPairs.Subject, from rounds: [[RateSearch]]
+  ) throws -> Measure? {
+    let rates: [[Double]] = rounds.map { $0.compactMap { $0.rate(for: goal) } }
+    guard rates.allSatisfy({ $0.count == sides.count }) else {
+      guard goal == .partialDrop else { return nil }
+      throw ScenarioError(
+        .failed,
+        "\(subject.title): more than 0.5 % is lost at any rate, as the machine is too noisy;"
+          + " see pktbench doctor")
+    }
+    var subject: AlternatingPairs.Subject = subject
+    if goal == .noDrop { subject.name += ".none" }
+    return try AlternatingPairs.measure(
+      of: subject,
+      from: rates.map { .init(ours: Sample(value: $0[0]), theirs: $0[1...].first.map(Sample.init)) }
+    )
+  }
+
+  private func report(_ search: RateSearch, of side: Side) {
+    let rates: [String] = RateSearch.Goal.allCases.map {
+      search.rate(for: $0).map { figure($0) + " frames/s" } ?? "no rate"
+    }
+    run.report(
+      "  \(side.name): \(rates[0]) with 0.5 % lost, \(rates[1]) with none;"
+        + " \(search.trialCount) trials")
+  }
+}

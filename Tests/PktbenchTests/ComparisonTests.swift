@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import TestSupport
+import Testing
+
+@testable import pktbench
+
+private func measure(
+  _ ours: [Double], against theirs: [Double]? = nil, unit: Measure.Unit = .framesPerSecond
+) throws -> Measure {
+  try AlternatingPairs.measure(
+    of: .init(name: "encap", size: 64, against: theirs.map { _ in "other" }, unit: unit),
+    from: ours.indices.map { index in
+      .init(ours: Sample(value: ours[index]), theirs: theirs.map { Sample(value: $0[index]) })
+    })
+}
+
+private func verdict(_ before: Measure, _ after: Measure) -> Difference.Verdict {
+  Difference(from: before, to: after, threshold: 0.05).verdict
+}
+
+@Suite struct ComparisonTests {
+  private let usual: [Double] = [100, 101, 99, 102, 98]
+
+  @Test func chancesAreThoseOfTheTables() {
+    #expect(abs(Difference.chance([1, 2, 3, 4, 5], [6, 7, 8, 9, 10]) - 2 / 252) < 1e-12)
+    #expect(abs(Difference.chance([1, 2, 3, 4, 7], [5, 6, 8, 9, 10]) - 8 / 252) < 1e-12)
+    #expect(abs(Difference.chance([9, 10, 11], [1, 2, 3, 4]) - 2 / 35) < 1e-12)
+    #expect(Difference.chance([1, 1, 1], [1, 1, 1]) == 1)
+  }
+
+  @Test(arguments: fixedSeeds)
+  func noiseIsSeldomAChangeAndAFifthLessIsOne(seed: UInt64) throws {
+    var random = SeededGenerator(seed: seed)
+    func run(_ level: Double, noise: Double) throws -> Measure {
+      try measure((0..<7).map { _ in level * (1 + .random(in: -noise...noise, using: &random)) })
+    }
+    let alarms = try (0..<500).count { _ in
+      verdict(try run(1, noise: 0.3), try run(1, noise: 0.3)) != .same
+    }
+    let found = try (0..<100).count { _ in
+      verdict(try run(1, noise: 0.1), try run(0.8, noise: 0.1)) == .worse
+    }
+    #expect(alarms <= 12 && found == 100, "seed \(seed): \(alarms), \(found)")
+  }
+
+  @Test func verdictsHeedThresholdUnitAndRounds() throws {
+    let (before, less) = (try measure(usual), usual.map { $0 * 0.8 })
+    #expect(verdict(before, try measure(less)) == .worse)
+    #expect(
+      verdict(try measure([99.9, 100, 100, 100, 100.1]), try measure([97, 97, 97, 97, 97])) == .same
+    )
+    #expect(verdict(before, try measure([50, 50, 50])) == .unknown)
+    #expect(
+      verdict(try measure(usual, unit: .microseconds), try measure(less, unit: .microseconds))
+        == .better)
+    var void = before
+    void.lost = 1
+    #expect(verdict(before, void) == .void)
+  }
+
+  @Test func aSlowerMachineCancelsInTheRatios() throws {
+    let less = usual.map { $0 * 0.7 }
+    let before = try measure(usual, against: usual.reversed())
+    #expect(verdict(before, try measure(less, against: less.reversed())) == .same)
+    #expect(verdict(before, try measure(less, against: usual)) == .worse)
+  }
+
+  @Test func filesWithoutRoundsAreJudgedByTheirSpread() throws {
+    var old = try measure(usual)
+    old.rounds = nil
+    #expect(verdict(old, try measure(usual.map { $0 * 1.2 })) == .better)
+    #expect(verdict(old, try measure([90, 91, 92, 93, 101])) == .same)
+  }
+
+  @Test func roundsThatDifferByMoreThanATenthAreNoisy() throws {
+    #expect(try !measure([91, 100, 109]).isNoisy && measure([89, 100, 101]).isNoisy)
+  }
+
+  @Test func onlyWhatIsWorseFailsARun() throws {
+    func status(_ after: Measure) throws -> Int32 {
+      let machine = MachineWatch().report()
+      let comparison = RunComparison(
+        Report(machine: machine, measures: [try measure(usual)]),
+        Report(machine: machine, measures: [after]), threshold: 0.05)
+      do { try comparison.judge() } catch { return error.status.rawValue }
+      return 0
+    }
+    #expect(try status(measure(usual.map { $0 * 2 })) == 0)
+    #expect(try status(measure(usual.map { $0 / 2 })) == 1)
+    #expect(try status(measure(usual, against: usual)) == 78)
+  }
+
+  @Test func everyStepOfTheStandardSetHasAPlanWithAndWithoutItsCompetitors() throws {
+    let set = StandardSet(pairs: 5, seconds: 0.5)
+    #expect(try set.plans(without: []).contains { $0.against.contains("ovs-dpdk") })
+    let bare = try set.plans(without: ["ovs-dpdk", "testpmd", "wireguard-go"])
+    #expect(bare.flatMap(\.against).allSatisfy { $0.hasPrefix("kernel") })
+    #expect(set.secondsLeft(at: 3, after: 600) > set.secondsLeft(at: 3, after: 60))
+  }
+
+  @Test func foldersOfRunsThatWereKilledGoAndOthersStay() throws {
+    let run = ScenarioRun()
+    defer { run.cleanUps.run() }
+    let own = try run.makeFolder()
+    let dead = own.replacing("-\(getpid())-", with: "-\(Int32.max)-")
+    try FileManager.default.createDirectory(atPath: dead, withIntermediateDirectories: false)
+    ScenarioRun.removeLeftovers()
+    #expect([own, dead].map(FileManager.default.fileExists) == [true, false])
+  }
+}
