@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Foundation
 import Inet
 import Reports
 import Testing
@@ -9,6 +10,16 @@ import Testing
 @Suite struct NetworkConditionTests {
   let cluster = Cluster(identity: "it")
   let start = ContinuousClock.now
+
+  @Test(arguments: [("WeftIsUp", false), ("OtherIsUp", nil)] as [(String, Bool?)])
+  func onlyWeftsOwnWordCountsAsUp(reason: String, expected: Bool?) throws {
+    let text = """
+      {"metadata": {"name": "a"}, "status": {"conditions":
+        [{"type": "NetworkUnavailable", "status": "False", "reason": "\(reason)"}]}}
+      """
+    let node = try JSONDecoder().decode(ClusterNode.self, from: Data(text.utf8))
+    #expect(node.isNetworkUnavailable == expected)
+  }
 
   @Test func nodeIsUnavailableOnceWeftdIsAwayForLongerThanARestart() {
     var condition = NetworkCondition(of: cluster, seenFrom: "a")

@@ -41,6 +41,7 @@ extension ClusterNode: Watched {
       let type: String?
       let address: String?
       let status: String?
+      let reason: String?
     }
 
     struct Status: Decodable {
@@ -66,6 +67,9 @@ extension ClusterNode: Watched {
     address = facts.addresses.first
     canRunWeft = labels["kubernetes.io/os"] == "linux" && labels["kubernetes.io/arch"] == "amd64"
     let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
-    isNetworkUnavailable = ["True": true, "False": false][condition?.status ?? ""]
+    // That another network is up says nothing of Weft, which the node may have left.
+    let isOurs: Bool = condition?.reason == NetworkCondition.Verdict.up.rawValue
+    isNetworkUnavailable =
+      condition?.status == "True" ? true : condition?.status == "False" && isOurs ? false : nil
   }
 }
