@@ -43,7 +43,7 @@ struct Stop: ParsableCommand {
       if path == own { try ProxyService.stop() }
       let didRun = try service.stop()
       // The kernel would go on carrying frames for a weftd that was killed.
-      _ = try? Errand(name: "end", failure: "").run(["lease"])
+      if !didRun { _ = try? Errand(name: "end", failure: "").run(["lease"]) }
       try service.setStartAtBoot(false)
       guard !toWeave else { return try giveBack() }
       print(didRun ? "Weft has stopped; 'weft launch' starts it again." : "Weft does not run.")
