@@ -162,7 +162,9 @@ package actor ControlPlane {
     refuseRequests()
     stopListening()
     dispatcher.stop(keepsAttachments: keepsAttachments, keepsHostPair: keepsHostPair)
-    if !keepsHostPair, dispatcher.firewall?.hasRules == true, let packetFilter {
+    // A look that removes the table may still be under way, and would end with the process.
+    let mayHaveRules: Bool = dispatcher.firewall.map { $0.hasRules || $0.isLooking } ?? false
+    if !keepsHostPair, mayHaveRules, let packetFilter {
       await withCheckedContinuation { continuation in
         packetFilter.enforce(FirewallRules()) { _ in continuation.resume() }
       }
