@@ -112,6 +112,7 @@ package actor ControlPlane {
       await abandon()
       throw error
     }
+    dispatcher.names?.awaitNeighbours()
     watch()
     if predecessor == nil { answerNames() }
     settle()

@@ -54,9 +54,16 @@ struct CarriedPorts {
   /// Those that had.
   private(set) var replaced: Set<PortIndex> = []
 
-  init(_ programs: TrafficPrograms, after predecessor: InheritedMaps? = nil) {
+  /// Whether a hook that the predecessor has made is ours to remove.
+  ///
+  /// Not after a crash: the kernel stops an interface's queues for a moment to remove a hook, and
+  /// again to make one, which a daemon that keeps failing is not to cost the host.
+  private let inheritsHooks: Bool
+
+  init(_ programs: TrafficPrograms, after predecessor: FastPath.Predecessor? = nil) {
     self.programs = programs
-    self.predecessor = predecessor
+    self.predecessor = predecessor?.maps
+    inheritsHooks = predecessor?.hasWorkers == true
   }
 
   /// Has a port's frames judged; the engine serves it already.
@@ -78,7 +85,8 @@ struct CarriedPorts {
     programs.interfaces[request.interfaceIndex] = UInt32(request.port.number)
     if let predecessor, predecessor.inheritance.ports[request.interfaceIndex] == request.port {
       inherited.insert(request.port)
-      ports[request.port]?.hasOwnHook = predecessor.hasOwnHook(request.port)
+      let hasOwnHook: Bool = inheritsHooks && predecessor.hasOwnHook(request.port)
+      ports[request.port]?.hasOwnHook = hasOwnHook
     } else {
       let hasOwnHook: Bool = try attach(port)
       ports[request.port]?.hasOwnHook = hasOwnHook

@@ -60,7 +60,7 @@ package final class FastPath: ForwardingEngine {
     self.programs = programs
     self.isUnderlayOnXDP = isUnderlayOnXDP
     self.predecessor = Mutex(predecessor)
-    ports = Mutex(CarriedPorts(programs, after: predecessor?.maps))
+    ports = Mutex(CarriedPorts(programs, after: predecessor))
     paths = Mutex(CarriedPaths(programs, engine))
     terms = Mutex(Terms(puntPath: puntPath))
     renewLease()

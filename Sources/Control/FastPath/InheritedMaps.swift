@@ -101,9 +101,7 @@ package final class InheritedMaps: Sendable {
   /// Has the predecessor's programs serve no ports but these.
   func close(except kept: Set<PortIndex>) {
     for (interface, port) in inheritance.ports where !kept.contains(port) {
-      if port == .underlay {
-        TrafficPrograms.detach(from: Int32(interface), withHook: hasOwnHook(port))
-      }
+      if port == .underlay { TrafficPrograms.detach(from: Int32(interface)) }
       interfaces[interface] = nil
       ports[UInt32(port.number)] = cprograms_port()
     }

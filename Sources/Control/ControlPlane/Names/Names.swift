@@ -87,6 +87,12 @@ struct Names: Part {
   /// Whether the names of other hosts were heard, or are waited for no longer.
   var isComplete: Bool { registry.isComplete }
 
+  /// Waits for the names of other hosts from now on: taking containers over may have taken long.
+  mutating func awaitNeighbours() {
+    guard !registry.isComplete else { return }
+    exchange = FirstExchange(at: surroundings.clock().time, hasNeighbours: true)
+  }
+
   /// The server runs; it is this part's from now on.
   mutating func begin(_ server: NameServer, after inherited: NameSockets? = nil) {
     self.server = server
