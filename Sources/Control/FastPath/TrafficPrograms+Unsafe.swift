@@ -43,7 +43,7 @@ package final class TrafficPrograms: @unchecked Sendable {
   var targets: KernelMap<UInt64, UInt32> { map("targets") }
   var connections: KernelMap<UInt32, cprograms_connection> { map("connections_1") }
 
-  private static let silence: Void = ctraffic_silence()
+  fileprivate static let silence: Void = ctraffic_silence()
 
   /// Has the kernel check and load them.
   package init() throws(HostNetworkError) {
@@ -135,6 +135,7 @@ struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
   /// Opens the one of a name that our filter at an interface uses, whoever has loaded that; nil if
   /// there is none with keys and values of these sizes.
   init?(named name: String, at interface: Int32) {
+    _ = TrafficPrograms.silence
     descriptor = unsafe ctraffic_open_map(
       interface, name, UInt32(MemoryLayout<Key>.size), UInt32(MemoryLayout<Value>.size))
     if descriptor < 0 { return nil }
