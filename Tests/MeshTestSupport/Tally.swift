@@ -48,7 +48,14 @@ public struct Tally: Sendable {
     switch effect {
     case .heard(let message) where message.channel == Self.channel: return hear(message)
     case .stateWanted(Self.channel, let audience):
-      return counts.isEmpty ? nil : .tell(Self.channel, Self.payload(counts), to: audience)
+      let lacked = counts.filter { audience.lacks(Self.hash($0.key).bucket) }
+      return lacked.isEmpty ? nil : .tell(Self.channel, Self.payload(lacked), to: audience)
+    case .digestWanted(Self.channel):
+      var digest = GossipDigest()
+      for (name, count) in counts {
+        digest.insert(Self.hash(name, count).value, into: Self.hash(name).bucket)
+      }
+      return .digest(Self.channel, digest)
     case .peersFound(let names): others.formUnion(names)
     case .peersForgotten(let names):
       forgotten += names
@@ -59,6 +66,13 @@ public struct Tally: Sendable {
     default: break
     }
     return nil
+  }
+
+  private static func hash(_ name: PeerName, _ count: UInt64 = 0) -> GossipHash {
+    var hash = GossipHash()
+    hash.add(name.bits)
+    hash.add(count)
+    return hash
   }
 
   private mutating func hear(_ message: GossipMessage) -> MeshInput? {

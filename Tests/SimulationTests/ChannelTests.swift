@@ -54,6 +54,7 @@ import Testing
       world.add {
         $0.hasDiscovery = run.seed % 2 == 0
         $0.channels = number == 0 ? [] : [Tally.channel]
+        $0.digestedChannels = $0.channels
       }
       world.connect(number, to: parents(of: number))
     }

@@ -50,6 +50,7 @@ struct Journal {
     case .connect(let targets, _): "connect \(targets.map(\.text))"
     case .tell(let channel, let payload, let audience):
       "tell \(payload.count) B on \(channel) to \(audience)"
+    case .digest(let channel, _): "digest of \(channel)"
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
     case .deadline, .datagramTooLong, .forget, .redirect, .underlayMTU, .overlayMTU, .keyUsed,
       .keysRead, .passwords, .congested:
@@ -70,6 +71,7 @@ struct Journal {
     case .heard(let message):
       "\(message.way) of \(message.payload.count) B on \(message.channel) from \(message.source)"
     case .stateWanted(let channel, let audience): "state of \(channel) wanted by \(audience)"
+    case .digestWanted(let channel): "digest of \(channel) wanted"
     case .note(let note): "note \(note.text) \(note.details.sorted { $0.key < $1.key })"
     }
   }
@@ -107,7 +109,7 @@ struct Journal {
     case .closed(let link, _): mix(link.number ^ 4 << 32)
     case .tell(_, let payload, _): mix(payload)
     case .deadline, .datagramTooLong, .connect, .forget, .redirect, .underlayMTU, .overlayMTU,
-      .keyUsed, .keysRead, .passwords, .congested, .refuse:
+      .keyUsed, .keysRead, .passwords, .congested, .refuse, .digest:
       mix(5 << 32)
     }
   }
@@ -128,7 +130,7 @@ struct Journal {
     case .keysAwaited: mix(8 << 32)
     case .peersFound(let names), .peersForgotten(let names): for name in names { mix(name.bits) }
     case .heard(let message): mix(message.payload)
-    case .stateWanted: mix(9 << 32)
+    case .stateWanted, .digestWanted: mix(9 << 32)
     case .note(let note): mix(Array(note.text.utf8))
     }
   }

@@ -50,7 +50,7 @@ import Testing
   }
 
   /// Bytes of memory that the process has.
-  private static var residentLength: Int {
+  static var residentLength: Int {
     let text = (try? String(contentsOfFile: "/proc/self/statm", encoding: .utf8)) ?? ""
     let pages = text.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
     return pages * 4096

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+@testable import ControlPlane
 import DNS
 import Foundation
 import Inet
@@ -16,12 +17,11 @@ import Testing
     ProcessInfo.processInfo.environment["WEFT_WORLD_CHANGES"].flatMap { Int($0) }
     ?? (WorldRun.isSoak ? 100_000 : 1000)
 
-  @Test func allAgreeSecondsAfterTheLastChange() throws {
-    let run = try #require(WorldRun.runs(1).first)
+  @Test(arguments: WorldRun.runs(2).prefix(2))
+  func allAgreeSecondsAfterTheLastChange(run: WorldRun) {
     let world = World(run)
     for number in 0..<run.peerCount {
-      world.add { $0.channels = Set(NameChannel.allCases.map { GossipChannel($0.rawValue) }) }
-      world.beginNames(number)
+      world.addWithNames()
       world.connect(number, to: number == 0 ? [] : [(number - 1) / 2])
     }
     world.pass(.seconds(60))
@@ -49,7 +49,20 @@ import Testing
 extension World {
   private var wallClock: Int64 { 1_700_000_000 + Int64(now.nanoseconds / 1_000_000_000) }
 
+  /// Adds a host that owns the channels about names.
+  @discardableResult
+  func addWithNames(_ configure: (inout MeshMachine.Options) -> Void = { _ in }) -> Int {
+    let number = add {
+      $0.channels = Set(Names.channels)
+      $0.digestedChannels = $0.channels
+      configure(&$0)
+    }
+    beginNames(number)
+    return number
+  }
+
   fileprivate func beginNames(_ number: Int) {
+    hosts[number].nameDigests = NameDigests()
     hosts[number].names = NameRegistry(
       name: hosts[number].options.name, random: SeededGenerator(seed: random.next()))
   }
@@ -77,7 +90,7 @@ extension World {
     tellNames(number)
   }
 
-  private func tellNames(_ number: Int) {
+  func tellNames(_ number: Int) {
     for saying in hosts[number].names?.takeSayings(wallClock: wallClock) ?? [] {
       give(
         .tell(GossipChannel(saying.channel.rawValue), saying.payload, to: .everybody), to: number)
@@ -89,10 +102,16 @@ extension World {
     case .peersFound(let names): hosts[number].names?.peersFound(names)
     case .peersForgotten(let names): hosts[number].names?.peersForgotten(names)
     case .stateWanted(let channel, let audience):
-      guard let own = NameChannel(rawValue: channel.name) else { return }
-      for payload in hosts[number].names?.state(of: own, wallClock: wallClock) ?? [] {
+      guard let own = NameChannel(rawValue: channel.name), let names = hosts[number].names
+      else { return }
+      for payload in NameDigests.state(of: own, in: names, for: audience, wallClock: wallClock) {
         give(.tell(channel, payload, to: audience), to: number)
       }
+    case .digestWanted(let channel):
+      guard let own = NameChannel(rawValue: channel.name), let names = hosts[number].names
+      else { return }
+      let digest = hosts[number].nameDigests.digest(of: own, in: names, wallClock: wallClock)
+      give(.digest(channel, digest), to: number)
     case .heard(let message):
       guard let channel = NameChannel(rawValue: message.channel.name) else { return }
       let way: NameWay = message.way == .broadcast ? .broadcast : .gossip
@@ -110,19 +129,17 @@ extension World {
     tellNames(number)
   }
 
-  /// The first host that knows other names than those that there are; nil if there is none.
-  fileprivate var disagreementOfNames: String? {
-    var all: [NameEntry] = []
-    for number in living {
-      let name = hosts[number].options.name
-      all += (hosts[number].names?.entries ?? []).filter { $0.isLive && $0.origin == name }
+  fileprivate var disagreementOfNames: String? { disagreementOfNames(among: living) }
+
+  /// The first of these hosts that knows other names than theirs; nil if there is none.
+  func disagreementOfNames(among numbers: [Int]) -> String? {
+    func live(_ number: Int) -> [NameEntry] {
+      hosts[number].names?.unorderedEntries.filter(\.isLive) ?? []
     }
-    for number in living {
-      let live = (hosts[number].names?.entries ?? []).filter(\.isLive)
-      if Set(live) != Set(all) {
-        return "host \(number) knows \(live.count) names, and there are \(all.count)"
-      }
+    let all = Set(
+      numbers.flatMap { number in live(number).filter { $0.origin == hosts[number].options.name } })
+    return numbers.first { Set(live($0)) != all }.map {
+      "host \($0) knows \(live($0).count) names, and there are \(all.count)"
     }
-    return nil
   }
 }

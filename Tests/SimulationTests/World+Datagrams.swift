@@ -16,13 +16,14 @@ extension World {
 
   func send(_ probe: OverlayProbe, from number: Int) {
     let neighbours = hosts[number].machine.forwarding.neighbours
-    guard let neighbour = neighbours.first(where: { $0.name == probe.peer }) else {
+    guard let neighbour = neighbours.named(probe.peer) else {
       return expect(false, number, "the link of a probe is told")
     }
     let link = probe.overlay == .fastdp ? neighbour.fastdp : neighbour.sleeve
     guard let remote = link?.remote else {
       return expect(false, number, "a probe has somewhere to go")
     }
+    traffic.countDatagram(probe.packetLength(isSealed: neighbour.isSealed))
     guard let other = receiver(of: probe.overlay, at: remote), passes(probe.overlay, number, other)
     else { return }
     let isSealed = neighbour.isSealed
@@ -44,11 +45,12 @@ extension World {
   /// sleeve, as VXLAN comes to another port than it goes from.
   private func receiver(of overlay: OverlayKind, at remote: SocketAddress) -> Int? {
     switch overlay {
-    case .sleeve: hosts.indices.first { visible($0) == remote }
+    case .sleeve:
+      host(at: remote.address).flatMap { visible($0) == remote ? $0 : nil }
+        ?? hosts.indices.first { visible($0) == remote }
     case .fastdp:
-      hosts.indices.first {
-        hosts[$0].gateway == nil && hosts[$0].address.address == remote.address
-          && remote.port == Self.fastdpPort
+      host(at: remote.address).flatMap {
+        hosts[$0].gateway == nil && remote.port == Self.fastdpPort ? $0 : nil
       }
     }
   }
@@ -83,6 +85,18 @@ extension World {
       schedule(.input(host: number, incarnation: incarnation, input), after: delay())
     }
     return false
+  }
+}
+
+extension [MeshForwarding.Neighbour] {
+  /// The one with a name; they are in the order of names.
+  func named(_ name: PeerName) -> Element? {
+    var (low, high) = (0, count)
+    while low < high {
+      let middle = (low + high) / 2
+      if self[middle].name < name { low = middle + 1 } else { high = middle }
+    }
+    return low < count && self[low].name == name ? self[low] : nil
   }
 }
 

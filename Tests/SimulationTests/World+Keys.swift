@@ -16,7 +16,7 @@ extension World {
   func open(_ special: OverlaySpecial, _ seal: Seal, at number: Int) {
     let neighbours = hosts[number].machine.forwarding.neighbours
     // What belongs to a connection that ended is nobody's.
-    guard let neighbour = neighbours.first(where: { $0.name == special.peer }),
+    guard let neighbour = neighbours.named(special.peer),
       neighbour.connectionUID == seal.connectionUID
     else { return }
     let link = special.overlay == .fastdp ? neighbour.fastdp : neighbour.sleeve

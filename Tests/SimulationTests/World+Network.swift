@@ -93,7 +93,7 @@ extension World {
   /// What becomes of a dial when it reaches the other host, or nobody.
   func answer(_ number: Int, _ link: SessionIdentifier, _ address: SocketAddress) {
     guard hosts[number].dialing.contains(link) else { return }
-    let other = hosts.firstIndex { $0.address.address == address.address }
+    let other = host(at: address.address)
     guard let other, hosts[other].life != .dark, canDial(number, other) else {
       return failDial(number, link, "timed out", after: conditions.dialTimeout)
     }
@@ -161,6 +161,7 @@ extension World {
   func send(_ bytes: [UInt8], on link: SessionIdentifier, from number: Int) {
     guard let end = hosts[number].ends[link] else { return }
     let other = end.other
+    traffic.countMessage(bytes.count)
     guard conditions.isOpen(number, half(other).host), half(other).held.isEmpty else {
       network.sessions[end.session][other.side].held.append(bytes)
       network.stuck.insert(end.session)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+@testable import ControlPlane
 import DNS
 import Inet
 @testable import Mesh
@@ -55,6 +56,7 @@ final class World {
     var tally: Tally
     /// The owner of the names' channels in worlds that are about names.
     var names: NameRegistry?
+    var nameDigests = NameDigests()
     var dialCount = 0
     /// Warnings in its log, by text.
     var warnings: [String: Int] = [:]
@@ -101,6 +103,8 @@ final class World {
   /// Every name that any host ever had.
   var names: Set<PeerName> = []
   var eventCount = 0
+  /// What all hosts have sent.
+  var traffic = Traffic()
   /// What hosts' data planes know, by host, as far as it was asked for since it changed.
   var directories: [Int: Directory] = [:]
   var acceptedCount: UInt64 = 1 << 63
@@ -120,6 +124,12 @@ final class World {
     SocketAddress(IPv4Address(bits: 0x0A01_0000 + UInt32(number)), port: 6783)
   }
 
+  /// The host that has an address.
+  func host(at address: IPv4Address) -> Int? {
+    let number = Int(address.bits) - 0x0A01_0001
+    return hosts.indices.contains(number) ? number : nil
+  }
+
   /// Adds a host, which starts with the short number `shortID` if there is one.
   ///
   /// Returns its number.
@@ -130,6 +140,7 @@ final class World {
     let number = hosts.count
     var options = MeshMachine.Options(
       name: Self.name(number + 1), uid: random.next() | 1, nickname: "host\(number)")
+    options.hasDigests = !run.isMixed || number % 3 != 1
     configure(&options)
     hosts.append(
       Host(
@@ -259,7 +270,7 @@ final class World {
       noteEstablished(of: number)
       directories[number] = nil
     case .keysAwaited: give(.keysRead(except: []), to: number)
-    case .peersFound, .peersForgotten, .heard, .stateWanted:
+    case .peersFound, .peersForgotten, .heard, .stateWanted, .digestWanted:
       if hosts[number].names != nil { return hearOfNames(effect, number) }
       if let answer = hosts[number].tally.take(effect) { give(answer, to: number) }
     case .note(let note):

@@ -219,8 +219,12 @@ enum Event {
 
   /// A message came on a channel.
   case heard(GossipMessage)
-  /// The owner of a channel is to say all that it knows.
+  /// The owner of a channel is to say all that it knows and the audience lacks.
   case stateWanted(GossipChannel, by: GossipAudience)
+  /// The owner of a channel is to answer by `digest`, in any case.
+  case digestWanted(GossipChannel)
+  /// The digest of all that the owner of a channel knows.
+  case digest(GossipChannel, GossipDigest)
   /// These peers are there, though perhaps only by name.
   case peersFound([PeerName])
   /// These peers are gone: whatever is kept about them is to be forgotten.

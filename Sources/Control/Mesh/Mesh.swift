@@ -4,7 +4,8 @@
 //
 // Everything is a value that turns inputs and a time into effects. `MeshMachine` is the whole;
 // Messages/ has what travels (`FeatureMap`, `GossipEnvelope`, `TopologyUpdate`), Gossip/ what it is
-// about and how it is passed on (`GossipChannel`, which says how to own one), Session/ the TCP
+// about and how it is passed on (`GossipChannel`, which says how to own one), Digests/ how
+// Weft's hosts tell each other only what differs (`GossipDigest`, `PeerChange`), Session/ the TCP
 // session (`SessionCodec`), Passwords/ the passwords while they change (`PasswordRing`, and for
 // connections that live on `Reauthentication`), Keys/ keys of frames (`SealingTerms` says how both
 // ends seal, `KeyExchange` chooses keys by means of a `KeyOffer`), Topology/ the picture and the

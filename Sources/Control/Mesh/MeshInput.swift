@@ -49,6 +49,8 @@ public enum MeshInput: Sendable {
   /// The owner of a channel says that no peer can mean such a message, and why: the connection that
   /// it came over ends.
   case refuse(GossipMessage, problem: String)
+  /// The owner of a channel answers `MeshEffect.digestWanted`.
+  case digest(GossipChannel, GossipDigest)
   /// `nextDeadline` is reached.
   case deadline
   /// Be connected to these peers from now on, as well as to those before or, with `isReplacing`,
@@ -99,8 +101,11 @@ public enum MeshEffect: Sendable, Equatable {
   case peersForgotten([PeerName])
   /// A message came on a channel, for its owner.
   case heard(GossipMessage)
-  /// The owner of a channel is to tell all that it knows, by `MeshInput.tell`.
+  /// The owner of a channel is to tell all that it knows and the audience lacks, by
+  /// `MeshInput.tell`.
   case stateWanted(GossipChannel, by: GossipAudience)
+  /// The owner of a channel is to answer by `MeshInput.digest`, in any case.
+  case digestWanted(GossipChannel)
   /// Something people want to read in a log.
   case note(MeshNote)
 }

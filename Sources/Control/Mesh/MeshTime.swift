@@ -59,6 +59,8 @@ enum MeshTiming {
   static let announcement = Duration.seconds(1)
   /// News of others that are passed on together; Weave's wait for its routes, up to twice as long.
   static let news = Duration.milliseconds(50)
+  /// Until another neighbour is asked for what one was asked for.
+  static let answer: Duration = .seconds(2)
   /// From an update to the search for peers that are gone.
   static let collection = Duration.seconds(1)
   /// Between two keys of one direction, at least.
@@ -72,4 +74,10 @@ enum MeshTiming {
 extension Optional<MeshInstant> {
   /// Whether the moment has come.
   func isDue(_ now: MeshInstant) -> Bool { map { $0 <= now } ?? false }
+
+  /// The earlier of two moments, of which nil is never.
+  func earlier(_ other: MeshInstant?) -> MeshInstant? {
+    guard let own = self, let other else { return self ?? other }
+    return Swift.min(own, other)
+  }
 }

@@ -220,8 +220,8 @@ import Testing
     let unicast = [
       names[1]: names[1], names[2]: names[1], names[3]: names[3], names[4]: names[3],
     ]
-    let weights = GossipSample.weights(unicast, except: names[3])
-    #expect(weights.map(\.neighbour) == [names[1]] && weights.map(\.weight) == [2])
+    let weights = GossipSample.weights(of: [names[0], names[1]], unicast)
+    #expect(weights.map(\.neighbour) == [names[0], names[1]] && weights.map(\.weight) == [1, 2])
     #expect([1, 2, 3, 4, 100].map { GossipSample.count(peers: $0) } == [0, 2, 3, 4, 13])
     var random = SeededGenerator(seed: 1)
     var counts: [PeerName: Int] = [:]

@@ -28,7 +28,9 @@ import Testing
 
   @Test func whoForgetsPeersListensAnew() throws {
     var network = MachineNetwork(seed: 1)
-    for number: UInt8 in 1...3 { network.add(number) { $0.hasDiscovery = false } }
+    for number: UInt8 in 1...3 {
+      network.add(number) { ($0.hasDiscovery, $0.hasDigests) = (false, false) }
+    }
     network.connect(1, to: 2)
     network.connect(3, to: 2)
     network.run(for: .seconds(100))

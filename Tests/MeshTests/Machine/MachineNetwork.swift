@@ -264,7 +264,7 @@ struct MachineNetwork {
       hosts[number]?.keysReadAt = now.advanced(by: keyDelay)
       tell(number, .keysRead(except: []), after: keyDelay)
     case .peersForgotten(let names): hosts[number]?.forgotten += names
-    case .peersFound, .heard, .stateWanted: break
+    case .peersFound, .heard, .stateWanted, .digestWanted: break
     case .note(let note): hosts[number]?.notes.append(note)
     }
   }

@@ -50,7 +50,7 @@ import Testing
     #expect(events.count == 257)
     for (tag, event) in events.dropFirst().enumerated() {
       if let known = MessageTag(rawValue: UInt8(tag)) {
-        #expect(event == .message(known, payload: [9]) && tag <= 7)
+        #expect(event == .message(known, payload: [9]) && (tag <= 7 || tag == 16))
       } else {
         #expect(event == .unknownMessage(tag: UInt8(tag)) && tag > 7)
       }

@@ -22,7 +22,7 @@ import Testing
     #expect(options.name == nil && options.nickname == "hosta" && options.port == 6783)
     #expect(options.listenAddress.bits == 0 && options.targets.isEmpty)
     #expect(options.password == nil && options.hasDiscovery)
-    #expect(options.connectionCountMax == 200 && options.trustedSubnets.isEmpty)
+    #expect(options.connectionCountMax == 500 && options.trustedSubnets.isEmpty)
     #expect(options.acceptedPasswords.isEmpty && options.ciphers == nil)
     #expect(options.rekeySeconds == 3600)
   }

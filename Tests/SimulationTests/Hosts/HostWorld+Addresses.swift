@@ -33,7 +33,7 @@ extension HostWorld {
   /// Does what a control plane wants done beside it.
   func run(_ effect: Dispatcher.Effect, on machine: Machine, of daemon: Daemon) {
     switch effect {
-    case .lookUp, .hearRouters, .enforce, .check, .expose: break
+    case .lookUp, .hearRouters, .enforce, .check, .answerChecks, .expose: break
     case .save(let changes, let isAwaited):
       save(changes, areLasting: !isAwaited, on: machine, of: daemon) { [unowned self] problem in
         if isAwaited { tell(.saved(problem: problem), to: machine) }

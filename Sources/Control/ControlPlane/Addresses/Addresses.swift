@@ -87,6 +87,7 @@ struct Addresses: Part {
     case .heard(let message) where message.channel == Self.channel:
       hear(message, at: now, &outbox)
     case .stateWanted(Self.channel, let audience): tellState(to: audience, at: now)
+    case .digestWanted(Self.channel): outbox.tell(.digest(Self.channel, digest(at: now)))
     case .configured(let options):
       if let settings = options.allocation?.settings {
         allocator.setTakeover(after: settings.takesOverAfter)
@@ -152,6 +153,15 @@ struct Addresses: Part {
     // Making the state moves versions on, and nobody may hear of one that a crash could take back.
     collect()
     ledger.add(.say(state, to: audience))
+  }
+
+  /// The state is one item, which is told as a whole.
+  private mutating func digest(at now: MeshInstant) -> GossipDigest {
+    var hash: GossipHash = GossipHash()
+    hash.add(bytes: allocator.comparableState(at: now.time))
+    var digest: GossipDigest = GossipDigest()
+    digest.insert(hash.value, into: 0)
+    return digest
   }
 
   /// Puts what the allocator wants done into the ledger.

@@ -124,11 +124,12 @@ struct ClusterDirectory: Part {
     switch event {
     case .heard(let message) where message.channel == Self.channel: hear(message, &outbox)
     case .stateWanted(Self.channel, let audience):
-      // Hosts that are gone would be brought back to those who have forgotten them.
-      let known = documents.all.values.filter {
-        $0.kind != .host || $0.writer == name || attendance.present.contains($0.writer)
-      }
-      say(known.sorted { $0.key < $1.key }, to: audience, &outbox)
+      let turn: UInt8 = UInt8(truncatingIfNeeded: now.seconds)
+      say(documents.lacked(by: audience, withHosts: isTold, turn: turn), to: audience, &outbox)
+    case .digestWanted(Self.channel):
+      let digest: GossipDigest = documents.digest(withHosts: isTold)
+      // Policies that may be outdated are trusted again only once a neighbour has told its own.
+      outbox.tell(.digest(Self.channel, base.isOutdated ? digest.unlikeOthers(than: name) : digest))
     case .peersFound(let peers), .peersRestarting(let peers): note(peers, arePresent: true)
     case .peersForgotten(let peers): note(peers, arePresent: false)
     case .second:
@@ -152,6 +153,12 @@ struct ClusterDirectory: Part {
         agenda.overflow = 60
       }
     }
+  }
+
+  /// Whether a host's roster is passed on; that of one that is gone would be brought back to those
+  /// who have forgotten it.
+  private func isTold(_ host: PeerName) -> Bool {
+    host == name || attendance.present.contains(host)
   }
 
   private mutating func note(_ peers: [PeerName], arePresent: Bool) {

@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import Inet
+internal import Mesh
 internal import Policy
 internal import Reports
 
@@ -42,6 +43,24 @@ struct Document: Codable, Equatable {
   var key: String { "\(kind.rawValue) \(name)" }
   /// About how many bytes it takes.
   var size: Int { 64 + name.utf8.count + body.utf8.count }
+
+  /// Its bucket in the digest, which follows from the key alone.
+  var bucket: UInt8 { keyHash.bucket }
+
+  /// Stands for it in the digest.
+  var hash: UInt64 {
+    var hash: GossipHash = keyHash
+    hash.add(UInt64(truncatingIfNeeded: version))
+    hash.add(writer.bits)
+    hash.add(bytes: body.utf8)
+    return hash.value
+  }
+
+  private var keyHash: GossipHash {
+    var hash: GossipHash = GossipHash()
+    hash.add(bytes: key.utf8)
+    return hash
+  }
 
   /// Of two with one key every host keeps the same.
   func replaces(_ other: Document) -> Bool {
@@ -103,9 +122,11 @@ struct Document: Codable, Equatable {
 struct Documents {
   /// Bytes of all policies and services.
   static let ruleSizeMax: Int = 4 << 20
-  /// Bytes of all rosters; with the others and `Removals` they fit into what may wait for a
-  /// neighbour.
-  static let rosterSizeMax: Int = 8 << 20
+  /// Bytes of all rosters: 300 hosts with 110 containers of 500 bytes.
+  static let rosterSizeMax: Int = 16 << 20
+  /// Bytes of the rosters that are told at once; with all other documents they fit into what may
+  /// wait for a neighbour.
+  static let toldRosterSizeMax: Int = 8 << 20
 
   /// By key.
   private(set) var all: [String: Document] = [:]
@@ -118,6 +139,10 @@ struct Documents {
   private var superseded: Set<String> = []
   /// Which of them say that a policy or service is gone.
   var removals: Removals = Removals()
+  /// The digest of all but rosters.
+  private var ruleDigest: GossipDigest = GossipDigest()
+  /// What each host's roster adds to that.
+  private var rosterHashes: [PeerName: (hash: UInt64, bucket: UInt8)] = [:]
   /// Bytes that are left for rosters (true), and for policies and services.
   private var room: [Bool: Int] = [true: rosterSizeMax, false: ruleSizeMax]
 
@@ -142,6 +167,34 @@ struct Documents {
   /// Whether there are policies that have no effect here.
   var lacksPolicies: Bool {
     !superseded.isEmpty || unreadable.contains { all[$0]?.kind == .policy }
+  }
+
+  /// The digest of all policies and services, and of the rosters of some hosts.
+  func digest(withHosts isTold: (PeerName) -> Bool) -> GossipDigest {
+    var digest: GossipDigest = ruleDigest
+    for (host, one) in rosterHashes where isTold(host) { digest.insert(one.hash, into: one.bucket) }
+    return digest
+  }
+
+  /// Those of these documents that an audience lacks, by key.
+  ///
+  /// Of too many rosters, those from a bucket on that `turn` chooses: the others come next time.
+  func lacked(
+    by audience: GossipAudience, withHosts isTold: (PeerName) -> Bool, turn: UInt8
+  )
+    -> [Document]
+  {
+    var told: [Document] = all.values.filter {
+      ($0.kind != .host || isTold($0.writer)) && audience.lacks($0.bucket)
+    }
+    var rosters: [Document] = told.filter { $0.kind == .host }
+    var size: Int = rosters.reduce(0) { $0 + $1.size }
+    if size > Self.toldRosterSizeMax {
+      rosters.sort { ($0.bucket &- turn, $0.name) < ($1.bucket &- turn, $1.name) }
+      while size > Self.toldRosterSizeMax, let last = rosters.popLast() { size -= last.size }
+      told = rosters + told.filter { $0.kind != .host }
+    }
+    return told.map { ($0.key, $0) }.sorted { $0.0 < $1.0 }.map(\.1)
   }
 
   /// Whether it is newer than what is known.
@@ -178,6 +231,11 @@ struct Documents {
     let key: String = document.key
     drop(key)
     all[key] = document
+    if document.kind == .host {
+      rosterHashes[document.writer] = (document.hash, document.bucket)
+    } else {
+      ruleDigest.insert(document.hash, into: document.bucket)
+    }
     room[document.kind == .host, default: 0] -= Self.weight(document)
     if !document.isRemoval {
       if !understand(document) { unreadable.insert(key) }
@@ -203,6 +261,11 @@ struct Documents {
     superseded.remove(key)
     guard let document = all.removeValue(forKey: key) else { return }
     room[document.kind == .host, default: 0] += Self.weight(document)
+    if document.kind == .host {
+      rosterHashes[document.writer] = nil
+    } else {
+      ruleDigest.remove(document.hash, from: document.bucket)
+    }
     unreadable.remove(key)
     removals.remove(key)
     switch document.kind {

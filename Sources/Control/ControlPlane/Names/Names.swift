@@ -19,6 +19,7 @@ struct Names: Part {
   private let surroundings: Surroundings
   private let options: ControlPlane.NameOptions
   private var registry: NameRegistry
+  private var digests: NameDigests = NameDigests()
   /// Nil until it was started, and in a played world.
   private var server: NameServer?
   private var condition = ServerCondition()
@@ -153,10 +154,19 @@ struct Names: Part {
       hear(message, on: channel, at: now, &outbox)
     case .stateWanted(let wanted, let audience):
       guard let channel = NameChannel(wanted) else { return }
-      for payload in registry.state(of: channel, wallClock: wallClock) {
+      for payload in NameDigests.state(
+        of: channel, in: registry, for: audience, wallClock: wallClock)
+      {
         outbox.tell(.say(wanted, payload, to: audience))
       }
       return
+    case .digestWanted(let wanted):
+      guard let channel = NameChannel(wanted) else { return }
+      let digest: GossipDigest = digests.digest(of: channel, in: registry, wallClock: wallClock)
+      // Only a message shows that a neighbour's clock is right again.
+      let isListening: Bool = channel == .names && !strangeClocks.isEmpty
+      return outbox.tell(
+        .digest(wanted, isListening ? digest.unlikeOthers(than: registry.name) : digest))
     case .peersFound(let peers): registry.peersFound(peers)
     case .peersForgotten(let peers):
       registry.peersForgotten(peers)

@@ -47,7 +47,7 @@ extension ControlPlane {
       ciphers = nil
       rekeySeconds = 3600
       hasDiscovery = true
-      connectionCountMax = 200
+      connectionCountMax = 500
       trustedSubnets = []
     }
   }
@@ -70,6 +70,7 @@ extension ControlPlane.MeshOptions {
     var machine = MeshMachine.Options(name: name, uid: uid, nickname: nickname)
     machine.port = port
     machine.channels = channels
+    machine.digestedChannels = channels
     machine.hasSegments = hasSegments
     machine.passwords = passwords
     if let ciphers { machine.suites = ciphers }

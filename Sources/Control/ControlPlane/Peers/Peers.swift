@@ -176,6 +176,7 @@ struct Peers: Part {
     case .probes(let probes): send(probes)
     case .say(let channel, let payload, let audience):
       take(.tell(channel, payload, to: audience), at: now, &outbox)
+    case .digest(let channel, let digest): take(.digest(channel, digest), at: now, &outbox)
     case .refuse(let message, let problem):
       take(.refuse(message, problem: problem), at: now, &outbox)
     default: break
@@ -273,6 +274,7 @@ struct Peers: Part {
       case .heard(let message): outbox.tell(.heard(message))
       case .stateWanted(let channel, let audience):
         outbox.tell(.stateWanted(channel, by: audience))
+      case .digestWanted(let channel): outbox.tell(.digestWanted(channel))
       case .peersFound(let peers):
         absent.subtract(peers)
         outbox.tell(.peersFound(peers))

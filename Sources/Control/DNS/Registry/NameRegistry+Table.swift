@@ -8,6 +8,7 @@ extension NameRegistry {
   mutating func put(_ entry: NameEntry) {
     let hostname = entry.hostname.lowerCasedName
     let former = entriesOfName[hostname, default: []].put(entry)
+    changeCount += 1
     if former == nil {
       count += 1
       if entry.origin == name { namesOfContainer[entry.container, default: []].insert(hostname) }
@@ -36,6 +37,7 @@ extension NameRegistry {
       let kept = entries.filter { !isGone($0) }
       entriesOfName[hostname] = kept.isEmpty ? nil : kept
       count -= entries.count - kept.count
+      changeCount += 1
       for var entry in entries where isGone(entry) {
         if entry.origin == name, !kept.contains(where: { $0.container == entry.container }) {
           namesOfContainer[entry.container]?.remove(hostname)

@@ -35,6 +35,9 @@ public struct NameRegistry: Sendable {
   /// lie in the future, or there are too many.
   public private(set) var refusedCount: UInt64 = 0
 
+  /// Counts up whenever an entry comes, changes or goes.
+  public internal(set) var changeCount: UInt64 = 0
+
   let countMax: Int
   /// Peers that are there; others' entries are not kept.
   private var peers: Set<PeerName> = []
@@ -97,6 +100,9 @@ public struct NameRegistry: Sendable {
     for name in entriesOfName.keys.sorted() { entries += entriesOfName[name, default: []] }
     return entries
   }
+
+  /// The same in any order, without a copy.
+  public var unorderedEntries: some Sequence<NameEntry> { entriesOfName.values.joined() }
 
   /// The entries of one name that hold, whatever its case.
   public func entries(of hostname: String) -> [NameEntry] {
@@ -352,6 +358,12 @@ public struct NameRegistry: Sendable {
     case .names: NameMessage.gobs(entries, timestamp: wallClock, areUnique: true)
     case .balancing: balancing.state
     }
+  }
+
+  /// The entries that some hosts have made, as messages.
+  public func names(ofHosts isWanted: (PeerName) -> Bool, wallClock: Int64) -> [[UInt8]] {
+    let wanted: [NameEntry] = unorderedEntries.filter { isWanted($0.origin) }
+    return NameMessage.gobs(wanted, timestamp: wallClock, areUnique: true)
   }
 
   /// What this host changed since the last call.

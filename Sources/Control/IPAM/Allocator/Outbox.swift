@@ -74,10 +74,27 @@ extension AddressAllocator {
     return encodedState()
   }
 
+  /// Bytes that are equal at two peers if neither has anything to learn from the other's `state`.
+  ///
+  /// A peer that waits to hear what others think has bytes that nobody else has. They are for a
+  /// hash only: like `state` they may tell of changes that are not saved yet.
+  public mutating func comparableState(at now: Duration) -> [UInt8] {
+    advance(to: now)
+    let isWaiting: Bool =
+      listensUntil != nil || isCutOff || !disputes.isEmpty || !strangers.isEmpty || !heirs.isEmpty
+      || takeovers.contains { !$0.value.awaits.isEmpty }
+    return currentState().gob(from: .unknown) + (isWaiting ? name.octets : [])
+  }
+
   private mutating func encodedState() -> [UInt8] {
+    var state: AddressState = currentState()
+    state.time = epoch.map { $0 &+ Int(clamping: now.components.seconds) } ?? 0
+    return state.gob(from: name)
+  }
+
+  private mutating func currentState() -> AddressState {
     countFree()
     var state = AddressState()
-    state.time = epoch.map { $0 &+ Int(clamping: now.components.seconds) } ?? 0
     state.nicknames[name] = nickname
     let owners = ring.owners
     for (peer, known) in peers where known.isHere || owners.contains(peer) {
@@ -85,7 +102,7 @@ extension AddressAllocator {
     }
     state.ring = ring.isEmpty ? nil : ring
     state.votes = election?.votes
-    return state.gob(from: name)
+    return state
   }
 
   /// Brings the free counts of our entries up to date.

@@ -13,6 +13,9 @@ public import Inet
 ///   `refuse`.
 /// - `MeshEffect.stateWanted`, somebody is to hear everything: it says all that it knows, by `tell`
 ///   to that audience.
+/// - `MeshEffect.digestWanted`, if it is among `Options.digestedChannels`: it answers with the
+///   `GossipDigest` of its state. Then it says of its state only the buckets that the audience
+///   `lacks`, and nothing at all to neighbours that know the same.
 /// - `MeshEffect.peersFound` and `peersForgotten`: it forgets what it kept about those who are
 ///   gone.
 ///
@@ -57,13 +60,22 @@ public struct GossipAudience: Hashable, Sendable {
     case neighbours(except: PeerName?)
     /// Those that a peer's broadcast reaches through us; nil: ours.
     case tree(of: PeerName?, except: PeerName?)
-    case neighbour(PeerName)
+    /// Some of our neighbours.
+    case these([PeerName])
     case peer(PeerName)
   }
 
   let range: Range
+  /// The buckets of the digest in which it knows something else; nil: all.
+  private let buckets: Set<UInt8>?
 
-  init(_ range: Range) { self.range = range }
+  init(_ range: Range, buckets: Set<UInt8>? = nil) {
+    self.range = range
+    self.buckets = buckets
+  }
+
+  /// Whether it may lack items that are in a bucket of the owner's digest.
+  public func lacks(_ bucket: UInt8) -> Bool { buckets?.contains(bucket) ?? true }
 
   /// Nobody: for what is already where it has to be.
   public static let nobody = GossipAudience(.nobody)

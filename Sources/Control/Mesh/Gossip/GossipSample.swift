@@ -7,11 +7,11 @@ enum GossipSample {
   /// Neighbours with their weights, the number of peers that are reached through each; by name.
   typealias Weights = [(neighbour: PeerName, weight: Int)]
 
-  /// The weights of all neighbours in the routes, without the one where the data came from.
-  static func weights(_ unicast: [PeerName: PeerName], except: PeerName?) -> Weights {
-    var weights: [PeerName: Int] = [:]
-    for hop in unicast.values where hop != except { weights[hop, default: 0] += 1 }
-    return weights.map { ($0.key, $0.value) }.sorted { $0.0 < $1.0 }
+  /// The weights of neighbours in the routes; one that is too new for them has 1.
+  static func weights(of neighbours: [PeerName], _ unicast: [PeerName: PeerName]) -> Weights {
+    var behind: [PeerName: Int] = [:]
+    for (peer, hop) in unicast where peer != hop { behind[hop, default: 0] += 1 }
+    return neighbours.map { ($0, 1 + behind[$0, default: 0]) }
   }
 
   /// How many of them hear it in a mesh of so many peers, ourselves too: 2·log₂, rounded down.

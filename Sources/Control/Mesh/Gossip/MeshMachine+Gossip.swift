@@ -62,17 +62,19 @@ extension MeshMachine {
     switch audience.range {
     case .nobody: break
     case .neighbours(let except):
-      let chosen = someNeighbours(except: except)
+      var chosen = someNeighbours(except: except)
+      // What we have heard, most of those with digests have heard as well.
+      for neighbour in chosen where except != nil && compares(channel, with: neighbour) {
+        exchanges[channel]?.offer(to: neighbour, wantsAnswer: false)
+        chosen.removeAll { $0 == neighbour }
+      }
       send(.gossip, payloads, channel, source: options.name, to: chosen)
     case .tree(let root, let except):
       // What we said ourselves has reached everybody already.
       guard root != options.name else { return }
-      renewGossipRoutes()
-      let source = root ?? options.name
-      let next = routes.all.broadcast(from: source).filter { $0 != except }
-      send(.gossipBroadcast, payloads, channel, source: source, to: next)
-    case .neighbour(let name):
-      send(.gossip, payloads, channel, source: options.name, to: [name])
+      let next = branches(from: root).filter { $0 != except }
+      send(.gossipBroadcast, payloads, channel, source: root ?? options.name, to: next)
+    case .these(let names): send(.gossip, payloads, channel, source: options.name, to: names)
     case .peer(let name):
       for payload in payloads {
         let envelope = GossipEnvelope(
@@ -82,20 +84,32 @@ extension MeshMachine {
     }
   }
 
-  /// A random choice of neighbours, those that more peers are behind rather than others.
-  mutating func someNeighbours(except: PeerName?) -> [PeerName] {
-    renewGossipRoutes()
-    let weights = GossipSample.weights(routes.all.unicast, except: except).filter {
-      sessionOfPeer[$0.neighbour] != nil
+  /// The neighbours that a peer's broadcast reaches through us; nil: ours.
+  private mutating func branches(from root: PeerName?) -> [PeerName] {
+    guard let root else { return topology.own.connections.map(\.peer) }
+    // In a full mesh that is nobody, which shows without a walk over all connections.
+    if let source = topology.peers[root],
+      sessionOfPeer.keys.allSatisfy({ $0 == root || source.connection(with: $0) != nil })
+    {
+      return []
     }
+    renewGossipRoutes()
+    return routes.all.broadcast(from: root)
+  }
+
+  /// A random choice of neighbours, those that more peers were lately behind rather than others.
+  mutating func someNeighbours(except: PeerName?) -> [PeerName] {
+    let neighbours = topology.own.connections.map(\.peer).filter { $0 != except }
     return GossipSample.choose(
-      GossipSample.count(peers: topology.peers.count), of: weights, random: &random)
+      GossipSample.count(peers: topology.peers.count),
+      of: GossipSample.weights(of: neighbours, routes.all.unicast), random: &random)
   }
 
   /// Sends a unicast on as it is, but never back: that would be a circle.
   private mutating func relay(_ payload: [UInt8], to destination: PeerName, from: PeerName) {
-    renewGossipRoutes()
-    guard let hop = routes.all.unicast[destination], hop != from, let session = sessionOfPeer[hop]
+    if sessionOfPeer[destination] == nil { renewGossipRoutes() }
+    let hop = sessionOfPeer[destination] == nil ? routes.all.unicast[destination] : destination
+    guard let hop, hop != from, let session = sessionOfPeer[hop]
     else {
       return note(
         .messages, .debug, "no way for a gossip message",
@@ -132,20 +146,34 @@ extension MeshMachine {
 
   // MARK: Everything
 
-  /// Tells some neighbours everything.
+  /// Tells some neighbours everything, or compares it with theirs.
   mutating func gossipEverything() {
-    tellTopology(about: nil, to: someNeighbours(except: nil))
-    for channel in options.channels.sorted() {
-      ownerEffects.append(.stateWanted(channel, by: .neighbours))
+    for channel in [.topology] + options.channels.sorted() {
+      let hearers = someNeighbours(except: nil).filter { !compares(channel, with: $0) }
+      if !hearers.isEmpty { tellState(of: channel, to: hearers) }
+    }
+    compareEverything()
+  }
+
+  /// Has a new neighbour know everything; one without digests only if it `mayLack` something.
+  mutating func sendEverything(to neighbour: PeerName, mayLack: Bool) {
+    for channel in [.topology] + options.channels.sorted()
+    where mayLack || compares(channel, with: neighbour) {
+      catchUp(neighbour, on: channel)
     }
   }
 
-  /// Tells a new neighbour everything.
-  mutating func sendEverything(to neighbour: PeerName) {
-    tellTopology(about: nil, to: [neighbour])
-    for channel in options.channels.sorted() {
-      ownerEffects.append(.stateWanted(channel, by: GossipAudience(.neighbour(neighbour))))
+  private mutating func catchUp(_ neighbour: PeerName, on channel: GossipChannel) {
+    if compares(channel, with: neighbour) {
+      offerState(of: channel, to: neighbour)
+    } else {
+      tellState(of: channel, to: [neighbour])
     }
+  }
+
+  private mutating func tellState(of channel: GossipChannel, to neighbours: [PeerName]) {
+    guard channel != .topology else { return tellTopology(about: nil, to: neighbours) }
+    ownerEffects.append(.stateWanted(channel, by: GossipAudience(.these(neighbours))))
   }
 
   // MARK: Neighbours that take little
@@ -162,8 +190,6 @@ extension MeshMachine {
     let neighbour = peering.features.name
     topologyChannel.resume(neighbour, now: now)
     connections[session]?.peering?.owedChannels = []
-    for channel in peering.owedChannels.sorted() {
-      ownerEffects.append(.stateWanted(channel, by: GossipAudience(.neighbour(neighbour))))
-    }
+    for channel in peering.owedChannels.sorted() { catchUp(neighbour, on: channel) }
   }
 }

@@ -13,24 +13,23 @@ extension MeshMachine {
       let payload = message.payload
       let name = message.channel.name
       guard !topologyChannel.merged.contains(payload, channel: name, now: now) else { return }
-      let merge = try merge(payload)
+      let merge = merge(try update(payload))
       // What there was no room for may be said again.
       if merge.leftOutCount == 0 {
         _ = topologyChannel.merged.insert(payload, channel: name, now: now)
       }
-      guard !merge.changed.isEmpty else { return }
-      let chosen = someNeighbours(except: message.neighbour)
-      topologyChannel.collect(merge.changed, for: chosen, now: now)
+      topologyChannel.passOn(merge.changed, from: message.neighbour, now: now)
     case .broadcast:
       // Only older peers than those of today say it to everybody.
-      tell(.topology, messages(about: try merge(message.payload).all), to: message.onward)
+      let names = merge(try update(message.payload)).all
+      tell(.topology, messages(about: names), to: message.onward)
     case .unicast:
       throw GossipError(channel: message.channel, problem: "the channel has no unicasts")
     }
   }
 
-  private mutating func merge(_ payload: [UInt8]) throws(GossipError) -> Topology.Merge {
-    let update = try update(payload)
+  /// Takes descriptions into the picture, and does what follows from them.
+  mutating func merge(_ update: TopologyUpdate) -> Topology.Merge {
     var merge = topology.merge(update, random: &random)
     topology.recall(forgottenPeers, after: &merge, now: now, random: &random)
     if !isRestarted, update.peers.contains(where: isEarlierSelf) {
@@ -80,11 +79,14 @@ extension MeshMachine {
 
   /// Tells the others about us and these peers.
   mutating func announce(_ names: Set<PeerName>) {
+    tellOwnChange()
     var hearers = someNeighbours(except: nil)
     if hastyPause != nil {
       hearers += names.subtracting(hearers).filter { sessionOfPeer[$0] != nil }.sorted()
     }
-    tellTopology(about: names.union([options.name]), to: hearers)
+    let comparing = hearers.filter { compares(.topology, with: $0) }
+    for neighbour in comparing { offerVersions(of: names, to: neighbour) }
+    tellTopology(about: names.union([options.name]), to: hearers.filter { !comparing.contains($0) })
   }
 
   /// Tells a neighbour that was started anew what it said before, which others may still believe:
@@ -110,9 +112,14 @@ extension MeshMachine {
 
   /// Tells neighbours what was noted for them, as it is known now.
   mutating func tellNews() {
-    let congested = Set(sessionOfPeer.keys.filter { isCongested($0) })
+    if topologyChannel.hasHeardNews { topologyChannel.share(among: someNeighbours(except: nil)) }
+    let congested = Set(topologyChannel.hearers.filter { isCongested($0) })
     var encoded: [Set<PeerName>: [[UInt8]]] = [:]
     for (neighbour, names) in topologyChannel.takeNews(except: congested) {
+      if compares(.topology, with: neighbour) {
+        offerVersions(of: names, to: neighbour)
+        continue
+      }
       let payloads = encoded[names] ?? messages(about: names)
       encoded[names] = payloads
       send(.gossip, payloads, .topology, source: options.name, to: [neighbour])

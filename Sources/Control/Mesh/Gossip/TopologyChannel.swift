@@ -14,13 +14,17 @@ struct TopologyChannel: Sendable {
   private var announcedAt: MeshInstant?
   /// When peers that are gone are looked for; nil: nothing changed.
   private(set) var collectAt: MeshInstant?
+  /// Whom there is news of, with the neighbour that told it.
+  private var heard: [PeerName: PeerName] = [:]
+  /// Whose descriptions each neighbour has asked for.
+  private var wanted: [PeerName: Set<PeerName>] = [:]
   /// Whom each neighbour is to hear of next.
   private var news: [PeerName: Set<PeerName>] = [:]
   /// When they do; nil: there is nothing to tell, or nobody who can take it.
   private(set) var newsAt: MeshInstant?
 
   /// When something is to be done.
-  var nextDeadline: MeshInstant? { [announceAt, collectAt, newsAt].compactMap(\.self).min() }
+  var nextDeadline: MeshInstant? { announceAt.earlier(collectAt).earlier(newsAt) }
 
   // MARK: About ourselves
 
@@ -54,8 +58,30 @@ struct TopologyChannel: Sendable {
 
   // MARK: About others
 
-  /// Notes whom neighbours are to hear of, in one message with what else comes until then: in a
+  /// Notes news that are to be passed on, in one message with what else comes until then: in a
   /// mesh that changes much, each peer would otherwise pass on every message of all.
+  mutating func passOn(_ names: Set<PeerName>, from neighbour: PeerName, now: MeshInstant) {
+    guard !names.isEmpty else { return }
+    for name in names { heard[name] = neighbour }
+    newsAt = newsAt ?? now.advanced(by: MeshTiming.news)
+  }
+
+  /// Whether there are news for which no neighbours were chosen yet.
+  var hasHeardNews: Bool { !heard.isEmpty }
+
+  /// The neighbours that are to hear something.
+  var hearers: [PeerName] { Array(news.keys) }
+
+  /// These neighbours are to hear the news, except what they have told themselves.
+  mutating func share(among neighbours: [PeerName]) {
+    for neighbour in neighbours {
+      let names: [PeerName] = heard.compactMap { $0.value == neighbour ? nil : $0.key }
+      if !names.isEmpty { news[neighbour, default: []].formUnion(names) }
+    }
+    heard = [:]
+  }
+
+  /// Notes whom neighbours are to hear of with the next news.
   mutating func collect(_ names: Set<PeerName>, for neighbours: [PeerName], now: MeshInstant) {
     guard !neighbours.isEmpty else { return }
     for neighbour in neighbours { news[neighbour, default: []].formUnion(names) }
@@ -75,6 +101,19 @@ struct TopologyChannel: Sendable {
   /// A neighbour can take something again.
   mutating func resume(_ neighbour: PeerName, now: MeshInstant) {
     if news[neighbour] != nil { newsAt = now }
+  }
+
+  /// A neighbour asks for descriptions; however often, it is answered once for each input.
+  mutating func noteWanted(_ names: [PeerName], by neighbour: PeerName) {
+    guard wanted[neighbour]?.count ?? 0 < TopologyUpdate.peerCountMax else { return }
+    wanted[neighbour, default: []].formUnion(names)
+  }
+
+  /// What neighbours have asked for, all by name.
+  mutating func takeWanted() -> [(neighbour: PeerName, names: [PeerName])] {
+    guard !wanted.isEmpty else { return [] }
+    defer { wanted = [:] }
+    return wanted.sorted { $0.key < $1.key }.map { ($0.key, $0.value.sorted()) }
   }
 
   /// Somebody is a neighbour no more.

@@ -27,11 +27,22 @@ struct MeshConnection: Sendable {
     var owedChannels: Set<GossipChannel> = []
     /// When the next heartbeat of the TCP session is due.
     var heartbeatAt: MeshInstant
+    /// Whether both ends have the feature `quiet`.
+    var isQuiet: Bool = false
+    /// How long the other end may be silent.
+    var silenceMax: Duration = MeshTiming.silence
+
+    /// A heartbeat of the session came, which may say in how many seconds the next one does.
+    mutating func hearHeartbeat(_ payload: [UInt8]) {
+      guard isQuiet, let seconds = payload.first else { return }
+      silenceMax = max(MeshTiming.silence, .seconds(2 * Int(seconds)))
+    }
 
     /// Lets the overlays do something, where they are; whether the data plane has to know of it.
     mutating func letOverlay(
-      _ work: (inout OverlaySwitch) -> [OverlayEffect]
+      at upkeep: Upkeep, _ work: (inout OverlaySwitch) -> [OverlayEffect]
     ) -> (effects: [OverlayEffect], isNews: Bool) {
+      overlay.setUpkeep(upkeep)
       let before = (overlay.fastdpLink, overlay.sleeveLink, overlay.chosen)
       let effects = work(&overlay)
       return (effects, before != (overlay.fastdpLink, overlay.sleeveLink, overlay.chosen))
@@ -92,16 +103,17 @@ struct MeshConnection: Sendable {
 
   /// When the other end must have said something.
   var silenceDeadline: MeshInstant {
-    if peering != nil || contest != nil { return heardAt.advanced(by: MeshTiming.silence) }
+    if let silenceMax = peering?.silenceMax { return heardAt.advanced(by: silenceMax) }
+    if contest != nil { return heardAt.advanced(by: MeshTiming.silence) }
     return beganAt.advanced(by: hasHeader ? MeshTiming.handshake : MeshTiming.header)
   }
 
   /// When something is to be done.
   var nextDeadline: MeshInstant {
     guard let peering else { return contest?.until ?? silenceDeadline }
-    let others = [peering.overlay.nextDeadline, peering.reauthentication?.nextDeadline]
-    return ([silenceDeadline, peering.heartbeatAt] + others.compactMap(\.self)).min()
-      ?? silenceDeadline
+    let own: MeshInstant = min(silenceDeadline, peering.heartbeatAt)
+    return peering.overlay.nextDeadline.earlier(peering.reauthentication?.nextDeadline).earlier(own)
+      ?? own
   }
 
   /// Bytes came, perhaps of a header: five letters, two versions and the flag of encryption.

@@ -54,6 +54,7 @@ extension MeshMachine {
         let neighbour = connections[rival]?.peering?.features
         contest.begin(now: now, patience: patience(for: neighbour), isDistant: false)
         connections[session]?.contest = contest
+        deadlineChanged(of: session)
       }
       if let holder = holder(against: contest) {
         refuse(session, contest.features, for: holder.host, uid: holder.uid)

@@ -52,8 +52,9 @@ extension MeshMachine {
   mutating func withOverlay(
     of session: SessionIdentifier, _ work: (inout OverlaySwitch) -> [OverlayEffect]
   ) {
-    guard let wanted = connections[session]?.peering?.letOverlay(work) else { return }
-    if wanted.isNews { areLinksStale = true }
+    let upkeep: Upkeep = upkeep
+    guard let wanted = connections[session]?.peering?.letOverlay(at: upkeep, work) else { return }
+    if wanted.isNews { staleLinks.insert(session) }
     for effect in wanted.effects { carryOut(effect, on: session) }
     deadlineChanged(of: session)
   }

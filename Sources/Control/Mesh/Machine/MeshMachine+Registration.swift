@@ -11,6 +11,7 @@ extension MeshMachine {
     do throws(RegistrationError) {
       let features = try check(map, connection)
       if let target = connection.dialed { maker.answered(target, peer: features.name) }
+      isPlanNeeded = true
       if !waitForNamesake(features, on: session) { admit(features, on: session) }
     } catch {
       end(session, SessionEnding(refusal: error.refusal, problem: error.problem))
@@ -82,6 +83,9 @@ extension MeshMachine {
     overlayOptions.port = options.port
     overlayOptions.overlayMTU = options.overlayMTU
     overlayOptions.isLively = options.isLively && features.extensions.contains(FeatureWord.lively)
+    overlayOptions.isQuiet =
+      overlayOptions.isLively && options.hasDigests
+      && features.extensions.contains(FeatureWord.quiet)
     overlayOptions.hasShortIDs = features.shortID != nil
     let overlay: OverlaySwitch
     do throws(OverlayError) {
@@ -93,7 +97,7 @@ extension MeshMachine {
     return MeshConnection.Peering(
       features: features, uid: uid, overlay: overlay,
       reauthentication: reauthentication(features, connection),
-      heartbeatAt: now.advanced(by: MeshTiming.heartbeat))
+      heartbeatAt: now.advanced(by: MeshTiming.heartbeat), isQuiet: overlayOptions.isQuiet)
   }
 
   /// How frames are sealed.
@@ -140,7 +144,9 @@ extension MeshMachine {
     _ peering: MeshConnection.Peering, _ connection: MeshConnection, _ session: SessionIdentifier
   ) {
     let features = peering.features
-    if routes.dueAt != nil { calculateRoutes() }
+    beginComparing(with: features)
+    // Routes tell whether it may lack something; digests tell it for less.
+    if routes.dueAt != nil, !compares(.topology, with: features.name) { calculateRoutes() }
     let known = topology.peers[features.name]
     let isNews = known?.uid != features.uid || routes.established.unicast[features.name] == nil
     let earlier = [known, forgottenPeers.description(of: features.name, now: now)]
@@ -171,7 +177,7 @@ extension MeshMachine {
         "encrypted": connection.codec.sessionKey == nil ? "false" : "true",
       ])
     if let earlier, earlier.uid != known?.uid { remind(of: earlier) }
-    if isNews { sendEverything(to: features.name) }
+    sendEverything(to: features.name, mayLack: isNews)
     let now = now
     withOverlay(of: session) { $0.confirm(now: now) }
     // Our passwords may have changed since the session began.
@@ -186,6 +192,8 @@ extension MeshMachine {
     guard sessionOfPeer[name] == session else { return }
     sessionOfPeer[name] = nil
     topologyChannel.leave(name)
+    endComparing(with: name)
+    sightings = nil
     topology.removeConnection(with: name)
     topologyChanged(about: [name])
     isForwardingStale = true

@@ -64,6 +64,8 @@ extension MeshMachine {
       extensions: options.isLively ? [FeatureWord.lively, FeatureWord.ecn] : [])
     if options.hasSegments { features.extensions += [FeatureWord.segments, FeatureWord.checksums] }
     if options.outlivesDaemon { features.extensions.append(FeatureWord.restart) }
+    if options.isLively, options.hasDigests { features.extensions.append(FeatureWord.quiet) }
+    features.digests = digestedChannels.map(\.name).sorted()
     if options.passwords != nil {
       features.suites = options.suites.isEmpty ? nil : options.suites.map(\.name)
       features.canReauthenticate = true
@@ -135,11 +137,12 @@ extension MeshMachine {
   mutating func take(_ tag: MessageTag, _ payload: [UInt8], on session: SessionIdentifier) {
     guard let peer = connections[session]?.peering?.features.name else { return }
     switch tag {
-    case .heartbeat: break
+    case .heartbeat: connections[session]?.peering?.hearHeartbeat(payload)
     case .legacyEstablished, .legacyFragmentationReceived, .legacyPathMTUVerified:
       counts.unknownMessages += 1
-    case .gossip, .gossipUnicast, .gossipBroadcast:
+    case .gossip, .gossipUnicast, .gossipBroadcast, .digest:
       do throws(GossipError) {
+        guard tag != .digest else { return try receiveDigest(payload, from: peer) }
         try receiveGossip(tag, payload, from: peer)
       } catch {
         end(session, SessionEnding(refusal: .closed, problem: error.description))
@@ -171,6 +174,7 @@ extension MeshMachine {
   mutating func end(_ session: SessionIdentifier, _ ending: SessionEnding) {
     guard let connection = connections.removeValue(forKey: session) else { return }
     if !ending.isClosed { effects.append(.close(session)) }
+    deadlines[session] = nil
     strangers.remove(session)
     heldKeyControls.removeAll { $0.session == session }
     if let peering = connection.peering {

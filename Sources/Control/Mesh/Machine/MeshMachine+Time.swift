@@ -5,12 +5,12 @@ import Inet
 extension MeshMachine {
   /// When `MeshInput.deadline` is due; nil: never.
   public var nextDeadline: MeshInstant? {
-    let own = [
-      gossipAt, topologyChannel.nextDeadline, routes.dueAt,
-      maker.nextDeadline(makerView(withDiscovery: false)),
-    ]
-    return (own + [connectionsDeadline]).compactMap(\.self).min()
+    gossipAt.earlier(topologyChannel.nextDeadline).earlier(routes.dueAt).earlier(dialAt)
+      .earlier(answerDeadline).earlier(connectionsDeadline)
   }
+
+  /// How often links are tested.
+  var upkeep: Upkeep { Upkeep(neighbourCount: sessionOfPeer.count) }
 
   /// A connection may have something to do earlier than before.
   ///
@@ -18,14 +18,20 @@ extension MeshMachine {
   /// `deadline` has to look at all connections.
   mutating func deadlineChanged(of session: SessionIdentifier) {
     guard let deadline = connections[session]?.nextDeadline else { return }
-    connectionsDeadline = min(connectionsDeadline ?? deadline, deadline)
+    deadlines[session] = deadline
+    connectionsDeadline = connectionsDeadline.earlier(deadline)
   }
 
   /// Does everything that is due.
   mutating func advance() {
     let now = now
     if !contests.isEmpty { decideContests() }
-    for session in sessions(where: { $0.nextDeadline <= now }) { advance(session) }
+    let due: [SessionIdentifier] = deadlines.compactMap { $0.value <= now ? $0.key : nil }
+    for session in due.sorted(by: { $0.number < $1.number }) {
+      advance(session)
+      deadlines[session] = connections[session]?.nextDeadline
+    }
+    if answerDeadline.isDue(now) { giveUpAnswers() }
     if topologyChannel.collectAt.isDue(now) { collectGarbage() }
     if topologyChannel.newsAt.isDue(now) { tellNews() }
     if let names = topologyChannel.takeAnnouncement(now: now) { announce(names) }
@@ -34,8 +40,8 @@ extension MeshMachine {
       gossipAt = next > now ? next : now.advanced(by: MeshTiming.gossip)
       gossipEverything()
     }
-    connectionsDeadline = connections.values.map(\.nextDeadline).min()
-    if maker.nextDeadline(makerView(withDiscovery: false)).isDue(now) { isPlanNeeded = true }
+    connectionsDeadline = deadlines.values.min()
+    if dialAt.isDue(now) { isPlanNeeded = true }
   }
 
   private mutating func advance(_ session: SessionIdentifier) {
@@ -43,8 +49,10 @@ extension MeshMachine {
     guard connection.silenceDeadline > now else { return endSilent(session) }
     guard let peering = connection.peering else { return }
     if peering.heartbeatAt <= now {
-      connections[session]?.peering?.heartbeatAt = now.advanced(by: MeshTiming.heartbeat)
-      send(.heartbeat, [], on: session)
+      let pause: Duration = peering.isQuiet ? upkeep.sessionHeartbeat : MeshTiming.heartbeat
+      connections[session]?.peering?.heartbeatAt = now.advanced(by: pause)
+      let seconds: UInt8 = UInt8(clamping: pause.components.seconds)
+      send(.heartbeat, peering.isQuiet ? [seconds] : [], on: session)
     }
     if peering.overlay.nextDeadline.isDue(now) {
       let now = now
@@ -56,10 +64,10 @@ extension MeshMachine {
   }
 
   private mutating func endSilent(_ session: SessionIdentifier) {
-    let isConnection = connections[session]?.peering != nil
-    let problem =
-      isConnection
-      ? "nothing was heard from it for 60 s" : "it did not present itself in time: is it a peer?"
+    let problem: String =
+      connections[session]?.peering.map {
+        "nothing was heard from it for \($0.silenceMax.components.seconds) s"
+      } ?? "it did not present itself in time: is it a peer?"
     end(session, SessionEnding(refusal: .slow, problem: problem, isSilence: true))
   }
 

@@ -15,7 +15,12 @@ extension MeshMachine {
 
   /// Between announcements, and between calculations of routes, after a restart or when a
   /// neighbour has joined; else nil.
-  var hastyPause: Duration? { [haste, joining].compactMap { $0.pause(parts: 2, now: now) }.min() }
+  ///
+  /// It grows with the number of neighbours, as an announcement is work for each of them.
+  var hastyPause: Duration? {
+    [haste, joining].compactMap { $0.pause(parts: 2, now: now) }.min()
+      .map { max($0, .milliseconds(sessionOfPeer.count)) }
+  }
 
   /// Forgets everybody who cannot be reached.
   mutating func collectGarbage() {
@@ -39,31 +44,30 @@ extension MeshMachine {
   mutating func calculateRoutes() {
     routes.calculate(topology, now: now)
     isForwardingStale = true
+    sightings = nil
     isPlanNeeded = true
   }
 
   /// Works out what the data plane has to know of neighbours; of peers only if others can be
   /// reached than before, as overlays have news more often than the topology, and it is much.
   mutating func renewLinks() {
-    let neighbours = forwardingNeighbours
-    guard neighbours.elementsEqual(forwarding.neighbours, by: Self.areAlikeForRoutes) else {
-      return renewForwarding()
+    var changed: [(index: Int, neighbour: MeshForwarding.Neighbour)] = []
+    for now in staleLinks.compactMap({ neighbour($0) }) {
+      guard let index = forwarding.neighbours.firstIndex(where: { $0.name == now.name }),
+        forwarding.neighbours[index].isEstablished == now.isEstablished
+      else { return renewForwarding() }
+      if forwarding.neighbours[index] != now { changed.append((index, now)) }
     }
-    areLinksStale = false
-    guard neighbours != forwarding.neighbours else { return }
-    forwarding.neighbours = neighbours
-    effects.append(.forwardingChanged)
+    staleLinks = []
+    for (index, neighbour) in changed { forwarding.neighbours[index] = neighbour }
+    if !changed.isEmpty { effects.append(.forwardingChanged) }
   }
-
-  private static func areAlikeForRoutes(
-    _ one: MeshForwarding.Neighbour, _ other: MeshForwarding.Neighbour
-  ) -> Bool { one.name == other.name && one.isEstablished == other.isEstablished }
 
   /// Works out what the data plane has to know, and says so if it is something new.
   mutating func renewForwarding() {
     isForwardingStale = false
-    areLinksStale = false
-    let neighbours = forwardingNeighbours
+    staleLinks = []
+    let neighbours = sessionOfPeer.sorted { $0.key < $1.key }.compactMap { neighbour($0.value) }
     let usable = Set(neighbours.filter(\.isEstablished).map(\.name))
     var peers: [MeshForwarding.Peer] = []
     for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
@@ -84,23 +88,21 @@ extension MeshMachine {
     effects.append(.forwardingChanged)
   }
 
-  private var forwardingNeighbours: [MeshForwarding.Neighbour] {
-    sessionOfPeer.sorted { $0.key < $1.key }.compactMap { name, session in
-      guard let connection = connections[session], let peering = connection.peering else {
-        return nil
-      }
-      let overlay = peering.overlay
-      let words = peering.features.extensions
-      var neighbour = MeshForwarding.Neighbour(
-        name: name, connectionUID: peering.uid, local: connection.local,
-        isSealed: overlay.key != nil, fastdp: overlay.fastdpLink,
-        sleeve: overlay.sleeveLink, chosen: overlay.chosen,
-        isFrameByFrame: !words.isEmpty && !words.contains(FeatureWord.segments),
-        losesMarks: !words.isEmpty && !words.contains(FeatureWord.ecn),
-        finishesChecksums: words.contains(FeatureWord.checksums))
-      neighbour.outlivesDaemon = options.outlivesDaemon && words.contains(FeatureWord.restart)
-      return neighbour
+  private func neighbour(_ session: SessionIdentifier) -> MeshForwarding.Neighbour? {
+    guard let connection = connections[session], let peering = connection.peering else {
+      return nil
     }
+    let overlay = peering.overlay
+    let words = peering.features.extensions
+    var neighbour = MeshForwarding.Neighbour(
+      name: peering.features.name, connectionUID: peering.uid, local: connection.local,
+      isSealed: overlay.key != nil, fastdp: overlay.fastdpLink,
+      sleeve: overlay.sleeveLink, chosen: overlay.chosen,
+      isFrameByFrame: !words.isEmpty && !words.contains(FeatureWord.segments),
+      losesMarks: !words.isEmpty && !words.contains(FeatureWord.ecn),
+      finishesChecksums: words.contains(FeatureWord.checksums))
+    neighbour.outlivesDaemon = options.outlivesDaemon && words.contains(FeatureWord.restart)
+    return neighbour
   }
 
   // MARK: What the connection maker has to know
@@ -112,27 +114,35 @@ extension MeshMachine {
       view.room = max(0, options.connectionCountMax - sessionOfPeer.count)
     }
     guard withDiscovery else { return view }
-    for session in sessionOfPeer.values {
-      guard let connection = connections[session], !connection.isOutbound else { continue }
+    for connection in connections.values where connection.peering != nil && !connection.isOutbound {
       view.inboundHosts.insert(connection.remote.address)
     }
     if options.hasDiscovery, view.room > 0 {
-      view.discovered = discovered.union(lostDiallers.addresses(except: sessionOfPeer, now: now))
+      let found = (sightings ?? []).filter { sessionOfPeer[$0.peer] == nil }.map(\.address)
+      view.discovered = Set(found).union(lostDiallers.addresses(except: sessionOfPeer, now: now))
     }
     return view
+  }
+
+  /// Where a peer is said to be.
+  struct Sighting: Hashable {
+    let peer: PeerName
+    let address: SocketAddress
   }
 
   /// Where other peers are connected with somebody we are not connected with.
   ///
   /// A peer may invent any number of others. So those behind each neighbour have one address after
   /// the other, first what the neighbour itself says, and then what the others do in turn.
-  private var discovered: Set<SocketAddress> {
+  func discover() -> [Sighting] {
+    let distant: Set<PeerName> = Set(topology.peers.keys).subtracting(sessionOfPeer.keys)
+      .subtracting([options.name])
+    guard !distant.isEmpty else { return [] }
     var said: [PeerName: [[PeerDescription.Connection]]] = [:]
     var heard = said
     for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
-      let others = peer.connections.lazy.filter {
-        $0.peer != options.name && sessionOfPeer[$0.peer] == nil
-      }.prefix(ConnectionMaker.discoveredCountMax)
+      let others = peer.connections.filter { distant.contains($0.peer) }
+        .prefix(ConnectionMaker.discoveredCountMax)
       guard !others.isEmpty else { continue }
       if sessionOfPeer[name] != nil {
         said[name] = [Array(others)]
@@ -143,11 +153,14 @@ extension MeshMachine {
     let neighbours = Set(said.keys).union(heard.keys).sorted()
     let lists = neighbours.map { (said[$0] ?? []).joined() + (heard[$0] ?? []).interleaved() }
     var found: Set<SocketAddress> = []
+    var sightings: Set<Sighting> = []
     for connection in lists.interleaved().prefix(Self.addressesLookedAtMax) {
-      guard found.count < ConnectionMaker.discoveredCountMax else { return found }
-      if let address = address(discovered: connection) { found.insert(address) }
+      guard found.count < ConnectionMaker.discoveredCountMax else { break }
+      guard let address = address(discovered: connection) else { continue }
+      found.insert(address)
+      sightings.insert(Sighting(peer: connection.peer, address: address))
     }
-    return found
+    return Array(sightings)
   }
 
   /// Most connections of others lead to the same peers, so more are looked at than are wanted.

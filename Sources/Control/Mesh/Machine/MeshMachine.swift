@@ -35,7 +35,7 @@ public struct MeshMachine: Sendable {
     /// Whether peers of peers are dialled.
     public var hasDiscovery = true
     /// Connections at most; 0: no limit.
-    public var connectionCountMax = 200
+    public var connectionCountMax = 500
     /// Bytes of unfinished messages of all connections together, beyond which the connection with
     /// most of them is ended.
     public var unfinishedLengthMax = 128 << 20
@@ -51,6 +51,10 @@ public struct MeshMachine: Sendable {
     public var overlayMTU = 1376
     /// Those that have an owner beside the machine; all others are passed on.
     public var channels: Set<GossipChannel> = []
+    /// Those of them whose owners answer `MeshEffect.digestWanted`; their names have no blank.
+    public var digestedChannels: Set<GossipChannel> = []
+    /// Whether digests and the feature `quiet` are offered; without, it talks as Weave Net does.
+    public var hasDigests: Bool = true
     /// Whether our ports take GSO packets, which neighbours are told.
     public var hasSegments: Bool = false
     /// Whether our kernel carries frames without this process, which neighbours are told.
@@ -98,9 +102,18 @@ public struct MeshMachine: Sendable {
   var isRestarted = false
   var routes: MeshRoutes
   var topologyChannel = TopologyChannel()
+  var wantedPeers: WantedPeers = WantedPeers()
+  /// Of each channel whose owner has digests.
+  var exchanges: [GossipChannel: DigestExchange] = [:]
+  /// For each neighbour, the channels of which both ends have digests.
+  var comparedChannels: [PeerName: Set<GossipChannel>] = [:]
   /// Gossip of channels that we only pass on.
   var seen = SeenPayloads()
   var maker: ConnectionMaker
+  /// When it has somebody to dial; nil: not before something else happens.
+  var dialAt: MeshInstant?
+  /// Where peers are said to be that were no neighbours then; nil: it is to be found out again.
+  var sightings: [Sighting]?
   var lostDiallers = LostDiallers()
   /// Every TCP session there is.
   var connections: [SessionIdentifier: MeshConnection] = [:]
@@ -112,7 +125,9 @@ public struct MeshMachine: Sendable {
   var namesakes = Namesakes()
   var counts = MeshReport.Counts()
   var notes = NoteLimiter()
-  /// When some connection has something to do, or earlier.
+  /// When each connection has something to do, or earlier.
+  var deadlines: [SessionIdentifier: MeshInstant] = [:]
+  /// The first of them.
   var connectionsDeadline: MeshInstant?
   /// When everything that is known is told again; nil before the first input.
   var gossipAt: MeshInstant?
@@ -120,8 +135,8 @@ public struct MeshMachine: Sendable {
   var isPlanNeeded = false
   /// Whether `forwarding` might be out of date.
   var isForwardingStale = false
-  /// Whether something about links to neighbours might be, and nothing else.
-  var areLinksStale = false
+  /// The sessions whose links might be.
+  var staleLinks: Set<SessionIdentifier> = []
   private var dialCount: UInt64 = 0
 
   /// A mesh with nobody in it.
@@ -134,6 +149,9 @@ public struct MeshMachine: Sendable {
     self.options = options
     // These are the machine's own.
     self.options.channels.subtract([.topology, .namesakes])
+    for channel in self.options.channels.intersection(options.digestedChannels) {
+      exchanges[channel] = DigestExchange(channel)
+    }
     self.random = random
     topology = Topology(own: own)
     routes = MeshRoutes(topology)
@@ -180,6 +198,7 @@ public struct MeshMachine: Sendable {
     case .tell(let channel, let payload, let audience):
       if options.channels.contains(channel) { tell(channel, [payload], to: audience) }
     case .refuse(let message, let problem): refuse(message, problem: problem)
+    case .digest(let channel, let digest): take(digest, of: channel)
     case .deadline: advance()
     case .connect(let targets, let isReplacing):
       maker.connect(targets, isReplacing: isReplacing, now: self.now)
@@ -198,18 +217,22 @@ public struct MeshMachine: Sendable {
     if !contests.isEmpty { decideContests() }
     if routes.dueAt.isDue(now) { calculateRoutes() }
     if isPlanNeeded { dialWhoeverIsDue() }
-    if isForwardingStale { renewForwarding() } else if areLinksStale { renewLinks() }
+    if isForwardingStale { renewForwarding() } else if !staleLinks.isEmpty { renewLinks() }
+    describeWanted()
+    askOwners()
   }
 
   /// Dials what the connection maker wants to be dialled.
   private mutating func dialWhoeverIsDue() {
     isPlanNeeded = false
+    if sightings == nil, options.hasDiscovery { sightings = discover() }
     for address in maker.plan(makerView(withDiscovery: true), now: now) {
       dialCount += 1
       let session = SessionIdentifier(dialCount)
       maker.dialing(address, session)
       effects.append(.dial(session, address))
     }
+    dialAt = maker.nextDeadline(makerView(withDiscovery: false))
   }
 
   /// Writes a line into the log, unless whoever is the cause made us write too many.

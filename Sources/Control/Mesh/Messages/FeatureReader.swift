@@ -15,6 +15,7 @@ enum FeatureKey: String {
   case extensions = "Weft"
   case suites = "WeftSuites"
   case keys = "WeftKeys"
+  case digests = "WeftDigests"
 }
 
 /// Takes features out of the texts that carry them.

@@ -25,6 +25,8 @@ public struct Features: Sendable, Equatable {
   public var suites: [String]?
   /// Whether it takes another password while a connection lives on.
   public var canReauthenticate = false
+  /// The channels of gossip of which it has digests.
+  public var digests: [String] = []
 
   /// Describes a peer.
   public init(
@@ -58,6 +60,7 @@ public struct Features: Sendable, Equatable {
     extensions = reader.words(.extensions) ?? []
     suites = try reader.suites()
     canReauthenticate = map.entries[FeatureKey.keys.rawValue] == FeatureReader.keys
+    digests = reader.words(.digests) ?? []
   }
 
   /// What is sent.
@@ -74,6 +77,7 @@ public struct Features: Sendable, Equatable {
     entries[.overlays] = overlays?.joined(separator: " ")
     entries[.suites] = suites?.joined(separator: " ")
     if canReauthenticate { entries[.keys] = FeatureReader.keys }
+    if !digests.isEmpty { entries[.digests] = digests.joined(separator: " ") }
     if !extensions.isEmpty { entries[.extensions] = extensions.joined(separator: " ") }
     let pairs = entries.map { ($0.key.rawValue, $0.value) }
     return FeatureMap(Dictionary(pairs, uniquingKeysWith: { first, _ in first }))
@@ -85,6 +89,8 @@ enum FeatureWord {
   /// Heartbeats come every 2 s, so that 8 s without one mean that an overlay does not get through,
   /// and who hears none any more says so.
   static let lively = "lively"
+  /// Heartbeats of VXLAN may be short, and those of the session say when the next one comes.
+  static let quiet: String = "quiet"
   /// Its ports take GSO packets; this one is about who says it alone.
   static let segments: String = "segments"
   /// It passes marks of congestion on to the inner packet (RFC 6040); about who says it alone.

@@ -6,9 +6,10 @@ import Sealing
 /// VXLAN's end of one connection.
 ///
 /// Its heartbeats are as long as the longest frame of a container, so that whoever hears them knows
-/// that the path carries it: there is no search. Where datagrams go follows from the addresses of
-/// the TCP session, and from where heartbeats come. Sealed they are ESP, which
-/// sends nothing before the other end has chosen a key.
+/// that the path carries it: there is no search. In a larger mesh most are short
+/// (`HeartbeatLengths`). Where datagrams go follows from the addresses of the TCP session, and from
+/// where heartbeats come. Sealed they are ESP, which sends nothing before the other end has chosen
+/// a key.
 struct FastdpLink: Sendable {
   /// Bytes of an IP packet around an inner frame: IPv4, UDP, VXLAN.
   static let overhead = 36
@@ -21,6 +22,7 @@ struct FastdpLink: Sendable {
   private var announcedLength: Int?
   private var exchange: KeyExchange?
   private var isConfirmed = false
+  private var lengths: HeartbeatLengths = HeartbeatLengths()
   private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
 
   /// What control messages call it.
@@ -33,6 +35,8 @@ struct FastdpLink: Sendable {
   private(set) var remote: SocketAddress
   /// Our port that datagrams come to.
   let localPort: UInt16
+  /// How often it is tested.
+  var upkeep: Upkeep = Upkeep()
   /// What could not be used.
   var counts = OverlaySwitch.Counts()
 
@@ -87,7 +91,7 @@ struct FastdpLink: Sendable {
   /// When something is due; nil: never.
   var nextDeadline: MeshInstant? {
     guard refusal == nil else { return nil }
-    return [pulse.nextDeadline, exchange?.nextDeadline].compactMap(\.self).min()
+    return pulse.nextDeadline.earlier(exchange?.nextDeadline)
   }
 
   // MARK: Inputs
@@ -113,7 +117,10 @@ struct FastdpLink: Sendable {
       counts.foreignSpecials += 1
       return []
     }
-    announcedLength = length
+    let isShort: Bool = options.isQuiet && length == Self.heartbeatLengthMin
+    // Only a long one shows that frames get through again.
+    guard pulse.isHeard || !isShort else { return [] }
+    if !isShort { announcedLength = length }
     if special.source.address != remote.address {
       if changes.take(now: now) {
         remote.address = special.source.address
@@ -121,7 +128,9 @@ struct FastdpLink: Sendable {
         counts.unfollowedAddresses += 1
       }
     }
-    return pulse.hear(now: now) ? [.control([index, OverlaySubTag.fastdpAcknowledged])] : []
+    let isAwaited: Bool = lengths.hear(isShort: isShort)
+    return pulse.hear(now: now) || isAwaited
+      ? [.control([index, OverlaySubTag.fastdpAcknowledged])] : []
   }
 
   /// Takes an overlay control message without its index; nil if it makes no sense.
@@ -132,7 +141,10 @@ struct FastdpLink: Sendable {
     case OverlaySubTag.fastdpSecurity: return takeOffer(payload.dropFirst(), now: now)
     case OverlaySubTag.keyConfirmed:
       return exchange?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
-    case OverlaySubTag.fastdpAcknowledged: return pulse.acknowledge(now: now) ? [] : nil
+    case OverlaySubTag.fastdpAcknowledged:
+      guard pulse.acknowledge(now: now) else { return nil }
+      lengths.prove(now: now)
+      return []
     case OverlaySubTag.retracted where options.isLively:
       pulse.retract(now: now)
       return []
@@ -152,21 +164,30 @@ struct FastdpLink: Sendable {
   }
 
   /// The underlay carries packets of another length from now on.
-  mutating func underlayChanged(_ mtu: Int) { underlayMTU = mtu }
+  mutating func underlayChanged(_ mtu: Int) {
+    underlayMTU = mtu
+    lengths.doubt()
+  }
 
   /// Containers send packets of another length from now on.
-  mutating func overlayChanged(_ mtu: Int) { overlayMTU = mtu }
+  mutating func overlayChanged(_ mtu: Int) {
+    overlayMTU = mtu
+    lengths.doubt()
+  }
 
   /// A heartbeat, if there is a key for it or it needs none.
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
     guard exchange?.canSend != false else { return [] }
-    pulse.beat(now: now)
+    pulse.beat(now: now, isAligned: upkeep.isLargeMesh)
+    let pause: Duration? = options.isQuiet && pulse.isAcknowledged ? upkeep.longHeartbeat : nil
+    let isShort: Bool = lengths.takeShort(pause: pause, now: now)
     // What does not fit would never tell that shorter frames get through.
     let lengthMax = exchange == nil ? .max : max(ownLengthMax, Self.heartbeatLengthMin)
     return [
       .probe(
         OverlayProbe(
-          overlay: .fastdp, peer: options.remote, frameLength: min(overlayMTU + 14, lengthMax),
+          overlay: .fastdp, peer: options.remote,
+          frameLength: isShort ? Self.heartbeatLengthMin : min(overlayMTU + 14, lengthMax),
           connectionUID: options.connectionUID))
     ]
   }

@@ -3,12 +3,10 @@
 /// Finds out whether datagrams that are longer than the path carries arrive in fragments.
 ///
 /// A test is some forty fragments, so one that is lost proves little: what was found before holds
-/// until four in a row remain unanswered. Every five minutes it is tested again.
+/// until four in a row remain unanswered. It is tested again at the pace of `Upkeep`.
 struct FragmentationTest: Sendable {
   /// Bytes of the frame that tests it.
   static let frameLength = 60_001
-  /// Between the first tests of two rounds.
-  static let pause = Duration.seconds(300)
   /// Tests of a round at most.
   static let tryCountMax = 4
   /// After the first test of a round; twice as long after each further one.
@@ -19,13 +17,16 @@ struct FragmentationTest: Sendable {
   /// When `advance` is due; nil: nothing was tested yet.
   private(set) var nextDeadline: MeshInstant?
 
+  /// Between the first tests of two rounds.
+  var pause: Duration = Upkeep().fragmentationTest
+
   private var nextRound: MeshInstant?
   /// Tests of this round that are not answered; 0 once one was.
   private var tryCount = 0
 
   /// Begins a round; a test is to be sent.
   mutating func begin(now: MeshInstant) {
-    nextRound = now.advanced(by: Self.pause)
+    nextRound = now.advanced(by: pause)
     tryCount = 1
     nextDeadline = now.advanced(by: Self.firstPause)
   }

@@ -58,7 +58,7 @@ struct OverlayPulse: Sendable {
   var isWorking: Bool { isAcknowledged && isHeard }
 
   /// When something is due; nil: never.
-  var nextDeadline: MeshInstant? { [beatAt, expiry].compactMap(\.self).min() }
+  var nextDeadline: MeshInstant? { beatAt.earlier(expiry) }
 
   /// Heartbeats may travel from now on.
   mutating func begin(now: MeshInstant) {
@@ -67,9 +67,13 @@ struct OverlayPulse: Sendable {
   }
 
   /// A heartbeat of ours is on its way.
-  mutating func beat(now: MeshInstant) {
+  ///
+  /// If it `isAligned`, the next one is due at a whole half second, with those of other links: the
+  /// host wakes up once for all of them.
+  mutating func beat(now: MeshInstant, isAligned: Bool = false) {
     let isHurried = !isAcknowledged && now < isHurriedUntil
-    beatAt = now.advanced(by: isHurried ? pauseHurried : pause)
+    let next: UInt64 = now.advanced(by: isHurried ? pauseHurried : pause).nanoseconds
+    beatAt = MeshInstant(nanoseconds: isAligned && !isHurried ? next - next % 500_000_000 : next)
     pauseHurried = isHurried ? min(pauseHurried * 2, Self.pauseFast) : Self.pauseFast
   }
 

@@ -30,6 +30,8 @@ extension OverlaySwitch {
     public var overlayMTU = 1376
     /// Whether both ends send heartbeats every 2 s, so that a death shows soon.
     public var isLively = false
+    /// Whether both ends take short heartbeats by VXLAN.
+    public var isQuiet: Bool = false
     /// Whether both ends have short numbers, which VXLAN calls them by.
     public var hasShortIDs = true
 

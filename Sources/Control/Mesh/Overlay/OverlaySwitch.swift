@@ -93,10 +93,19 @@ public struct OverlaySwitch: Sendable {
   /// When `advance` is due; nil: never.
   public var nextDeadline: MeshInstant? {
     guard !isOver else { return nil }
-    return [fastdp?.nextDeadline, sleeve?.nextDeadline].compactMap(\.self).min()
+    return (fastdp?.nextDeadline).earlier(sleeve?.nextDeadline)
   }
 
   // MARK: Inputs
+
+  /// Links are tested at this pace from their next test on.
+  mutating func setUpkeep(_ upkeep: Upkeep) {
+    fastdp?.upkeep = upkeep
+    sleeve?.upkeep = upkeep
+    // Sealed frames may take sleeve although VXLAN works.
+    let mayRest: Bool = upkeep.isLargeMesh && options.key == nil && fastdpLink != nil
+    sleeve?.isSpare = mayRest && chosen != .sleeve
+  }
 
   /// The connection is part of the topology: datagrams may be sent from now on.
   public mutating func confirm(now: MeshInstant) -> [OverlayEffect] {

@@ -21,8 +21,6 @@ struct PathSearch: Sendable {
   static let firstPause = Duration.milliseconds(10)
   /// Between two searches.
   static let pause = Duration.seconds(600)
-  /// Between two checks of what is used.
-  static let checkPause = Duration.seconds(15)
   /// After a check that is not answered; twice as long after each further one.
   static let firstCheckPause = Duration.seconds(1)
   /// So many checks in a row without an answer begin a search.
@@ -33,6 +31,8 @@ struct PathSearch: Sendable {
 
   /// Bytes that the underlay carries in front of a container's IP packet.
   let overhead: Int
+  /// Between two checks of what is used.
+  var checkPause: Duration = Upkeep().lengthCheck
   /// What is used now.
   private(set) var mtu: Int
   /// What is being tested; nil: nothing.
@@ -226,7 +226,7 @@ struct PathSearch: Sendable {
   /// What is used was good just now.
   private mutating func awaitCheck(now: MeshInstant) {
     checkCount = 0
-    nextDeadline = [nextSearch, now.advanced(by: Self.checkPause)].compactMap(\.self).min()
+    nextDeadline = [nextSearch, now.advanced(by: checkPause)].compactMap(\.self).min()
   }
 
   /// Checks what is used, unless it is time for a search.

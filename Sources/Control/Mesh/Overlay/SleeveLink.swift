@@ -20,6 +20,7 @@ struct SleeveLink: Sendable {
   /// Made of the connection's key, if that is what seals.
   private var sharedSecurity: LinkSecurity?
   private var isConfirmed = false
+  private var isTested: Bool = false
   private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
   private var answers = TokenBucket(countMax: 50, pause: .milliseconds(20))
   private var hints = TokenBucket(countMax: 10, pause: .milliseconds(100))
@@ -34,6 +35,14 @@ struct SleeveLink: Sendable {
   var security: LinkSecurity? { exchange?.security ?? sharedSecurity }
   /// Whether datagrams arrive in fragments.
   var mayFragment: Bool { fragmentation.isPassed }
+  /// How often it is tested.
+  var upkeep: Upkeep = Upkeep() {
+    didSet {
+      (search.checkPause, fragmentation.pause) = (upkeep.lengthCheck, upkeep.fragmentationTest)
+    }
+  }
+  /// Whether it only stands by, so that fragments need no test before it carries frames.
+  var isSpare: Bool = false
   /// What could not be used.
   var counts = OverlaySwitch.Counts()
 
@@ -78,9 +87,8 @@ struct SleeveLink: Sendable {
 
   /// When something is due; nil: never.
   var nextDeadline: MeshInstant? {
-    [
-      pulse.nextDeadline, search.nextDeadline, fragmentation.nextDeadline, exchange?.nextDeadline,
-    ].compactMap(\.self).min()
+    pulse.nextDeadline.earlier(search.nextDeadline).earlier(fragmentation.nextDeadline)
+      .earlier(exchange?.nextDeadline)
   }
 
   // MARK: Inputs
@@ -159,7 +167,9 @@ struct SleeveLink: Sendable {
       if options.isLively { effects.append(.control([index, OverlaySubTag.retracted])) }
     }
     if pulse.beatAt.isDue(now) { effects += heartbeat(now: now) }
+    if isSpare { fragmentation.stop() }
     if fragmentation.advance(now: now) { effects.append(fragmentationTest) }
+    effects += testFragments(now: now)
     effects += send(exchange?.advance(now: now))
     return effects + lengthTest(search.advance(now: now, isAnswering: fragmentation.isPassed))
   }
@@ -208,7 +218,7 @@ struct SleeveLink: Sendable {
   /// A heartbeat if there is somewhere to send it, and a key if it needs one.
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
     guard remote != nil, exchange?.canSend != false else { return [] }
-    pulse.beat(now: now)
+    pulse.beat(now: now, isAligned: upkeep.isLargeMesh)
     return [probe(SleeveSpecialFrame.heartbeatLength, connectionUID: options.connectionUID)]
   }
 
@@ -216,13 +226,21 @@ struct SleeveLink: Sendable {
 
   /// Tests the path as soon as frames get through in both directions.
   private mutating func test(now: MeshInstant) -> [OverlayEffect] {
-    guard pulse.isWorking, fragmentation.nextDeadline == nil else { return [] }
+    guard pulse.isWorking, !isTested else { return [] }
+    isTested = true
+    return testFragments(now: now) + lengthTest(search.begin(now: now))
+  }
+
+  /// Begins to test fragments unless it has, or need not.
+  private mutating func testFragments(now: MeshInstant) -> [OverlayEffect] {
+    guard isTested, !isSpare, fragmentation.nextDeadline == nil else { return [] }
     fragmentation.begin(now: now)
-    return [fragmentationTest] + lengthTest(search.begin(now: now))
+    return [fragmentationTest]
   }
 
   /// Tests nothing while nothing arrives.
   private mutating func rest() {
+    isTested = false
     search.stop()
     fragmentation.stop()
   }

@@ -138,4 +138,6 @@ public enum MessageTag: UInt8, Sendable {
   case gossipUnicast = 5
   case gossipBroadcast = 6
   case overlayControl = 7
+  /// Weft's own, for neighbours with the feature `WeftDigests`.
+  case digest = 16
 }

@@ -67,6 +67,8 @@ struct MeshRoutes: Sendable {
   /// Whether those for gossip are behind the topology.
   private var isGossipStale = false
   private var calculatedAt: MeshInstant?
+  /// Connections of all peers at that time.
+  private var connectionCount: Int = 0
 
   /// Calculates both.
   init(_ topology: Topology) {
@@ -83,9 +85,9 @@ struct MeshRoutes: Sendable {
   }
 
   /// From one calculation to the next: long enough that all of them take about a tenth of the time,
-  /// as a step takes some nanoseconds.
+  /// as a step takes some nanoseconds, and all that follows from a connection some hundred.
   private func pause(atLeast least: Duration) -> Duration {
-    let work = Duration.nanoseconds(20 * established.stepCount)
+    let work = Duration.nanoseconds(max(20 * established.stepCount, 2000 * connectionCount))
     return min(max(work, least), MeshTiming.routesMax)
   }
 
@@ -102,5 +104,6 @@ struct MeshRoutes: Sendable {
     established = Routes(topology, edges: .established)
     dueAt = nil
     calculatedAt = now
+    connectionCount = topology.connectionCount
   }
 }

@@ -73,9 +73,7 @@ extension Topology {
   public mutating func collectGarbage(
     random: inout some RandomNumberGenerator
   ) -> (forgotten: [PeerName], isOwnChanged: Bool) {
-    let graph = TopologyGraph(peers, edges: .all)
-    let firstHops = graph.index(of: ownName).map { graph.firstHops(from: $0) } ?? []
-    let forgotten = zip(graph.names, firstHops).filter { $1 == nil }.map(\.0)
+    let forgotten = unreachable.sorted()
     for name in forgotten {
       guard let peer = peers.removeValue(forKey: name) else { continue }
       recalled.remove(name)
@@ -84,6 +82,19 @@ extension Topology {
     }
     owners.refresh(peers)
     return (forgotten, resolveShortIDCollision(random: &random))
+  }
+
+  /// The walk ends as soon as all are reached, in a full mesh after our own connections.
+  private var unreachable: Set<PeerName> {
+    var missing: Set<PeerName> = Set(peers.keys).subtracting([ownName])
+    var reached: ArraySlice<PeerName> = [ownName]
+    while !missing.isEmpty, let name = reached.popFirst() {
+      for connection in peers[name]?.connections ?? [] where missing.remove(connection.peer) != nil
+      {
+        reached.append(connection.peer)
+      }
+    }
+    return missing
   }
 }
 

@@ -61,6 +61,8 @@ public struct Topology: Sendable {
   public internal(set) var connectionCount = 0
   /// Peers that are described from memory, which gives way to a word of any other start of theirs.
   var recalled: Set<PeerName> = []
+  /// Our version when `takeOwnChange` was called, and with whom connections have changed since.
+  var untold: (base: UInt64, names: Set<PeerName>) = (0, [])
   var owners = ShortIDOwners()
   private let placeholder: PeerDescription
 
@@ -152,6 +154,7 @@ extension Topology {
     let index = own.connections.firstIndex { $0.peer >= peer } ?? own.connections.endIndex
     let isThere = index < own.connections.endIndex && own.connections[index].peer == peer
     guard change(&own.connections, index, isThere) else { return }
+    untold.names.insert(peer)
     replace(own)
     countVersionUp(beyond: own.version)
   }

@@ -118,7 +118,7 @@ extension ConfigurationSettings {
 
   static let connectionLimit = ConfigurationSetting<Int>.number(
     name("connection_limit", "Connections with other peers at most; 0 for no limit."),
-    in: 0...4096, default: 200)
+    in: 0...4096, default: 500)
 
   static let trustedSubnets = ConfigurationSetting<[IPv4Prefix]>.distinctTexts(
     name(

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+@testable import Mesh
+import MeshTestSupport
+import Testing
+
+/// Who is asked for what, and who is told.
+@Suite struct DigestExchangeTests {
+  private var bench = MachineBench {
+    $0.channels = [Tally.channel]
+    $0.digestedChannels = $0.channels
+  }
+
+  init() { bench.tally = Tally(own: MachineBench.name) }
+
+  private mutating func join(_ number: UInt8) -> SessionIdentifier {
+    let link = bench.join(number) { $0.digests = ["topology", "tally"] }
+    _ = bench.takeHeard(on: link)
+    return link
+  }
+
+  private mutating func say(_ message: DigestMessage, on link: SessionIdentifier) throws {
+    try bench.say(.digest, message.bytes, on: link)
+  }
+
+  private mutating func questions(on link: SessionIdentifier) throws -> [DigestMessage] {
+    try bench.takeHeard(on: link).filter { $0.tag == .digest }
+      .compactMap { try DigestMessage($0.payload) }
+      .filter {
+        switch $0 {
+        case .pull, .wanted: true
+        default: false
+        }
+      }
+  }
+
+  @Test mutating func stateIsPulledFromOneNeighbourAndNotFromThoseWithTheSame() throws {
+    let links = [join(2), join(3), join(4)]
+    let payload = Tally.payload([MachineNetwork.name(2): 5])
+    var other = Tally(own: MachineNetwork.name(2))
+    for _ in 0..<5 { _ = other.count() }
+    guard case .digest(_, let digest)? = other.take(.digestWanted(Tally.channel)) else {
+      throw GossipError(problem: "no digest")
+    }
+    for link in links { try say(.total(Tally.channel, digest.total, wantsAnswer: false), on: link) }
+    #expect(try questions(on: links[0]) == [.pull(Tally.channel, GossipDigest())])
+    try bench.say(.gossip, "tally", payload, on: links[0])
+    try say(.pulled(Tally.channel, digest.total), on: links[0])
+    bench.wait(.seconds(5))
+    #expect(bench.tally?.sum == 5)
+    // They are not sent what they have, either.
+    for link in links { #expect(bench.takeHeard(on: link).allSatisfy { $0.tag == .digest }) }
+    #expect(bench.machine.answerDeadline == nil)
+  }
+
+  @Test mutating func neighbourThatDoesNotAnswerIsPassedOver() throws {
+    let links = [join(2), join(3)]
+    let version = PeerVersion(name: MachineNetwork.name(9), uid: 9, version: 4)
+    for link in links {
+      try say(.total(Tally.channel, 77, wantsAnswer: false), on: link)
+      try say(.versions([version]), on: link)
+    }
+    #expect(try questions(on: links[0]).count == 2 && questions(on: links[1]).isEmpty)
+    bench.wait(.seconds(2))
+    #expect(
+      try questions(on: links[1]) == [
+        .wanted([version.name]), .pull(Tally.channel, GossipDigest()),
+      ])
+  }
+
+  @Test mutating func peerWithoutDigestsGetsWholeStatesAndNothingNew() throws {
+    if let input = bench.tally?.count() { bench.give(input) }
+    let link = bench.join(2)
+    bench.wait(.seconds(31))
+    let beats = bench.players[link]?.heard.filter { $0.tag == .heartbeat }.map(\.payload)
+    #expect(beats == [[]])
+    #expect(bench.takeHeard(on: link).map(\.tag) == [.gossip, .gossip])
+    #expect(bench.takeUpdates(on: link).count == 3)
+  }
+
+  @Test mutating func neighbourThatMissedChangesIsDescribedAnew() throws {
+    let link = join(2)
+    bench.give(.congested(link, true))
+    _ = join(3)
+    bench.wait(.seconds(2))
+    #expect(bench.takeHeard(on: link).isEmpty)
+    bench.give(.congested(link, false))
+    let first = try DigestMessage(bench.takeHeard(on: link).first?.payload ?? [])
+    #expect(first == .changes([PeerChange(peer: bench.machine.topology.own)]))
+  }
+}

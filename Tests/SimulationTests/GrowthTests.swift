@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import DNS
+import Foundation
+import Inet
+@testable import Mesh
+import Sealing
+import TestSupport
+import Testing
+
+/// What a mesh costs as it grows; each host has the defaults and ten containers with names.
+@Suite struct GrowthTests {
+  private static let environment = ProcessInfo.processInfo.environment
+  /// `WEFT_GROWTH_HOSTS`; with `WEFT_SOAK=1` 300.
+  private static let hostCount =
+    environment["WEFT_GROWTH_HOSTS"].flatMap { Int($0) } ?? (WorldRun.isSoak ? 300 : 12)
+  /// `WEFT_GROWTH_IDLE`, seconds; an hour has the rarest test in it.
+  private static let idleSeconds = environment["WEFT_GROWTH_IDLE"].flatMap { Int($0) } ?? 120
+
+  /// With `WEFT_GROWTH_PASSWORD` all is encrypted.
+  @Test func hostsAgreeAfterAStartASplitAndAHeal() {
+    let before = MemoryTests.residentLength
+    let world = World.growing(Self.hostCount, password: Self.environment["WEFT_GROWTH_PASSWORD"])
+    let (all, count) = (world.living, Self.hostCount)
+    guard world.agree([all], after: "the start") else { return }
+    let memory = (MemoryTests.residentLength - before) / count
+    print("figure: \(count) hosts: a host's mesh and names take \(memory / 1024) KiB")
+    let idle = world.idleTraffic(seconds: Self.idleSeconds)
+    print(
+      "figure: \(count) hosts: an idle host sends \(idle.total) B/s, \(idle.sessions) in sessions")
+    // It receives as much.
+    #expect(2 * idle.total <= max(100_000, 334 * count))
+
+    let halves = [0, 1].map { half in all.filter { $0 % 2 == half } }
+    world.divide { $0 % 2 }
+    guard world.agree(halves, after: "a split") else { return }
+    for number in all { world.name(containers: 10..<11, on: number) }
+    world.heal()
+    guard world.agree([all], after: "a heal") else { return }
+    world.pass(.seconds(5))
+    world.addGrowing(password: Self.environment["WEFT_GROWTH_PASSWORD"])
+    _ = world.agree([world.living], after: "a join")
+  }
+
+  @Test func gossipOfAnIdleHostStaysAndThatOfAJoinGrowsWithTheSquare() throws {
+    func cost(_ count: Int) throws -> (idle: Int, join: Int) {
+      let world = World.growing(count)
+      try #require(world.agree([world.living], after: "the start"))
+      let idle = world.idleTraffic(seconds: 120).sessions
+      world.addGrowing()
+      try #require(world.agree([world.living], after: "a join"))
+      return (idle, world.traffic.sessions)
+    }
+    let (small, large) = (try cost(10), try cost(20))
+    #expect(large.idle * 10 <= small.idle * 12, "\(small), \(large)")
+    #expect(large.join <= small.join * 5 && large.join < 1_000_000, "\(small), \(large)")
+  }
+
+  /// Short heartbeats still pass there.
+  @Test func pathThatLosesLongFramesIsLeftAndTakenAgain() throws {
+    let world = World.growing(10)
+    try #require(world.agree([world.living], after: "the start"))
+    func chosen(_ world: World) -> OverlayKind? {
+      world.hosts[0].machine.forwarding.neighbours.named(World.name(2))?.chosen
+    }
+    world.pass(.seconds(30))
+    let since = world.now
+    #expect(chosen(world) == .fastdp)
+    world.conditions.pathMTUs[.init(from: 0, to: 1)] = 1200
+    #expect(world.pass(atMost: .seconds(20)) { chosen($0) == .sleeve } != nil)
+    #expect(world.pass(atMost: .seconds(60)) { chosen($0) != .sleeve } == nil)
+    let sleeve = world.hosts[0].machine.forwarding.neighbours.named(World.name(2))?.sleeve
+    #expect(sleeve?.mayFragment == true && sleeve?.datagramLengthMax == 1172)
+    world.conditions.pathMTUs = [:]
+    #expect(world.pass(atMost: .seconds(5)) { chosen($0) == .fastdp } != nil)
+    #expect(world.flapping(since: since).isEmpty && world.problem == nil)
+  }
+
+  @Test func namesThatNobodyWasToldOfReachEverybodyWithinTwoRounds() throws {
+    let world = World.growing(10)
+    try #require(world.agree([world.living], after: "the start"))
+    world.pass(.seconds(5))
+    _ = try world.hosts[3].names?.add("late.weave.local", IPv4Address(bits: 7), for: "late")
+    _ = world.hosts[3].names?.takeSayings(wallClock: 0)
+    #expect(world.disagreementOfNames(among: world.living) != nil)
+    world.pass(.seconds(61))
+    #expect(world.disagreementOfNames(among: world.living) == nil)
+  }
+}
+
+extension World {
+  /// Hosts of one data centre that start at once, and know the first two.
+  fileprivate static func growing(_ count: Int, password: String? = nil) -> World {
+    let world = World(WorldRun(seed: 1, peerCount: count))
+    world.conditions.delay = .microseconds(200) ... .milliseconds(2)
+    for _ in 0..<count { world.addGrowing(password: password) }
+    return world
+  }
+
+  /// Adds a host; traffic is counted from there on.
+  fileprivate func addGrowing(password: String? = nil) {
+    traffic = Traffic()
+    let number = addWithNames {
+      $0.password = password.map { Password(Array($0.utf8)) }
+      // Past the default a mesh is no full one.
+      $0.connectionCountMax = max($0.connectionCountMax, run.peerCount)
+    }
+    name(containers: 0..<10, on: number)
+    connect(number, to: [0, 1].filter { $0 < number })
+  }
+
+  fileprivate func name(containers: Range<Int>, on number: Int) {
+    for container in containers {
+      _ = try? hosts[number].names?.add(
+        "c\(container)-\(number).weave.local",
+        IPv4Address(bits: 0x0A20_0000 + UInt32(number * 16 + container)), for: "c\(container)")
+    }
+    tellNames(number)
+  }
+
+  /// Waits until each part is a full mesh that agrees, and prints what that took.
+  fileprivate func agree(_ parts: [[Int]], after event: String) -> Bool {
+    func problem(_ world: World) -> String? {
+      guard parts.allSatisfy(world.isFullMesh) else { return "connections are missing" }
+      return parts.lazy.compactMap {
+        world.disagreement(among: $0) ?? world.disagreementOfNames(among: $0)
+      }.first
+    }
+    traffic = Traffic()
+    let time = pass(atMost: .seconds(300)) { problem($0) == nil }
+    guard isSound(in: "GrowthTests") else { return false }
+    guard let time else {
+      fail("after \(event): \(problem(self) ?? "too late")", in: "GrowthTests")
+      return false
+    }
+    // What is still on its way belongs to it.
+    let sent = traffic.total
+    pass(.seconds(2))
+    print(
+      "figure: \(run.peerCount) hosts agree \(time / .seconds(1)) s after \(event), for"
+        + " \(sent / 1000) kB; 2 s later \(traffic.sessions / 1000) kB were in sessions")
+    return true
+  }
+
+  /// What one host sends in a second, once the pauses of a small mesh are over.
+  fileprivate func idleTraffic(seconds: Int) -> Traffic {
+    pass(.seconds(35))
+    traffic = Traffic()
+    pass(.seconds(seconds))
+    let parts = seconds * hosts.count
+    return Traffic(sessions: traffic.sessions / parts, datagrams: traffic.datagrams / parts)
+  }
+}
