@@ -2,7 +2,8 @@
 #
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
-.PHONY: help build test check demo bench soak install uninstall deb image manifests plugin clean
+.PHONY: help build test check demo bench soak chaos install uninstall deb image manifests plugin
+.PHONY: clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -24,6 +25,9 @@ bench: build ## Weft beside its competitors on this machine; a page in .build/be
 
 soak: ## make check with full counts, the fuzzer, all real clients and the package
 	@WEFT_SOAK=1 .ci/run install format bpf compile test clients vm sanitize fuzz hostile bench
+
+chaos: build ## five hosts under checked traffic and trouble from a seed, for 30 minutes
+	@Tests/Clients/chaos
 
 install: ## build and install below PREFIX (/usr/local), or into DESTDIR
 	@test -n "$$WEFT_BIN_DIR" || .ci/run install
