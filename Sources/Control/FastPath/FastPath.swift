@@ -70,7 +70,7 @@ package final class FastPath: ForwardingEngine {
   ///
   /// Containers' filters stay: they let nothing into the host, and XDP comes before them.
   package static func removeLeftovers(underlay: String?) {
-    InheritedMaps()?.end()
+    InheritedMaps(alsoExpired: true)?.end()
     if let underlay { removeFilter(from: underlay) }
     removeDevices()
   }

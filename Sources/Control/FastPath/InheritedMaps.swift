@@ -27,8 +27,8 @@ package final class InheritedMaps: Sendable {
   private let hosts: [UInt32: KernelInheritance.Place]
   private let descriptors: [Int32]
 
-  /// Nil if there are none, or their lease has ended.
-  package init?() {
+  /// Nil if there are none, or their lease has ended, unless those are `alsoExpired`.
+  package init?(alsoExpired: Bool = false) {
     guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: "weft0-sw") else {
       return nil
     }
@@ -39,7 +39,7 @@ package final class InheritedMaps: Sendable {
       return map
     }
     guard let lease: KernelMap<UInt32, cprograms_lease> = open("lease_2"),
-      lease[0]?.end ?? 0 > DispatchTime.now().uptimeNanoseconds,
+      alsoExpired || lease[0]?.end ?? 0 > DispatchTime.now().uptimeNanoseconds,
       let interfaces: KernelMap<UInt32, UInt32> = open("interfaces"),
       let ports: KernelMap<UInt32, cprograms_port> = open("ports"),
       let stations: KernelMap<UInt64, cprograms_station> = open("stations"),

@@ -231,6 +231,12 @@ package struct Daemon: Sendable {
     _ engine: Engine, _ found: inout Findings, _ claim: ClaimHolder
   ) throws(DaemonError) -> any ForwardingEngine {
     let programs = configuration.datapath == .engine ? nil : Result { try TrafficPrograms() }
+    if case .failure(let error) = programs, claim.isAwaited, InheritedMaps() != nil {
+      throw DaemonError(
+        .unavailable,
+        "the programs for the kernel cannot be loaded, so the weftd that runs stays: \(error);"
+          + " stop that one first to go on without the fast path")
+    }
     let canInherit: Bool = (try? programs?.get()) != nil && !isUnderlayOnXDP
     try claim.take(canOverlap: canOverlap && canInherit)
     let hasWorkers: Bool = claim.retired != nil
@@ -384,6 +390,9 @@ private final class ClaimHolder {
     self.predecessor = predecessor
     self.socket = socket
   }
+
+  /// Whether a predecessor still has the host.
+  var isAwaited: Bool { predecessor != nil && !isHeld }
 
   /// Leaves the host to a successor.
   func release() { claim = nil }

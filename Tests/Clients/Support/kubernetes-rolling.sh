@@ -46,6 +46,8 @@ roll_under_traffic() {
 
 try_rolling() {
   local server password
+  system patch daemonset/weft >/dev/null \
+    -p '{"spec": {"updateStrategy": {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}}}'
   serve web 8080
   server=$!
   kube expose pod web --name rolled --port 8080 --cluster-ip 10.96.0.90 >/dev/null

@@ -14,8 +14,12 @@ spec:
   {{- else }}
   updateStrategy:
     type: RollingUpdate
+    {{- if .Values.surge }}
     # The new weftd starts beside the old one, and takes its place when it is ready.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+    {{- else }}
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
+    {{- end }}
   # Time for a pod that fails to show it, before the next node gets one.
   minReadySeconds: 5
   {{- end }}
