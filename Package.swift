@@ -279,7 +279,9 @@ let upperLayers: [Target] = [
     ]),
 
   // Layer 6: programs.
-  shim("CLaboratory"),
+  .target(
+    name: "CLaboratory", dependencies: ["CDPDK", "CPrograms", "CXDP"],
+    path: "Sources/C/CLaboratory"),
   program("weftd", ["HostNetwork", "Node", "Reports", arguments, logging]),
   program("weft", ["ControlClient", "DockerProxy", "Inet", "Policy", "Reports", arguments]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
@@ -287,8 +289,10 @@ let upperLayers: [Target] = [
   program(
     "pktbench",
     [
-      "CLaboratory", "CLinux", "CProbe", "CXDP", "Dataplane", "Forwarding", "HostNetwork", "Inet",
-      "Node", "Reports", "Routing", "Sealing", "Tables", "Telemetry", "Wire", "XDP", arguments,
+      "CLaboratory", "CLinux", "CProbe", "CSQLite", "CXDP", "ControlClient", "Dataplane",
+      "Forwarding",
+      "HostNetwork", "Inet", "Node", "Reports", "Routing", "Sealing", "Tables", "Telemetry", "Wire",
+      "XDP", arguments,
     ]),
 ]
 
@@ -393,7 +397,8 @@ let upperTests: [Target] = [
   tests(
     "PktbenchTests",
     [
-      "Dataplane", "Forwarding", "HostNetwork", "Inet", "Node", "Sealing", "pktbench", arguments,
+      "CLaboratory", "Dataplane", "Forwarding", "HostNetwork", "Inet", "Node", "Sealing",
+      "pktbench", arguments,
     ]),
   .testTarget(
     name: "FuzzTests", dependencies: ["FuzzTargets", "TestSupport"], path: "Tests/Fuzz/FuzzTests",

@@ -27,7 +27,8 @@ struct PktbenchTests {
   func everyScenarioHasASubcommand() throws {
     let names = Pktbench.configuration.subcommands.map { $0.configuration.commandName }
     #expect(
-      names == ["all", "doctor", "compare", "report"] + Scenarios.all.map { $0.description.name }
+      names == ["all", "doctor", "compare", "report", "send", "sink", "reflect"]
+        + Scenarios.all.map { $0.description.name }
         + ["run", "replay", "load", "serve-load"])
     for scenario in Scenarios.all {
       let description = scenario.description

@@ -5,7 +5,7 @@ enum SafetyRules {
   static let unsafeModules: Set = [
     "XDP", "weft-cni", "Dataplane", "Tables", "Telemetry", "Forwarding", "Sealing", "HostNetwork",
     "NameServer", "Transport", "FastPath",
-    "ControlClient", "DockerProxy", "Policy", "Store", "weft", "weft-kube",
+    "ControlClient", "DockerProxy", "Policy", "Store", "weft", "weft-kube", "pktbench",
   ]
 
   /// The one other file: a serial executor cannot be written without the word

@@ -58,8 +58,15 @@ _Noreturn void load_fail(const char* format, ...) __attribute__((format(printf, 
 /// Nanoseconds of CLOCK_MONOTONIC.
 uint64_t load_now(void);
 
-/// Connects to the memif server at a socket's file, as interface 0 with one queue each way.
+/// Connects to the memif server at a socket's file, or at an abstract name behind @, as interface 0
+/// with one queue each way.
 struct load_port* load_connect_memif(const char* path, bool is_silent);
+
+// Of such a port: `send` for frames that differ in length; whether the server is there; the end.
+
+unsigned load_send_memif(struct load_port*, const uint32_t* lengths, unsigned count);
+bool load_is_memif_connected(struct load_port*);
+void load_close_memif(struct load_port*);
 
 /// Keeps the calling thread on a core.
 void load_pin(int core);

@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdlib.h>
@@ -80,7 +81,7 @@ struct region {
 struct client {
   struct load_port port;
   struct region* region;
-  int interrupt;
+  int channel, interrupt;
   /// Of the ring to the server: where the next frame goes, and its tail when it was last seen.
   uint16_t head, tail;
   /// Of the ring to us: the next frame.
@@ -98,13 +99,16 @@ static bool claim(struct load_port* port, uint8_t** buffers, unsigned count) {
   return true;
 }
 
-static unsigned send_claimed(struct load_port* port, unsigned count, uint32_t length) {
+/// `stride` is 0 if all frames have the first length.
+static inline unsigned publish(struct load_port* port, const uint32_t* lengths,
+                               const unsigned stride, unsigned count) {
   struct client* client = (struct client*)port;
   struct ring* ring = &client->region->sending;
   for (unsigned index = 0; index < count; index++) {
     unsigned slot = (client->head + index) % LOAD_RING;
-    ring->descriptors[slot] = (struct descriptor){
-        .length = length, .offset = offsetof(struct region, sent) + slot * LOAD_BUFFER};
+    ring->descriptors[slot] =
+        (struct descriptor){.length = lengths[index * stride],
+                            .offset = offsetof(struct region, sent) + slot * LOAD_BUFFER};
   }
   client->head += count;
   // In this order for all cores, or a server that goes to sleep meanwhile is not woken.
@@ -112,6 +116,14 @@ static unsigned send_claimed(struct load_port* port, unsigned count, uint32_t le
   if (!(atomic_load(&ring->flags) & NO_INTERRUPTS))
     eventfd_write(client->interrupt, 1);
   return count;
+}
+
+static unsigned send_claimed(struct load_port* port, unsigned count, uint32_t length) {
+  return publish(port, &length, 0, count);
+}
+
+unsigned load_send_memif(struct load_port* port, const uint32_t* lengths, unsigned count) {
+  return publish(port, lengths, 1, count);
 }
 
 static unsigned receive(struct load_port* port, const uint8_t** frames, uint32_t* lengths) {
@@ -176,9 +188,14 @@ static int dial(const char* path) {
   if (strlen(path) >= sizeof address.sun_path)
     load_fail("%s: too long for a socket; accepted: %zu bytes", path, sizeof address.sun_path - 1);
   strcpy(address.sun_path, path);
+  socklen_t length = sizeof address;
+  if (path[0] == '@') {
+    address.sun_path[0] = 0;
+    length = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(path));
+  }
   int channel = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
   if (channel < 0 || setsockopt(channel, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit) < 0 ||
-      connect(channel, (struct sockaddr*)&address, sizeof address) < 0)
+      connect(channel, (struct sockaddr*)&address, length) < 0)
     load_fail("%s: no memif server can be reached: %s", path, strerror(errno));
   return channel;
 }
@@ -211,7 +228,7 @@ struct load_port* load_connect_memif(const char* path, bool is_silent) {
     load_fill(region->sent[slot]);
 
   // The socket stays open: its end is the link's.
-  int channel = dial(path);
+  int channel = client->channel = dial(path);
   struct message hello = expect(channel, path, HELLO);
   if (hello.hello.oldest > VERSION || hello.hello.newest < VERSION ||
       hello.hello.ring_bits < RING_BITS)
@@ -226,4 +243,17 @@ struct load_port* load_connect_memif(const char* path, bool is_silent) {
   client->next = (uint16_t)-LOAD_RING;
   release(&client->port, LOAD_RING);
   return &client->port;
+}
+
+bool load_is_memif_connected(struct load_port* port) {
+  // All that a server says to a connected client is goodbye.
+  return poll(&(struct pollfd){((struct client*)port)->channel, POLLIN}, 1, 0) <= 0;
+}
+
+void load_close_memif(struct load_port* port) {
+  struct client* client = (struct client*)port;
+  close(client->channel);
+  close(client->interrupt);
+  munmap(client->region, sizeof *client->region);
+  free(client);
 }

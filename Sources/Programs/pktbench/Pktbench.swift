@@ -11,6 +11,7 @@
 // that need no network; Live/ has those with a real kernel, on the benches of Laboratory/.
 // SharedMemory/ has whole daemons between ports in shared memory (`SharedMemoryComparison`).
 // Search/ looks for rates without loss, and Page/ makes a page of a report.
+// Tester/ sends, counts and reflects on the ports of real machines.
 // Replay/ measures nothing: it runs capture files through the switch.
 
 import ArgumentParser
@@ -36,6 +37,7 @@ struct Pktbench: ParsableCommand {
       EXAMPLES
         pktbench all --html weft.html --json a.json    the standard set
         pktbench compare a.json b.json                 what has changed
+        pktbench send eth1 --imix                      to pktbench sink on another machine
         pktbench pipeline                              all sizes and tables
         pktbench pipeline --size 64 --entries 65536    one of them
         pktbench table --entries 65536                 the table beside plain C
@@ -47,7 +49,10 @@ struct Pktbench: ParsableCommand {
       \(ExitStatus.help)
       """,
     version: Daemon.version,
-    subcommands: [AllCommand.self, DoctorCommand.self, CompareCommand.self, ReportCommand.self]
+    subcommands: [
+      AllCommand.self, DoctorCommand.self, CompareCommand.self, ReportCommand.self,
+      SendCommand.self, SinkCommand.self, ReflectCommand.self,
+    ]
       + Scenarios.all.map { command(for: $0) }
       + [RunFile.self, Replay.self, LoadCommand.self, LoadServer.self])
 

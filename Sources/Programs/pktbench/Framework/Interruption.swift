@@ -42,7 +42,7 @@ final class Interruption: Sendable {
 ///
 /// The first signal asks the scenario to end, which then takes down what it made. If it has not
 /// ended after `graceSeconds`, or at a second signal, the clean-ups run here, and the process ends.
-/// Programs that a scenario starts ignore these signals too, unless they are told otherwise.
+/// Programs that a scenario starts are in process groups of their own, where ^C does not reach.
 final class SignalTrap {
   /// How long a scenario may take to end by itself.
   static let graceSeconds = 10.0

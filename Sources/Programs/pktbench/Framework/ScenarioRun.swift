@@ -35,13 +35,23 @@ final class ScenarioRun: Sendable {
 
   /// Makes a folder that is gone when the run is over, with a path short enough for sockets.
   func makeFolder() throws -> String {
-    let folder: String =
-      "\(FileManager.default.temporaryDirectory.path)/\(Self.folderStart)\(getpid())-"
-      + UUID().uuidString.prefix(8)
+    let folder: String = Self.newFolder().path
     atEnd { try? FileManager.default.removeItem(atPath: folder) }
     try FileManager.default.createDirectory(
       atPath: folder, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
     return folder
+  }
+
+  /// A place for a folder, which the next run removes if this process is killed.
+  static func newFolder() -> URL {
+    URL(filePath: "\(top)/\(folderStart)\(getpid())-\(UUID().uuidString.prefix(8))")
+  }
+
+  /// Where folders are made: in `TMPDIR`, unless that is below `/run`, which programs in rooms have
+  /// for themselves.
+  private static var top: String {
+    let wished: String = FileManager.default.temporaryDirectory.resolvingSymlinksInPath().path
+    return (wished + "/").hasPrefix("/run/") ? "/tmp" : wished
   }
 
   /// How the folders of this namespace of processes are called, up to their owner's number.
@@ -54,7 +64,6 @@ final class ScenarioRun: Sendable {
   /// Removes the folders of runs that were killed; all else of theirs has gone with their process.
   static func removeLeftovers() {
     let manager: FileManager = .default
-    let top: String = manager.temporaryDirectory.path
     for name in (try? manager.contentsOfDirectory(atPath: top)) ?? []
     where name.hasPrefix(folderStart) {
       let path: String = "\(top)/\(name)"

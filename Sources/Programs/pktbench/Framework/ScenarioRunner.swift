@@ -10,7 +10,8 @@ struct ScenarioRunner {
   /// The command's, for messages.
   let name: String
   let needsRoot: Bool
-  let results: ResultOptions
+  let output: ReportOutput
+  let isQuiet: Bool
 
   /// Runs one scenario; throws the status to exit with.
   static func run(
@@ -23,10 +24,8 @@ struct ScenarioRunner {
 
   /// Has `measure` fill a report, and shows that; throws the status to exit with.
   func run(_ measure: (ScenarioRun, inout Report) throws -> Void) throws {
-    try Self.told {
-      let output: ReportOutput = ReportOutput(json: results.json, html: results.html)
-      try output.check()
-      let report: Report = try measured(measure)
+    try perform { run in
+      let report: Report = try measured(measure, in: run)
       try output.write(report)
       guard report.lost == 0 else {
         throw ScenarioError(
@@ -38,20 +37,31 @@ struct ScenarioRunner {
     }
   }
 
-  private func measured(_ measure: (ScenarioRun, inout Report) throws -> Void) throws -> Report {
-    guard !needsRoot || Machine.isRoot else {
-      throw ScenarioError(
-        .permission, "\(name) needs to be root, to make network namespaces; start it as root")
+  /// Gives `body` a run that ^C interrupts, and cleans up after it; throws the status to exit with.
+  func perform(_ body: (ScenarioRun) throws -> Void) throws {
+    try Self.told {
+      try output.check()
+      guard !needsRoot || Machine.isRoot else {
+        throw ScenarioError(
+          .permission, "\(name) needs to be root, for interfaces and namespaces; start it as root")
+      }
+      let run: ScenarioRun = ScenarioRun { [isQuiet] line in
+        if !isQuiet { ScenarioRunner.complain(line) }
+      }
+      let trap: SignalTrap = SignalTrap(run)
+      defer {
+        run.cleanUps.run()
+        extendLifetime(trap)
+      }
+      ScenarioRun.removeLeftovers()
+      try body(run)
     }
-    let run = ScenarioRun { [isQuiet = results.quiet] line in
-      if !isQuiet { ScenarioRunner.complain(line) }
-    }
-    let trap = SignalTrap(run)
-    defer {
-      run.cleanUps.run()
-      extendLifetime(trap)
-    }
-    ScenarioRun.removeLeftovers()
+  }
+
+  private func measured(
+    _ measure: (ScenarioRun, inout Report) throws -> Void, in run: ScenarioRun
+  ) throws -> Report {
+    defer { run.cleanUps.run() }
     let watch = MachineWatch()
     var report: Report = Report(machine: watch.report(), measures: [])
     try measure(run, &report)
@@ -74,5 +84,13 @@ struct ScenarioRunner {
   /// Writes a line to standard error.
   static func complain(_ line: String) {
     FileHandle.standardError.write(Data("pktbench: \(line)\n".utf8))
+  }
+}
+
+extension ScenarioRunner {
+  init(name: String, needsRoot: Bool, results: ResultOptions) {
+    self.init(
+      name: name, needsRoot: needsRoot,
+      output: ReportOutput(json: results.json, html: results.html), isQuiet: results.quiet)
   }
 }

@@ -179,8 +179,7 @@ final class Installation {
       try plug(side, into: side.host, as: "port0", mtu: RoutedHost.mtu(over: side.tunnel))
       try side.container.run("ip neighbour add \(other.address) lladdr \(other.mac) dev eth0")
     }
-    let folder: URL = FileManager.default.temporaryDirectory
-      .appendingPathComponent("pktbench-\(UUID().uuidString)", isDirectory: true)
+    let folder: URL = ScenarioRun.newFolder()
     run.atEnd { try? FileManager.default.removeItem(at: folder) }
     routed = try RoutedHost.pair("wireguard-go", on: hosts, folder: folder)
     for side in hosts.sides {

@@ -13,8 +13,7 @@ final class JoinedHosts {
   private let weft: [WeftHost]
   private let routers: [WeaveHost]
   private let routed: [RoutedHost]
-  private let folder = FileManager.default.temporaryDirectory
-    .appendingPathComponent("pktbench-\(UUID().uuidString)", isDirectory: true)
+  private let folder = ScenarioRun.newFolder()
   private let cores: LaboratoryCores
   private let run: ScenarioRun
   /// The containers' MTU.

@@ -12,18 +12,10 @@ extension Room {
   /// Runs a program inside, and gives what it has printed; throws that if it fails.
   @discardableResult
   func output(of command: [String]) throws -> String {
-    let (process, pipe): (Process, Pipe) = (Process(), Pipe())
-    let ended: DispatchSemaphore = DispatchSemaphore(value: 0)
-    process.executableURL = URL(filePath: "/usr/bin/nsenter")
-    process.arguments = ["--net=\(path)"] + command
-    (process.standardOutput, process.standardError) = (pipe, pipe)
-    process.standardInput = FileHandle.nullDevice
-    process.terminationHandler = { _ in ended.signal() }
-    try process.run()
-    let text: String = String(
-      decoding: pipe.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
-    ended.wait()
-    switch process.terminationStatus {
+    let process: ChildProcess = try ChildProcess(["nsenter", "--net=\(path)"] + command)
+    try? process.input.close()
+    let text: String = String(decoding: process.output.readDataToEndOfFile(), as: UTF8.self)
+    switch process.wait() {
     case 0: return text
     case 127: throw ScenarioError(.unavailable, "\(command[0]) is missing; install it")
     default: throw ScenarioError(.failed, "\(command.joined(separator: " ")): \(text)")

@@ -31,9 +31,7 @@ final class RoomDaemon: Sendable {
     _ options: Options, on number: Int, of hosts: TwoHosts, core: Int, in run: ScenarioRun
   ) throws {
     let side: TwoHosts.Side = hosts.sides[number]
-    let own: Int32 = ProcessInfo.processInfo.processIdentifier
-    let folder: URL = FileManager.default.temporaryDirectory
-      .appendingPathComponent("pktbench-\(own)-\(UUID().uuidString)", isDirectory: true)
+    let folder: URL = ScenarioRun.newFolder()
     (host, self.folder, self.run) = (side.host, folder, run)
     let program: String = try options.program ?? DaemonPair.path(of: "weftd")
     let beside: String = URL(filePath: program).deletingLastPathComponent().path + "/weft"

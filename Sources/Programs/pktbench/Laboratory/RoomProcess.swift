@@ -13,10 +13,8 @@ import Synchronization
 final class RoomProcess: Sendable {
   /// What it is called in messages.
   let name: String
-  private let process = Process()
-  private let input = Pipe()
+  private let process: ChildProcess
   private let text = Mutex("")
-  private let failure = Mutex<String?>(nil)
   private let ended = DispatchSemaphore(value: 0)
 
   /// Starts a program with its arguments; it is looked for like a shell does.
@@ -24,25 +22,13 @@ final class RoomProcess: Sendable {
     self.name = name
     // Writing to a program that has ended must be an error, not our end.
     Glibc.signal(SIGPIPE, SIG_IGN)
-    let output = Pipe()
-    process.executableURL = URL(filePath: "/usr/bin/nsenter")
-    let own = ProcessInfo.processInfo.processIdentifier
-    process.arguments =
-      [
-        "--net=/proc/\(own)/fd/\(room.namespace.rawDescriptor)", "unshare", "--mount", "sh", "-c",
-        RoomProcess.preparation, name,
-      ] + command
-    process.standardInput = input
-    process.standardOutput = output
-    process.standardError = output
-    output.fileHandleForReading.readabilityHandler = { [weak self] handle in
+    process = try Self.start(
+      ["nsenter", "--net=\(room.path)", "unshare", "--mount", "sh", "-c", Self.preparation, name]
+        + command, holding: room, signalling: ended)
+    process.output.readabilityHandler = { [weak self] handle in
       let data = handle.availableData
       guard !data.isEmpty else { return handle.readabilityHandler = nil }
       self?.text.withLock { $0 += String(decoding: data, as: UTF8.self) }
-    }
-    start(holding: room)
-    if let failure = failure.withLock({ $0 }) {
-      throw ScenarioError(.unavailable, "\(name) cannot be started: \(failure)")
     }
   }
 
@@ -52,23 +38,21 @@ final class RoomProcess: Sendable {
     exec setpriv --pdeathsig KILL stdbuf -oL "$@"
     """
 
-  private func start(holding room: Room) {
-    let started = DispatchSemaphore(value: 0)
-    Thread.detachNewThread { [self] in
-      let left = DispatchSemaphore(value: 0)
-      process.terminationHandler = { _ in left.signal() }
-      do {
-        try process.run()
-        started.signal()
-        left.wait()
-      } catch {
-        failure.withLock { $0 = "\(error)" }
-        started.signal()
-      }
+  private static func start(
+    _ command: [String], holding room: Room, signalling ended: DispatchSemaphore
+  ) throws(ScenarioError) -> ChildProcess {
+    let outcome: Mutex<Result<ChildProcess, ScenarioError>> = Mutex(.failure(Interruption.error))
+    let started: DispatchSemaphore = DispatchSemaphore(value: 0)
+    Thread.detachNewThread {
+      let result = Result { () throws(ScenarioError) in try ChildProcess(command) }
+      outcome.withLock { $0 = result }
+      started.signal()
+      _ = try? result.get().wait()
       extendLifetime(room)
       ended.signal()
     }
     started.wait()
+    return try outcome.withLock { $0 }.get()
   }
 
   /// What it has said since the last call, once that ends with `mark`.
@@ -108,7 +92,7 @@ final class RoomProcess: Sendable {
   }
 
   /// The number of its process, which is its own, as everything in front of it gives way to it.
-  var identifier: Int32 { process.processIdentifier }
+  var identifier: Int32 { process.identifier }
 
   /// Whether it has not ended.
   var isRunning: Bool { process.isRunning }
@@ -116,26 +100,21 @@ final class RoomProcess: Sendable {
   /// Writes a line to its input.
   func say(_ line: String) throws(ScenarioError) {
     do {
-      try input.fileHandleForWriting.write(contentsOf: Data((line + "\n").utf8))
+      try process.input.write(contentsOf: Data((line + "\n").utf8))
     } catch {
       throw ScenarioError(.unavailable, "\(name) takes no commands any more: \(error)")
     }
   }
 
   /// Takes it off the processor.
-  func pause() { give(SIGSTOP) }
+  func pause() { process.signal(SIGSTOP) }
 
   /// Puts it back.
-  func resume() { give(SIGCONT) }
+  func resume() { process.signal(SIGCONT) }
 
   /// Ends it, and waits a while until it is gone; once more does nothing.
   func end() {
-    give(SIGKILL)
+    process.signal(SIGKILL)
     if ended.wait(timeout: .now() + 10) == .success { ended.signal() }
-  }
-
-  private func give(_ number: Int32) {
-    guard process.isRunning else { return }
-    kill(process.processIdentifier, number)
   }
 }

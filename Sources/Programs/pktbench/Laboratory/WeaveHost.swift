@@ -25,8 +25,7 @@ final class WeaveHost {
   private init(
     _ program: String, _ number: Int, _ side: TwoHosts.Side, _ arguments: [String]
   ) throws {
-    folder = FileManager.default.temporaryDirectory
-      .appendingPathComponent("pktbench-weave-\(UUID().uuidString)", isDirectory: true)
+    folder = ScenarioRun.newFolder()
     try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
     try Data().write(to: folder.appendingPathComponent("resolv.conf"))
     let port = side.port.index

@@ -8,6 +8,9 @@ struct LatencyHistogram: Equatable, Sendable {
   /// The percentiles that are reported, and what their measures are called.
   static let percentiles: KeyValuePairs<String, Double> = ["p50": 50, "p99": 99, "p99.9": 99.9]
 
+  /// The loads at which frames are timed, in percent of the rate with 0.5 % lost.
+  static let loads: [Int] = [10, 50, 90]
+
   mutating func add(_ count: Int, upTo nanoseconds: Int) {
     counts[nanoseconds, default: 0] += count
   }

@@ -68,13 +68,7 @@ struct LoadProcess: Sendable {
   }
 
   private func answer() throws -> String {
-    do {
-      return try process.output(endingWith: "ok\n", seconds: 60)
-    } catch {
-      // ^C reaches the programs, too.
-      try run.wait(seconds: 0.05)
-      throw error
-    }
+    try process.output(endingWith: "ok\n", seconds: 60)
   }
 
   /// Changes to other frames, and brings the switch to where it knows both ends and all flows.

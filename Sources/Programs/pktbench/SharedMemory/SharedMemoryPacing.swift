@@ -5,9 +5,6 @@ struct SharedMemoryPacing {
   let plan: ScenarioPlan
   let run: ScenarioRun
 
-  /// Of a side's rate with 0.5 % lost, in percent.
-  private static let loads: [Int] = [10, 50, 90]
-
   /// Measures ours and perhaps a competitor, which are ready for the frames; `subject` is named
   /// like `loss.memif`.
   func measures(
@@ -16,7 +13,8 @@ struct SharedMemoryPacing {
     let searches: LossSearches = LossSearches(sides: sides.map(searched), plan: plan, run: run)
     let losses: [Measure] = try searches.measures(of: subject)
     let rates: [Double] = [losses[0].ours, losses[0].theirs].compactMap(\.self)
-    return try losses + Self.loads.flatMap { try latencies(of: sides, at: $0, of: rates, subject) }
+    return try losses
+      + LatencyHistogram.loads.flatMap { try latencies(of: sides, at: $0, of: rates, subject) }
   }
 
   private func searched(_ side: any SharedMemorySide) -> LossSearches.Side {

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HostNetwork
+import Inet
+import Node
+
+/// What the host would lose with one of its interfaces, in the calling thread's network namespace.
+struct InterfaceSurvey {
+  let link: Link
+  /// Its first address of IPv4.
+  let address: IPv4Address?
+  /// What the host has it in use for, in words; nil if for nothing.
+  let use: String?
+
+  /// Kinds that send by the interface they sit on, and kinds that send by their members.
+  private static let stacked: Set<String> = ["vlan", "macvlan", "ipvlan", "macsec"]
+  private static let gathering: Set<String> = ["bridge", "bond", "team"]
+
+  /// Looks at an interface; throws if it is none to be taken, or if a session depends on it.
+  init(of name: String, sessions: Set<Session> = Session.all()) throws {
+    var netlink: NetlinkSocket = try NetlinkSocket()
+    let links: [Link] = try netlink.links()
+    guard let link = links.first(where: { $0.isNamed(name) }), link.isEthernet else {
+      let names: [String] = links.filter(\.isEthernet).map(\.name)
+      throw ScenarioError(
+        .usage,
+        "\(Quoted.text(name)) is no interface of Ethernet here; accepted: "
+          + (names.isEmpty ? "one, and there is none" : listed(names, "or")))
+    }
+    var holders: [(address: Session.Address, interface: InterfaceIndex)] =
+      try netlink.addresses().map { (.four($0.prefix.address), $0.interface) }
+    for line in Session.text(of: "/proc/thread-self/net/if_inet6").split(separator: "\n") {
+      let fields: [Substring] = line.split(separator: " ")
+      guard fields.count > 1, let index = Int32(fields[1], radix: 16) else { continue }
+      holders.append((.six(String(fields[0])), InterfaceIndex(rawValue: index)))
+    }
+    for session in sessions {
+      let own: [InterfaceIndex] = holders.filter { $0.address == session.local }.map(\.interface)
+      guard try Self.carriers(of: session, at: own, among: links, &netlink).contains(link.index)
+      else { continue }
+      throw ScenarioError(
+        .usage,
+        "\(link.name) carries the session from \(session.remote), which taking it over would cut"
+          + " off; accepted: another interface, or this one from the console with nobody logged in")
+    }
+    self.link = link
+    address = try netlink.addresses(of: link.index).first?.prefix.address
+    let held: Session.Address? = holders.first {
+      $0.interface == link.index && !"\($0.address)".hasPrefix("fe80:")
+    }?.address
+    let upper: Link? = links.first { Self.lowers(of: $0, among: links).contains(link.index) }
+    use = held.map { "has the address \($0)" } ?? upper.map { "is a part of \($0.name)" }
+  }
+
+  /// The interfaces that a session's packets may pass; none if it is of another namespace.
+  private static func carriers(
+    of session: Session, at holders: [InterfaceIndex], among links: [Link],
+    _ netlink: inout NetlinkSocket
+  ) throws -> Set<InterfaceIndex> {
+    guard !holders.isEmpty else { return [] }
+    var open: [InterfaceIndex] = holders
+    if case .four(let remote) = session.remote,
+      let way = try netlink.lookUpRoute(to: remote)?.outInterface
+    {
+      open.append(way)
+    }
+    var found: Set<InterfaceIndex> = []
+    while let index = open.popLast() {
+      guard found.insert(index).inserted, let link = links.first(where: { $0.index == index })
+      else { continue }
+      open += lowers(of: link, among: links)
+      let isPlain: Bool = link.kind.map(stacked.union(gathering).contains) ?? link.isEthernet
+      // A tunnel, or a relay on this host: its packets most likely go by a default route.
+      if !isPlain { open += try netlink.routes().filter(\.isDefault).compactMap(\.outInterface) }
+    }
+    return found
+  }
+
+  private static func lowers(of upper: Link, among links: [Link]) -> [InterfaceIndex] {
+    let members: [InterfaceIndex] = links.filter { $0.masterIndex == upper.index }.map(\.index)
+    guard stacked.contains(upper.kind ?? ""), upper.peerNamespace == nil,
+      let parent = upper.peerIndex
+    else { return members }
+    return members + [parent]
+  }
+}

@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import CLaboratory
+import Inet
+import Node
+
+/// `pktbench send`: load on a real port, accounted for with the tester at the other end.
+struct SendCommand: ParsableCommand {
+  static let configuration: CommandConfiguration = CommandConfiguration(
+    commandName: "send", abstract: "Sends frames by a port, and says where each one went.",
+    discussion: """
+      The other end is `pktbench sink`, `pktbench reflect`, or anything that swaps MAC addresses \
+      and sends frames back. Frames are numbered datagrams of UDP. Each is RECEIVED, among the \
+      TX DROPS of the sending port or the RX DROPS of the receiving one, DAMAGED, or LOST between \
+      the two. Of frames that come back the round trip is timed, from when each was due.
+
+      EXAMPLES
+        pktbench send eth1                                to `pktbench sink eth1` on the same link
+        pktbench send eth1 --imix --flows 10k --rate 1.5M
+        pktbench send --dpdk 0000:01:00.0 --pcap web.pcap --seconds 10
+        pktbench send --attach --to 10.32.0.7             through Weft, to `pktbench sink --attach`
+        pktbench send eth1 --search --html path.html      RFC 2544
+
+      \(TesterPortOptions.help)
+
+      \(ExitStatus.help)
+      """)
+
+  @OptionGroup(title: "Port") var port: TesterPortOptions
+
+  @Option(help: ArgumentHelp("The other end's address.", valueName: "address"))
+  var to: String = "\(TesterPort.usualReceiver)"
+
+  @Option(help: ArgumentHelp("The router to it; else as the routes say.", valueName: "address"))
+  var gateway: String?
+
+  @Option(help: ArgumentHelp("The next hop's MAC address, instead of ARP.", valueName: "mac"))
+  var toMac: String?
+
+  @Flag(help: "Send the load alone and expect no answer, as to a counter of another make.")
+  var oneWay: Bool = false
+
+  @Option(
+    name: .customLong("size"), parsing: .upToNextOption,
+    help: ArgumentHelp(
+      "Bytes of a frame without check sequence, 60 to 1514; several take turns (default: 64).",
+      valueName: "bytes"))
+  var sizes: [Int] = []
+
+  @Flag(help: "Frames of 60, 590 and 1514 bytes, as 7 to 4 to 1.")
+  var imix: Bool = false
+
+  @Option(
+    help: ArgumentHelp(
+      "The frames of a capture, with our MAC addresses and at our pace; once, unless --count or"
+        + " --seconds is given.", valueName: "file"))
+  var pcap: String?
+
+  @Option(help: ArgumentHelp("Flows, by ports of UDP; up to 1M (default: 1).", valueName: "count"))
+  var flows: Quantity?
+
+  @Option(
+    help: ArgumentHelp(
+      "Frames a second, like 250k or 1.5M; else as many as the port takes.", valueName: "rate"))
+  var rate: Quantity?
+
+  @Option(help: ArgumentHelp("End after so many frames.", valueName: "count"))
+  var count: Quantity?
+
+  @Option(
+    help: ArgumentHelp(
+      "End after so long (default: 5 without --count); of --search, a trial (default: 1).",
+      valueName: "seconds"))
+  var seconds: Double?
+
+  @Option(
+    help: ArgumentHelp("End with 1 if more than this share does not arrive.", valueName: "percent"))
+  var lossMax: Double?
+
+  @Flag(
+    help: """
+      Search for the highest rates without loss and with 0.5 %, up to --rate; then time round \
+      trips at 10, 50 and 90 % of the latter.
+      """)
+  var search: Bool = false
+
+  @Option(help: ArgumentHelp("Rounds of --search (default: 3).", valueName: "count"))
+  var rounds: Int?
+
+  @OptionGroup(title: "Results") var results: ResultOptions
+
+  private var load: TesterLoad {
+    pcap.map { .capture(path: $0) } ?? (imix ? .imix : .sizes(sizes.isEmpty ? [64] : sizes))
+  }
+
+  private func target() throws -> Sender.Target {
+    Sender.Target(
+      address: try option("--to", address: to) ?? TesterPort.usualReceiver,
+      mac: try option("--to-mac", mac: toMac), gateway: try option("--gateway", address: gateway),
+      answers: !oneWay)
+  }
+
+  func validate() throws {
+    _ = try target()
+    let ranges: [(String, [Double?], ClosedRange<Double>)] = [
+      ("--size", sizes.map(Double.init), 60...1514), ("--rate", [rate?.value], 1...1e9),
+      ("--flows", [flows?.value], 1...Double(TESTER_FLOWS_MAX)),
+      ("--count", [count?.value], 1...1e14), ("--seconds", [seconds], 0.001...86_400),
+      ("--loss-max", [lossMax], 0...100), ("--rounds", [rounds.map(Double.init)], 1...101),
+    ]
+    for (name, values, range) in ranges
+    where !values.allSatisfy({ $0.map(range.contains) ?? true }) {
+      let ends: [String] = [range.lowerBound, range.upperBound].map {
+        $0 == $0.rounded() ? "\(Int($0))" : "\($0)"
+      }
+      throw ValidationError("\(name): out of range; accepted: from \(ends[0]) to \(ends[1])")
+    }
+    let conflicts: [(Bool, String)] = [
+      ([!sizes.isEmpty, imix, pcap != nil].count(where: \.self) > 1, "--size, --imix and --pcap"),
+      (pcap != nil && flows != nil, "--pcap and --flows"),
+      (toMac != nil && gateway != nil, "--to-mac and --gateway"),
+      (oneWay && lossMax != nil, "--one-way and --loss-max"),
+      (search && oneWay, "--search and --one-way"),
+      (search && count != nil, "--search and --count"),
+      (search && lossMax != nil, "--search and --loss-max"),
+    ]
+    for (isThere, names) in conflicts where isThere {
+      throw ValidationError("Give only one of \(names).")
+    }
+    guard search || (rounds == nil && results.html == nil) else {
+      throw ValidationError("--rounds and --html need --search.")
+    }
+  }
+
+  func run() throws {
+    let runner: ScenarioRunner = ScenarioRunner(name: "send", needsRoot: true, results: results)
+    guard search else { return try runner.perform(sendOnce) }
+    let plan: ScenarioPlan = ScenarioPlan(
+      sizes: imix || pcap != nil || sizes.count > 1 ? [] : [sizes.first ?? 64], entries: [],
+      against: [], pairs: rounds ?? 3, seconds: seconds ?? 1)
+    try runner.run { run, report in
+      report.measures = try sender(in: run)
+        .search(plan, flows: Int(flows?.value ?? 1), rateMax: rate?.value, in: run)
+    }
+  }
+
+  private func sender(in run: ScenarioRun) throws -> Sender {
+    try load.check()
+    let taken: TesterPort = try TesterPort(port, usual: TesterPort.usualSender, in: run)
+    run.report("sending by \(taken.title)")
+    return try Sender(taken, to: try target(), load: load, in: run)
+  }
+
+  private func sendOnce(in run: ScenarioRun) throws {
+    let sender: Sender = try sender(in: run)
+    var order: Sender.Order = Sender.Order(
+      rate: rate?.value, count: count.map { UInt64($0.value) }, seconds: seconds,
+      flows: Int(flows?.value ?? 1))
+    if count == nil, seconds == nil {
+      if pcap == nil { order.seconds = 5 } else { order.count = UInt64(sender.frameCount) }
+    }
+    let account: RunAccount = try sender.send(order, showsProgress: true)
+    if results.json != "-" { print(account.text(verb: "sent to")) }
+    try TesterReport(sender.port, runs: [account]).write(json: results.json)
+    if let void = account.void { throw ScenarioError(.failed, "the run is void: \(void)") }
+    guard !run.interruption.isRequested else { throw ScenarioError(.interrupted, "interrupted") }
+    let missing: UInt64 = account.frames - (account.arrived ?? account.frames)
+    if let lossMax, Double(missing) > Double(account.frames) * lossMax / 100 {
+      throw ScenarioError(.failed, "\(missing) frames have not arrived, more than \(lossMax) %")
+    }
+  }
+}
+
+/// A number that may end in k, M or G.
+struct Quantity: Equatable, ExpressibleByArgument {
+  let value: Double
+
+  init?(argument: String) {
+    let factor: Double? = ["k": 1e3, "K": 1e3, "M": 1e6, "G": 1e9][argument.suffix(1)]
+    guard let number = Double(argument.dropLast(factor == nil ? 0 : 1)) else { return nil }
+    value = (number * (factor ?? 1)).rounded()
+  }
+}
