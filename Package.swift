@@ -176,12 +176,15 @@ let libraries: [Package.Dependency] = [
 
 let programs: [String] = ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]
 
-// Intel's library for IPsec exists for this architecture alone; others get by with libsodium.
+/// Intel's library for IPsec exists for amd64 alone; arm64 gets by with libsodium.
+///
+/// A manifest knows only where it runs, so a build for arm64 on amd64 says `WEFT_ARCH=arm64`.
 #if arch(x86_64)
-let cipherLibraries = ["IPSec_MB", "sodium"]
+let isForAMD64: Bool = Context.environment["WEFT_ARCH"] != "arm64"
 #else
-let cipherLibraries = ["sodium"]
+let isForAMD64: Bool = false
 #endif
+let cipherLibraries: [String] = isForAMD64 ? ["IPSec_MB", "sodium"] : ["sodium"]
 
 let lowerLayers: [Target] = [
   // Layer 0: C shims and the embedded BPF objects.
@@ -197,6 +200,7 @@ let lowerLayers: [Target] = [
   shim("CRelay"),
   shim("CHandover"),
   shim("CDPDK"),
+  shim("CCommit"),
   shim("CSodium", linking: ["sodium"]),
   .systemLibrary(name: "CSQLite", path: "Sources/C/CSQLite"),
   .systemLibrary(name: "CYAML", path: "Sources/C/CYAML"),
@@ -282,7 +286,7 @@ let upperLayers: [Target] = [
   .target(
     name: "CLaboratory", dependencies: ["CDPDK", "CPrograms", "CXDP"],
     path: "Sources/C/CLaboratory"),
-  program("weftd", ["HostNetwork", "Node", "Reports", arguments, logging]),
+  program("weftd", ["CCommit", "HostNetwork", "Node", "Reports", arguments, logging]),
   program("weft", ["ControlClient", "DockerProxy", "Inet", "Policy", "Reports", arguments]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
   program("weft-kube", ["CCurl", "ControlClient", "Inet", "Policy", "Reports"]),
@@ -339,7 +343,8 @@ let lowerTests: [Target] = [
   tests(
     "DataplaneTests",
     [
-      "CAllocationCounter", "Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Routing",
+      "CAllocationCounter", "CIntrinsics", "Dataplane", "DataplaneTestSupport", "Forwarding",
+      "Inet", "Routing",
       "Sealing", "Tables", "Telemetry", "Wire", "XDP",
     ]),
 ]

@@ -21,7 +21,7 @@ enum LayerRules {
         [
           "CXDP", "CSQLite", "CSodium", "CCiphers", "CLinux", "CPrograms", "CIntrinsics",
           "CLaboratory", "CProbe", "CCurl", "CNetfilter", "CTraffic", "CSurvey", "CMemif", "CYAML",
-          "CDPDK", "CRelay", "CHandover",
+          "CDPDK", "CRelay", "CHandover", "CCommit",
         ]
       ),
       (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing"]),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
+import CCommit
 import Dispatch
 import HostNetwork
 import Logging
@@ -54,7 +55,14 @@ struct Weftd: ParsableCommand {
       SEE ALSO
         weft(1) attaches containers and shows status. docs/configuration.md lists every key.
       """,
-    version: Daemon.version)
+    version: version)
+
+  /// With the commit and its time, where the build knows them.
+  private static var version: String {
+    let commit: [UInt8] = (0...UInt8.max).map(ccommit_byte).prefix { $0 != 0 }
+    guard !commit.isEmpty else { return Daemon.version }
+    return "\(Daemon.version) (commit \(String(decoding: commit, as: UTF8.self)))"
+  }
 
   @Option(help: ArgumentHelp("Run with this configuration file.", valueName: "file"))
   var config: String?
