@@ -85,6 +85,16 @@ static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start
   return flow;
 }
 
+/// `entry` again, for loads that have to come after the one which gave `word`.
+///
+/// A worker writes an entry's tag last, and arm64 may load out of order. BPF has no acquiring load
+/// before Linux 6.15, but no processor loads from an address before it has computed it.
+static __always_inline volatile struct cprograms_connection*
+after(volatile struct cprograms_connection* entry, __u64 word) {
+  asm volatile("%1 &= 0; %0 += %1" : "+r"(entry), "+r"(word));
+  return entry;
+}
+
 /// As `ConnectionTable.locate`: a slot, or -1. `tag` has the key's ports and the direction.
 ///
 /// This and `track` are global, so that the kernel checks each once, and not for each path to it.
@@ -99,7 +109,8 @@ __attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed) {
     volatile struct cprograms_connection* entry = find(&connections_1, slot);
     if (!entry)
       break;
-    if ((entry->tag & (~0xffffffull | tag)) == tag && entry->addresses == addresses)
+    __u64 found = entry->tag;
+    if ((found & (~0xffffffull | tag)) == tag && after(entry, found)->addresses == addresses)
       return slot;
     if (!step)
       reach = entry->marks >> 8 & 31;
@@ -166,8 +177,10 @@ static __always_inline int passes(struct flow* flow, struct segments* frames, __
   volatile struct cprograms_connection* entry = find(&connections_1, slot);
   if (!entry)
     return slot == PASSES;
+  entry = after(entry, entry->tag);
   __u64 other = entry->translation, receiver = entry->marks >> 16;
   // The slot may be another connection's by now.
+  entry = after(entry, other | receiver);
   if (entry->addresses != key.addresses || (entry->tag ^ tag) >> 24)
     return 0;
   // Its client has taken another way than the one that answers go back by.

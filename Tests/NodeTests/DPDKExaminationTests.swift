@@ -11,7 +11,7 @@ import Testing
 /// It begins ready: two NUMA nodes of four cores, and on node 0 an ixgbe NIC on vfio-pci.
 private final class ImitatedHost {
   static let nic = "0000:01:00.0"
-  static let drivers = "/usr/lib/x86_64-linux-gnu/dpdk/pmds-23.0"
+  static let drivers = "\(PollModeDrivers.folder)/pmds-23.0"
   let root = FileManager.default.temporaryDirectory.path + "/weft-host-\(UUID())"
   var device = nic
   var more = "[dpdk]\nhuge_pages = true\nmemory = 256"
@@ -150,7 +150,7 @@ private final class ImitatedHost {
     try host.write(host.pci("vendor"), "0x8086")
     try host.says("problem|librte-net-e1000-23", "problem|bound to igb")
     host.device = "net_af_packet0,iface=eth9"
-    try host.folder("/usr/lib/x86_64-linux-gnu/dpdk/pmds-25.0")
+    try host.folder("\(PollModeDrivers.folder)/pmds-25.0")
     try host.says("problem|librte-net-af-packet25")
   }
 

@@ -53,11 +53,13 @@ import Testing
   }
 
   /// The texts for AES-256 in the proposal of Galois/Counter mode, test cases 13 to 16.
-  @Test func textsOfTheProposalAreSealedByAES() throws {
-    try #require(CipherSuite.aes256gcm.isAvailable)
+  @Test(arguments: [false, true])
+  func textsOfTheProposalAreSealedByAES(isPortable: Bool) throws {
+    try #require(isPortable ? cciphers_portable_has_aes() : CipherSuite.aes256gcm.isAvailable)
     let zeros = [UInt8](repeating: 0, count: 16)
     let plain = RawCipher(
-      suite: .aes256gcm, key: zeros + zeros, nonce: Array(zeros[..<12]), associated: [])
+      suite: .aes256gcm, isPortable: isPortable, key: zeros + zeros, nonce: Array(zeros[..<12]),
+      associated: [])
     Vector(
       cipher: plain, text: [], sealed: [], tag: bytes("530f8afbc74536b9a963b4f1c4cb738b")
     ).check()
@@ -74,7 +76,8 @@ import Testing
         + "8cb08e48590dbb3da7b08b1056828838c5f61e6393ba7a0abcc9f662898015ad")
     func cipher(_ associated: [UInt8]) -> RawCipher {
       RawCipher(
-        suite: .aes256gcm, key: half + half, nonce: bytes("cafebabefacedbaddecaf888"),
+        suite: .aes256gcm, isPortable: isPortable, key: half + half,
+        nonce: bytes("cafebabefacedbaddecaf888"),
         associated: associated)
     }
     Vector(

@@ -45,7 +45,7 @@ extension PacketEnds {
 /// The library's functions, called as `PacketCipher` does.
 struct RawCipher {
   let suite: CipherSuite
-  /// Whether ChaCha20-Poly1305 is what processors without AES get.
+  /// Whether it is libsodium's, which arm64 gets, and of ChaCha20-Poly1305 processors without AES.
   var isPortable = false
   let key: [UInt8]
   let nonce: [UInt8]
@@ -56,9 +56,10 @@ struct RawCipher {
     let (length, associatedLength) = (UInt64(text.count), UInt64(associated.count))
     if suite == .aes256gcm {
       let source = text
+      let seal =
+        isPortable ? unsafe cciphers_portable_aes256gcm_seal : unsafe cciphers_aes256gcm_seal
       unsafe withExpandedKey { expanded in
-        unsafe cciphers_aes256gcm_seal(
-          expanded, nonce, associated, associatedLength, source, &text, length, &tag)
+        unsafe seal(expanded, nonce, associated, associatedLength, source, &text, length, &tag)
       }
     } else {
       let seal =
@@ -75,11 +76,12 @@ struct RawCipher {
     let openChaCha =
       isPortable
       ? unsafe cciphers_portable_chacha20poly1305_open : unsafe cciphers_chacha20poly1305_open
+    let openAES =
+      isPortable ? unsafe cciphers_portable_aes256gcm_open : unsafe cciphers_aes256gcm_open
     let isAuthentic =
       if suite == .aes256gcm {
         unsafe withExpandedKey { expanded in
-          unsafe cciphers_aes256gcm_open(
-            expanded, nonce, associated, associatedLength, &text, length, tag)
+          unsafe openAES(expanded, nonce, associated, associatedLength, &text, length, tag)
         }
       } else {
         unsafe openChaCha(key, nonce, associated, associatedLength, &text, length, tag)
@@ -92,7 +94,9 @@ struct RawCipher {
       byteCount: Int(CCIPHERS_KEY_ROOM), alignment: 64
     ) { memory in
       let expanded = unsafe memory.baseAddress.unsafelyUnwrapped
-      unsafe cciphers_aes256gcm_expand(key, expanded)
+      let expand =
+        isPortable ? unsafe cciphers_portable_aes256gcm_expand : unsafe cciphers_aes256gcm_expand
+      unsafe expand(key, expanded)
       return unsafe body(expanded)
     }
   }

@@ -161,32 +161,26 @@ bool cciphers_chacha20poly1305_open(const uint8_t* key, const uint8_t* nonce,
 
 #else
 
-bool cciphers_has_aes(void) { return false; }
+bool cciphers_has_aes(void) { return cciphers_portable_has_aes(); }
 
 uint32_t cciphers_refused_version(void) { return 0; }
 
-// Nobody may call these three where there is no AES, and nothing may leave in clear if somebody
-// does.
-
 void cciphers_aes256gcm_expand(const uint8_t* key, void* expanded) {
-  (void)key, (void)expanded;
-  __builtin_trap();
+  cciphers_portable_aes256gcm_expand(key, expanded);
 }
 
 void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
                              uint64_t associated_length, const uint8_t* source, uint8_t* text,
                              uint64_t length, uint8_t* tag) {
-  (void)expanded, (void)nonce, (void)associated, (void)associated_length;
-  (void)source, (void)text, (void)length, (void)tag;
-  __builtin_trap();
+  cciphers_portable_aes256gcm_seal(expanded, nonce, associated, associated_length, source, text,
+                                   length, tag);
 }
 
 bool cciphers_aes256gcm_open(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
                              uint64_t associated_length, uint8_t* text, uint64_t length,
                              const uint8_t* tag) {
-  (void)expanded, (void)nonce, (void)associated, (void)associated_length;
-  (void)text, (void)length, (void)tag;
-  __builtin_trap();
+  return cciphers_portable_aes256gcm_open(expanded, nonce, associated, associated_length, text,
+                                          length, tag);
 }
 
 void cciphers_chacha20poly1305_seal(const uint8_t* key, const uint8_t* nonce,
@@ -204,6 +198,33 @@ bool cciphers_chacha20poly1305_open(const uint8_t* key, const uint8_t* nonce,
 }
 
 #endif
+
+bool cciphers_portable_has_aes(void) {
+  return sodium_init() >= 0 && crypto_aead_aes256gcm_is_available() &&
+         crypto_aead_aes256gcm_statebytes() <= CCIPHERS_KEY_ROOM;
+}
+
+void cciphers_portable_aes256gcm_expand(const uint8_t* key, void* expanded) {
+  if (crypto_aead_aes256gcm_beforenm(expanded, key) != 0)
+    __builtin_trap();
+}
+
+void cciphers_portable_aes256gcm_seal(const void* expanded, const uint8_t* nonce,
+                                      const uint8_t* associated, uint64_t associated_length,
+                                      const uint8_t* source, uint8_t* text, uint64_t length,
+                                      uint8_t* tag) {
+  // It fails only where there is no AES, and then nothing may leave in clear.
+  if (crypto_aead_aes256gcm_encrypt_detached_afternm(text, tag, NULL, source, length, associated,
+                                                     associated_length, NULL, nonce, expanded) != 0)
+    __builtin_trap();
+}
+
+bool cciphers_portable_aes256gcm_open(const void* expanded, const uint8_t* nonce,
+                                      const uint8_t* associated, uint64_t associated_length,
+                                      uint8_t* text, uint64_t length, const uint8_t* tag) {
+  return crypto_aead_aes256gcm_decrypt_detached_afternm(text, NULL, text, length, tag, associated,
+                                                        associated_length, nonce, expanded) == 0;
+}
 
 void cciphers_portable_chacha20poly1305_seal(const uint8_t* key, const uint8_t* nonce,
                                              const uint8_t* associated, uint64_t associated_length,

@@ -4,6 +4,7 @@ internal import CCiphers
 internal import CIntrinsics
 internal import CSodium
 internal import Glibc
+internal import Tables
 
 /// The memory of `FrameKeys`: the records of all keys, then their windows.
 ///
@@ -133,11 +134,22 @@ struct KeySlot: BitwiseCopyable {
     publish(.none)
     cintrinsics_fence_full()
     unsafe sodium_memzero(record, KeySlot.recordLength)
+    guard hasWindows else { return }
     // The kernel takes the pages of the windows back; what is mapped there then is zero.
-    guard hasWindows, unsafe madvise(windows, KeySlot.windowsLength, MADV_REMOVE) != 0 else {
+    if KeySlot.windowsAreWholePages(of: MappedMemory.kernelPageLength),
+      unsafe madvise(windows, KeySlot.windowsLength, MADV_REMOVE) == 0
+    {
       return
     }
     unsafe windows.initializeMemory(as: UInt8.self, repeating: 0, count: KeySlot.windowsLength)
+  }
+
+  /// Whether a key's windows share no page of this length with another key's.
+  ///
+  /// Only then may they be given back: the kernel rounds up, and the neighbours would forget which
+  /// numbers they have accepted.
+  static func windowsAreWholePages(of pageLength: Int) -> Bool {
+    windowsLength % pageLength == 0 && KeyTable.recordsLength % pageLength == 0
   }
 
   // MARK: Numbers

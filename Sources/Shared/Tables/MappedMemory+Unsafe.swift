@@ -13,7 +13,7 @@ internal import Glibc
 public final class MappedMemory: @unchecked Sendable {
   /// First byte; aligned to a page.
   public let base: UnsafeMutableRawPointer
-  /// Length in bytes, a multiple of the page size.
+  /// Length in bytes, a multiple of `pageLength`.
   public let length: Int
   /// The anonymous file; open as long as this object lives.
   public let fileDescriptor: CInt
@@ -45,6 +45,9 @@ public final class MappedMemory: @unchecked Sendable {
 
   /// Bytes of a page of this module, which is also the smallest page of every supported machine.
   public static let pageLength = 4096
+
+  /// Bytes of a page of this kernel, by which it maps and frees: on arm64 4, 16 or 64 KiB.
+  public static var kernelPageLength: Int { Int(getpagesize()) }
 
   /// Maps the file, in a test build behind room for the stamps of its pages; nil with `errno`.
   @unsafe

@@ -34,7 +34,7 @@ public struct PageStamps: Sendable {
   static func leadLength(for length: Int) -> Int {
     guard areKept else { return 0 }
     let bytes = length / MappedMemory.pageLength * 8
-    return (bytes + MappedMemory.pageLength - 1) & ~(MappedMemory.pageLength - 1)
+    return (bytes + MappedMemory.kernelPageLength - 1) & ~(MappedMemory.kernelPageLength - 1)
   }
 
   /// The word of a page; that of page 0, which is nobody's, counts violations.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // AES-256-GCM and ChaCha20-Poly1305 as Intel's library for IPsec has them, which uses what the
-// processor has of wide registers. Where it is of no use, on a processor without AES, on another
-// architecture or in a version that is not known, there is no AES-256-GCM, and ChaCha20-Poly1305 is
-// libsodium's.
+// processor has of wide registers. Where it is of no use, on a processor without AES or in a
+// version that is not known, there is no AES-256-GCM, and ChaCha20-Poly1305 is libsodium's. On
+// arm64 both are libsodium's, which uses the processor's AES from 1.0.19 on and has none before.
 //
 // Texts are sealed and opened where they are. A nonce has 12 bytes, a tag 16. All functions must be
 // called after `cciphers_has_aes` has returned in this process, those of AES after it has returned
@@ -60,6 +60,24 @@ void cciphers_chacha20poly1305_seal(const uint8_t* key, const uint8_t* nonce,
 bool cciphers_chacha20poly1305_open(const uint8_t* key, const uint8_t* nonce,
                                     const uint8_t* associated, uint64_t associated_length,
                                     uint8_t* text, uint64_t length, const uint8_t* tag);
+
+/// As `cciphers_has_aes` for libsodium's AES-256-GCM, the three functions below. They are what
+/// arm64 seals with, and have names of their own so that they are tested on amd64, too.
+bool cciphers_portable_has_aes(void);
+
+/// As `cciphers_aes256gcm_expand`, in libsodium's layout.
+void cciphers_portable_aes256gcm_expand(const uint8_t* key, void* expanded);
+
+/// As `cciphers_aes256gcm_seal`.
+void cciphers_portable_aes256gcm_seal(const void* expanded, const uint8_t* nonce,
+                                      const uint8_t* associated, uint64_t associated_length,
+                                      const uint8_t* source, uint8_t* text, uint64_t length,
+                                      uint8_t* tag);
+
+/// As `cciphers_aes256gcm_open`; a text that does not open is overwritten.
+bool cciphers_portable_aes256gcm_open(const void* expanded, const uint8_t* nonce,
+                                      const uint8_t* associated, uint64_t associated_length,
+                                      uint8_t* text, uint64_t length, const uint8_t* tag);
 
 /// As `cciphers_chacha20poly1305_seal`, by libsodium whatever the processor has.
 void cciphers_portable_chacha20poly1305_seal(const uint8_t* key, const uint8_t* nonce,

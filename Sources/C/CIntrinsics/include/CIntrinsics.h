@@ -65,6 +65,14 @@ static inline uint64_t cintrinsics_compare_exchange_relaxed_64(uint64_t* word, u
   return expected;
 }
 
+/// The same for a word that hands other memory from one owner to the next: it acquires and
+/// releases.
+static inline uint64_t cintrinsics_compare_exchange_64(uint64_t* word, uint64_t expected,
+                                                       uint64_t value) {
+  __atomic_compare_exchange_n(word, &expected, value, 0, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE);
+  return expected;
+}
+
 /// Sets a word and returns what it was before; a full barrier.
 static inline uint32_t cintrinsics_exchange_32(uint32_t* word, uint32_t value) {
   return __atomic_exchange_n(word, value, __ATOMIC_SEQ_CST);
@@ -89,13 +97,25 @@ static inline void cintrinsics_pause(void) {
 #endif
 }
 
-/// Reads the time-stamp counter; ticks at a constant rate on every machine this runs on.
+/// A count of a counter with this frequency, in ticks of which a second has 2 to 4 billion.
+///
+/// Counters of arm64 have anything from 1 MHz to over 1 GHz. One that is faster than 4 GHz, or
+/// whose frequency the firmware has not told, is taken as it is.
+static inline uint64_t cintrinsics_ticks_of(uint64_t count, uint32_t hertz) {
+  const uint32_t hertz_max = 4000000000;
+  return hertz == 0 || hertz > hertz_max ? count : count * (hertz_max / hertz);
+}
+
+/// The time, in ticks of a constant rate that is about a processor's clock: some billion a second.
 static inline uint64_t cintrinsics_ticks(void) {
 #if defined(__x86_64__)
   return __builtin_ia32_rdtsc();
 #elif defined(__aarch64__)
-  uint64_t value;
-  __asm__ volatile("mrs %0, cntvct_el0" : "=r"(value));
-  return value;
+  uint64_t count, hertz;
+  __asm__ volatile("mrs %0, cntvct_el0" : "=r"(count));
+  __asm__("mrs %0, cntfrq_el0" : "=r"(hertz));
+  return cintrinsics_ticks_of(count, (uint32_t)hertz);
+#else
+#error "Weft runs on amd64 and arm64"
 #endif
 }

@@ -4,8 +4,8 @@
 /// from strangers it may report.
 ///
 /// Somebody who sends such frames in another's name must not turn us on him, nor keep the control
-/// plane busy: 64 at once, and then one for every 2²² ticks, which is about a millisecond. Who is
-/// not told, or not heard, sends again.
+/// plane busy: 64 at once, and then one for every 2²² ticks, which is 1 to 2 ms. Who is not
+/// told, or not heard, sends again.
 struct TokenBucket {
   static var capacity: UInt64 { 64 }
   static var ticksShift: UInt64 { 22 }

@@ -29,8 +29,10 @@ public struct SharedWords: BitwiseCopyable, Sendable {
   }
 
   /// Sets a word if it is `old`; returns whether it was.
+  ///
+  /// It orders memory as the subscript does.
   public func replace(_ old: UInt64, with new: UInt64, at index: Int) -> Bool {
-    unsafe cintrinsics_compare_exchange_relaxed_64(pointer(index), old, new) == old
+    unsafe cintrinsics_compare_exchange_64(pointer(index), old, new) == old
   }
 
   /// Adds to a word, modulo 2⁶⁴; returns what it was.

@@ -17,7 +17,11 @@ struct PollModeDrivers {
     "net_ring": "ring", "net_tap": "tap", "net_vhost": "vhost", "net_virtio_user": "virtio",
     "virtio_user": "virtio",
   ]
-  private static let folder: String = "/usr/lib/x86_64-linux-gnu/dpdk"
+  #if arch(arm64)
+  static let folder: String = "/usr/lib/aarch64-linux-gnu/dpdk"
+  #else
+  static let folder: String = "/usr/lib/x86_64-linux-gnu/dpdk"
+  #endif
 
   let files: SystemFiles
 

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CIntrinsics
+import Testing
+
+@testable import Dataplane
+
+/// The counters of arm64, whose frequency is the board's choice.
+@Suite struct TickTests {
+  @Test(arguments: [1_000_000, 24_000_000, 62_500_000, 1_050_000_000, 2_100_000_000] as [UInt32])
+  func bucketGainsATokenEveryOneOrTwoMilliseconds(hertz: UInt32) {
+    var (bucket, taken) = (TokenBucket(), 0)
+    for step in 0...UInt64(100) {
+      let ticks = cintrinsics_ticks_of(step * UInt64(hertz) / 100, hertz)
+      while bucket.hasSome(at: ticks) {
+        bucket.take()
+        taken += 1
+      }
+    }
+    #expect(476...1000 ~= taken - Int(TokenBucket.capacity))
+  }
+
+  @Test(arguments: [0, UInt32.max])
+  func counterOfNoUsableFrequencyIsTakenAsItIs(hertz: UInt32) {
+    #expect(cintrinsics_ticks_of(12_345, hertz) == 12_345)
+  }
+}
