@@ -41,8 +41,9 @@ public struct ConsumerRing<Entry: BitwiseCopyable>: ~Copyable {
     mask = capacity - 1
     self.consumer = unsafe cintrinsics_load_relaxed_32(consumer)
     released = self.consumer
-    producerSeen = self.consumer
-    _ = refreshedReadyCount()
+    // As `refreshedReadyCount`, which Swift 6.2 does not let an initialiser call.
+    let claimed = unsafe cintrinsics_load_acquire_32(producer) &- self.consumer
+    producerSeen = self.consumer &+ min(claimed, capacity)
   }
 
   /// How many entries fit.

@@ -47,8 +47,9 @@ public struct ProducerRing<Entry: BitwiseCopyable>: ~Copyable {
     unsafe publishedConsumer = consumer
     mask = capacity - 1
     self.producer = unsafe cintrinsics_load_relaxed_32(producer)
-    consumerSeen = self.producer
-    _ = refreshedFreeCount()
+    // As `refreshedFreeCount`, which Swift 6.2 does not let an initialiser call.
+    let outstanding = unsafe self.producer &- cintrinsics_load_acquire_32(consumer)
+    consumerSeen = self.producer &- min(outstanding, capacity)
   }
 
   /// How many entries fit.

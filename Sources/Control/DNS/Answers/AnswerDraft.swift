@@ -100,6 +100,7 @@ struct AnswerDraft {
 
   /// Adds the record that says for how long nothing may be remembered (RFC 2308, section 3); it is
   /// the answer if it is what was asked for.
+  @_lifetime(memory: copy memory)
   mutating func addAuthority(
     _ query: Span<UInt8>, _ question: borrowing ParsedQuery, _ table: NameTable,
     _ memory: inout MutableSpan<UInt8>
@@ -144,6 +145,7 @@ struct AnswerDraft {
   // MARK: The rest
 
   /// Writes what is around the records.
+  @_lifetime(memory: copy memory)
   mutating func finish(
     _ query: Span<UInt8>, _ question: borrowing ParsedQuery, udpSizeMax: UInt16,
     _ memory: inout MutableSpan<UInt8>
@@ -174,6 +176,7 @@ struct AnswerDraft {
   }
 
   /// Answers what cannot be read: a header alone.
+  @_lifetime(memory: copy memory)
   static func reject(
     _ query: Span<UInt8>, _ code: ResponseCode, into memory: inout MutableSpan<UInt8>
   ) -> NameOutcome {
@@ -183,6 +186,7 @@ struct AnswerDraft {
   }
 
   /// Writes identifier and flags, of which some are the query's.
+  @_lifetime(memory: copy memory)
   private static func writeHeader(
     _ query: Span<UInt8>, _ flags: DNSFlags, _ code: ResponseCode,
     _ memory: inout MutableSpan<UInt8>

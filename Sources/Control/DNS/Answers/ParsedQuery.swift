@@ -55,6 +55,7 @@ struct ParsedQuery {
 
 extension DNSReader {
   /// Passes over additional records; gives the extensions, of which there is one record at most.
+  @_lifetime(self: copy self)
   fileprivate mutating func queryExtensions(count: UInt16) throws(DNSError) -> DNSExtensions.Head? {
     var extensions: DNSExtensions.Head?
     for _ in 0..<count {

@@ -160,6 +160,7 @@ public struct DNSMessage: Hashable, Sendable {
 
 extension DNSReader {
   /// The rest of a record, whose name and type were read.
+  @_lifetime(self: copy self)
   fileprivate mutating func record(
     _ name: DomainName, _ type: RecordType
   ) throws(DNSError) -> DNSRecord {

@@ -38,6 +38,7 @@ struct DNSReader: ~Escapable {
     UInt32(try uint16()) << 16 | UInt32(try uint16())
   }
 
+  @_lifetime(self: copy self)
   mutating func array(_ count: Int) throws(DNSError) -> [UInt8] {
     try require(count)
     defer { position += count }
@@ -91,6 +92,7 @@ struct DNSReader: ~Escapable {
   }
 
   /// Calls `body` with the code and the place of each option of an OPT record.
+  @_lifetime(self: copy self)
   private mutating func forEachOption(
     _ body: (UInt16, Range<Int>) -> Void
   ) throws(DNSError) {

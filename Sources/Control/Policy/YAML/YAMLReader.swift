@@ -42,8 +42,11 @@ struct YAMLReader: ~Copyable {
   private var anchors: [String: Value] = [:]
   private var syntaxError: YAMLSyntaxError?
 
-  init(_ file: [UInt8]) throws(YAMLError) {
-    text = try YAMLText(file)
+  // In two steps: where one throws, Swift 6.2 destroys the properties' first values twice.
+  init(_ file: [UInt8]) throws(YAMLError) { self.init(text: try YAMLText(file)) }
+
+  private init(text: YAMLText) {
+    self.text = text
     events = YAMLEvents(text.bytes[...], at: cursor.place)
   }
 
