@@ -23,7 +23,8 @@ static __always_inline void count_missed(void) {
     *count += 1;
 }
 
-SEC("xdp.frags")
+// The loader asks for frames in several pieces where the kernel knows them.
+SEC("xdp")
 int weft_port(struct xdp_md* frame) {
   int verdict = bpf_redirect_map(&sockets, frame->rx_queue_index, XDP_DROP);
   if (verdict != XDP_REDIRECT)

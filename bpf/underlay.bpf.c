@@ -31,15 +31,18 @@ struct {
   __type(value, __u32);
 } security_associations SEC(".maps");
 
-/// Whether AF_XDP sockets take frames in several pieces; written before the program is loaded.
-const volatile __u32 takes_pieces = 1;
+/// What this kernel does with frames in several pieces; written before the program is loaded.
+const volatile __u32 pieces = CPROGRAMS_PIECES_TAKEN;
 
 /// Whether a frame is in one piece that fits a chunk, or sockets take others as well.
 ///
 /// Before Linux 6.6 what is in several pieces is lost when it is redirected, and not counted.
 static __always_inline int fits_socket(struct xdp_md* frame) {
-  if (takes_pieces)
+  if (pieces == CPROGRAMS_PIECES_TAKEN)
     return 1;
+  // Such a kernel lacks the helper below, and does not look at what cannot be reached.
+  if (pieces == CPROGRAMS_PIECES_UNKNOWN)
+    return frame->data_end - frame->data <= CPROGRAMS_PIECE_LENGTH;
   __u64 length = bpf_xdp_get_buff_len(frame);
   return length <= CPROGRAMS_PIECE_LENGTH && length == frame->data_end - frame->data;
 }
@@ -69,7 +72,8 @@ static __always_inline int judge_esp(struct xdp_md* frame, struct iphdr* ip, voi
   return give_to_socket(frame);
 }
 
-SEC("xdp.frags")
+// The loader asks for frames in several pieces where the kernel knows them.
+SEC("xdp")
 int weft_underlay(struct xdp_md* frame) {
   void* data_end = (void*)(long)frame->data_end;
   struct iphdr* ip = find_ipv4((void*)(long)frame->data, data_end);

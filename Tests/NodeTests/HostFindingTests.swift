@@ -41,7 +41,14 @@ import Testing
     let narrow = SocketRoute(interface: "eth0", sourceAddress: peer, mtu: 1400)
     let hosts: [([String], (inout HostFacts) throws -> Void)] = [
       ([], { $0.isReversePathStrict = true }),
-      (["problem kernel"], { $0.release = "5.15.0" }),
+      // RHEL 9 has features of Linux 6.6 under this number.
+      (
+        [],
+        {
+          ($0.release, $0.takesFramesInPieces) = ("5.14.0", true)
+          $0.interface?.mtu = 9000
+        }
+      ),
       (["note kernel"], { $0.interface?.mtu = 9000 }),
       (["note interface"], { $0.interface?.kind = "bond" }),
       (["note queues"], { $0.interface?.receiveQueues = 4 }),

@@ -4,16 +4,18 @@
 #include "clinux_mounts.h"
 
 #include <errno.h>
-#include <sys/mount.h>
+#include <linux/mount.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
+// By their numbers, as glibc has these calls only from 2.36 on.
 int clinux_mount_sysfs(void) {
-  int context = fsopen("sysfs", FSOPEN_CLOEXEC);
+  int context = syscall(SYS_fsopen, "sysfs", FSOPEN_CLOEXEC);
   if (context < 0)
     return -errno;
-  int root = fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0);
+  int root = syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE, NULL, NULL, 0);
   if (!root)
-    root = fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_RDONLY);
+    root = syscall(SYS_fsmount, context, FSMOUNT_CLOEXEC, MOUNT_ATTR_RDONLY);
   int error = errno;
   close(context);
   return root < 0 ? -error : root;

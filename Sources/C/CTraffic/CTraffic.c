@@ -104,4 +104,15 @@ void ctraffic_inherit(struct bpf_object* object, const char* name) {
   if_freenameindex(all);
 }
 
+bool ctraffic_tells_marks(void) {
+  int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0), on = 1;
+  // Want of descriptors says nothing of the kernel, and is told by whoever needs the next one.
+  if (descriptor < 0)
+    return true;
+  bool is_known =
+      !setsockopt(descriptor, SOL_SOCKET, SO_RCVMARK, &on, sizeof on) || errno != ENOPROTOOPT;
+  close(descriptor);
+  return is_known;
+}
+
 void ctraffic_silence(void) { libbpf_set_print(NULL); }

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "../CPrograms/include/cprograms_layout.h"
 #include "cxdp_query.h"
 
 // libbpf has one printing function for the process; each thread keeps what its own call printed.
@@ -73,11 +74,15 @@ static int take_descriptors(struct bpf_object* opened, const struct cxdp_object*
   return error;
 }
 
-// Clears `takes_pieces`, the one constant that a program may have.
-static int forbid_pieces(struct bpf_object* opened) {
+// Sets `pieces`, the one constant that a program may have, and asks for them where XDP has them.
+static int tell_of_pieces(struct bpf_object* opened, enum cprograms_pieces pieces) {
+  struct bpf_program* program;
+  if (pieces != CPROGRAMS_PIECES_UNKNOWN)
+    bpf_object__for_each_program(program, opened)
+        bpf_program__set_flags(program, BPF_F_XDP_HAS_FRAGS);
   struct bpf_map* constants = bpf_object__find_map_by_name(opened, ".rodata");
-  unsigned int takes_pieces = 0;
-  return constants ? bpf_map__set_initial_value(constants, &takes_pieces, sizeof takes_pieces) : 0;
+  unsigned int value = pieces;
+  return constants ? bpf_map__set_initial_value(constants, &value, sizeof value) : 0;
 }
 
 // Fails with an error unless as many descriptors are free as loading a program needs at a time.
@@ -100,7 +105,8 @@ static int check_free_descriptors(void) {
   return error;
 }
 
-static int load(const struct cxdp_object* object, struct cxdp_program* loaded, bool takes_pieces) {
+static int load_with(const struct cxdp_object* object, struct cxdp_program* loaded,
+                     enum cprograms_pieces pieces) {
   begin_call();
   int shortage = check_free_descriptors();
   if (shortage)
@@ -109,7 +115,7 @@ static int load(const struct cxdp_object* object, struct cxdp_program* loaded, b
   struct bpf_object* opened = bpf_object__open_mem(object->bytes, object->size, &options);
   if (!opened)
     return -errno;
-  int error = takes_pieces ? 0 : forbid_pieces(opened);
+  int error = tell_of_pieces(opened, pieces);
   if (!error)
     error = bpf_object__load(opened);
   if (!error)
@@ -118,13 +124,23 @@ static int load(const struct cxdp_object* object, struct cxdp_program* loaded, b
   return error;
 }
 
+// A kernel whose XDP knows no pieces refuses the flag that asks for them; the helper came with it.
+static int load(const struct cxdp_object* object, struct cxdp_program* loaded,
+                enum cprograms_pieces pieces) {
+  int error = load_with(object, loaded, pieces);
+  if (error == -EINVAL &&
+      libbpf_probe_bpf_helper(BPF_PROG_TYPE_XDP, BPF_FUNC_xdp_get_buff_len, NULL) == 0)
+    return load_with(object, loaded, CPROGRAMS_PIECES_UNKNOWN);
+  return error;
+}
+
 int cxdp_load_program(const struct cxdp_object* object, struct cxdp_program* loaded) {
-  return load(object, loaded, true);
+  return load(object, loaded, CPROGRAMS_PIECES_TAKEN);
 }
 
 int cxdp_load_program_for_whole_frames(const struct cxdp_object* object,
                                        struct cxdp_program* loaded) {
-  return load(object, loaded, false);
+  return load(object, loaded, CPROGRAMS_PIECES_LOST);
 }
 
 static unsigned int mode_flag(enum cxdp_mode mode) {

@@ -45,8 +45,17 @@ package final class TrafficPrograms: @unchecked Sendable {
 
   fileprivate static let silence: Void = ctraffic_silence()
 
+  /// What this kernel lacks for them, as a clause; nil if it has the newest of what they need.
+  package static var lack: String? {
+    ctraffic_tells_marks() ? nil : "the kernel tells sockets no marks of packets (SO_RCVMARK)"
+  }
+
   /// Has the kernel check and load them.
   package init() throws(HostNetworkError) {
+    if let lack = Self.lack {
+      throw .system(
+        SystemError(call: "setsockopt", errno: ENOPROTOOPT, subject: "the fast path", detail: lack))
+    }
     _ = Self.silence
     let file = unsafe cprograms_fastpath()
     let opened = unsafe bpf_object__open_mem(file.bytes, Int(file.size), nil)

@@ -16,12 +16,16 @@ package enum KernelSurvey {
     try shimCall("socket", subject: "AF_XDP") { csurvey_try_packet_socket() }
   }
 
-  /// Throws unless a veth pair can be made, in a namespace that goes at once.
-  package static func tryPair() throws(HostNetworkError) {
-    try NetworkNamespace.make().run { () throws(HostNetworkError) in
+  /// Throws unless a veth pair can be made, in a namespace that goes at once, and `use` succeeds
+  /// there with the names of its ends.
+  package static func tryPair(
+    _ use: @escaping @Sendable ([String]) throws -> Void = { _ in }
+  ) throws {
+    try NetworkNamespace.make().run { () throws(HostNetworkError) -> Result<Void, any Error> in
       var netlink: NetlinkSocket = try NetlinkSocket()
       _ = try netlink.createVethPair(VethOptions(name: "one", peerName: "other"))
-    }
+      return Result { try use(["one", "other"]) }
+    }.get()
   }
 
   /// What `nft --json list` prints of something.

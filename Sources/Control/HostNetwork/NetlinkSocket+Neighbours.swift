@@ -125,6 +125,9 @@ extension NetlinkSocket {
   /// An administrator's permanent entry is used as it is: making it managed would strip its
   /// permanence. So is an entry that another program manages. An entry the kernel learned by itself
   /// becomes managed, and ours.
+  ///
+  /// Before Linux 5.16 no entry is managed. There each call has the kernel ask once if the entry is
+  /// not fresh, and the news that it has gone stale or failed leads to the next call.
   package mutating func resolveNeighbour(
     _ address: IPv4Address, on interface: InterfaceIndex
   ) throws(HostNetworkError) -> Neighbour? {
@@ -182,16 +185,19 @@ extension NetlinkSocket {
   private mutating func manage(
     _ address: IPv4Address, on interface: InterfaceIndex, flags: Int32
   ) throws(HostNetworkError) {
-    var message = neighbourMessage(RTM_NEWNEIGH, flags: flags, address, interface)
+    // Without `NTF_USE` a kernel that passes over the attribute would empty the entry.
+    var message = neighbourMessage(RTM_NEWNEIGH, flags: flags, address, interface, use: true)
     message.append(NDA_FLAGS_EXT, UInt32(NTF_EXT_MANAGED))
     message.append(NDA_PROTOCOL, Neighbour.ownOrigin)
     try request(message, call: "RTM_NEWNEIGH", subject: address.description)
   }
 
   private func neighbourMessage(
-    _ type: Int, flags: Int32 = 0, _ address: IPv4Address, _ interface: InterfaceIndex
+    _ type: Int, flags: Int32 = 0, _ address: IPv4Address, _ interface: InterfaceIndex,
+    use: Bool = false
   ) -> NetlinkMessage {
     var header = ndmsg()
+    header.ndm_flags = use ? UInt8(NTF_USE) : 0
     header.ndm_family = UInt8(AF_INET)
     header.ndm_ifindex = interface.rawValue
     var message = NetlinkMessage(type: type, flags: flags, header: header)

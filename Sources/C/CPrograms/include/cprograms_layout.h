@@ -241,3 +241,13 @@ struct cprograms_tracking {
   /// Frontends and replicas; if there are more than `targets` holds, anybody may be one.
   __u32 target_count;
 };
+
+/// What a kernel does with frames in several pieces.
+enum cprograms_pieces {
+  /// XDP has them (Linux 5.18), and they are lost on the way to an AF_XDP socket.
+  CPROGRAMS_PIECES_LOST,
+  /// Sockets take them (Linux 6.6).
+  CPROGRAMS_PIECES_TAKEN,
+  /// XDP sees every frame in one piece.
+  CPROGRAMS_PIECES_UNKNOWN,
+};

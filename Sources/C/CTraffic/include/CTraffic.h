@@ -19,6 +19,10 @@ int ctraffic_is_attached(int interface);
 /// Takes our filter off an interface, if it has one; the qdisc and others' filters stay.
 int ctraffic_detach(int interface);
 
+/// Whether the kernel tells a socket the mark of a packet (`SO_RCVMARK`, Linux 5.19), by which a
+/// worker knows whose frame was punted. The programs need nothing that is newer.
+bool ctraffic_tells_marks(void);
+
 /// Keeps libbpf from printing what the kernel refuses, until CXDP begins to collect that.
 void ctraffic_silence(void);
 

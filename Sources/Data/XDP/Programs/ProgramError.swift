@@ -29,7 +29,7 @@ extension ProgramError: CustomStringConvertible {
       "\(call) was not permitted: needs CAP_BPF and CAP_NET_ADMIN: run as root"
     case .loading(let kind, let errno, let detail):
       "loading the XDP program '\(kind)' failed: \(ErrorText(errno, detail)); "
-        + (limitAdvice(errno) ?? "needs Linux 6.1 or newer with CONFIG_XDP_SOCKETS")
+        + (limitAdvice(errno) ?? "needs Linux 5.10 or newer with CONFIG_XDP_SOCKETS")
     case .map(let call, let map, let errno):
       "\(call) on the BPF map '\(map)' failed: \(ErrorText(errno))"
         + (limitAdvice(errno).map { "; \($0)" } ?? "")

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ControlPlane
+internal import FastPath
 internal import Forwarding
 internal import FoundationEssentials
 internal import Glibc
@@ -46,6 +47,7 @@ package struct Examination {
       found += configuration.dpdkDevices.isEmpty ? tuning.findings : tuning.findingsBesidePlacement
     }
     tryFeatures(needsFilter: configuration.hasFirewall)
+    if configuration.datapath != .engine { tryFastPath() }
     guard !HostClaim.isTaken else { return add(.ports, .ok, "weftd has them") }
     if let link = machine.links.first(where: { $0.isNamed(underlay.interface) }),
       link.program != nil
@@ -95,6 +97,11 @@ package struct Examination {
     attempt("AF_XDP", "CONFIG_XDP_SOCKETS") { try KernelSurvey.tryXDPSocket() }
     attempt("XDP programs", "CONFIG_BPF_SYSCALL") { _ = try XDPProgram(.port) }
     attempt("veth pairs", "CONFIG_VETH") { try KernelSurvey.tryPair() }
+    if working.count == 3 {
+      attempt("shared UMEM", "the AF_XDP of Linux 5.10") {
+        try KernelSurvey.tryPair(UMEM.trySharing)
+      }
+    }
     if needsFilter {
       attempt("nftables", "CONFIG_NF_TABLES") { _ = try KernelSurvey.filterListing(of: "tables") }
     }
@@ -102,6 +109,14 @@ package struct Examination {
     if HostFacts.number("net/core/bpf_jit_enable") == 0 {
       add(.kernel, .note, "XDP programs are interpreted", "run: sysctl net.core.bpf_jit_enable=1")
     }
+  }
+
+  private mutating func tryFastPath() {
+    guard let lack = TrafficPrograms.lack else { return }
+    add(
+      .kernel, .note,
+      "no fast path, as \(lack): all frames pass the workers, and wait while weftd"
+        + " does not run", "boot Linux 5.19 or newer for it")
   }
 
   /// A daemon that runs names them itself, also those at containers' pairs.

@@ -43,12 +43,7 @@ extension HostFacts {
   }
 
   private var kernel: HostFinding {
-    let version: [Int] = release.split { !$0.isNumber }.prefix(2).compactMap { Int($0) }
-    if version.count == 2, version.lexicographicallyPrecedes([6, 1]) {
-      return HostFinding(
-        .kernel, .problem, "Linux \(release) is too old", advice: "boot Linux 6.1 or newer")
-    }
-    if version.lexicographicallyPrecedes([6, 6]), interface?.mtu ?? 0 > 3500 {
+    if !takesFramesInPieces, interface?.mtu ?? 0 > 3500 {
       return HostFinding(
         .kernel, .note, "Linux \(release) gives containers no jumbo frames",
         advice: "boot Linux 6.6 or newer for them")

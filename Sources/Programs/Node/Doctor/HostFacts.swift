@@ -6,6 +6,7 @@ internal import HostNetwork
 internal import Inet
 internal import Reports
 internal import Sealing
+internal import XDP
 
 /// How the host is, as far as `weft doctor` and the daemon both ask; `findings` judges it.
 struct HostFacts {
@@ -32,7 +33,10 @@ struct HostFacts {
 
   let configuration: Configuration
   var workerCount: Int = 1
+  /// Only to be shown: distributions bring new features to old numbers.
   var release: String = ""
+  /// Whether AF_XDP takes frames that are longer than a chunk.
+  var takesFramesInPieces: Bool = false
   var interface: Interface?
   /// To the hosts that the file names by address.
   var routes: [(host: IPv4Address, route: SocketRoute?)] = []
@@ -57,6 +61,7 @@ extension HostFacts {
   init(_ configuration: Configuration, workerCount: Int, wallClock: Int) {
     self.init(configuration: configuration, workerCount: workerCount, wallClock: wallClock)
     release = (try? KernelSetting("kernel/osrelease").value()) ?? ""
+    takesFramesInPieces = UMEM.isMultiPieceKnown
     isClockKept = KernelSurvey.isClockKept
     cipherProblem = CipherSuite.libraryProblem
     try? lookAtNetwork()
