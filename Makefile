@@ -2,8 +2,8 @@
 #
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
-.PHONY: help build test check demo bench soak chaos install uninstall deb image manifests plugin
-.PHONY: clean
+.PHONY: help build test check demo bench soak chaos install uninstall deb rpm tarball image
+.PHONY: manifests plugin clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -36,11 +36,19 @@ install: ## build and install below PREFIX (/usr/local), or into DESTDIR
 uninstall: ## remove what make install has installed
 	@packaging/install --remove
 
-deb: ## Debian packages, in .build-package
+deb: ## packages for Debian and Ubuntu, in .build-package; WEFT_ARCH=arm64 for that
 	@test -n "$$WEFT_BIN_DIR" || .ci/run install
 	@packaging/deb
 
-image: build ## the image for Kubernetes
+rpm: ## the same for RHEL, Amazon Linux and their kin; needs rpmbuild
+	@test -n "$$WEFT_BIN_DIR" || .ci/run install
+	@packaging/rpm
+
+tarball: ## the same for any system, with a script that installs it
+	@test -n "$$WEFT_BIN_DIR" || .ci/run install
+	@packaging/tarball
+
+image: $(if $(WEFT_ARCH)$(WEFT_BIN_DIR),,build) ## the image for Kubernetes
 	@packaging/image
 
 manifests: ## render charts/weft into configs/kubernetes; needs helm
@@ -50,4 +58,4 @@ plugin: ## the managed plugin for Docker's swarm, in .build/docker-plugin
 	@packaging/docker-plugin .build/docker-plugin
 
 clean: ## remove everything that was built
-	rm -rf .build .build-asan .build-fuzz .build-package .build-stamps .build-tsan
+	rm -rf .build .build-arm64 .build-asan .build-fuzz .build-package .build-stamps .build-tsan

@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Packs what packaging/rpm has staged. The scripts do what those in debian/ do.
+
+# The programs are stripped already, and may be of another architecture.
+%global __os_install_post %{nil}
+%global _build_id_links none
+%global _buildhost weft
+%global _binary_payload w4.gzdio
+%global clamp_mtime_to_source_date_epoch 1
+%global use_source_date_epoch_as_buildtime 1
+
+Name: weft
+Version: %{weft_version}
+Release: 1
+Summary: Overlay network for containers
+License: Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND ISC AND MIT AND LGPL-2.1-or-later
+Group: System Environment/Daemons
+Requires(post): coreutils, grep
+Requires(preun): grep
+Recommends: iproute, libpcap
+Suggests: containernetworking-plugins, ethtool
+
+%description
+Weft joins the containers of several Linux hosts into one Ethernet, gives
+them addresses and names, and can encrypt what they send. It has policies,
+balanced services and VLANs, and speaks the protocols of Weave Net.
+
+This package has the daemon with its driver for Docker, the command weft, and
+the plugins for netavark and CNI. It needs Linux 5.10 or newer.
+
+%install
+cp -a %{staged}/. %{buildroot}
+
+# A first installation starts nothing: without a password anybody could join.
+%post
+if [ -d /run/systemd/system ]; then systemctl --system daemon-reload || :; fi
+if [ "$1" = 1 ]; then
+  if [ ! -e /etc/weft/weft.toml ]; then
+    install -D -m 644 /usr/share/weft/weft.toml /etc/weft/weft.toml
+  fi
+  echo "Start Weft by 'weft launch', or join another host by 'weft launch HOST'."
+elif [ -d /run/systemd/system ] && systemctl --quiet is-active weft.service; then
+  /usr/share/weft/upgrade /usr || :
+elif [ -S /run/weft/weft.sock ]; then
+  echo "weft: the old weftd goes on, as it is no service: 'weft stop && weft launch' restarts it"
+fi
+
+# Configuration, password and data stay, as rpm knows no purge.
+%preun
+if [ "$1" = 0 ]; then
+  # Without the program Docker could start no container at all.
+  if grep -qsF '"/usr/bin/weft"' /etc/docker/daemon.json; then
+    echo "weft: Docker starts containers by weft: run 'weft env --uninstall', restart Docker," \
+      "and remove the package again" >&2
+    exit 1
+  fi
+  if [ -d /run/systemd/system ]; then
+    systemctl --quiet disable --now weft.service weft-proxy.service || :
+  fi
+  # The kernel would go on carrying frames for a weftd that was killed.
+  /usr/sbin/weftd --errand end lease >/dev/null || :
+  if [ -S /run/weft/weft.sock ]; then
+    echo "weft: a weftd that is no service may still run: end it by SIGTERM" >&2
+  fi
+fi
+
+%postun
+if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then systemctl --system daemon-reload || :; fi
+
+%files
+/usr/bin/weft
+/usr/sbin/weftd
+/usr/lib/systemd/system/*.service
+%dir /usr/libexec/cni
+/usr/libexec/cni/*
+/usr/libexec/netavark
+/usr/share/bash-completion/completions/*
+/usr/share/fish/vendor_completions.d/*
+/usr/share/zsh/site-functions/*
+/usr/share/weft
+%doc /usr/share/man/man*/*
+%dir /usr/share/doc/weft
+%doc /usr/share/doc/weft/*.md
+%doc /usr/share/doc/weft/configs
+%doc /usr/share/doc/weft/docs
+%license /usr/share/doc/weft/LICENSE
+%license /usr/share/doc/weft/licences
