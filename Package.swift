@@ -103,7 +103,7 @@ let usual: [SwiftSetting] = haste > 0 ? unoptimised : []
 let folders: [String: [String]] = [
   "Programs": ["Node", "pktbench", "weft", "weft-cni", "weft-kube", "weftd"],
   "Data": ["Dataplane", "XDP"],
-  "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Wire"],
+  "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
 ]
 
 func path(of module: String) -> String {
@@ -201,6 +201,8 @@ let lowerLayers: [Target] = [
   shim("CHandover"),
   shim("CDPDK"),
   shim("CCommit"),
+  shim("CWatch"),
+  shim("CPage"),
   shim("CSodium", linking: ["sodium"]),
   .systemLibrary(name: "CSQLite", path: "Sources/C/CSQLite"),
   .systemLibrary(name: "CYAML", path: "Sources/C/CYAML"),
@@ -214,6 +216,7 @@ let lowerLayers: [Target] = [
   module("Tables", ["CIntrinsics", "CLinux"], settings: quick),
   module("Telemetry", ["CIntrinsics"], settings: quick),
   module("Forwarding", ["CIntrinsics", "Inet", "Tables", "Telemetry", "Wire"], settings: quick),
+  module("Watching", ["CWatch", "Forwarding", "Inet", "Tables"], settings: quick),
 
   // Keys and boxes, for both planes.
   module("Sealing", ["CCiphers", "CIntrinsics", "CSodium", "Tables"], settings: quick),
@@ -232,14 +235,15 @@ let lowerLayers: [Target] = [
   module(
     "Dataplane",
     [
-      "CDPDK", "CIntrinsics", "CLinux", "CMemif", "CXDP", "Forwarding", "Inet", "Sealing", "Tables",
-      "Telemetry", "Wire", "XDP",
+      "CDPDK", "CIntrinsics", "CLinux", "CMemif", "CWatch", "CXDP", "Forwarding", "Inet",
+      "Sealing", "Tables", "Telemetry", "Watching", "Wire", "XDP",
     ], settings: quick + noAccessChecks),
 ]
 
 let partsOfControlPlane: [Target.Dependency] = [
   "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "NameServer", "Reports", "Routing",
-  "Policy", "PolicyRules", "Sealing", "Store", "Telemetry", "Transport", "Wire", logging,
+  "Policy", "PolicyRules", "Sealing", "Store", "Telemetry", "Transport", "Watching", "Wire",
+  logging,
 ]
 
 let upperLayers: [Target] = [
@@ -251,6 +255,7 @@ let upperLayers: [Target] = [
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("Reports", ["Inet"]),
   module("Policy", ["CYAML", "Inet", "Reports"]),
+  module("Flows", ["Inet", "Policy", "Reports"]),
   module("PolicyRules", ["Inet", "Policy", "Reports", "Routing"]),
   module("Store", ["CSQLite", "Inet"], settings: quick),
   module("ControlPlane", partsOfControlPlane),
@@ -260,13 +265,19 @@ let upperLayers: [Target] = [
     "FastPath",
     [
       "CPrograms", "CTraffic", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Reports",
-      "Routing", "Sealing", "Tables", "Wire",
+      "Routing", "Sealing", "Tables", "Watching", "Wire",
+    ]),
+  module(
+    "Observing",
+    [
+      "CPage", "ControlPlane", "Flows", "Forwarding", "Inet", "Mesh", "Policy", "Reports", "Tables",
+      "Watching", lifecycle, logging,
     ]),
   module("ControlClient", ["Policy", "Reports"]),
   module(
     "ControlAPI",
     [
-      "ControlClient", "ControlPlane", "Inet", "Mesh", "Policy", "Reports", httpTypes,
+      "ControlClient", "ControlPlane", "Flows", "Inet", "Mesh", "Policy", "Reports", httpTypes,
       hummingbirdCore, lifecycle, logging, nioCore, nioHTTP1, nioPosix,
     ]),
   module("DockerProxy", ["CRelay", "ControlClient", "Inet", "Reports"], settings: quick),
@@ -276,7 +287,7 @@ let upperLayers: [Target] = [
     "Node",
     [
       "CLinux", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin", "FastPath",
-      "Forwarding", "HostNetwork", "Policy",
+      "Flows", "Forwarding", "HostNetwork", "Observing", "Policy",
       "IPAM", "Inet", "Mesh", "Reports", "Routing", "Sealing", "Store", "Telemetry", "Transport",
       "XDP",
       lifecycle, logging, signals,
@@ -287,7 +298,8 @@ let upperLayers: [Target] = [
     name: "CLaboratory", dependencies: ["CDPDK", "CPrograms", "CXDP"],
     path: "Sources/C/CLaboratory"),
   program("weftd", ["CCommit", "HostNetwork", "Node", "Reports", arguments, logging]),
-  program("weft", ["ControlClient", "DockerProxy", "Inet", "Policy", "Reports", arguments]),
+  program(
+    "weft", ["ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "Reports", arguments]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
   program("weft-kube", ["CCurl", "ControlClient", "Inet", "Policy", "Reports"]),
   program(
@@ -316,7 +328,7 @@ let testSupport: [Target] = [
     dependencies: [
       "CLinux", "CMemif", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables",
       "Telemetry",
-      "TestSupport", "XDP",
+      "TestSupport", "Watching", "XDP",
     ],
     path: "Tests/DataplaneTestSupport", swiftSettings: common + quick),
 ]
@@ -343,16 +355,17 @@ let lowerTests: [Target] = [
   tests(
     "DataplaneTests",
     [
-      "CAllocationCounter", "CIntrinsics", "Dataplane", "DataplaneTestSupport", "Forwarding",
-      "Inet", "Routing",
-      "Sealing", "Tables", "Telemetry", "Wire", "XDP",
+      "CAllocationCounter", "CIntrinsics", "CWatch", "Dataplane", "DataplaneTestSupport",
+      "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry", "Watching", "Wire", "XDP",
     ]),
 ]
 
 let upperTests: [Target] = [
   .target(
     name: "ControlPlaneTestSupport",
-    dependencies: ["ControlPlane", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing"],
+    dependencies: [
+      "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing", "Watching",
+    ],
     path: "Tests/ControlPlaneTestSupport", swiftSettings: common + unoptimised),
   tests(
     "SimulationTests",
@@ -385,8 +398,11 @@ let upperTests: [Target] = [
     [
       "CLinux", "CPrograms", "CTraffic", "ControlPlane", "ControlPlaneTestSupport",
       "DataplaneTestSupport", "FastPath", "Forwarding", "HostNetwork", "Inet", "Mesh", "Reports",
-      "Routing", "Wire", logging,
+      "Routing", "Watching", "Wire", logging,
     ]),
+  tests(
+    "ObservingTests",
+    ["Flows", "Inet", "Observing", "Policy", "PolicyRules", "Reports", "Routing"]),
   tests("KubeTests", ["ControlClient", "Inet", "Policy", "Reports", "weft-kube"]),
   tests("DockerProxyTests", ["DockerProxy", "Inet", "Reports"]),
   tests("ControlClientTests", ["ControlClient", "Reports"]),

@@ -20,11 +20,12 @@ LLVM_OBJCOPY ?= $(dir $(SWIFT_CLANG))llvm-objcopy
 HOST := $(shell $(SWIFT_CLANG) -print-target-triple | sed 's,-[^-]*-linux-,-linux-,')
 
 FLAGS := -target bpf -mcpu=v3 -std=gnu17 -O2 -g -Wall -Werror \
-	-I ../Sources/C/CPrograms/include -idirafter /usr/include/$(HOST) \
+	-I ../Sources/C/CPrograms/include -I ../Sources/C/CWatch -idirafter /usr/include/$(HOST) \
 	-ffile-prefix-map=$(CURDIR)=. -fdebug-compilation-dir=.
 
 OBJECTS := $(patsubst %.bpf.c,$(OUTPUT)/%.o,$(wildcard *.bpf.c))
-HEADERS := $(wildcard *.h ../Sources/C/CPrograms/include/cprograms_layout.h)
+HEADERS := $(wildcard *.h ../Sources/C/CPrograms/include/cprograms_layout.h \
+	../Sources/C/CWatch/*.h ../Sources/C/CWatch/include/*.h)
 
 all: $(OBJECTS)
 

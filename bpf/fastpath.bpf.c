@@ -17,6 +17,7 @@
 #include "switch.h"
 #include "traffic_class.h"
 #include "unattended.h"
+#include "watch.h"
 
 /// Hands a frame of a port to the engine; the mark is `PortIndex.mark` below `position`.
 static __always_inline int punt(struct __sk_buff* buffer, __u32 port, __u32 position) {
@@ -84,6 +85,7 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
     return NOT_CARRIED;
   if (has_to_follow(buffer, from, now))
     return FOLLOWS;
+  watch_arrival(buffer, frames, flow, from, location);
   struct {
     struct outer outer;
     __u16 inner[ETH_HLEN / 2];
@@ -91,6 +93,7 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   fill(&head.outer, path, length, frames->traffic_class);
   if (translate(buffer, flow, frames))
     return miss(buffer, from);
+  watch_departure(buffer, location);
   __u16 source_port = outer_source_port(buffer);
   head.outer.udp.source = bpf_htons(source_port);
   if (load(buffer, 0, head.inner, ETH_HLEN) || make_room(buffer, 0))
@@ -123,12 +126,15 @@ static __always_inline int carry(struct __sk_buff* buffer, struct segments* fram
   if (to & IS_ENDPOINT)
     return encapsulate(buffer, frames, &flow, from, to, terms->underlay, now);
   __u32 interface = container_for(to, from, frames);
+  struct flow sent = flow;
   if (!interface || to == from || !passes(&flow, frames, to, INGRESS))
     return NOT_CARRIED;
   if (has_to_follow(buffer, from, now))
     return FOLLOWS;
+  watch_arrival(buffer, frames, &sent, from, to);
   if (translate(buffer, &flow, frames))
     return miss(buffer, from);
+  watch_departure(buffer, to);
   count(frames, from, 0, to, 0);
   return deliver(buffer, from, to, interface);
 }
@@ -253,8 +259,12 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
     // The decap device passes marks of congestion on by itself.
     return bpf_redirect_peer(source->decap_device, 0);
   }
-  if (result == SPOILED || set_class(buffer, 0, frames, class) || translate(buffer, &flow, frames))
+  if (result == SPOILED || set_class(buffer, 0, frames, class))
     return miss(buffer, underlay);
+  watch_arrival(buffer, frames, &(struct flow){}, source->location, to);
+  if (translate(buffer, &flow, frames))
+    return miss(buffer, underlay);
+  watch_departure(buffer, to);
   count(frames, underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
   return deliver(buffer, underlay, to, interface);
 }
@@ -335,8 +345,13 @@ int weft_opened(struct __sk_buff* buffer) {
   struct flow flow = flow_of(buffer, 0, &frames);
   if (flow.flags)
     flow.flags |= JUDGED;
-  if (!interface || !passes(&flow, &frames, to, INGRESS) || translate(buffer, &flow, &frames))
+  if (!interface || !passes(&flow, &frames, to, INGRESS))
     return miss(buffer, terms->underlay);
+  if (is_watched())
+    watch_arrival(buffer, &frames, &(struct flow){}, entered_location(frames.source), to);
+  if (translate(buffer, &flow, &frames))
+    return miss(buffer, terms->underlay);
+  watch_departure(buffer, to);
   count(&frames, terms->underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
   return deliver(buffer, terms->underlay, to, interface);
 }

@@ -4,6 +4,7 @@ package import ControlPlane
 package import Forwarding
 package import Inet
 package import Sealing
+package import Watching
 
 /// A data plane that does nothing, for tests to replace a part of.
 package protocol IdleEngine: ForwardingEngine {}
@@ -34,6 +35,7 @@ extension IdleEngine {
   package func budget() -> MemoryBudget { MemoryBudget() }
   package var ticks: UInt64 { 0 }
   package func startTrace(_ filter: TraceFilter, count: Int) throws(EngineFailure) {}
+  package func watch(_ watch: Watch) throws(EngineFailure) {}
   package func takeTrace(_ body: (TraceRecord) -> Void) {}
   package var traceLostCount: UInt64 { 0 }
   package func stopTrace() {}

@@ -7,6 +7,7 @@ import Forwarding
 import Inet
 import TestSupport
 import Testing
+import Watching
 
 /// A breath allocates nothing.
 ///
@@ -99,6 +100,18 @@ struct AllocationTests {
     // The ring runs full on the way.
     for _ in 0..<50 { #expect(try countedBreath(bridge) == 0) }
     #expect(bridge.ends.trace.lostCount > 0)
+  }
+
+  @Test func watchedBreathAllocatesNothing() throws {
+    let bridge = try MemorySwitch()
+    bridge.learn(2, at: behind(port: 2))
+    bridge.learn(3, at: behind(endpoint: 1))
+    let capture = try CaptureBuffers.ofAllFrames(ringLength: 1 << 17)
+    bridge.watch(Watch(flows: try FlowTable(isForKernel: false, seed: 1), capture: capture))
+    for _ in 0..<3 { _ = try countedBreath(bridge) }
+    // The ring runs full on the way.
+    for _ in 0..<50 { #expect(try countedBreath(bridge) == 0) }
+    #expect(capture.lostCount > 0)
   }
 
   @Test func breathOfAPeerAllocatesNothing() throws {

@@ -10,7 +10,7 @@ struct MachineCodeTests {
     // Made for one type it is a function of our binary, which the walk goes through as well.
     "$ss11InlineArrayV9repeating",
     "$s9Dataplane", "$s10Forwarding", "$s6Tables", "$s9Telemetry", "$s3XDP", "$s4Wire", "$s4Inet",
-    "$s7Sealing", "cintrinsics_", "clinux_", "cxdp_", "cmemif_",
+    "$s7Sealing", "$s8Watching", "cwatch_", "cintrinsics_", "clinux_", "cxdp_", "cmemif_",
   ]
   /// What a breath may call besides: moving bytes, system calls, libraries' ciphers, DPDK, and the
   /// end of a process whose stack was overwritten, which compilers put behind functions with an
@@ -18,6 +18,7 @@ struct MachineCodeTests {
   private static let allowed: Set = [
     "memcpy", "memmove", "memset", "sendto", "write", "epoll_ctl", "epoll_wait",
     "recvmsg", "recvmmsg", "sendmmsg", "setsockopt", "read", "preadv2", "poll", "syscall",
+    "clock_gettime",
     "crypto_stream_salsa20_xor_ic", "crypto_onetimeauth",
     "cciphers_aes256gcm_seal", "cciphers_aes256gcm_open", "cciphers_chacha20poly1305_seal",
     "cciphers_chacha20poly1305_open",
@@ -33,8 +34,8 @@ struct MachineCodeTests {
       disassembly: binary.disassembly(of:))
     #expect(graph.reached.count > 3, "walked \(graph.reached)")
     #expect(graph.findings.isEmpty)
-    // The traced way is walked too, and is not mixed into the other.
-    #expect(graph.reached.contains { $0.contains("carryTraced") }, "walked \(graph.reached)")
+    // The observed way is walked too, and is not mixed into the other.
+    #expect(graph.reached.contains { $0.contains("carryObserved") }, "walked \(graph.reached)")
   }
 
   /// Control: where an array is made, the walker does find an allocation in the same binary.

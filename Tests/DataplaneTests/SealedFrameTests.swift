@@ -8,6 +8,7 @@ import Inet
 import Sealing
 import TestSupport
 import Testing
+import Watching
 
 /// Sealed packets that lie in several chunks, that are traced, and what they cost.
 struct SealedFrameTests {
@@ -65,6 +66,22 @@ struct SealedFrameTests {
     #expect(try record.origin == bench.behind(1) && record.acquaintance == .unknown)
     #expect(record.finding == .station && record.exit == port(1) && record.sentCount == 1)
     #expect(record.drop == nil)
+  }
+
+  @Test func captureHasWhatWasInsideOrOnlyOuterHeaders() throws {
+    let bench = try DecryptBench()
+    let capture = try CaptureBuffers.ofAllFrames()
+    bench.bridge.watch(Watch(capture: capture))
+    let inner = frame(from: 1, to: 2, payloadLength: 300)
+    var forged = DecryptBench.outer(try bench.packet(inner, via: 1, from: 1), from: 1)
+    forged[80] ^= 1
+    for outer in [forged, DecryptBench.outer(try bench.packet(inner, via: 1, from: 1), from: 1)] {
+      _ = try bench.bridge.pass(outer, into: MemorySwitch.underlay)
+    }
+    let taken = capture.takeAll()
+    #expect(taken.map(\.bytes) == [Array(forged.prefix(42)), inner])
+    #expect(taken.map(\.frame.drop) == [Drop(.notAuthentic), nil])
+    #expect(try taken.last?.frame.location == bench.behind(1))
   }
 
   @Test func traceSaysWhyNothingWasOpened() throws {

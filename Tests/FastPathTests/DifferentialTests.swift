@@ -7,6 +7,7 @@ import Inet
 import Routing
 import TestSupport
 import Testing
+import Watching
 import Wire
 
 @testable import ControlPlane
@@ -44,6 +45,48 @@ extension LoadedPrograms {
         for kind in Comparison.Kind.allCases {
           #expect(comparison.carried[kind, default: 0] >= 5, "\(kind); \(again)")
         }
+      }
+    }
+
+    @Test func kernelCapturesAndCountsWhatItCarriesAsAWorkerDoes() throws {
+      try FastPathBench.run { bench in
+        var (traffic, comparison) = (Traffic(seed: 9), try Comparison(bench))
+        // not ip or len + ip[9] > 70
+        let program: [[UInt64]] = [
+          [40, 0, 0, 12], [21, 0, 5, 2048], [48, 0, 0, 23], [7, 0, 0, 0], [128, 0, 0, 0],
+          [12, 0, 0, 0], [37, 0, 1, 70], [6, 0, 0, 1], [6, 0, 0, 0],
+        ]
+        let watches = try [true, false].map { isKernel in
+          let capture = try CaptureBuffers.ofAllFrames(program, isForKernel: isKernel)
+          capture.choose((4...7).map { behind(port: $0) })
+          return Watch(flows: try FlowTable(isForKernel: isKernel, seed: 1), capture: capture)
+        }
+        try bench.fastPath.watch(watches[0])
+        bench.worker.watch(watches[1])
+        var (capturedCount, countedCount) = (0, 0)
+        for step in 0..<600 {
+          if step == 200 { comparison.follow(IsolationRules(), [:], traffic.frontends()) }
+          let (frame, port) = traffic.next()
+          let before = comparison.carriedCount
+          for sent in try comparison.pass(frame, into: port) { traffic.answer(sent) }
+          let seen = watches.map { watch in
+            let frames = watch.capture?.takeAll() ?? []
+            let flows = watch.flows?.sweep(at: 0, isLast: true) ?? []
+            return (
+              frames.map { "\($0.frame.location) \($0.frame.isLeaving) \($0.bytes)" },
+              flows.map { "\($0.client) \($0.server) \($0.service as Any) \($0.progress)" }
+            )
+          }
+          guard comparison.carriedCount > before else {
+            #expect(seen[0] == ([], []), "frame \(step) would be there twice")
+            continue
+          }
+          #expect(seen[0] == seen[1], "frame \(step)")
+          capturedCount += seen[0].0.count
+          countedCount += seen[0].1.count
+        }
+        #expect(comparison.differences.count == 0, "\(comparison.firstDifferences)")
+        #expect(capturedCount > 50 && countedCount > 50)
       }
     }
 

@@ -21,10 +21,10 @@ enum LayerRules {
         [
           "CXDP", "CSQLite", "CSodium", "CCiphers", "CLinux", "CPrograms", "CIntrinsics",
           "CLaboratory", "CProbe", "CCurl", "CNetfilter", "CTraffic", "CSurvey", "CMemif", "CYAML",
-          "CDPDK", "CRelay", "CHandover", "CCommit",
+          "CDPDK", "CRelay", "CHandover", "CCommit", "CWatch", "CPage",
         ]
       ),
-      (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing"]),
+      (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing", "Watching"]),
       (2, .control, ["Mesh", "Gob", "IPAM", "DNS"]),
       (2, .data, ["XDP"]),
       (3, .control, ["Routing"]),
@@ -33,10 +33,13 @@ enum LayerRules {
         4, .control,
         [
           "ControlPlane", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
-          "PolicyRules",
+          "PolicyRules", "Flows",
         ]
       ),
-      (5, .control, ["ControlAPI", "ControlClient", "DockerPlugin", "DockerProxy", "FastPath"]),
+      (
+        5, .control,
+        ["ControlAPI", "ControlClient", "DockerPlugin", "DockerProxy", "FastPath", "Observing"]
+      ),
       (5, .shared, ["Node"]),
       (6, .shared, ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]),
     ]
@@ -108,7 +111,7 @@ enum LayerRules {
 
   /// What `weft` is made of, which is started for a moment and has to be small.
   static let partsOfClient: Set = [
-    "ControlClient", "DockerProxy", "Inet", "Policy", "Reports", "weft", "weft-cni",
+    "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "Reports", "weft", "weft-cni",
   ]
   private static let librariesOfClient: Set = [
     "ArgumentParser", "CRelay", "CYAML", "FoundationEssentials", "Glibc",

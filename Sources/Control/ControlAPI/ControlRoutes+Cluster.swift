@@ -14,9 +14,13 @@ package protocol ClusterControl: Sendable {
   /// All policies, by name.
   func policies() async -> [PolicyReport]
   /// Has checked policies hold, all or none, in the place of those with their names.
-  func apply(_ policies: [NetworkPolicy]) async throws(ServiceError) -> [PolicyReport]
+  ///
+  /// If they are `reportOnly` they refuse nothing.
+  func apply(
+    _ policies: [NetworkPolicy], reportOnly: Bool
+  ) async throws(ServiceError) -> [PolicyReport]
   /// Removes a policy, by `namespace/name`; returns what it was.
-  func removePolicy(_ name: String) async throws(ServiceError) -> PolicyReport
+  func removePolicy(_ name: String, reportOnly: Bool) async throws(ServiceError) -> PolicyReport
   /// What would become of a connection.
   func test(_ question: PolicyQuestion) async throws(ServiceError) -> [PolicyAnswer]
   /// Changes the labels of a container; returns all that it has.
@@ -43,28 +47,36 @@ extension ControlRoutes {
   /// None for a service that is no `ClusterControl`.
   var clusterRoutes: [Route] {
     guard let control = service as? any ClusterControl else { return [] }
-    return Self.policyRoutes(control) + Self.kubernetesRoutes(control)
+    return Self.policyRoutes(control) + Self.changeRoutes(control, isReportOnly: false)
+      + Self.changeRoutes(control, isReportOnly: true) + Self.kubernetesRoutes(control)
       + Self.balancerRoutes(control)
   }
 
   private static func policyRoutes(_ control: any ClusterControl) -> [Route] {
     [
       Route(.get, "/policies") { _ in try await answer(control.policies()) },
-      long(.post, "/policies", upTo: PolicyFile.lengthMax) { body in
-        let policies: [NetworkPolicy]
-        do throws(RequestError) { policies = try PolicyFile.read(body, name: "the body") } catch {
-          throw ServiceError(error)
-        }
-        return try await answer(control.apply(policies))
-      },
-      Route(.delete, "/policies/{namespace}/{name}") { _, parts in
-        try await answer(control.removePolicy(parts.joined(separator: "/")))
-      },
       Route(.post, "/policies/test") { request in
         try await answer(control.test(body(of: request, as: PolicyQuestion.self)))
       },
       Route(.post, "/labels") { request in
         try await answer(control.label(body(of: request, as: LabelRequest.self)))
+      },
+    ]
+  }
+
+  private static func changeRoutes(_ control: any ClusterControl, isReportOnly: Bool) -> [Route] {
+    let path: String = isReportOnly ? "/policies/report-only" : "/policies"
+    return [
+      long(.post, path, upTo: PolicyFile.lengthMax) { body in
+        let policies: [NetworkPolicy]
+        do throws(RequestError) { policies = try PolicyFile.read(body, name: "the body") } catch {
+          throw ServiceError(error)
+        }
+        return try await answer(control.apply(policies, reportOnly: isReportOnly))
+      },
+      Route(.delete, "\(path)/{namespace}/{name}") { _, parts in
+        try await answer(
+          control.removePolicy(parts.joined(separator: "/"), reportOnly: isReportOnly))
       },
     ]
   }

@@ -52,7 +52,8 @@ struct ControlRoutes: Sendable {
     self.now = now
     var weaves = weaveRoutes + addressRoutes + nameRoutes
     for index in weaves.indices { weaves[index].isWeaves = true }
-    let own = ownRoutes + ownNameRoutes + dockerRoutes + serviceRoutes + clusterRoutes + probeRoutes
+    var own = ownRoutes + ownNameRoutes + dockerRoutes + serviceRoutes + clusterRoutes
+    own += flowRoutes + probeRoutes
     routes = (own + weaves).filter { route in
       !isReadOnly
         || route.method == .get

@@ -11,15 +11,26 @@ extension ControlClient {
   }
 
   /// Has policies hold on all hosts, in the place of those with their names.
-  package func apply(_ policies: [NetworkPolicy]) throws(ControlClientError) -> [PolicyReport] {
-    try send("POST", "/policies", policies)
+  ///
+  /// If they are `reportOnly` they refuse nothing.
+  package func apply(
+    _ policies: [NetworkPolicy], reportOnly: Bool = false
+  ) throws(ControlClientError) -> [PolicyReport] {
+    try send("POST", Self.policiesPath(reportOnly), policies)
   }
 
   /// Removes a policy, by `name` or `namespace/name`; returns what it was.
-  package func removePolicy(_ name: String) throws(ControlClientError) -> PolicyReport {
+  package func removePolicy(
+    _ name: String, reportOnly: Bool = false
+  ) throws(ControlClientError) -> PolicyReport {
     let parts = name.split(separator: "/", maxSplits: 1).map { FormParameters.encoded(String($0)) }
     let namespace = parts.count == 2 ? parts[0] : NetworkPolicy.defaultNamespace
-    return try send("DELETE", "/policies/\(namespace)/\(parts.last ?? "")")
+    return try send("DELETE", "\(Self.policiesPath(reportOnly))/\(namespace)/\(parts.last ?? "")")
+  }
+
+  /// A path of its own, which a daemon that would enforce them does not have.
+  private static func policiesPath(_ isReportOnly: Bool) -> String {
+    isReportOnly ? "/policies/report-only" : "/policies"
   }
 
   /// Asks what would become of a connection.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
+package import FoundationEssentials
 import Glibc
 package import Reports
 
@@ -148,7 +148,8 @@ extension ControlClient {
     }
   }
 
-  func send<Answer: Decodable>(
+  /// Sends a request with a body of JSON, or without one, and reads the JSON of its answer.
+  package func send<Answer: Decodable>(
     _ method: String, _ path: String, _ body: (some Encodable)? = String?.none
   ) throws(ControlClientError) -> Answer {
     let contents: [UInt8]?
@@ -164,7 +165,7 @@ extension ControlClient {
   }
 
   /// The body of a good answer, as it came.
-  func fetch(
+  package func fetch(
     _ method: String, _ path: String, _ contentType: String = "", _ body: [UInt8]? = nil,
     accepting answerType: String = "application/json"
   ) throws(ControlClientError) -> Data {

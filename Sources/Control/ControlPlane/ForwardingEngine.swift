@@ -3,6 +3,7 @@
 package import Forwarding
 package import Inet
 package import Sealing
+package import Watching
 
 /// The data plane, as the control plane knows it.
 ///
@@ -59,6 +60,10 @@ package protocol ForwardingEngine: Sendable {
   /// Records lost since the start, because nobody took those before.
   var traceLostCount: UInt64 { get }
   func stopTrace()
+  /// Has workers and kernel record this from now on, and nothing else.
+  func watch(_ watch: Watch) throws(EngineFailure)
+  /// Frames that the kernel could not capture, as its ring was full, since the start.
+  var captureLostCount: UInt64 { get }
   /// Ends the data plane. Containers' ports keep dropping if `keepsPrograms`, until a successor
   /// takes them over. Gives what could not be done; all the rest was.
   func stop(keepsPrograms: Bool) -> [EngineFailure]
@@ -67,4 +72,5 @@ package protocol ForwardingEngine: Sendable {
 extension ForwardingEngine {
   package var underlayFrameLengthMax: Int { frameLengthMax }
   package var kernelTable: (any KernelTable)? { nil }
+  package var captureLostCount: UInt64 { 0 }
 }

@@ -22,6 +22,8 @@ package enum RecordKind: String, Sendable {
   case commonName = "common name"
   /// A `Document`, by its key.
   case document
+  /// The same for a policy that only reports; an earlier version could not read it among those.
+  case reportOnlyPolicy = "report-only policy"
   /// A `Badge`, by the hardware address of a container of this host.
   case labels
   /// The directions in which a container is restricted by what the store has, by its hardware
@@ -41,6 +43,13 @@ package enum RecordKind: String, Sendable {
   case clock
   /// What the host is called in the mesh, and by what it is known again.
   case identity
+}
+
+extension RecordKind {
+  /// That of the `Document` with a key.
+  static func of(document key: String) -> RecordKind {
+    key.hasPrefix("\(Document.Kind.reportOnly.rawValue) ") ? .reportOnlyPolicy : .document
+  }
 }
 
 extension RecordKey {

@@ -7,6 +7,7 @@ import HostNetwork
 package import Inet
 package import Sealing
 import Synchronization
+import Watching
 
 // Has the kernel carry frames between stations that the engine has found (docs/dataplane.md).
 //
@@ -43,6 +44,8 @@ package final class FastPath: ForwardingEngine {
   let ports: Mutex<CarriedPorts>
   let paths: Mutex<CarriedPaths>
   let terms: Mutex<Terms>
+  /// What the programs record.
+  let watched: Mutex<Watch> = Mutex(Watch())
   /// Whether the underlay is read by AF_XDP all the same.
   let isUnderlayOnXDP: Bool
   /// Nil once its filters are replaced.

@@ -42,6 +42,12 @@ package final class TrafficPrograms: @unchecked Sendable {
   var filtered: KernelMap<UInt32, UInt32> { map("filtered") }
   var targets: KernelMap<UInt64, UInt32> { map("targets") }
   var connections: KernelMap<UInt32, cprograms_connection> { map("connections_1") }
+  /// These two hold a map each, which is written by its descriptor.
+  var flowTable: KernelMap<UInt32, UInt32> { map("flow_table") }
+  var captureRing: KernelMap<UInt32, UInt32> { map("capture_ring") }
+  var captureLosses: KernelMap<UInt32, UInt64> { map("capture_losses") }
+  /// The descriptor of a map that `CaptureBuffers` write.
+  var captureTerms: Int32 { unsafe bpf_object__find_map_fd_by_name(object, "capture_terms") }
 
   fileprivate static let silence: Void = ctraffic_silence()
 

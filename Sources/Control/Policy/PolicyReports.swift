@@ -9,6 +9,8 @@ package struct PolicyReport: Codable, Equatable, Sendable {
   package enum Source: String, Codable, Sendable {
     /// `weft policy apply`.
     case weft
+    /// `weft policy apply --report-only`: it refuses nothing.
+    case reportOnly = "report-only"
     /// The API server.
     case kubernetes
   }

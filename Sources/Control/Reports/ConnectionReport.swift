@@ -76,6 +76,8 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   package var problem: String
   /// Seconds until the next attempt; nil if none is planned.
   package var retrySeconds: UInt64?
+  /// True while it is established and the other end's heartbeats are late; else nil.
+  package var silent: Bool?
 
   /// Describes how a peer is reached.
   package init(
@@ -102,6 +104,7 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case direction, address, state, peer, overlay, underlay, encrypted, security, mtu, via, problem
+    case silent
     case overlayReason = "overlay_reason"
     case underlayReason = "underlay_reason"
     case retrySeconds = "retry_seconds"

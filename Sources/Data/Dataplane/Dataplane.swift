@@ -17,5 +17,6 @@
 // what does not fit its path, Heartbeats/ with what the ends of an overlay say to each other.
 //
 // Faults/ makes a port bad on purpose. HandOver/ is how workers send through each other's queues.
-// Tracing/ is a `PipelineObserver` that records a frame's way while a `TraceDesk` has an order.
+// `Observed` shows batches to Tracing/, which records a frame's way while a `TraceDesk` has an
+// order, and to Watching/, which counts flows and captures frames.
 // `Engine` owns the workers and their ports, and is what the control plane's side talks to.

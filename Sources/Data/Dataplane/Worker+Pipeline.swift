@@ -47,8 +47,8 @@ extension Worker {
   /// datagrams of sleeve.
   @inline(always)
   mutating func carry(_ slot: UInt16, snapshot: ForwardingSnapshot) {
-    if tracer.isArmed {
-      carryTraced(slot, snapshot: snapshot)
+    if isObserved {
+      carryObserved(slot, snapshot: snapshot)
     } else {
       carry(slot, Unobserved.self, snapshot: snapshot)
     }
@@ -56,8 +56,8 @@ extension Worker {
   }
 
   @inline(never)
-  private mutating func carryTraced(_ slot: UInt16, snapshot: ForwardingSnapshot) {
-    carry(slot, Traced.self, snapshot: snapshot)
+  private mutating func carryObserved(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+    carry(slot, Observed.self, snapshot: snapshot)
   }
 
   @inline(always)

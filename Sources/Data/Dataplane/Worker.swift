@@ -46,12 +46,14 @@ public struct Worker: ~Copyable {
   var unfinishedPatience: UInt32 = 0
   /// Whether a breath found nothing since a checksum was looked at.
   var isRested = true
+  /// Whether the tracer or the watcher is at work.
+  var isObserved: Bool = false
   /// The last breath that drew a long GSO packet.
   var streamBreath: UInt32 = 1 << 31
   /// The batch as the filter stage sees it (Filter/).
   var filterRows: [64 of FilterRow] = .init(repeating: FilterRow())
 
-  // Cold: touched once a breath or less, or only while a trace is under way.
+  // Cold: touched once a breath or less, or only while frames are observed.
   var commands: ConsumerRing<WorkerCommand>
   /// Frames that the control plane wants sent.
   var orders: ConsumerRing<ControlOrder>
@@ -65,6 +67,7 @@ public struct Worker: ~Copyable {
   var answers = TokenBucket()
   /// Heartbeats that may still be reported although they came from addresses that are nobody's.
   var strangers = TokenBucket()
+  var watcher: Watcher
 
   /// A worker without ports, reading snapshots from its first breath on.
   ///
@@ -84,6 +87,7 @@ public struct Worker: ~Copyable {
     commandsDone = ends.commandsDone
     strayLosses = LossCounter(worker: ends.counters, port: ends.strayCounters)
     tracer = Tracer(desk: ends.trace, worker: index)
+    watcher = Watcher(desk: ends.watch)
     packer = SleevePacker(worker: index)
     controlFrames = ends.controlFrames.producerHalf()
     orders = ends.orders.consumerHalf()
@@ -236,8 +240,10 @@ public struct Worker: ~Copyable {
       case .startPuntPath: puntPath = ports.puntPath
       case .startTrace: tracer.arm()
       case .stopTrace: tracer.disarm()
+      case .watch: watcher.follow()
       case .stop: isStopping = true
       }
+      noteObservers()
       commandsDone.add(1, to: 0)
     }
     commands.release()

@@ -4,6 +4,7 @@ public import Forwarding
 public import Sealing
 public import Tables
 public import Telemetry
+public import Watching
 
 /// Everything one worker needs, and the other ends of it; whoever holds the worker holds this.
 public final class WorkerEnds: Sendable {
@@ -15,6 +16,8 @@ public final class WorkerEnds: Sendable {
   public let counters: CounterBlock
   /// Where a trace is ordered from the worker.
   public let trace: TraceDesk
+  /// Where flows and captures are.
+  public let watch: WatchDesk = WatchDesk()
   let commandsDone: CounterBlock
   private let counterMemory: MappedMemory
   let hints: RingMemory<Hint>

@@ -8,12 +8,18 @@ internal import Reports
 extension ControlPlaneService: ClusterControl {
   func policies() async -> [PolicyReport] { await control.policyReports() }
 
-  func apply(_ policies: [NetworkPolicy]) async throws(ServiceError) -> [PolicyReport] {
-    do { return try await control.apply(policies) } catch { throw serviceError(error) }
+  func apply(
+    _ policies: [NetworkPolicy], reportOnly: Bool
+  ) async throws(ServiceError) -> [PolicyReport] {
+    do { return try await control.apply(policies, reportOnly: reportOnly) } catch {
+      throw serviceError(error)
+    }
   }
 
-  func removePolicy(_ name: String) async throws(ServiceError) -> PolicyReport {
-    do { return try await control.removePolicy(name) } catch { throw serviceError(error) }
+  func removePolicy(_ name: String, reportOnly: Bool) async throws(ServiceError) -> PolicyReport {
+    do { return try await control.removePolicy(name, reportOnly: reportOnly) } catch {
+      throw serviceError(error)
+    }
   }
 
   func test(_ question: PolicyQuestion) async throws(ServiceError) -> [PolicyAnswer] {

@@ -7,14 +7,19 @@ internal import HostNetwork
 internal import IPAM
 internal import Inet
 internal import Mesh
+internal import Observing
 internal import Reports
 internal import Store
 
 /// The control plane as the API knows it: the same calls, with errors as HTTP says them.
 struct ControlPlaneService: DockerService {
   let control: ControlPlane
+  let recorder: FlowRecorder
+  let capturer: Capturer
   /// Why there is no fast path although one is wanted.
   let fastPathObstacle: String?
+  /// Nil if no live page is served.
+  var pageAccess: PageAccess?
   /// What is wrong with the host itself.
   var hostProblems: HostProblems?
   /// Who follows Docker, and the file of its settings; nil if nobody does.
@@ -49,7 +54,7 @@ struct ControlPlaneService: DockerService {
     var report = await control.statusReport()
     if let fastPathObstacle { report.fastPath = FastPathReport(reason: fastPathObstacle) }
     report.problems += outages.problems + (await hostProblems?.current() ?? [])
-    report.problems += crowding.problems
+    report.problems += crowding.problems + (await recorder.problems)
     report.docker = docker != nil
     if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
     return report

@@ -12,6 +12,7 @@ package import HostNetwork
 internal import Inet
 package import Logging
 internal import Mesh
+internal import Observing
 internal import Reports
 internal import Routing
 internal import ServiceLifecycle
@@ -117,7 +118,7 @@ package struct Daemon: Sendable {
     }
     server.crowding = side.service.crowding
     var group = ServiceGroupConfiguration(
-      services: [server, reloader(control), hostProblems] + side.all,
+      services: [server, reloader(side.service), hostProblems] + side.all,
       gracefulShutdownSignals: [.sigterm, .sigint],
       logger: quiet)
     group.maximumGracefulShutdownDuration = .seconds(12)
@@ -191,13 +192,16 @@ package struct Daemon: Sendable {
       + " container; raise the limit (LimitNOFILE= in its unit, ulimit -n)"
   }
 
-  private func reloader(_ control: ControlPlane) -> Reloader {
+  private func reloader(_ service: ControlPlaneService) -> Reloader {
     Reloader(
       configuration: configuration, logger: logger, threshold: threshold,
       read: { [file] (running) throws(DaemonError) in
         try file.read(whileServing: running.udpPorts)
       },
-      apply: { await control.reload(controlOptions($0)) })
+      apply: {
+        await service.control.reload(controlOptions($0))
+        await service.recorder.configure($0.flowOptions)
+      })
   }
 
   private func warnIfNoCoreIsLeft() {

@@ -3,12 +3,14 @@
 internal import ControlAPI
 internal import ControlPlane
 internal import DockerPlugin
+internal import FoundationEssentials
 internal import Inet
 internal import Logging
+internal import Observing
 internal import ServiceLifecycle
 internal import Synchronization
 
-/// What the daemon serves beside the API's socket: Docker, and ports of TCP.
+/// What the daemon serves beside the API's socket: Docker, ports of TCP, and flows.
 struct SideServers {
   /// The daemon for whoever asks it.
   let service: ControlPlaneService
@@ -19,8 +21,20 @@ struct SideServers {
     _ configuration: Configuration, _ control: ControlPlane, _ found: Daemon.Findings,
     logger: Logger
   ) {
-    var service = ControlPlaneService(control: control, fastPathObstacle: found.fastPathObstacle)
+    let watch: WatchSwitch = WatchSwitch(control)
+    let clock: ObservingClock = ObservingClock {
+      UInt64(max(0, Date().timeIntervalSince1970) * 1e9)
+    }
+    let recorder: FlowRecorder = FlowRecorder(
+      configuration.flowOptions, watch: watch, clock: clock, logger: logger
+    ) { UInt64.random(in: .min ... .max) }
+    var service = ControlPlaneService(
+      control: control, recorder: recorder,
+      capturer: Capturer(watch: watch, clock: clock, logger: logger),
+      fastPathObstacle: found.fastPathObstacle)
     service.hostProblems = found.hostProblems
+    var random: SystemRandomNumberGenerator = SystemRandomNumberGenerator()
+    service.pageAccess = configuration.page.map { PageAccess(at: $0, random: &random) }
     var servers: [(key: String, run: SideServer.Run)] = []
     if let docker = configuration.docker {
       let folder = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }
@@ -58,8 +72,25 @@ struct SideServers {
       server.crowding = service.crowding
       servers.append((key, { [server] in try await server.run(onRunning: $0) }))
     }
+    if let access = service.pageAccess {
+      var server: PageServer = PageServer(service, access, files: PageFiles.all, logger: logger)
+      server.crowding = service.crowding
+      servers.append(("ui.address", { [server] in try await server.run(onRunning: $0) }))
+    }
     self.service = service
     all = servers.map { SideServer(key: $0, outages: service.outages, logger: logger, serve: $1) }
+    all.append(recorder)
+  }
+}
+
+extension Configuration {
+  /// What `[flows]` says, for the recorder.
+  var flowOptions: FlowRecorder.Options {
+    FlowRecorder.Options(
+      isEnabled: flows.isEnabled,
+      file: flows.file.map {
+        FlowFile(path: $0, lengthMax: flows.fileMebibytes << 20, keptCount: flows.keptFileCount)
+      })
   }
 }
 

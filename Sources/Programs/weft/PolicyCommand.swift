@@ -15,6 +15,7 @@ struct PolicyCommand: ParsableCommand {
 
       EXAMPLES
         weft policy apply db.yaml
+        weft policy suggest | weft policy apply --report-only -
         weft policy ls
         weft policy test web db 5432
         weft policy rm db
@@ -27,7 +28,7 @@ struct PolicyCommand: ParsableCommand {
         69    weftd does not answer
         77    no permission to open weftd's socket
       """,
-    subcommands: [Apply.self, ListAll.self, Remove.self, Test.self])
+    subcommands: [Apply.self, ListAll.self, Remove.self, Test.self, SuggestPolicy.self])
 
   struct Apply: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -35,6 +36,10 @@ struct PolicyCommand: ParsableCommand {
 
     @Argument(help: ArgumentHelp("Files with policies; - is standard input.", valueName: "file"))
     var files: [String]
+
+    @Flag(
+      help: "Have them refuse nothing; 'weft flows --verdict would-refuse' shows what they would.")
+    var reportOnly: Bool = false
 
     @OptionGroup var connection: ConnectionOptions
 
@@ -56,7 +61,7 @@ struct PolicyCommand: ParsableCommand {
         throw ExitCode.failure
       }
       try connection.show(
-        { client throws(ControlClientError) in try client.apply(policies) },
+        { client throws(ControlClientError) in try client.apply(policies, reportOnly: reportOnly) },
         as: { TextReport.text(ofPolicies: $0) })
     }
   }
@@ -81,11 +86,15 @@ struct PolicyCommand: ParsableCommand {
     @Argument(help: "Its name, or namespace/name.")
     var name: String
 
+    @Flag(help: "Of two with that name remove the one that only reports, not the one in force.")
+    var reportOnly: Bool = false
+
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
       try connection.show(
-        { client throws(ControlClientError) in try client.removePolicy(name) },
+        { client throws(ControlClientError) in try client.removePolicy(name, reportOnly: reportOnly)
+        },
         as: { "\($0.policy.fullName)\n" })
     }
   }

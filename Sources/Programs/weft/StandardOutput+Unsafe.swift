@@ -12,6 +12,9 @@ func print(_ text: String, terminator: String = "\n") {
 ///
 /// Sound: the kernel gets a value that lives for the call.
 enum StandardOutput {
+  /// Hands on what has been printed.
+  static func flush() { fflush(nil) }
+
   /// Ends the program as its first line would if nobody reads any more, as after `grep -q`.
   static func endIfAbandoned() {
     var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)

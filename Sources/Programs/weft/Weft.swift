@@ -5,7 +5,7 @@
 // `Weft` lists the commands, each of which has a file. `ConnectionOptions`, `NamespaceOptions` and
 // `NameOptions` are what they share. `Failure` is the one place that turns errors into a sentence
 // and an exit code. `Docker/` has what Docker starts for each container, `Launch/` starts weftd,
-// and `Netavark/` is the plugin for podman.
+// `Netavark/` is the plugin for podman, and `Observing/` has flows and captures.
 //
 // It is started for a moment, so it is made of little: `TidyTests` knows of what.
 
@@ -33,6 +33,7 @@ struct Weft: ParsableCommand {
         weft dns-lookup c1
         weft status
         weft top
+        weft flows
         weft trace --port c1
         weft detach --netns c1
 
@@ -56,6 +57,7 @@ struct Weft: ParsableCommand {
       Attach.self, Detach.self, List.self, Expose.self, Hide.self, Connect.self, Forget.self,
       Prime.self, RemovePeer.self, Reset.self, AddName.self, RemoveName.self, LookUpName.self,
       ResolverArguments.self, Balance.self, Status.self, Report.self, Trace.self,
+      FlowsCommand.self, Why.self, CaptureCommand.self, ShowPage.self,
       Top.self, Service.self, PolicyCommand.self, Label.self, Environment.self, Proxy.self,
       ShowVersion.self,
     ])

@@ -136,6 +136,8 @@ public struct WorkerCommand: BitwiseCopyable, Sendable, Equatable {
     case startTrace
     /// Record none any more.
     case stopTrace
+    /// Flows or a capture were ordered, or ended: record what is wanted now.
+    case watch
     /// Leave the loop.
     case stop
   }

@@ -84,8 +84,8 @@ import Testing
         "mesh.password_file",
         "mesh.accepted_password_files", "mesh.rekey_seconds", "ipam.takeover_hours",
         "isolation.attachments", "isolation.subnets", "isolation.ipv6_prefixes",
-        "isolation.other_ether_types", "isolation.ether_types", "vtep",
-        "fault",
+        "isolation.other_ether_types", "isolation.ether_types", "flows.enabled", "flows.file",
+        "flows.file_mib", "flows.files_kept", "vtep", "fault",
       ])
     #expect(
       changes.waiting == [
@@ -98,6 +98,7 @@ import Testing
         "dns.domain", "dns.addresses", "dns.port", "dns.ttl_seconds", "dns.resolv_conf",
         "docker.plugin", "docker.engine", "docker.settings", "docker.proxy", "docker.attach_all",
         "docker.set_resolver", "firewall.enabled", "firewall.keep_source", "metrics.address",
+        "ui.address",
       ])
     #expect(running.logLevel == file.logLevel && running.overlay == file.overlay)
     #expect(running.attachments.onStop == file.attachments.onStop && running.vteps == file.vteps)
@@ -175,6 +176,10 @@ private let changedFiles = [
   ("isolation.other_ether_types", "\"drop\"", "\"pass\""),
   ("isolation.ether_types", "0x88f7", "0x88f8"),
   ("metrics.address", "0.0.0.0:6782", "0.0.0.0:6781"),
+  ("flows.enabled", "true # always", "false"), ("flows.file", "weft/seen", "weft/other"),
+  ("flows.file_mib", "file_mib = 17", "file_mib = 18"),
+  ("flows.files_kept", "files_kept = 7", "files_kept = 8"),
+  ("ui.address", "127.0.0.1:8080", "127.0.0.1:8081"),
   ("store.path", "/var/lib/other.db", "/var/lib/else.db"),
   ("vtep", "port = 99", "port = 100"),
   ("fault", "loss = 10", "loss = 11"),

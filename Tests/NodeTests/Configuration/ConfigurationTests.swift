@@ -81,7 +81,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 85)
+    #expect(keys.count == 90)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -104,6 +104,8 @@ import Testing
         isolation = { attachments = 'all', subnets = ['172.20.0.0/16'], other_ether_types = 'drop',\
          ipv6_prefixes = ['FD00:0001:0::/64'], ether_types = ['0x88F7'] }
         metrics = { address = "0.0.0.0:6782" }
+        flows = { enabled = true, file = "/var/log/weft/seen", file_mib = 17, files_kept = 7 }
+        ui = { address = "127.0.0.1:8080" }
         overlay.mtu = +1376
         vtep = [ { address = "192.0.2.2", vni = 42 },
           { address = "192.0.2.3", vni = 0b101011, port = 99 } ]
@@ -278,6 +280,15 @@ let completeFile = """
 
   [metrics]
   address = "0.0.0.0:6782"
+
+  [flows]
+  enabled = true # always
+  file = "/var/log/weft/seen"
+  file_mib = 17
+  files_kept = 7
+
+  [ui]
+  address = "127.0.0.1:8080"
 
   [[vtep]]
   address = "192.0.2.2"

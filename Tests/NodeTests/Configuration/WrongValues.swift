@@ -217,6 +217,11 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"127.0.0.1\"", "is not an address with a port"),
   ],
   "metrics.address": text + [.init("\"127.0.0.1:0\"", "is not an address with a port")],
+  "flows.enabled": [.init("\"no\"", "\"no\" is text, not a truth value")],
+  "flows.file": text + [.init("\"flows.json\"", "is not an absolute path")],
+  "flows.file_mib": numbers(1...65_536, unit: "MiB"),
+  "flows.files_kept": numbers(1...100, unit: "files"),
+  "ui.address": text + [.init("\"localhost\"", "is not an address with a port")],
   "store.path": text + [
     .init("\"\"", "\"\" is not an absolute path"), .init("\"weft.db\"", "is not an absolute path"),
     .init("\"/var/lib/\"", "\"/var/lib/\" names a folder"),

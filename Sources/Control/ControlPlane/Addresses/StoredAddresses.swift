@@ -56,7 +56,8 @@ extension ControlPlane {
         masquerades: try stored.records(.masquerade, from: path),
         published: try stored.records(.publishedPorts, from: path))
       cluster = SavedCluster(
-        documents: try stored.records(.document, from: path),
+        documents: try stored.records(.document, from: path)
+          .merging(try stored.records(.reportOnlyPolicy, from: path)) { first, _ in first },
         badges: try stored.records(.labels, from: path),
         restrictions: try stored.records(.restriction, from: path))
       (cluster.kubernetes, cluster.records) = try KubernetesRecords.read(stored, from: path)

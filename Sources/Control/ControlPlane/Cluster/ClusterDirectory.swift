@@ -226,13 +226,13 @@ struct ClusterDirectory: Part {
   /// Has documents stored that were just kept, without the removals that go for them.
   private mutating func store(_ kept: [Document], _ outbox: inout Outbox) {
     let surplus: [String] = documents.removals.takeSurplus()
-    outbox.tell(.note(kept.map { StoreChange(.document, $0.key, $0) } + drop(surplus)))
+    outbox.tell(.note(kept.map { StoreChange(.of(document: $0.key), $0.key, $0) } + drop(surplus)))
   }
 
   /// Forgets documents; returns what has the store do the same.
   private mutating func drop(_ keys: [String]) -> [StoreChange] {
     for key in keys { documents.drop(key) }
-    return keys.map { StoreChange(.document, $0, Document?.none) }
+    return keys.map { StoreChange(.of(document: $0), $0, Document?.none) }
   }
 
   /// Rosters go first, so that no policy refuses somebody for being unknown.
@@ -296,14 +296,17 @@ struct ClusterDirectory: Part {
     let before: ClusterView = view
     view = base
     view.policies = documents.policies.sorted { $0.key < $1.key }.map(\.value)
+    view.reportOnlyPolicies = documents.reportOnlyPolicies.sorted { $0.key < $1.key }.map(\.value)
     view.services = documents.services.sorted { $0.key < $1.key }.map(\.value)
-    var hosts: [ClusterView.Home] = [.init(roster: base.own, isLocal: true, isReachable: true)]
+    var hosts: [ClusterView.Home] = [
+      .init(roster: base.own, isLocal: true, isReachable: true, peer: name)
+    ]
     let others = documents.rosters.filter { $0.key != name }.sorted { $0.key < $1.key }
     // The addresses of a host that is gone may be those of other containers by now.
     for isPresent in [true, false] {
       for (peer, roster) in others where attendance.present.contains(peer) == isPresent {
         let isReachable: Bool = attendance.isReachable(peer)
-        hosts.append(.init(roster: roster, isLocal: false, isReachable: isReachable))
+        hosts.append(.init(roster: roster, isLocal: false, isReachable: isReachable, peer: peer))
       }
     }
     view.house(hosts, after: before)
@@ -352,6 +355,7 @@ extension ClusterDirectory {
   var isAwake: Bool {
     agenda.vigil > 0 || base.kubernetes != nil || !documents.policies.isEmpty
       || !documents.services.isEmpty || !base.held.isEmpty || isInDoubt
+      || !documents.reportOnlyPolicies.isEmpty
   }
 
   /// Whether policies may hold that are not known here.
@@ -362,6 +366,9 @@ extension ClusterDirectory {
 
   /// This host's containers.
   var members: [PortIndex: Member] { residents.members(base.short) }
+
+  /// The last view that was told.
+  var currentView: ClusterView { view }
 
   /// What pods and Services are called.
   var kubernetesNames: KubernetesNames { KubernetesNames(view) }

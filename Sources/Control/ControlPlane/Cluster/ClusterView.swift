@@ -42,6 +42,7 @@ struct ClusterView: Equatable {
     let isLocal: Bool
     /// Whether it is in the mesh.
     let isReachable: Bool
+    var peer: PeerName = .unknown
   }
 
   /// A container of any host.
@@ -56,6 +57,8 @@ struct ClusterView: Equatable {
 
   /// In the order of their names.
   var policies: [NetworkPolicy] = []
+  /// Those that refuse nothing, in the same order.
+  var reportOnlyPolicies: [NetworkPolicy] = []
   /// In the order of their names.
   var services: [BalancedService] = []
   /// Nil outside of Kubernetes.

@@ -13,7 +13,7 @@ internal import Store
 extension ControlPlane {
   /// Has hosts tell of their containers if they do not, so that a first policy refuses nobody for
   /// being unknown; routers of Weave Net never answer.
-  private func wakeDirectory() async throws(ControlPlaneError) {
+  func wakeDirectory() async throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     guard dispatcher.options.mesh != nil else { throw .noMesh }
     guard !dispatcher.cluster.directory.isAwake else { return }
@@ -33,20 +33,39 @@ extension ControlPlane {
   package func policyReports() -> [PolicyReport] { dispatcher.cluster.policies.reports }
 
   /// Has policies hold, all or none, in the place of those with their names.
-  package func apply(_ policies: [NetworkPolicy]) async throws(ControlPlaneError) -> [PolicyReport]
-  {
+  ///
+  /// If they are `reportOnly` they refuse nothing, and leave those in force alone.
+  package func apply(
+    _ policies: [NetworkPolicy], reportOnly: Bool = false
+  ) async throws(ControlPlaneError) -> [PolicyReport] {
     try await wakeDirectory()
     do { try dispatcher.cluster.policies.checkRoom(for: policies) } catch { throw .request(error) }
     let bodies = Dictionary(policies.map { ($0.fullName, Document.body($0)) }) { $1 }
-    try await keep { () throws(ControlPlaneError) in try dispatcher.write(.policy, bodies) }
+    let names: Set<String> = Set(bodies.keys)
+    try await keep { () throws(ControlPlaneError) in
+      try dispatcher.write(reportOnly ? .reportOnly : .policy, bodies)
+      // They have served their purpose.
+      let tried: [PolicyReport] = dispatcher.cluster.policies.reports(
+        of: .reportOnly, called: names)
+      guard !reportOnly, !tried.isEmpty else { return }
+      try dispatcher.write(.reportOnly, Dictionary(tried.map { ($0.policy.fullName, "") }) { $1 })
+    }
     await awaitPacketFilter()
-    return dispatcher.cluster.policies.own.filter { bodies[$0.policy.fullName] != nil }
+    return dispatcher.cluster.policies.reports(of: reportOnly ? .reportOnly : .weft, called: names)
   }
 
   /// Removes a policy, by `namespace/name`; returns what it was.
-  package func removePolicy(_ name: String) async throws(ControlPlaneError) -> PolicyReport {
-    let found = try dispatcher.cluster.policies.own(called: name)
-    try await keep { () throws(ControlPlaneError) in try dispatcher.write(.policy, [name: ""]) }
+  ///
+  /// Of two with that name it is the one in force, unless the other is asked for by `reportOnly`.
+  package func removePolicy(
+    _ name: String, reportOnly: Bool = false
+  ) async throws(ControlPlaneError) -> PolicyReport {
+    let sources: [PolicyReport.Source] = reportOnly ? [.reportOnly] : [.weft, .reportOnly]
+    let all = sources.flatMap { dispatcher.cluster.policies.reports(of: $0, called: [name]) }
+    guard let found = all.first else { throw .noPolicy(name) }
+    try await keep { () throws(ControlPlaneError) in
+      try dispatcher.write(found.source == .weft ? .policy : .reportOnly, [name: ""])
+    }
     return found
   }
 

@@ -14,6 +14,8 @@ struct Document: Codable, Equatable {
   enum Kind: String, Codable {
     /// A `NetworkPolicy`, by its namespace and name.
     case policy
+    /// The same, which only reports what it would refuse; hosts that do not know it pass it over.
+    case reportOnly = "report-only-policy"
     /// A `BalancedService`, by its name.
     case service
     /// A `Roster`, by the name of its host.
@@ -131,6 +133,7 @@ struct Documents {
   /// By key.
   private(set) var all: [String: Document] = [:]
   private(set) var policies: [String: NetworkPolicy] = [:]
+  private(set) var reportOnlyPolicies: [String: NetworkPolicy] = [:]
   private(set) var services: [String: BalancedService] = [:]
   private(set) var rosters: [PeerName: Roster] = [:]
   /// The keys of those that are kept and passed on, and mean nothing here.
@@ -270,6 +273,7 @@ struct Documents {
     removals.remove(key)
     switch document.kind {
     case .policy: policies[document.name] = nil
+    case .reportOnly: reportOnlyPolicies[document.name] = nil
     case .service: services[document.name] = nil
     case .host: rosters[document.writer] = nil
     }
@@ -281,6 +285,10 @@ struct Documents {
       guard let policy = document.value(NetworkPolicy.self), policy.fullName == document.name
       else { return false }
       policies[document.name] = policy
+    case .reportOnly:
+      guard let policy = document.value(NetworkPolicy.self), policy.fullName == document.name
+      else { return false }
+      reportOnlyPolicies[document.name] = policy
     case .service:
       guard let service = document.value(BalancedService.self), service.name == document.name,
         service.prefix != nil, (try? service.validate()) != nil

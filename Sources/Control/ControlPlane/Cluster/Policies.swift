@@ -132,18 +132,13 @@ extension Policies {
       return PolicyReport(policy, source: source, subjects: subjects)
     }
     return view.policies.map { report($0, .weft) }
+      + view.reportOnlyPolicies.map { report($0, .reportOnly) }
       + (view.kubernetes?.policies.sorted ?? []).map { report($0, .kubernetes) }
   }
 
-  /// Those that were given to Weft, and not to Kubernetes.
-  var own: [PolicyReport] { reports.filter { $0.source == .weft } }
-
-  /// One of them, by `namespace/name`.
-  func own(called name: String) throws(ControlPlaneError) -> PolicyReport {
-    guard let found = own.first(where: { $0.policy.fullName == name }) else {
-      throw .noPolicy(name)
-    }
-    return found
+  /// Those of a source, by `namespace/name`.
+  func reports(of source: PolicyReport.Source, called names: Set<String>) -> [PolicyReport] {
+    reports.filter { $0.source == source && names.contains($0.policy.fullName) }
   }
 
   /// What is wrong, and what to do.

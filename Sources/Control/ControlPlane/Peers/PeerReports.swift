@@ -38,6 +38,7 @@ extension ConnectionReport {
       mtu: attributes["mtu"].flatMap { Int($0) }, via: connection.peer.flatMap(ways.relay),
       problem: connection.problem,
       retrySeconds: connection.retryAfter.map { UInt64(clamping: $0.components.seconds) })
+    silent = connection.isSilent ? true : nil
   }
 
   /// A peer without a connection of ours.

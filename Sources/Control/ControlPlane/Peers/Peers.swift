@@ -439,6 +439,12 @@ extension Peers {
     return nickname.isEmpty ? "\(peer)" : "\(nickname) (\(peer))"
   }
 
+  /// What its people call a peer; nil if that is not known.
+  func nickname(of peer: PeerName) -> String? {
+    let nickname: String = machine.nickname(of: peer)
+    return nickname.isEmpty ? nil : nickname
+  }
+
   /// Peers whose next hop takes frames by sleeve.
   var peersBySleeve: Set<PeerName> {
     let forwarding = machine.forwarding

@@ -56,6 +56,7 @@ extension MeshMachine {
     line.overlay = peering.overlay.best.rawValue
     line.attributes = peering.overlay.attributes
     line.overlayReason = peering.overlay.reason
+    line.isSilent = peering.isEstablished && peering.overlay.isOverdue(at: now)
     return line
   }
 }

@@ -35,6 +35,8 @@ public struct MeshReport: Sendable, Equatable {
     public var underlay: String?
     /// Why by sockets; empty if not so.
     public var underlayReason = ""
+    /// Whether it is established, and the other end's heartbeats are late.
+    public var isSilent: Bool = false
     /// Why it failed, with what to do; empty if it did not.
     public var problem = ""
     /// Until the next attempt; nil: none is planned.

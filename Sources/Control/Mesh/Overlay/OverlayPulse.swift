@@ -57,6 +57,12 @@ struct OverlayPulse: Sendable {
   /// Whether frames get through in both directions.
   var isWorking: Bool { isAcknowledged && isHeard }
 
+  /// Whether a heartbeat of another Weft peer is a second late, long before that is acted upon.
+  func isOverdue(at now: MeshInstant) -> Bool {
+    guard isLively, isHeard, let expiry else { return isSilent }
+    return now.duration(to: expiry) < Self.silenceMaxLively - Self.pauseLively - .seconds(1)
+  }
+
   /// When something is due; nil: never.
   var nextDeadline: MeshInstant? { beatAt.earlier(expiry) }
 

@@ -82,6 +82,11 @@ public struct OverlaySwitch: Sendable {
     return attributes
   }
 
+  /// Whether the other end's heartbeats by the best overlay are late.
+  func isOverdue(at now: MeshInstant) -> Bool {
+    (best == .fastdp ? fastdp?.pulse : sleeve?.pulse)?.isOverdue(at: now) ?? false
+  }
+
   /// Counts.
   public var counts: Counts {
     var counts = fastdp?.counts ?? Counts()

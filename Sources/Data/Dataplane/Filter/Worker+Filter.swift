@@ -58,9 +58,12 @@ extension Worker {
     _ frame: Frame, to port: PortIndex, snapshot: ForwardingSnapshot
   ) -> Bool {
     let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .ingress)
-    guard let reason = conntrack.pass(frame, &memory, isFlooded: true)?.dropReason else {
-      return true
+    let verdict: Verdict? = conntrack.pass(frame, &memory, isFlooded: true)
+    if isObserved {
+      watcher.noteDeparture(
+        of: frame, to: Location(port), drop: verdict?.reasonAndRule, memory: memory)
     }
+    guard let reason = verdict?.dropReason else { return true }
     drop(frame, reason)
     return false
   }
@@ -149,6 +152,7 @@ extension Worker {
     guard let written else { return memory.give(answer) }
     answer.length = UInt32(truncatingIfNeeded: written)
     counters.add(1, to: WorkerCounter.generated.rawValue)
+    if isObserved { watcher.noteDeparture(of: answer, to: Location(port), memory: memory) }
     send(answer, to: port)
   }
 }

@@ -165,6 +165,7 @@ extension Worker {
     if snapshot.hasFilter, !snapshot.isOnVLAN(origin) {
       translate(error: answer, from: receiver, to: origin, snapshot: snapshot)
     }
+    if isObserved { watcher.noteDeparture(of: answer, to: origin, memory: memory) }
     let isRelayed = origin.isPeer && receiver.isPeer
     let back = Way(receiver: origin, entry: isRelayed ? receiver.endpoint : nil)
     sendOn(answer, back, snapshot: snapshot)

@@ -37,8 +37,12 @@ extension Worker {
     counters.begin()
     counters.add(UInt64(count), to: WorkerCounter.received.rawValue)
     batch.begin(from: Location(ports.port(of: slot)))
-    decide(ports.vlanRole(of: slot), isFromUnderlay: false, Unobserved.self, snapshot: snapshot)
-    dispose(packet, offload, snapshot: snapshot)
+    if isObserved {
+      carryWatched(packet, offload, of: slot, snapshot: snapshot)
+    } else {
+      decide(ports.vlanRole(of: slot), isFromUnderlay: false, Unobserved.self, snapshot: snapshot)
+      dispose(packet, offload, snapshot: snapshot)
+    }
     counters.end()
     return count
   }

@@ -130,6 +130,8 @@ extension Worker {
     let fields: SleeveRecordFields = SleeveRecordFields(
       source: joining.source, destination: snapshot.name, frameLength: 0)
     enter(packet, fields, snapshot.endpoints[Int(joining.link.number)], snapshot: snapshot)
+    // A trace that wants frames has had the datagrams taken apart.
+    if isObserved { return carryWatched(packet, offload, of: joining.slot, snapshot: snapshot) }
     decide(.outside, isFromUnderlay: true, Unobserved.self, snapshot: snapshot)
     dispose(packet, offload, snapshot: snapshot)
   }

@@ -181,8 +181,8 @@ extension Worker {
   @inline(never)
   private mutating func carryRows(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     guard batch.count > 0 else { return }
-    if tracer.isArmed {
-      carryUnpacked(slot, Traced.self, snapshot: snapshot)
+    if isObserved {
+      carryUnpacked(slot, Observed.self, snapshot: snapshot)
     } else {
       carryUnpacked(slot, Unobserved.self, snapshot: snapshot)
     }

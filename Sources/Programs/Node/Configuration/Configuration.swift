@@ -46,6 +46,10 @@ package struct Configuration: Sendable {
   package var isolation: IsolationOptions
   /// Where status and metrics are served by TCP; nil: nowhere.
   package var metrics: SocketAddress?
+  /// How connections are recorded.
+  package var flows: Flows = Flows()
+  /// Where the live page is served; nil: nowhere.
+  package var page: SocketAddress?
   /// The file that keeps what must survive a crash; nil: the usual one.
   package var store: String?
   /// Tunnel endpoints that know nothing of Weft.
@@ -158,7 +162,8 @@ extension Configuration: Equatable {
       && left.addresses == right.addresses && left.names == right.names
       && left.docker == right.docker && left.hasFirewall == right.hasFirewall
       && left.keepsSource == right.keepsSource && left.isolation == right.isolation
-      && left.metrics == right.metrics && left.store == right.store
+      && left.metrics == right.metrics && left.flows == right.flows && left.page == right.page
+      && left.store == right.store
       && left.vteps == right.vteps && left.ports == right.ports && left.faults == right.faults
   }
 }

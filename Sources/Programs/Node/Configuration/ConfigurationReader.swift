@@ -74,6 +74,8 @@ struct ConfigurationReader {
       vteps: vteps(of: root), faults: faults(of: root, underlay), origin: origin)
     readTapped(of: underlay, into: &read.underlay)
     read.dpdk = dpdk(of: section("dpdk", of: root))
+    read.flows = flows(of: section("flows", of: root))
+    read.page = page(of: section("ui", of: root))
     read.ports = ports(of: sections("port", of: root), in: read)
     let asksForXDP =
       read.underlay.mode == .xdp || read.underlay.xdp != .automatic

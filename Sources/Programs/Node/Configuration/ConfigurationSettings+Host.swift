@@ -42,6 +42,17 @@ extension ConfigurationSettings {
     accepted: "an address of this host with a port like \"192.0.2.1:6782\", or \"0.0.0.0:6782\"",
     parse: listeningAddress)
 
+  static let usualPage: SocketAddress = SocketAddress(IPv4Address(bits: 0x7F00_0001), port: 6785)
+
+  static let pageAddress: ConfigurationSetting<SocketAddress?> = .optionalText(
+    .init(
+      table: "ui", name: "address", takesEffect: .restart,
+      meaning: "Where it is served, by HTTP in clear; whoever also has its token sees names and "
+        + "connections of containers."),
+    default: "\"\(usualPage)\"",
+    accepted: "an address of this host with a port like \"192.0.2.1:6785\", or \"0.0.0.0:6785\"",
+    parse: listeningAddress)
+
   private static func listeningAddress(_ text: String) -> ConfigurationReading<SocketAddress> {
     guard let place = SocketAddress(text), place.port > 0, place.address.bits >> 24 < 224 else {
       return .bad("is not an address with a port")
@@ -55,5 +66,11 @@ extension ConfigurationReader {
   mutating func metrics(of section: Section) -> SocketAddress? {
     let address = value(ConfigurationSettings.metricsAddress, in: section) ?? nil
     return section.line == nil ? nil : address ?? ConfigurationSettings.usualMetrics
+  }
+
+  /// What `[ui]` says; nil if it is not there.
+  mutating func page(of section: Section) -> SocketAddress? {
+    let address: SocketAddress? = value(ConfigurationSettings.pageAddress, in: section) ?? nil
+    return section.line == nil ? nil : address ?? ConfigurationSettings.usualPage
   }
 }

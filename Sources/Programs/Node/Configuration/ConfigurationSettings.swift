@@ -246,6 +246,17 @@ extension ConfigurationTable {
       meaning: "With this section, even an empty one, metrics and status can be read by TCP.",
       keys: [ConfigurationSettings.metricsAddress.key]),
     ConfigurationTable(
+      name: "flows", isRepeated: false,
+      meaning: "The connections of this host, as `weft flows` shows them.",
+      keys: [
+        ConfigurationSettings.recordsFlows.key, ConfigurationSettings.flowFile.key,
+        ConfigurationSettings.flowFileMebibytes.key, ConfigurationSettings.keptFlowFiles.key,
+      ]),
+    ConfigurationTable(
+      name: "ui", isRepeated: false, isSwitch: true,
+      meaning: "With this section, even an empty one, a live page is served; `weft ui` says where.",
+      keys: [ConfigurationSettings.pageAddress.key]),
+    ConfigurationTable(
       name: "vtep", isRepeated: true,
       meaning: "A VXLAN endpoint (RFC 7348) to exchange frames with; one section for each.",
       keys: [

@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0 OR GPL-2.0-only OR BSD-2-Clause
+//
+// The table of flows, which workers and tc programs count in together, without a lock. Both compile
+// this file, so that they cannot differ. Whoever includes it defines `cwatch_frame`, `cwatch_load`,
+// which copies bytes of one and returns 0 if it has them, and `cwatch_now`.
+#pragma once
+
+#include "include/cwatch_records.h"
+
+enum {
+  CWATCH_BUCKET_COUNT = 8192,
+  CWATCH_BUCKET_LENGTH = 16,
+  /// Flows that may have begun at one place: half of the table.
+  CWATCH_SHARE = CWATCH_BUCKET_COUNT * CWATCH_BUCKET_LENGTH / 2,
+  CWATCH_HOLDER_COUNT = 512,
+  /// Tags of slots that no connection counts in; the second still has a flow for the sweep.
+  CWATCH_FREE = 0,
+  CWATCH_RETIRED = 1,
+};
+
+enum { CWATCH_ICMP = 1, CWATCH_TCP = 6, CWATCH_UDP = 17, CWATCH_SCTP = 132 };
+enum { CWATCH_FIN = 1, CWATCH_SYN = 2, CWATCH_RST = 4, CWATCH_ACK = 16 };
+
+/// A flow is known by its tag, a keyed hash of its ends. So one word claims a slot, and a frame can
+/// be counted there at once.
+struct cwatch_bucket {
+  __u64 tags[CWATCH_BUCKET_LENGTH];
+  struct cwatch_flow flows[CWATCH_BUCKET_LENGTH];
+};
+
+/// In the place of one more bucket.
+struct cwatch_head {
+  __u64 seed;
+  /// Until then a first datagram may be the answer to one from before the table.
+  __u64 settled;
+  __u64 unused[6];
+  /// Connections of TCP, and frames of other protocols, that found no room.
+  __u64 lost;
+  __u32 held[CWATCH_HOLDER_COUNT];
+};
+
+_Static_assert(sizeof(struct cwatch_flow) == 128, "two cache lines");
+_Static_assert(sizeof(struct cwatch_head) <= sizeof(struct cwatch_bucket), "it fits its place");
+
+#define CWATCH_INLINE static inline __attribute__((always_inline))
+
+/// Reads the ends of the frame at `start`; 0 if it is of no connection of IPv4.
+CWATCH_INLINE int cwatch_read(cwatch_frame* frame, __u32 start, struct cwatch_sighting* seen) {
+  // From the EtherType on.
+  __u16 ip[11], next[7];
+  if (cwatch_load(frame, start + 12, ip, sizeof ip) || ip[0] != __builtin_bswap16(0x0800))
+    return 0;
+  __u32 header = (__builtin_bswap16(ip[1]) >> 8 & 15) * 4;
+  if (header < 20 || ip[4] & __builtin_bswap16(0x1fff))
+    return 0;
+  seen->protocol = __builtin_bswap16(ip[5]);
+  seen->source = (__u64)__builtin_bswap32(ip[7] | (__u32)ip[8] << 16) << 16;
+  seen->destination = (__u64)__builtin_bswap32(ip[9] | (__u32)ip[10] << 16) << 16;
+  seen->flags = 0;
+  seen->has_data = 1;
+  start += 14 + header;
+  if (seen->protocol == CWATCH_TCP) {
+    if (cwatch_load(frame, start, next, 14))
+      return 0;
+    seen->sequence = next[2] | (__u32)next[3] << 16;
+    seen->flags = __builtin_bswap16(next[6]);
+    seen->has_data = __builtin_bswap16(ip[2]) > header + (__builtin_bswap16(next[6]) >> 12) * 4;
+  } else if (seen->protocol == CWATCH_ICMP) {
+    if (cwatch_load(frame, start, next, 8) || __builtin_bswap16(next[0]) & ~0x0800)
+      return 0;
+    seen->flags = next[0] ? CWATCH_SYN : CWATCH_SYN | CWATCH_ACK;
+    next[0] = next[1] = next[2];
+  } else if (seen->protocol != CWATCH_UDP && seen->protocol != CWATCH_SCTP) {
+    return 1;
+  } else if (cwatch_load(frame, start, next, 4)) {
+    return 0;
+  }
+  seen->source |= __builtin_bswap16(next[0]);
+  seen->destination |= __builtin_bswap16(next[1]);
+  return 1;
+}
+
+/// The same for both directions; its upper bits choose the bucket.
+CWATCH_INLINE __u64 cwatch_tag(const struct cwatch_sighting* seen, __u64 seed) {
+  int side = seen->source > seen->destination;
+  __u64 low = side ? seen->destination : seen->source,
+        high = seen->source ^ seen->destination ^ low;
+  __u64 hash = (low ^ seed ^ (__u64)seen->protocol << 48) * 0x9e3779b97f4a7c15;
+  hash = ((hash ^ hash >> 32) + high) * 0xd6e8feb86659fd93;
+  return (hash ^ hash >> 32) * 0x9e3779b97f4a7c15 | 2;
+}
+
+CWATCH_INLINE __u32 cwatch_bucket_of(__u64 tag) { return tag >> 51; }
+
+/// Leaves the first slot with a tag in `seen->slot`; the bucket's length if there is none.
+///
+/// By way of memory, so that the kernel checks what follows once, and not for each slot.
+CWATCH_INLINE __u32 cwatch_find(const volatile struct cwatch_bucket* bucket, __u64 tag,
+                                volatile struct cwatch_sighting* seen) {
+  __u32 slot = 0;
+  while (slot < CWATCH_BUCKET_LENGTH && bucket->tags[slot] != tag)
+    slot++;
+  seen->slot = slot;
+  return seen->slot;
+}
+
+CWATCH_INLINE int cwatch_is_first_syn(const struct cwatch_sighting* seen) {
+  return (seen->flags & (CWATCH_SYN | CWATCH_ACK)) == CWATCH_SYN;
+}
+
+/// Whether the sender of the first frame that is seen of a connection has opened it.
+CWATCH_INLINE int cwatch_is_client(const struct cwatch_sighting* seen, int is_settled) {
+  if (seen->flags & CWATCH_SYN || seen->service)
+    return cwatch_is_first_syn(seen) || (seen->service && !(seen->flags & CWATCH_SYN));
+  // It began earlier, and clients get high ports.
+  __u16 own = seen->source, other = seen->destination;
+  return (seen->protocol != CWATCH_TCP && is_settled) || own >= other;
+}
+
+/// Gives a connection a slot; returns it, or the bucket's length.
+CWATCH_INLINE __u32 cwatch_enter(struct cwatch_head* head, struct cwatch_bucket* bucket, __u64 tag,
+                                 struct cwatch_sighting* seen) {
+  int is_opening = seen->protocol != CWATCH_TCP || cwatch_is_first_syn(seen);
+  // The last words of a connection that has ended are not another one.
+  if (!(seen->flags & CWATCH_SYN) && (!seen->has_data || seen->flags & CWATCH_RST))
+    return CWATCH_BUCKET_LENGTH;
+  __u64 holder = (seen->from & 255) | seen->from >> 31 << 8;
+  // Or the compiler drops the mask, without which Linux 6.1 knows no bound.
+  __asm__ volatile("" : "+r"(holder));
+  holder &= CWATCH_HOLDER_COUNT - 1;
+  // A second try, as another core may take the slot for another connection.
+  for (int turn = 0; turn < 2 && head->held[holder] < CWATCH_SHARE; turn++) {
+    __u32 slot = cwatch_find(bucket, CWATCH_FREE, seen);
+    if (slot >= CWATCH_BUCKET_LENGTH)
+      break;
+    __u64 old = __sync_val_compare_and_swap(&bucket->tags[slot], CWATCH_FREE, tag);
+    if (old == tag)
+      return slot;
+    if (old != CWATCH_FREE)
+      continue;
+    __sync_fetch_and_add(&head->held[holder], 1);
+    struct cwatch_flow* flow = &bucket->flows[slot];
+    __u64 now = cwatch_now();
+    int side = seen->source > seen->destination;
+    flow->ends[0] = side ? seen->destination : seen->source;
+    flow->ends[1] = side ? seen->source : seen->destination;
+    flow->places[0] = flow->places[1] = CWATCH_NOWHERE;
+    flow->sequence = seen->sequence;
+    flow->holder = holder;
+    flow->protocol = seen->protocol;
+    flow->client = cwatch_is_client(seen, now > head->settled) ? side : !side;
+    if (is_opening)
+      __sync_fetch_and_or(&flow->marks, CWATCH_OPENED);
+    __sync_fetch_and_add(&flow->started, now);
+    return slot;
+  }
+  if (is_opening)
+    __sync_fetch_and_add(&head->lost, 1);
+  return CWATCH_BUCKET_LENGTH;
+}
+
+/// The slot of a frame's connection, which gets one if need be; or the bucket's length.
+CWATCH_INLINE __u32 cwatch_locate(struct cwatch_head* head, struct cwatch_bucket* bucket, __u64 tag,
+                                  struct cwatch_sighting* seen) {
+  __u32 slot = cwatch_find(bucket, tag, seen);
+  if (slot < CWATCH_BUCKET_LENGTH) {
+    const volatile struct cwatch_flow* flow = &bucket->flows[slot];
+    if (seen->protocol != CWATCH_TCP || !cwatch_is_first_syn(seen) || !flow->started ||
+        flow->sequence == seen->sequence)
+      return slot;
+    // The same ports are used again.
+    __sync_val_compare_and_swap(&bucket->tags[slot], tag, CWATCH_RETIRED);
+  }
+  return cwatch_enter(head, bucket, tag, seen);
+}
+
+/// Counts a frame in its flow. What seldom changes is written only when it does.
+CWATCH_INLINE void cwatch_count(struct cwatch_flow* flow, const struct cwatch_sighting* seen) {
+  __u32 side = seen->source > seen->destination;
+  __sync_fetch_and_add(&flow->frames[side], seen->frames);
+  __sync_fetch_and_add(&flow->bytes[side], seen->bytes);
+  if (flow->drops[side] != seen->drop)
+    flow->drops[side] = seen->drop;
+  if (flow->places[side] != seen->from)
+    flow->places[side] = seen->from;
+  if (flow->places[side ^ 1] == CWATCH_NOWHERE)
+    flow->places[side ^ 1] = seen->to;
+  if (seen->service && !flow->service && flow->client == side)
+    flow->service = seen->service;
+  __u32 marks = CWATCH_BY_WORKER << (seen->is_in_kernel & 1), flags = seen->flags;
+  if (seen->drop) {
+    __sync_fetch_and_add(&flow->dropped, seen->frames);
+  } else if (flags & CWATCH_RST) {
+    marks |= CWATCH_RESET;
+  } else {
+    marks |= ((flags & CWATCH_ACK) >> 2 | (flags & CWATCH_FIN) << 4 | (seen->has_data & 1) << 6)
+             << side;
+  }
+  if (~flow->marks & marks)
+    __sync_fetch_and_or(&flow->marks, marks);
+}

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlane
+import Flows
+import Inet
+import Mesh
+import Reports
+
+/// All that the live page draws; only that page reads it, so it may change with it.
+struct PageState: Encodable {
+  /// A peer of the mesh.
+  struct Host: Encodable {
+    let name: PeerName
+    let nickname: String
+    /// With whom frames pass, by their places among all; a mesh of 100 has 9,900 of these.
+    let links: [Int]
+  }
+
+  /// A container of this host.
+  struct Container: Encodable {
+    let title: String
+    let attachment: AttachmentReport
+  }
+
+  /// Lines of the summary of flows that it has.
+  private static let flowCountMax: Int = 200
+  /// For how long flows are recorded after the page has asked.
+  private static let recordingSeconds: UInt64 = 600
+
+  let status: StatusReport
+  /// This one first; none without a mesh.
+  let hosts: [Host]
+  let connections: [ConnectionReport]
+  let containers: [Container]
+  let services: [BalancedServiceReport]
+  let flows: FlowPage
+
+  init(of service: any ControlService & ClusterControl & FlowControl) async {
+    // If they cannot be, the status says why.
+    _ = try? await service.recordFlows(forSeconds: Self.recordingSeconds)
+    flows = await service.flowSummary(FlowQuery(count: Self.flowCountMax))
+    services = await service.balancedServices()
+    containers = await service.attachments().map { Container(title: $0.title, attachment: $0) }
+    let mesh: MeshReport? = await service.meshReport()
+    let security: [PeerName: SecurityReport] = await service.security()
+    let all: [ConnectionReport]? = mesh.map { ConnectionReport.all(in: $0, security: security) }
+    connections = all?.filter { !$0.isWithOurselves } ?? []
+    let peers = mesh?.peers ?? []
+    let places: [PeerName: Int] = Dictionary(zip(peers.map(\.name), 0...)) { first, _ in first }
+    hosts = peers.map { peer in
+      Host(
+        name: peer.name, nickname: peer.nickname,
+        links: peer.connections.compactMap { $0.isEstablished ? places[$0.peer] : nil })
+    }
+    // Last, as the page takes the time of the answer for that of its counters.
+    status = await service.status()
+  }
+}

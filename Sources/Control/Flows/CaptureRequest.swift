@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Reports
+
+/// The body of `POST /captures`: copy frames as pcapng.
+package struct CaptureRequest: StrictRequest {
+  /// Frames that come in or leave at these ports; with neither ports nor peers, all that come in.
+  package var ports: [String] = []
+  /// Frames from and to these hosts.
+  package var peers: [String] = []
+  /// Classic BPF for Ethernet, as `tcpdump -ddd` prints it; empty: all frames.
+  package var filter: [[UInt32]] = []
+  /// Bytes of each frame at most; nil: all.
+  package var snapLength: Int?
+  /// Frames after which it ends; nil: it has to be ended.
+  package var count: Int?
+
+  /// Ports and peers of one capture at most.
+  package static let placeCountMax: Int = 16
+  /// Instructions of a filter at most.
+  package static let filterLengthMax: Int = 512
+  /// The longest `snapLength`, and tcpdump's usual one.
+  package static let snapLengthMax: Int = 262_144
+
+  /// Every JSON key and what it accepts.
+  package static let fields: [(name: String, accepted: String)] = [
+    ("ports", "containers by name, address or pod, or interfaces; with peers \(placeCountMax)"),
+    ("peers", "peers by name or nickname, or endpoints by address; with ports \(placeCountMax)"),
+    ("filter", "up to \(filterLengthMax) instructions of classic BPF, each [code, jt, jf, k]"),
+    ("snap_length", "a number of bytes, 14 to \(snapLengthMax)"),
+    ("count", "a number of frames from 1 on"),
+  ]
+
+  private enum CodingKeys: String, CodingKey {
+    case ports, peers, filter, count
+    case snapLength = "snap_length"
+  }
+
+  /// For all frames.
+  package init() {}
+
+  /// Decodes a request; a key that is no field is refused with a `RequestError`.
+  package init(from decoder: any Decoder) throws {
+    try Self.refuseUnknownFields(decoder)
+    let values = try decoder.container(keyedBy: CodingKeys.self)
+    ports = try values.decodeIfPresent([String].self, forKey: .ports) ?? []
+    peers = try values.decodeIfPresent([String].self, forKey: .peers) ?? []
+    filter = try values.decodeIfPresent([[UInt32]].self, forKey: .filter) ?? []
+    snapLength = try values.decodeIfPresent(Int.self, forKey: .snapLength)
+    count = try values.decodeIfPresent(Int.self, forKey: .count)
+  }
+
+  /// Checks everything that can be known from the request alone.
+  package func check() throws(RequestError) {
+    func mistake(_ message: String, _ field: String) -> RequestError {
+      RequestError(message, field: field, accepted: Self.accepted(field))
+    }
+    guard ports.count + peers.count <= Self.placeCountMax else {
+      throw mistake("there are too many ports and peers", "ports")
+    }
+    for (field, names) in [("ports", ports), ("peers", peers)] {
+      guard names.allSatisfy({ 1...512 ~= $0.utf8.count && Terminal.line($0) == $0 }) else {
+        throw mistake("one of the \(field) has no usable name", field)
+      }
+    }
+    guard filter.count <= Self.filterLengthMax else {
+      throw mistake("the filter has \(filter.count) instructions", "filter")
+    }
+    guard filter.allSatisfy({ $0.count == 4 && $0[0...2].allSatisfy { $0 <= 255 } }) else {
+      throw mistake("the filter has something that is no instruction", "filter")
+    }
+    if let snapLength, !(14...Self.snapLengthMax ~= snapLength) {
+      throw mistake("frames cannot be cut to \(snapLength) bytes", "snap_length")
+    }
+    if let count, count < 1 { throw mistake("\(count) frames cannot be captured", "count") }
+  }
+
+  /// Each instruction of a checked filter as `struct sock_filter`, with its first byte lowest.
+  package var program: [UInt64] {
+    (filter.isEmpty ? [[6, 0, 0, 1]] : filter).map { (one: [UInt32]) -> UInt64 in
+      let low: UInt32 = one[0] | one[1] << 16 | one[2] << 24
+      return UInt64(one[3]) << 32 | UInt64(low)
+    }
+  }
+}
+
+/// How far a capture is.
+package struct CaptureReport: Codable, Equatable, Sendable {
+  /// What its paths have.
+  package var id: String
+  /// Frames that have been fetched.
+  package var frames: UInt64 = 0
+  /// Frames that are missing, as they came faster than they were fetched.
+  package var lost: UInt64 = 0
+  /// Whether it has ended, and all of it has been fetched.
+  package var ended: Bool = false
+
+  /// That of one which has just begun.
+  package init(id: String) { self.id = id }
+}

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+package import Reports
+
+/// The parameters of `GET /flows`: which flows, and how many.
+///
+/// A flow has to meet each kind of condition that is there: all labels, and one of the others.
+package struct FlowQuery: Equatable, Sendable {
+  /// Somebody as a user has named them.
+  private struct Name: Equatable {
+    let text: String
+    let subnet: IPv4Prefix?
+
+    init(_ text: String) {
+      self.text = text.lowercased()
+      subnet = IPv4Address(text).map { IPv4Prefix($0, clamping: 32) } ?? IPv4Prefix(text)
+    }
+
+    func fits(_ address: IPv4Address, called names: [String]) -> Bool {
+      if let subnet { return subnet.contains(address) }
+      return names.contains { name in
+        text.hasSuffix("*")
+          ? name.lowercased().hasPrefix(text.dropLast()) : name.lowercased() == text
+      }
+    }
+
+    func fits(_ party: FlowReport.Party) -> Bool {
+      fits(party.address, called: [party.name].compactMap(\.self) + (party.names ?? []))
+    }
+
+    func fitsServer(of flow: FlowReport) -> Bool {
+      fits(flow.server)
+        || flow.service.map { fits($0.address, called: [$0.name].compactMap(\.self)) } == true
+    }
+  }
+
+  private struct Port: Equatable {
+    let number: UInt16?
+    let transport: String?
+  }
+
+  /// Flows of one answer at most.
+  package static let countMax: Int = 16_384
+  /// Every parameter and what it accepts.
+  package static let fields: [(name: String, accepted: String)] = [
+    ("name", names), ("from", names), ("to", names),
+    ("label", "a label of one end, like app=web or app"),
+    ("port", "the server's or service's port, like 80, 53/udp or icmp"),
+    ("verdict", "forwarded, refused, dropped or would-refuse"),
+    ("count", "a number of flows, 1 to \(countMax)"),
+    ("after", "what an earlier answer had as next"),
+  ]
+  private static let names: String =
+    "a container, pod, host or service, perhaps with * at the end; or an address or subnet"
+
+  /// How many at most.
+  package var count: Int = 50
+  /// With it the answer has the records from this one on, and waits a moment for the first.
+  package var after: UInt64?
+  private var ends: [Name] = []
+  private var clients: [Name] = []
+  private var servers: [Name] = []
+  private var labels: [String] = []
+  private var ports: [Port] = []
+  private var verdicts: [FlowReport.Verdict] = []
+
+  /// For all flows.
+  package init(count: Int, after: UInt64? = nil) { (self.count, self.after) = (count, after) }
+
+  /// Reads and checks parameters.
+  package init(_ parameters: FormParameters) throws(RequestError) {
+    guard parameters.pairs.count <= 64 else {
+      throw RequestError("there are too many conditions", accepted: "64 at most")
+    }
+    for (name, value) in parameters.pairs where !take(value, as: name) {
+      let accepted: String? = Self.fields.first { $0.name == name }?.accepted
+      throw RequestError(
+        "'\(Terminal.line(String(value.prefix(64))))' cannot be a flow's \(name)", field: name,
+        accepted: accepted ?? Self.fields.map(\.name).joined(separator: ", "))
+    }
+  }
+
+  private mutating func take(_ value: String, as name: String) -> Bool {
+    guard 1...512 ~= value.utf8.count else { return false }
+    switch name {
+    case "name": ends.append(Name(value))
+    case "from": clients.append(Name(value))
+    case "to": servers.append(Name(value))
+    case "label": labels.append(value)
+    case "port":
+      guard let port = Self.port(value) else { return false }
+      ports.append(port)
+    case "verdict":
+      guard let verdict = FlowReport.Verdict(rawValue: value) else { return false }
+      verdicts.append(verdict)
+    case "count":
+      count = Int(value) ?? 0
+      return 1...Self.countMax ~= count
+    case "after":
+      after = UInt64(value)
+      return after != nil
+    default: return false
+    }
+    return true
+  }
+
+  private static func port(_ text: String) -> Port? {
+    let parts: [String] = text.lowercased()
+      .split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map { String($0) }
+    let transports: [String] = ["tcp", "udp", "sctp"]
+    if parts.count == 1, (transports + ["icmp"]).contains(parts[0]) {
+      return Port(number: nil, transport: parts[0])
+    }
+    guard let number = UInt16(parts[0]), parts.dropFirst().allSatisfy(transports.contains) else {
+      return nil
+    }
+    return Port(number: number, transport: parts.dropFirst().first)
+  }
+
+  /// Whether a flow meets the conditions.
+  package func matches(_ flow: FlowReport) -> Bool {
+    func meets<Condition>(_ all: [Condition], _ test: (Condition) -> Bool) -> Bool {
+      all.isEmpty || all.contains(where: test)
+    }
+    return meets(verdicts) { $0 == flow.verdict }
+      && meets(ports) { port in
+        port.transport ?? flow.transport == flow.transport
+          && (port.number == nil || [flow.serverPort, flow.service?.port].contains(port.number))
+      }
+      && meets(ends) { $0.fits(flow.client) || $0.fitsServer(of: flow) }
+      && meets(clients) { $0.fits(flow.client) } && meets(servers) { $0.fitsServer(of: flow) }
+      && (hasLabels(flow.client) || hasLabels(flow.server))
+  }
+
+  private func hasLabels(_ party: FlowReport.Party) -> Bool {
+    labels.allSatisfy { label in
+      party.labels?.contains { label == $0.key || label == "\($0.key)=\($0.value)" } == true
+    }
+  }
+}

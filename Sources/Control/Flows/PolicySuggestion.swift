@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Inet
+package import Policy
+import Reports
+
+/// The policies that admit just the connections that were seen.
+///
+/// There is one for each group of containers of which a host that recorded them has one: only there
+/// all of a container's connections are seen.
+package struct PolicySuggestion {
+  /// Containers that one selector chooses, or an address.
+  private struct Group: Hashable, Comparable {
+    /// What a policy for them is called, before it is made fit for that.
+    let title: String
+    /// Nil if no selector chooses them.
+    let namespace: String?
+    /// What is in the braces of the selector, or the address.
+    let selector: String
+
+    static func < (left: Group, right: Group) -> Bool {
+      (left.namespace ?? "~", left.title, left.selector)
+        < (right.namespace ?? "~", right.title, right.selector)
+    }
+  }
+
+  /// Nil stands for protocols without ports.
+  private typealias Ports = Set<Port?>
+  private struct Port: Hashable {
+    let transport: String
+    let number: UInt16
+  }
+
+  /// Labels that say what a container is for, the best first.
+  private static let roles: [[String]] = [
+    ["app.kubernetes.io/name"], ["app"], ["k8s-app"], ["com.docker.swarm.service.name"],
+    ["com.docker.compose.project", "com.docker.compose.service"],
+  ]
+  /// Labels that differ among the replicas or the versions of one thing.
+  private static let fleeting: Set<String> = [
+    "pod-template-hash", "controller-revision-hash", "pod-template-generation", "controller-uid",
+    "batch.kubernetes.io/controller-uid", "statefulset.kubernetes.io/pod-name",
+    "apps.kubernetes.io/pod-index",
+  ]
+
+  private let keys: [String]
+  private let directions: [NetworkPolicy.Direction]
+  private var rules: [Group: [NetworkPolicy.Direction: [Group: Ports]]] = [:]
+  /// Connections that it admits.
+  package private(set) var connectionCount: UInt64 = 0
+  /// Those that it leaves out, as they did not come about.
+  package private(set) var failedCount: UInt64 = 0
+
+  /// One of nothing yet, in which containers that have the labels `keys` are chosen by these.
+  package init(keys: [String] = [], directions: [NetworkPolicy.Direction]) {
+    self.keys = keys
+    self.directions = directions
+  }
+
+  /// Whether it has no policy.
+  package var isEmpty: Bool { rules.isEmpty }
+
+  /// Admits a connection, or those of a summary, if it came about.
+  package mutating func add(_ flow: FlowReport) {
+    // An earlier record of a connection counts for the rules, but not once more.
+    let count: UInt64 = flow.connections ?? (flow.ended == false ? 0 : 1)
+    // Datagrams need no answer; a connection of TCP without one may be a scan.
+    let isAnswered: Bool = flow.state != .unanswered && flow.state != .rejected
+    guard flow.verdict == .forwarded || flow.verdict == .wouldRefuse,
+      isAnswered || flow.transport != "tcp" || flow.midstream == true
+    else { return failedCount &+= count }
+    connectionCount &+= count
+    let hasPorts: Bool = PortTransport(rawValue: flow.transport.uppercased()) != nil
+    let port: Port? = flow.serverPort.flatMap {
+      hasPorts && $0 > 0 ? Port(transport: flow.transport.uppercased(), number: $0) : nil
+    }
+    admit(flow.server, at: port, for: flow.client, .egress)
+    // A container's own host may always connect to it.
+    let isOwnHost: Bool = flow.client.kind == .host && flow.client.host == flow.server.host
+    admit(isOwnHost ? nil : flow.client, at: port, for: flow.server, .ingress)
+  }
+
+  private mutating func admit(
+    _ peer: FlowReport.Party?, at port: Port?, for subject: FlowReport.Party,
+    _ direction: NetworkPolicy.Direction
+  ) {
+    guard subject.local, subject.namespace != nil else { return }
+    let own: Group = group(of: subject)
+    rules[own] = rules[own] ?? [:]
+    guard let peer else { return }
+    rules[own, default: [:]][direction, default: [:]][group(of: peer), default: []].insert(port)
+  }
+
+  private func group(of party: FlowReport.Party) -> Group {
+    let address: Group = Group(title: party.title, namespace: nil, selector: "\(party.address)/32")
+    guard let namespace = party.namespace else { return address }
+    let labels: [String: String] = party.labels ?? [:]
+    var chosen: [String]? = ([keys] + Self.roles).first { role in
+      !role.isEmpty && role.allSatisfy { labels[$0] != nil }
+    }
+    if chosen == nil, party.kind != .pod, let name = party.names?.first {
+      return Group(
+        title: name, namespace: namespace, selector: "matchNames: [\(Self.quoted(name))]")
+    }
+    chosen = chosen ?? labels.keys.filter { !Self.fleeting.contains($0) }.sorted()
+    guard let chosen, !chosen.isEmpty else { return address }
+    let pairs: [String] = chosen.map { "\(Self.quoted($0)): \(Self.quoted(labels[$0] ?? ""))" }
+    return Group(
+      title: chosen.compactMap { labels[$0] }.joined(separator: "-"), namespace: namespace,
+      selector: "matchLabels: {\(pairs.joined(separator: ", "))}")
+  }
+
+  // MARK: YAML
+
+  /// All policies, as `weft policy apply` reads them.
+  package var text: String {
+    var taken: Set<String> = []
+    let documents: [String] = rules.keys.sorted().map { subject in
+      let stem: String = Self.name(for: subject.title)
+      var (name, number): (String, Int) = (stem, 1)
+      while !taken.insert("\(subject.namespace ?? "")/\(name)").inserted {
+        number += 1
+        name = "\(stem)-\(number)"
+      }
+      return lines(of: subject, called: name).joined(separator: "\n") + "\n"
+    }
+    return documents.joined(separator: "---\n")
+  }
+
+  private func lines(of subject: Group, called name: String) -> [String] {
+    let namespace: String = subject.namespace ?? NetworkPolicy.defaultNamespace
+    let selector: String =
+      subject.namespace == nil ? "matchSubnets: [\(subject.selector)]" : subject.selector
+    var lines: [String] = [
+      "apiVersion: networking.k8s.io/v1", "kind: NetworkPolicy",
+      "metadata: {name: \(Self.quoted(name)), namespace: \(Self.quoted(namespace))}", "spec:",
+      "  podSelector: {\(selector)}",
+      "  policyTypes: [\(directions.map(\.rawValue).joined(separator: ", "))]",
+    ]
+    for direction in directions {
+      let peers: [Group: Ports] = rules[subject]?[direction] ?? [:]
+      lines.append("  \(direction):" + (peers.isEmpty ? " []" : ""))
+      for (peer, ports) in peers.sorted(by: { $0.key < $1.key }) {
+        let key: String = direction == .ingress ? "from" : "to"
+        lines.append(
+          "    - \(key): [{\(Self.entry(for: peer, in: namespace))}]" + Self.remark(peer))
+        lines.append("      " + Self.line(of: ports))
+      }
+    }
+    return lines
+  }
+
+  private static func entry(for peer: Group, in namespace: String) -> String {
+    guard let other = peer.namespace else { return "ipBlock: {cidr: \(peer.selector)}" }
+    let pods: String = "podSelector: {\(peer.selector)}"
+    guard other != namespace else { return pods }
+    return "namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: \(quoted(other))}}, "
+      + pods
+  }
+
+  /// Whose an address is.
+  private static func remark(_ peer: Group) -> String {
+    peer.namespace != nil || peer.selector.hasPrefix(peer.title)
+      ? "" : "  # \(Terminal.line(peer.title))"
+  }
+
+  private static func line(of ports: Ports) -> String {
+    guard !ports.contains(nil) else {
+      return "# All ports: only a rule without any admits ping, or another protocol without ports."
+    }
+    let entries: [String] = ports.compactMap(\.self)
+      .sorted { ($0.transport, $0.number) < ($1.transport, $1.number) }
+      .map { "{protocol: \($0.transport), port: \($0.number)}" }
+    return "ports: [\(entries.joined(separator: ", "))]"
+  }
+
+  /// A name that Kubernetes takes (RFC 1123).
+  private static func name(for title: String) -> String {
+    let words = title.lowercased().prefix(56).split { !$0.isASCII || !$0.isLetter && !$0.isNumber }
+    return words.isEmpty ? "container" : words.joined(separator: "-")
+  }
+
+  /// As it is if YAML reads that as this text, and else as JSON has it.
+  private static func quoted(_ text: String) -> String {
+    let words: Set<String> = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"]
+    let isPlain: Bool =
+      text.first?.isLetter == true && !words.contains(text.lowercased())
+      && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./".contains($0)) }
+    guard !isPlain, let json = try? JSONForm.compact(text) else { return text }
+    return String(decoding: json, as: UTF8.self)
+  }
+}

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlane
+import Flows
+import Forwarding
+import Inet
+import Policy
+import Watching
+
+/// All that connections between two ends and to one port have in common.
+final class FlowKind: Sendable {
+  /// Has the ends, the service, and what policies say.
+  let report: FlowReport
+
+  init(_ report: FlowReport) { self.report = report }
+
+  var knownEndCount: Int { [report.client, report.server].count { $0.kind != .other } }
+
+  func hasEnds(of other: FlowKind) -> Bool {
+    report.client.name == other.report.client.name && report.server.name == other.report.server.name
+  }
+}
+
+/// Says who the ends of flows are and what policies make of them, by one legend.
+struct FlowInterpreter {
+  private struct Key: Hashable {
+    let client: IPv4Address
+    let server: SocketAddress
+    let transport: UInt8
+    let service: SocketAddress?
+  }
+
+  /// Answers of each sort that are kept.
+  private static let keptCountMax: Int = 8192
+
+  let legend: Legend
+  private var kinds: [Key: FlowKind] = [:]
+  private var owners: [IPv4Address: FlowReport.Party] = [:]
+  /// Made when they are first needed, as that takes long in a large cluster.
+  private var inForce: PolicyOracle?
+  private var reportOnly: PolicyOracle?
+
+  init(_ legend: Legend) { self.legend = legend }
+
+  mutating func kind(of flow: Flow) -> FlowKind {
+    let hasPorts: Bool = flow.hasPorts
+    let server: SocketAddress = SocketAddress(
+      flow.server.address.address, port: hasPorts ? flow.server.address.port : 0)
+    let key: Key = Key(
+      client: flow.client.address.address, server: server, transport: flow.transport,
+      service: flow.service)
+    if let known = kinds[key] { return known }
+    var report: FlowReport = FlowReport(
+      FlowReport.transport(flow.transport), from: party(at: flow.client),
+      to: party(at: flow.server), port: hasPorts ? server.port : nil)
+    // What is refused or has no replica gets no other address.
+    if flow.service != nil || legend.service(at: server.address) != nil {
+      let asked: SocketAddress = flow.service ?? server
+      report.service = FlowReport.Service(name: legend.service(at: asked.address), at: asked)
+    }
+    judge(&report, key)
+    if kinds.count >= Self.keptCountMax { kinds = [:] }
+    let kind: FlowKind = FlowKind(report)
+    kinds[key] = kind
+    return kind
+  }
+
+  private mutating func judge(_ report: inout FlowReport, _ key: Key) {
+    if legend.hasReportOnlyPolicies {
+      if reportOnly == nil { reportOnly = PolicyOracle(legend, hasReportOnly: true) }
+      if let tried = reportOnly?.verdict(
+        from: key.client, to: key.server, transport: key.transport),
+        !tried.admits
+      {
+        report.verdict = .wouldRefuse
+        report.rule = (tried.egress.admits ? tried.ingress : tried.egress).rule
+        return
+      }
+    }
+    if inForce == nil { inForce = PolicyOracle(legend, hasReportOnly: false) }
+    guard let found = inForce?.verdict(from: key.client, to: key.server, transport: key.transport)
+    else { return }
+    // One that passes here may be refused on the other host.
+    let refusal: PolicyVerdict.End? = [found.egress, found.ingress].first { !$0.admits }
+    let rules: [String] = [found.egress, found.ingress].compactMap(\.rule)
+    report.rule = refusal?.rule ?? (rules.isEmpty ? nil : rules.joined(separator: "; "))
+  }
+
+  private mutating func party(at end: Flow.End) -> FlowReport.Party {
+    let address: IPv4Address = end.address.address
+    if owners.count >= Self.keptCountMax { owners = [:] }
+    var party: FlowReport.Party = owners[address] ?? legend.party(at: address)
+    owners[address] = party
+    if party.host == nil, let location = end.location { party.host = legend.host(at: location) }
+    return party
+  }
+}
+
+extension Legend {
+  /// Who has an address.
+  func party(at address: IPv4Address) -> FlowReport.Party {
+    var party: FlowReport.Party = FlowReport.Party(address: address)
+    guard let owner = owner(of: address) else { return party }
+    party.host = owner.isLocal ? hostName : owner.peer.map { nicknames[$0] ?? "\($0)" }
+    party.local = owner.isLocal
+    party.name = owner.isHost ? party.host : owner.name
+    party.kind = owner.isHost ? .host : .container
+    guard let workload = owner.workload else { return party }
+    if owner.name == workload.fullName { party.kind = .pod }
+    party.namespace = workload.namespace
+    party.labels = workload.labels.isEmpty ? nil : workload.labels
+    // Each is there once more with the domain.
+    let short: Set<String> = Set(
+      workload.names.filter { name in !workload.names.contains { name.hasPrefix($0 + ".") } })
+    party.names = short.isEmpty ? nil : short.sorted()
+    return party
+  }
+}
+
+extension Flow {
+  /// Whether it is of TCP, UDP or SCTP.
+  var hasPorts: Bool { transport == 6 || transport == 17 || transport == 132 }
+}

@@ -1,0 +1,274 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlane
+import Flows
+import Forwarding
+import FoundationEssentials
+import Inet
+import Watching
+
+/// A flow at one moment, with what its numbers meant then.
+struct FlowRecord: Sendable {
+  let flow: Flow
+  let kind: FlowKind
+  /// The rule that refuses it here.
+  let refusal: String?
+
+  var verdict: FlowReport.Verdict {
+    flow.drop.map { $0.reason == .policyRefused ? .refused : .dropped } ?? kind.report.verdict
+  }
+
+  var state: FlowReport.State {
+    switch flow.progress {
+    case .unanswered: .unanswered
+    case .rejected: .rejected
+    case .open: .open
+    case .closed: .closed
+    case .reset: .reset
+    }
+  }
+
+  /// All that queries ask about, which takes little time.
+  var outline: FlowReport {
+    var report: FlowReport = kind.report
+    (report.verdict, report.state) = (verdict, state)
+    if let drop = flow.drop {
+      (report.rule, report.dropReason) = (refusal, drop.reason.identifier)
+    }
+    return report
+  }
+
+  /// `offset` makes its times those since 1970.
+  func report(offset: UInt64) -> FlowReport {
+    var report: FlowReport = outline
+    report.id = "\(String(flow.started, radix: 36))-\(String(flow.slot, radix: 36))"
+    report.time = Self.text(ofTime: flow.started &+ offset)
+    report.seconds = (flow.active - flow.started) / ObservingClock.second
+    report.ended = flow.hasEnded
+    report.clientPort = flow.hasPorts ? flow.client.address.port : nil
+    report.midstream = flow.isSeenFromStart ? nil : true
+    var tally: FlowTally = FlowTally()
+    tally.add(flow)
+    tally.fill(&report)
+    return report
+  }
+
+  static func text(ofTime nanoseconds: UInt64) -> String {
+    Date(timeIntervalSince1970: Double(nanoseconds / 1000) / 1e6)
+      .formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
+  }
+}
+
+/// What some flows add up to.
+private struct FlowTally {
+  private(set) var count: UInt64 = 0
+  /// When the latest began.
+  private(set) var started: UInt64 = 0
+  private var sent: FlowReport.Volume = FlowReport.Volume()
+  private var received: FlowReport.Volume = FlowReport.Volume()
+  private var droppedCount: UInt64 = 0
+  private var isByKernel: Bool = false
+  private var isByWorker: Bool = false
+
+  mutating func add(_ flow: Flow) {
+    count += 1
+    started = max(started, flow.started)
+    sent.frames &+= flow.client.frames
+    sent.bytes &+= flow.client.bytes
+    received.frames &+= flow.server.frames
+    received.bytes &+= flow.server.bytes
+    droppedCount &+= flow.droppedCount
+    isByKernel = isByKernel || flow.isByKernel
+    isByWorker = isByWorker || flow.isByWorker
+  }
+
+  func fill(_ report: inout FlowReport) {
+    (report.sent, report.received, report.droppedFrames) = (sent, received, droppedCount)
+    report.carriedBy = (isByKernel ? ["kernel"] : []) + (isByWorker ? ["worker"] : [])
+  }
+}
+
+/// Who has talked to whom: a line for all connections between two ends that went to one port and
+/// fared alike.
+struct FlowSummary {
+  private struct Key: Hashable {
+    let client: IPv4Address
+    let server: IPv4Address
+    /// Another container may get the address later.
+    let clientName: String?
+    let serverName: String?
+    let port: UInt16?
+    let transport: UInt8
+    let service: SocketAddress?
+    let verdict: FlowReport.Verdict
+    let reason: DropReason?
+    let state: FlowReport.State
+    let isMidstream: Bool
+  }
+
+  /// Lines at most.
+  static let countMax: Int = 16_384
+  /// Those of them with one client, so that one which tries all ports hides nobody else.
+  static let shareMax: Int = 2048
+
+  private var lines: [Key: (latest: FlowRecord, tally: FlowTally)] = [:]
+  private var shares: [IPv4Address: Int] = [:]
+  /// Connections that are in no line.
+  private(set) var missedCount: UInt64 = 0
+
+  mutating func add(_ record: FlowRecord) {
+    let (flow, ends): (Flow, FlowKind) = (record.flow, record.kind)
+    let key: Key = Key(
+      client: flow.client.address.address, server: flow.server.address.address,
+      clientName: ends.report.client.name, serverName: ends.report.server.name,
+      port: ends.report.serverPort, transport: flow.transport, service: flow.service,
+      verdict: record.verdict, reason: flow.drop?.reason,
+      state: record.state == .closed || record.state == .reset ? .open : record.state,
+      isMidstream: !flow.isSeenFromStart)
+    var tally: FlowTally = lines[key]?.tally ?? FlowTally()
+    if tally.count == 0 {
+      guard shares[key.client, default: 0] < Self.shareMax else { return missedCount += 1 }
+      if lines.count >= Self.countMax { makeRoom() }
+      shares[key.client, default: 0] += 1
+    }
+    tally.add(flow)
+    lines[key] = (record, tally)
+  }
+
+  /// Gives up an eighth of the lines: those without an answer first, then those that are oldest.
+  private mutating func makeRoom() {
+    let ranked: [(key: Key, rank: UInt64)] = lines.map { key, line in
+      (key, line.tally.started | (key.state == .open ? 1 << 63 : 0))
+    }
+    for (key, _) in ranked.sorted(by: { $0.rank < $1.rank }).prefix(Self.countMax / 8) {
+      missedCount += lines.removeValue(forKey: key)?.tally.count ?? 0
+      shares[key.client] = shares[key.client].flatMap { $0 > 1 ? $0 - 1 : nil }
+    }
+  }
+
+  /// The lines that a query asks for, those with the most connections first.
+  func reports(_ query: FlowQuery, offset: UInt64) -> [FlowReport] {
+    let chosen = lines.filter { query.matches($0.value.latest.outline) }.sorted {
+      ($0.value.tally.count, $0.value.tally.started) > (
+        $1.value.tally.count, $1.value.tally.started
+      )
+    }
+    return chosen.prefix(query.count).map { key, line in
+      var report: FlowReport = line.latest.outline
+      (report.state, report.connections) = (key.state, line.tally.count)
+      report.midstream = key.isMidstream ? true : nil
+      report.time = FlowRecord.text(ofTime: line.tally.started &+ offset)
+      line.tally.fill(&report)
+      return report
+    }
+  }
+}
+
+/// What is kept of the flows that sweeps have found: the last records, and a summary.
+struct FlowJournal {
+  /// Records that are kept.
+  static let recordCountMax: Int = 32_768
+  /// For how long a legend still names those that have gone since.
+  private static let memory: UInt64 = 3 * ObservingClock.second
+
+  /// The present one first; the others with when they were replaced.
+  private var interpreters: [(interpreter: FlowInterpreter, end: UInt64)]
+  /// Of flows that go on, by their slots.
+  private var kinds: [UInt32: FlowKind] = [:]
+  /// A ring; a record's number is its place modulo the ring's length, counted from `first`.
+  private var records: [FlowRecord] = []
+  private let first: UInt64
+  /// The number of the next record.
+  private(set) var next: UInt64
+  /// Of the flows that have ended.
+  private var summary: FlowSummary = FlowSummary()
+
+  /// One without records, whose first has a number.
+  init(_ legend: Legend, from first: UInt64) {
+    interpreters = [(FlowInterpreter(legend), .max)]
+    self.first = first
+    next = first
+  }
+
+  /// Flows are read by this legend from now on.
+  mutating func follow(_ legend: Legend, at now: UInt64) {
+    interpreters.removeAll { $0.end != .max && $0.end + Self.memory < now }
+    guard !legend.isSame(as: interpreters[0].interpreter.legend) else { return }
+    interpreters[0].end = now
+    interpreters.insert((FlowInterpreter(legend), .max), at: 0)
+  }
+
+  private mutating func record(of flow: Flow) -> FlowRecord {
+    let refusal: String? = flow.drop.flatMap { interpreters[0].interpreter.legend.rule($0.rule) }
+    return FlowRecord(flow: flow, kind: kind(of: flow), refusal: refusal)
+  }
+
+  private mutating func kind(of flow: Flow) -> FlowKind {
+    var kind: FlowKind = interpreters[0].interpreter.kind(of: flow)
+    if let known = kinds[flow.slot] {
+      // A flow keeps the ends that it had, whoever has their addresses now.
+      return kind.hasEnds(of: known) || kind.knownEndCount > known.knownEndCount ? kind : known
+    }
+    // A container may be gone before its last connection is swept.
+    for index in interpreters.indices.dropFirst() where kind.knownEndCount < 2 {
+      guard flow.started < interpreters[index].end else { break }
+      let earlier: FlowKind = interpreters[index].interpreter.kind(of: flow)
+      if earlier.knownEndCount > kind.knownEndCount { kind = earlier }
+    }
+    return kind
+  }
+
+  /// Keeps what a sweep has found.
+  mutating func add(_ flow: Flow) -> FlowRecord {
+    let record: FlowRecord = record(of: flow)
+    kinds[flow.slot] = flow.hasEnded ? nil : record.kind
+    if flow.hasEnded { summary.add(record) }
+    if records.count < Self.recordCountMax {
+      records.append(record)
+    } else {
+      records[place(of: next)] = record
+    }
+    next += 1
+    return record
+  }
+
+  private func place(of number: UInt64) -> Int {
+    Int((number - first) % UInt64(Self.recordCountMax))
+  }
+
+  // MARK: Queries
+
+  /// The records from a number on that a query asks for, and how far it has come.
+  func records(
+    from start: UInt64, _ query: FlowQuery
+  ) -> (records: [FlowRecord], next: UInt64, missed: UInt64) {
+    let wanted: UInt64 = min(max(start, first), next)
+    var number: UInt64 = max(wanted, next - UInt64(records.count))
+    let missed: UInt64 = number - wanted
+    var found: [FlowRecord] = []
+    while number < next, found.count < query.count {
+      let record: FlowRecord = records[place(of: number)]
+      if query.matches(record.outline) { found.append(record) }
+      number += 1
+    }
+    return (found, number, missed)
+  }
+
+  /// The connections that began last, of those that have ended and those that are `running`.
+  mutating func latest(_ query: FlowQuery, running: [Flow]) -> [FlowRecord] {
+    let all: [FlowRecord] = records.filter(\.flow.hasEnded) + running.map { record(of: $0) }
+    let newest = all.indices.sorted { all[$0].flow.started > all[$1].flow.started }
+    var found: [FlowRecord] = []
+    for index in newest where found.count < query.count && query.matches(all[index].outline) {
+      found.append(all[index])
+    }
+    return found.reversed()
+  }
+
+  /// The summary with the flows that are `running`.
+  mutating func summary(running: [Flow]) -> FlowSummary {
+    var whole: FlowSummary = summary
+    for flow in running { whole.add(record(of: flow)) }
+    return whole
+  }
+}

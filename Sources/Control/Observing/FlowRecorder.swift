@@ -1,0 +1,248 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlane
+package import Flows
+import Inet
+package import Logging
+import Reports
+import ServiceLifecycle
+import Tables
+import Watching
+
+/// Records this host's connections for as long as the configuration, a policy that only reports, or
+/// somebody who has asked wants that.
+package actor FlowRecorder: Service {
+  /// What the configuration says.
+  package struct Options: Equatable, Sendable {
+    /// Whether flows are recorded although nobody has asked.
+    package var isEnabled: Bool
+    /// Where they are written; with one they are recorded, too.
+    package var file: FlowFile?
+
+    /// Pairs them.
+    package init(isEnabled: Bool, file: FlowFile?) {
+      (self.isEnabled, self.file) = (isEnabled, file)
+    }
+  }
+
+  private struct Recording {
+    let table: FlowTable
+    let began: UInt64
+    var journal: FlowJournal
+  }
+
+  /// For how long a command has flows recorded.
+  package static let askedSeconds: UInt64 = 3600
+  private static let sweepPause: Duration = .milliseconds(200)
+
+  private let watch: WatchSwitch
+  private let clock: ObservingClock
+  private let seed: @Sendable () -> UInt64
+  private let logger: Logger
+  private var options: Options
+  private var recording: Recording?
+  /// Whether a recording is being begun or ended.
+  private var isChanging: Bool = false
+  private var askedUntil: UInt64 = 0
+  /// The number of the first record of the next recording.
+  private var nextNumber: UInt64 = 0
+  /// The next record for the file, and the losses that it has been told of.
+  private var written: (next: UInt64, lost: UInt64) = (0, 0)
+  private var isWriting: Bool = false
+  private var failure: String?
+  private var fileFailure: String?
+  /// When the log last told of a connection that a rule would refuse.
+  private var logged: [String: UInt64] = [:]
+
+  /// One that does nothing until it runs.
+  package init(
+    _ options: Options, watch: WatchSwitch, clock: ObservingClock, logger: Logger,
+    seed: @escaping @Sendable () -> UInt64
+  ) {
+    self.options = options
+    self.watch = watch
+    self.clock = clock
+    self.logger = logger
+    self.seed = seed
+  }
+
+  /// What is wrong, and what to do.
+  package var problems: [String] { [failure, fileFailure].compactMap(\.self) }
+
+  /// Takes over what a reload has read.
+  package func configure(_ options: Options) {
+    if options.file != self.options.file { fileFailure = nil }
+    if self.options.file == nil, let recording {
+      written = (recording.journal.next, recording.table.lostCount)
+    }
+    self.options = options
+  }
+
+  /// Sweeps until the daemon stops; then all flows end.
+  package func run() async {
+    while !Task.isShuttingDownGracefully, !Task.isCancelled {
+      if await isWanted() {
+        try? await begin()
+        await sweep()
+      } else {
+        failure = nil
+        await end()
+      }
+      let pause: Duration = recording == nil ? .seconds(1) : Self.sweepPause
+      try? await cancelWhenGracefulShutdown { try await Task.sleep(for: pause) }
+    }
+    await end()
+  }
+
+  private func isWanted() async -> Bool {
+    let isTrying: Bool = await watch.control.hasReportOnlyPolicies
+    return isTrying || options.isEnabled || options.file != nil || clock.now() < askedUntil
+  }
+
+  // MARK: Beginning and end
+
+  private func awaitChange() async {
+    while isChanging, (try? await Task.sleep(for: .milliseconds(10))) != nil {}
+  }
+
+  private func begin() async throws(ObservingError) {
+    await awaitChange()
+    guard recording == nil, !isChanging else { return }
+    isChanging = true
+    defer { isChanging = false }
+    do {
+      let table: FlowTable = try FlowTable(
+        isForKernel: watch.control.watchers.hasKernel, seed: seed())
+      let began: UInt64 = clock.now()
+      try await watch.change { $0.flows = table }
+      let legend: Legend = await watch.control.completeLegend()
+      recording = Recording(
+        table: table, began: began, journal: FlowJournal(legend, from: nextNumber))
+      (written, failure) = ((nextNumber, 0), nil)
+      logger.info("recording flows")
+    } catch {
+      try? await watch.change { $0.flows = nil }
+      failure = "flows cannot be recorded: \(error)"
+      throw .failed(failure ?? "")
+    }
+  }
+
+  private func end() async {
+    await awaitChange()
+    guard recording != nil, !isChanging else { return }
+    isChanging = true
+    defer { isChanging = false }
+    try? await watch.change { $0.flows = nil }
+    await sweep(isLast: true)
+    // A disk that hangs does not keep the daemon from ending.
+    for _ in 0..<100 where isWriting { try? await Task.sleep(for: .milliseconds(10)) }
+    nextNumber = recording?.journal.next ?? nextNumber
+    (recording, logged) = (nil, [:])
+    logger.info("recording flows no more")
+  }
+
+  private func sweep(isLast: Bool = false) async {
+    guard recording != nil else { return }
+    let legend: Legend = await watch.control.legend()
+    let now: UInt64 = clock.now()
+    recording?.journal.follow(legend, at: now)
+    let found: [Flow] = recording?.table.sweep(at: now, isLast: isLast) ?? []
+    for flow in found.sorted(by: { $0.started < $1.started }) {
+      guard let record = recording?.journal.add(flow), record.verdict == .wouldRefuse else {
+        continue
+      }
+      log(record.kind.report, at: now)
+    }
+    if !isWriting, options.file != nil {
+      isWriting = true
+      Task { await write() }
+    }
+  }
+
+  /// One line in 10 s for each of up to 20 rules, as for those that do refuse.
+  private func log(_ flow: FlowReport, at now: UInt64) {
+    let rule: String = flow.rule ?? ""
+    logged = logged.filter { now < $0.value + 10 * ObservingClock.second }
+    guard logged[rule] == nil, logged.count < 20 else { return }
+    logged[rule] = now
+    logger.notice(
+      "connection would be refused",
+      metadata: [
+        "rule": "\(rule)", "from": "\(flow.client.address)", "protocol": "\(flow.transport)",
+        "to": "\(flow.server.address)\(flow.serverPort.map { ":\($0)" } ?? "")",
+      ])
+  }
+
+  /// Writes until the file has all records; sweeps go on meanwhile.
+  private func write() async {
+    defer { isWriting = false }
+    while let file = options.file, let lost = recording?.table.lostCount,
+      let page = recording?.journal.records(from: written.next, FlowQuery(count: 4096))
+    {
+      let lostCount: UInt64 = page.missed + (lost - min(lost, written.lost))
+      guard !page.records.isEmpty || lostCount > 0 else { return }
+      if let problem = await file.append(page.records, lost: lostCount, clock: clock) {
+        if problem != fileFailure { logger.error("flows", metadata: ["problem": "\(problem)"]) }
+        fileFailure = problem
+        return
+      }
+      (written, fileFailure) = ((page.next, lost), nil)
+    }
+  }
+
+  // MARK: Requests
+
+  /// Has flows recorded for some seconds from now on, at least.
+  package func ask(forSeconds seconds: UInt64) async throws(ObservingError) -> FlowPage {
+    askedUntil = max(askedUntil, clock.now() + seconds * ObservingClock.second)
+    try await begin()
+    return emptyPage
+  }
+
+  /// Takes back all that was asked for; flows are still recorded if something else wants that.
+  package func stopAsking() async -> FlowPage {
+    askedUntil = 0
+    if await !isWanted() { await end() }
+    return emptyPage
+  }
+
+  /// Has what every answer has.
+  package var emptyPage: FlowPage {
+    var page: FlowPage = FlowPage()
+    page.next = recording?.journal.next ?? nextNumber
+    page.lost = recording?.table.lostCount ?? 0
+    page.recordingSeconds = recording.map { (clock.now() - $0.began) / ObservingClock.second }
+    return page
+  }
+
+  /// The last connections; with `after` the records from there on, for which it waits up to 1 s.
+  package func page(_ query: FlowQuery) async -> FlowPage {
+    var found: (records: [FlowRecord], next: UInt64?, missed: UInt64) = ([], query.after, 0)
+    if query.after == nil, let running = recording?.table.flows {
+      found.records = recording?.journal.latest(query, running: running) ?? []
+    }
+    for _ in 0..<10 {
+      guard let start = found.next, let more = recording?.journal.records(from: start, query)
+      else { break }
+      found = (more.records, more.next, found.missed + more.missed)
+      guard more.records.isEmpty, (try? await Task.sleep(for: .milliseconds(100))) != nil else {
+        break
+      }
+    }
+    var page: FlowPage = emptyPage
+    let offset: UInt64 = clock.offset
+    page.flows = found.records.map { $0.report(offset: offset) }
+    (page.next, page.missed) = (found.next ?? page.next, found.missed)
+    return page
+  }
+
+  /// Who has talked to whom since the recording began.
+  package func summary(_ query: FlowQuery) -> FlowPage {
+    var page: FlowPage = emptyPage
+    guard let running = recording?.table.flows,
+      let summary = recording?.journal.summary(running: running)
+    else { return page }
+    (page.flows, page.missed) = (summary.reports(query, offset: clock.offset), summary.missedCount)
+    return page
+  }
+}

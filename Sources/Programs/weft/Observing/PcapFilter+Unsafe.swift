@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Flows
+import Glibc
+import Reports
+
+/// Has libpcap compile a filter; the library is loaded only for that
+/// (docs/decisions/033-flows-and-captures.md).
+///
+/// Sound: the three functions have had these signatures since libpcap 0.8, and `struct bpf_program`
+/// is a count and a pointer to as many instructions of 8 bytes. What libpcap allocates goes with
+/// the program.
+enum PcapFilter {
+  private typealias Open = @convention(c) (Int32, Int32) -> OpaquePointer?
+  private typealias Compile =
+    @convention(c) (OpaquePointer?, UnsafeMutableRawPointer?, UnsafePointer<CChar>?, Int32, UInt32)
+    -> Int32
+  private typealias Explain = @convention(c) (OpaquePointer?) -> UnsafePointer<CChar>?
+
+  /// The instructions for frames of Ethernet, each as `[code, jt, jf, k]`.
+  static func compile(_ text: String) throws(RequestError) -> [[UInt32]] {
+    // Debian and its kin have kept the older name.
+    guard
+      let library = unsafe dlopen("libpcap.so.1", RTLD_NOW) ?? dlopen("libpcap.so.0.8", RTLD_NOW),
+      let open = unsafe unsafeBitCast(dlsym(library, "pcap_open_dead"), to: Open?.self),
+      let compile = unsafe unsafeBitCast(dlsym(library, "pcap_compile"), to: Compile?.self),
+      let explain = unsafe unsafeBitCast(dlsym(library, "pcap_geterr"), to: Explain?.self),
+      let handle = unsafe open(1, Int32(CaptureRequest.snapLengthMax))
+    else {
+      throw RequestError(
+        "a filter needs libpcap, which is not installed",
+        accepted: "this host the package libpcap0.8 (Debian, Ubuntu) or libpcap, or no filter")
+    }
+    var program: [UInt] = [0, 0]
+    guard unsafe compile(handle, &program, text, 1, .max) == 0 else {
+      let reason: String = unsafe explain(handle).map { unsafe String(cString: $0) } ?? ""
+      throw RequestError("the filter is wrong (\(reason))", accepted: "one as in pcap-filter(7)")
+    }
+    let words = unsafe UnsafeBufferPointer<UInt32>(
+      start: UnsafePointer(bitPattern: program[1]), count: 2 * Int(program[0] & 0xFFFF_FFFF))
+    let all: [UInt32] = unsafe Array(words)
+    return stride(from: 0, to: all.count, by: 2).map { (place: Int) -> [UInt32] in
+      let head: UInt32 = all[place]
+      return [head & 0xFFFF, head >> 16 & 0xFF, head >> 24, all[place + 1]]
+    }
+  }
+}

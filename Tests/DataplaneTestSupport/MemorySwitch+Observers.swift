@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Dataplane
+package import Forwarding
+package import Watching
+
+extension MemorySwitch {
+  /// Orders a trace; the worker has it when this returns.
+  package func startTrace(_ filter: TraceFilter = TraceFilter(), count: UInt32) {
+    ends.trace.order(filter, count: count)
+    command(WorkerCommand(.startTrace))
+  }
+
+  /// Every record since the last call.
+  package func takeTrace() -> [TraceRecord] {
+    var records: [TraceRecord] = []
+    ends.trace.take { records.append($0) }
+    return records
+  }
+
+  /// Orders flows or a capture; the worker has them when this returns.
+  package func watch(_ watch: Watch) {
+    ends.watch.post(watch, for: 0)
+    command(WorkerCommand(.watch))
+  }
+}
+
+extension CaptureBuffers {
+  /// For one worker, and whatever a program takes whose instructions are as `tcpdump -ddd` prints.
+  package static func ofAllFrames(
+    _ program: [[UInt64]] = [[6, 0, 0, 1]], isForKernel: Bool = false, ringLength: Int = 1 << 20
+  ) throws -> CaptureBuffers {
+    let words: [UInt64] = program.map { (one: [UInt64]) -> UInt64 in
+      zip(one, [0, 16, 24, 32] as [UInt64]).reduce(0) { $0 | $1.0 << $1.1 }
+    }
+    return try CaptureBuffers(
+      program: words, snapLength: 1 << 18, workerCount: 1, isForKernel: isForKernel,
+      ringLength: ringLength)
+  }
+
+  /// Every frame since the last call.
+  package func takeAll() -> [(frame: CapturedFrame, bytes: [UInt8])] {
+    var all: [(frame: CapturedFrame, bytes: [UInt8])] = []
+    take(before: .max) {
+      all.append(($0, $1))
+      return true
+    }
+    return all
+  }
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Flows
+import Inet
+import Policy
+import PolicyRules
+import Reports
+import Routing
+import Testing
+
+/// What is suggested is read back and compiled, and then asked about connections.
+struct PolicySuggestionTests {
+  private static func party(
+    _ number: UInt32, _ name: String? = nil, _ labels: [String: String] = [:],
+    podIn namespace: String? = nil
+  ) -> FlowReport.Party {
+    var party = FlowReport.Party(address: IPv4Address(bits: 0x0A20_0000 + number))
+    (party.kind, party.namespace) = (namespace == nil ? .container : .pod, namespace ?? "default")
+    (party.name, party.names, party.labels) = (name, name.map { [$0] }, labels)
+    (party.host, party.local) = ("a", true)
+    return party
+  }
+
+  private static let all = [
+    party(1, "web1", ["app": "web", "version": "1"]), party(2, "web2", ["app": "web"]),
+    party(3, "no"), party(4), party(5, nil, ["tier": "007"]),
+    party(6, "p-1", ["role": "true", "pod-template-hash": "1"], podIn: "shop"),
+    party(7, "p-2", ["role": "true", "pod-template-hash": "2"], podIn: "shop"),
+    party(8, "stranger"),
+  ]
+
+  private func flow(
+    _ from: Int, _ to: Int, _ port: UInt16?, _ transport: String = "tcp"
+  ) -> FlowReport {
+    FlowReport(transport, from: Self.all[from], to: Self.all[to], port: port)
+  }
+
+  private func policies(_ flows: [FlowReport]) throws -> [NetworkPolicy] {
+    var suggestion = PolicySuggestion(directions: [.ingress, .egress])
+    for flow in flows { suggestion.add(flow) }
+    return try PolicyFile.read(Array(suggestion.text.utf8), name: suggestion.text)
+  }
+
+  private func admits(_ flow: FlowReport, _ policies: [NetworkPolicy]) -> Bool {
+    func workload(_ party: FlowReport.Party) -> Workload {
+      Workload(
+        names: party.names ?? [], namespace: party.namespace ?? "", labels: party.labels ?? [:],
+        addresses: [party.address])
+    }
+    var compiler = PolicyCompiler(
+      policies: policies, workloads: Self.all.map(workload),
+      namespaces: ["shop", "default"].reduce(into: [:]) {
+        $0[$1] = ["kubernetes.io/metadata.name": $1]
+      })
+    let number: UInt8 = ["tcp": 6, "udp": 17][flow.transport] ?? 1
+    let ends = [
+      (compiler.filter(of: workload(flow.client)).egress, flow.server.address),
+      (compiler.filter(of: workload(flow.server)).ingress, flow.client.address),
+    ]
+    return ends.allSatisfy {
+      PolicyVerdict.End(by: $0, peer: $1, transport: number, port: flow.serverPort ?? 0).admits
+    }
+  }
+
+  @Test func admitsWhatWasSeenAndItsReplicasAndNothingElse() throws {
+    let seen = [flow(0, 2, 80), flow(2, 3, 53, "udp"), flow(3, 4, nil, "icmp"), flow(5, 0, 443)]
+    let policies = try policies(seen)
+    #expect(policies.count == 5)
+    for one in seen + [flow(1, 2, 80), flow(6, 1, 443)] { #expect(admits(one, policies), "\(one)") }
+    for one in [flow(0, 2, 81), flow(2, 3, 53), flow(2, 0, 80), flow(7, 2, 80), flow(0, 7, 80)] {
+      #expect(!admits(one, policies), "\(one)")
+    }
+  }
+
+  @Test func whatDidNotComeAboutIsLeftOut() throws {
+    var flows = [
+      flow(0, 2, 80), flow(0, 2, 81), flow(0, 2, 82), flow(0, 2, 83), flow(0, 2, 84, "udp"),
+    ]
+    flows[0].verdict = .wouldRefuse
+    (flows[1].verdict, flows[2].state) = (.refused, .rejected)
+    (flows[3].state, flows[4].state) = (.unanswered, .unanswered)
+    let policies = try policies(flows)
+    #expect(flows.map { admits($0, policies) } == [true, false, false, false, true])
+  }
+
+  @Test func containerOfAHostThatDidNotRecordGetsNoPolicy() throws {
+    var one = flow(0, 2, 80)
+    one.server.local = false
+    #expect(try policies([one]).map(\.name) == ["web"])
+  }
+
+  @Test func namesCannotAddLinesToAPolicy() throws {
+    var one = flow(0, 2, 80)
+    one.server = FlowReport.Party(address: one.server.address)
+    one.server.name = "x\n    - to: []"
+    #expect(try policies([one]).map { $0.rules(.egress).count } == [1])
+  }
+}

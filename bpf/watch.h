@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
+//
+// Flows and captures of what the kernel carries (docs/observing.md). The table and the ring exist
+// only while somebody watches; until then a frame pays for finding their places empty.
+#pragma once
+
+#include "connections.h"
+
+typedef struct __sk_buff cwatch_frame;
+#define cwatch_load bpf_skb_load_bytes
+#define cwatch_now bpf_ktime_get_ns
+
+#include "cwatch_filter.h"
+
+struct flow_table {
+  __uint(type, BPF_MAP_TYPE_ARRAY);
+  __uint(map_flags, BPF_F_MMAPABLE | BPF_F_INNER_MAP);
+  __uint(max_entries, 1);
+  __uint(key_size, sizeof(__u32));
+  __uint(value_size, sizeof(struct cwatch_bucket));
+};
+
+struct capture_ring {
+  __uint(type, BPF_MAP_TYPE_RINGBUF);
+  __uint(max_entries, 65536);
+};
+
+#define PLACE_FOR(name, Inner)                                                                     \
+  struct {                                                                                         \
+    __uint(type, BPF_MAP_TYPE_ARRAY_OF_MAPS);                                                      \
+    __uint(max_entries, 1);                                                                        \
+    __uint(key_size, sizeof(__u32));                                                               \
+    __uint(value_size, sizeof(__u32));                                                             \
+    __array(values, Inner);                                                                        \
+  } name SEC(".maps")
+
+PLACE_FOR(flow_table, struct flow_table);
+PLACE_FOR(capture_ring, struct capture_ring);
+MAP(capture_terms, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cwatch_terms);
+/// Frames that found the ring full.
+MAP(capture_losses, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, __u64);
+
+/// What the functions below hand to each other. They are global, so that the kernel checks each
+/// once, and such functions take only numbers.
+struct watch_state {
+  struct cwatch_sighting seen;
+  struct cwatch_machine machine;
+};
+
+MAP(watch_states, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, struct watch_state);
+
+/// The slot of the flow of the frame that is seen, with its bucket above; -1 if it has none.
+__attribute__((noinline)) int locate_flow(void) {
+  void* table = find(&flow_table, 0);
+  struct watch_state* state = find(&watch_states, 0);
+  struct cwatch_head* head = table ? find(table, CWATCH_BUCKET_COUNT) : 0;
+  if (!state || !head)
+    return -1;
+  __u64 tag = cwatch_tag(&state->seen, head->seed);
+  struct cwatch_bucket* bucket = find(table, cwatch_bucket_of(tag));
+  __u32 slot = bucket ? cwatch_locate(head, bucket, tag, &state->seen) : CWATCH_BUCKET_LENGTH;
+  return slot < CWATCH_BUCKET_LENGTH ? cwatch_bucket_of(tag) * CWATCH_BUCKET_LENGTH + slot : -1;
+}
+
+/// Counts the frame that is seen in the flow at a slot.
+__attribute__((noinline)) int count_flow(__u32 slot) {
+  void* table = find(&flow_table, 0);
+  struct watch_state* state = find(&watch_states, 0);
+  struct cwatch_bucket* bucket = table ? find(table, slot / CWATCH_BUCKET_LENGTH) : 0;
+  if (state && bucket)
+    cwatch_count(&bucket->flows[slot % CWATCH_BUCKET_LENGTH], &state->seen);
+  return 0;
+}
+
+/// Notes a frame without outer headers, with the ends of `struct flow` if it is translated to such.
+__attribute__((noinline)) int note_flow(struct __sk_buff* buffer, __u32 is_translated,
+                                        __u64 addresses, __u32 ports) {
+  struct watch_state* state = find(&watch_states, 0);
+  if (!state || !cwatch_read(buffer, 0, &state->seen))
+    return 0;
+  struct cwatch_sighting* seen = &state->seen;
+  seen->is_in_kernel = 1;
+  seen->service = 0;
+  if (is_translated) {
+    __u64 asked = seen->destination;
+    seen->source = addresses >> 32 << 16 | ports >> 16;
+    seen->destination = (addresses & 0xffffffff) << 16 | (ports & 0xffff);
+    seen->service = asked == seen->destination ? 0 : asked;
+  }
+  int slot = locate_flow();
+  return slot < 0 ? 0 : count_flow(slot);
+}
+
+__attribute__((noinline)) int step_filter(struct __sk_buff* buffer) {
+  struct watch_state* state = find(&watch_states, 0);
+  struct cwatch_terms* terms = find(&capture_terms, 0);
+  return state && terms ? cwatch_step(buffer, terms, &state->machine) : CWATCH_REFUSES;
+}
+
+/// Whether the capture's program takes a frame.
+__attribute__((noinline)) int run_filter(struct __sk_buff* buffer) {
+  struct watch_state* state = find(&watch_states, 0);
+  if (!state)
+    return 0;
+  state->machine = (struct cwatch_machine){.length = buffer->len};
+  for (int step = 0; step < CWATCH_PROGRAM_LENGTH; step++) {
+    int result = step_filter(buffer);
+    if (result != CWATCH_GOES_ON)
+      return result == CWATCH_TAKES;
+  }
+  return 0;
+}
+
+/// Copies a frame into an entry with room for `room` bytes of it, which has to be a constant; 0 if
+/// that is done.
+static __always_inline int copy_frame(struct __sk_buff* buffer, void* ring,
+                                      const struct cwatch_record* head, const __u32 room) {
+  struct cwatch_record* record = bpf_ringbuf_reserve(ring, sizeof *head + room, 0);
+  if (!record)
+    return 1;
+  *record = *head;
+  // So that the kernel sees both bounds at the register that is handed on.
+  __u64 last = head->captured - 1;
+  barrier_var(last);
+  if (last >= room || bpf_skb_load_bytes(buffer, 0, record + 1, last + 1)) {
+    bpf_ringbuf_discard(record, BPF_RB_NO_WAKEUP);
+    return 1;
+  }
+  bpf_ringbuf_submit(record, BPF_RB_NO_WAKEUP);
+  return 0;
+}
+
+/// Captures a frame without outer headers, if it is wanted.
+__attribute__((noinline)) int capture(struct __sk_buff* buffer, __u32 place, __u32 is_leaving) {
+  void* ring = find(&capture_ring, 0);
+  struct cwatch_terms* terms = find(&capture_terms, 0);
+  __u64* losses = find(&capture_losses, 0);
+  if (!ring || !terms || !losses || !cwatch_wants(terms, place, is_leaving) || !run_filter(buffer))
+    return 0;
+  __u32 length = buffer->len, count = length < terms->snap_length ? length : terms->snap_length;
+  struct cwatch_record head = {bpf_ktime_get_ns(), length, count, place, 0, is_leaving};
+  if (count <= 160    ? copy_frame(buffer, ring, &head, 160)
+      : count <= 1600 ? copy_frame(buffer, ring, &head, 1600)
+      : count <= 9600 ? copy_frame(buffer, ring, &head, 9600)
+                      : copy_frame(buffer, ring, &head, 65600))
+    __sync_fetch_and_add(losses, 1);
+  return 0;
+}
+
+static __always_inline int is_watched(void) {
+  return find(&flow_table, 0) || find(&capture_ring, 0);
+}
+
+/// Shows a frame that will be carried, as it came but without outer headers. `sent` is its flow
+/// behind the sender's port.
+static __always_inline void watch_arrival(struct __sk_buff* buffer, const struct segments* frames,
+                                          const struct flow* sent, __u32 from, __u32 to) {
+  struct watch_state* state = find(&flow_table, 0) ? find(&watch_states, 0) : 0;
+  if (state) {
+    state->seen.frames = frames->count;
+    state->seen.bytes = frames->bytes;
+    state->seen.from = from;
+    state->seen.to = to;
+    note_flow(buffer, sent->flags & TRANSLATED, sent->addresses, sent->ports);
+  }
+  if (find(&capture_ring, 0))
+    capture(buffer, from, 0);
+}
+
+/// Shows the same frame as it leaves, before outer headers.
+static __always_inline void watch_departure(struct __sk_buff* buffer, __u32 to) {
+  if (find(&capture_ring, 0))
+    capture(buffer, to, 1);
+}
