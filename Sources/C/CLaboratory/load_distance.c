@@ -17,7 +17,10 @@
 /// Many lines, because the time also depends on which part of the shared cache a line belongs to.
 enum { LINES = 33, TURNS = 32 };
 
-static struct { _Alignas(128) atomic_uint turn; } lines[LINES];
+static struct {
+  /// On a cache line of its own.
+  _Alignas(128) atomic_uint turn;
+} lines[LINES];
 static sem_t is_asked;
 static bool is_started;
 

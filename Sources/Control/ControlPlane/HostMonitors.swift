@@ -14,8 +14,11 @@ struct HostMonitors: ~Copyable {
 
   /// Begins to listen in the calling thread's network namespace.
   init() throws(HostNetworkError) {
-    let host = try NetworkMonitor()
-    let containers = try ContainerMonitor()
+    self.init(host: try NetworkMonitor(), containers: try ContainerMonitor())
+  }
+
+  // Apart from what throws, as that of `SnapshotWriter`.
+  private init(host: consuming NetworkMonitor, containers: consuming ContainerMonitor) {
     self.host = host
     self.containers = containers
     ipsec = try? IPsecMonitor()

@@ -53,7 +53,7 @@ package final class TrafficPrograms: @unchecked Sendable {
 
   /// What this kernel lacks for them, as a clause; nil if it has the newest of what they need.
   package static var lack: String? {
-    ctraffic_tells_marks() ? nil : "the kernel tells sockets no marks of packets (SO_RCVMARK)"
+    ctraffic_tells_marks() ? nil : "SO_RCVMARK of Linux 5.19 is missing"
   }
 
   /// Has the kernel check and load them.

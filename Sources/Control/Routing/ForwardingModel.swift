@@ -96,6 +96,13 @@ public struct ForwardingModel: ~Copyable {
     guard writer.freePageCount > 2 + PageNeeds.change else {
       throw MemoryError(call: "snapshot pages", number: ForwardingModel.outOfMemory)
     }
+    self.init(writer, memory: memory, seed: seed, options: options)
+  }
+
+  // Apart from what throws, as that of `SnapshotWriter`.
+  private init(
+    _ writer: consuming SnapshotWriter, memory: SnapshotMemory, seed: UInt64, options: Options
+  ) {
     self.writer = writer
     tracker = ConnectionTracker(seed: seed)
     book = StationBook(capacity: min(options.stationCountMax, memory.entryCountMax))

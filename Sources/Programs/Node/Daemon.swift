@@ -259,8 +259,9 @@ package struct Daemon: Sendable {
       return fastPath
     } catch {
       FastPath.removeLeftovers(underlay: configuration.underlay.interface)
-      found.fastPathObstacle = "this kernel cannot carry frames: \(error)"
-      logger.warning("no fast path", metadata: ["problem": "\(error)"])
+      let problem: String = TrafficPrograms.lack ?? "\(error)"
+      found.fastPathObstacle = "this kernel cannot carry frames: \(problem)"
+      logger.warning("no fast path", metadata: ["problem": "\(problem)"])
       return engine
     }
   }

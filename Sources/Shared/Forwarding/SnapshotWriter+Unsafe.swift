@@ -47,16 +47,25 @@ public struct SnapshotWriter: ~Copyable {
   ///
   /// - `seed`: makes the tables' hashes unpredictable from outside.
   public init(memory: SnapshotMemory, seed: UInt64) throws(MemoryError) {
-    self.memory = memory
-    arena = PageArena(memory: memory.pages)
+    var arena = PageArena(memory: memory.pages)
     guard let root = arena.allocate(),
       let stations = PagedTableWriter(seed: seed, arena: &arena),
       let sources = PagedTableWriter(seed: ~seed, arena: &arena)
     else { throw MemoryError(call: "snapshot pages", number: 12) }
+    self.init(memory: memory, arena: arena, root: root, stations: stations, sources: sources)
+    writeRoot(root)
+  }
+
+  // Apart from what throws: Swift 6.2 would then destroy the properties' first values twice.
+  private init(
+    memory: SnapshotMemory, arena: consuming PageArena, root: PageIndex,
+    stations: consuming PagedTableWriter, sources: consuming PagedTableWriter
+  ) {
+    self.memory = memory
+    self.arena = arena
     self.root = root
     self.stations = stations
     self.sources = sources
-    writeRoot(root)
   }
 
   /// The generation that readers get now.

@@ -34,7 +34,8 @@ struct LentBytes: BitwiseCopyable {
   @inline(__always)
   @_lifetime(borrow self)
   func bytes(_ range: Range<Int>) -> Span<UInt8> {
-    let span = unsafe Span(_unsafeStart: UnsafePointer(address(of: range)), count: range.count)
+    let first: UnsafePointer<UInt8> = unsafe UnsafePointer(address(of: range))
+    let span = unsafe Span(_unsafeStart: first, count: range.count)
     return unsafe _overrideLifetime(span, borrowing: self)
   }
 
@@ -42,7 +43,8 @@ struct LentBytes: BitwiseCopyable {
   @inline(__always)
   @_lifetime(&self)
   mutating func mutableBytes(_ range: Range<Int>) -> MutableSpan<UInt8> {
-    let span = unsafe MutableSpan(_unsafeStart: address(of: range), count: range.count)
+    let first: UnsafeMutablePointer<UInt8> = unsafe address(of: range)
+    let span = unsafe MutableSpan(_unsafeStart: first, count: range.count)
     return unsafe _overrideLifetime(span, mutating: &self)
   }
 }

@@ -27,7 +27,8 @@ struct ScratchMemory: ~Copyable {
   @_lifetime(borrow self)
   func bytes(_ count: Int) -> Span<UInt8> {
     precondition(0...ScratchMemory.length ~= count, "bytes of the scratch memory")
-    let span = unsafe Span(_unsafeStart: UnsafePointer(base), count: count)
+    let first: UnsafePointer<UInt8> = unsafe UnsafePointer(base)
+    let span = unsafe Span(_unsafeStart: first, count: count)
     return unsafe _overrideLifetime(span, borrowing: self)
   }
 
@@ -37,7 +38,8 @@ struct ScratchMemory: ~Copyable {
     precondition(
       range.lowerBound >= 0 && range.upperBound <= ScratchMemory.length,
       "bytes of the scratch memory")
-    let span = unsafe MutableSpan(_unsafeStart: base + range.lowerBound, count: range.count)
+    let first: UnsafeMutablePointer<UInt8> = unsafe base + range.lowerBound
+    let span = unsafe MutableSpan(_unsafeStart: first, count: range.count)
     return unsafe _overrideLifetime(span, mutating: &self)
   }
 

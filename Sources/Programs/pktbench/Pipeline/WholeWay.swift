@@ -10,7 +10,7 @@ struct WholeWay: ~Copyable {
   let pipeline: PipelineSwitch
   private var worker: Worker
   /// How long each burst of the round took, in nanoseconds.
-  private var bursts: [UInt64] = []
+  private var bursts: [UInt64]
 
   /// A switch with a worker that serves both ports; `index` is its line in the tables, which are
   /// its own or those that it shares.
@@ -26,6 +26,7 @@ struct WholeWay: ~Copyable {
     }
     commands.publish()
     self.pipeline = pipeline
+    bursts = []
     worker = pipeline.ends.makeWorker(snapshot: pipeline.snapshots, index: index, hintEvent: -1)
     _ = worker.breathe()
   }

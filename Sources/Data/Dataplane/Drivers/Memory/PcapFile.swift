@@ -9,7 +9,7 @@ public struct PcapReader: ~Copyable {
   public let format: PcapFormat
   private let file: ByteFile
   /// What was read from the file and not yet given out: `buffer[start...]`.
-  private var buffer: [UInt8] = []
+  private var buffer: [UInt8]
   private var start = 0
   /// Where in the file `start` is.
   private var offset: UInt64 = 0
@@ -44,6 +44,7 @@ public struct PcapReader: ~Copyable {
     }
     self.format = format
     self.file = file
+    buffer = []
     offset = UInt64(PcapFormat.headerLength)
   }
 
@@ -100,7 +101,7 @@ public struct PcapWriter: ~Copyable {
   public let format: PcapFormat
   private let file: ByteFile
   /// What the file has not got yet.
-  private var buffer: [UInt8] = []
+  private var buffer: [UInt8]
   private var written: UInt64 = 0
 
   /// Bytes that are given to the file at once.
@@ -111,7 +112,7 @@ public struct PcapWriter: ~Copyable {
     self.format = format
     file = try ByteFile(writing: path)
     let order = format.order
-    buffer += order.bytes(format.resolution.magic)
+    buffer = order.bytes(format.resolution.magic)
     buffer += order.bytes(UInt32(PcapFormat.version), count: 2) + order.bytes(4, count: 2)
     // Time zone and accuracy: nobody fills them in.
     buffer += order.bytes(0) + order.bytes(0)

@@ -28,7 +28,7 @@ struct ModeTrial: ~Copyable {
   /// Whether both ends are up, by us.
   private var isBegun = false
   private var patienceLeft = ModeTrial.wholePatienceMilliseconds
-  private var comparison = ModeComparison()
+  private var comparison: ModeComparison
 
   /// Prepares a trial of the modes that `wanted` leaves open.
   init(
@@ -49,6 +49,7 @@ struct ModeTrial: ~Copyable {
     self.sender = sender
     self.program = program
     self.receiver = receiver
+    comparison = ModeComparison()
   }
 
   private static func loadedProgram() throws(EngineFailure) -> XDPProgram {
