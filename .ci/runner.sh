@@ -15,13 +15,16 @@ export SWIFT_BACKTRACE=${SWIFT_BACKTRACE:-enable=no}
 
 # --- What steps are made of ----------------------------------------------------------------------
 
+is_debian_12() { grep -qsx VERSION_CODENAME=bookworm /etc/os-release; }
+
 # Docker's programs for tests, unpacked into .build: installed, Docker would change the host's
 # firewall.
 unpack_docker() {
-  local folder=.build/docker package
+  local folder=.build/docker package wanted=(docker.io containerd runc)
   if command -v dockerd >/dev/null || [[ -x $folder/usr/sbin/dockerd ]]; then return; fi
   mkdir -p "$folder"
-  if ! (cd "$folder" && apt-get -q download docker.io containerd runc); then
+  is_debian_12 || wanted+=(docker-cli)
+  if ! (cd "$folder" && apt-get -q download "${wanted[@]}"); then
     echo "Docker's packages cannot be had; its tests are skipped"
     return
   fi

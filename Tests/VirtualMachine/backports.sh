@@ -61,9 +61,9 @@ get_backports() {
 add_module() {
   local file needed plain=$scratch/$1.ko
   [[ ! -e $plain ]] || return 0
-  file=$(find "$kernel" -name "${1//[-_]/[-_]}.ko.xz" -print -quit)
+  file=$(find "$kernel" -regex ".*/${1//[-_]/[-_]}\\.ko\\(\\.xz\\)?" -print -quit)
   [[ -n $file ]] || return 0
-  busybox xzcat "$file" >"$plain"
+  if [[ $file == *.xz ]]; then busybox xzcat "$file" >"$plain"; else cp "$file" "$plain"; fi
   for needed in $(tr '\0' '\n' <"$plain" | sed -n 's/^depends=//p' | tr ',-' ' _'); do
     add_module "$needed"
   done
