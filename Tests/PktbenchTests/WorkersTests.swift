@@ -11,8 +11,19 @@ import Testing
   ) throws -> [Measure] {
     let plan = ScenarioPlan(sizes: [64], entries: [16], against: against, pairs: 2, seconds: 0.001)
     let measures = try WorkersScenario.measure(plan, in: run)
-    #expect(measures.map(\.name) == ["workers", "workers.middle"])
-    return measures
+    #expect(measures.prefix(2).map(\.name) == ["workers", "workers.middle"])
+    let curve = measures.dropFirst(2)
+    #expect(curve.map(\.workers) == WorkersScenario.counts(coreCount: try Machine().cores.count))
+    #expect(curve.allSatisfy { $0.ours > 0 && $0.lost == 0 })
+    let report = Report(machine: MachineWatch().report(), measures: measures)
+    #expect(report.charts.map(\.stepUnit) == ["workers"])
+    return Array(measures.prefix(2))
+  }
+
+  @Test func theCurveDoublesUpToAllCores() {
+    #expect(WorkersScenario.counts(coreCount: 2) == [1, 2])
+    #expect(WorkersScenario.counts(coreCount: 6) == [1, 2, 4, 6])
+    #expect(WorkersScenario.counts(coreCount: 256).suffix(2) == [32, 63])
   }
 
   @Test func twoWorkersAreComparedWithOneAndLoseNothing() throws {

@@ -10,6 +10,7 @@
 // `MachineReport`, `ProcessorTimes`. Pipeline/, Table/, Publish/ and Sealing/ have the scenarios
 // that need no network; Live/ has those with a real kernel, on the benches of Laboratory/.
 // SharedMemory/ has whole daemons between ports in shared memory (`SharedMemoryComparison`).
+// Daemon/ has their control planes: services, names, addresses and restarts.
 // Search/ looks for rates without loss, and Page/ makes a page of a report.
 // Tester/ sends, counts and reflects on the ports of real machines.
 // Replay/ measures nothing: it runs capture files through the switch.

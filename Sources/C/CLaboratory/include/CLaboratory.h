@@ -50,6 +50,16 @@ int64_t claboratory_ping(int descriptor, uint64_t number, uint32_t length);
 /// Sends back every datagram or request until a time; gives how many.
 int64_t claboratory_echo(int descriptor, uint64_t until);
 
+/// Takes connections until a time, sends each one byte, and closes it.
+int claboratory_serve_connections(int listener, uint64_t until);
+
+/// Keeps 32 connections to such a server under way until a time; gives how many got their byte.
+int64_t claboratory_make_connections(uint32_t address, uint16_t port, uint64_t until);
+
+/// Sends 20 kB by one end of a connection if there is room, and waits 2 ms; gives the bytes that
+/// have come to the other end.
+int64_t claboratory_trickle(int sender, int receiver);
+
 /// Watches an interface of this thread's namespace until a time, in one direction; gives the bytes
 /// of the longest frame with IPv4 that is not TCP, as a tunnel's are, or 0.
 int64_t claboratory_longest_packet(int interface_index, bool is_outgoing, uint64_t until);

@@ -8,7 +8,10 @@ struct AllCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
     commandName: "all", abstract: "Runs the standard set, in under ten minutes.",
     discussion: """
-      \(StandardSet.steps.map { "  " + $0.title }.joined(separator: "\n"))
+      \(StandardSet.usualSteps.map { "  " + $0.title }.joined(separator: "\n"))
+
+      With --full also:
+      \(StandardSet.furtherSteps.map { "  " + $0.title }.joined(separator: "\n"))
 
       A competitor that is not on this machine is left out, and named with how to get it. If a \
       step fails the others are still measured and written, and the status is 1. It needs root and \
@@ -23,9 +26,12 @@ struct AllCommand: ParsableCommand {
   @Option(help: ArgumentHelp("How long each side of a pair is measured.", valueName: "seconds"))
   var seconds: Double = 0.5
 
+  @Flag(help: "Measure more, which takes twice as long.")
+  var full: Bool = false
+
   @OptionGroup(title: "Results") var results: ResultOptions
 
-  private var set: StandardSet { StandardSet(pairs: pairs, seconds: seconds) }
+  private var set: StandardSet { StandardSet(pairs: pairs, seconds: seconds, isFull: full) }
 
   func validate() throws {
     do throws(OptionProblems) { _ = try set.plans(without: []) } catch {

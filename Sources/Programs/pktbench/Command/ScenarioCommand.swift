@@ -17,7 +17,7 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   @Option(
     parsing: .upToNextOption,
     help: Self.help(
-      "Entries of the forwarding table; each is measured.", "count",
+      "\(Measured.description.entriesMeaning); each is measured.", "count",
       if: Measured.description.entries != nil))
   var entries: [Int] = []
 

@@ -35,8 +35,10 @@ struct ScenarioDescription: Sendable {
   let method: String
   /// Lengths of frames, without frame check sequence; nil if the scenario has no frames.
   var sizes: NumberSetting?
-  /// Sizes of the forwarding table; nil if the scenario has no use for them.
+  /// Sizes of the forwarding table, or of another; nil if the scenario has no use for them.
   let entries: NumberSetting?
+  /// What they count, for the help.
+  var entriesMeaning: String = "Entries of the forwarding table"
   /// How many packets are dealt with together; nil if the scenario has no use for it.
   var batches: NumberSetting?
   /// To how many peers they go; nil if the scenario has no use for it.
@@ -71,6 +73,7 @@ enum Scenarios {
     PipelineScenario.self, TableScenario.self, PublishScenario.self, WorkersScenario.self,
     SealScenario.self, EncapScenario.self, DecapScenario.self, BridgeScenario.self,
     StreamScenario.self, SleeveScenario.self, EncryptedScenario.self, LatencyScenario.self,
-    LossScenario.self, IdleScenario.self, PortsScenario.self,
+    LossScenario.self, IdleScenario.self, PortsScenario.self, ConnectionsScenario.self,
+    NamesScenario.self, AddressesScenario.self, CrowdScenario.self,
   ]
 }

@@ -10,9 +10,15 @@ struct StandardSet {
     let wishes: ScenarioWishes
     /// About how many samples of one side it takes for each pair, which is what takes its time.
     let samples: Double
+    /// The share of the set's seconds that is enough for its samples.
+    var brevity: Double = 1
+    /// About how many seconds it takes to set up.
+    var setUp: Double = 5
+    /// A program or a competitor without which it is left out.
+    var tool: String?
   }
 
-  static let steps: [Step] = [
+  static let usualSteps: [Step] = [
     stream("TCP over a wire", .init(isWire: true), against: ["kernel-vxlan"], samples: 4),
     stream(
       "TCP on each path", .init(paths: [.overlay, .local, .outward, .inward, .host]),
@@ -34,11 +40,62 @@ struct StandardSet {
       wishes: .init(sizes: [64], against: ["kernel-vxlan-rps"]), samples: 3),
     Step(
       title: "one worker's stages, by stations", scenario: PipelineScenario.self,
-      wishes: .init(sizes: [64], entries: [16, 1024, 65_536], against: []), samples: 20),
+      wishes: .init(sizes: [64], entries: [16, 1024, 65_536], against: []), samples: 20,
+      brevity: 0.3),
+    Step(
+      title: "by workers", scenario: WorkersScenario.self, wishes: .init(against: []), samples: 4),
+  ]
+
+  /// What `--full` adds, for the tables of `docs/performance.md`.
+  static let furtherSteps: [Step] = [
+    stream("TCP, four streams", .init(counts: [4]), against: ["kernel-vxlan"], samples: 4),
+    memif("VXLAN into memif", DecapScenario.self, against: ["ovs-dpdk", "testpmd"], samples: 8),
+    memif("memif to memif", BridgeScenario.self, against: ["ovs-dpdk", "testpmd"], samples: 8),
+    Step(
+      title: "memif, encrypted", scenario: EncapScenario.self,
+      wishes: .init(isEncrypted: true, against: ["plain"], sharedMemory: .init(ports: .memif)),
+      samples: 5),
+    Step(
+      title: "memif, under a policy", scenario: EncapScenario.self,
+      wishes: .init(
+        sizes: [64], against: ["plain"],
+        sharedMemory: .init(ports: .memif, flows: [10_000], hasPolicy: true)), samples: 3),
+    Step(
+      title: "vhost-user into VXLAN", scenario: EncapScenario.self,
+      wishes: .init(against: ["ovs-dpdk"], sharedMemory: .init(ports: .dpdk)), samples: 10,
+      tool: "ovs-dpdk"),
+    Step(
+      title: "AF_XDP, beside others", scenario: EncapScenario.self,
+      wishes: .init(sizes: [64], against: ["kernel-vxlan", "testpmd"]), samples: 6),
+    Step(
+      title: "VXLAN into AF_XDP", scenario: DecapScenario.self,
+      wishes: .init(sizes: [64], against: ["kernel-vxlan-rps"]), samples: 3),
+    Step(
+      title: "encryption alone", scenario: SealScenario.self,
+      wishes: .init(batches: [32], peers: [1]),
+      samples: 32, brevity: 0.1),
+    Step(
+      title: "look-ups", scenario: TableScenario.self, wishes: .init(entries: [1024, 65_536]),
+      samples: 4, brevity: 0.3),
+    Step(
+      title: "policies and services", scenario: ConnectionsScenario.self, wishes: .init(),
+      samples: 16, tool: "iptables"),
+    Step(
+      title: "names", scenario: NamesScenario.self,
+      wishes: .init(entries: [100_000], against: ["unbound", "few"]), samples: 7, tool: "dnsperf"),
+    Step(
+      title: "addresses", scenario: AddressesScenario.self, wishes: .init(), samples: 12,
+      brevity: 0.3),
+    Step(
+      title: "restarts with 250 containers", scenario: CrowdScenario.self, wishes: .init(),
+      samples: 10, setUp: 40),
   ]
 
   let pairs: Int
   let seconds: Double
+  var isFull: Bool = false
+
+  private var steps: [Step] { Self.usualSteps + (isFull ? Self.furtherSteps : []) }
 
   private static func stream(
     _ title: String, _ streams: StreamWishes = .init(), isEncrypted: Bool? = nil,
@@ -61,14 +118,17 @@ struct StandardSet {
   }
 
   /// For each competitor that is not on this machine, how to get it.
-  static func absentCompetitors() -> [String: String] {
-    let looks: [String: () throws -> Void] = [
+  func absentCompetitors() -> [String: String] {
+    var looks: [String: () throws -> Void] = [
       "ovs-dpdk": {
         _ = try OpenVSwitch.root()
         _ = try LoadClient.compilerFlags()
       },
       "testpmd": { try TestpmdSwitch.check() }, "wireguard-go": { _ = try WireGuardGo.find() },
     ]
+    for name in isFull ? ["dnsperf", "iptables", "unbound"] : [] {
+      looks[name] = { try Tool.require(name) }
+    }
     return looks.compactMapValues { look in
       do { try look() } catch { return "\(error)" }
       return nil
@@ -77,9 +137,9 @@ struct StandardSet {
 
   /// The plan of each step.
   func plans(without absent: Set<String>) throws(OptionProblems) -> [ScenarioPlan] {
-    try Self.steps.map { (step) throws(OptionProblems) in
+    try steps.map { (step) throws(OptionProblems) in
       var wishes: ScenarioWishes = step.wishes
-      (wishes.pairs, wishes.seconds) = (pairs, seconds)
+      (wishes.pairs, wishes.seconds) = (pairs, max(0.001, seconds * step.brevity))
       wishes.against?.removeAll(where: absent.contains)
       return try step.scenario.description.plan(for: wishes)
     }
@@ -87,14 +147,14 @@ struct StandardSet {
 
   /// Measures all steps; what one of them has made is gone before the next begins.
   func measure(in run: ScenarioRun, into report: inout Report) throws {
-    let absent: [String: String] = Self.absentCompetitors()
+    let absent: [String: String] = absentCompetitors()
     let notes: [String] = absent.sorted { $0.key < $1.key }.map(\.value)
     for note in notes { run.report(note) }
     report.absent = notes.isEmpty ? nil : notes
     let (start, plans): (UInt64, [ScenarioPlan]) =
       (Stopwatch.now, try plans(without: Set(absent.keys)))
     let inner: ScenarioRun = ScenarioRun(interruption: run.interruption, cleanUps: run.cleanUps)
-    for (number, step) in Self.steps.enumerated() {
+    for (number, step) in steps.enumerated() where step.tool.flatMap({ absent[$0] }) == nil {
       let left: Double = secondsLeft(at: number, after: Double(Stopwatch.now - start) / 1e9)
       run.report(
         "step \(number + 1) of \(plans.count): \(step.title);"
@@ -110,8 +170,7 @@ struct StandardSet {
 
   /// When a step begins; the estimate follows how long the steps before it took.
   func secondsLeft(at number: Int, after passed: Double) -> Double {
-    // Each step takes a few seconds to set up.
-    let costs: [Double] = Self.steps.map { 5 + $0.samples * Double(pairs) * seconds }
+    let costs: [Double] = steps.map { $0.setUp + $0.samples * $0.brevity * Double(pairs) * seconds }
     let (done, left): (Double, Double) = (
       costs[..<number].reduce(0, +), costs[number...].reduce(0, +)
     )

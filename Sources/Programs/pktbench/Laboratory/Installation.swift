@@ -30,7 +30,7 @@ final class Installation {
   private let path: StreamPath
   private let setting: StreamSetting
   private let run: ScenarioRun
-  private var daemons: [RoomDaemon] = []
+  private(set) var daemons: [RoomDaemon] = []
   private var routed: [RoutedHost] = []
 
   private var hostCount: Int { path == .overlay ? 2 : 1 }

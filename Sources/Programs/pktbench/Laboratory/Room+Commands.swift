@@ -10,9 +10,12 @@ extension Room {
   }
 
   /// Runs a program inside, and gives what it has printed; throws that if it fails.
+  ///
+  /// The program ends with this process, however that ends.
   @discardableResult
   func output(of command: [String]) throws -> String {
-    let process: ChildProcess = try ChildProcess(["nsenter", "--net=\(path)"] + command)
+    let process: ChildProcess = try ChildProcess(
+      ["nsenter", "--net=\(path)", "setpriv", "--pdeathsig", "KILL"] + command)
     try? process.input.close()
     let text: String = String(decoding: process.output.readDataToEndOfFile(), as: UTF8.self)
     switch process.wait() {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ControlClient
 import Foundation
 import HostNetwork
 import Inet
@@ -17,27 +18,25 @@ final class RoomDaemon: Sendable {
     var datapath: String?
     var underlayMode: String?
     var isEncrypted: Bool = false
+    /// Further sections of its file.
+    var sections: String = ""
   }
 
   let process: RoomProcess
-  private let host: Room
+  let host: Room
+  private let program: String
   /// The path of the `weft` beside it, or else of ours.
   private let client: String
   private let folder: URL
   private let run: ScenarioRun
 
   /// Starts it on the host of this number, with one worker.
-  init(
+  convenience init(
     _ options: Options, on number: Int, of hosts: TwoHosts, core: Int, in run: ScenarioRun
   ) throws {
     let side: TwoHosts.Side = hosts.sides[number]
     let folder: URL = ScenarioRun.newFolder()
-    (host, self.folder, self.run) = (side.host, folder, run)
     let program: String = try options.program ?? DaemonPair.path(of: "weftd")
-    let beside: String = URL(filePath: program).deletingLastPathComponent().path + "/weft"
-    client =
-      FileManager.default.isExecutableFile(atPath: beside)
-      ? beside : try DaemonPair.path(of: "weft")
     run.atEnd { try? FileManager.default.removeItem(at: folder) }
     try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
     let password: String = folder.path + "/password"
@@ -58,18 +57,43 @@ final class RoomDaemon: Sendable {
       name = "02:00:00:00:00:0\(number + 1)"
       \(number == 0 ? "" : "peers = ['\(side.tunnel.remote)']")
       \(options.isEncrypted ? "password_file = '\(password)'" : "")
+      \(options.sections)
 
       """
     try Data(text.utf8).write(to: file)
     try side.host.furnish { (netlink) throws(HostNetworkError) in
       try netlink.change(try netlink.index(of: "lo"), .up)
     }
+    try self.init(program, in: folder, on: side.host, run)
+  }
+
+  /// Starts the same program with the same files, after `stop`.
+  convenience init(succeeding former: RoomDaemon) throws {
+    try self.init(former.program, in: former.folder, on: former.host, former.run)
+  }
+
+  private init(_ program: String, in folder: URL, on host: Room, _ run: ScenarioRun) throws {
+    (self.program, self.folder, self.host, self.run) = (program, folder, host, run)
+    let beside: String = URL(filePath: program).deletingLastPathComponent().path + "/weft"
+    client =
+      FileManager.default.isExecutableFile(atPath: beside)
+      ? beside : try DaemonPair.path(of: "weft")
     let process: RoomProcess = try RoomProcess(
-      "weftd", [program, "--config", file.path], in: side.host)
+      "weftd", [program, "--config", folder.path + "/weft.toml"], in: host)
     run.atEnd { process.end() }
     self.process = process
-    try process.wait(until: "answers", in: run) {
-      FileManager.default.fileExists(atPath: folder.path + "/weft.sock")
+    try process.wait(until: "answers", in: run) { api.isServed() }
+  }
+
+  var api: ControlClient { ControlClient(socketPath: folder.path + "/weft.sock") }
+
+  /// The file of its store.
+  var storePath: String { folder.path + "/weft.db" }
+
+  /// Sends it a signal, and waits until it has ended; its files stay.
+  func stop(by signal: Int32) throws(ScenarioError) {
+    guard process.end(by: signal, seconds: 60) else {
+      throw ScenarioError(.failed, "weftd does not end; it said last: \(process.lastLines)")
     }
   }
 

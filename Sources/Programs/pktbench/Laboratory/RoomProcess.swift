@@ -112,9 +112,12 @@ final class RoomProcess: Sendable {
   /// Puts it back.
   func resume() { process.signal(SIGCONT) }
 
-  /// Ends it, and waits a while until it is gone; once more does nothing.
-  func end() {
-    process.signal(SIGKILL)
-    if ended.wait(timeout: .now() + 10) == .success { ended.signal() }
+  /// Ends it, and waits a while until it is gone, which it returns; once more does nothing.
+  @discardableResult
+  func end(by signal: Int32 = SIGKILL, seconds: Double = 10) -> Bool {
+    process.signal(signal)
+    guard ended.wait(timeout: .now() + seconds) == .success else { return false }
+    ended.signal()
+    return true
   }
 }

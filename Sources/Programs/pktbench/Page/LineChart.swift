@@ -50,11 +50,46 @@ struct LineChart {
   }
 
   var markup: Markup {
+    let legend: [Markup] = curves.map { #"<span class="key \#($0.style)">\#($0.name)</span>"# }
+    return """
+      <figure class="card"><h3>\(title)</h3>
+      <svg viewBox="0 0 420 250" role="img" aria-label="\(title)">
+      \(markup: plot)
+      </svg><figcaption>\(markup: legend)</figcaption></figure>
+      """
+  }
+
+  /// A file of its own, with title and legend, for light and dark pages.
+  var svg: String {
+    let legend: [Markup] = curves.enumerated().map { number, curve in
+      let start: Double = Self.left + 120 * Double(number)
+      return """
+        <g class="\(curve.style)"><polyline points="\(start),264 \(start + 18),264"/></g>
+        <text x="\(start + 24)" y="268">\(curve.name)</text>
+        """
+    }
+    let picture: Markup = """
+      <svg xmlns="http://www.w3.org/2000/svg" viewBox="-12 -36 444 316" width="560" role="img">
+      <title>\(title)</title>
+      <style>\(markup: PageStyle.colours)
+      \(markup: PageStyle.curves)
+      svg { font: 12px system-ui, sans-serif }</style>
+      <rect x="-12" y="-36" width="444" height="316" rx="8" style="fill: var(--card)"/>
+      <text y="-14" style="fill: var(--ink); font-weight: 600">\(title)</text>
+      \(markup: plot)
+      \(markup: legend)
+      </svg>
+
+      """
+    return picture.source
+  }
+
+  private var plot: Markup {
     let ticks: [Double] = ticks
     let grid: [Markup] = ticks.map { tick in
       let height: Double = y(tick, ticks)
       return """
-        <path class="grid" d="M\(Self.left) \(height)H\(Self.right)"/>\
+        <path class="grid" d="M\(Self.left) \(height)H\(Self.right)"/>
         <text x="\(Self.left - 6)" y="\(height + 4)" text-anchor="end">\
         \(String(format: "%g", tick))</text>
         """
@@ -62,14 +97,10 @@ struct LineChart {
     let labels: [Markup] = steps.enumerated().map {
       #"<text x="\#(x($0))" y="\#(Self.bottom + 17)" text-anchor="middle">\#($1)</text>"#
     }
-    let legend: [Markup] = curves.map { #"<span class="key \#($0.style)">\#($0.name)</span>"# }
     return """
-      <figure class="card"><h3>\(title)</h3>
-      <svg viewBox="0 0 420 250" role="img" aria-label="\(title)">
       <text x="0" y="11">\(unit)</text>
       <text x="\((Self.left + Self.right) / 2)" y="244" text-anchor="middle">\(stepUnit)</text>
       \(markup: grid + labels + curves.map { drawn($0, ticks) })
-      </svg><figcaption>\(markup: legend)</figcaption></figure>
       """
   }
 
@@ -80,7 +111,7 @@ struct LineChart {
     let line: [Markup] = points.map { "\(x($0.step)),\(y($0.value, ticks))" }
     let dots: [Markup] = points.map {
       """
-      <circle cx="\(x($0.step))" cy="\(y($0.value, ticks))" r="3.5">\
+      <circle cx="\(x($0.step))" cy="\(y($0.value, ticks))" r="3.5">
       <title>\(curve.name): \(digits($0.value)) \(unit)</title></circle>
       """
     }

@@ -7,11 +7,24 @@ enum PageStyle {
   /// Where a ratio lies on a track from a quarter to eight, in percent.
   static func place(of ratio: Double) -> Double { min(100, max(0, 20 * (log2(ratio) + 2))) }
 
-  static let sheet: Markup = """
+  static let colours: Markup = """
     :root { color-scheme: light dark; --page: #f6f7f9; --card: #fff; --ink: #1b2230;
       --dim: #5b6577; --line: #dde1e8; --ours: #1c64d8; --other: #c85a0a; --third: #7d8798 }
     @media (prefers-color-scheme: dark) { :root { --page: #10141b; --card: #1a202b; --ink: #e6eaf1;
       --dim: #98a3b6; --line: #303949; --ours: #62a2ff; --other: #ff9d4d; --third: #8691a3 } }
+    """
+
+  static let curves: Markup = """
+    text { fill: var(--dim) } .grid { stroke: var(--line) }
+    .ours { --curve: var(--ours) } .theirs0 { --curve: var(--other) }
+    .theirs1 { --curve: var(--third) } circle { fill: var(--curve) }
+    polyline { fill: none; stroke: var(--curve); stroke-width: 2 }
+    .dashed polyline { stroke-dasharray: 5 4 }
+    """
+
+  static let sheet: Markup = """
+    \(markup: colours)
+    \(markup: curves)
     body { margin: 0; background: var(--page); color: var(--ink);
       font: 15px/1.4 system-ui, sans-serif; font-variant-numeric: tabular-nums }
     main { max-width: 1120px; margin: auto; padding: 20px 16px 48px; overflow-wrap: anywhere }
@@ -35,11 +48,7 @@ enum PageStyle {
     .spread { top: 8px; height: 2px; background: var(--ink) }
     .stages { display: grid; grid-template-columns: auto 1fr auto; gap: 8px 10px;
       align-items: center }
-    svg { width: 100%; font-size: 13px } text { fill: var(--dim) } .grid { stroke: var(--line) }
-    .ours { --curve: var(--ours) } .theirs0 { --curve: var(--other) }
-    .theirs1 { --curve: var(--third) } circle { fill: var(--curve) }
-    polyline { fill: none; stroke: var(--curve); stroke-width: 2 }
-    .dashed polyline { stroke-dasharray: 5 4 } .key { margin-right: 12px; display: inline-block }
+    svg { width: 100%; font-size: 13px } .key { margin-right: 12px; display: inline-block }
     .key::before { content: ""; display: inline-block; width: 18px; margin: 0 5px 3px 0;
       border-top: 2px solid var(--curve) }
     .key.dashed::before { border-top-style: dashed }

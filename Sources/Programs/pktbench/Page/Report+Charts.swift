@@ -7,12 +7,15 @@ extension Report {
     let name: String
     let unit: String
     let key: any WritableKeyPath<Measure, Int?> & Sendable
+    /// Steps that make a curve.
+    var stepCountMin: Int = 3
   }
 
   private static let axes: [Axis] = [
     Axis(name: "frame size", unit: "bytes of a frame", key: \Measure.size),
     Axis(name: "flows", unit: "flows", key: \Measure.flows),
     Axis(name: "stations", unit: "entries of the forwarding table", key: \Measure.entries),
+    Axis(name: "workers", unit: "workers", key: \Measure.workers, stepCountMin: 2),
     Axis(name: "batch", unit: "packets in a batch", key: \Measure.batch),
     Axis(name: "peers", unit: "peers", key: \Measure.peers),
   ]
@@ -41,7 +44,7 @@ extension Report {
     }
     return measures.grouped { title($0) + $0.unit }.compactMap { group in
       let steps: [Int] = Set(group.compactMap { $0[keyPath: axis.key] }).sorted()
-      guard steps.count >= 3 else { return nil }
+      guard steps.count >= axis.stepCountMin else { return nil }
       let unit: (name: String, size: Double) = group[0].shownUnit
       func values(_ members: [Measure], _ figure: (Measure) -> Double?) -> [Double?] {
         steps.map { step in
@@ -53,8 +56,11 @@ extension Report {
         .enumerated().map {
           .init(name: $1[0].competitor, values: values($1, \.theirs), style: "theirs\($0 % 2)")
         }
+      let word: String = group[0].entriesWord
+      let isOtherTable: Bool = axis.name == "stations" && word != "entries"
       return LineChart(
-        title: "\(title(group[0])), by \(axis.name)", stepUnit: axis.unit, unit: unit.name,
+        title: "\(title(group[0])), by \(isOtherTable ? word : axis.name)",
+        stepUnit: isOtherTable ? word : axis.unit, unit: unit.name,
         steps: steps.map(String.init),
         curves: [.init(name: "Weft", values: values(group, \.ours), style: "ours")]
           + theirs.filter { $0.values.count { $0 != nil } > 1 })

@@ -38,8 +38,9 @@ struct ReportPage {
 
   /// Of measures that make a curve only the first, and none of latency under load.
   private var compared: [Measure] {
-    report.plotted.filter { $0.ratio != nil && $0.latencyPoint == nil }
-      .grouped { "\($0.name) \($0.competitor)" }.map { $0[0] }
+    let all: [Measure] = report.plotted.filter { $0.ratio != nil && $0.latencyPoint == nil }
+    let real: [Measure] = all.filter(\.hasRealCompetitor)
+    return (real.isEmpty ? all : real).grouped { "\($0.name) \($0.competitor)" }.map { $0[0] }
   }
 
   private static func verdict(of measure: Measure) -> String {

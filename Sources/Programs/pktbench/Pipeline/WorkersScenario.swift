@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Forwarding
 import HostNetwork
 
 /// `pktbench workers`: two workers that share their tables, beside one.
@@ -26,6 +27,8 @@ enum WorkersScenario: Scenario {
         workers         all frames, all breaths; other programs' turns on the cores are in it
         workers.middle  as if each burst of a worker took what its burst in the middle did, so \
       that those that other programs interrupted do not count
+        workers.curve   as workers, for 1, 2, 4, … workers and for one on each core that this \
+      process may use, up to \(SnapshotMemory.workerCountMax)
 
         It needs two cores. After the last pair the books of both are checked; what they do not \
       explain is LOST.
@@ -47,9 +50,36 @@ enum WorkersScenario: Scenario {
       for entries in plan.entries {
         let options = PipelineSwitch.Options(way: .encapsulate, size: size, entries: entries)
         measures += try compare(options, cores: Array(cores.prefix(2)), plan, in: run)
+        measures += try curve(options, cores: cores, plan, in: run)
       }
     }
     return measures
+  }
+
+  /// The numbers of workers on the curve of a machine with so many cores.
+  static func counts(coreCount: Int) -> [Int] {
+    let most: Int = min(coreCount, SnapshotMemory.workerCountMax)
+    return sequence(first: 1) { $0 * 2 }.prefix { $0 < most } + [most]
+  }
+
+  private static func curve(
+    _ options: PipelineSwitch.Options, cores: [Int], _ plan: ScenarioPlan, in run: ScenarioRun
+  ) throws -> [Measure] {
+    var lanes: [Lane] = []
+    return try counts(coreCount: cores.count).map { count in
+      for index in lanes.count..<count {
+        lanes.append(
+          try Lane(options, sharing: lanes.first?.tables, index: index, core: cores[index]))
+      }
+      _ = try Lane.measure(lanes, seconds: plan.seconds, in: run)
+      var measure: Measure = try AlternatingPairs(
+        subject: .init(name: "workers.curve", size: options.size, entries: options.entries),
+        count: plan.pairs
+      ).measure(in: run) { try Lane.measure(lanes, seconds: plan.seconds, in: run).whole }
+      measure.workers = count
+      measure.lost += try lanes.reduce(0) { $0 + (try $1.lost()) }
+      return measure
+    }
   }
 
   private static func compare(

@@ -78,13 +78,25 @@ extension Measure {
   /// What it is a figure of: the same in all runs, and in one run for one measure alone.
   var subject: String {
     let numbers: [(Int?, String)] = [
-      (size, "B"), (entries, "entries"), (batch, "in a batch"), (peers, "peers"),
-      (flows == 1 ? nil : flows, "flows"),
+      (size, "B"), (entries, entriesWord), (batch, "in a batch"),
+      (peers == 1 ? nil : peers, "peers"),
+      (flows == 1 ? nil : flows, "flows"), (workers, workers == 1 ? "worker" : "workers"),
     ]
     let parts: [String?] =
       [name] + numbers.map { number, unit in number.map { "\($0) \(unit)" } }
       + [cores?.place.map { "cores \($0.rawValue)" }, against.map { "against \($0)" }]
     return parts.compactMap(\.self).joined(separator: ", ")
+  }
+
+  /// What its entries are.
+  var entriesWord: String {
+    switch name.prefix(while: { $0 != "." }) {
+    case "names": "names"
+    case "addresses": "held"
+    case "crowd", "idle": "containers"
+    case "connections": entries == 1 ? "service" : "services"
+    default: "entries"
+    }
   }
 
   /// Whether the smaller figure is the better one.

@@ -9,18 +9,17 @@ struct Measure: Codable, Equatable, Sendable {
   enum Unit: String, Sendable {
     case framesPerSecond = "frames/s"
     case bytesPerSecond = "bytes/s"
+    case connectionsPerSecond = "connections/s"
+    case queriesPerSecond = "queries/s"
+    case requestsPerSecond = "requests/s"
+    case milliseconds = "ms"
     case microseconds = "µs"
     case nanosecondsPerFrame = "ns/frame"
     case nanosecondsPerKey = "ns/key"
     case nanosecondsPerChange = "ns/change"
 
     /// Whether the smaller figure is the better one, as of times.
-    var isLessBetter: Bool {
-      switch self {
-      case .framesPerSecond, .bytesPerSecond: false
-      case .microseconds, .nanosecondsPerFrame, .nanosecondsPerKey, .nanosecondsPerChange: true
-      }
-    }
+    var isLessBetter: Bool { !rawValue.hasSuffix("/s") }
 
     /// A sample's figure: its own value if it has one, otherwise what follows from its rate.
     func figure(of sample: Sample) -> Double {
@@ -82,6 +81,8 @@ struct Measure: Codable, Equatable, Sendable {
   var batch: Int?
   /// Peers that packets go to in turn; nil where it does not matter.
   var peers: Int?
+  /// Workers at the same time; nil where their number is not what is varied.
+  var workers: Int?
   /// Flows that take turns; nil where their number cannot be chosen.
   var flows: Int?
   /// Whose driver sent and counted in shared memory, `dpdk` or `own`; nil with other ports.
@@ -139,7 +140,7 @@ struct Measure: Codable, Equatable, Sendable {
     case theirVersion = "their_version"
     case longestPacket = "longest_packet"
     case generatorWaiting = "generator_waiting"
-    case flows, client, cores, ratio, range, rounds, lost
+    case workers, flows, client, cores, ratio, range, rounds, lost
   }
 
   /// Whether one of our rounds is more than 10 % from their median.

@@ -73,7 +73,8 @@ extension Measure {
 
   fileprivate static let columns: [(title: String, alignment: TextTable.Alignment)] = [
     ("MEASURE", .left), ("SIZE", .right), ("ENTRIES", .right), ("BATCH", .right),
-    ("PEERS", .right), ("FLOWS", .right), ("CLIENT", .left), ("CORES", .left), ("PAIRS", .right),
+    ("PEERS", .right), ("WORKERS", .right), ("FLOWS", .right), ("CLIENT", .left), ("CORES", .left),
+    ("PAIRS", .right),
     ("AGAINST", .left), ("OURS", .right), ("RANGE", .left), ("THEIRS", .right),
     ("UNIT", .left), ("RATIO", .left),
     ("PER CPU SECOND", .left), ("FORWARDER NS", .left), ("IDLE", .right), ("WAITING", .left),
@@ -83,7 +84,8 @@ extension Measure {
   fileprivate var cells: [String] {
     let cells: [String?] = [
       name, size.map { "\($0)" }, entries.map { "\($0)" }, batch.map { "\($0)" },
-      peers.map { "\($0)" }, flows.map { "\($0)" }, client, cores.map(distance),
+      peers.map { "\($0)" }, workers.map { "\($0)" }, flows.map { "\($0)" }, client,
+      cores.map(distance),
       cores.map { "\($0.pairs)" }, against, figure(ours),
       range.map { "\(figure($0.min)) to \(figure($0.max))" }, theirs.map(figure), unit,
       ratio.map { String(format: "%.2f (%.2f to %.2f)", $0.median, $0.min, $0.max) },

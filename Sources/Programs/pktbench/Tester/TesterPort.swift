@@ -126,6 +126,9 @@ struct TesterPort {
       ScenarioRunner.complain("taking \(device.name) over by DPDK")
       tester = try Tester(.dpdk(name: device.name, arguments: "\(device)"))
     } else if let socket = options.memif {
+      guard socket.hasPrefix("@") || FileManager.default.fileExists(atPath: socket) else {
+        throw ScenarioError(.unavailable, "--memif: there is no \(socket); start its server first")
+      }
       tester = try Tester(.memif(socket: socket))
     } else {
       let client: ControlClient = ControlClient(

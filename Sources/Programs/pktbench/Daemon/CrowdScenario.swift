@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CLaboratory
+import ControlClient
+import Foundation
+import HostNetwork
+import Inet
+import Reports
+import Synchronization
+
+/// `pktbench crowd`: a daemon with hundreds of containers ends and starts under a stream.
+enum CrowdScenario: Scenario {
+  static let description: ScenarioDescription = ScenarioDescription(
+    name: "crowd", abstract: "The pause of a stream while a weftd with many containers restarts.",
+    method: """
+      METHOD
+        Twice --entries containers are attached with two addresses each, and every other one is \
+      detached again. The last sends 20 kB every 2 ms by TCP to another host. Their weftd is ended \
+      and started anew, and the figure is the longest time in which nothing arrived, until \
+      --seconds after it is ready. TCP tries again after about 0.2, 0.6 and 1.4 s, so it comes in \
+      steps.
+
+        crowd.stop  the daemon ends by SIGTERM, and keeps its containers
+        crowd.kill  by SIGKILL
+
+        In the end its attachments, the host's interfaces and rules, the kernel's tables of its \
+      ports and its store have to hold just the containers that stayed, or the run fails.
+      """,
+    entries: NumberSetting(range: 1...250, fallback: [250], unit: "containers"),
+    entriesMeaning: "Containers that stay", competitors: [], usualCompetitors: [], pairs: 3,
+    seconds: 2, needsRoot: true)
+
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
+    try plan.entries.flatMap { count in
+      let host: CrowdedHost = try CrowdedHost(count: count, in: run)
+      defer { host.end() }
+      let measures: [Measure] = try [("stop", SIGTERM), ("kill", SIGKILL)].map { name, signal in
+        try AlternatingPairs(
+          subject: .init(name: "crowd.\(name)", entries: count, unit: .milliseconds),
+          count: plan.pairs
+        ).measure(in: run) { Sample(value: try host.pause(by: signal, seconds: plan.seconds)) }
+      }
+      try host.checkWhatIsLeft()
+      return measures
+    }
+  }
+}
+
+/// A host with many containers, the last of which has a connection to another host's.
+private final class CrowdedHost {
+  private let hosts: TwoHosts
+  private let other: RoomDaemon
+  private var daemon: RoomDaemon
+  private let staying: [(room: Room, addresses: [IPv4Address])]
+  private let rules: String
+  /// The host's own addresses, which are not the containers' matter.
+  private let exposed: Set<IPv4Address>
+  /// The sender's and the receiver's.
+  private let sockets: (Int32, Int32)
+  private let run: ScenarioRun
+
+  init(count: Int, in run: ScenarioRun) throws {
+    _ = Machine.raiseOpenFileLimit()
+    let hosts: TwoHosts = try TwoHosts("weftd", mtu: 1450, hasOffloads: true)
+    try hosts.addressWires()
+    let cores: LaboratoryCores = try LaboratoryCores.available()
+    let options: RoomDaemon.Options = .init(sections: "[attachments]\non_stop = 'keep'")
+    let daemon: RoomDaemon = try RoomDaemon(options, on: 0, of: hosts, core: cores.worker, in: run)
+    other = try RoomDaemon(options, on: 1, of: hosts, core: cores.generator, in: run)
+    try daemon.awaitPeer()
+    let far: Room = hosts.sides[1].container
+    try hosts.sides[1].host.run("ip link delete port0")
+    let target: [IPv4Prefix] = try other.api.attach(AttachRequest(netns: far.path)).addresses
+    run.report("crowd: attaching \(2 * count) containers")
+    let subnets: [AddressArgument] = [
+      .defaultSubnet, .subnet(IPv4Prefix(IPv4Address(bits: 0x0A2C_0000), clamping: 16)),
+    ]
+    let all: [(room: Room, addresses: [IPv4Address])] = try (0..<2 * count).map { _ in
+      try run.check()
+      let room: Room = try Room("container")
+      let request: AttachRequest = AttachRequest(netns: room.path, addresses: subnets, names: [])
+      return (room, try daemon.api.attach(request).addresses.map(\.address))
+    }
+    exposed = Set(
+      try daemon.command(["expose"]).split(whereSeparator: \.isWhitespace)
+        .compactMap { IPv4Address(String($0)) })
+    rules = try daemon.host.output(of: ["nft", "list", "ruleset"])
+    for index in stride(from: 0, to: all.count, by: 2) {
+      try run.check()
+      _ = try daemon.api.detach(DetachRequest(netns: all[index].room.path))
+    }
+    staying = stride(from: 1, to: all.count, by: 2).map { all[$0] }
+    let course: ByteStream.Course = .init(
+      from: .init(room: all[all.count - 1].room, address: all[all.count - 1].addresses[0]),
+      to: .init(room: far, address: target[0].address))
+    let listener: Int32 = try course.listen()
+    defer { close(listener) }
+    sockets = (try course.from.room.visit { try course.connect() }, claboratory_accept(listener))
+    (self.hosts, self.daemon, self.run) = (hosts, daemon, run)
+  }
+
+  /// Milliseconds without a byte, at the longest, while the daemon ends by a signal and starts.
+  func pause(by signal: Int32, seconds: Double) throws -> Double {
+    let end: Deadline = Deadline()
+    let stream: Errand<UInt64> = Errand(in: daemon.host, core: nil) { [sockets] in
+      var (last, longest): (UInt64, UInt64) = (Stopwatch.now, 0)
+      while last < end.moment.load(ordering: .relaxed) {
+        let arrived: Int64 = claboratory_trickle(sockets.0, sockets.1)
+        let now: UInt64 = Stopwatch.now
+        guard arrived >= 0, now - last < 60_000_000_000 else {
+          throw ScenarioError(.failed, "crowd: the stream does not go on")
+        }
+        if arrived > 0 { (last, longest) = (now, max(longest, now - last)) }
+      }
+      return longest
+    }
+    // After a failure, too.
+    defer { end.moment.store(0, ordering: .relaxed) }
+    try run.wait(seconds: 0.1)
+    try daemon.stop(by: signal)
+    daemon = try RoomDaemon(succeeding: daemon)
+    try run.wait(seconds: seconds)
+    end.moment.store(Stopwatch.now, ordering: .relaxed)
+    return Double(try stream.wait()) / 1e6
+  }
+
+  /// Throws unless everybody knows of just the containers that have stayed; ends the daemon.
+  func checkWhatIsLeft() throws {
+    _ = try daemon.balancedStatus()
+    let wanted: Set<IPv4Address> = Set(staying.flatMap(\.addresses))
+    let attached: [AttachmentReport] = try daemon.api.attachments()
+    let links: String = try daemon.host.output(of: ["ip", "link"])
+    var checks: [(what: String, holds: Bool)] = [
+      ("attachments", Set(attached.flatMap(\.addresses).map(\.address)) == wanted),
+      ("interfaces", links.ranges(of: "alias weft2").count == staying.count),
+      ("rules", try daemon.host.output(of: ["nft", "list", "ruleset"]) == rules),
+    ]
+    // The host's own port and the underlay are among them.
+    if let count = try filteredInterfaceCount() {
+      checks.append(("tables in the kernel", count == staying.count + 2))
+    }
+    try daemon.stop(by: SIGTERM)
+    let stored: [Int] = try Database(path: daemon.storePath)
+      .numbers("SELECT address FROM held_address")
+    let odd: Set<IPv4Address> = wanted.symmetricDifference(
+      stored.map { IPv4Address(bits: UInt32(clamping: $0)) }
+    ).subtracting(exposed)
+    checks.append(("stored addresses, as to \(odd.sorted().prefix(8))", odd.isEmpty))
+    let wrong: [String] = checks.filter { !$0.holds }.map(\.what)
+    guard wrong.isEmpty else {
+      throw ScenarioError(
+        .failed,
+        "crowd: these are not those of the \(staying.count) containers that stayed: "
+          + wrong.joined(separator: ", "))
+    }
+  }
+
+  /// The entries of the fast path's map `interfaces`; nil without bpftool.
+  private func filteredInterfaceCount() throws -> Int? {
+    guard (try? Tool.require("bpftool")) != nil else {
+      ScenarioRunner.complain("the kernel's tables are NOT checked: install bpftool")
+      return nil
+    }
+    let files: String = try daemon.host.output(
+      of: ["sh", "-c", "cat /proc/\(daemon.process.identifier)/fdinfo/* || true"])
+    for number in Set(files.matches(of: /map_id:\s+([0-9]+)/).map { String($0.1) })
+    where try daemon.host.output(of: ["bpftool", "map", "show", "id", number])
+      .contains(" name interfaces ")
+    {
+      return try daemon.host.output(of: ["bpftool", "map", "dump", "id", number])
+        .ranges(of: #""key""#).count
+    }
+    return 0
+  }
+
+  func end() {
+    for socket in [sockets.0, sockets.1] { close(socket) }
+    for one in [daemon, other] { one.end() }
+  }
+}
+
+/// A moment of `Stopwatch` that one thread sets and another waits for.
+private final class Deadline: Sendable {
+  let moment: Atomic<UInt64> = Atomic(.max)
+}

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Inet
+
+/// `pktbench names`: how fast a daemon answers queries.
+enum NamesScenario: Scenario {
+  static let unbound: String = "unbound"
+
+  static let description: ScenarioDescription = ScenarioDescription(
+    name: "names", abstract: "Queries for containers' names, beside unbound.",
+    method: """
+      METHOD
+        dnsperf asks for all --entries names in no order, from the first core, and each server \
+      answers with one thread on the second. unbound has the same names as local data; few is a \
+      weftd with \(LoneDaemon.fewCount). A query without its answer fails the run. It needs dnsperf.
+
+        names      queries a second. Where dnsperf is slower than the servers their rates look \
+      alike; PER CPU SECOND, which is of the server alone, still tells them apart.
+        names.p99  the time within which 99 of 100 are answered, at half the slower side's rate
+      """,
+    entries: NumberSetting(range: 1...100_000, fallback: [1000, 100_000], unit: "names"),
+    entriesMeaning: "Names that a server has", competitors: [unbound, LoneDaemon.few],
+    usualCompetitors: [unbound, LoneDaemon.few], pairs: 5, seconds: 1, needsRoot: true)
+
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
+    try Tool.require("dnsperf")
+    if plan.against.contains(unbound) { try Tool.require(unbound) }
+    return try plan.entries.flatMap { count in
+      let ours: NameServer = try NameServer(weftdWith: count, in: run)
+      defer { ours.process.end() }
+      let rivals: [String?] = plan.against.filter { $0 == unbound || count != LoneDaemon.fewCount }
+      return try (rivals.isEmpty ? [nil] : rivals).flatMap { rival in
+        let theirs: NameServer? = try rival.map {
+          $0 == unbound
+            ? try NameServer(unboundWith: count, in: run)
+            : try NameServer(weftdWith: LoneDaemon.fewCount, in: run)
+        }
+        defer { theirs?.process.end() }
+        var subject: AlternatingPairs.Subject = .init(
+          name: "names", entries: count, against: rival, unit: .queriesPerSecond)
+        func compare(_ sample: @escaping (NameServer) throws -> Sample) throws -> Measure {
+          try AlternatingPairs(subject: subject, count: plan.pairs).measure(
+            in: run, ours: { try sample(ours) }, theirs: theirs.map { one in { try sample(one) } })
+        }
+        let rates: Measure = try compare { try $0.throughput(seconds: plan.seconds) }
+        guard rival != LoneDaemon.few else { return [rates] }
+        let half: Int = max(1, Int(min(rates.ours, rates.theirs ?? .infinity) / 2))
+        (subject.name, subject.unit) = ("names.p99", .microseconds)
+        return [rates, try compare { try $0.p99(at: half, seconds: plan.seconds) }]
+      }
+    }
+  }
+}
+
+/// A server at the loopback address of a room, and the queries for all its names.
+private struct NameServer {
+  let process: RoomProcess
+  private let room: Room
+  private let folder: String
+  private let cores: LaboratoryCores
+
+  private static let firstAddress: UInt32 = 0x0A20_0001
+  private static func name(_ number: Int) -> String { String(format: "c%06d.weave.local", number) }
+
+  init(weftdWith count: Int, in run: ScenarioRun) throws {
+    let daemon: RoomDaemon = try LoneDaemon.start(in: run).restarted(
+      adding: "printf('c%06d.weave.local.', n), 'weave:extern', \(Self.firstAddress) + n",
+      to: "container_name (hostname, container, address)", for: 0..<count)
+    try self.init(daemon.process, in: daemon.host, count: count, run)
+  }
+
+  init(unboundWith count: Int, in run: ScenarioRun) throws {
+    let file: String = try run.makeFolder() + "/unbound.conf"
+    let lines: [String] =
+      [
+        "server:", "interface: 127.0.0.1", "num-threads: 1", #"username: """#, #"chroot: """#,
+        #"pidfile: """#, "use-syslog: no", "module-config: iterator", "local-zone: . static",
+      ]
+      + (0..<count).map {
+        "local-data: '\(Self.name($0)) 1 A \(IPv4Address(bits: Self.firstAddress + UInt32($0)))'"
+      }
+    try Data((lines.joined(separator: "\n") + "\n").utf8).write(to: URL(filePath: file))
+    let room: Room = try Room("unbound")
+    try room.run("ip link set lo up")
+    let process: RoomProcess = try RoomProcess("unbound", ["unbound", "-d", "-c", file], in: room)
+    run.atEnd { process.end() }
+    try process.wait(until: "starts", in: run) { process.lastLines.contains("start of service") }
+    try self.init(process, in: room, count: count, run)
+  }
+
+  private init(_ process: RoomProcess, in room: Room, count: Int, _ run: ScenarioRun) throws {
+    (self.process, self.room, folder) = (process, room, try run.makeFolder())
+    cores = try LaboratoryCores.available()
+    // All files have one length, so that dnsperf has the same work with each; the step is a prime.
+    let queries: [String] = (0..<100_000).map { Self.name($0 * 7919 % 100_000 % count) + " A\n" }
+    try Data(queries.joined().utf8).write(to: URL(filePath: folder + "/queries"))
+    // A thread may end meanwhile.
+    try process.wait(until: "keeps to its core", in: run) {
+      (try? room.run("taskset -a -p -c \(cores.worker) \(process.identifier)")) != nil
+    }
+    try process.wait(until: "answers", in: run) { (try? ask(seconds: 0.05)) != nil }
+  }
+
+  /// The lines of dnsperf, if all queries were answered without an error.
+  private func ask(seconds: Double, _ options: [String] = []) throws -> [Substring] {
+    // Reading from a pipe would take processor time from what is measured.
+    try room.output(
+      of: ["sh", "-c", #"exec "$@" >"$0" 2>&1"#, folder + "/output"]
+        + ["taskset", "-c", "\(cores.generator)", "dnsperf", "-s", "127.0.0.1"]
+        + ["-d", folder + "/queries", "-l", "\(seconds)"] + options)
+    let lines: [Substring] = try Data(contentsOf: URL(filePath: folder + "/output"))
+      .split(separator: UInt8(ascii: "\n")).map { Substring(decoding: $0, as: UTF8.self) }
+    for label in ["Queries completed:", "NOERROR"]
+    where !lines.suffix(20).contains(where: { $0.contains(label) && $0.hasSuffix("(100.00%)") }) {
+      throw ScenarioError(
+        .failed, "\(process.name) has not answered all queries: \(lines.suffix(12).joined())")
+    }
+    return lines
+  }
+
+  func throughput(seconds: Double) throws -> Sample {
+    let before: ThreadTimes = ThreadTimes(ofProcess: "\(process.identifier)")
+    let lines: [Substring] = try ask(seconds: seconds)
+    func number(behind label: String) -> Double {
+      lines.first { $0.contains(label) }?.split(separator: " ").lazy.compactMap { Double($0) }.first
+        ?? 0
+    }
+    return Sample(
+      frames: Int(number(behind: "Queries completed:")), seconds: number(behind: "Run time (s):"),
+      cpuSeconds: ThreadTimes(ofProcess: "\(process.identifier)").seconds(since: before))
+  }
+
+  func p99(at rate: Int, seconds: Double) throws -> Sample {
+    var histogram: LatencyHistogram = LatencyHistogram()
+    for line in try ask(seconds: seconds, ["-v", "-Q", "\(rate)"]) where line.hasPrefix("> ") {
+      guard let blank = line.lastIndex(of: " "), let time = Double(line[blank...].dropFirst())
+      else { continue }
+      histogram.add(1, upTo: Int(time * 1e9))
+    }
+    return Sample(value: histogram.microseconds(at: 99) ?? 0)
+  }
+}

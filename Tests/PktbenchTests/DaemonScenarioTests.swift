@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Testing
+
+@testable import pktbench
+
+/// The scenarios of control planes, as short as they can be; `Tests/Clients/bench-page` has all.
+extension LiveScenarioTests {
+  private func names(
+    _ scenario: any Scenario.Type, entries: Int, against: [String]
+  ) throws -> [String] {
+    let run = ScenarioRun()
+    defer { run.cleanUps.run() }
+    let plan = try scenario.description.plan(
+      for: ScenarioWishes(entries: [entries], against: against, pairs: 1, seconds: 0.3))
+    let measures = try scenario.measure(plan, in: run)
+    #expect(measures.allSatisfy { $0.lost == 0 && $0.ours > 0 })
+    return measures.map(\.subject)
+  }
+
+  @Test func aCrowdOutlastsTwoRestartsAndLeavesNothingElse() throws {
+    #expect(
+      try names(CrowdScenario.self, entries: 2, against: [])
+        == ["crowd.stop, 2 containers", "crowd.kill, 2 containers"])
+  }
+}
+
+@Suite struct MarkdownPageTests {
+  private var report: Report {
+    var fast = Measure(name: "encap", size: 64, ours: 2e6, unit: "frames/s", lost: 0)
+    (fast.against, fast.theirs) = ("a|<b>", 1e6)
+    fast.ratio = .init(median: 2, min: 1.5, max: 2.5, pairs: 3)
+    let void = Measure(name: "encap", size: 512, ours: 1, unit: "frames/s", lost: 1)
+    let other = Measure(name: "decap", size: 64, ours: 1e6, unit: "frames/s", lost: 0)
+    return Report(machine: MachineWatch().report(), measures: [fast, void, other])
+  }
+
+  private func filled(_ text: String) throws -> String {
+    try MarkdownPage(path: "page.md").filled(text, from: report)
+  }
+
+  @Test func onlyWhatIsBetweenTheMarkersIsWritten() throws {
+    let page = try filled("before\n<!-- pktbench: encap -->\nold\n<!-- /pktbench -->\nafter\n")
+    #expect(
+      page == #"""
+        before
+        <!-- pktbench: encap -->
+
+        | what | Weft | against | they | ratio |
+        | --- | --- | --- | --- | --- |
+        | AF_XDP into VXLAN, 64 B | 2.00 Mframes/s | a\|\<b> | 1.00 Mframes/s | \#
+        **2.00** (1.50 to 2.50) |
+
+        <!-- /pktbench -->
+        after
+
+        """#)
+    #expect(try filled(page) == page)
+  }
+
+  @Test(arguments: [
+    "no marker", "<!-- pktbench: encap -->\ntext", "<!-- pktbench: ( -->\n<!-- /pktbench -->",
+    "<!-- pktbench: a -->\nprose\n<!-- pktbench: b -->\n<!-- /pktbench -->",
+  ])
+  func aPageWithWrongMarkersIsRefused(text: String) {
+    #expect(throws: ScenarioError.self) { try filled(text) }
+  }
+}
