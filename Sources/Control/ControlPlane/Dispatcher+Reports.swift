@@ -17,12 +17,16 @@ extension Dispatcher {
     let sum = account.dropFirst().reduce(account.first ?? .none) { $0 + $1 }
     let (underlayReport, underlayProblems) = underlay.report(longestMTU: containers.longestMTU)
     let lossCounts = containers.lossCounts
+    var problems: [String] = underlayProblems + [hostPort.report].compactMap(\.self)
+    problems += addressProblems
+    problems += peers?.problems(at: now) ?? []
+    problems += allocationReport()?.problems ?? []
+    problems += names?.report.problems ?? []
+    problems += firewallProblems
     var report = StatusReport(
       version: Version.text, hostName: options.hostName,
       uptimeSeconds: UInt64(start.duration(to: now).components.seconds),
-      problems: underlayProblems + [hostPort.report].compactMap(\.self) + addressProblems
-        + (peers?.problems(at: now) ?? []) + (allocationReport()?.problems ?? [])
-        + (names?.report.problems ?? []) + firewallProblems,
+      problems: problems,
       underlay: underlayReport, overlayMTU: UInt32(clamping: underlay.overlayMTU),
       workers: workers.enumerated().map { index, worker in
         WorkerReport(index, worker, loadPercent: loads.percent(of: index))
