@@ -50,11 +50,23 @@ struct ClusterServicePlanTests {
     #expect(plan().entrances.map(\.isSilent) == [false, false, false])
   }
 
-  @Test mutating func restrictedAddressIsThePacketFiltersAlone() {
+  @Test mutating func restrictedAddressIsThereForItsSourcesAlone() {
     service.restriction = .init(of: [read("203.0.113.8")], to: [read("192.0.2.0/24")])
-    #expect(frontends(plan()).count == 2)
+    #expect("\(plan().frontends.map(\.clients))" == "[[], [], [192.0.2.0/24]]")
     #expect("\(plan().entrances.map(\.sources))" == "[[], [], [192.0.2.0/24, 203.0.113.8/32], []]")
     #expect(plan(own: "198.51.100.1").entrances[2].sources.count == 1)
+  }
+
+  @Test mutating func endpointThatStillServesKeepsItsFlowsOfUDP() {
+    let leaving = ClusterService.Endpoint(read("10.32.0.3:81"), isReady: false, isTerminating: true)
+    service.ports[0].endpoints.append(leaving)
+    #expect(plan().frontends[0].replicas.map(\.weight) == [1])
+    service.ports[0].transport = .udp
+    #expect(plan().frontends[0].replicas.map(\.weight) == [1, 0])
+    for entrance in plan().entrances {
+      #expect(
+        entrance.targets[leaving.address] == nil && entrance.keepers.contains(leaving.address))
+    }
   }
 
   @Test mutating func sctpIsThePacketFiltersAlone() {

@@ -75,7 +75,10 @@ struct FilterBed {
   }
 
   /// Has port 80 of two services lead to port 8080 of stations with these weights.
-  func serve(_ weights: [Int: UInt16], _ choice: Frontend.Choice = .roundRobin, affinity: Int = 0) {
+  func serve(
+    _ weights: [Int: UInt16], _ choice: Frontend.Choice = .roundRobin, affinity: Int = 0,
+    clients: [IPv4Prefix] = []
+  ) {
     let replicas = weights.map {
       Frontend.Replica(Self.socket(($0.key, 8080)), mac: stationMAC($0.key), weight: $0.value)
     }
@@ -83,7 +86,7 @@ struct FilterBed {
       [(0, true), (0, false), (1, false)].map {
         Frontend(
           Self.socket((Self.service + $0, 80)), isUDP: $1, choice: choice, replicas: replicas,
-          affinitySeconds: affinity)
+          affinitySeconds: affinity, clients: clients)
       })
     commit()
   }

@@ -94,6 +94,34 @@ struct FrontendTests {
     #expect(try receivers(pausing: 0) == [0])
   }
 
+  @Test func affinityLeadsNoNewConnectionToAReplicaWithoutWeight() throws {
+    bed.serve([2: 1, 3: 0], affinity: 600)
+    #expect(try bed.send(Bed.frame(client, front)).map(\.key) == [2])
+    bed.serve([2: 0, 3: 1], affinity: 600)
+    #expect(try bed.send(Bed.frame((1, 5), front)).map(\.key) == [3])
+    bed.serve([2: 1, 3: 0], affinity: 600)
+    #expect(try bed.send(Bed.frame((1, 6), front)).map(\.key) == [2])
+    #expect(try bed.send(Bed.frame((1, 5), front)).map(\.key) == [3])
+  }
+
+  @Test(arguments: [.random, .clientHash] as [Frontend.Choice])
+  func aFrontendForSomeClientsIsNoneForOthers(choice: Frontend.Choice) throws {
+    func served(_ clients: IPv4Prefix...) throws -> [Int] {
+      bed.serve([2: 1, 4: 1], choice, affinity: 9, clients: clients)
+      return try [0, 1, 3].filter {
+        try [[2], [4]].contains(bed.send(Bed.frame(($0, 7), front)).map(\.key))
+      }
+    }
+    func around(_ station: Int, _ length: UInt8) -> IPv4Prefix {
+      IPv4Prefix(Bed.socket((station, 0)).address, clamping: length)
+    }
+    #expect(try served(around(1, 32)) == [1])
+    #expect(try served(around(3, 32), around(0, 32), read("255.0.0.0/8")) == [0, 3])
+    #expect(try served(around(1, 32), around(0, 32), read("0.0.0.0/8")) == [0, 1])
+    #expect(try served(around(1, 32), around(1, 16)) == [0, 1, 3])
+    #expect(try served(read("203.0.113.0/24")) == [])
+  }
+
   @Test func aReplicaReachesItself() throws {
     let seen: Bed.End = (Bed.service, 999)
     #expect(try bed.send(Bed.frame((2, 999), front, 2)) == [2: Bed.frame(seen, replica, 2)])

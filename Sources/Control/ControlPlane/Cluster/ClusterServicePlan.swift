@@ -40,6 +40,9 @@ struct ClusterServicePlan {
         addFrontend(at: service.clusterIP, port, to: inner, station)
       }
       for address in service.externalIPs { addFrontend(at: address, port, to: all, station) }
+      for address in service.restriction?.addresses ?? [] {
+        addFrontend(at: address, port, to: all, for: service.restriction?.sources ?? [], station)
+      }
       if node.replacesProxy { addEntrances(port, inner: inner, all: all) }
     }
   }
@@ -52,17 +55,22 @@ struct ClusterServicePlan {
   /// What gets no frontend is left to the packet filter.
   private mutating func addFrontend(
     at address: IPv4Address, _ port: ClusterService.Port, to servers: [ClusterService.Endpoint],
-    _ station: (IPv4Address) -> MACAddress?
+    for clients: [IPv4Prefix] = [], _ station: (IPv4Address) -> MACAddress?
   ) {
-    let replicas: [Frontend.Replica] = servers.compactMap { one in
+    var replicas: [Frontend.Replica] = servers.compactMap { one in
       station(one.address.address).map { Frontend.Replica(one.address, mac: $0) }
     }
     // A frontend without replicas refuses, which is right only if there is no endpoint anywhere.
     guard port.transport != .sctp, !replicas.isEmpty || port.endpoints.isEmpty else { return }
+    for one in port.keepers(beside: servers) {
+      guard let mac = station(one.address) else { continue }
+      replicas.append(Frontend.Replica(one, mac: mac, weight: 0))
+    }
     frontends.append(
       Frontend(
         SocketAddress(address, port: port.port), isUDP: port.transport == .udp, choice: .random,
-        replicas: replicas, answersARP: false, affinitySeconds: affinitySeconds ?? 0))
+        replicas: replicas, answersARP: false, affinitySeconds: affinitySeconds ?? 0,
+        clients: clients))
   }
 
   private mutating func addEntrances(
@@ -76,10 +84,12 @@ struct ClusterServicePlan {
       }
     let own: Entrance.Key = Entrance.Key(service.clusterIP, port: port.port, transport)
     let affinity = affinitySeconds.map { Entrance.Affinity(group: own, seconds: $0) }
+    let serving: Set<SocketAddress> = Set(port.keepers(beside: []))
     func entrance(_ key: Entrance.Key, to targets: [SocketAddress: UInt16]) -> Entrance {
       var entrance: Entrance = Entrance(key)
       (entrance.targets, entrance.choice, entrance.affinity) = (targets, .random, affinity)
       (entrance.isSilent, entrance.isOfKubernetes) = (!port.endpoints.isEmpty, true)
+      entrance.keepers = serving
       return entrance
     }
     let targets: [SocketAddress: UInt16] = Self.targets(all)
@@ -107,6 +117,18 @@ struct ClusterServicePlan {
 
   private static func targets(_ servers: [ClusterService.Endpoint]) -> [SocketAddress: UInt16] {
     Dictionary(servers.map { ($0.address, 1) }) { first, _ in first }
+  }
+}
+
+extension ClusterService.Port {
+  /// The other endpoints, which keep their flows of UDP as long as they serve.
+  ///
+  /// One that gets no new ones gives way to those that do where a frontend has no room for all.
+  fileprivate func keepers(beside servers: [ClusterService.Endpoint]) -> [SocketAddress] {
+    guard transport == .udp, endpoints.count > servers.count else { return [] }
+    let chosen: Set<SocketAddress> = Set(servers.map(\.address))
+    let others: [SocketAddress] = endpoints.map(\.address).filter { !chosen.contains($0) }
+    return Array(others.prefix(max(Frontend.replicaCountMax - servers.count, 0)))
   }
 }
 

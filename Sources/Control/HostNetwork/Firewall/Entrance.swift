@@ -64,6 +64,8 @@ package struct Entrance: Equatable, Sendable {
   /// If set, these get the connections of machines outside instead and see their addresses, as
   /// they answer through this host; without one such connections are dropped.
   package var localTargets: [SocketAddress: UInt16]?
+  /// Who keeps the flows of UDP that it has, also if it is no target.
+  package var keepers: Set<SocketAddress> = []
   /// How a target is found.
   package var choice: Choice = .roundRobin
   /// Nil: each connection finds its own.
@@ -86,9 +88,9 @@ package struct Entrance: Equatable, Sendable {
   /// Whether it is a port of the host that is left to a program which listens there.
   var yieldsToPrograms: Bool { key.address == nil && !isOfKubernetes }
 
-  /// Whether some client may be sent there.
+  /// Whether some client's flow may lead there.
   func leads(to target: SocketAddress) -> Bool {
-    targets[target] != nil || localTargets?[target] != nil
+    targets[target] != nil || localTargets?[target] != nil || keepers.contains(target)
   }
 }
 

@@ -9,7 +9,7 @@ extension Frontend {
 
   /// As `FilterTables` reads it; the order of `replicas` does not matter.
   ///
-  /// If it chooses by a hash, its last word is left for the place of the table.
+  /// If it chooses by a hash, the word at `tableWord` is left for the place of the table.
   var compiled: (words: [UInt64], table: MaglevTable?) {
     let all = replicas.sorted { $0.key < $1.key }.prefix(Self.replicaCountMax)
     let unit = max(all.reduce(0) { Self.divisor($0, Int($1.weight)) }, 1)
@@ -29,10 +29,28 @@ extension Frontend {
       case .connectionHash: .connectionHash
       case .clientHash: .clientHash
       }
-    words[0] = pair(affinitySeconds << 8 | Int(way.rawValue), all.count)
+    let flag: Int = clients.isEmpty ? 0 : FilterTables.restrictedFlag
+    words[0] = pair(flag | affinitySeconds << 8 | Int(way.rawValue), all.count)
     words[1] = pair(stride, total)
-    guard way == .connectionHash || way == .clientHash else { return (words, nil) }
-    return (words + [0], MaglevTable(all))
+    let hashes: Bool = way == .connectionHash || way == .clientHash
+    guard hashes || flag != 0 else { return (words, nil) }
+    return (words + [0] + clientWords, hashes ? MaglevTable(all) : nil)
+  }
+
+  /// The index of the word after its replicas.
+  var tableWord: Int { 3 + min(replicas.count, Self.replicaCountMax) * 2 }
+
+  /// Of ranges that begin at one address the last counts.
+  private var clientWords: [UInt64] {
+    guard !clients.isEmpty else { return [] }
+    var (ranges, end): ([UInt64], Int) = ([0], 0)
+    for one in clients.sorted(by: { ($0.network, $0.length) < ($1.network, $1.length) })
+    where one.network.bits >= end {
+      end = Int(one.broadcast.bits) + 1
+      ranges.append(pair(Int(one.network.bits), 1))
+      if end <= UInt32.max { ranges.append(pair(end, 0)) }
+    }
+    return [UInt64(ranges.count)] + ranges
   }
 
   /// The greatest one that both have.

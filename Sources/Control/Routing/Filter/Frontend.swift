@@ -52,11 +52,13 @@ public struct Frontend: Hashable, Sendable {
   public let answersARP: Bool
   /// For how many seconds after its last new connection a client keeps its replica; 0: not at all.
   public let affinitySeconds: Int
+  /// Who it is there for, everybody if empty; the frames of others pass as they are.
+  public let clients: [IPv4Prefix]
 
   /// Describes a frontend.
   public init(
     _ address: SocketAddress, isUDP: Bool, choice: Choice, replicas: [Replica],
-    answersARP: Bool = true, affinitySeconds: Int = 0
+    answersARP: Bool = true, affinitySeconds: Int = 0, clients: [IPv4Prefix] = []
   ) {
     self.address = address
     self.isUDP = isUDP
@@ -64,5 +66,6 @@ public struct Frontend: Hashable, Sendable {
     self.replicas = replicas
     self.answersARP = answersARP
     self.affinitySeconds = min(max(affinitySeconds, 0), 1 << 20)
+    self.clients = clients
   }
 }

@@ -65,7 +65,7 @@ struct TargetImage {
         tables[table] = append(old?.words(of: table) ?? table.words)
         room -= table.wordCount
       }
-      own[own.count - 1] = pair(table.width, tables[table]?.lowerBound ?? 0)
+      own[frontend.tableWord] = pair(table.width, tables[table]?.lowerBound ?? 0)
       if tables[table] == nil { withoutTable.append(frontend.address) }
     }
     frontends[frontend.key] = frontend

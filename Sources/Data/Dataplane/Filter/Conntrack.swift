@@ -110,7 +110,7 @@ struct Conntrack: BitwiseCopyable {
     _ key: ConnectionKey, _ hop: Hop, insteadOf old: Connection? = nil,
     isBalanced: Bool = true
   ) -> Decision {
-    var target = direction == .egress ? tables.target(key.remote, transport: key.transport) : 0
+    var target = direction == .egress ? tables.target(of: key) : 0
     if !isBalanced { target = min(target, 1) }
     var (real, receiver) = (key, hop.receiver)
     if target > 1, let replica = replica(of: target, for: key) {
@@ -184,7 +184,7 @@ struct Conntrack: BitwiseCopyable {
     var kept: (address: SocketAddress, mac: MACAddress)?
     if let known = connections.find(asked, .egress) {
       let address = known.translation.remote
-      if let mac = tables.station(of: address, behind: frontend) { kept = (address, mac) }
+      kept = tables.station(of: address, behind: frontend, isNew: true).map { (address, $0) }
       if kept != nil, known.receiver == timeout {
         connections.mark(known.slot, Mark.seen)
         return kept

@@ -17,11 +17,13 @@ public import Inet
 ///   does; each rule's decision; the sets. A decision is 0, or the number of the rule that refuses.
 /// - **Targets**, a hash table with linear probing: a key, and 1 or the place of a frontend, a
 ///   server or a gateway.
-/// - **A frontend**: the pair of its `Choice`, below its seconds of affinity from bit 8 on, and its
-///   replicas' number; the pair of a stride and the sum of weights; connections so far, which alone
-///   changes; for each replica the pair of the weights before it and its address, and its MAC
-///   address above its port; for a hash the pair of the bits of an entry and the place of its table
-///   of Maglev, or 0 if it has none.
+/// - **A frontend**: the pair of its `Choice`, below its seconds of affinity from bit 8 on and
+///   `restrictedFlag`, and its replicas' number; the pair of a stride and the sum of weights;
+///   connections so far, which alone changes; for each replica the pair of the weights before it
+///   and its address, and its MAC address above its port; for a hash or with that flag the pair of
+///   the bits of an entry and the place of its table of Maglev, or 0 if it has none; with the flag
+///   the number of ranges of addresses, and for each in order the pair of its beginning and 1 if
+///   they are clients.
 /// - **A server**: the pair of the network and the mask of the clients that it has a route to.
 /// - **A gateway**: the number of its addresses, and each of them.
 /// - **A table of Maglev**: `maglevLength` numbers of replicas, the first lowest in its word.
@@ -54,6 +56,8 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   /// Entries of a table of Maglev: a prime, and the same for any number of replicas.
   public static var maglevLength: Int { 16_381 }
+  /// Marks a frontend that is there for some clients only.
+  @inlinable public static var restrictedFlag: Int { 1 << 31 }
   /// What ARP says of a frontend's address; no station has it.
   public static var frontendMAC: MACAddress { MACAddress(bits: 0x0277_6566_7453) }
 
@@ -172,6 +176,15 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     place(of: Self.key(of: address, transport: transport))
   }
 
+  /// The same for a client, to which a frontend that is for others only is nobody.
+  public func target(of key: ConnectionKey) -> Int {
+    let place = target(key.remote, transport: key.transport)
+    guard place > 1, pair(place).0 & Self.restrictedFlag != 0 else { return place }
+    let list = place &+ 4 &+ pair(place).1 &* 2
+    let range = search(Int(key.local.address.bits), from: list &+ 1, count: pair(list).1)
+    return pair(range).1 == 0 ? 0 : place
+  }
+
   @inline(__always)
   private func place(of key: UInt64) -> Int {
     let (start, mask) = (pair(Head.targets.rawValue).1, pair(Head.targetMask.rawValue).1)
@@ -215,13 +228,22 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   }
 
   /// How long after its last new connection a client keeps its replica; 0 without affinity.
-  public func affinitySeconds(of frontend: Int) -> Int { pair(frontend).0 >> 8 }
+  public func affinitySeconds(of frontend: Int) -> Int {
+    (pair(frontend).0 & ~Self.restrictedFlag) >> 8
+  }
 
-  /// The MAC address of one of a frontend's replicas; nil if it is none.
-  public func station(of address: SocketAddress, behind frontend: Int) -> MACAddress? {
-    for index in 0..<pair(frontend).1 {
-      let one = replica(at: frontend &+ 3 &+ index &* 2)
-      if one.address == address { return one.mac }
+  /// The MAC address of one of a frontend's replicas; nil if it is none, or has no weight although
+  /// the connection `isNew`.
+  public func station(
+    of address: SocketAddress, behind frontend: Int, isNew: Bool = false
+  ) -> MACAddress? {
+    let count = pair(frontend).1
+    for index in 0..<count {
+      let place = frontend &+ 3 &+ index &* 2
+      let one = replica(at: place)
+      guard one.address == address else { continue }
+      let end = index &+ 1 < count ? pair(place &+ 2).0 : pair(frontend &+ 1).1
+      return isNew && end == pair(place).0 ? nil : one.mac
     }
     return nil
   }
@@ -229,7 +251,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   /// Whether a station's connection leads where a new one might.
   public func isCurrent(_ connection: Connection) -> Bool {
     let (asked, reached) = (connection.key.remote, connection.translation.remote)
-    let frontend = target(asked, transport: connection.key.transport)
+    let frontend = target(of: connection.key)
     guard frontend > 1 else { return asked == reached }
     guard let mac = station(of: reached, behind: frontend) else { return false }
     return mac == connection.receiver || asked == reached
