@@ -14,7 +14,7 @@ internal import Mesh
 /// (`ContainerFindings`), and what is missing is done.
 struct Containers: Part {
   /// Containers that are looked at in a second without a reason, one after the other.
-  private static let looksPerSecond = 32
+  private static let looksPerSecond = 8
 
   private let surroundings: Surroundings
   /// Those of the file as it was at the start, for ports that are taken over.
