@@ -58,6 +58,16 @@ public struct FrameMemory: ~Copyable {
     unsafe successors.deallocate()
   }
 
+  /// Has the kernel provide the pages of the 1,024 chunks that are taken first; all are still free.
+  ///
+  /// The first frames would wait for that, in a virtual machine up to 40 ms for each huge page. The
+  /// worker's own thread is to call it, so that the pages are of its NUMA node.
+  func prefault() {
+    for chunk in 0..<min(chunkCount, 1024) {
+      unsafe base.storeBytes(of: 0, toByteOffset: chunk &* UMEM.chunkLength, as: UInt8.self)
+    }
+  }
+
   /// The address of a free chunk's first byte, or nil if there is none.
   @inline(__always)
   public mutating func take() -> UInt32? {

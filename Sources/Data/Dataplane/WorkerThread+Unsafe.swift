@@ -57,6 +57,7 @@ final class WorkerThread: @unchecked Sendable {
 
   /// The loop: breathe, and between breaths spin, pause or sleep as the policy says.
   private static func run(_ box: Box) {
+    box.worker.memory.prefault()
     var started = cintrinsics_ticks()
     while !box.worker.isStopping {
       let drawn = box.worker.breathe()
