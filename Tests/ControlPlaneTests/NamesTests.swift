@@ -146,6 +146,31 @@ import Testing
     #expect(lookUp("c7", dispatcher) == [])
   }
 
+  @Test func wrongClockIsReportedWhileItIsHeardAndChangesNoDigest() throws {
+    var other = NameRegistry(name: peer, random: SeededGenerator(seed: 1))
+    try other.add("c7.weave.local", read("10.32.0.7"), for: "c7")
+    var dispatcher = try dispatcher(targets: ["host-b"])
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    let channel = GossipChannel("nameserver")
+    func digest() -> GossipDigest? {
+      var outbox = Outbox()
+      dispatcher.names?.hear(.digestWanted(channel), at: MeshInstant(nanoseconds: 0), &outbox)
+      guard case .digest(_, let digest)? = outbox.next() else { return nil }
+      return digest
+    }
+    let before = try #require(digest())
+    let later = Int64(dispatcher.surroundings.wallClock()) + 3600
+    for payload in other.state(of: .names, wallClock: later) {
+      dispatcher.pass(
+        .heard(GossipMessage(payload, on: channel, by: .gossip, source: peer, neighbour: peer)))
+    }
+    #expect(digest() == before)
+    for isNamed in [true, false] {
+      dispatcher.pass(.minute)
+      #expect(dispatcher.namesReport(withRemoved: false)?.problems.count == (isNamed ? 1 : 0))
+    }
+  }
+
   @Test func balancingIsWrittenDownAndHolds() throws {
     var dispatcher = try dispatcher()
     let address: IPv4Address = read("10.32.0.1")

@@ -69,6 +69,25 @@ import Testing
       ])
   }
 
+  @Test mutating func eachFurtherNeighbourHasTwiceTheTime() throws {
+    let links = [join(2), join(3), join(4)]
+    for link in links { try say(.total(Tally.channel, 77, wantsAnswer: false), on: link) }
+    bench.wait(.seconds(5))
+    #expect(try links.map { try questions(on: $0).count } == [1, 1, 0])
+    bench.wait(.seconds(1))
+    #expect(try questions(on: links[2]).count == 1)
+  }
+
+  @Test mutating func hostThatPullsTellsItsTotalAfterwards() throws {
+    let links = [join(2), join(3)]
+    try say(.total(Tally.channel, 77, wantsAnswer: false), on: links[0])
+    try say(.total(Tally.channel, 77, wantsAnswer: true), on: links[1])
+    #expect(bench.takeHeard(on: links[1]).isEmpty)
+    try say(.pulled(Tally.channel, 77), on: links[0])
+    let first = try DigestMessage(bench.takeHeard(on: links[1]).first?.payload ?? [])
+    #expect(first == .total(Tally.channel, 0, wantsAnswer: false))
+  }
+
   @Test mutating func peerWithoutDigestsGetsWholeStatesAndNothingNew() throws {
     if let input = bench.tally?.count() { bench.give(input) }
     let link = bench.join(2)

@@ -31,7 +31,7 @@ struct Names: Part {
   private var places: ResolverPlaces
   private var common: Set<CommonName> = []
   /// Peers whose names are not taken, as their clocks differ too much, with the reason.
-  private var strangeClocks: [PeerName: String] = [:]
+  private var strangeClocks: StrangeClocks = StrangeClocks()
   /// The host's own addresses on the overlay.
   private var overlayAddresses: [IPv4Address] = []
 
@@ -163,14 +163,11 @@ struct Names: Part {
     case .digestWanted(let wanted):
       guard let channel = NameChannel(wanted) else { return }
       let digest: GossipDigest = digests.digest(of: channel, in: registry, wallClock: wallClock)
-      // Only a message shows that a neighbour's clock is right again.
-      let isListening: Bool = channel == .names && !strangeClocks.isEmpty
-      return outbox.tell(
-        .digest(wanted, isListening ? digest.unlikeOthers(than: registry.name) : digest))
+      return outbox.tell(.digest(wanted, digest))
     case .peersFound(let peers): registry.peersFound(peers)
     case .peersForgotten(let peers):
       registry.peersForgotten(peers)
-      for peer in peers { strangeClocks[peer] = nil }
+      for peer in peers { strangeClocks.forget(peer) }
     case .attached(let report):
       follow(container(of: report), report.addresses, behind: report.hostInterface)
     case .detached(let report, _): forget(report)
@@ -189,6 +186,7 @@ struct Names: Part {
     case .nameServer(let note): condition.note(note, surroundings.logger)
     case .minute:
       registry.sweep(wallClock: wallClock)
+      strangeClocks.age()
       removeThoseOfTheHost()
     case .due: registry.isComplete = registry.isComplete || exchange.isOver(at: now.time)
     default: return
@@ -212,13 +210,12 @@ struct Names: Part {
         return outbox.tell(.refuse(message, problem: error.description))
       }
       // Frames still pass: that is worth more than names.
-      let peer = message.neighbour
-      if strangeClocks.updateValue("\(peer): \(error)", forKey: peer) == nil {
+      if strangeClocks.note(error, of: message.neighbour) {
         surroundings.logger.warning("names are not taken", metadata: ["problem": "\(error)"])
       }
       return
     }
-    if channel == .names { strangeClocks[message.neighbour] = nil }
+    if channel == .names { strangeClocks.forget(message.neighbour) }
     if channel == .names { exchange.hear(at: now.time) }
   }
 
@@ -496,7 +493,7 @@ extension Names {
     report.ownCount = registry.ownCount
     report.queries = server.map { QueryReport($0.counts) } ?? QueryReport()
     report.problems =
-      places.problems + condition.problems + strangeClocks.sorted { $0.key < $1.key }.map(\.value)
+      places.problems + condition.problems + strangeClocks.problems
     for share in server?.usedUpShares ?? [] {
       let name = registry.table.name(of: share.client)?.description
       report.problems.append(share.sentence(name: name))

@@ -35,6 +35,8 @@ struct DigestExchange: Sendable {
   /// Those of them whom the owner is answering.
   private var served: [PeerName] = []
   private var pull: Pull?
+  /// Pulls in a row that were not answered in time.
+  private var lateCount: Int = 0
   private var isDigestNeeded: Bool = false
   private var isOwnerAsked: Bool = false
 
@@ -80,6 +82,7 @@ struct DigestExchange: Sendable {
   mutating func hear(pulled total: UInt64, from neighbour: PeerName) {
     guard pull?.neighbour == neighbour else { return }
     pull?.after = total
+    lateCount = 0
     isDigestNeeded = true
   }
 
@@ -92,8 +95,13 @@ struct DigestExchange: Sendable {
   }
 
   /// Goes on to the next neighbour if one takes too long.
+  ///
+  /// That one gets twice the time: on a slow link the first answer is still arriving, and each
+  /// further one shares the link with it.
   mutating func advance(now: MeshInstant) {
-    if deadline.isDue(now) { (pull, isDigestNeeded) = (nil, true) }
+    if deadline.isDue(now) {
+      (pull, isDigestNeeded, lateCount) = (nil, true, min(lateCount + 1, 4))
+    }
   }
 
   /// Takes the owner's digest.
@@ -112,13 +120,16 @@ struct DigestExchange: Sendable {
       totals[index].wantsAnswer = false
       hearers[totals[index].neighbour] = hearers[totals[index].neighbour] ?? false
     }
+    // A host that is behind catches up first, or all its neighbours would pull what is outdated.
+    guard pull == nil else { return steps }
     for (neighbour, wantsAnswer) in hearers.sorted(by: { $0.key < $1.key }) {
       steps.append(.send(.total(channel, own.total, wantsAnswer: wantsAnswer), to: neighbour))
     }
     hearers = [:]
-    guard pull == nil, !totals.isEmpty else { return steps }
+    guard !totals.isEmpty else { return steps }
     let next: PeerName = totals.removeFirst().neighbour
-    pull = Pull(neighbour: next, until: now.advanced(by: MeshTiming.answer), before: own.total)
+    let until: MeshInstant = now.advanced(by: MeshTiming.answer * (1 << lateCount))
+    pull = Pull(neighbour: next, until: until, before: own.total)
     return steps + [.send(.pull(channel, own), to: next)]
   }
 
