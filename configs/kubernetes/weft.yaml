@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 2758125438
+# 'make manifests' renders this from charts/weft. Checksum of both: 3378918193
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -68,7 +68,8 @@ spec:
     matchLabels: {app.kubernetes.io/name: weft}
   updateStrategy:
     type: RollingUpdate
-    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
+    # The new weftd starts beside the old one, and takes its place when it is ready.
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   # Time for a pod that fails to show it, before the next node gets one.
   minReadySeconds: 5
   template:

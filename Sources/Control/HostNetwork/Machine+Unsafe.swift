@@ -2,6 +2,7 @@
 
 internal import CLinux
 internal import Forwarding
+internal import FoundationEssentials
 internal import Glibc
 package import Inet
 
@@ -60,6 +61,25 @@ package struct Machine: Sendable {
   package func restrict(to cores: [Int]) {
     let numbers = cores.map { UInt32($0) }
     _ = unsafe clinux_restrict_thread(numbers, numbers.count)
+  }
+
+  /// Runs this program anew in this process, with the cores and files of its first start; returns
+  /// only if that fails.
+  package func restartProcess() -> SystemError {
+    restrict(to: cores)
+    let files: FileManager = FileManager.default
+    for name in (try? files.contentsOfDirectory(atPath: "/proc/self/fd")) ?? [] {
+      if let open = Int32(name), open > 2 { _ = fcntl(open, F_SETFD, FD_CLOEXEC) }
+    }
+    // Dispatch blocks the signals that it has taken in the thread that they came to.
+    var signals = sigset_t()
+    unsafe sigemptyset(&signals)
+    unsafe sigaddset(&signals, SIGHUP)
+    unsafe pthread_sigmask(SIG_SETMASK, &signals, nil)
+    // By its own path, from which the process has its name.
+    let path: String = (try? files.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
+    unsafe execv(path, CommandLine.unsafeArgv)
+    return SystemError(call: "execv", errno: errno, subject: path)
   }
 
   /// Has SIGHUP wait until somebody asks for it, in this thread and those it starts from now on,

@@ -21,6 +21,14 @@ internal import UnixSignals
 
 /// A running weftd.
 package struct Daemon: Sendable {
+  /// Why it runs no more.
+  package enum Ending: Sendable {
+    /// It was stopped or replaced.
+    case done
+    /// It was replaced by one that has ended, and is to start again.
+    case needed
+  }
+
   /// The version `--version` prints.
   package static var version: String { Version.text }
 
@@ -90,7 +98,7 @@ package struct Daemon: Sendable {
   /// keep. If it `isRolling` it stays, idle, after it was replaced.
   package func run(
     replacing predecessor: Predecessor? = nil, isRolling: Bool = false
-  ) async throws(DaemonError) {
+  ) async throws(DaemonError) -> Ending {
     let readiness: ReadyFile? = isRolling ? ReadyFile() : nil
     configuration.remarks.log(to: logger)
     warnIfNoCoreIsLeft()
@@ -132,15 +140,28 @@ package struct Daemon: Sendable {
       try await ServiceGroup(configuration: group).run()
     } catch {
       _ = watch?.end()
-      await control.abandon()
+      if predecessor == nil {
+        await control.abandon()
+      } else {
+        // The host was served, and the kernel is to go on as after a crash.
+        await control.retire()
+        await control.vanish()
+      }
       throw DaemonError(.unavailable, "the API cannot be served at api.socket: \(error)")
     }
-    guard let successor = watch?.end() else { return await control.stop() }
+    guard let successor = watch?.end() else {
+      await control.stop()
+      return .done
+    }
     logger.notice("handing over")
-    let signals = isRolling ? await UnixSignalsSequence(trapping: .sigterm, .sigint) : nil
-    try await successor.follow(
-      control, canOverlap: canOverlap && found.fastPathObstacle == nil, release: claim.release)
-    if let signals { try await idle(until: signals) }
+    let standby: Standby? = isRolling ? await Standby(logger: logger) : nil
+    do {
+      try await successor.follow(
+        control, canOverlap: canOverlap && found.fastPathObstacle == nil, release: claim.release)
+    } catch {
+      guard isRolling else { throw error }
+    }
+    return await standby?.wait() ?? .done
   }
 
   /// Nil if there can be no socket for it; a successor then stops this daemon by SIGTERM.
@@ -149,29 +170,6 @@ package struct Daemon: Sendable {
       logger.warning("an upgrade will lose frames", metadata: ["problem": "\(error)"])
       return nil
     }
-  }
-
-  /// Waits for a signal, as a kubelet would start a container again that ends, which would take the
-  /// host back; throws once that is wanted, as nobody serves it.
-  private func idle(until signals: UnixSignalsSequence) async throws(DaemonError) {
-    let isDeserted: Bool = await withTaskGroup(of: Bool.self) { group in
-      group.addTask {
-        for await _ in signals { break }
-        return false
-      }
-      group.addTask {
-        var missedCount: Int = 0
-        while missedCount < 3, (try? await Task.sleep(for: .seconds(1))) != nil {
-          missedCount = HostClaim.isTaken ? 0 : missedCount + 1
-        }
-        return true
-      }
-      defer { group.cancelAll() }
-      return await group.next() ?? false
-    }
-    guard isDeserted else { return }
-    throw DaemonError(
-      .failed, "the weftd that took this one's place has ended; start this one again")
   }
 
   /// Whether the workers of two daemons can run at once: XDP and DPDK leave an interface to one.

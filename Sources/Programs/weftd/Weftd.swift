@@ -79,7 +79,7 @@ struct Weftd: ParsableCommand {
   @Flag(
     help: """
       For a DaemonSet: take the place of whichever weftd serves here, and after being replaced \
-      wait for SIGTERM.
+      stand by until SIGTERM.
       """)
   var rolling: Bool = false
 
@@ -178,22 +178,26 @@ struct Weftd: ParsableCommand {
       try rolling
       ? Predecessor.serving(at: configuration.api.socket)
       : replace.map { try Predecessor(process: $0) }
-    try wait(for: daemon, replacing: predecessor)
+    guard try wait(for: daemon, replacing: predecessor) == .needed else { return }
+    throw DaemonError(.failed, "it cannot start again: \(machine.restartProcess()); start it anew")
   }
 
   /// Runs the daemon to its end; only from here on are there other threads.
-  private func wait(for daemon: Daemon, replacing predecessor: Predecessor?) throws {
+  private func wait(
+    for daemon: Daemon, replacing predecessor: Predecessor?
+  ) throws -> Daemon.Ending {
     let done = DispatchSemaphore(value: 0)
-    let outcome = Mutex<DaemonError?>(nil)
+    let outcome = Mutex<Result<Daemon.Ending, DaemonError>>(.success(.done))
     Task { [rolling] in
       do throws(DaemonError) {
-        try await daemon.run(replacing: predecessor, isRolling: rolling)
+        let ending = try await daemon.run(replacing: predecessor, isRolling: rolling)
+        outcome.withLock { $0 = .success(ending) }
       } catch {
-        outcome.withLock { $0 = error }
+        outcome.withLock { $0 = .failure(error) }
       }
       done.signal()
     }
     done.wait()
-    if let error = outcome.withLock({ $0 }) { throw error }
+    return try outcome.withLock { $0 }.get()
   }
 }

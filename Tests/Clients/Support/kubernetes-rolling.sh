@@ -44,10 +44,36 @@ roll_under_traffic() {
   ! in_pod far nc -z -w 1 "$(address_of web)" 80 || fail "what a policy refused passes"
 }
 
+# The new weftd is killed whenever it has taken over: the old pods stay, and the rollout waits.
+roll_to_failure() {
+  local old node process kills=0 since
+  local -A serving
+  old=$(weft_pods | cut -d ' ' -f 1)
+  for node in a b; do serving[$node]=$(on $node pgrep -x weftd); done
+  begin_flow stream far stream 10.96.0.90 8080
+  await_flows
+  system rollout restart daemonset/weft >/dev/null
+  kill_successors() {
+    for node in a b; do
+      for process in $(on $node pgrep -x weftd | grep -vx "${serving[$node]}"); do
+        on $node test -e "/proc/$process/root/run/probes/weftd" || continue
+        on $node kill -KILL "$process" && kills=$((kills + 1))
+      done
+    done
+    ((kills > 0))
+  }
+  within 120 kill_successors
+  # Longer than an unready pod takes to be noticed.
+  for ((since = SECONDS; SECONDS < since + 50; )); do kill_successors && sleep 0.2; done
+  expect '^2$' grep -cFf <(echo "$old") <(weft_pods | grep '2/2 *Running *0 ')
+  (($(weft_pods | wc -l) == 3)) || fail "the rollout has gone on: $(weft_pods)"
+  within 30 in_pod far nc -z -w 1 10.96.0.90 8080
+  end_flows .
+  roll
+}
+
 try_rolling() {
   local server password
-  system patch daemonset/weft >/dev/null \
-    -p '{"spec": {"updateStrategy": {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}}}'
   serve web 8080
   server=$!
   kube expose pod web --name rolled --port 8080 --cluster-ip 10.96.0.90 >/dev/null
@@ -64,6 +90,8 @@ END
   system delete secret weft >/dev/null
   roll
   roll_under_traffic .
+  say "a weftd that fails after it has taken over stops the rollout"
+  roll_to_failure
   kill "$server"
   kube delete networkpolicy/rolled service/rolled >/dev/null
   system create secret generic weft --from-literal "password=$password" >/dev/null

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import HostNetwork
+internal import Logging
+internal import UnixSignals
+
+/// What is left of a weftd of a DaemonSet after it was replaced.
+///
+/// It may not end: the kubelet would start it again, and it would take the host back. Nor may it
+/// end when its successor has failed: its pod would turn unready, upon which Kubernetes deletes it
+/// and rolls the failing image out to the next node.
+struct Standby {
+  /// Looks in a row that find no weftd before it is needed; a successor claims the host in less.
+  private static let missedCountMax: Int = 10
+  private static let pause: Duration = .milliseconds(200)
+
+  private let logger: Logger
+  private let signals: UnixSignalsSequence
+
+  /// Keeps the signals that come from now on.
+  init(logger: Logger) async {
+    self.logger = logger
+    signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
+  }
+
+  /// Returns at a signal, or once nobody serves the host.
+  func wait() async -> Daemon.Ending {
+    let ending: Daemon.Ending = await withTaskGroup(of: Daemon.Ending.self) { [signals] group in
+      group.addTask {
+        for await _ in signals { break }
+        return .done
+      }
+      group.addTask {
+        var missedCount: Int = 0
+        while missedCount < Self.missedCountMax, (try? await Task.sleep(for: Self.pause)) != nil {
+          missedCount = HostClaim.isTaken ? 0 : missedCount + 1
+        }
+        return .needed
+      }
+      defer { group.cancelAll() }
+      return await group.next() ?? .done
+    }
+    if ending == .needed { logger.warning("the successor has ended: this weftd starts again") }
+    return ending
+  }
+}
