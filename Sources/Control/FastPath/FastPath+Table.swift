@@ -111,7 +111,7 @@ extension FastPath: KernelTable {
     terms.withLock { terms in
       change(&terms)
       programs.lease[0] = cprograms_lease(
-        end: terms.end, attendance_end: terms.pulse == nil ? 0 : Self.attendanceEnd,
+        end: terms.end, attendance_end: terms.attendanceEnd,
         underlay: UInt32(PortIndex.underlay.number),
         is_paused: terms.isOff || terms.isTraced ? 1 : 0,
         punt_device: UInt32(terms.puntPath.near.rawValue),

@@ -37,6 +37,14 @@ package final class FastPath: ForwardingEngine {
     var pulse: (any DispatchSourceTimer)?
     /// Whether filters and maps are left as they are at the end, for a successor.
     var isRetired: Bool = false
+    /// Whether the workers are about to end, and the programs go on.
+    var isLeaving: Bool = false
+
+    /// Until when this process counts as running, by the kernel's clock; 0: for ever.
+    var attendanceEnd: UInt64 {
+      guard pulse != nil else { return 0 }
+      return isLeaving ? DispatchTime.now().uptimeNanoseconds : FastPath.attendanceEnd
+    }
   }
 
   let engine: any PuntPathEngine
@@ -195,7 +203,8 @@ package final class FastPath: ForwardingEngine {
       terms.pulse?.cancel()
       return (terms.puntPath, terms.isRetired)
     }
-    if !isRetired { writeLease { $0.end = 0 } }
+    // After a successor that has failed the programs stand in at once.
+    writeLease { if isRetired { $0.isLeaving = true } else { $0.end = 0 } }
     let kept: [PortIndex] =
       isRetired ? [] : ports.withLock { $0.closeAll() }.filter { keepsPrograms && $0 != .underlay }
     paths.withLock { $0.abandonTunnels() }

@@ -55,7 +55,7 @@ roll_to_failure() {
   system rollout restart daemonset/weft >/dev/null
   kill_successors() {
     for node in a b; do
-      for process in $(on $node pgrep -x weftd | grep -vx "${serving[$node]}"); do
+      for process in $({ on $node pgrep -x weftd || true; } | sed "/^${serving[$node]}$/d"); do
         on $node test -e "/proc/$process/root/run/probes/weftd" || continue
         on $node kill -KILL "$process" && kills=$((kills + 1))
       done
