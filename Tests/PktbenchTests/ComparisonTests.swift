@@ -92,6 +92,21 @@ private func verdict(_ before: Measure, _ after: Measure) -> Difference.Verdict 
     #expect(try status(measure(usual, against: usual)) == 78)
   }
 
+  @Test func aFigureThatIsGoneForAFailureFailsARun() throws {
+    var lossless = try measure(usual)
+    lossless.name += ".none"
+    let before = Report(machine: MachineWatch().report(), measures: [try measure(usual), lossless])
+    var (fewer, failed) = (before, before)
+    fewer.measures.removeLast()
+    failed.failures = ["weftd has ended"]
+    try RunComparison(fewer, before, threshold: 0.05).judge()
+    for after in [fewer, failed] {
+      #expect(throws: ScenarioError.self) {
+        try RunComparison(before, after, threshold: 0.05).judge()
+      }
+    }
+  }
+
   @Test func everyStepOfTheStandardSetHasAPlanWithAndWithoutItsCompetitors() throws {
     let set = StandardSet(pairs: 5, seconds: 0.5)
     #expect(try set.plans(without: []).contains { $0.against.contains("ovs-dpdk") })

@@ -5,10 +5,12 @@
 #include "tester_port.h"
 #include "tester_wire.h"
 
+#include <linux/if_packet.h>
 #include <sched.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 enum {
@@ -72,6 +74,15 @@ void tester_close(struct tester* tester) {
   free(tester);
 }
 
+bool tester_admit_mac(int interface, uint64_t mac) {
+  struct packet_mreq request = {
+      .mr_ifindex = interface, .mr_type = PACKET_MR_UNICAST, .mr_alen = 6};
+  wire_set_big(request.mr_address, 6, mac);
+  // It stays open, and has no protocol, so it gets no frames.
+  const int holder = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0);
+  return !setsockopt(holder, SOL_PACKET, PACKET_ADD_MEMBERSHIP, &request, sizeof request);
+}
+
 uint64_t tester_port_mac(const struct tester* tester) { return tester->port->mac; }
 
 void tester_set_station(struct tester* tester, struct tester_station own) { tester->own = own; }
@@ -123,7 +134,7 @@ void tester_say(struct tester* tester, enum tester_message kind) {
   wire_write_headers(frame, sizeof frame, tester->own, tester->state.other);
   frame[WIRE_KIND] = (uint8_t)kind;
   wire_set_little(frame + WIRE_RUN, 3, tester->order.run);
-  const uint64_t terms[] = {tester->order.flows, tester->is_captured};
+  const uint64_t terms[] = {tester->order.flows, tester->is_captured | (tester->begun != 0) << 8};
   const uint64_t counts[] = {tester->state.sent, tester->state.unsent};
   memcpy(frame + WIRE_WORDS, kind == TESTER_BEGIN ? terms : counts, sizeof terms);
   send_one(tester, frame, sizeof frame);
@@ -150,8 +161,6 @@ void tester_resolve(struct tester* tester, uint32_t next_hop) {
 static void hear_arp(struct tester* tester, const uint8_t* frame) {
   struct tester_station from = {wire_big(frame + WIRE_ARP_SENDER, 6),
                                 (uint32_t)wire_big(frame + WIRE_ARP_SENDER + 6, 4)};
-  if (wire_big(frame + WIRE_ARP_TARGET + 6, 4) != tester->own.address)
-    return;
   if (tester->is_sender && tester->state.other.mac == 0 && from.address == tester->next_hop)
     tester->state.other.mac = from.mac;
   if (wire_big(frame + WIRE_ARP_OPERATION, 2) != WIRE_ARP_REQUEST)
@@ -187,8 +196,9 @@ static void hear_as_receiver(struct tester* tester, const uint8_t* frame, uint32
   struct tester_state* state = &tester->state;
   const uint8_t kind = frame[WIRE_KIND];
   const uint64_t word = wire_little(frame + WIRE_WORDS, 8);
-  // A message of the last run may be late.
-  if (kind == TESTER_BEGIN && state->phase == TESTER_WAITING && run != tester->order.run) {
+  // A message of the last run may be late. A run that is under way began with another receiver.
+  if (kind == TESTER_BEGIN && state->phase == TESTER_WAITING && run != tester->order.run &&
+      !frame[WIRE_WORDS + 9]) {
     tester_prepare(tester, (struct tester_order){.run = run, .flows = (uint32_t)word});
     tester->is_captured = frame[WIRE_WORDS + 8] != 0;
     state->other = (struct tester_station){wire_big(frame + WIRE_SOURCE_MAC, 6),
@@ -287,13 +297,16 @@ static inline enum fate hear(struct tester* tester, const uint8_t* frame, uint32
       return KEPT;
     }
   }
+  if (wire_big(frame + WIRE_TYPE, 8) == WIRE_ARP &&
+      wire_big(frame + WIRE_ARP_TARGET + 6, 4) == tester->own.address) {
+    hear_arp(tester, frame);
+    return KEPT;
+  }
   if (is_for_us && is_in_run && tester->is_captured && (tester->begun || !tester->is_sender) &&
       wire_big(frame + WIRE_SOURCE_MAC, 6) == state->other.mac) {
     count(tester, length, now);
     return LOAD;
   }
-  if (wire_big(frame + WIRE_TYPE, 8) == WIRE_ARP)
-    hear_arp(tester, frame);
   return is_for_us && wire_is_udp(frame) ? FOREIGN_DATAGRAM : KEPT;
 }
 

@@ -105,6 +105,9 @@ struct tester* tester_open_memif(const char* socket, char* sentence);
 
 void tester_close(struct tester*);
 
+/// Has a NIC's filter pass frames for one more MAC address, until this process ends.
+bool tester_admit_mac(int interface, uint64_t mac);
+
 /// The port's own MAC address; 0 if it has none.
 uint64_t tester_port_mac(const struct tester*);
 /// Who it is. It answers ARP for that address.

@@ -18,7 +18,7 @@ struct CompareCommand: ParsableCommand {
 
       EXIT STATUS
         0    nothing has become worse
-        1    something has become worse, or a run is void
+        1    something has become worse, or the later run is void or has failed
         64   the command line is wrong
         78   a file is no result of pktbench, or no measure of the two can be judged
       """)
@@ -57,6 +57,8 @@ struct RunComparison {
   let differences: [Difference]
   /// What bears on them.
   private let notes: [String]
+  /// What the later run has no figure for, as it has failed.
+  private let failures: [String]
 
   init(_ before: Report, _ after: Report, threshold: Double, usesRatios: Bool = true) {
     let earlier: [String: Measure] = Dictionary(before.measures.map { ($0.subject, $0) }) { $1 }
@@ -73,7 +75,15 @@ struct RunComparison {
     if (old.cpu, old.cores, old.kernel) != (new.cpu, new.cores, new.kernel) {
       notes += ["The machines differ:", old.lines[0], new.lines[0]]
     }
-    self.notes = notes
+    // A search gives no figure without loss if it has found no such rate.
+    let gone: [String] = before.measures.filter { lossless in
+      var partner: Measure = lossless
+      partner.name = String(lossless.name.dropLast(".none".count))
+      return lossless.name.hasSuffix(".none") && !shared.contains(lossless.subject)
+        && shared.contains(partner.subject)
+    }.map { "\($0.subject): no rate is without loss any more" }
+    failures = (after.failures ?? []) + gone + (after.lost == 0 ? [] : ["the later run is void"])
+    self.notes = notes + failures.map { "Failed: \($0)" }
   }
 
   /// A table, and the notes.
@@ -101,9 +111,10 @@ struct RunComparison {
     guard bad == 0 else {
       throw ScenarioError(.failed, "\(bad) of \(differences.count) measures are worse or void")
     }
+    if let first = failures.first { throw ScenarioError(.failed, TextTable.printable(first)) }
     guard differences.contains(where: { $0.verdict != .unknown }) else {
       throw ScenarioError(
-        .file, "no measure can be judged; give two runs of the same scenario, with --pairs 5")
+        .file, "no measure can be judged; give two runs of the same scenario, with 5 rounds each")
     }
   }
 }

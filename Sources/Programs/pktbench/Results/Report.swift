@@ -13,6 +13,8 @@ struct Report: Codable, Equatable, Sendable {
   var measures: [Measure]
   /// For each competitor that was left out as it is not on the machine, how to get it.
   var absent: [String]?
+  /// What a reader has to know about the figures; nil if nothing.
+  var caveats: [String]?
   /// The steps of the standard set that failed, each with its reason.
   var failures: [String]?
   /// What `pktbench doctor` has found to limit the machine.

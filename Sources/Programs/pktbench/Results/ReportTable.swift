@@ -38,7 +38,7 @@ extension Report {
 
   /// What the figures alone would not tell.
   var notes: [String] {
-    var notes: [String] = []
+    var notes: [String] = caveats ?? []
     if measures.contains(where: { ($0.idleBreaths ?? 0) > Measure.idleBreathsMax }) {
       notes.append(
         "Where IDLE is above 5 % the generator was the limit: the ratio is a lower bound.")

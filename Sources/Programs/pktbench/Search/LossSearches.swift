@@ -50,8 +50,8 @@ struct LossSearches {
       guard goal == .partialDrop else { return nil }
       throw ScenarioError(
         .failed,
-        "\(subject.title): more than 0.5 % is lost at any rate, as the machine is too noisy;"
-          + " see pktbench doctor")
+        "\(subject.title): more than 0.5 % is lost even at a hundredth of the sender's rate: the"
+          + " machine is too noisy (see pktbench doctor), or the path of send needs a lower --rate")
     }
     var subject: AlternatingPairs.Subject = subject
     if goal == .noDrop { subject.name += ".none" }

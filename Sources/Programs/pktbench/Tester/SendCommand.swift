@@ -85,7 +85,7 @@ struct SendCommand: ParsableCommand {
       """)
   var search: Bool = false
 
-  @Option(help: ArgumentHelp("Rounds of --search (default: 3).", valueName: "count"))
+  @Option(help: ArgumentHelp("Rounds of --search (default: 5).", valueName: "count"))
   var rounds: Int?
 
   @OptionGroup(title: "Results") var results: ResultOptions
@@ -138,10 +138,13 @@ struct SendCommand: ParsableCommand {
     guard search else { return try runner.perform(sendOnce) }
     let plan: ScenarioPlan = ScenarioPlan(
       sizes: imix || pcap != nil || sizes.count > 1 ? [] : [sizes.first ?? 64], entries: [],
-      against: [], pairs: rounds ?? 3, seconds: seconds ?? 1)
+      against: [], pairs: rounds ?? 5, seconds: seconds ?? 1)
     try runner.run { run, report in
-      report.measures = try sender(in: run)
+      let found = try sender(in: run)
         .search(plan, flows: Int(flows?.value ?? 1), rateMax: rate?.value, in: run)
+      report.measures = found.measures
+      guard found.isBySender else { return }
+      report.caveats = ["Nothing was lost at the sender's highest rate: the path may carry more."]
     }
   }
 

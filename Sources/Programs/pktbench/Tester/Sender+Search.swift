@@ -3,11 +3,12 @@
 extension Sender {
   /// The highest rates without loss and with 0.5 %, and round trips under load if frames come back.
   ///
-  /// The plan gives the rounds, a trial's seconds, and the size if there is one.
+  /// The plan gives the rounds, a trial's seconds, and the size if there is one. It `isBySender`
+  /// if nothing was lost at the sender's highest rate, so that the path may carry more.
   func search(
     _ plan: ScenarioPlan, flows: Int, rateMax: Double?, in run: ScenarioRun
-  ) throws -> [Measure] {
-    var hasRoundTrips: Bool = false
+  ) throws -> (measures: [Measure], isBySender: Bool) {
+    var (hasRoundTrips, isBySender): (Bool, Bool) = (false, false)
     func valid(_ order: Order) throws -> RunAccount {
       let account: RunAccount = try send(order)
       try run.check()
@@ -20,7 +21,7 @@ extension Sender {
         try valid(Order(rate: rateMax, seconds: plan.seconds / 2, flows: flows))
       }
       if floods.allSatisfy({ $0.arrived == $0.frames }) {
-        ScenarioRunner.complain("nothing is lost at the sender's highest rate: a lower bound")
+        isBySender = true
       }
       return floods.map { $0.seconds > 0 ? Double($0.frames) / $0.seconds : 0 }.max() ?? 0
     } trial: { order in
@@ -48,6 +49,6 @@ extension Sender {
       }
     }
     for index in measures.indices { measures[index].flows = flows }
-    return measures
+    return (measures, isBySender)
   }
 }

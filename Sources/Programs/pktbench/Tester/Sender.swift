@@ -52,6 +52,12 @@ struct Sender {
     port.tester.aim(at: target.mac, target.address)
     let nextHop: IPv4Address =
       try target.gateway ?? Self.gateway(to: target.address, by: port) ?? target.address
+    if case .capture = load, target.mac == nil, nextHop != target.address {
+      throw ScenarioError(
+        .usage,
+        "--pcap: the router \(nextHop) would forward the frames to the addresses that they were"
+          + " captured with; accepted: a --to on this link, or the router by --to-mac")
+    }
     let end: UInt64 = Stopwatch.now + UInt64(Self.patience * 1e9)
     while try port.read().other.mac == 0 {
       try run.check()

@@ -34,15 +34,24 @@ struct Session: Hashable, Sendable {
           sessions.insert(found)
         }
       }
-      for name in (try? FileManager.default.contentsOfDirectory(atPath: folder + "/fd")) ?? [] {
-        let link: String? = try? FileManager.default.destinationOfSymbolicLink(
-          atPath: "\(folder)/fd/\(name)")
-        if let match = link?.wholeMatch(of: /socket:\[([0-9]+)\]/) { sockets.insert(match.1) }
-      }
+      sockets.formUnion(Self.sockets(in: folder))
       process = String(text(of: folder + "/status").firstMatch(of: /\nPPid:\t([0-9]+)/)?.1 ?? "0")
+    }
+    // At another port than 22, a session that has attached to a tmux is no ancestor's.
+    for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
+    where Int(name) != nil && text(of: "/proc/\(name)/comm").starts(with: /sshd|dropbear/) {
+      sockets.formUnion(Self.sockets(in: "/proc/\(name)"))
     }
     let table: String = ["tcp", "tcp6"].map { text(of: "/proc/thread-self/net/\($0)") }.joined()
     return sessions.union(established(in: table, owned: sockets))
+  }
+
+  /// The inodes of the sockets of a process, by its folder in `/proc`.
+  private static func sockets(in folder: String) -> [Substring] {
+    ((try? FileManager.default.contentsOfDirectory(atPath: folder + "/fd")) ?? []).compactMap {
+      (try? FileManager.default.destinationOfSymbolicLink(atPath: "\(folder)/fd/\($0)"))?
+        .wholeMatch(of: /socket:\[([0-9]+)\]/)?.1
+    }
   }
 
   /// Of a table like `/proc/net/tcp`: the connections with one of these inodes, or at port 22.

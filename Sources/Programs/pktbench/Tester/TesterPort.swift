@@ -115,6 +115,9 @@ struct TesterPort {
       tester = try Tester(.xdp(interface: survey.link.name, queueCount: queueCount))
       (found, interface) = ((survey.link.mac, survey.address), survey.link.index)
       lengthMax = min(lengthMax, survey.link.mtu + 14)
+      if let wished, !tester_admit_mac(survey.link.index.rawValue, wished.bits) {
+        throw ScenarioError(.unavailable, "--mac: \(name) takes no further address; leave it out")
+      }
     } else if let device = try options.device() {
       // Drivers such as net_af_packet and net_af_xdp work on an interface of the kernel.
       for argument in device.arguments
