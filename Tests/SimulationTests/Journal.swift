@@ -52,7 +52,8 @@ struct Journal {
       "tell \(payload.count) B on \(channel) to \(audience)"
     case .digest(let channel, _): "digest of \(channel)"
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
-    case .deadline, .datagramTooLong, .forget, .redirect, .underlayMTU, .overlayMTU, .keyUsed,
+    case .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .underlayMTU, .overlayMTU,
+      .keyUsed,
       .keysRead, .passwords, .congested:
       "\(input)"
     }
@@ -108,7 +109,8 @@ struct Journal {
     case .dialFailed(let link, _): mix(link.number ^ 3 << 32)
     case .closed(let link, _): mix(link.number ^ 4 << 32)
     case .tell(_, let payload, _): mix(payload)
-    case .deadline, .datagramTooLong, .connect, .forget, .redirect, .underlayMTU, .overlayMTU,
+    case .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack, .underlayMTU,
+      .overlayMTU,
       .keyUsed, .keysRead, .passwords, .congested, .refuse, .digest:
       mix(5 << 32)
     }

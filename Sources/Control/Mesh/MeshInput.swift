@@ -59,6 +59,8 @@ public enum MeshInput: Sendable {
   /// A target's name means something else from now on: what is new is dialled at once, what stays
   /// is left alone.
   case redirect(MeshTarget)
+  /// A peer has shown that it runs again: where it answered last is dialled at once.
+  case peerIsBack(PeerName)
   /// Dial these peers no more; what is connected stays so.
   case forget([MeshTarget])
 }

@@ -31,6 +31,25 @@ import Testing
     #expect(bench.report.connections.compactMap(\.peer) == [MachineNetwork.name(7)])
   }
 
+  @Test func peerThatIsBackIsDialledAtOnceAndOnce() {
+    var bench = MachineBench()
+    bench.give(.connect([MachineNetwork.target(5)], isReplacing: false))
+    bench.answer(5, bench.dials[0])
+    bench.give(.closed(bench.dials[0].link, reason: "reset"))
+    for _ in 0..<3 {
+      bench.wait(.seconds(30))
+      bench.give(.dialFailed(bench.dials[bench.dials.count - 1].link, reason: "refused"))
+    }
+    let count = bench.dials.count
+    bench.give(.peerIsBack(MachineNetwork.name(6)))
+    #expect(bench.dials.count == count)
+    bench.give(.peerIsBack(MachineNetwork.name(5)))
+    #expect(bench.dials.count == count + 1)
+    bench.give(.dialFailed(bench.dials[bench.dials.count - 1].link, reason: "refused"))
+    bench.give(.peerIsBack(MachineNetwork.name(5)))
+    #expect(bench.dials.count == count + 1)
+  }
+
   @Test func addressesThatNobodyCanHaveAreNotDialled() throws {
     var bench = MachineBench()
     let two = bench.join(2)

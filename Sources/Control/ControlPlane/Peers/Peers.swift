@@ -329,6 +329,10 @@ struct Peers: Part {
           restarting.expectUpgrade(of: one)
         }
         if restarting.hear(signal, from: frame.peer, at: now) { followForwarding(&outbox) }
+        // Only a daemon sends these, and it may have no target to dial.
+        if signal == .beacon, restarting.contains(frame.peer) {
+          take(.peerIsBack(frame.peer), at: now, &outbox)
+        }
       } else {
         take(.special(frame), at: now, &outbox)
       }

@@ -103,6 +103,11 @@ struct ConnectionMaker: Sendable {
       ? target.addresses : target.addresses.map { SocketAddress($0.address, port: port) }
   }
 
+  /// Waits no longer to dial where a peer has answered last.
+  mutating func retryNow(_ peer: PeerName, now: MeshInstant) {
+    for (address, one) in candidates where one.peer == peer { retryNow(address, now: now) }
+  }
+
   private mutating func retryNow(_ address: SocketAddress, now: MeshInstant) {
     guard case .waiting? = candidates[address]?.phase else { return }
     candidates[address]?.phase = .waiting(until: now)

@@ -203,6 +203,9 @@ public struct MeshMachine: Sendable {
     case .connect(let targets, let isReplacing):
       maker.connect(targets, isReplacing: isReplacing, now: self.now)
       isPlanNeeded = true
+    case .peerIsBack(let peer):
+      maker.retryNow(peer, now: self.now)
+      isPlanNeeded = true
     case .redirect(let target):
       maker.redirect(target, now: self.now)
       isPlanNeeded = true
