@@ -114,6 +114,16 @@ import Testing
       try hosts[0].parts.answers(to: PolicyQuestion(from: $0, to: "x/db", port: "80"))[0].verdict
     }
     #expect(verdicts.map(\.admits) == [true, false, true])
+    state.policies = [try policy("p", in: "x", from: "{ipBlock: {cidr: 203.0.113.0/24}}")]
+    state.node = ClusterState.Node(addresses: [read("192.0.2.1")])
+    hosts[0].pass(.kubernetes(state))
+    func admits(_ from: String, _ to: String, _ port: String) throws -> Bool {
+      try hosts[0].parts.answers(to: PolicyQuestion(from: from, to: to, port: port))[0].verdict
+        .admits
+    }
+    #expect(try admits("192.0.2.1", "x/db", "80") && !admits("192.0.2.2", "x/db", "80"))
+    let error = #expect(throws: ControlPlaneError.self) { try admits("x/web", "192.0.2.2", "3001") }
+    #expect(error?.description.contains("service/x/s1") == true)
   }
 
   @Test func changeOfAnEndpointWritesOneRecord() throws {

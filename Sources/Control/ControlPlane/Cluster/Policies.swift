@@ -181,6 +181,13 @@ extension Policies {
     } else {
       servers = try evaluator.addresses(of: question.to, field: "to")
     }
+    if let name = self.service(withNodePort: port, transport: transport),
+      servers.contains(where: { evaluator.compiler.nodes[$0] != nil })
+    {
+      throw RequestError(
+        "that is a node port, where policies judge the connection to an endpoint", field: "to",
+        accepted: "service/\(name), with the Service's own port")
+    }
     let targets = servers.flatMap { address -> [SocketAddress] in
       let target = SocketAddress(address, port: port)
       if let endpoints = endpoints(behind: target, transport: transport) { return endpoints }
@@ -207,6 +214,12 @@ extension Policies {
     let parts: [Substring] = name.split(separator: "/")
     let isSpelled: Bool = parts.count == 3 && ["service", "svc"].contains(parts[0])
     return objects.services[isSpelled ? "\(parts[1])/\(parts[2])" : name]?.clusterIP
+  }
+
+  private func service(withNodePort number: UInt16, transport: UInt8) -> String? {
+    view.kubernetes?.services.first { service in
+      service.ports.contains { $0.nodePort == number && $0.transport.number == transport }
+    }?.name
   }
 
   /// Who serves a port of a cluster IP, for a client on any node; nil at other addresses.

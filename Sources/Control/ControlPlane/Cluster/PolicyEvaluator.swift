@@ -134,9 +134,11 @@ struct PolicyEvaluator {
       return view.kubernetes?.pod(at: address).map { compiler.filter(of: $0) } ?? PortFilter()
     }
     let port = server.port
+    // What a node sends into the overlay comes from its address there.
+    let seen: IPv4Address = compiler.nodes[client]?.first ?? client
     let verdict = PolicyVerdict(
       egress: .init(by: ends[0].egress, peer: server.address, transport: transport, port: port),
-      ingress: .init(by: ends[1].ingress, peer: client, transport: transport, port: port))
+      ingress: .init(by: ends[1].ingress, peer: seen, transport: transport, port: port))
     var answer: PolicyAnswer = PolicyAnswer(from: client, to: server, verdict: verdict)
     let names: KubernetesNames = KubernetesNames(view)
     (answer.fromPod, answer.toPod) = (names.pod(at: client), names.pod(at: server.address))
