@@ -81,6 +81,10 @@ struct Trace: ParsableCommand {
   func run() throws {
     try connection.show(
       { client throws(ControlClientError) in try client.trace(request) },
-      as: { TextReport.text($0) })
+      as: { report in
+        let hint: String =
+          "--port takes what a container sends; trace the client for what it gets\n"
+        return TextReport.text(report) + (report.frames.isEmpty && request.port != nil ? hint : "")
+      })
   }
 }

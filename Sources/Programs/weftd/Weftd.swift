@@ -50,7 +50,7 @@ struct Weftd: ParsableCommand {
         69  this host cannot serve: another weftd runs here, or api.socket cannot be made
         77  not root
         78  the configuration file is wrong, or names what this host does not have; for an interface
-            or address that may still come, as at boot, weftd waits, and only --check ends with it
+            or address that may still come, as at boot, weftd waits, unless it is to replace another
 
       SEE ALSO
         weft(1) attaches containers and shows status. docs/configuration.md lists every key.
@@ -161,7 +161,9 @@ struct Weftd: ParsableCommand {
   private func serve(_ path: String) throws {
     Machine.holdHangups()
     Machine.raiseOpenFileLimit()
-    let (configuration, file, machine) = try load(path, waits: true)
+    // A daemon that serves does not give way to one that would wait for a mistyped interface.
+    let isSuccessor: Bool = replace != nil || rolling && HostClaim.isTaken
+    let (configuration, file, machine) = try load(path, waits: !isSuccessor)
     guard Machine.isRoot else {
       throw DaemonError(
         .permission, "it needs to be root, to make interfaces and load programs; start it as root")

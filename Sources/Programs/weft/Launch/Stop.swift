@@ -46,7 +46,10 @@ struct Stop: ParsableCommand {
       if !didRun { _ = try? Errand(name: "end", failure: "").run(["lease"]) }
       try service.setStartAtBoot(false)
       guard !toWeave else { return try giveBack() }
-      print(didRun ? "Weft has stopped; 'weft launch' starts it again." : "Weft does not run.")
+      print(
+        didRun
+          ? "Weft has stopped; 'weft launch' starts it again."
+          : "Weft does not run; nothing is forwarded any more.")
       if path == own, LaunchOptions.variable("DOCKER_HOST") == ProxyService.address {
         StandardError.write("weft: for docker in this shell until then: eval $(weft env --restore)")
       }
