@@ -95,4 +95,18 @@ struct PolicySuggestionTests {
     one.server.name = "x\n    - to: []"
     #expect(try policies([one]).map { $0.rules(.egress).count } == [1])
   }
+
+  @Test func unansweredPingOrStraySegmentAdmitsNobody() throws {
+    var flows = [flow(0, 2, nil, "icmp"), flow(0, 2, 22), flow(0, 2, 23)]
+    (flows[0].state, flows[1].state, flows[2].state) = (.unanswered, .unanswered, .reset)
+    (flows[1].midstream, flows[2].midstream) = (true, true)
+    var suggestion = PolicySuggestion(directions: [.ingress, .egress])
+    for flow in flows { suggestion.add(flow) }
+    #expect(suggestion.isEmpty && suggestion.failedCount == 3)
+  }
+
+  @Test func podWithoutLabelsGetsAPolicyOfItsNamespace() throws {
+    let seen = FlowReport("tcp", from: Self.all[0], to: Self.party(9, "p", podIn: "shop"), port: 80)
+    #expect(try policies([seen]).map(\.namespace).sorted() == ["default", "shop"])
+  }
 }

@@ -69,6 +69,15 @@ package struct CaptureRequest: StrictRequest {
     guard filter.allSatisfy({ $0.count == 4 && $0[0...2].allSatisfy { $0 <= 255 } }) else {
       throw mistake("the filter has something that is no instruction", "filter")
     }
+    // Loads of the kernel's ancillary data, and jumps backwards, would take no frame in silence.
+    let isBeyond: Bool = filter.contains { one in
+      let isLoad: Bool = one[0] & 6 == 0 && [0x20, 0x40, 0xA0].contains(one[0] & 0xE0)
+      return (isLoad || one[0] == 5) && one[3] > 0xFFFF
+    }
+    guard !isBeyond else {
+      throw mistake(
+        "the filter asks for more than the frame, as inbound and protochain do", "filter")
+    }
     if let snapLength, !(14...Self.snapLengthMax ~= snapLength) {
       throw mistake("frames cannot be cut to \(snapLength) bytes", "snap_length")
     }

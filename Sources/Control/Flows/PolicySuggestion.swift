@@ -18,6 +18,11 @@ package struct PolicySuggestion {
     let namespace: String?
     /// What is in the braces of the selector, or the address.
     let selector: String
+    /// The namespace of a container that only its address chooses.
+    var home: String?
+
+    /// Where a policy for them belongs.
+    var place: String { namespace ?? home ?? NetworkPolicy.defaultNamespace }
 
     static func < (left: Group, right: Group) -> Bool {
       (left.namespace ?? "~", left.title, left.selector)
@@ -47,6 +52,8 @@ package struct PolicySuggestion {
   private let keys: [String]
   private let directions: [NetworkPolicy.Direction]
   private var rules: [Group: [NetworkPolicy.Direction: [Group: Ports]]] = [:]
+  /// Those with connections that began before the recording.
+  private var guessed: Set<Group> = []
   /// Connections that it admits.
   package private(set) var connectionCount: UInt64 = 0
   /// Those that it leaves out, as they did not come about.
@@ -65,12 +72,15 @@ package struct PolicySuggestion {
   package mutating func add(_ flow: FlowReport) {
     // An earlier record of a connection counts for the rules, but not once more.
     let count: UInt64 = flow.connections ?? (flow.ended == false ? 0 : 1)
-    // Datagrams need no answer; a connection of TCP without one may be a scan.
-    let isAnswered: Bool = flow.state != .unanswered && flow.state != .rejected
+    // Datagrams need no answer. TCP without one may be a scan, and a ping would open all ports.
+    let isAnswered: Bool =
+      flow.state != .unanswered && flow.state != .rejected
+      && (flow.midstream != true || flow.state != .reset)
     guard flow.verdict == .forwarded || flow.verdict == .wouldRefuse,
-      isAnswered || flow.transport != "tcp" || flow.midstream == true
+      isAnswered || flow.transport == "udp"
     else { return failedCount &+= count }
     connectionCount &+= count
+    if flow.midstream == true { guessed.formUnion([flow.client, flow.server].map(group)) }
     let hasPorts: Bool = PortTransport(rawValue: flow.transport.uppercased()) != nil
     let port: Port? = flow.serverPort.flatMap {
       hasPorts && $0 > 0 ? Port(transport: flow.transport.uppercased(), number: $0) : nil
@@ -93,7 +103,8 @@ package struct PolicySuggestion {
   }
 
   private func group(of party: FlowReport.Party) -> Group {
-    let address: Group = Group(title: party.title, namespace: nil, selector: "\(party.address)/32")
+    let address: Group = Group(
+      title: party.title, namespace: nil, selector: "\(party.address)/32", home: party.namespace)
     guard let namespace = party.namespace else { return address }
     let labels: [String: String] = party.labels ?? [:]
     var chosen: [String]? = ([keys] + Self.roles).first { role in
@@ -119,7 +130,7 @@ package struct PolicySuggestion {
     let documents: [String] = rules.keys.sorted().map { subject in
       let stem: String = Self.name(for: subject.title)
       var (name, number): (String, Int) = (stem, 1)
-      while !taken.insert("\(subject.namespace ?? "")/\(name)").inserted {
+      while !taken.insert("\(subject.place)/\(name)").inserted {
         number += 1
         name = "\(stem)-\(number)"
       }
@@ -129,7 +140,7 @@ package struct PolicySuggestion {
   }
 
   private func lines(of subject: Group, called name: String) -> [String] {
-    let namespace: String = subject.namespace ?? NetworkPolicy.defaultNamespace
+    let namespace: String = subject.place
     let selector: String =
       subject.namespace == nil ? "matchSubnets: [\(subject.selector)]" : subject.selector
     var lines: [String] = [
@@ -138,6 +149,10 @@ package struct PolicySuggestion {
       "  podSelector: {\(selector)}",
       "  policyTypes: [\(directions.map(\.rawValue).joined(separator: ", "))]",
     ]
+    if guessed.contains(subject) {
+      lines.append(
+        "  # Of connections that ran before the recording, the lower port counts as the server's.")
+    }
     for direction in directions {
       let peers: [Group: Ports] = rules[subject]?[direction] ?? [:]
       lines.append("  \(direction):" + (peers.isEmpty ? " []" : ""))

@@ -66,24 +66,19 @@ struct FlowInterpreter {
   }
 
   private mutating func judge(_ report: inout FlowReport, _ key: Key) {
-    if legend.hasReportOnlyPolicies {
-      if reportOnly == nil { reportOnly = PolicyOracle(legend, hasReportOnly: true) }
-      if let tried = reportOnly?.verdict(
-        from: key.client, to: key.server, transport: key.transport),
-        !tried.admits
-      {
-        report.verdict = .wouldRefuse
-        report.rule = (tried.egress.admits ? tried.ingress : tried.egress).rule
-        return
-      }
-    }
     if inForce == nil { inForce = PolicyOracle(legend, hasReportOnly: false) }
-    guard let found = inForce?.verdict(from: key.client, to: key.server, transport: key.transport)
-    else { return }
+    let found = inForce?.verdict(from: key.client, to: key.server, transport: key.transport)
+    let ends: [PolicyVerdict.End] = found.map { [$0.egress, $0.ingress] } ?? []
     // One that passes here may be refused on the other host.
-    let refusal: PolicyVerdict.End? = [found.egress, found.ingress].first { !$0.admits }
-    let rules: [String] = [found.egress, found.ingress].compactMap(\.rule)
+    let refusal: PolicyVerdict.End? = ends.first { !$0.admits }
+    let rules: [String] = ends.compactMap(\.rule)
     report.rule = refusal?.rule ?? (rules.isEmpty ? nil : rules.joined(separator: "; "))
+    guard refusal == nil, legend.hasReportOnlyPolicies else { return }
+    if reportOnly == nil { reportOnly = PolicyOracle(legend, hasReportOnly: true) }
+    let tried = reportOnly?.verdict(from: key.client, to: key.server, transport: key.transport)
+    guard let tried, !tried.admits else { return }
+    report.verdict = .wouldRefuse
+    report.rule = (tried.egress.admits ? tried.ingress : tried.egress).rule
   }
 
   private mutating func party(at end: Flow.End) -> FlowReport.Party {

@@ -124,6 +124,8 @@ struct Document: Codable, Equatable {
 struct Documents {
   /// Bytes of all policies and services.
   static let ruleSizeMax: Int = 4 << 20
+  /// Bytes of policies that only report, which may not take the room of one that is in force.
+  static let reportOnlySizeMax: Int = 1 << 20
   /// Bytes of all rosters: 300 hosts with 110 containers of 500 bytes.
   static let rosterSizeMax: Int = 16 << 20
   /// Bytes of the rosters that are told at once; with all other documents they fit into what may
@@ -146,8 +148,10 @@ struct Documents {
   private var ruleDigest: GossipDigest = GossipDigest()
   /// What each host's roster adds to that.
   private var rosterHashes: [PeerName: (hash: UInt64, bucket: UInt8)] = [:]
-  /// Bytes that are left for rosters (true), and for policies and services.
-  private var room: [Bool: Int] = [true: rosterSizeMax, false: ruleSizeMax]
+  /// Bytes that are left by `Document.Kind.account`.
+  private var room: [Document.Kind: Int] = [
+    .host: rosterSizeMax, .policy: ruleSizeMax, .reportOnly: reportOnlySizeMax,
+  ]
 
   /// Begins with what was stored.
   ///
@@ -226,7 +230,7 @@ struct Documents {
   }
 
   /// Bytes that are left for a kind.
-  func room(for kind: Document.Kind) -> Int { room[kind == .host, default: 0] }
+  func room(for kind: Document.Kind) -> Int { room[kind.account, default: 0] }
 
   /// Keeps a document; false if there is no room, which changes nothing.
   mutating func put(_ document: Document) -> Bool {
@@ -239,7 +243,7 @@ struct Documents {
     } else {
       ruleDigest.insert(document.hash, into: document.bucket)
     }
-    room[document.kind == .host, default: 0] -= Self.weight(document)
+    room[document.kind.account, default: 0] -= Self.weight(document)
     if !document.isRemoval {
       if !understand(document) { unreadable.insert(key) }
     } else if document.kind != .host {
@@ -263,7 +267,7 @@ struct Documents {
   mutating func drop(_ key: String) {
     superseded.remove(key)
     guard let document = all.removeValue(forKey: key) else { return }
-    room[document.kind == .host, default: 0] += Self.weight(document)
+    room[document.kind.account, default: 0] += Self.weight(document)
     if document.kind == .host {
       rosterHashes[document.writer] = nil
     } else {
@@ -300,4 +304,9 @@ struct Documents {
     }
     return true
   }
+}
+
+extension Document.Kind {
+  /// The kind whose room it takes.
+  fileprivate var account: Document.Kind { self == .service ? .policy : self }
 }

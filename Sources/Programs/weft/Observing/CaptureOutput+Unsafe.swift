@@ -22,6 +22,11 @@ struct CaptureOutput {
     descriptor =
       unsafe path == "-" ? STDOUT_FILENO : open(path, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
     if descriptor < 0 { fail() }
+    var facts: stat = stat()
+    guard path != "-", unsafe fstat(descriptor, &facts) == 0, facts.st_mode & S_IFMT == S_IFREG
+    else { return }
+    // It may have been there. Some file systems have no modes.
+    _ = fchmod(descriptor, 0o600)
   }
 
   /// Whether somebody takes more.
