@@ -16,7 +16,8 @@ extension LoadedPrograms {
       try FastPathBench.run { bench in
         var lease = try #require(bench.programs.lease[0])
         #expect(lease.end <= DispatchTime.now().uptimeNanoseconds + 300_000_000_000)
-        lease.end -= 300_000_000_000
+        // The programs' clock is up to a tick behind.
+        lease.end -= 301_000_000_000
         bench.programs.lease[0] = lease
         let (frame, packet) = (
           Site.datagram(from: 0, to: 1), outer(from: 0, Site.datagram(from: 5, to: 0))

@@ -182,7 +182,9 @@ extension LiveScenarioTests {
       text += String(decoding: data, as: UTF8.self)
     }
     #expect(text.contains("idle.daemon: round"), "\(text)")
-    let mark = "pktbench-\(process.processIdentifier)-"
+    let processSpace = try FileManager.default.destinationOfSymbolicLink(
+      atPath: "/proc/self/ns/pid")
+    let mark = "pktbench-\(processSpace.filter(\.isNumber))-\(process.processIdentifier)-"
     #expect(processes(with: mark) == 2)
     expectNobodyIsLeft(of: process, with: mark, after: number)
     let manager = FileManager.default
