@@ -123,7 +123,7 @@ import Testing
     }
     #expect(try admits("192.0.2.1", "x/db", "80") && !admits("192.0.2.2", "x/db", "80"))
     let error = #expect(throws: ControlPlaneError.self) { try admits("x/web", "192.0.2.2", "3001") }
-    #expect(error?.description.contains("service/x/s1") == true)
+    #expect(error?.description.contains("is a node port") == true)
   }
 
   @Test func changeOfAnEndpointWritesOneRecord() throws {

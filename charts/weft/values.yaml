@@ -19,8 +19,8 @@ passwordSecret: weft
 # Whether policies judge the true source of what comes in by a node port.
 keepSource: true
 
-# Whether a rollout starts the new pod beside the old one, which loses no frame in clear. A node then
-# needs room for the requests of both.
+# Whether a rollout starts the new pod beside the old one, which loses no frame in clear. A node
+# then needs room for the requests of both.
 surge: true
 
 # For a cluster without kube-proxy; it needs the API server's own address.

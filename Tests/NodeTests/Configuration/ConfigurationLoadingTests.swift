@@ -75,7 +75,8 @@ import Testing
     #expect(
       try Configuration.parse(text: text, file: "x.toml")
         == Configuration.parse(text: completeFile, file: "x.toml"))
-    #expect(mistakes(in: text + "x = 1\r\n").first?.hasPrefix("x.toml:103: fault.x: ") == true)
+    let line = completeFile.count { $0 == "\n" } + 1
+    #expect(mistakes(in: text + "x = 1\r\n").first?.hasPrefix("x.toml:\(line): fault.x: ") == true)
   }
 }
 
