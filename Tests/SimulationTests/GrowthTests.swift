@@ -56,6 +56,16 @@ import Testing
     #expect(large.join <= small.join * 5 && large.join < 1_000_000, "\(small), \(large)")
   }
 
+  /// Guarded memory takes four mappings a key, and a process may have 65,530.
+  @Test func sessionsInClearKeepNoKeys() throws {
+    let world = World.growing(3)
+    try #require(world.agree([world.living], after: "the start"))
+    func holdsKey(_ value: Any) -> Bool {
+      value is KeyPair || Mirror(reflecting: value).children.contains { holdsKey($0.value) }
+    }
+    #expect(world.hosts[0].machine.connections.values.map { holdsKey($0.codec) } == [false, false])
+  }
+
   /// Short heartbeats still pass there.
   @Test func pathThatLosesLongFramesIsLeftAndTakenAgain() throws {
     let world = World.growing(10)

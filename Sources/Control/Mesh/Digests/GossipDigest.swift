@@ -22,6 +22,7 @@ public struct GossipHash: Sendable, Equatable {
   }
 
   /// Adds bytes, eight as one number, then the rest, then their count.
+  @inlinable
   public mutating func add(bytes: some Sequence<UInt8>) {
     var (word, count): (UInt64, UInt64) = (0, 0)
     for byte in bytes {

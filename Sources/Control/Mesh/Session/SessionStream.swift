@@ -63,7 +63,8 @@ struct SessionStream: Sendable {
     messageLengthMax = options.messageLengthMax
     self.features = features
     passwords = options.passwords
-    keyPair = options.keyPair
+    // Its guarded memory takes four of the process's mappings.
+    keyPair = passwords == nil ? nil : options.keyPair
     let header = SessionStream.magic + [SessionStream.version, SessionStream.version]
     start = passwords == nil ? header + [0] : header + [1] + options.keyPair.publicKey
   }
