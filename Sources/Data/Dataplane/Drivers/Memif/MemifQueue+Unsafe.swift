@@ -136,6 +136,10 @@ struct MemifQueue: ~Copyable, WorkerQueue {
           return nil
         }
         let descriptor = ring.read(0)
+        // DPDK 22.11 leaves the flag as it is when it uses the descriptor again.
+        if descriptor.isContinued {
+          ring.write(0, descriptor, length: descriptor.length, isContinued: false)
+        }
         ring.tail &+= 1
         (pieceCount, isContinued) = (pieceCount &+ 1, descriptor.isContinued)
         guard var longer = frame else { continue }
