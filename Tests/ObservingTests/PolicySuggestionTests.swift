@@ -83,6 +83,13 @@ struct PolicySuggestionTests {
     #expect(flows.map { admits($0, policies) } == [true, false, false, false, true])
   }
 
+  @Test func datagramsThatTheOtherHostRefusesAreLeftOut() throws {
+    var flows = [flow(0, 2, 53, "udp"), flow(0, 2, 54, "udp")]
+    (flows[0].state, flows[1].state, flows[1].refusedElsewhere) = (.unanswered, .unanswered, true)
+    let policies = try policies(flows)
+    #expect(flows.map { admits($0, policies) } == [true, false])
+  }
+
   @Test func containerOfAHostThatDidNotRecordGetsNoPolicy() throws {
     var one = flow(0, 2, 80)
     one.server.local = false

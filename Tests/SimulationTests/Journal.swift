@@ -54,7 +54,7 @@ struct Journal {
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
     case .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .underlayMTU, .overlayMTU,
       .keyUsed,
-      .keysRead, .passwords, .congested:
+      .keysRead, .passwords, .congested, .silentLinksWanted:
       "\(input)"
     }
   }
@@ -111,7 +111,7 @@ struct Journal {
     case .tell(_, let payload, _): mix(payload)
     case .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack, .underlayMTU,
       .overlayMTU,
-      .keyUsed, .keysRead, .passwords, .congested, .refuse, .digest:
+      .keyUsed, .keysRead, .passwords, .congested, .refuse, .digest, .silentLinksWanted:
       mix(5 << 32)
     }
   }

@@ -20,6 +20,10 @@ package protocol FlowControl: Sendable {
   func recordFlows(forSeconds seconds: UInt64?) async throws(ServiceError) -> FlowPage
   /// Takes that back.
   func stopRecordingFlows() async -> FlowPage
+  /// What all recordings have had.
+  func flowCounts() async -> FlowCounts
+  /// Has the next reports of the mesh say which links of neighbours are silent.
+  func askForSilentLinks() async
   /// What is in the way of a connection.
   func diagnose(_ question: PolicyQuestion) async throws(ServiceError) -> Diagnosis
 

@@ -86,7 +86,9 @@ extension ControlRoutes {
         [] as [ConnectionReport]
       }
     let services = await (service as? any ClusterControl)?.kubernetesServices() ?? []
-    let text = MetricsText.text(status, connections, gossip: mesh?.counts, services: services)
+    let text = MetricsText.text(
+      status, connections, gossip: mesh?.counts, services: services,
+      flows: await (service as? any FlowControl)?.flowCounts())
     return Response(
       status: .ok, headers: [.contentType: PrometheusText.mediaType],
       body: .init(byteBuffer: ByteBuffer(string: text)))

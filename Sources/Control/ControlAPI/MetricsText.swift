@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Flows
 import Mesh
 import Policy
 import Reports
@@ -13,7 +14,7 @@ struct MetricsText {
   /// The text of these reports; `connections` is empty without a mesh.
   static func text(
     _ status: StatusReport, _ connections: [ConnectionReport], gossip: MeshReport.Counts? = nil,
-    services: [KubernetesServiceReport] = []
+    services: [KubernetesServiceReport] = [], flows: FlowCounts? = nil
   ) -> String {
     var metrics = MetricsText()
     metrics.write(status)
@@ -32,6 +33,7 @@ struct MetricsText {
     metrics.writeSecurity(of: connections)
     if let allocation = status.allocation { metrics.write(allocation) }
     if let names = status.names { metrics.write(names) }
+    if let flows { metrics.write(flows) }
     metrics.counter(
       "weft_frames_carried_total", "Frames that the kernel carried on the fast path.",
       status.fastPath.map { [Sample($0.carried)] } ?? [])
@@ -161,6 +163,19 @@ struct MetricsText {
     counter(
       "weft_filter_refused_frames_total", "Frames that a rule refused; the 100 busiest rules.",
       filter.ranking.prefix(100).map { Sample($0.value, [("rule", $0.key)]) })
+  }
+
+  private mutating func write(_ flows: FlowCounts) {
+    gauge(
+      "weft_flows_recording", "Whether flows are recorded.",
+      [Sample(flows.isRecording ? 1 : 0 as UInt64)])
+    counter("weft_flow_records_total", "Records of flows that were made.", [Sample(flows.records)])
+    counter(
+      "weft_flows_lost_total", "Flows without room in the table, and records that the file missed.",
+      [
+        Sample(flows.lostInTable, [("where", "table")]),
+        Sample(flows.lostForFile, [("where", "file")]),
+      ])
   }
 
   private mutating func write(_ cluster: ClusterReport) {

@@ -36,6 +36,9 @@ struct PageState: Encodable {
   let flows: FlowPage
 
   init(of service: any ControlService & ClusterControl & FlowControl) async {
+    await service.askForSilentLinks()
+    // Answers that take longer show the next time.
+    try? await Task.sleep(for: .milliseconds(100))
     // If they cannot be, the status says why.
     _ = try? await service.recordFlows(forSeconds: Self.recordingSeconds)
     flows = await service.flowSummary(FlowQuery(count: Self.flowCountMax))
@@ -48,9 +51,10 @@ struct PageState: Encodable {
     let peers = mesh?.peers ?? []
     let places: [PeerName: Int] = Dictionary(zip(peers.map(\.name), 0...)) { first, _ in first }
     hosts = peers.map { peer in
-      Host(
-        name: peer.name, nickname: peer.nickname,
-        links: peer.connections.compactMap { $0.isEstablished ? places[$0.peer] : nil })
+      let silent: Set<PeerName> = Set(mesh?.silentLinks[peer.name] ?? [])
+      let working = peer.connections.filter { $0.isEstablished && !silent.contains($0.peer) }
+      return Host(
+        name: peer.name, nickname: peer.nickname, links: working.compactMap { places[$0.peer] })
     }
     // Last, as the page takes the time of the answer for that of its counters.
     status = await service.status()

@@ -135,13 +135,16 @@ package struct Diagnosis: Codable, Equatable, Sendable {
     if connections.contains(where: { $0.state == .restarting }) {
       return add(.note, "host", "the weftd of \(host) is restarting")
     }
-    if connections.contains(where: { $0.state == .pending }) {
+    let pending: ConnectionReport? = connections.first { $0.state == .pending }
+    if let pending, pending.silent != true {
       return add(
         .problem, "host",
         "\(host) answers by TCP, but no frames pass; open the mesh's UDP ports, usually 6783 and"
           + " 6784, in every firewall between the two hosts")
     }
-    let problem: String? = connections.map(\.problem).first { !$0.isEmpty }
+    let problem: String? =
+      pending == nil
+      ? connections.map(\.problem).first { !$0.isEmpty } : "it has ceased to answer by TCP"
     add(
       .problem, "host",
       "there is no connection with \(host)\(problem.map { " (\($0))" } ?? ""); see that weftd runs"

@@ -118,6 +118,8 @@ package struct FlowReport: Codable, Equatable, Sendable {
   package var verdict: Verdict = .forwarded
   /// The rule that refuses it or would, or those that admit it; nil if no policy is about it.
   package var rule: String?
+  /// True if it passes here, and `rule` refuses it on the other end's host.
+  package var refusedElsewhere: Bool?
   /// Why it is dropped, as `weft status` calls that; nil if it is not.
   package var dropReason: String?
   /// What its ends have made of it; in a summary `open` stands for `closed` and `reset`, too.
@@ -155,10 +157,26 @@ package struct FlowReport: Codable, Equatable, Sendable {
     case transport = "protocol"
     case clientPort = "client_port"
     case serverPort = "server_port"
+    case refusedElsewhere = "refused_elsewhere"
     case dropReason = "drop_reason"
     case droppedFrames = "dropped_frames"
     case carriedBy = "carried_by"
   }
+}
+
+/// What all recordings since the daemon's start have had.
+package struct FlowCounts: Equatable, Sendable {
+  /// Whether there is one now.
+  package var isRecording: Bool = false
+  /// Records that were made.
+  package var records: UInt64 = 0
+  /// Connections of TCP, and frames of other protocols, that found no room in the table.
+  package var lostInTable: UInt64 = 0
+  /// Records that were kept no more when the file could take them.
+  package var lostForFile: UInt64 = 0
+
+  /// Those of no recording.
+  package init() {}
 }
 
 /// The answer to a `FlowQuery`.

@@ -72,12 +72,13 @@ package struct PolicySuggestion {
   package mutating func add(_ flow: FlowReport) {
     // An earlier record of a connection counts for the rules, but not once more.
     let count: UInt64 = flow.connections ?? (flow.ended == false ? 0 : 1)
-    // Datagrams need no answer. TCP without one may be a scan, and a ping would open all ports.
+    // Datagrams need no answer if they arrive. TCP without one may be a scan, and a ping would open
+    // all ports.
     let isAnswered: Bool =
       flow.state != .unanswered && flow.state != .rejected
       && (flow.midstream != true || flow.state != .reset)
     guard flow.verdict == .forwarded || flow.verdict == .wouldRefuse,
-      isAnswered || flow.transport == "udp"
+      isAnswered || flow.transport == "udp" && flow.refusedElsewhere != true
     else { return failedCount &+= count }
     connectionCount &+= count
     if flow.midstream == true { guessed.formUnion([flow.client, flow.server].map(group)) }

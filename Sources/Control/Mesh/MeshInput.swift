@@ -61,6 +61,8 @@ public enum MeshInput: Sendable {
   case redirect(MeshTarget)
   /// A peer has shown that it runs again: where it answered last is dialled at once.
   case peerIsBack(PeerName)
+  /// Somebody watches: neighbours are asked for `MeshReport.silentLinks`.
+  case silentLinksWanted
   /// Dial these peers no more; what is connected stays so.
   case forget([MeshTarget])
 }

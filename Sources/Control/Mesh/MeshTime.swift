@@ -43,6 +43,8 @@ enum MeshTiming {
   static let handshake = Duration.seconds(20)
   /// Between heartbeats of a TCP session.
   static let heartbeat = Duration.seconds(30)
+  /// The same with the feature `quiet` while no frames pass: TCP is seen to work, or not.
+  static let heartbeatPending: Duration = .seconds(2)
   /// Without any message a connection is dead.
   static let silence = Duration.seconds(60)
   /// From when on a word of a peer shows that it lives although another one has its name.

@@ -73,6 +73,9 @@ struct FlowInterpreter {
     let refusal: PolicyVerdict.End? = ends.first { !$0.admits }
     let rules: [String] = ends.compactMap(\.rule)
     report.rule = refusal?.rule ?? (rules.isEmpty ? nil : rules.joined(separator: "; "))
+    if let found, !found.admits, !(found.egress.admits ? report.server : report.client).local {
+      report.refusedElsewhere = true
+    }
     guard refusal == nil, legend.hasReportOnlyPolicies else { return }
     if reportOnly == nil { reportOnly = PolicyOracle(legend, hasReportOnly: true) }
     let tried = reportOnly?.verdict(from: key.client, to: key.server, transport: key.transport)

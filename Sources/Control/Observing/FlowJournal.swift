@@ -34,6 +34,7 @@ struct FlowRecord: Sendable {
     (report.verdict, report.state) = (verdict, state)
     if let drop = flow.drop {
       (report.rule, report.dropReason) = (refusal, drop.reason.identifier)
+      report.refusedElsewhere = nil
     }
     return report
   }
@@ -104,6 +105,7 @@ struct FlowSummary {
     let reason: DropReason?
     let state: FlowReport.State
     let isMidstream: Bool
+    let isRefusedElsewhere: Bool
   }
 
   /// Lines at most.
@@ -124,7 +126,7 @@ struct FlowSummary {
       port: ends.report.serverPort, transport: flow.transport, service: flow.service,
       verdict: record.verdict, reason: flow.drop?.reason,
       state: record.state == .closed || record.state == .reset ? .open : record.state,
-      isMidstream: !flow.isSeenFromStart)
+      isMidstream: !flow.isSeenFromStart, isRefusedElsewhere: ends.report.refusedElsewhere == true)
     var tally: FlowTally = lines[key]?.tally ?? FlowTally()
     if tally.count == 0 {
       guard shares[key.client, default: 0] < Self.shareMax else { return missedCount += 1 }
@@ -175,20 +177,19 @@ struct FlowJournal {
   private var interpreters: [(interpreter: FlowInterpreter, end: UInt64)]
   /// Of flows that go on, by their slots.
   private var kinds: [UInt32: FlowKind] = [:]
-  /// A ring; a record's number is its place modulo the ring's length, counted from `first`.
-  private var records: [FlowRecord] = []
-  private let first: UInt64
-  /// The number of the next record.
-  private(set) var next: UInt64
+  /// Each is of the port or peer that its client is behind.
+  private var records: SharedLog<Location?, FlowRecord>
   /// Of the flows that have ended.
   private var summary: FlowSummary = FlowSummary()
 
   /// One without records, whose first has a number.
   init(_ legend: Legend, from first: UInt64) {
     interpreters = [(FlowInterpreter(legend), .max)]
-    self.first = first
-    next = first
+    records = SharedLog(countMax: Self.recordCountMax, from: first)
   }
+
+  /// The number of the next record.
+  var next: UInt64 { records.next }
 
   /// Flows are read by this legend from now on.
   mutating func follow(_ legend: Legend, at now: UInt64) {
@@ -223,17 +224,8 @@ struct FlowJournal {
     let record: FlowRecord = record(of: flow)
     kinds[flow.slot] = flow.hasEnded ? nil : record.kind
     if flow.hasEnded { summary.add(record) }
-    if records.count < Self.recordCountMax {
-      records.append(record)
-    } else {
-      records[place(of: next)] = record
-    }
-    next += 1
+    records.append(record, of: flow.client.location)
     return record
-  }
-
-  private func place(of number: UInt64) -> Int {
-    Int((number - first) % UInt64(Self.recordCountMax))
   }
 
   // MARK: Queries
@@ -242,21 +234,12 @@ struct FlowJournal {
   func records(
     from start: UInt64, _ query: FlowQuery
   ) -> (records: [FlowRecord], next: UInt64, missed: UInt64) {
-    let wanted: UInt64 = min(max(start, first), next)
-    var number: UInt64 = max(wanted, next - UInt64(records.count))
-    let missed: UInt64 = number - wanted
-    var found: [FlowRecord] = []
-    while number < next, found.count < query.count {
-      let record: FlowRecord = records[place(of: number)]
-      if query.matches(record.outline) { found.append(record) }
-      number += 1
-    }
-    return (found, number, missed)
+    records.read(from: start, count: query.count) { query.matches($0.outline) }
   }
 
   /// The connections that began last, of those that have ended and those that are `running`.
   mutating func latest(_ query: FlowQuery, running: [Flow]) -> [FlowRecord] {
-    let all: [FlowRecord] = records.filter(\.flow.hasEnded) + running.map { record(of: $0) }
+    let all: [FlowRecord] = records.all.filter(\.flow.hasEnded) + running.map { record(of: $0) }
     let newest = all.indices.sorted { all[$0].flow.started > all[$1].flow.started }
     var found: [FlowRecord] = []
     for index in newest where found.count < query.count && query.matches(all[index].outline) {

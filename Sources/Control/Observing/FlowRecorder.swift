@@ -49,6 +49,8 @@ package actor FlowRecorder: Service {
   /// The next record for the file, and the losses that it has been told of.
   private var written: (next: UInt64, lost: UInt64) = (0, 0)
   private var isWriting: Bool = false
+  /// What the tables of earlier recordings have lost, and the file.
+  private var losses: (tables: UInt64, file: UInt64) = (0, 0)
   private var failure: String?
   private var fileFailure: String?
   /// When the log last told of a connection that a rule would refuse.
@@ -68,6 +70,15 @@ package actor FlowRecorder: Service {
 
   /// What is wrong, and what to do.
   package var problems: [String] { [failure, fileFailure].compactMap(\.self) }
+
+  /// What all recordings have had.
+  package var counts: FlowCounts {
+    var counts: FlowCounts = FlowCounts()
+    (counts.isRecording, counts.records) = (recording != nil, recording?.journal.next ?? nextNumber)
+    counts.lostInTable = losses.tables + (recording?.table.lostCount ?? 0)
+    counts.lostForFile = losses.file
+    return counts
+  }
 
   /// Takes over what a reload has read.
   package func configure(_ options: Options) {
@@ -137,6 +148,7 @@ package actor FlowRecorder: Service {
     // A disk that hangs does not keep the daemon from ending.
     for _ in 0..<100 where isWriting { try? await Task.sleep(for: .milliseconds(10)) }
     nextNumber = recording?.journal.next ?? nextNumber
+    losses.tables += recording?.table.lostCount ?? 0
     (recording, logged) = (nil, [:])
     logger.info("recording flows no more")
   }
@@ -187,6 +199,7 @@ package actor FlowRecorder: Service {
         return
       }
       (written, fileFailure) = ((page.next, lost), nil)
+      losses.file += page.missed
     }
   }
 

@@ -3,9 +3,10 @@
 // Shows people what the data plane records (docs/observing.md).
 //
 // The `FlowRecorder` has flows counted while somebody wants them, and sweeps them into a
-// `FlowJournal`. A `FlowInterpreter` says who their ends are and what policies make of them, and a
-// `FlowFile` writes them for log collectors. The `Capturer` has frames copied, which a
-// `PcapngWriter` writes. Both tell the data plane what they want through one `WatchSwitch`.
+// `FlowJournal`, which keeps the last ones in a `SharedLog`. A `FlowInterpreter` says who their
+// ends are and what policies make of them, and a `FlowFile` writes them for log collectors.
+// The `Capturer` has frames copied, which a `PcapngWriter` writes. Both tell the data plane what
+// they want through one `WatchSwitch`.
 // `Diagnosis+Asking` puts together why somebody is not reached, and `PageFiles` are those of the
 // live page, which `ControlAPI` serves.
 //

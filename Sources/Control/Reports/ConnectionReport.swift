@@ -76,7 +76,7 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   package var problem: String
   /// Seconds until the next attempt; nil if none is planned.
   package var retrySeconds: UInt64?
-  /// True while it is established and the other end's heartbeats are late; else nil.
+  /// True while the other end's heartbeats are late, if it is pending those by TCP; else nil.
   package var silent: Bool?
 
   /// Describes how a peer is reached.

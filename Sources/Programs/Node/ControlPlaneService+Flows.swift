@@ -19,6 +19,10 @@ extension ControlPlaneService: FlowControl {
 
   func stopRecordingFlows() async -> FlowPage { await recorder.stopAsking() }
 
+  func flowCounts() async -> FlowCounts { await recorder.counts }
+
+  func askForSilentLinks() async { await control.askForSilentLinks() }
+
   func diagnose(_ question: PolicyQuestion) async throws(ServiceError) -> Diagnosis {
     do { return try await Diagnosis(question, control: control, recorder: recorder) } catch {
       throw serviceError(observing: error)

@@ -24,6 +24,7 @@ import Testing
       .wanted([MachineNetwork.name(1), MachineNetwork.name(200)]),
       .total(.topology, 5, wantsAnswer: true), .total(GossipChannel("x"), .max, wantsAnswer: false),
       .pull(GossipChannel("x"), digest), .pulled(GossipChannel("x"), 1 << 63),
+      .silentWanted, .silent([MachineNetwork.name(1), MachineNetwork.name(200)]),
     ]
   }
 

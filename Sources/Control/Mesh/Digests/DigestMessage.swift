@@ -18,8 +18,14 @@ enum DigestMessage: Sendable, Equatable {
   case pull(GossipChannel, GossipDigest)
   /// Those items were sent; with the total of now.
   case pulled(GossipChannel, UInt64)
+  /// Asks whose heartbeats are late; the answer is `silent`, or none if nobody's are.
+  case silentWanted
+  /// The heartbeats of these neighbours of the sender are late.
+  case silent([PeerName])
 
-  private enum Kind: UInt8 { case changes, versions, wanted, total, question, pull, pulled }
+  private enum Kind: UInt8 {
+    case changes, versions, wanted, total, question, pull, pulled, silentWanted, silent
+  }
 
   // MARK: Writing
 
@@ -51,6 +57,10 @@ enum DigestMessage: Sendable, Equatable {
       bytes.append(Kind.pulled.rawValue)
       bytes.put(text: channel.name)
       bytes.put(total, length: 8)
+    case .silentWanted: bytes.append(Kind.silentWanted.rawValue)
+    case .silent(let names):
+      bytes.append(Kind.silent.rawValue)
+      for name in names { bytes.put(name.bits, length: 6) }
     }
     return bytes
   }
@@ -81,6 +91,9 @@ enum DigestMessage: Sendable, Equatable {
       }
       self = .pull(channel, digest)
     case .pulled: self = .pulled(GossipChannel(try reader.text()), try reader.number(length: 8))
+    case .silentWanted: self = .silentWanted
+    case .silent:
+      self = .silent(try reader.list(\.self) { one throws(GossipError) in try one.name() })
     }
   }
 }

@@ -28,6 +28,7 @@ extension MeshMachine {
   /// Somebody is a neighbour no more.
   mutating func endComparing(with neighbour: PeerName) {
     comparedChannels[neighbour] = nil
+    silentLinks.answers[neighbour] = nil
     for channel in Array(exchanges.keys) { exchanges[channel]?.leave(neighbour) }
     ask(for: wantedPeers.giveUp(now: now, gone: neighbour), haveWaited: true)
   }
@@ -78,6 +79,8 @@ extension MeshMachine {
       exchanges[channel]?.hear(total: total, wantsAnswer: wantsAnswer, from: neighbour)
     case .pull(let channel, let digest): exchanges[channel]?.hear(pull: digest, from: neighbour)
     case .pulled(let channel, let total): exchanges[channel]?.hear(pulled: total, from: neighbour)
+    case .silentWanted: tellSilentLinks(to: neighbour)
+    case .silent(let names): hear(silent: names, from: neighbour)
     }
   }
 
@@ -141,7 +144,7 @@ extension MeshMachine {
 extension DigestMessage {
   fileprivate var channel: GossipChannel {
     switch self {
-    case .changes, .versions, .wanted: .topology
+    case .changes, .versions, .wanted, .silentWanted, .silent: .topology
     case .total(let channel, _, _), .pull(let channel, _), .pulled(let channel, _): channel
     }
   }
@@ -149,7 +152,7 @@ extension DigestMessage {
   fileprivate var isQuestion: Bool {
     switch self {
     case .wanted, .pull: true
-    case .changes, .versions, .total, .pulled: false
+    case .changes, .versions, .total, .pulled, .silentWanted, .silent: false
     }
   }
 }

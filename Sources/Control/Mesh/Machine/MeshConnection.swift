@@ -123,6 +123,22 @@ struct MeshConnection: Sendable {
     hasHeader = headerLength >= 8
   }
 
+  /// Frames pass from now on.
+  mutating func establish() {
+    guard let due = peering?.heartbeatAt else { return }
+    peering?.isEstablished = true
+    peering?.heartbeatAt = max(due, beganAt.advanced(by: MeshTiming.heartbeat))
+  }
+
+  /// Whether the other end's heartbeats are late: those of the overlay, or until one works those of
+  /// the session.
+  func isSilent(at now: MeshInstant) -> Bool {
+    guard let peering else { return false }
+    guard !peering.isEstablished else { return peering.overlay.isOverdue(at: now) }
+    let pause: Duration = peering.isQuiet ? MeshTiming.heartbeatPending : MeshTiming.heartbeat
+    return heardAt.duration(to: now) > pause + .seconds(1)
+  }
+
   /// A message came.
   mutating func heard(now: MeshInstant) {
     heardAt = now

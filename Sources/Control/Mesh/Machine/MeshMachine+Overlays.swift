@@ -88,7 +88,7 @@ extension MeshMachine {
     _ session: SessionIdentifier, _ overlay: OverlayKind, _ reason: String
   ) {
     guard let peering = connections[session]?.peering, !peering.isEstablished else { return }
-    connections[session]?.peering?.isEstablished = true
+    connections[session]?.establish()
     // Not before: the other end refuses us for as long as it believes in the old connection.
     lostDiallers.found(peering.features.name)
     // Whoever did not let us in does now.

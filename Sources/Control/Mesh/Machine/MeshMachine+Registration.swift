@@ -97,7 +97,9 @@ extension MeshMachine {
     return MeshConnection.Peering(
       features: features, uid: uid, overlay: overlay,
       reauthentication: reauthentication(features, connection),
-      heartbeatAt: now.advanced(by: MeshTiming.heartbeat), isQuiet: overlayOptions.isQuiet)
+      heartbeatAt: now.advanced(
+        by: overlayOptions.isQuiet ? MeshTiming.heartbeatPending : MeshTiming.heartbeat),
+      isQuiet: overlayOptions.isQuiet)
   }
 
   /// How frames are sealed.

@@ -20,6 +20,7 @@ extension MeshMachine {
     report.connections =
       sessionOfPeer.sorted { $0.key < $1.key }.compactMap { line($0.value) }
       + maker.report(makerView(withDiscovery: false), now: now)
+    report.silentLinks = silentLinks.current(at: now)
     report.targets = maker.targets.map(\.text)
     report.counts = countsSoFar
     report.problems = problems(now: now)
@@ -56,7 +57,7 @@ extension MeshMachine {
     line.overlay = peering.overlay.best.rawValue
     line.attributes = peering.overlay.attributes
     line.overlayReason = peering.overlay.reason
-    line.isSilent = peering.isEstablished && peering.overlay.isOverdue(at: now)
+    line.isSilent = connection.isSilent(at: now)
     return line
   }
 }

@@ -49,7 +49,9 @@ extension MeshMachine {
     guard connection.silenceDeadline > now else { return endSilent(session) }
     guard let peering = connection.peering else { return }
     if peering.heartbeatAt <= now {
-      let pause: Duration = peering.isQuiet ? upkeep.sessionHeartbeat : MeshTiming.heartbeat
+      let quiet: Duration =
+        peering.isEstablished ? upkeep.sessionHeartbeat : MeshTiming.heartbeatPending
+      let pause: Duration = peering.isQuiet ? quiet : MeshTiming.heartbeat
       connections[session]?.peering?.heartbeatAt = now.advanced(by: pause)
       let seconds: UInt8 = UInt8(clamping: pause.components.seconds)
       send(.heartbeat, peering.isQuiet ? [seconds] : [], on: session)

@@ -123,6 +123,7 @@ public struct MeshMachine: Sendable {
   /// Sessions whose peers have names of others that we are connected with.
   var contests: [SessionIdentifier] = []
   var namesakes = Namesakes()
+  var silentLinks: SilentLinks = SilentLinks()
   var counts = MeshReport.Counts()
   var notes = NoteLimiter()
   /// When each connection has something to do, or earlier.
@@ -200,6 +201,7 @@ public struct MeshMachine: Sendable {
     case .refuse(let message, let problem): refuse(message, problem: problem)
     case .digest(let channel, let digest): take(digest, of: channel)
     case .deadline: advance()
+    case .silentLinksWanted: askForSilentLinks()
     case .connect(let targets, let isReplacing):
       maker.connect(targets, isReplacing: isReplacing, now: self.now)
       isPlanNeeded = true

@@ -35,7 +35,7 @@ public struct MeshReport: Sendable, Equatable {
     public var underlay: String?
     /// Why by sockets; empty if not so.
     public var underlayReason = ""
-    /// Whether it is established, and the other end's heartbeats are late.
+    /// Whether the other end's heartbeats are late; while it is pending, those by TCP.
     public var isSilent: Bool = false
     /// Why it failed, with what to do; empty if it did not.
     public var problem = ""
@@ -85,6 +85,8 @@ public struct MeshReport: Sendable, Equatable {
   public var broadcastRoutes: [(source: PeerName, via: [PeerName])] = []
   /// Every connection, and every address that is to become one.
   public var connections: [Connection] = []
+  /// By neighbour, the peers whose heartbeats are late there; see `MeshInput.silentLinksWanted`.
+  public var silentLinks: [PeerName: [PeerName]] = [:]
   /// What the user asked to be connected with, as typed.
   public var targets: [String] = []
   /// What is wrong and what to do about it, a sentence each; empty if nothing is.
