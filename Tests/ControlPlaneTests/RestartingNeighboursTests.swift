@@ -88,6 +88,14 @@ import Testing
     #expect(end == 8 && !all.isExpected(Self.peer))
   }
 
+  @Test func peersOfAPredecessorAreAwaitedForAMoment() {
+    var all = RestartingNeighbours(
+      inheriting: [], peers: [Self.peer], patience: .seconds(30), at: Self.at(0))
+    #expect(all.awaitedPeers == [Self.peer] && all.added(to: Self.alone) == Self.alone)
+    let end = (0..<20).first { all.advance(to: Self.at($0)).hasEnded }
+    #expect(end == 8 && all.awaitedPeers.isEmpty)
+  }
+
   @Test func itIsKeptUntilTheNewConnectionCarriesFrames() {
     let pending = Self.connected(uid: 8) { $0.chosen = nil }
     let all = Self.after(Self.connected(), pending)

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Forwarding
 package import Inet
 
 /// A predecessor that decides nothing any more, but serves frames and names until it is relieved.
 ///
 /// Both calls wait for its answer, and return without one if it has ended.
 package protocol RetiredDaemon: Sendable {
+  /// Who is behind the locations in its kernel's table, which names only those it has a path to.
+  var peers: [Location: PeerName] { get }
   /// Has it close its sessions with peers.
   func endSessions()
   /// Has it take no more queries for names; nil if it took none.

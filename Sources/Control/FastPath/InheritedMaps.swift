@@ -3,10 +3,10 @@
 import CPrograms
 import ControlPlane
 import Dispatch
-import Forwarding
+package import Forwarding
 import Glibc
 import HostNetwork
-import Inet
+package import Inet
 import Wire
 
 /// The maps of a predecessor whose programs still carry frames.
@@ -28,7 +28,9 @@ package final class InheritedMaps: Sendable {
   private let descriptors: [Int32]
 
   /// Nil if there are none, or their lease has ended, unless those are `alsoExpired`.
-  package init?(alsoExpired: Bool = false) {
+  ///
+  /// `peers` are those that the predecessor has named.
+  package init?(alsoExpired: Bool = false, peers: [Location: PeerName] = [:]) {
     guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: "weft0-sw") else {
       return nil
     }
@@ -54,6 +56,8 @@ package final class InheritedMaps: Sendable {
     var found: KernelInheritance = KernelInheritance(
       ports: interfaces.entries.mapValues { PortIndex(UInt16(clamping: $0)) })
     var hosts: [UInt32: KernelInheritance.Place] = [:]
+    for (location, name) in peers { hosts[location.bits] = .peer(name) }
+    found.peers = Array(peers.values)
     for (bits, path) in paths.entries {
       let neighbour: KernelInheritance.Neighbour = Self.neighbour(behind: path)
       if !Location(bits: bits).isPeer {

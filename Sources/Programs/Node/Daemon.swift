@@ -242,7 +242,7 @@ package struct Daemon: Sendable {
     let canInherit: Bool = (try? programs?.get()) != nil && !isUnderlayOnXDP
     try claim.take(canOverlap: canOverlap && canInherit)
     let hasWorkers: Bool = claim.retired != nil
-    let maps: InheritedMaps? = canInherit ? InheritedMaps() : nil
+    let maps: InheritedMaps? = canInherit ? InheritedMaps(peers: claim.retired?.peers ?? [:]) : nil
     if maps == nil {
       FastPath.removeLeftovers(underlay: configuration.underlay.interface)
     } else if !hasWorkers {

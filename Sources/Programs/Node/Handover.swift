@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ControlPlane
+internal import Forwarding
 internal import Inet
 internal import HostNetwork
 
@@ -12,7 +13,7 @@ enum HandoverWord: String {
   case stop
   /// The same, but it may go on serving beside the successor.
   case retire
-  /// So it does; the store and the host's ports are free.
+  /// So it does; the store and the host's ports are free. Its peers follow, as `LOCATION=NAME`.
   case retired
   /// The successor's programs have all frames.
   case switched
@@ -33,6 +34,23 @@ extension MessageSocket {
   /// Waits for a word; nil if none comes.
   func hear(seconds: Int32) -> HandoverWord? {
     receive(seconds: seconds).flatMap { HandoverWord(rawValue: $0.text) }
+  }
+
+  /// Says `retired`, with the peers that stations can be behind.
+  func sayRetired(with peers: [Location: PeerName]) {
+    let pairs: [String] = peers.prefix(4096).map { " \($0.key.bits)=\($0.value)" }
+    send(HandoverWord.retired.rawValue + pairs.joined())
+  }
+
+  /// Waits for that; nil if it does not come.
+  func hearRetired(seconds: Int32) -> [Location: PeerName]? {
+    let words: [Substring] = receive(seconds: seconds)?.text.split(separator: " ") ?? []
+    guard words.first == HandoverWord.retired.rawValue[...] else { return nil }
+    var peers: [Location: PeerName] = [:]
+    for pair in words.dropFirst().map({ $0.split(separator: "=") }) where pair.count == 2 {
+      if let bits = UInt32(pair[0]) { peers[Location(bits: bits)] = PeerName(String(pair[1])) }
+    }
+    return peers
   }
 
   /// Sends how many sockets each namespace has, and the clients; the namespace comes last.

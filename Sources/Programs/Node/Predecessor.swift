@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ControlPlane
+internal import Forwarding
 internal import FoundationEssentials
 internal import Glibc
 internal import HostNetwork
+internal import Inet
 
 /// The weftd that this one replaces; it serves while this one does all that needs no host.
 package struct Predecessor: Sendable {
@@ -63,8 +65,8 @@ package struct Predecessor: Sendable {
     let connection: MessageSocket? = MessageSocket.connect(to: HandoverWord.path(beside: socket))
     var tries: Int = Self.stopSecondsMax * 500
     if let connection, connection.peer == process, connection.say(canOverlap ? .retire : .stop) {
-      if connection.hear(seconds: Int32(Self.stopSecondsMax)) == .retired {
-        return Retired(connection: connection)
+      if let peers = connection.hearRetired(seconds: Int32(Self.stopSecondsMax)) {
+        return Retired(connection: connection, peers: peers)
       }
       // It may stay, idle, with `--rolling`; else it takes a moment to give DPDK's devices back.
       if !HostClaim.isTaken { tries = 500 }
@@ -88,6 +90,7 @@ private struct Retired: RetiredDaemon {
   private static let answerSecondsMax: Int32 = 10
 
   let connection: MessageSocket
+  let peers: [Location: PeerName]
 
   func endSessions() {
     if connection.say(.switched) { _ = connection.hear(seconds: Self.answerSecondsMax) }

@@ -49,8 +49,8 @@ final class SuccessorWatch: Service {
 
 /// The weftd that takes this one's place.
 struct Successor: Sendable {
-  /// How long its start may take.
-  private static let startSecondsMax: Int32 = 120
+  /// How long each step of its start may take, during which nobody serves the API.
+  private static let stepSecondsMax: Int32 = 30
 
   fileprivate let connection: MessageSocket
   /// Whether it can start while this one's workers run.
@@ -69,7 +69,7 @@ struct Successor: Sendable {
     }
     await control.retire()
     release()
-    connection.say(.retired)
+    connection.sayRetired(with: await control.peerLocations)
     let hasSwitched: Bool = await hear() == .switched
     if hasSwitched {
       await control.endSessions()
@@ -84,12 +84,19 @@ struct Successor: Sendable {
     guard !hasSwitched else { return }
     throw DaemonError(
       .failed,
-      "the weftd that was to take this one's place has not started: see its log, and start weftd"
-        + " again; until then the kernel carries what it can")
+      "the weftd that was to take this one's place has ended, or hung and was killed: see its"
+        + " log, and start weftd again; until then the kernel carries what it can")
   }
 
+  /// Kills one that hangs: it has claimed the host, so that no other weftd could start.
   private func hear() async -> HandoverWord? {
-    await blocking { connection.hear(seconds: Self.startSecondsMax) }
+    let end: ContinuousClock.Instant = .now + .seconds(Self.stepSecondsMax - 1)
+    let word: HandoverWord? = await blocking { connection.hear(seconds: Self.stepSecondsMax) }
+    // One that has ended closes the connection before the time is over.
+    if word == nil, ContinuousClock.now > end, let process = connection.peer, process > 0 {
+      kill(process, SIGKILL)
+    }
+    return word
   }
 }
 

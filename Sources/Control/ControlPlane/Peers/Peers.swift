@@ -66,7 +66,7 @@ struct Peers: Part {
       options.password == nil || options.trustedSubnets.contains { $0.contains(one.remote.address) }
     }
     restarting = RestartingNeighbours(
-      inheriting: inherited,
+      inheriting: inherited, peers: table?.inheritance?.peers ?? [],
       patience: .seconds(leaseSeconds ?? ControlPlane.Options.usualLeaseSeconds),
       at: surroundings.clock())
     var wanted: MeshMachine.Options = options.machineOptions(
@@ -389,8 +389,9 @@ struct Peers: Part {
 
   private func tellPicture(_ outbox: inout Outbox) {
     guard let name = options.name else { return }
-    outbox.tell(
-      .picture(paths.picture(of: forwarding, name: name, otherPorts: told.ports)))
+    var picture: MeshPicture = paths.picture(of: forwarding, name: name, otherPorts: told.ports)
+    picture.keepStations(behind: restarting.awaitedPeers)
+    outbox.tell(.picture(picture))
   }
 
   private var paths: NeighbourPaths {
@@ -432,7 +433,9 @@ extension Peers {
   var isAlone: Bool { machine.forwarding.neighbours.isEmpty }
 
   /// What is wrong with the mesh, a sentence each.
-  func problems(at now: MeshInstant) -> [String] { machine.problems(now: now) }
+  func problems(at now: MeshInstant) -> [String] {
+    machine.problems(now: now) + [restarting.problem].compactMap(\.self)
+  }
 
   /// What its people call a peer; empty if that is not known.
   func nickname(of peer: PeerName) -> String { machine.nickname(of: peer) }

@@ -47,6 +47,8 @@ struct RestartingNeighbours {
     var beaconEnd: MeshInstant
     /// Probes since it was last heard.
     var unansweredCount: Int = 0
+    /// Whether its kernel has answered last, and no daemon.
+    var isOnLease: Bool = false
   }
 
   private static let pause: Duration = .milliseconds(500)
@@ -66,12 +68,13 @@ struct RestartingNeighbours {
   private var leaving: Set<UInt64> = []
   /// Neighbours that have announced an upgrade, with the number of the connection that is to end.
   private var upgrading: [PeerName: UInt64] = [:]
-  /// Those whose successors are waited for, with the pauses that have passed since.
+  /// Those that are waited for after their upgrade or ours, with the pauses that have passed since.
   private var awaited: [PeerName: Int] = [:]
 
-  /// Begins with the neighbours of a predecessor.
+  /// Begins with the neighbours of a predecessor, and waits for its other `peers`.
   init(
-    inheriting neighbours: [KernelInheritance.Neighbour], patience: Duration, at now: MeshInstant
+    inheriting neighbours: [KernelInheritance.Neighbour], peers: [PeerName] = [],
+    patience: Duration, at now: MeshInstant
   ) {
     self.patience = patience
     for one in neighbours {
@@ -84,6 +87,7 @@ struct RestartingNeighbours {
       neighbour.outlivesDaemon = true
       keep(Path(neighbour: neighbour, shortID: one.network.destination), isConfirmed: true, at: now)
     }
+    for name in peers where !contains(name) { (awaited[name], deadline) = (0, now) }
   }
 
   /// Whether a neighbour's path is kept.
@@ -91,6 +95,20 @@ struct RestartingNeighbours {
 
   /// Whether it is, or the neighbour is about to connect again: its names and replicas stay.
   func isExpected(_ peer: PeerName) -> Bool { contains(peer) || awaited[peer] != nil }
+
+  /// Those that are about to connect again, in order.
+  var awaitedPeers: [PeerName] { awaited.keys.sorted() }
+
+  /// A sentence on those whose kernels stand in for their daemons; nil if there are none.
+  var problem: String? {
+    let hosts: [String] = kept.filter(\.value.isOnLease).sorted { $0.key < $1.key }.map {
+      "\($0.key) at \($0.value.path.neighbour.fastdp?.remote?.address.description ?? "?")"
+    }
+    return hosts.abridged.map {
+      "no weftd runs on \($0), where the kernel carries frames only until its lease ends;"
+        + " start weftd there"
+    }
+  }
 
   /// All of them, in the order of their names.
   var neighbours: [MeshForwarding.Neighbour] {
@@ -185,6 +203,7 @@ struct RestartingNeighbours {
     case .beacon: guard let one = kept[peer], now < one.beaconEnd else { return false }
     }
     kept[peer]?.isConfirmed = true
+    kept[peer]?.isOnLease = signal == .answer
     kept[peer]?.unansweredCount = 0
     return false
   }

@@ -37,6 +37,8 @@ package struct KernelInheritance: Sendable {
   /// By the index of their interfaces.
   package let ports: [UInt32: PortIndex]
   package var neighbours: [Neighbour] = []
+  /// All whom stations may be behind, also those that only workers reach; none after a crash.
+  package var peers: [PeerName] = []
 
   package init(ports: [UInt32: PortIndex]) { self.ports = ports }
 }

@@ -38,6 +38,8 @@ struct MeshPicture {
     /// As in `MeshForwarding.Neighbour`.
     var isFrameByFrame: Bool = false
     var outlivesDaemon: Bool = false
+    /// Whether it is not in the mesh, but about to be again.
+    var isAwaited: Bool = false
   }
 
   /// Our name.
@@ -55,6 +57,18 @@ struct MeshPicture {
   var peers: [Peer]
   /// The neighbours that our own floods go to.
   var flood: [PeerName]
+
+  /// Adds those of these peers that are missing, without a way there.
+  ///
+  /// Frames to their stations are then dropped. Flooded to every port, they would keep the workers
+  /// from the heartbeats by which those peers come back.
+  mutating func keepStations(behind awaited: [PeerName]) {
+    guard !awaited.isEmpty else { return }
+    let present: Set<PeerName> = Set(peers.map(\.name))
+    peers += awaited.filter { !present.contains($0) }.map {
+      Peer(name: $0, broadcast: [], hasRoute: false, isNeighbour: false, isAwaited: true)
+    }
+  }
 }
 
 /// A configured endpoint, and how it is reached.

@@ -236,7 +236,9 @@ struct Tables: Part, ~Copyable {
   /// Adds peers that frames can come from, neighbours first, as who is far away may be invented;
   /// false if there is no room for all.
   private mutating func add(_ wanted: [MeshPicture.Peer]) -> Bool {
-    let new = wanted.filter { peers[$0.name] == nil && ($0.shortID != nil || $0.hasRoute) }
+    let new = wanted.filter {
+      peers[$0.name] == nil && ($0.shortID != nil || $0.hasRoute || $0.isAwaited)
+    }
     for peer in new.filter(\.isNeighbour) + new.filter({ !$0.isNeighbour }) {
       guard let index = model.addPeer(named: peer.name, underlayPort: .sockets) else {
         return false
