@@ -154,13 +154,32 @@ extension MeshMachine {
     let lists = neighbours.map { (said[$0] ?? []).joined() + (heard[$0] ?? []).interleaved() }
     var found: Set<SocketAddress> = []
     var sightings: Set<Sighting> = []
+    var read: Set<Mention> = []
     for connection in lists.interleaved().prefix(Self.addressesLookedAtMax) {
       guard found.count < ConnectionMaker.discoveredCountMax else { break }
-      guard let address = address(discovered: connection) else { continue }
+      let mention: Mention = Mention(connection)
+      guard !read.contains(mention), let address = address(discovered: connection) else { continue }
+      read.insert(mention)
       found.insert(address)
       sightings.insert(Sighting(peer: connection.peer, address: address))
     }
     return Array(sightings)
+  }
+
+  /// What of a connection says where its peer is; hundreds of hosts say the same, which is parsed
+  /// once.
+  private struct Mention: Hashable {
+    let peer: PeerName
+    let isOutbound: Bool
+    /// Without the port, if the peer has dialled.
+    let address: String
+
+    init(_ connection: PeerDescription.Connection) {
+      (peer, isOutbound) = (connection.peer, connection.isOutbound)
+      let text: String = connection.address
+      let end: String.Index? = isOutbound ? nil : text.utf8.lastIndex(of: UInt8(ascii: ":"))
+      address = end.map { String(decoding: text.utf8[..<$0], as: UTF8.self) } ?? text
+    }
   }
 
   /// Most connections of others lead to the same peers, so more are looked at than are wanted.
