@@ -7,12 +7,12 @@
 // punts: it sends it to an interface that the workers read, marked with the port's number. So
 // whatever is in doubt is the workers', which learn, flood, answer and count drops.
 
-#include <linux/errno.h>
 #include <linux/if_packet.h>
 
 #include "connections.h"
 #include "flow_hash.h"
 #include "order.h"
+#include "outer_ipv6.h"
 #include "punt.h"
 #include "switch.h"
 #include "traffic_class.h"
@@ -65,38 +65,45 @@ static __always_inline int has_to_follow(struct __sk_buff* buffer, __u32 from, _
   return has_punted(from, now) && would_overtake(flow_at(from, outer_source_port(buffer)), now);
 }
 
-/// Makes room for outer headers and `tags` bytes, and tells the kernel, or the NIC, where to cut a
-/// GSO packet; 0 if that is done.
-static __always_inline int make_room(struct __sk_buff* buffer, __u32 tags) {
-  __u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 |
-                BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH |
-                BPF_F_ADJ_ROOM_ENCAP_L2((ETH_HLEN + tags));
-  return bpf_skb_adjust_room(buffer, CPROGRAMS_OUTER_LENGTH + tags, BPF_ADJ_ROOM_MAC, flags);
-}
-
 /// Sends a frame to another host in VXLAN (RFC 7348), as `EncapsulateStage` does.
 static __always_inline int encapsulate(struct __sk_buff* buffer, const struct segments* frames,
                                        const struct flow* flow, __u32 from, __u32 location,
                                        __u32 underlay, __u64 now) {
   struct cprograms_path* path = find(&ways, location);
-  __u32 interface = interface_for(underlay, frames->longest + CPROGRAMS_OUTER_LENGTH);
+  __u32 outer = CPROGRAMS_OUTER_LENGTH;
+  if (!path) {
+    struct cprograms_ipv6_path* other = find(&ipv6_ways, location);
+    if (!other)
+      return NOT_CARRIED;
+    path = &other->common;
+    outer = CPROGRAMS_IPV6_OUTER_LENGTH;
+  }
+  __u32 interface = interface_for(underlay, frames->longest + outer);
   __u32 length = buffer->len;
-  if (!path || !interface || frames->longest > path->length_max || length > INNER_LENGTH_MAX)
+  if (!interface || frames->longest > path->length_max || length > INNER_LENGTH_MAX)
     return NOT_CARRIED;
   if (has_to_follow(buffer, from, now))
     return FOLLOWS;
   watch_arrival(buffer, frames, flow, from, location);
+  if (translate(buffer, flow, frames))
+    return miss(buffer, from);
+  watch_departure(buffer, location);
+  if (outer == CPROGRAMS_IPV6_OUTER_LENGTH) {
+    int device = send_over_ipv6(buffer, frames, location);
+    if (device < 0)
+      return miss(buffer, from);
+    count(frames, from, 0, underlay, CPROGRAMS_IPV6_OUTER_LENGTH);
+    buffer->mark = 0;
+    return bpf_redirect(device ?: interface, 0);
+  }
   struct {
     struct outer outer;
     __u16 inner[ETH_HLEN / 2];
   } head;
   fill(&head.outer, path, length, frames->traffic_class);
-  if (translate(buffer, flow, frames))
-    return miss(buffer, from);
-  watch_departure(buffer, location);
   __u16 source_port = outer_source_port(buffer);
   head.outer.udp.source = bpf_htons(source_port);
-  if (load(buffer, 0, head.inner, ETH_HLEN) || make_room(buffer, 0))
+  if (load(buffer, 0, head.inner, ETH_HLEN) || make_room(buffer, 0, 0))
     return flow->flags & TRANSLATED ? miss(buffer, from) : NOT_CARRIED;
   if (bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, CPROGRAMS_OUTER_LENGTH + ETH_HLEN, 0))
     return miss(buffer, from);
@@ -174,20 +181,17 @@ int weft_detour(struct __sk_buff* buffer) { return TC_ACT_STOLEN; }
 /// What `strip` has made of a packet.
 enum stripping { STRIPPED, UNCHANGED, SPOILED };
 
-/// Takes the outer headers off a packet; off a GSO packet only where the kernel can.
-static __always_inline enum stripping strip(struct __sk_buff* buffer) {
+/// Takes `start` bytes of outer headers off a packet; off a GSO packet, and off one of the other
+/// version of IP, only where the kernel can.
+static __always_inline enum stripping strip(struct __sk_buff* buffer, __u32 start, int is_ipv6) {
   __u16 inner[ETH_HLEN / 2];
   __u64 flags = buffer->gso_size ? ENDS_TUNNEL | BPF_F_ADJ_ROOM_FIXED_GSO : 0;
-  if (load(buffer, CPROGRAMS_OUTER_LENGTH, inner, ETH_HLEN) ||
-      bpf_skb_adjust_room(buffer, -CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, flags))
+  if (is_ipv6 != (start == CPROGRAMS_IPV6_OUTER_LENGTH))
+    flags |= is_ipv6 ? LEAVES_IPV6 : LEAVES_IPV4;
+  if (load(buffer, start, inner, ETH_HLEN) ||
+      bpf_skb_adjust_room(buffer, -start, BPF_ADJ_ROOM_MAC, flags))
     return UNCHANGED;
   return bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0) ? SPOILED : STRIPPED;
-}
-
-/// Whether an interface is not there, as the decap device is not once its daemon has ended.
-static __always_inline int is_gone(struct __sk_buff* buffer, __u32 interface) {
-  __u32 length = 0;
-  return !interface || bpf_check_mtu(buffer, interface, &length, 0, 0) == -ENODEV;
 }
 
 /// Takes the outer headers off a packet that the decap device should have; 0 if that is done.
@@ -197,11 +201,12 @@ static __always_inline int is_gone(struct __sk_buff* buffer, __u32 interface) {
 /// once.
 __attribute__((noinline)) int strip_anyway(struct __sk_buff* buffer, __u32 is_ipv6) {
   __u16 inner[ETH_HLEN / 2];
-  // The change of protocol makes room for the longer header.
-  int room = -CPROGRAMS_OUTER_LENGTH - (is_ipv6 ? 20 : 0);
+  // A change of protocol gives the outer header the length of the inner one.
+  int room = is_ipv6 ? -CPROGRAMS_IPV6_OUTER_LENGTH : -CPROGRAMS_OUTER_LENGTH;
+  __be16 protocol = is_ipv6 ? bpf_htons(ETH_P_IPV6) : bpf_htons(ETH_P_IP);
   __u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO;
-  if (bpf_skb_load_bytes(buffer, CPROGRAMS_OUTER_LENGTH, inner, ETH_HLEN) ||
-      (is_ipv6 && bpf_skb_change_proto(buffer, bpf_htons(ETH_P_IPV6), 0)))
+  if (bpf_skb_load_bytes(buffer, outer_length(buffer), inner, ETH_HLEN) ||
+      (buffer->protocol != protocol && bpf_skb_change_proto(buffer, protocol, 0)))
     return 1;
   if ((!buffer->gso_size ||
        bpf_skb_adjust_room(buffer, room, BPF_ADJ_ROOM_MAC, flags | ENDS_TUNNEL)) &&
@@ -213,12 +218,6 @@ __attribute__((noinline)) int strip_anyway(struct __sk_buff* buffer, __u32 is_ip
 /// Until when segments of a stream may wait in the decap device, by the end of its outer source
 /// port.
 MAP(queue_ends, BPF_MAP_TYPE_ARRAY, 0, 1024, __u32, __u64);
-
-/// Writes once in a tick of the clock, so that other processors keep the line in their caches.
-static __always_inline void set_time(__u64* place, __u64 time) {
-  if (*place != time)
-    *place = time;
-}
 
 static __always_inline int is_for_us(const struct outer* outer) {
   struct cprograms_overlay_address address = {outer->ip.daddr, outer->udp.dest, 0};
@@ -237,17 +236,17 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
   struct cprograms_source* source = source_of(buffer, outer);
   if (class < 0 || !source || !is_at(frames, source->location))
     return NOT_CARRIED;
-  struct flow flow = flow_of(buffer, CPROGRAMS_OUTER_LENGTH, frames);
+  __u32 start = outer_length(buffer);
+  struct flow flow = flow_of(buffer, start, frames);
   __u32 to = receiver_of(frames), interface = container_for(to, underlay, frames);
   __u64* queue_end = find(&queue_ends, bpf_ntohs(outer->udp.source) % 1024);
   if (!interface || !queue_end || !passes(&flow, frames, to, INGRESS))
     return NOT_CARRIED;
   if (has_punted(underlay, now) && would_overtake(outer_flow(outer, underlay), now))
     return FOLLOWS;
-  int is_stream = frames->protocol == IPPROTO_TCP && !frames->is_ipv6;
+  int is_stream = frames->protocol == IPPROTO_TCP;
   int waits = is_stream && !buffer->gso_size && now < *queue_end;
-  // A packet that is stripped here stays one of IPv4 to the kernel.
-  enum stripping result = waits || frames->is_ipv6 ? UNCHANGED : strip(buffer);
+  enum stripping result = waits ? UNCHANGED : strip(buffer, start, frames->is_ipv6);
   if (is_stream)
     set_time(queue_end, result == UNCHANGED ? now + QUEUE_NANOSECONDS : 0);
   if (result == UNCHANGED && is_gone(buffer, source->decap_device))
@@ -265,7 +264,7 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
   if (translate(buffer, &flow, frames))
     return miss(buffer, underlay);
   watch_departure(buffer, to);
-  count(frames, underlay, CPROGRAMS_OUTER_LENGTH, to, 0);
+  count(frames, underlay, start, to, 0);
   return deliver(buffer, underlay, to, interface);
 }
 
@@ -281,6 +280,16 @@ static __always_inline int stand_in(struct __sk_buff* buffer, const struct outer
   return switch_arp(buffer, origin, underlay, lapse) ? TC_ACT_STOLEN : TC_ACT_UNSPEC;
 }
 
+/// Reads the outer headers of a packet; returns whether it is whole and has no options.
+static __always_inline int read_outer(struct __sk_buff* buffer, struct outer* outer) {
+  if (buffer->protocol != bpf_htons(ETH_P_IP))
+    return buffer->protocol == bpf_htons(ETH_P_IPV6) && read_ipv6_outer(buffer, outer);
+  if (load(buffer, 0, outer->ethernet, CPROGRAMS_OUTER_LENGTH))
+    return 0;
+  barrier();
+  return outer->ip.version == 4 && outer->ip.ihl == 5 && !(outer->ip.frag_off & bpf_htons(0x3fff));
+}
+
 /// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
 ///
 /// Packets with options, fragments and the like reach the engine through the host: by its UDP
@@ -288,11 +297,9 @@ static __always_inline int stand_in(struct __sk_buff* buffer, const struct outer
 /// program may have the ports by then.
 SEC("tc")
 int weft_outer(struct __sk_buff* buffer) {
-  struct outer outer;
-  if (buffer->protocol != bpf_htons(ETH_P_IP) || buffer->pkt_type != PACKET_HOST ||
-      buffer->vlan_present || load(buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH) ||
-      (outer.ip.protocol != IPPROTO_UDP && outer.ip.protocol != IPPROTO_ESP) ||
-      outer.ip.version != 4 || outer.ip.ihl != 5 || outer.ip.frag_off & bpf_htons(0x3fff))
+  struct outer outer = {};
+  if (buffer->pkt_type != PACKET_HOST || buffer->vlan_present || !read_outer(buffer, &outer) ||
+      (outer.ip.protocol != IPPROTO_UDP && outer.ip.protocol != IPPROTO_ESP))
     return TC_ACT_UNSPEC;
   __u64 now = bpf_ktime_get_coarse_ns();
   struct cprograms_lease* terms = valid_lease(now);
@@ -311,7 +318,7 @@ int weft_outer(struct __sk_buff* buffer) {
   if (outer.flags != bpf_htonl(VXLAN_FLAGS))
     return lapse ? TC_ACT_UNSPEC : punt(buffer, underlay, 0);
   struct segments frames = {};
-  int is_known = measure(buffer, CPROGRAMS_OUTER_LENGTH, &frames) == SHAPE_KNOWN;
+  int is_known = measure(buffer, outer_length(buffer), &frames) == SHAPE_KNOWN;
   int is_carrying = !terms->is_paused && port->length_max;
   frames.lapse = lapse;
   int verdict =
@@ -366,7 +373,8 @@ int weft_tunnel(struct __sk_buff* buffer) {
   if (!terms)
     return TC_ACT_SHOT;
   // The kernel tells no key of IPv6 unless it is asked for one.
-  if (!tunnel || bpf_skb_get_tunnel_key(buffer, &key, sizeof key, 0))
+  int is_ipv6 = !!bpf_skb_get_tunnel_key(buffer, &key, sizeof key, 0);
+  if (!tunnel || (is_ipv6 && bpf_skb_get_tunnel_key(buffer, &key, sizeof key, BPF_F_TUNINFO_IPV6)))
     return miss(buffer, terms->sockets);
   struct {
     struct outer outer;
@@ -407,25 +415,32 @@ int weft_tunnel(struct __sk_buff* buffer) {
   head.outer.flags = bpf_htonl(VXLAN_FLAGS);
   head.outer.network = bpf_htonl(key.tunnel_id << 8);
   // Room behind the Ethernet header is made only in packets of IP, which all GSO packets are.
-  if (buffer->gso_size ? make_room(buffer, added)
-                       : bpf_skb_change_head(buffer, CPROGRAMS_OUTER_LENGTH + added, 0))
+  __u32 extra = is_ipv6 ? CPROGRAMS_IPV6_OUTER_LENGTH - CPROGRAMS_OUTER_LENGTH : 0;
+  if (buffer->gso_size ? make_room(buffer, is_ipv6, added)
+                       : bpf_skb_change_head(buffer, CPROGRAMS_OUTER_LENGTH + extra + added, 0))
     return miss(buffer, terms->sockets);
   // Linux 6.1 forgets the range of a number on the stack; the mask of 12 changes none of these.
   barrier_var(added);
   __u32 type_at = CPROGRAMS_OUTER_LENGTH + sizeof head.stations + (added & sizeof head.tags);
-  if (bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, type_at, 0) ||
-      bpf_skb_store_bytes(buffer, type_at, &type, sizeof type, 0))
+  if (bpf_skb_store_bytes(buffer, extra, head.outer.ethernet, type_at, 0) ||
+      bpf_skb_store_bytes(buffer, extra + type_at, &type, sizeof type, 0) ||
+      (is_ipv6 && restore_ipv6(buffer, &key)))
     return miss(buffer, terms->sockets);
   return bpf_redirect(tunnel->exit, 0);
 }
 
 /// On the host's end of the decap device: has a worker judge what `weft_tunnel` sends, as it does
-/// what comes to its UDP sockets.
+/// what comes to its UDP sockets, and sends on what the encap device has put into IPv6.
 SEC("tc")
 int weft_datagram(struct __sk_buff* buffer) {
   struct cprograms_lease* terms = find(&lease_2, 0);
   if (!terms)
     return TC_ACT_SHOT;
+  int verdict = buffer->protocol == bpf_htons(ETH_P_IPV6)
+                    ? leave_encap_device(buffer, terms->underlay)
+                    : NOT_CARRIED;
+  if (verdict != NOT_CARRIED)
+    return verdict;
   __s64 position = book(terms->sockets, buffer->len / 1024 + 1);
   return position < 0 ? miss(buffer, terms->sockets) : punt(buffer, terms->sockets, position);
 }

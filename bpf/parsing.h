@@ -8,6 +8,7 @@
 #include <linux/if_ether.h>
 #include <linux/in.h>
 #include <linux/ip.h>
+#include <linux/ipv6.h>
 #include <linux/udp.h>
 
 #include <bpf/bpf_endian.h>
@@ -20,6 +21,14 @@
 
 /// The group bit of the first octet: multicast, and broadcast as one case of it.
 #define GROUP_BIT 0x01
+
+/// As `UnderlayAddress.digest` of an address of IPv6, in network byte order.
+static __always_inline __be32 digest_of(const struct in6_addr* address) {
+  const __be32* words = address->in6_u.u6_addr32;
+  __u64 high = (__u64)bpf_ntohl(words[0]) << 32 | bpf_ntohl(words[1]);
+  __u64 low = (__u64)bpf_ntohl(words[2]) << 32 | bpf_ntohl(words[3]);
+  return bpf_htonl((high * 0x9e3779b97f4a7c15 ^ low) * 0x9e3779b97f4a7c15 >> 32);
+}
 
 /// The IPv4 header of an untagged frame for one station, or null.
 static __always_inline struct iphdr* find_ipv4(void* data, void* data_end) {

@@ -3,6 +3,7 @@
 // What the fast path knows of ports, stations and other hosts, and how it is looked up.
 #pragma once
 
+#include <linux/errno.h>
 #include <linux/pkt_cls.h>
 
 #include "isolation.h"
@@ -16,6 +17,9 @@ MAP(guesses, BPF_MAP_TYPE_LRU_HASH, 0, 8192, __u64, struct cprograms_guess);
 /// The path to each endpoint, by its location.
 HASH(ways, 8192, __u32, struct cprograms_path);
 HASH(sources, 8192, struct cprograms_source_key, struct cprograms_source);
+/// The same for hosts that are reached over IPv6.
+HASH(ipv6_ways, 8192, __u32, struct cprograms_ipv6_path);
+HASH(ipv6_sources, 8192, struct cprograms_ipv6_source_key, struct cprograms_source);
 /// Where outer packets for us arrive; the values mean nothing.
 HASH(addresses, CPROGRAMS_OVERLAY_ADDRESS_COUNT, struct cprograms_overlay_address, __u32);
 HASH(associations, CPROGRAMS_SECURITY_ASSOCIATION_COUNT, struct cprograms_security_association,
@@ -60,6 +64,9 @@ enum {
   TAG_COUNT_MAX = 3,
   /// `BPF_F_ADJ_ROOM_DECAP_L4_UDP`; kernels that do not know it refuse it, and change nothing.
   ENDS_TUNNEL = 1 << 10,
+  /// `BPF_F_ADJ_ROOM_DECAP_L3_IPV4` and `_IPV6` of Linux 6.3, likewise.
+  LEAVES_IPV4 = 1 << 7,
+  LEAVES_IPV6 = 1 << 8,
   /// No verdict: the frame is as it was, and is the engine's.
   NOT_CARRIED = TC_ACT_UNSPEC,
   /// The same, but only as earlier frames of its flow are still with a worker.
@@ -136,6 +143,28 @@ static __always_inline __u32 container_for(__u32 number, __u32 from,
              : 0;
 }
 
+/// Whether an interface is not there, as the decap device is not once its daemon has ended.
+static __always_inline int is_gone(struct __sk_buff* buffer, __u32 interface) {
+  __u32 length = 0;
+  return !interface || bpf_check_mtu(buffer, interface, &length, 0, 0) == -ENODEV;
+}
+
+/// Writes once in a tick of the clock, so that other processors keep the line in their caches.
+static __always_inline void set_time(__u64* place, __u64 time) {
+  if (*place != time)
+    *place = time;
+}
+
+/// Makes room for outer headers and `tags` bytes, and tells the kernel, or the NIC, where to cut a
+/// GSO packet; 0 if that is done.
+static __always_inline int make_room(struct __sk_buff* buffer, int is_ipv6, __u32 tags) {
+  __u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L4_UDP |
+                (is_ipv6 ? BPF_F_ADJ_ROOM_ENCAP_L3_IPV6 : BPF_F_ADJ_ROOM_ENCAP_L3_IPV4) |
+                BPF_F_ADJ_ROOM_ENCAP_L2_ETH | BPF_F_ADJ_ROOM_ENCAP_L2((ETH_HLEN + tags));
+  __u32 length = is_ipv6 ? CPROGRAMS_IPV6_OUTER_LENGTH : CPROGRAMS_OUTER_LENGTH;
+  return bpf_skb_adjust_room(buffer, length + tags, BPF_ADJ_ROOM_MAC, flags);
+}
+
 /// The sum of an IPv4 header (RFC 1071): 0xffff if its checksum is right.
 static __always_inline __u16 sum_of(const struct outer* outer) {
   __u32 sum = 0;
@@ -157,9 +186,24 @@ static __always_inline void fill(struct outer* outer, const struct cprograms_pat
   outer->udp.len = bpf_htons(bpf_ntohs(outer->udp.len) + length);
 }
 
+/// Bytes before the inner frame of a packet of VXLAN from the underlay.
+static __always_inline __u32 outer_length(const struct __sk_buff* buffer) {
+  return buffer->protocol == bpf_htons(ETH_P_IPV6) ? CPROGRAMS_IPV6_OUTER_LENGTH
+                                                   : CPROGRAMS_OUTER_LENGTH;
+}
+
 /// Who has sent a packet of VXLAN that `DecapStage` would take; null for any other.
 static __always_inline struct cprograms_source* source_of(struct __sk_buff* buffer,
                                                           const struct outer* outer) {
+  if (buffer->protocol == bpf_htons(ETH_P_IPV6)) {
+    struct cprograms_ipv6_source_key key = {{}, outer->network, outer->udp.dest, 0};
+    if (outer->ip.tot_len != outer->udp.len ||
+        bpf_ntohs(outer->udp.len) != buffer->len - ETH_HLEN - sizeof(struct ipv6hdr) ||
+        load(buffer, ETH_HLEN + 8, (__u16*)key.address, sizeof key.address))
+      return 0;
+    barrier();
+    return bpf_map_lookup_elem(&ipv6_sources, &key);
+  }
   __u32 length = buffer->len - ETH_HLEN;
   if (sum_of(outer) != 0xffff || bpf_ntohs(outer->ip.tot_len) != length ||
       bpf_ntohs(outer->udp.len) != length - sizeof outer->ip)

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "connections.h"
+#include "outer_ipv6.h"
 #include "punt.h"
 #include "switch.h"
 
@@ -32,6 +33,8 @@ struct passage {
   __u32 length, sender;
   /// The port that it came from, and the underlay's.
   __u32 from, underlay;
+  /// Its sum, for hosts that are reached over IPv6.
+  __u32 sum;
 };
 
 static __always_inline __u32 address_at(const __u16* words) {
@@ -58,6 +61,16 @@ static long copy_to_host(void* map, __u32* location, struct cprograms_path* path
   fill(&outer, path, length, 0);
   outer.udp.source = bpf_htons(FLOWLESS_PORT);
   if (exit && !bpf_skb_store_bytes(passage->buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH, 0))
+    bpf_clone_redirect(passage->buffer, exit, 0);
+  return 0;
+}
+
+/// The same for an entry of `ipv6_ways`.
+static long copy_to_ipv6_host(void* map, __u32* location, void* path, struct passage* passage) {
+  __u32 length = passage->length;
+  __u32 exit = interface_for(passage->underlay, length + CPROGRAMS_IPV6_OUTER_LENGTH);
+  if (exit &&
+      !write_ipv6_outer(passage->buffer, *location, passage->sum << 16 | length, FLOWLESS_PORT, 0))
     bpf_clone_redirect(passage->buffer, exit, 0);
   return 0;
 }
@@ -106,7 +119,7 @@ enum arp_verdict { ARP_REFUSED, ARP_ANSWERED, ARP_PASSES };
 /// together would need more stack than there is.
 __attribute__((noinline)) int judge_arp(struct __sk_buff* buffer, __u32 origin, __u32 from,
                                         __u64 lapse) {
-  __u32 start = origin & IS_ENDPOINT ? CPROGRAMS_OUTER_LENGTH : 0, length = buffer->len - start;
+  __u32 start = origin & IS_ENDPOINT ? outer_length(buffer) : 0, length = buffer->len - start;
   struct cprograms_guard* guard = find(&guards, from);
   __u32 entrance = interface_for(from, length);
   struct arp arp;
@@ -134,7 +147,7 @@ __attribute__((noinline)) int judge_arp(struct __sk_buff* buffer, __u32 origin, 
 /// no other. The result means nothing.
 __attribute__((noinline)) int spread_arp(struct __sk_buff* buffer, __u32 from, __u32 underlay,
                                          __u64 lapse) {
-  __u32 start = from == underlay ? CPROGRAMS_OUTER_LENGTH : 0;
+  __u32 start = from == underlay ? outer_length(buffer) : 0;
   __u16 ethernet[ETH_HLEN / 2], sender[2];
   if (bpf_skb_load_bytes(buffer, start, ethernet, sizeof ethernet) ||
       bpf_skb_load_bytes(buffer, start + __builtin_offsetof(struct arp, sender_address), sender,
@@ -145,6 +158,9 @@ __attribute__((noinline)) int spread_arp(struct __sk_buff* buffer, __u32 from, _
   int is_flood = to == ~0u;
   if (is_flood && !may_flood(from, start ? OUTER_FLOOD_COUNT_MAX : FLOOD_COUNT_MAX))
     return 0;
+  // The kernel leaves no packet of IPv6 shorter than its header.
+  if (start == CPROGRAMS_IPV6_OUTER_LENGTH && bpf_skb_change_proto(buffer, bpf_htons(ETH_P_IP), 0))
+    return 0;
   if (start && (bpf_skb_adjust_room(buffer, -CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, 0) ||
                 bpf_skb_store_bytes(buffer, 0, ethernet, sizeof ethernet, 0)))
     return 0;
@@ -153,13 +169,21 @@ __attribute__((noinline)) int spread_arp(struct __sk_buff* buffer, __u32 from, _
     bpf_for_each_map_elem(&interfaces, copy_to_port, &passage, 0);
   else if (!(to & IS_ENDPOINT))
     return copy_to_port(0, 0, &to, &passage);
-  if (start || bpf_skb_change_head(buffer, CPROGRAMS_OUTER_LENGTH, 0))
+  if (start)
+    return 0;
+  passage.sum = sum_between(buffer, 0, passage.length);
+  if (bpf_skb_change_head(buffer, CPROGRAMS_OUTER_LENGTH, 0))
     return 0;
   struct cprograms_path* path = find(&ways, to);
   if (path)
-    copy_to_host(0, 0, path, &passage);
-  else if (is_flood)
+    return copy_to_host(0, 0, path, &passage);
+  if (is_flood)
     bpf_for_each_map_elem(&ways, copy_to_host, &passage, 0);
+  if (bpf_skb_change_head(buffer, CPROGRAMS_IPV6_OUTER_LENGTH - CPROGRAMS_OUTER_LENGTH, 0))
+    return 0;
+  if (!is_flood)
+    return copy_to_ipv6_host(0, &to, 0, &passage);
+  bpf_for_each_map_elem(&ipv6_ways, copy_to_ipv6_host, &passage, 0);
   return 0;
 }
 
@@ -178,23 +202,32 @@ static __always_inline int switch_arp(struct __sk_buff* buffer, __u32 origin, __
 ///
 /// An answer is neither, so two hosts without a daemon do not toss it back and forth.
 __attribute__((noinline)) int answer_probe(struct __sk_buff* buffer, __u32 origin) {
-  struct cprograms_path* path = find(&ways, origin);
+  __u32 start = outer_length(buffer);
+  struct cprograms_ipv6_path* other = find(&ipv6_ways, origin);
+  struct cprograms_path* path = start == CPROGRAMS_OUTER_LENGTH ? find(&ways, origin)
+                                : other                         ? &other->common
+                                                                : 0;
   struct __attribute__((packed, aligned(8))) {
     __u16 unused, ethernet[7];
     __be64 number;
   } inner = {};
-  __u32 length = buffer->len - CPROGRAMS_OUTER_LENGTH, size = ETH_HLEN + sizeof inner.number;
-  if (!path || !path->peer ||
-      bpf_skb_load_bytes(buffer, CPROGRAMS_OUTER_LENGTH, inner.ethernet, size))
+  __u32 length = buffer->len - start, size = ETH_HLEN + sizeof inner.number;
+  if (!path || !path->peer || bpf_skb_load_bytes(buffer, start, inner.ethernet, size))
     return 0;
   __u64 number = bpf_be64_to_cpu(inner.number);
   if (station_at(inner.ethernet) || station_at(&inner.ethernet[3]) || inner.ethernet[6] ||
       (number != CPROGRAMS_PROBE && number != CPROGRAMS_BEACON))
     return 0;
+  inner.number = bpf_cpu_to_be64(CPROGRAMS_ANSWER);
+  if (bpf_skb_store_bytes(buffer, start, inner.ethernet, size, 0))
+    return 0;
+  if (start == CPROGRAMS_IPV6_OUTER_LENGTH) {
+    int sum = sum_between(buffer, start, buffer->len);
+    return sum >= 0 &&
+           !write_ipv6_outer(buffer, origin, (__u32)sum << 16 | length, FLOWLESS_PORT, 0);
+  }
   struct outer outer;
   fill(&outer, path, length, 0);
   outer.udp.source = bpf_htons(FLOWLESS_PORT);
-  inner.number = bpf_cpu_to_be64(CPROGRAMS_ANSWER);
-  return !bpf_skb_store_bytes(buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH, 0) &&
-         !bpf_skb_store_bytes(buffer, CPROGRAMS_OUTER_LENGTH, inner.ethernet, size, 0);
+  return !bpf_skb_store_bytes(buffer, 0, outer.ethernet, CPROGRAMS_OUTER_LENGTH, 0);
 }

@@ -2,12 +2,12 @@
 //
 // On the outer network: takes what other peers sent us, and nothing else.
 //
-// A frame goes to the socket of its queue if it is a whole IPv4 UDP datagram for one of the
+// A frame goes to the socket of its queue if it is a whole UDP datagram for one of the
 // addresses in `overlay_addresses`, or a whole ESP packet of one of the associations in
 // `security_associations`. All else is the host's: other traffic, ESP of its own associations, IP
-// fragments (the kernel reassembles them for the socket underlay), tagged and multicast frames, and
-// whatever is too short to tell. Without a socket everything is the host's: no state of ours cuts
-// it off. And so is a datagram that no socket can take: the host has it for our UDP sockets.
+// fragments and IPv6 with extension headers (the kernel hands their datagrams to our UDP sockets),
+// tagged and multicast frames, and whatever is too short to tell. Without a socket everything is
+// the host's: no state of ours cuts it off. And so is a datagram that no socket can take.
 //
 // A tag that the NIC took off the frame is not visible here: where VLANs share the interface with
 // us, the NIC's VLAN receive offload must be off.
@@ -72,13 +72,36 @@ static __always_inline int judge_esp(struct xdp_md* frame, struct iphdr* ip, voi
   return give_to_socket(frame);
 }
 
+/// Takes the same over IPv6.
+static __always_inline int judge_ipv6(struct xdp_md* frame, void* data_end) {
+  struct ethhdr* ethernet = (void*)(long)frame->data;
+  struct ipv6hdr* ip = (void*)(ethernet + 1);
+  // ESP's header is as long.
+  struct udphdr* udp = (void*)(ip + 1);
+  if ((void*)(udp + 1) > data_end || ethernet->h_proto != bpf_htons(ETH_P_IPV6) ||
+      ethernet->h_dest[0] & GROUP_BIT || ip->version != 6 ||
+      bpf_ntohs(ip->payload_len) < sizeof *udp)
+    return XDP_PASS;
+  __be32 address = digest_of(&ip->daddr);
+  if (ip->nexthdr == IPPROTO_ESP) {
+    struct cprograms_security_association association = {address, ((struct ip_esp_hdr*)udp)->spi};
+    return bpf_map_lookup_elem(&security_associations, &association) ? give_to_socket(frame)
+                                                                     : XDP_PASS;
+  }
+  struct cprograms_overlay_address destination = {address, udp->dest, 0};
+  if (ip->nexthdr != IPPROTO_UDP || !bpf_map_lookup_elem(&overlay_addresses, &destination) ||
+      !fits_socket(frame))
+    return XDP_PASS;
+  return give_to_socket(frame);
+}
+
 // The loader asks for frames in several pieces where the kernel knows them.
 SEC("xdp")
 int weft_underlay(struct xdp_md* frame) {
   void* data_end = (void*)(long)frame->data_end;
   struct iphdr* ip = find_ipv4((void*)(long)frame->data, data_end);
   if (!ip)
-    return XDP_PASS;
+    return judge_ipv6(frame, data_end);
   // Expected, so that a datagram pays nothing for ESP.
   if (__builtin_expect(ip->protocol == IPPROTO_UDP, 1))
     return judge_udp(frame, ip, data_end);

@@ -72,7 +72,7 @@ extension Samples {
     mesh.counts.terminations = 7
     mesh.counts.refusals = ["another password": 3]
     mesh.isEncrypted = true
-    mesh.trustedSubnets = [prefix("10.0.0.0/8"), prefix("192.0.2.0/24")]
+    mesh.trustedSubnets = [.init(prefix("10.0.0.0/8")), .init(prefix("192.0.2.0/24"))]
     return mesh
   }()
 

@@ -4,6 +4,7 @@ import ControlPlane
 import Forwarding
 import Inet
 import Reports
+import TestSupport
 
 /// Reports in which every field has a value of its own, so that a swapped key shows.
 enum Samples {
@@ -49,10 +50,10 @@ enum Samples {
 
   static let endpoints = [
     EndpointReport(
-      address: address, vni: 42, port: 4789, state: .resolved, nextHopMAC: mac,
-      outInterface: "eth0", sourceAddress: IPv4Address(bits: 0xC000_0202)),
+      address: .init(address), vni: 42, port: 4789, state: .resolved, nextHopMAC: mac,
+      outInterface: "eth0", sourceAddress: UnderlayAddress(bits: 0xC000_0202)),
     EndpointReport(
-      address: IPv4Address(bits: 0xC633_6401), vni: 7, port: 8472, state: .unresolved,
+      address: UnderlayAddress(bits: 0xC633_6401), vni: 7, port: 8472, state: .unresolved,
       reason: "there is no route"),
   ]
 
@@ -93,7 +94,7 @@ enum Samples {
   static let macs = [
     MACReport(mac: mac, port: "vw1", ageSeconds: 61),
     MACReport(
-      mac: MACAddress(bits: 0x0200_0000_000B), endpoint: address,
+      mac: MACAddress(bits: 0x0200_0000_000B), endpoint: .init(address),
       network: VirtualNetwork(bits: 42), ageSeconds: 0),
   ]
 }

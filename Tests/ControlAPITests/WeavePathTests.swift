@@ -220,6 +220,8 @@ import Testing
       ("host-b", "host-b", nil), ("192.0.2.2", "192.0.2.2", nil), ("a.b.c:1", "a.b.c", 1),
       ("192.0.2.2:65535", "192.0.2.2", 65535), ("127.0.0.1:6783", "127.0.0.1", 6783),
       ("1and1.example", "1and1.example", nil), ("a_b", "a_b", nil), ("x:06783", "x", 6783),
+      ("2001:db8::1", "2001:db8::1", nil), ("[2001:DB8::1]", "2001:db8::1", nil),
+      ("[2001:db8::1]:6783", "2001:db8::1", 6783),
     ] as [(String, String, UInt16?)])
   func goodPeersAreRead(text: String, host: String, port: UInt16?) throws {
     let target = try #require(PeerTarget(text))
@@ -229,8 +231,9 @@ import Testing
 
   @Test(arguments: [
     "", ":", ":bad", ":6783", "a:", "a:0", "a:65536", "a:-1", "a:1:2", "a:x", "a:+1", "a b", "a/b",
-    ".a", "a.", "a..b", "-a", "a-", "192.0.2.256", "192.0.2", "1", "0.0.0.0", "224.0.0.1", "::1",
-    "[::1]:6783", "ä", "a\u{0}", "a\n", "255.255.255.255:1", String(repeating: "a", count: 64),
+    ".a", "a.", "a..b", "-a", "a-", "192.0.2.256", "192.0.2", "1", "0.0.0.0", "224.0.0.1", "::",
+    "[fe80::1]:6783", "[2001:db8::1]:0", "[a]:1", "ä", "a\u{0}", "a\n", "255.255.255.255:1",
+    String(repeating: "a", count: 64),
     String(repeating: "a.", count: 127) + "ab", "a:\u{0661}",
   ])
   func otherTextIsNoPeer(text: String) {

@@ -28,7 +28,9 @@ extension IdleEngine {
   package func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {}
   package func openPort(_ request: PortRequest) throws(EngineFailure) {}
   package func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure] { [] }
-  package func setOverlayAddresses(_: [SocketAddress], port: PortIndex) throws(EngineFailure) {}
+  package func setOverlayAddresses(
+    _: [UnderlaySocketAddress], port: PortIndex
+  ) throws(EngineFailure) {}
   package func setFaults(_ settings: FaultSettings?, port: PortIndex) throws(EngineFailure) {}
   package func status(of port: PortIndex) -> PortStatus? { nil }
   package func workers() -> [WorkerStatus] { [] }

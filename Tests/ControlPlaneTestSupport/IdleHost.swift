@@ -13,6 +13,11 @@ extension IdleHost {
   package func link(named name: String) throws(HostNetworkError) -> Link? { nil }
   package func link(at index: InterfaceIndex) throws(HostNetworkError) -> Link? { nil }
   package func addresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [IPv4Prefix] { [] }
+  package func underlayAddresses(
+    of index: InterfaceIndex?
+  ) throws(HostNetworkError) -> [UnderlayPrefix] {
+    try addresses(of: index).map(UnderlayPrefix.init)
+  }
   package func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {
     QueueCounts(receive: 1, transmit: 1)
   }
@@ -23,13 +28,15 @@ extension IdleHost {
     throw absent
   }
   package func nextHop(
-    for address: IPv4Address, through index: InterfaceIndex
+    for address: UnderlayAddress, through index: InterfaceIndex
   ) throws(HostNetworkError) -> NextHopState { .unresolved(.noRoute) }
-  package func socketRoute(to address: IPv4Address) throws(HostNetworkError) -> SocketRoute? { nil }
+  package func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute? {
+    nil
+  }
   package func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy] { [] }
-  package func addresses(ofName name: String) -> [IPv4Address] { [] }
+  package func addresses(ofName name: String) -> [UnderlayAddress] { [] }
   package func forgetNeighbours(
-    except wanted: Set<IPv4Address>, on index: InterfaceIndex?
+    except wanted: Set<UnderlayAddress>, on index: InterfaceIndex?
   ) throws(HostNetworkError) {}
   package func makeHostPair(_ options: HostPair.Options) throws(HostNetworkError) -> HostPair {
     throw absent

@@ -5,6 +5,7 @@ import Forwarding
 import HostNetwork
 import Inet
 import Reports
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -17,14 +18,14 @@ import Testing
 
   /// It reaches everybody through the kernel.
   private struct Host: IdleHost {
-    func socketRoute(to address: IPv4Address) throws(HostNetworkError) -> SocketRoute? {
-      SocketRoute(interface: "eth0", sourceAddress: IPv4Address(bits: 0xC000_0201), mtu: 1500)
+    func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute? {
+      SocketRoute(interface: "eth0", sourceAddress: UnderlayAddress(bits: 0xC000_0201), mtu: 1500)
     }
   }
 
   private func endpoint(_ host: UInt32, _ network: UInt32 = 1, port: UInt16 = 4789) -> Endpoint {
     Endpoint(
-      address: IPv4Address(bits: 0xC000_0200 + host), network: VirtualNetwork(bits: network),
+      address: UnderlayAddress(bits: 0xC000_0200 + host), network: VirtualNetwork(bits: network),
       port: port)
   }
 

@@ -16,7 +16,7 @@ final class PortEngine: IdleEngine {
     var refusal: EngineFailure?
     var opened: PortRequest?
     var tries = 0
-    var told: [SocketAddress]?
+    var told: [UnderlaySocketAddress]?
     var refusedUDP: Set<UInt16> = []
     var udpPorts: [UInt16] = []
     var queues: QueueCounts?
@@ -41,7 +41,7 @@ final class PortEngine: IdleEngine {
   var tries: Int { state.withLock { $0.tries } }
 
   /// Where packets are taken from the underlay, if that was said since it was opened.
-  var told: [SocketAddress]? { state.withLock { $0.told } }
+  var told: [UnderlaySocketAddress]? { state.withLock { $0.told } }
   /// The UDP ports that have sockets.
   var udpPorts: [UInt16] { state.withLock { $0.udpPorts } }
 
@@ -51,7 +51,7 @@ final class PortEngine: IdleEngine {
   func refuseUDP(_ ports: Set<UInt16>) { state.withLock { $0.refusedUDP = ports } }
 
   func setOverlayAddresses(
-    _ addresses: [SocketAddress], port: PortIndex
+    _ addresses: [UnderlaySocketAddress], port: PortIndex
   ) throws(EngineFailure) {
     state.withLock { $0.told = addresses }
   }

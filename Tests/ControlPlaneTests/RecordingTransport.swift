@@ -16,7 +16,7 @@ final class RecordingTransport: MeshTransport {
   /// The links that were dialled, in order.
   var dials: [PeerNames.Dial] { dialled.withLock { $0 } }
 
-  func dial(_ link: SessionIdentifier, _ remote: SocketAddress) {
+  func dial(_ link: SessionIdentifier, _ remote: UnderlaySocketAddress) {
     dialled.withLock { $0.append(PeerNames.Dial(link: link, remote: remote)) }
   }
   func send(_ bytes: [UInt8], on link: SessionIdentifier) {}

@@ -2,6 +2,7 @@
 
 import Inet
 import Mesh
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -15,10 +16,12 @@ import Testing
     uid: UInt64 = 7, shortID: Int = 2, _ change: (inout MeshForwarding.Neighbour) -> Void = { _ in }
   ) -> MeshForwarding {
     let link = MeshForwarding.Neighbour.Link(
-      remote: SocketAddress(IPv4Address(bits: 0xC000_0202), port: 6784), localPort: 6784,
+      remote: UnderlaySocketAddress(UnderlayAddress(bits: 0xC000_0202), port: 6784),
+      localPort: 6784,
       isWorking: true, frameLengthMax: 1390, datagramLengthMax: 0, mayFragment: false)
     var neighbour = MeshForwarding.Neighbour(
-      name: peer, connectionUID: uid, local: SocketAddress(IPv4Address(bits: 0xC000_0201), port: 1),
+      name: peer, connectionUID: uid,
+      local: UnderlaySocketAddress(UnderlayAddress(bits: 0xC000_0201), port: 1),
       isSealed: false, fastdp: link, sleeve: nil, chosen: .fastdp)
     neighbour.outlivesDaemon = true
     change(&neighbour)

@@ -20,9 +20,9 @@ struct TraceStoryTests {
     endpoints: [
       // As after a reload that took number 1 away.
       EndpointIndex(0): .init(
-        address: IPv4Address(bits: 0xC000_0202), network: VirtualNetwork(bits: 42), port: 4789),
+        address: UnderlayAddress(bits: 0xC000_0202), network: VirtualNetwork(bits: 42), port: 4789),
       EndpointIndex(2): .init(
-        address: IPv4Address(bits: 0xC000_0204), network: VirtualNetwork(bits: 44), port: 4789),
+        address: UnderlayAddress(bits: 0xC000_0204), network: VirtualNetwork(bits: 44), port: 4789),
     ])
 
   @Test func endpointIsNamedByItsNumberAndNotByItsPlace() {

@@ -11,7 +11,7 @@ import Testing
   private let inUse = UnderlayCondition(
     name: "eth0", index: 2, mtu: 1500, program: 40,
     queues: QueueCounts(receive: 2, transmit: 2))
-  private let addresses = [IPv4Prefix("192.0.2.1/24")].compactMap(\.self)
+  private let addresses = [UnderlayPrefix("192.0.2.1/24")].compactMap(\.self)
 
   private func changed(_ change: (inout UnderlayCondition) -> Void) -> UnderlayCondition {
     var condition = inUse
@@ -76,7 +76,7 @@ import Testing
     #expect(
       unplugged.problems(addresses: [], overlayMTU: 1450) == [
         "eth0 has no carrier; look at its cable or at its other end",
-        "eth0 has no IPv4 address; add one, endpoints reach us by it",
+        "eth0 has no address; add one, endpoints reach us by it",
       ])
     let narrow = changed { $0.mtu = 1400 }.problems(addresses: addresses, overlayMTU: 1450)
     #expect(narrow.count == 1)

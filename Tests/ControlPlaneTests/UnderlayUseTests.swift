@@ -7,6 +7,7 @@ import Inet
 import Logging
 import Reports
 import Routing
+import TestSupport
 import Testing
 
 @testable import ControlPlane
@@ -61,7 +62,7 @@ struct UnderlayUseTests {
       let engine = PortEngine()
       var lab = try host.underlay(engine, "eth0", mesh: 6783) {
         $0.endpoints = [endpoint]
-        $0.mesh?.listenAddress = IPv4Address(bits: 0xC000_0209)
+        $0.mesh?.listenAddress = UnderlayAddress(bits: 0xC000_0209)
       }
       try lab.begin()
       let found = engine.opened?.overlayAddresses.map { "\($0)" }.sorted()
@@ -124,7 +125,7 @@ struct UnderlayUseTests {
   /// Another host with VXLAN.
   private var endpoint: ControlPlane.Options.Endpoint {
     ControlPlane.Options.Endpoint(
-      address: IPv4Address(bits: 0xC000_0202), network: VirtualNetwork(bits: 1), port: 4789)
+      address: UnderlayAddress(bits: 0xC000_0202), network: VirtualNetwork(bits: 1), port: 4789)
   }
 
   @Test(arguments: ["br0", "lo"])
@@ -266,7 +267,7 @@ struct UnderlayUseTests {
       try host.ip("link set eth0 up")
       lab.follow()
       let problems = lab.report.problems
-      #expect(problems.count == 1 && problems[0].hasPrefix("eth0 has no IPv4 address"))
+      #expect(problems.count == 1 && problems[0].hasPrefix("eth0 has no address"))
       #expect(engine.opened?.overlayAddresses == [])
 
       try host.ip("link set eth0 mtu 1400")
@@ -288,12 +289,12 @@ struct UnderlayUseTests {
       try host.ip("addr flush dev eth0")
       let engine = PortEngine()
       var lab = try host.underlay(engine, "eth0", mesh: 6783) {
-        $0.mesh?.listenAddress = IPv4Address(bits: 0xC000_0201)
+        $0.mesh?.listenAddress = UnderlayAddress(bits: 0xC000_0201)
       }
       try lab.begin()
       #expect(engine.opened?.overlayAddresses == [])
       let problems = lab.report.problems
-      #expect(problems.last?.hasPrefix("eth0 has no IPv4 address") == true)
+      #expect(problems.last?.hasPrefix("eth0 has no address") == true)
       #expect(
         problems.first
           == "192.0.2.1, which mesh.listen names, is no address of this host; waiting for it")

@@ -28,7 +28,7 @@ extension MemorySwitch {
     let own = ShortID(MemorySwitch.meshShortIDs[0])
     model.setMesh(shortID: own, port: MemorySwitch.meshPort)
     model.setMeshFlood([1, 2].compactMap { peers[$0] })
-    model.setNeighbours([peerAddress(1): false, peerAddress(2): false])
+    setNeighbours([1: false, 2: false])
     publish()
     return peers
   }
@@ -63,7 +63,8 @@ extension MemorySwitch {
   private func path(to peer: Int) -> EndpointPath {
     EndpointPath(
       sourceMAC: MemorySwitch.ownMAC, destinationMAC: peerMAC(peer),
-      source: MemorySwitch.ownAddress, destination: peerAddress(peer),
+      source: options.underlay(MemorySwitch.ownAddress),
+      destination: options.underlay(peerAddress(peer)),
       destinationPort: MemorySwitch.meshPort, network: VirtualNetwork(bits: 0xABCDEF),
       innerLengthMax: options.frameLengthMax)
   }

@@ -105,9 +105,7 @@ extension MemorySwitch {
       shortID: ShortID(MemorySwitch.meshShortIDs[0]), port: MemorySwitch.meshPort,
       sleevePort: MemorySwitch.sleevePort, name: MemorySwitch.peerNames[0])
     model.setMeshFlood(security.ways.keys.sorted().compactMap { mesh.peers[$0] })
-    model.setNeighbours(
-      Dictionary(
-        uniqueKeysWithValues: security.ways.map { (peerAddress($0.key), $0.value.suite != nil) }))
+    setNeighbours(security.ways.mapValues { $0.suite != nil })
     publish()
     return mesh
   }

@@ -77,7 +77,7 @@ extension MemorySwitch {
       shortID: ShortID(MemorySwitch.meshShortIDs[0]), port: MemorySwitch.meshPort,
       sleevePort: MemorySwitch.sleevePort, name: MemorySwitch.peerNames[0])
     model.setMeshFlood([1, 2].compactMap { mesh.peers[$0] })
-    model.setNeighbours([peerAddress(1): false, peerAddress(2): false])
+    setNeighbours([1: false, 2: false])
     publish()
     return mesh
   }
@@ -127,7 +127,8 @@ extension MemorySwitch {
   package func vxlanPath(to neighbour: Int) -> EndpointPath {
     EndpointPath(
       sourceMAC: MemorySwitch.ownMAC, destinationMAC: peerMAC(neighbour),
-      source: MemorySwitch.ownAddress, destination: peerAddress(neighbour),
+      source: options.underlay(MemorySwitch.ownAddress),
+      destination: options.underlay(peerAddress(neighbour)),
       destinationPort: MemorySwitch.meshPort, network: VirtualNetwork(bits: 0xABCDEF),
       innerLengthMax: options.frameLengthMax)
   }

@@ -31,8 +31,16 @@ package final class MemorySwitch {
     /// The ways to a second worker, which nobody plays; the switch's worker is number 0.
     package var handOver: HandOverMemory?
 
+    /// Whether endpoints and peers are at the addresses of IPv6 that stand for theirs.
+    package var isOverIPv6 = false
+
     /// What most tests want.
     package init() {}
+
+    /// What the switch knows for a test's address.
+    package func underlay(_ address: IPv4Address) -> UnderlayAddress {
+      isOverIPv6 ? UnderlayAddress(standingFor: address) : UnderlayAddress(address)
+    }
   }
 
   /// The port of the outer network.
@@ -98,7 +106,8 @@ package final class MemorySwitch {
     let slot = port.number
     let memory = try MemoryPort(
       port: port, kind: kind, slot: slot, ringCapacity: options.ringCapacity, frames: ends.frames)
-    let length = kind == .underlay ? options.frameLengthMax + 50 : options.frameLengthMax
+    let outerLength: Int = options.isOverIPv6 ? 70 : 50
+    let length = options.frameLengthMax + (kind == .underlay ? outerLength : 0)
     let queue = memory.queue(
       frameLengthMax: frameLengthMax ?? length, fillTarget: options.fillTarget, counters: ends,
       role: role)
@@ -131,15 +140,23 @@ package final class MemorySwitch {
 
   // MARK: Endpoints and stations
 
+  /// Says which peers are neighbours, by their numbers, and whether their frames come sealed.
+  package func setNeighbours(_ sealed: [Int: Bool]) {
+    let all = sealed.map { (options.underlay(peerAddress($0.key)), $0.value) }
+    model.setNeighbours(Dictionary(uniqueKeysWithValues: all))
+  }
+
   private func addEndpoint(_ number: Int) throws {
     let added = model.addEndpoint(
-      address: endpointAddress(number), network: VirtualNetwork(bits: MemorySwitch.network),
+      address: options.underlay(endpointAddress(number)),
+      network: VirtualNetwork(bits: MemorySwitch.network),
       underlayPort: MemorySwitch.underlay)
     let index = try present(added)
     guard options.areEndpointsResolved else { return }
     let path = EndpointPath(
       sourceMAC: MemorySwitch.ownMAC, destinationMAC: hopMAC(number),
-      source: MemorySwitch.ownAddress, destination: endpointAddress(number),
+      source: options.underlay(MemorySwitch.ownAddress),
+      destination: options.underlay(endpointAddress(number)),
       destinationPort: 4789, network: VirtualNetwork(bits: MemorySwitch.network),
       innerLengthMax: options.frameLengthMax)
     model.setEndpoint(index, reached: path)

@@ -39,7 +39,7 @@ package final class SocketBench {
     self.options = options
     ends = try WorkerEnds(frameCount: options.frameCount)
     memory = FrameMemory(memory: ends.frames)
-    var wanted = UDPQueueOwner.Options(port: PortIndex(3), address: options.address)
+    var wanted = UDPQueueOwner.Options(port: PortIndex(3), address: .init(options.address))
     wanted.hasSegmentation = options.hasSegmentation
     port = try UDPQueueOwner(wanted)
     for udpPort in options.udpPorts { try port.open(udpPort) }

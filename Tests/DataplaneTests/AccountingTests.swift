@@ -35,7 +35,7 @@ struct AccountingTests {
     let bridge = try MemorySwitch(options)
     _ = try bridge.joinSleeve(HostileFrames.sleeveOptions)
     // Somebody's frames have to be sealed, and some of those that come in his name are not.
-    bridge.model.setNeighbours([peerAddress(1): false, peerAddress(2): false, peerAddress(3): true])
+    bridge.setNeighbours([1: false, 2: false, 3: true])
     for station in 0..<6 { bridge.learn(station, at: location(station)) }
     var arrived = 0
     for _ in 0..<AccountingTests.frameCount {

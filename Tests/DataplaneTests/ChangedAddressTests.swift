@@ -30,7 +30,7 @@ struct ChangedAddressTests {
   private func report(from address: Int, of peer: Int, length: Int = 1390) -> ControlFrame {
     ControlFrame(
       name: MemorySwitch.peerName(peer), overlay: .vxlan, kind: .heartbeat,
-      source: SocketAddress(peerAddress(address), port: 49_152), frameLength: length,
+      source: UnderlaySocketAddress(peerAddress(address), port: 49_152), frameLength: length,
       announcedLength: UInt16(length), connectionUID: Self.uid)
   }
 

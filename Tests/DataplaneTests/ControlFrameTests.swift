@@ -18,7 +18,7 @@ struct ControlFrameTests {
     #expect(try bench.bridge.pass(packet, into: MemorySwitch.underlay).isEmpty)
     let expected = ControlFrame(
       name: UnpackBench.names[neighbour], overlay: .sleeve, kind: .heartbeat,
-      source: SocketAddress(peerAddress(7), port: 50_123), frameLength: 22,
+      source: UnderlaySocketAddress(peerAddress(7), port: 50_123), frameLength: 22,
       connectionUID: Self.uid)
     #expect(bench.bridge.takeControlFrames() == [expected])
     let account = try bench.bridge.account
@@ -95,7 +95,7 @@ struct ControlFrameTests {
     #expect(try bench.bridge.pass(packet, into: MemorySwitch.underlay).isEmpty)
     let expected = ControlFrame(
       name: UnpackBench.names[1], overlay: .vxlan, kind: .heartbeat,
-      source: SocketAddress(peerAddress(1), port: 49_152), frameLength: length,
+      source: UnderlaySocketAddress(peerAddress(1), port: 49_152), frameLength: length,
       announcedLength: 1390, connectionUID: Self.uid)
     #expect(bench.bridge.takeControlFrames() == [expected])
     let account = try bench.bridge.account

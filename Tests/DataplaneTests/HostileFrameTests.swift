@@ -60,7 +60,7 @@ private struct HostileFlood: CustomStringConvertible {
     bridge = try MemorySwitch(options)
     _ = try bridge.joinSleeve(HostileFrames.sleeveOptions)
     // Peer 3 has to seal what it sends by VXLAN, and there is no key for that.
-    bridge.model.setNeighbours([peerAddress(1): false, peerAddress(2): false, peerAddress(3): true])
+    bridge.setNeighbours([1: false, 2: false, 3: true])
     bridge.publish()
     for station in 0..<6 {
       bridge.learn(station, at: station < 4 ? behind(port: station / 2) : behind(endpoint: 0))

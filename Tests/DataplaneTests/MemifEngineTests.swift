@@ -137,7 +137,7 @@ private final class Bench {
     }
     model.addPort(port(portCount), receivesFloods: false)
     _ = model.addEndpoint(
-      address: endpointAddress(0), network: VirtualNetwork(bits: MemorySwitch.network),
+      address: .init(endpointAddress(0)), network: VirtualNetwork(bits: MemorySwitch.network),
       underlayPort: port(portCount))
     _ = model.commit()
     let cores = Array(repeating: 0, count: workerCount)
@@ -155,7 +155,7 @@ private final class Bench {
     var request = PortRequest(
       port: port(listeners.count), kind: kind, interface: "memif", interfaceIndex: 0,
       queues: QueueCounts(receive: 1, transmit: 1), frameLengthMax: 1514,
-      overlayAddresses: [SocketAddress(MemorySwitch.ownAddress, port: 4789)])
+      overlayAddresses: [UnderlaySocketAddress(MemorySwitch.ownAddress, port: 4789)])
     let listener = MemifClient.listen()
     listeners.append(listener)
     (request.driver, request.tap) = (.memif(listener: listener), tap)

@@ -190,7 +190,7 @@ struct MeshTests {
     let inner = frame(from: 9, to: 8)
     let network = meshNetwork(from: 0xB0B, to: 0xA0A)
     let added = bench.bridge.model.addEndpoint(
-      address: peerAddress(1), network: VirtualNetwork(bits: network),
+      address: .init(peerAddress(1)), network: VirtualNetwork(bits: network),
       underlayPort: MemorySwitch.underlay)
     let endpoint = try #require(added)
     bench.bridge.publish()

@@ -169,7 +169,7 @@ struct SealedForgeryTests {
   @Test func configuredEndpointAtANeighboursAddressMaySendInClear() throws {
     let bench = try DecryptBench()
     let endpoint = bench.bridge.model.addEndpoint(
-      address: peerAddress(1), network: VirtualNetwork(bits: 99),
+      address: .init(peerAddress(1)), network: VirtualNetwork(bits: 99),
       underlayPort: MemorySwitch.underlay)
     #expect(endpoint != nil)
     bench.bridge.publish()

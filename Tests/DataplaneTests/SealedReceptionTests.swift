@@ -120,7 +120,7 @@ struct SealedReceptionTests {
       reports == [
         ControlFrame(
           name: MemorySwitch.peerNames[2], overlay: .vxlan, kind: .heartbeat,
-          source: SocketAddress(peerAddress(2), port: 50_001), frameLength: 1390,
+          source: UnderlaySocketAddress(peerAddress(2), port: 50_001), frameLength: 1390,
           announcedLength: 1390, connectionUID: 0x1122)
       ])
     // One that a neighbour only passed on is not his.

@@ -127,14 +127,14 @@ struct SocketPortTroubleTests {
     let plain = try PlainSocket()
     let any = IPv4Address(bits: 0)
     let error = #expect(throws: EngineFailure.self) {
-      try UDPQueueOwner.requireFree(plain.udpPort, any)
+      try UDPQueueOwner.requireFree(plain.udpPort, .init(any))
     }
     let text = error?.description ?? ""
     #expect(text.hasPrefix("UDP port \(plain.udpPort) of 0.0.0.0 cannot be bound: Address already"))
     #expect(text.contains("another weftd or Weave's router"))
     let ours = try SocketBench()
-    #expect(throws: EngineFailure.self) { try UDPQueueOwner.requireFree(ours.udpPort, any) }
-    try UDPQueueOwner.requireFree(try PlainSocket.freePort(), any)
+    #expect(throws: EngineFailure.self) { try UDPQueueOwner.requireFree(ours.udpPort, .init(any)) }
+    try UDPQueueOwner.requireFree(try PlainSocket.freePort(), .init(any))
   }
 
   @Test func noMoreUDPPortsThanThereArePlacesFor() throws {

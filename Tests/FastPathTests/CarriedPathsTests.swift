@@ -17,7 +17,7 @@ extension LoadedPrograms {
     @Test func onlyEndpointsAndNeighboursInClearAreCarried() throws {
       try FastPathBench.run { bench throws in
         let hosts = [endpointAddress(0), endpointAddress(1), peerAddress(1)]
-        #expect(bench.fastPath.report.hosts == hosts)
+        #expect(bench.fastPath.report.hosts.map(\.ipv4) == hosts)
         #expect(try (5...9).filter { try bench.carries(from: 0, to: $0) } == [5, 6, 7])
         #expect(try (5...9).filter { try bench.carries(from: $0, to: 0) } == [5, 6, 7])
       }
@@ -40,7 +40,7 @@ extension LoadedPrograms {
 
     @Test func packetsForAnAddressThatIsGoneAreTheHosts() throws {
       try FastPathBench.run { bench in
-        try bench.fastPath.setOverlayAddresses([Site.addresses[1]], port: .underlay)
+        try bench.fastPath.setOverlayAddresses([Site.addresses[2]], port: .underlay)
         let packet = outer(from: 0, Site.datagram(from: 5, to: 0))
         #expect(try bench.fate(of: packet, at: .underlay) == .passed(packet))
         #expect(try bench.carries(from: 7, to: 0))
@@ -56,7 +56,7 @@ extension LoadedPrograms {
         }
         for ours in 0...1 {
           let association = SecurityAssociation(
-            address: MemorySwitch.ownAddress, identifier: 256 + UInt32(ours))
+            address: .init(MemorySwitch.ownAddress), identifier: 256 + UInt32(ours))
           try bench.fastPath.setSecurityAssociations([association], port: .underlay)
           let (own, other) = (packets[ours], packets[1 - ours])
           #expect(try bench.fate(of: own, at: .underlay) == .punted(own, from: .underlay))

@@ -17,7 +17,8 @@ extension LoadedPrograms {
   /// Whatever the kernel carries, a worker would have sent, byte for byte; all else reaches the
   /// workers or the host unchanged.
   @Suite struct DifferentialTests {
-    @Test func generatedFramesLeaveTheKernelAsTheyLeaveAWorker() throws {
+    @Test(arguments: [false, true])
+    func generatedFramesLeaveTheKernelAsTheyLeaveAWorker(isOverIPv6: Bool) throws {
       let environment = ProcessInfo.processInfo.environment
       // A soak tries something else each time.
       let isSoak = environment["WEFT_SOAK"] != nil
@@ -26,8 +27,8 @@ extension LoadedPrograms {
       let again =
         "\(isSoak ? "WEFT_SOAK=1 " : "")WEFT_SEED=\(seed) .ci/swift test --filter DifferentialTests"
       let roundCount = isSoak ? 480 : 24
-      try FastPathBench.run { bench in
-        var traffic = Traffic(seed: seed)
+      try FastPathBench.run(isOverIPv6: isOverIPv6) { bench in
+        var traffic = Traffic(seed: seed, isOverIPv6: isOverIPv6)
         var comparison = try Comparison(bench)
         for round in 0..<roundCount {
           // Connections outlive the rules that they were admitted by.
@@ -329,10 +330,10 @@ private struct Comparison {
     let (isIPv4, mesh) = (old[12] == 8, octets(MemorySwitch.meshPort)[...])
     let all: [Kind: Bool] = [
       .local: port != .underlay && exit != .underlay,
-      .toEndpoint: exit == .underlay && result[36..<38] != mesh,
-      .toPeer: exit == .underlay && result[36..<38] == mesh,
-      .fromEndpoint: port == .underlay && frame[36..<38] != mesh,
-      .fromPeer: port == .underlay && frame[36..<38] == mesh,
+      .toEndpoint: exit == .underlay && Self.outerPort(result) != mesh,
+      .toPeer: exit == .underlay && Self.outerPort(result) == mesh,
+      .fromEndpoint: port == .underlay && Self.outerPort(frame) != mesh,
+      .fromPeer: port == .underlay && Self.outerPort(frame) == mesh,
       .byDecapDevice: bench.usedDecapDevice,
       .isolated: !isolated.isDisjoint(with: [port, exit]),
       .underPolicy: !filtered.isDisjoint(with: [port, exit]),
@@ -345,7 +346,11 @@ private struct Comparison {
   }
 
   private static func inner(_ frame: [UInt8], at port: PortIndex) -> [UInt8] {
-    port == .underlay ? Array(frame.dropFirst(50)) : frame
+    port == .underlay ? Array(frame.dropFirst(frame[12] == 0x86 ? 70 : 50)) : frame
+  }
+
+  private static func outerPort(_ frame: [UInt8]) -> ArraySlice<UInt8> {
+    frame[12] == 0x86 ? frame[56..<58] : frame[36..<38]
   }
 
   private static func text(_ frame: [UInt8], _ port: PortIndex) -> String {

@@ -53,12 +53,14 @@ final class FastPathBench {
   private var tables: Tables
 
   /// Runs a test on the host of `Site`, where every station is known.
-  static func run(_ test: (FastPathBench) throws -> Void) throws {
+  static func run(isOverIPv6: Bool = false, _ test: (FastPathBench) throws -> Void) throws {
     try inOwnNamespace {
       let bench = try make()
-      try bench.plug(.underlay, frameLengthMax: 1564)
+      try bench.plug(.underlay, frameLengthMax: isOverIPv6 ? 1584 : 1564)
       for (port, length) in Site.ports { try bench.plug(port, frameLengthMax: length) }
-      bench.tell(.configured(Site.options), .endpoints(Site.endpoints), .picture(Site.mesh))
+      bench.tell(
+        .configured(Site.options), .endpoints(Site.endpoints(isOverIPv6: isOverIPv6)),
+        .picture(Site.mesh(isOverIPv6: isOverIPv6)))
       for station in Site.stations { bench.learn(station.mac, at: station.place) }
       bench.tell(.second)
       try test(bench)
@@ -136,7 +138,7 @@ final class FastPathBench {
       switch place {
       case .port(let port): Location(port)
       case .endpoint(let number):
-        names.endpoints.first { $1.address == endpointAddress(number) }.map { Location($0.key) }
+        names.endpoints.first { $1.address.bytes.last == UInt8(number) }.map { Location($0.key) }
       case .peer(let number):
         names.peers.first { $1 == Site.name(number) }.map { Location(peer: $0.key) }
       }
@@ -170,8 +172,10 @@ final class FastPathBench {
       usedDecapDevice = true
       if isQueueLosing { return .dropped }
       // In the place of the kernel's VXLAN device, which a test run does not reach.
-      var inner = Array(frame.dropFirst(50))
-      if let old = TrafficClass(inner.span), let new = old.behind(frame[15]) {
+      let isOverIPv6: Bool = frame[12] == 0x86
+      let outerClass: UInt8 = isOverIPv6 ? frame[14] << 4 | frame[15] >> 4 : frame[15]
+      var inner = Array(frame.dropFirst(isOverIPv6 ? 70 : 50))
+      if let old = TrafficClass(inner.span), let new = old.behind(outerClass) {
         var bytes = inner.mutableSpan
         old.replace(with: new, in: &bytes)
       }

@@ -40,8 +40,12 @@ enum Site {
   ].enumerated().map { Station(number: $0, place: $1) }
 
   /// Where outer packets arrive.
-  static let addresses = [4789, MemorySwitch.meshPort].map {
-    SocketAddress(MemorySwitch.ownAddress, port: $0)
+  static let addresses = [4789, MemorySwitch.meshPort].flatMap { port in
+    [false, true].map { UnderlaySocketAddress(underlay(MemorySwitch.ownAddress, $0), port: port) }
+  }
+
+  static func underlay(_ address: IPv4Address, _ isOverIPv6: Bool) -> UnderlayAddress {
+    isOverIPv6 ? UnderlayAddress(standingFor: address) : UnderlayAddress(address)
   }
 
   static var options: ControlPlane.Options {
@@ -51,20 +55,27 @@ enum Site {
   }
 
   /// The path to the second one is narrow.
-  static var endpoints: [EndpointRoute] {
+  static var endpoints: [EndpointRoute] { endpoints(isOverIPv6: false) }
+
+  static func endpoints(isOverIPv6: Bool) -> [EndpointRoute] {
     [(0, 1514), (1, 1200)].map { number, length in
-      let path = path(to: endpointAddress(number), by: hopMAC(number), port: 4789, length: length)
+      let path = path(
+        to: underlay(endpointAddress(number), isOverIPv6), by: hopMAC(number), port: 4789,
+        length: length)
       return EndpointRoute(
         name: .init(address: path.destination, network: path.network), path: path)
     }
   }
 
-  static var mesh: MeshPicture {
-    let first = path(to: peerAddress(1), by: peerMAC(1), port: MemorySwitch.meshPort, length: 1390)
+  static var mesh: MeshPicture { mesh(isOverIPv6: false) }
+
+  static func mesh(isOverIPv6: Bool) -> MeshPicture {
+    let (one, three) = (underlay(peerAddress(1), isOverIPv6), underlay(peerAddress(3), isOverIPv6))
+    let first = path(to: one, by: peerMAC(1), port: MemorySwitch.meshPort, length: 1390)
     return MeshPicture(
       name: name(0), shortID: ShortID(MemorySwitch.meshShortIDs[0]),
       vxlanPort: MemorySwitch.meshPort, sleevePort: 6783, otherPorts: [],
-      sources: [peerAddress(1): false, peerAddress(3): true], links: [],
+      sources: [one: false, three: true], links: [],
       peers: (1...3).map {
         MeshPicture.Peer(
           name: name($0), shortID: ShortID(MemorySwitch.meshShortIDs[$0]),
@@ -76,10 +87,11 @@ enum Site {
   static func name(_ peer: Int) -> PeerName { PeerName(bits: 0x0200_0000_DD00 + UInt64(peer)) }
 
   private static func path(
-    to address: IPv4Address, by hop: MACAddress, port: UInt16, length: Int
+    to address: UnderlayAddress, by hop: MACAddress, port: UInt16, length: Int
   ) -> EndpointPath {
     var path = EndpointPath(
-      sourceMAC: MemorySwitch.ownMAC, destinationMAC: hop, source: MemorySwitch.ownAddress,
+      sourceMAC: MemorySwitch.ownMAC, destinationMAC: hop,
+      source: underlay(MemorySwitch.ownAddress, address.isIPv6),
       destination: address, destinationPort: port,
       network: VirtualNetwork(bits: MemorySwitch.network), innerLengthMax: length)
     path.underlayPort = .underlay

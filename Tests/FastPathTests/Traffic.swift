@@ -24,7 +24,10 @@ struct Traffic {
   private var flows: [Flow] = []
   private let noise: [UInt8]
 
-  init(seed: UInt64) {
+  private let isOverIPv6: Bool
+
+  init(seed: UInt64, isOverIPv6: Bool = false) {
+    self.isOverIPv6 = isOverIPv6
     random = SeededGenerator(seed: seed)
     noise = random.bytes(1600)
   }
@@ -104,6 +107,7 @@ struct Traffic {
     guard arrival.frame.count > frame.count else { return arrival }
     arrival.frame.replaceSubrange(34..<36, with: octets(0xC000 | flow.ports.source))
     if chance(20) { arrival.frame = withTrafficClass(any(of: [1, 2, 3, 3]), arrival.frame) }
+    if isOverIPv6 { arrival.frame = overIPv6(arrival.frame) }
     if chance(8) { damage(outer: &arrival.frame) }
     return arrival
   }
@@ -198,8 +202,8 @@ struct Traffic {
   private mutating func damage(outer frame: inout [UInt8]) {
     if chance(15) { return frame.append(0) }
     if chance(15) { return frame.removeLast(1) }
-    frame[random.number(below: 50)] ^= 1 << random.number(below: 8)
-    if chance(70) { mendChecksum(&frame) }
+    frame[random.number(below: isOverIPv6 ? 70 : 50)] ^= 1 << random.number(below: 8)
+    if chance(70), !isOverIPv6 { mendChecksum(&frame) }
   }
 
   private func mendChecksum(_ frame: inout [UInt8]) {

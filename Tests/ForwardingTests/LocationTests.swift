@@ -3,6 +3,7 @@
 import Forwarding
 import Inet
 import Tables
+import TestSupport
 import Testing
 
 /// Locations, stations and keys as words.
@@ -42,12 +43,12 @@ struct LocationTests {
     #expect(keys.allSatisfy { $0 != 0 })
     let sources = [(0, 0), (0, 1), (1, 0), (.max, 0xFF_FFFF)] as [(UInt32, UInt32)]
     let sourceKeys = sources.map {
-      SnapshotKey.source(IPv4Address(bits: $0.0), VirtualNetwork(bits: $0.1))
+      SnapshotKey.source(UnderlayAddress(bits: $0.0), VirtualNetwork(bits: $0.1), seed: 1)
     }
     #expect(Set(sourceKeys).count == sources.count)
     #expect(sourceKeys.allSatisfy { $0 != 0 })
     let neighbours = ([0, 1, .max] as [UInt32]).map {
-      SnapshotKey.neighbour(IPv4Address(bits: $0))
+      SnapshotKey.neighbour(UnderlayAddress(bits: $0), seed: 1)
     }
     #expect(Set(sourceKeys + neighbours).count == sources.count + neighbours.count)
     #expect(neighbours.allSatisfy { $0 != 0 })

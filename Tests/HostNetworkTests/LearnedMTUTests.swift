@@ -53,7 +53,7 @@ extension KernelTests {
               var netlink = try NetlinkSocket()
               return Answers(
                 route: try netlink.lookUpRoute(to: address)?.mtu,
-                socket: try netlink.socketRoute(to: address)?.mtu)
+                socket: try netlink.socketRoute(to: .init(address))?.mtu)
             }
           }
         }

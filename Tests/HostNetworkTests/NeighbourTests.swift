@@ -9,7 +9,7 @@ extension KernelTests {
   @Suite struct NeighbourTests {
     @Test func managedEntryFindsItsPeerAndGoesWhenRemoved() throws {
       try withHosts { host, peer in
-        let target = try address("10.77.0.2")
+        let target = try underlay("10.77.0.2")
         let found = try eventually { () -> Neighbour? in
           let known = try host.run { () throws(HostNetworkError) in
             var netlink = try NetlinkSocket()
@@ -42,7 +42,7 @@ extension KernelTests {
     @Test func administratorsEntryIsUsedAndLeftAlone() throws {
       try withHosts { host, _ in
         try host.ip("neigh add 10.77.0.9 lladdr 02:00:00:00:00:99 dev h0 nud permanent")
-        let target = try address("10.77.0.9")
+        let target = try underlay("10.77.0.9")
         let known = try host.run { () throws(HostNetworkError) in
           var netlink = try NetlinkSocket()
           let index = try netlink.existingLink(named: "h0").index
@@ -59,7 +59,7 @@ extension KernelTests {
 
     @Test func onlyOursAndUnwantedEntriesAreRemoved() throws {
       try withHosts { host, _ in
-        let addresses = try ["10.77.0.2", "10.77.0.3"].map { try address($0) }
+        let addresses = try ["10.77.0.2", "10.77.0.3"].map { try underlay($0) }
         try host.ip("neigh add 10.77.0.8 dev h0 managed")
         try host.ip("neigh add 10.77.0.9 lladdr 02:00:00:00:00:99 dev h0")
         let managed: @Sendable () throws(HostNetworkError) -> [String] = {
@@ -86,7 +86,7 @@ extension KernelTests {
     @Test func entryThatSomebodyElseManagesIsUsedAndLeftAlone() throws {
       try withHosts { host, _ in
         try host.ip("neigh add 10.77.0.2 dev h0 managed")
-        let target = try address("10.77.0.2")
+        let target = try underlay("10.77.0.2")
         let isRemoved = try host.run { () throws(HostNetworkError) in
           var netlink = try NetlinkSocket()
           let index = try netlink.existingLink(named: "h0").index
@@ -101,7 +101,7 @@ extension KernelTests {
     @Test func learnedEntryBecomesManaged() throws {
       try withHosts { host, _ in
         try host.ip("neigh add 10.77.0.2 lladdr 02:00:00:00:00:98 dev h0 nud stale")
-        let target = try address("10.77.0.2")
+        let target = try underlay("10.77.0.2")
         let known = try host.run { () throws(HostNetworkError) in
           var netlink = try NetlinkSocket()
           let index = try netlink.existingLink(named: "h0").index

@@ -10,7 +10,7 @@ extension KernelTests {
     @Test func changesOfAllKindsAreHeard() throws {
       try withHosts { host, _ in
         let (extra, far) = (try prefix("10.78.0.1/24"), try prefix("10.99.0.0/16"))
-        let (target, gateway) = (try address("10.77.0.2"), try address("10.77.0.2"))
+        let (target, gateway) = (try underlay("10.77.0.2"), try address("10.77.0.2"))
         let events = try host.run { () throws(HostNetworkError) in
           var monitor = try NetworkMonitor()
           var netlink = try NetlinkSocket()

@@ -102,7 +102,7 @@ extension KernelTests {
         try host.ip("route add 10.99.0.0/16 via 10.77.0.2 mtu 1400")
         let gateway = try peer.judgedLink("p0").address
         let own = try host.judgedLink("h0").address
-        let (behind, direct) = (try address("10.99.1.1"), try address("10.77.0.2"))
+        let (behind, direct) = (try underlay("10.99.1.1"), try underlay("10.77.0.2"))
         let states = try host.run { () throws(HostNetworkError) in
           var netlink = try NetlinkSocket()
           var states: [NextHopState] = []
@@ -133,7 +133,7 @@ extension KernelTests {
     @Test func nothingIsAskedOnAnotherInterfaceThanTheWantedOne() throws {
       try withHosts { host, _ in
         try host.ip("link add name other type veth peer name rehto")
-        let target = try address("10.77.0.2")
+        let target = try underlay("10.77.0.2")
         let state = try host.run { () throws(HostNetworkError) in
           var netlink = try NetlinkSocket()
           let other = try netlink.existingLink(named: "other").index
@@ -147,7 +147,7 @@ extension KernelTests {
 
     @Test func unreachableHostsSayWhy() throws {
       try withHosts { host, peer in
-        let wanted = try ["10.77.0.1", "192.0.2.1", "10.77.0.9"].map { try address($0) }
+        let wanted = try ["10.77.0.1", "192.0.2.1", "10.77.0.9"].map { try underlay($0) }
         let ask: @Sendable () throws(HostNetworkError) -> [NextHopState] = {
           () throws(HostNetworkError) in
           var netlink = try NetlinkSocket()

@@ -9,7 +9,7 @@ extension KernelTests {
   /// Routes through interfaces of kinds that every kernel of a test machine can make.
   @Suite struct SocketRouteTests {
     private func ask(_ host: TestNamespace, _ addresses: [String]) throws -> [SocketRoute?] {
-      let wanted = try addresses.map { try address($0) }
+      let wanted = try addresses.map { try underlay($0) }
       return try host.run { () throws(HostNetworkError) in
         var netlink = try NetlinkSocket()
         var routes: [SocketRoute?] = []
@@ -19,7 +19,7 @@ extension KernelTests {
     }
 
     private func route(_ interface: String, _ source: String, _ mtu: Int) throws -> SocketRoute {
-      SocketRoute(interface: interface, sourceAddress: try address(source), mtu: mtu)
+      SocketRoute(interface: interface, sourceAddress: try underlay(source), mtu: mtu)
     }
 
     @Test func bridgeIsAWayLikeAnyOther() throws {

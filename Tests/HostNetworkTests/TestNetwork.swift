@@ -150,6 +150,8 @@ func eventually<Value>(_ look: () throws -> Value?) throws -> Value? {
 
 func address(_ text: String) throws -> IPv4Address { try #require(IPv4Address(text)) }
 
+func underlay(_ text: String) throws -> UnderlayAddress { try #require(UnderlayAddress(text)) }
+
 func prefix(_ text: String) throws -> IPv4Prefix { try #require(IPv4Prefix(text)) }
 
 func mac(_ text: String) throws -> MACAddress { try #require(MACAddress(text)) }

@@ -7,7 +7,9 @@ import Testing
 
 @Suite struct DaemonFileTests {
   private func nodes(_ count: Int) -> [String: ClusterNode] {
-    let all = (1...count).map { ClusterNode(name: "n\($0)", address: IPv4Address("192.0.2.\($0)")) }
+    let all = (1...count).map {
+      ClusterNode(name: "n\($0)", address: UnderlayAddress("192.0.2.\($0)"))
+    }
     return Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })
   }
 

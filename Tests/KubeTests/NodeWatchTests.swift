@@ -87,7 +87,7 @@ private func event(_ type: String, _ name: String, _ version: Int, _ more: Strin
       {"type":"InternalIP","address":"2001:db8::1"},{"type":"InternalIP","address":"192.0.2.1"}]}
       """
     let script = Script([page("a"), (200, event("MODIFIED", "a", 2, status))])
-    #expect(script.nodes?["a"]?.address == IPv4Address("192.0.2.1"))
+    #expect(script.nodes?["a"]?.address == UnderlayAddress("192.0.2.1"))
   }
 
   @Test(arguments: [

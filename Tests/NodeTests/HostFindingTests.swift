@@ -4,6 +4,7 @@
 import Inet
 @testable import Node
 import Reports
+import TestSupport
 import Testing
 
 /// What `weft doctor` makes of hosts that tests cannot have; `Tests/Clients/launch` has real ones.
@@ -37,7 +38,7 @@ import Testing
   }
 
   @Test func eachCheckHasAHostThatFailsIt() throws {
-    let peer = IPv4Address(bits: 0xC000_0202)
+    let peer = UnderlayAddress(bits: 0xC000_0202)
     let narrow = SocketRoute(interface: "eth0", sourceAddress: peer, mtu: 1400)
     let hosts: [([String], (inout HostFacts) throws -> Void)] = [
       ([], { $0.isReversePathStrict = true }),

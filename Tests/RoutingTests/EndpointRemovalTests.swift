@@ -199,8 +199,8 @@ struct EndpointRemovalTests {
     #expect(indexCount < 120, "indices are used again: \(generator)")
   }
 
-  private func address(_ host: Int) -> IPv4Address {
-    IPv4Address(bits: 0xC000_0200 + UInt32(host))
+  private func address(_ host: Int) -> UnderlayAddress {
+    UnderlayAddress(bits: 0xC000_0200 + UInt32(host))
   }
 
   private func add(_ host: Int, to model: inout ForwardingModel) -> EndpointIndex? {
@@ -212,7 +212,7 @@ struct EndpointRemovalTests {
     EndpointPath(
       sourceMAC: MACAddress(bits: 0x02_00_00_00_AA_01),
       destinationMAC: MACAddress(bits: 0x02_00_00_00_AA_02),
-      source: IPv4Address(bits: 0xC000_02FE), destination: address(host),
+      source: UnderlayAddress(bits: 0xC000_02FE), destination: address(host),
       destinationPort: 4789, network: Self.network, innerLengthMax: 1464)
   }
 }

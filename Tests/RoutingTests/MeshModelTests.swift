@@ -179,7 +179,7 @@ struct MeshModelTests {
 
   @Test func neighboursComeAndGo() throws {
     var model = try model(memory)
-    let addresses = (0..<600).map { IPv4Address(bits: 0x0A00_0000 + $0) }
+    let addresses = (0..<600).map { UnderlayAddress(bits: 0x0A00_0000 + $0) }
     model.setNeighbours(
       Dictionary(uniqueKeysWithValues: addresses[0..<400].map { ($0, false) }))
     publish(&model)
@@ -189,7 +189,8 @@ struct MeshModelTests {
     publish(&model)
     let snapshot = refresh()
     for (number, address) in addresses.enumerated() {
-      let value = snapshot.sources.value(for: SnapshotKey.neighbour(address))
+      let value = snapshot.sources.value(
+        for: SnapshotKey.neighbour(address, seed: snapshot.sources.seed))
       #expect((value != PagedTableReader.missing) == (number >= 200))
     }
     model.setNeighbours([:])
@@ -203,8 +204,8 @@ func path(to number: Int) -> EndpointPath {
   EndpointPath(
     sourceMAC: MACAddress(bits: 0x02_00_00_00_AA_01),
     destinationMAC: MACAddress(bits: 0x02_00_00_00_BB_00 + UInt64(number)),
-    source: IPv4Address(bits: 0xC000_02FE),
-    destination: IPv4Address(bits: 0xC633_6400 + UInt32(number)), destinationPort: 6784,
+    source: UnderlayAddress(bits: 0xC000_02FE),
+    destination: UnderlayAddress(bits: 0xC633_6400 + UInt32(number)), destinationPort: 6784,
     network: VirtualNetwork(bits: 99), innerLengthMax: 1464)
 }
 

@@ -4,6 +4,7 @@ import Forwarding
 import Inet
 import Routing
 import Tables
+import TestSupport
 import Testing
 import Wire
 
@@ -12,7 +13,7 @@ struct PortsAndEndpointsTests {
   private let path = EndpointPath(
     sourceMAC: MACAddress(bits: 0x02_00_00_00_AA_01),
     destinationMAC: MACAddress(bits: 0x02_00_00_00_AA_02),
-    source: IPv4Address(bits: 0xC000_02FE), destination: IPv4Address(bits: 0xC000_0202),
+    source: UnderlayAddress(bits: 0xC000_02FE), destination: UnderlayAddress(bits: 0xC000_0202),
     destinationPort: 4789, network: VirtualNetwork(bits: 7), innerLengthMax: 1464)
 
   @Test func removedPortTakesItsStationsAndItsFloodsAlong() throws {
@@ -74,15 +75,15 @@ struct PortsAndEndpointsTests {
     _ = model.commit()
     let snapshot = reader.refresh()
     let network = VirtualNetwork(bits: 7)
-    #expect(snapshot.source(IPv4Address(bits: 0xC000_0201), network) == EndpointIndex(0))
-    #expect(snapshot.source(IPv4Address(bits: 0xC000_0202), network) == EndpointIndex(1))
-    #expect(snapshot.source(IPv4Address(bits: 0xC000_0203), network) == nil)
-    #expect(snapshot.source(IPv4Address(bits: 0xC000_0201), VirtualNetwork(bits: 8)) == nil)
+    #expect(snapshot.source(UnderlayAddress(bits: 0xC000_0201), network) == EndpointIndex(0))
+    #expect(snapshot.source(UnderlayAddress(bits: 0xC000_0202), network) == EndpointIndex(1))
+    #expect(snapshot.source(UnderlayAddress(bits: 0xC000_0203), network) == nil)
+    #expect(snapshot.source(UnderlayAddress(bits: 0xC000_0201), VirtualNetwork(bits: 8)) == nil)
     #expect(snapshot.endpoints.count == 2)
     #expect(!snapshot.endpoints[0].isResolved)
     #expect(snapshot.endpoints[1].port == PortIndex(9))
     let again = model.addEndpoint(
-      address: IPv4Address(bits: 0xC000_0201), network: network, underlayPort: PortIndex(9))
+      address: UnderlayAddress(bits: 0xC000_0201), network: network, underlayPort: PortIndex(9))
     #expect(again == nil)
   }
 
@@ -95,8 +96,9 @@ struct PortsAndEndpointsTests {
     _ = model.commit()
     let record = reader.refresh().endpoints[1]
     let template = VXLANTemplate(
-      sourceMAC: path.sourceMAC, destinationMAC: path.destinationMAC, source: path.source,
-      destination: path.destination, destinationPort: 4789, network: path.network, copied: .ecn)
+      sourceMAC: path.sourceMAC, destinationMAC: path.destinationMAC,
+      source: IPv4Address(bits: 0xC000_02FE), destination: IPv4Address(bits: 0xC000_0202),
+      destinationPort: 4789, network: path.network, copied: .ecn)
     #expect(record.isResolved)
     #expect(record.template == template)
     #expect(record.innerLengthMax == 1464)
@@ -145,7 +147,7 @@ struct PortsAndEndpointsTests {
     reader.goOnline()
     for number in 0..<1000 {
       let index = model.addEndpoint(
-        address: IPv4Address(bits: 0x0A00_0000 + UInt32(number)),
+        address: UnderlayAddress(bits: 0x0A00_0000 + UInt32(number)),
         network: VirtualNetwork(bits: UInt32(number % 3)), underlayPort: PortIndex(0))
       #expect(index == EndpointIndex(UInt16(number)))
     }
@@ -153,7 +155,7 @@ struct PortsAndEndpointsTests {
     let snapshot = reader.refresh()
     for number in 0..<1000 {
       let found = snapshot.source(
-        IPv4Address(bits: 0x0A00_0000 + UInt32(number)),
+        UnderlayAddress(bits: 0x0A00_0000 + UInt32(number)),
         VirtualNetwork(bits: UInt32(number % 3)))
       #expect(found == EndpointIndex(UInt16(number)))
     }

@@ -4,6 +4,7 @@ import Forwarding
 import Inet
 import Routing
 import Tables
+import TestSupport
 
 /// Room for tests: 1024 pages and as many entries as the default limits ask for.
 func roomySnapshotMemory() throws -> SnapshotMemory {
@@ -20,7 +21,7 @@ func model(
   model.addPort(PortIndex(9), receivesFloods: false)
   for host in 1...2 {
     _ = model.addEndpoint(
-      address: IPv4Address(bits: 0xC000_0200 + UInt32(host)), network: VirtualNetwork(bits: 7),
+      address: UnderlayAddress(bits: 0xC000_0200 + UInt32(host)), network: VirtualNetwork(bits: 7),
       underlayPort: PortIndex(9))
   }
   return model
@@ -57,8 +58,8 @@ extension ForwardingSnapshot {
   }
 
   /// The endpoint that sends from `address` with `network`.
-  func source(_ address: IPv4Address, _ network: VirtualNetwork) -> EndpointIndex? {
-    let value = sources.value(for: SnapshotKey.source(address, network))
+  func source(_ address: UnderlayAddress, _ network: VirtualNetwork) -> EndpointIndex? {
+    let value = sources.value(for: SnapshotKey.source(address, network, seed: sources.seed))
     return value == PagedTableReader.missing ? nil : EndpointIndex(UInt16(value))
   }
 

@@ -40,7 +40,7 @@ import Testing
   private func spoilWays(_ world: World) {
     let count = world.run.peerCount
     for number in [count - 2, count - 1] {
-      world.hosts[number].gateway = IPv4Address(bits: 0xC0A8_0000 + UInt32(number))
+      world.hosts[number].gateway = UnderlayAddress(bits: 0xC0A8_0000 + UInt32(number))
     }
     func draw() -> Way {
       let from = world.random.number(below: count)

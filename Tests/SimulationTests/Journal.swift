@@ -120,7 +120,7 @@ struct Journal {
     switch effect {
     case .dial(let link, let address):
       mix(link.number)
-      mix(UInt64(address.address.bits))
+      mix(UInt64(address.address.digest))
     case .send(let link, let bytes):
       mix(link.number)
       mix(bytes)

@@ -9,9 +9,9 @@ extension World {
   private static let fastdpPort: UInt16 = 6784
 
   /// Where a host's datagrams seem to come from.
-  private func visible(_ number: Int) -> SocketAddress {
+  private func visible(_ number: Int) -> UnderlaySocketAddress {
     guard let gateway = hosts[number].gateway else { return hosts[number].address }
-    return SocketAddress(gateway, port: UInt16(20_000 + number))
+    return UnderlaySocketAddress(gateway, port: UInt16(20_000 + number))
   }
 
   func send(_ probe: OverlayProbe, from number: Int) {
@@ -43,7 +43,7 @@ extension World {
 
   /// The host that gets what is sent there; a NAT lets in only what its host asked for, which is
   /// sleeve, as VXLAN comes to another port than it goes from.
-  private func receiver(of overlay: OverlayKind, at remote: SocketAddress) -> Int? {
+  private func receiver(of overlay: OverlayKind, at remote: UnderlaySocketAddress) -> Int? {
     switch overlay {
     case .sleeve:
       host(at: remote.address).flatMap { visible($0) == remote ? $0 : nil }
@@ -55,7 +55,7 @@ extension World {
     }
   }
 
-  private func source(_ overlay: OverlayKind, _ number: Int) -> SocketAddress {
+  private func source(_ overlay: OverlayKind, _ number: Int) -> UnderlaySocketAddress {
     var source = visible(number)
     if overlay == .fastdp { source.port = 49_152 + UInt16(number) }
     return source
@@ -72,7 +72,7 @@ extension World {
   /// Whether a frame is not too long for the way, or may be fragmented on it.
   private func fits(
     _ probe: OverlayProbe, isSealed: Bool, from number: Int, to other: Int,
-    at remote: SocketAddress
+    at remote: UnderlaySocketAddress
   ) -> Bool {
     let length = probe.packetLength(isSealed: isSealed)
     if probe.isFragmentable { return true }
@@ -111,7 +111,7 @@ extension OverlayProbe {
   }
 
   /// What the other end hears of it.
-  fileprivate func heard(from peer: PeerName, at source: SocketAddress) -> OverlaySpecial {
+  fileprivate func heard(from peer: PeerName, at source: UnderlaySocketAddress) -> OverlaySpecial {
     let content: OverlaySpecial.Content =
       if let connectionUID {
         .heartbeat(

@@ -83,7 +83,7 @@ extension World {
 
   // MARK: Dialling
 
-  func dial(_ number: Int, _ link: SessionIdentifier, _ address: SocketAddress) {
+  func dial(_ number: Int, _ link: SessionIdentifier, _ address: UnderlaySocketAddress) {
     hosts[number].dialing.insert(link)
     hosts[number].dialCount += 1
     let incarnation = hosts[number].incarnation
@@ -91,7 +91,7 @@ extension World {
   }
 
   /// What becomes of a dial when it reaches the other host, or nobody.
-  func answer(_ number: Int, _ link: SessionIdentifier, _ address: SocketAddress) {
+  func answer(_ number: Int, _ link: SessionIdentifier, _ address: UnderlaySocketAddress) {
     guard hosts[number].dialing.contains(link) else { return }
     let other = host(at: address.address)
     guard let other, hosts[other].life != .dark, canDial(number, other) else {
@@ -126,13 +126,13 @@ extension World {
   }
 
   private func open(
-    _ number: Int, _ link: SessionIdentifier, _ other: Int, _ address: SocketAddress
+    _ number: Int, _ link: SessionIdentifier, _ other: Int, _ address: UnderlaySocketAddress
   ) {
     acceptedCount += 1
     let accepted = SessionIdentifier(acceptedCount)
     let port = UInt16(truncatingIfNeeded: 30_000 + acceptedCount % 30_000)
-    let local = SocketAddress(hosts[number].address.address, port: port)
-    let seen = SocketAddress(hosts[number].gateway ?? local.address, port: port)
+    let local = UnderlaySocketAddress(hosts[number].address.address, port: port)
+    let seen = UnderlaySocketAddress(hosts[number].gateway ?? local.address, port: port)
     let session = network.sessions.count
     network.sessions.append([
       Network.Half(host: number, incarnation: hosts[number].incarnation, link: link),

@@ -28,9 +28,9 @@ final class World {
   struct Host {
     var options: MeshMachine.Options
     var machine: MeshMachine
-    let address: SocketAddress
+    let address: UnderlaySocketAddress
     /// Where it seems to be, seen from outside, if it is behind a NAT.
-    var gateway: IPv4Address?
+    var gateway: UnderlayAddress?
     var life = Life.up
     /// Counts starts; what is on its way to an earlier one is lost.
     var incarnation = 0
@@ -74,7 +74,7 @@ final class World {
     /// A special frame that has to be opened first.
     case sealed(host: Int, incarnation: Int, OverlaySpecial, Seal)
     case arrival(SessionEnd, MeshInput)
-    case answer(host: Int, incarnation: Int, SessionIdentifier, SocketAddress)
+    case answer(host: Int, incarnation: Int, SessionIdentifier, UnderlaySocketAddress)
     case deadline(host: Int, incarnation: Int)
     case wakeUp(host: Int, incarnation: Int)
     /// Something that the scenario wants done.
@@ -120,13 +120,13 @@ final class World {
     PeerName(bits: 0x0200_0000_0000 + UInt64(number))
   }
 
-  static func address(_ number: Int) -> SocketAddress {
-    SocketAddress(IPv4Address(bits: 0x0A01_0000 + UInt32(number)), port: 6783)
+  static func address(_ number: Int) -> UnderlaySocketAddress {
+    UnderlaySocketAddress(UnderlayAddress(bits: 0x0A01_0000 + UInt32(number)), port: 6783)
   }
 
   /// The host that has an address.
-  func host(at address: IPv4Address) -> Int? {
-    let number = Int(address.bits) - 0x0A01_0001
+  func host(at address: UnderlayAddress) -> Int? {
+    let number = Int(address.digest) - 0x0A01_0001
     return hosts.indices.contains(number) ? number : nil
   }
 

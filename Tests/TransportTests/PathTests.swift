@@ -13,7 +13,8 @@ extension SocketTests {
     @Test func addressesWithoutARouteAreTold() throws {
       try Hosts.lend { hosts in
         let near = try hosts.nearStation()
-        let remote = SocketAddress(try #require(IPv4Address("198.51.100.1")), port: 6783)
+        let remote = UnderlaySocketAddress(
+          try #require(UnderlayAddress("198.51.100.1")), port: 6783)
         near.transport.dial(SessionIdentifier(1), remote)
         let reason = near.record.wait { $0.ends[SessionIdentifier(1)] }
         #expect(reason == "no route: that address cannot be reached from here")

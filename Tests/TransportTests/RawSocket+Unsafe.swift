@@ -2,6 +2,7 @@
 
 import Glibc
 import Inet
+import TestSupport
 
 /// A TCP socket of the kernel's, with nothing of the transport in between.
 ///
@@ -25,12 +26,12 @@ final class RawSocket {
   deinit { Glibc.close(descriptor) }
 
   private func with(
-    _ address: SocketAddress, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Int32
+    _ address: UnderlaySocketAddress, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Int32
   ) -> Int32 {
     var name = sockaddr_in()
     name.sin_family = sa_family_t(AF_INET)
     name.sin_port = address.port.bigEndian
-    name.sin_addr.s_addr = address.address.bits.bigEndian
+    name.sin_addr.s_addr = address.address.digest.bigEndian
     return unsafe withUnsafePointer(to: name) { pointer in
       unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { pointer in
         unsafe body(pointer, socklen_t(MemoryLayout<sockaddr_in>.size))
@@ -40,14 +41,14 @@ final class RawSocket {
 
   /// Connects; gives whether the kernel did, or began to.
   @discardableResult
-  func connect(to address: SocketAddress) -> Bool {
+  func connect(to address: UnderlaySocketAddress) -> Bool {
     let result = unsafe with(address) { unsafe Glibc.connect(descriptor, $0, $1) }
     return result == 0 || errno == EINPROGRESS
   }
 
   /// Listens at a free port of the loopback interface; gives the port.
   func listen(backlog: Int32) -> UInt16 {
-    let loopback = SocketAddress(IPv4Address(bits: 0x7F00_0001), port: 0)
+    let loopback = UnderlaySocketAddress(UnderlayAddress(bits: 0x7F00_0001), port: 0)
     guard unsafe with(loopback, { unsafe bind(descriptor, $0, $1) }) == 0,
       Glibc.listen(descriptor, backlog) == 0
     else { return 0 }

@@ -17,7 +17,7 @@ import Testing
 final class Station: Sendable {
   let transport: SocketTransport
   let record: Record
-  private let host: IPv4Address
+  private let host: UnderlayAddress
 
   /// Opens a transport at a free port of the loopback interface, which consumes what it is told
   /// unless `consumes` is false.
@@ -26,9 +26,9 @@ final class Station: Sendable {
     _ change: (inout TransportOptions) -> Void = { _ in },
     reaction: (@Sendable (Record, MeshInput) -> Void)? = nil
   ) throws {
-    host = try #require(IPv4Address(address))
+    host = try #require(UnderlayAddress(address))
     var options = TransportOptions()
-    options.listen = SocketAddress(host, port: 0)
+    options.listen = UnderlaySocketAddress(host, port: 0)
     options.acceptBurst = 1000
     change(&options)
     let record = Record(consumes: consumes, reaction: reaction)
@@ -41,7 +41,7 @@ final class Station: Sendable {
   deinit { transport.stop() }
 
   /// Where the loopback interface, or `init`'s address, has it.
-  var address: SocketAddress { SocketAddress(host, port: transport.localPort) }
+  var address: UnderlaySocketAddress { UnderlaySocketAddress(host, port: transport.localPort) }
 
   /// Dials `other` and waits until both ends know it; gives its number on both.
   func dial(
@@ -86,9 +86,9 @@ final class Record: @unchecked Sendable {
     var inputs: [MeshInput] = []
     var accepted: [SessionIdentifier] = []
     /// Those that were let in, by the other end's address.
-    var callers: [SocketAddress: SessionIdentifier] = [:]
+    var callers: [UnderlaySocketAddress: SessionIdentifier] = [:]
     /// Our own ends' addresses.
-    var dialed: [SessionIdentifier: SocketAddress] = [:]
+    var dialed: [SessionIdentifier: UnderlaySocketAddress] = [:]
     var received: [SessionIdentifier: [UInt8]] = [:]
     var ends: [SessionIdentifier: String] = [:]
     /// What was said of sessions being congested, in order.

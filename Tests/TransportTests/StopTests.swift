@@ -3,6 +3,7 @@
 import Foundation
 import Inet
 import Mesh
+import TestSupport
 import Testing
 
 @testable import Transport
@@ -22,8 +23,8 @@ extension SocketTests {
     /// Stops while sessions are open, bytes wait, and one is being dialled.
     private func runAndStop() throws {
       let (full, waiting) = (try RawSocket(), try RawSocket())
-      let unanswering = SocketAddress(
-        IPv4Address(bits: 0x7F00_0001), port: full.listen(backlog: 0))
+      let unanswering = UnderlaySocketAddress(
+        UnderlayAddress(bits: 0x7F00_0001), port: full.listen(backlog: 0))
       waiting.connect(to: unanswering)
       let first = try Station()
       let second = try Station(consumes: false)

@@ -38,7 +38,7 @@ private func resummed(_ frame: [UInt8]) -> [UInt8] {
       Issue.record("\(open(golden))")
       return
     }
-    #expect(opened.source == outer.source && opened.destination == outer.destination)
+    #expect(opened.source.ipv4 == outer.source && opened.destination.ipv4 == outer.destination)
     #expect(opened.identifier == 0xA1B2_C3D4)
     #expect(opened.offset == 34 && opened.length == packet.count)
     let words = LeadingWords(golden.span)
@@ -127,7 +127,7 @@ private func resummed(_ frame: [UInt8]) -> [UInt8] {
   @Test func everyPaddingThatCountsIsTakenOff() throws {
     for count in 0...255 {
       let opened = try #require(open(text((0..<count).map { UInt8($0 + 1) })))
-      #expect(opened.source == outer.source && opened.destination == outer.destination)
+      #expect(opened.source.ipv4 == outer.source && opened.destination.ipv4 == outer.destination)
       #expect(opened.destinationPort == 6784 && opened.network.bits == 0x12_3ABC)
       #expect(opened.innerOffset == 32 && opened.innerLength == inner.count)
     }

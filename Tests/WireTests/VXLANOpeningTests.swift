@@ -32,7 +32,7 @@ private func changed(_ index: Int, to byte: UInt8) -> [UInt8] {
       Issue.record("\(open(golden))")
       return
     }
-    #expect(opened.source == outer.source && opened.destination == outer.destination)
+    #expect(opened.source.ipv4 == outer.source && opened.destination.ipv4 == outer.destination)
     #expect(opened.destinationPort == 6784 && opened.network.bits == 0x12_3ABC)
     #expect(opened.innerOffset == 50 && opened.innerLength == inner.count)
   }

@@ -36,7 +36,7 @@ struct Fabric: ~Copyable {
     for port in [Fabric.firstPort, Fabric.secondPort] { model.addPort(port, receivesFloods: true) }
     model.addPort(Fabric.underlay, receivesFloods: false)
     let index = model.addEndpoint(
-      address: FrameBytes.endpointAddress, network: FrameBytes.network,
+      address: .init(FrameBytes.endpointAddress), network: FrameBytes.network,
       underlayPort: Fabric.underlay)
     guard let index else { throw Refused() }
     model.setEndpoint(index, reached: try Fabric.path(sealsWith: keys))

@@ -25,8 +25,9 @@ enum FrameBytes {
 
   /// How the endpoint is reached.
   static let pathToEndpoint = EndpointPath(
-    sourceMAC: ownMAC, destinationMAC: hopMAC, source: ownAddress, destination: endpointAddress,
-    destinationPort: 4789, network: network, innerLengthMax: 1514)
+    sourceMAC: ownMAC, destinationMAC: hopMAC, source: .init(ownAddress),
+    destination: .init(endpointAddress), destinationPort: 4789, network: network,
+    innerLengthMax: 1514)
 
   /// What the endpoint puts in front of frames to us.
   static let fromEndpoint = VXLANTemplate(

@@ -44,7 +44,7 @@ private enum Opening: FrameFunction {
   @inline(__always)
   static func number(of frame: Span<UInt8>) -> UInt64 {
     guard case .opened(let opened) = openVXLAN(frame) else { return 0 }
-    return UInt64(opened.innerLength) ^ UInt64(opened.source.bits) ^ UInt64(opened.network.bits)
+    return UInt64(opened.innerLength) ^ UInt64(opened.source.digest) ^ UInt64(opened.network.bits)
   }
 }
 
@@ -99,7 +99,7 @@ private enum QuickOpening: WordFunction {
   @inline(__always)
   static func number(of words: LeadingWords, vxlan: UInt64, frameLength: Int) -> UInt64 {
     guard let opened = VXLANOpened(words, vxlan: vxlan, frameLength: frameLength) else { return 0 }
-    return UInt64(opened.innerLength) ^ UInt64(opened.source.bits) ^ UInt64(opened.network.bits)
+    return UInt64(opened.innerLength) ^ UInt64(opened.source.digest) ^ UInt64(opened.network.bits)
   }
 }
 

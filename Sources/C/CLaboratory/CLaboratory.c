@@ -80,9 +80,24 @@ int claboratory_go_first(void) {
   return result_or_error(sched_setscheduler(0, SCHED_FIFO, &parameters));
 }
 
-static int open_stream(bool is_cubic) {
+union stream_end {
+  struct sockaddr any;
+  struct sockaddr_in ipv4;
+  struct sockaddr_in6 ipv6;
+};
+
+static union stream_end stream_end(uint32_t address, bool is_ipv6, uint16_t port) {
+  if (!is_ipv6)
+    return (union stream_end){.ipv4 = endpoint(address, port)};
+  union stream_end end = {.ipv6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)}};
+  end.ipv6.sin6_addr.s6_addr32[0] = htonl(0xFD000000);
+  end.ipv6.sin6_addr.s6_addr32[3] = htonl(address);
+  return end;
+}
+
+static int open_stream(bool is_ipv6, bool is_cubic) {
   static const char cubic[] = "cubic";
-  int descriptor = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  int descriptor = socket(is_ipv6 ? AF_INET6 : AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (descriptor < 0)
     return -errno;
   if (is_cubic && setsockopt(descriptor, IPPROTO_TCP, TCP_CONGESTION, cubic, sizeof cubic) < 0)
@@ -90,14 +105,14 @@ static int open_stream(bool is_cubic) {
   return descriptor;
 }
 
-int claboratory_listen(uint32_t address, uint16_t port, bool is_cubic) {
-  int descriptor = open_stream(is_cubic);
+int claboratory_listen(uint32_t address, bool is_ipv6, uint16_t port, bool is_cubic) {
+  int descriptor = open_stream(is_ipv6, is_cubic);
   if (descriptor < 0)
     return descriptor;
   int one = 1;
-  struct sockaddr_in place = endpoint(address, port);
+  union stream_end place = stream_end(address, is_ipv6, port);
   if (setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) < 0 ||
-      bind(descriptor, (struct sockaddr*)&place, sizeof place) < 0 || listen(descriptor, 1) < 0)
+      bind(descriptor, &place.any, sizeof place) < 0 || listen(descriptor, 1) < 0)
     return give_up(descriptor);
   int bounded = bound_calls(descriptor);
   if (bounded == 0)
@@ -113,16 +128,15 @@ int claboratory_accept(int listener) {
   return bound_calls(descriptor) < 0 ? give_up(descriptor) : descriptor;
 }
 
-int claboratory_connect(uint32_t address, uint16_t port, bool is_cubic) {
-  int descriptor = open_stream(is_cubic);
+int claboratory_connect(uint32_t address, bool is_ipv6, uint16_t port, bool is_cubic) {
+  int descriptor = open_stream(is_ipv6, is_cubic);
   if (descriptor < 0)
     return descriptor;
   // A connection may take longer than a later call.
   struct timeval limit = {.tv_sec = 5};
-  struct sockaddr_in place = endpoint(address, port);
+  union stream_end place = stream_end(address, is_ipv6, port);
   if (setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) < 0 ||
-      connect(descriptor, (struct sockaddr*)&place, sizeof place) < 0 ||
-      bound_calls(descriptor) < 0)
+      connect(descriptor, &place.any, sizeof place) < 0 || bound_calls(descriptor) < 0)
     return give_up(descriptor);
   return descriptor;
 }

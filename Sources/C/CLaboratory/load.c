@@ -7,7 +7,7 @@
 //     probe N                  measures the distance to that one, before and after each slice
 //     port N PATH              connects a port by our own memif client
 //     silent PATH              connects one that is never used
-//     traffic WAY SIZE FLOWS   plain, encap, decap or seal; bytes of the inner frame
+//     traffic WAY SIZE FLOWS   plain, encap, decap, seal or encap6; bytes of the inner frame
 //     answer COUNT             the receiver sends a frame back on so many flows
 //     prove                    sends on each flow and compares all that arrives; prints
 //                              "proof LOST WRONG"
@@ -331,10 +331,10 @@ static void time_frames(unsigned rate, uint64_t length) {
 }
 
 static bool set_traffic(const char* way, unsigned size, unsigned flows) {
-  static const char* const ways[] = {"plain", "encap", "decap", "seal"};
+  static const char* const ways[] = {"plain", "encap", "decap", "seal", "encap6"};
   if (size < 60 || size > LOAD_INNER_MAX || flows < 1 || flows > LOAD_FLOWS_MAX)
     return false;
-  for (enum load_way index = LOAD_PLAIN; index <= LOAD_SEAL; index++)
+  for (enum load_way index = LOAD_PLAIN; index <= LOAD_ENCAP_IPV6; index++)
     if (strcmp(way, ways[index]) == 0 && (index == LOAD_SEAL) == has_peer()) {
       load_make_traffic(&traffic, index, size, flows);
       next_flow = 0;

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { OUTER = 50, HEADERS = 42, DISCARD_PORT = 9, VXLAN_PORT = 4789 };
+enum { OUTER = 50, IPV6_OUTER = 70, HEADERS = 42, DISCARD_PORT = 9, VXLAN_PORT = 4789 };
 
 struct end {
   uint8_t mac[6], address[4];
@@ -63,6 +63,20 @@ static void wrap(struct load_frame* frame, struct end from, struct end to) {
   memcpy(frame->bytes + HEADERS, vxlan, sizeof vxlan);
 }
 
+/// Makes IPv6 of the outer header, which leaves UDP without a checksum (RFC 6936).
+static void widen(struct load_frame* frame) {
+  uint8_t* bytes = frame->bytes;
+  uint8_t header[42] = {0x86, 0xDD,      0x60,      0,    0,
+                        0,    bytes[38], bytes[39], 17,   64,
+                        0x20, 1,         0x0D,      0xB8, [25] = bytes[29],
+                        0x20, 1,         0x0D,      0xB8, [41] = bytes[33]};
+  memmove(bytes + 54, bytes + 34, frame->length - 34);
+  memcpy(bytes + 12, header, sizeof header);
+  frame->length += IPV6_OUTER - OUTER;
+  frame->port += IPV6_OUTER - OUTER;
+  frame->outer = IPV6_OUTER;
+}
+
 void load_make_traffic(struct load_traffic* traffic, enum load_way way, uint32_t size,
                        uint32_t flows) {
   struct load_frame inner = {.length = size, .port = 34}, answer = {.length = 64, .port = 36};
@@ -75,10 +89,15 @@ void load_make_traffic(struct load_traffic* traffic, enum load_way way, uint32_t
   *traffic = (struct load_traffic){inner, inner, answer, way, flows, size};
   if (way == LOAD_DECAP)
     wrap(&traffic->sent, far_host, near_host);
-  if (way == LOAD_ENCAP) {
+  if (way == LOAD_ENCAP || way == LOAD_ENCAP_IPV6) {
     wrap(&traffic->expected, near_host, far_host);
     wrap(&traffic->answer, far_host, near_host);
     traffic->leaving = size + OUTER;
+  }
+  if (way == LOAD_ENCAP_IPV6) {
+    widen(&traffic->expected);
+    widen(&traffic->answer);
+    traffic->leaving = size + IPV6_OUTER;
   }
   // Ethernet and IPv4; SPI, number and IV; UDP, VXLAN, frame and trailer, padded; the tag.
   if (way == LOAD_SEAL)
@@ -93,10 +112,23 @@ static bool has_outer_headers(const uint8_t* frame, const uint8_t* model) {
          memcmp(frame + 36, model + 36, OUTER - 36) == 0;
 }
 
+/// Left to the switch: traffic class, flow label, hop limit, UDP's source port. Its checksum has to
+/// be there, and right (RFC 8200, section 8.1).
+static bool has_ipv6_headers(const uint8_t* frame, const uint8_t* model, uint32_t length) {
+  uint32_t sum = 17 + length - 54;
+  for (uint32_t offset = 22; offset < length; offset++)
+    sum += (uint32_t)frame[offset] << (offset & 1 ? 0 : 8);
+  return memcmp(frame, model, 14) == 0 && frame[14] >> 4 == 6 &&
+         memcmp(frame + 18, model + 18, 3) == 0 && frame[21] > 0 &&
+         memcmp(frame + 22, model + 22, 32) == 0 && memcmp(frame + 56, model + 56, 4) == 0 &&
+         get(frame + 60) != 0 && sum % 0xFFFF == 0 && memcmp(frame + 62, model + 62, 8) == 0;
+}
+
 int load_flow_of(const struct load_traffic* traffic, const uint8_t* frame, uint32_t length) {
   const struct load_frame* model = &traffic->expected;
   uint32_t outer = model->outer, rest = model->port + 2;
-  if (length != model->length || (outer && !has_outer_headers(frame, model->bytes)) ||
+  if (length != model->length || (outer == OUTER && !has_outer_headers(frame, model->bytes)) ||
+      (outer == IPV6_OUTER && !has_ipv6_headers(frame, model->bytes, length)) ||
       memcmp(frame + outer, model->bytes + outer, model->port - outer) != 0 ||
       memcmp(frame + rest, model->bytes + rest, length - rest) != 0)
     return -1;

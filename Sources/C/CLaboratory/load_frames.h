@@ -14,14 +14,15 @@
 
 enum { LOAD_FIRST_PORT = 1024, LOAD_FLOWS_MAX = 60000, LOAD_INNER_MAX = 1500 };
 
-/// What the switch does: hand on, put into VXLAN, take out of VXLAN, put into VXLAN in ESP.
-enum load_way { LOAD_PLAIN, LOAD_ENCAP, LOAD_DECAP, LOAD_SEAL };
+/// What the switch does: hand on, put into VXLAN, take out of VXLAN, put into VXLAN in ESP, put
+/// into VXLAN over IPv6, between 2001:db8::1 and 2001:db8::2.
+enum load_way { LOAD_PLAIN, LOAD_ENCAP, LOAD_DECAP, LOAD_SEAL, LOAD_ENCAP_IPV6 };
 
 /// A frame of flow 0.
 struct load_frame {
   _Alignas(64) uint8_t bytes[LOAD_BUFFER];
   uint32_t length;
-  /// Bytes of outer headers: 0 or 50.
+  /// Bytes of outer headers: 0, 50 or 70.
   uint32_t outer;
   /// Where the port of the flow is.
   uint32_t port;
@@ -48,5 +49,5 @@ static inline void load_set_flow(const struct load_frame* model, uint8_t* copy, 
   __builtin_memcpy(copy + model->port, port, 2);
   // As RFC 7348 recommends, the outer source port follows the flow.
   if (model->outer)
-    __builtin_memcpy(copy + 34, port, 2);
+    __builtin_memcpy(copy + model->outer - 16, port, 2);
 }

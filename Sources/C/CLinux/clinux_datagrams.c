@@ -3,6 +3,7 @@
 #include "clinux_datagrams.h"
 
 #include <arpa/inet.h>
+#include <endian.h>
 #include <errno.h>
 #include <linux/errqueue.h>
 #include <linux/filter.h>
@@ -25,12 +26,55 @@
 #endif
 
 enum {
-  RECEIVED_CONTROL = CMSG_SPACE(sizeof(struct in_pktinfo)) + 2 * CMSG_SPACE(sizeof(int)),
-  SENT_CONTROL = CMSG_SPACE(sizeof(struct in_pktinfo)) + CMSG_SPACE(sizeof(uint16_t)) +
+  // A socket of both families tells where a packet of IPv4 went in both ways.
+  PLACES_CONTROL = CMSG_SPACE(sizeof(struct in_pktinfo)) + CMSG_SPACE(sizeof(struct in6_pktinfo)),
+  RECEIVED_CONTROL = PLACES_CONTROL + 2 * CMSG_SPACE(sizeof(int)),
+  SENT_CONTROL = CMSG_SPACE(sizeof(struct in6_pktinfo)) + CMSG_SPACE(sizeof(uint16_t)) +
                  CMSG_SPACE(sizeof(int)),
-  ERROR_CONTROL = CMSG_SPACE(sizeof(struct in_pktinfo)) + CMSG_SPACE(sizeof(int)) +
-                  CMSG_SPACE(sizeof(struct sock_extended_err) + sizeof(struct sockaddr_in)),
+  ERROR_CONTROL = PLACES_CONTROL + CMSG_SPACE(sizeof(int)) +
+                  CMSG_SPACE(sizeof(struct sock_extended_err) + sizeof(struct sockaddr_in6)),
 };
+
+union place {
+  struct sockaddr any;
+  struct sockaddr_in ipv4;
+  struct sockaddr_in6 ipv6;
+};
+
+static bool is_ipv4(struct clinux_address address) {
+  return !address.high && address.low >> 32 == 0xffff;
+}
+
+static bool is_any(struct clinux_address address) {
+  return !address.high && (!address.low || address.low == 0xffffull << 32);
+}
+
+static struct clinux_address from_ipv4(struct in_addr address) {
+  return (struct clinux_address){0, 0xffffull << 32 | ntohl(address.s_addr)};
+}
+
+static struct clinux_address from_ipv6(struct in6_addr address) {
+  uint64_t halves[2];
+  memcpy(halves, &address, sizeof halves);
+  return (struct clinux_address){be64toh(halves[0]), be64toh(halves[1])};
+}
+
+static struct in6_addr to_ipv6(struct clinux_address address) {
+  uint64_t halves[2] = {htobe64(address.high), htobe64(address.low)};
+  struct in6_addr result;
+  memcpy(&result, halves, sizeof result);
+  return result;
+}
+
+/// Writes an address in its own family, in which sockets of both take it; returns the length.
+static socklen_t write_place(union place* place, struct clinux_address address, uint16_t port) {
+  if (is_ipv4(address)) {
+    place->ipv4 = (struct sockaddr_in){AF_INET, htons(port), {htonl((uint32_t)address.low)}};
+    return sizeof place->ipv4;
+  }
+  place->ipv6 = (struct sockaddr_in6){AF_INET6, htons(port), 0, to_ipv6(address)};
+  return sizeof place->ipv6;
+}
 
 static int set(int descriptor, int level, int option, int value) {
   return setsockopt(descriptor, level, option, &value, sizeof value) ? -errno : 0;
@@ -48,9 +92,22 @@ static int drop_all(int descriptor) {
   return setsockopt(descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) ? -errno : 0;
 }
 
-static int prepare(int descriptor, const struct clinux_datagram_options* options) {
-  int error = 0;
-  if (options->is_shared)
+static int prepare_ipv6(int descriptor) {
+  int error = set(descriptor, IPPROTO_IPV6, IPV6_V6ONLY, 0);
+  if (!error)
+    error = set(descriptor, IPPROTO_IPV6, IPV6_RECVPKTINFO, 1);
+  if (!error)
+    error = set(descriptor, IPPROTO_IPV6, IPV6_RECVTCLASS, 1);
+  if (!error)
+    error = set(descriptor, IPPROTO_IPV6, IPV6_RECVERR, 1);
+  // As the workers and the programs of tc do (RFC 6936).
+  return error ?: set(descriptor, IPPROTO_UDP, UDP_NO_CHECK6_RX, 1);
+}
+
+static int prepare(int descriptor, struct clinux_address address,
+                   const struct clinux_datagram_options* options) {
+  int error = is_ipv4(address) ? 0 : prepare_ipv6(descriptor);
+  if (!error && options->is_shared)
     error = set(descriptor, SOL_SOCKET, SO_REUSEPORT, 1);
   if (!error && options->is_deaf)
     error = drop_all(descriptor);
@@ -59,7 +116,7 @@ static int prepare(int descriptor, const struct clinux_datagram_options* options
   if (!error)
     error = set(descriptor, IPPROTO_IP, IP_RECVTOS, 1);
   // At boot the address may come later; it is received at from then on.
-  if (!error && options->address)
+  if (!error && !is_any(address))
     error = set(descriptor, IPPROTO_IP, IP_FREEBIND, 1);
   if (!error)
     error = set(descriptor, IPPROTO_IP, IP_RECVERR, 1);
@@ -71,24 +128,29 @@ static int prepare(int descriptor, const struct clinux_datagram_options* options
     set(descriptor, IPPROTO_UDP, UDP_GRO, 1);
   set_buffer(descriptor, SO_RCVBUFFORCE, SO_RCVBUF, (int)options->buffer_length);
   set_buffer(descriptor, SO_SNDBUFFORCE, SO_SNDBUF, (int)options->buffer_length);
-  struct sockaddr_in local = {
-      .sin_family = AF_INET,
-      .sin_port = htons(options->port),
-      .sin_addr.s_addr = htonl(options->address),
-  };
-  return bind(descriptor, (struct sockaddr*)&local, sizeof local) ? -errno : 0;
+  union place local;
+  socklen_t length = write_place(&local, address, options->port);
+  return bind(descriptor, &local.any, length) ? -errno : 0;
 }
 
-int clinux_open_datagrams(const struct clinux_datagram_options* options) {
-  int descriptor = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+static int open_at(struct clinux_address address, const struct clinux_datagram_options* options) {
+  int descriptor =
+      socket(is_ipv4(address) ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (descriptor < 0)
     return -errno;
-  int error = prepare(descriptor, options);
+  int error = prepare(descriptor, address, options);
   if (error) {
     close(descriptor);
     return error;
   }
   return descriptor;
+}
+
+int clinux_open_datagrams(const struct clinux_datagram_options* options) {
+  if (options->address.high || options->address.low)
+    return open_at(options->address, options);
+  int descriptor = open_at(options->address, options);
+  return descriptor >= 0 ? descriptor : open_at(from_ipv4((struct in_addr){INADDR_ANY}), options);
 }
 
 bool clinux_cuts_datagrams(int descriptor) {
@@ -97,6 +159,10 @@ bool clinux_cuts_datagrams(int descriptor) {
 
 int clinux_set_fragmentation(int descriptor, bool may_fragment) {
   int value = may_fragment ? IP_PMTUDISC_DONT : IP_PMTUDISC_PROBE;
+  // A socket of IPv4 alone refuses these.
+  int discovery = may_fragment ? IPV6_PMTUDISC_WANT : IPV6_PMTUDISC_PROBE;
+  if (!set(descriptor, IPPROTO_IPV6, IPV6_MTU_DISCOVER, discovery))
+    set(descriptor, IPPROTO_IPV6, IPV6_DONTFRAG, !may_fragment);
   return set(descriptor, IPPROTO_IP, IP_MTU_DISCOVER, value);
 }
 
@@ -109,11 +175,12 @@ int clinux_take_errors(int descriptor) {
       break;
     for (struct cmsghdr* entry = CMSG_FIRSTHDR(&header); entry;
          entry = CMSG_NXTHDR(&header, entry)) {
-      if (entry->cmsg_level != IPPROTO_IP || entry->cmsg_type != IP_RECVERR)
+      if (!(entry->cmsg_level == IPPROTO_IP && entry->cmsg_type == IP_RECVERR) &&
+          !(entry->cmsg_level == IPPROTO_IPV6 && entry->cmsg_type == IPV6_RECVERR))
         continue;
       struct sock_extended_err error;
       memcpy(&error, CMSG_DATA(entry), sizeof error);
-      reported += error.ee_origin == SO_EE_ORIGIN_ICMP;
+      reported += error.ee_origin == SO_EE_ORIGIN_ICMP || error.ee_origin == SO_EE_ORIGIN_ICMP6;
     }
   }
   return reported;
@@ -125,7 +192,18 @@ static void read_control(struct msghdr* header, struct clinux_received_datagrams
     if (entry->cmsg_level == IPPROTO_IP && entry->cmsg_type == IP_PKTINFO) {
       struct in_pktinfo info;
       memcpy(&info, CMSG_DATA(entry), sizeof info);
-      received->local = ntohl(info.ipi_addr.s_addr);
+      received->local = from_ipv4(info.ipi_addr);
+    } else if (entry->cmsg_level == IPPROTO_IPV6 && entry->cmsg_type == IPV6_PKTINFO) {
+      struct in6_pktinfo info;
+      memcpy(&info, CMSG_DATA(entry), sizeof info);
+      received->local = from_ipv6(info.ipi6_addr);
+      // Otherwise a packet of IPv6 with a mapped source would pass for one of IPv4.
+      if (is_ipv4(received->source) && !is_ipv4(received->local))
+        received->source = (struct clinux_address){0, 0};
+    } else if (entry->cmsg_level == IPPROTO_IPV6 && entry->cmsg_type == IPV6_TCLASS) {
+      int value;
+      memcpy(&value, CMSG_DATA(entry), sizeof value);
+      received->traffic_class = (uint8_t)value;
     } else if (entry->cmsg_level == IPPROTO_IP && entry->cmsg_type == IP_TOS) {
       received->traffic_class = *CMSG_DATA(entry);
     } else if (entry->cmsg_level == IPPROTO_UDP && entry->cmsg_type == UDP_GRO) {
@@ -142,7 +220,7 @@ int clinux_receive_datagrams(int descriptor, void* buffers, size_t stride,
     count = CLINUX_RECEIVED_MAX;
   struct mmsghdr messages[CLINUX_RECEIVED_MAX];
   struct iovec vectors[CLINUX_RECEIVED_MAX];
-  struct sockaddr_in sources[CLINUX_RECEIVED_MAX];
+  union place sources[CLINUX_RECEIVED_MAX];
   _Alignas(struct cmsghdr) char control[CLINUX_RECEIVED_MAX][RECEIVED_CONTROL];
   for (unsigned index = 0; index < count; index++) {
     vectors[index].iov_base = (char*)buffers + index * stride;
@@ -163,8 +241,11 @@ int clinux_receive_datagrams(int descriptor, void* buffers, size_t stride,
     return -errno;
   for (int index = 0; index < got; index++) {
     received[index] = (struct clinux_received_datagrams){
-        .source = ntohl(sources[index].sin_addr.s_addr),
-        .source_port = ntohs(sources[index].sin_port),
+        .source = sources[index].any.sa_family == AF_INET
+                      ? from_ipv4(sources[index].ipv4.sin_addr)
+                      : from_ipv6(sources[index].ipv6.sin6_addr),
+        // Both families have it in the same place.
+        .source_port = ntohs(sources[index].ipv4.sin_port),
         .length = messages[index].msg_len,
         .is_cut = messages[index].msg_hdr.msg_flags & MSG_TRUNC,
     };
@@ -176,9 +257,18 @@ int clinux_receive_datagrams(int descriptor, void* buffers, size_t stride,
 /// Writes the control messages of a message to be sent; returns how long they are.
 static size_t write_control(const struct clinux_sent_datagrams* message, char* control) {
   size_t length = 0;
-  if (message->source) {
+  bool is_ipv6 = !is_ipv4(message->destination);
+  if (is_ipv6 && !is_any(message->source)) {
     struct cmsghdr* entry = (struct cmsghdr*)control;
-    struct in_pktinfo info = {.ipi_spec_dst.s_addr = htonl(message->source)};
+    struct in6_pktinfo info = {.ipi6_addr = to_ipv6(message->source)};
+    entry->cmsg_level = IPPROTO_IPV6;
+    entry->cmsg_type = IPV6_PKTINFO;
+    entry->cmsg_len = CMSG_LEN(sizeof info);
+    memcpy(CMSG_DATA(entry), &info, sizeof info);
+    length += CMSG_SPACE(sizeof info);
+  } else if (!is_any(message->source)) {
+    struct cmsghdr* entry = (struct cmsghdr*)control;
+    struct in_pktinfo info = {.ipi_spec_dst.s_addr = htonl((uint32_t)message->source.low)};
     entry->cmsg_level = IPPROTO_IP;
     entry->cmsg_type = IP_PKTINFO;
     entry->cmsg_len = CMSG_LEN(sizeof info);
@@ -196,8 +286,8 @@ static size_t write_control(const struct clinux_sent_datagrams* message, char* c
   if (message->traffic_class) {
     struct cmsghdr* entry = (struct cmsghdr*)(control + length);
     int value = message->traffic_class;
-    entry->cmsg_level = IPPROTO_IP;
-    entry->cmsg_type = IP_TOS;
+    entry->cmsg_level = is_ipv6 ? IPPROTO_IPV6 : IPPROTO_IP;
+    entry->cmsg_type = is_ipv6 ? IPV6_TCLASS : IP_TOS;
     entry->cmsg_len = CMSG_LEN(sizeof value);
     memcpy(CMSG_DATA(entry), &value, sizeof value);
     length += CMSG_SPACE(sizeof value);
@@ -210,19 +300,16 @@ int clinux_send_datagrams(int descriptor, const struct clinux_sent_datagrams* me
   if (count > CLINUX_SENT_MAX)
     count = CLINUX_SENT_MAX;
   struct mmsghdr headers[CLINUX_SENT_MAX];
-  struct sockaddr_in destinations[CLINUX_SENT_MAX];
+  union place destinations[CLINUX_SENT_MAX];
   _Alignas(struct cmsghdr) char control[CLINUX_SENT_MAX][SENT_CONTROL];
   for (unsigned index = 0; index < count; index++) {
     const struct clinux_sent_datagrams* message = &messages[index];
     size_t control_length = write_control(message, control[index]);
-    destinations[index] = (struct sockaddr_in){
-        .sin_family = AF_INET,
-        .sin_port = htons(message->destination_port),
-        .sin_addr.s_addr = htonl(message->destination),
-    };
+
     headers[index].msg_hdr = (struct msghdr){
         .msg_name = &destinations[index],
-        .msg_namelen = sizeof destinations[index],
+        .msg_namelen =
+            write_place(&destinations[index], message->destination, message->destination_port),
         .msg_iov = (struct iovec*)&pieces[message->first_piece],
         .msg_iovlen = message->piece_count,
         .msg_control = control_length ? control[index] : NULL,

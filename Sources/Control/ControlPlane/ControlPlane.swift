@@ -371,4 +371,5 @@ package actor ControlPlane {
 
 /// Opens the mesh's sockets at an address; what arrives goes to the closure.
 package typealias TransportOpening =
-  @Sendable (SocketAddress, @escaping @Sendable (MeshInput) -> Void) throws -> any MeshTransport
+  @Sendable (UnderlaySocketAddress, @escaping @Sendable (MeshInput) -> Void) throws ->
+  any MeshTransport

@@ -8,11 +8,11 @@ extension ControlPlane {
   package struct Options: Sendable {
     /// A remote VXLAN endpoint.
     package struct Endpoint: Sendable, Equatable {
-      package var address: IPv4Address
+      package var address: UnderlayAddress
       package var network: VirtualNetwork
       package var port: UInt16
 
-      package init(address: IPv4Address, network: VirtualNetwork, port: UInt16) {
+      package init(address: UnderlayAddress, network: VirtualNetwork, port: UInt16) {
         self.address = address
         self.network = network
         self.port = port

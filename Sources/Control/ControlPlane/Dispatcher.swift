@@ -192,7 +192,7 @@ struct Dispatcher: ~Copyable {
   mutating func start(
     after targets: StoredTargets, beside predecessor: (any RetiredDaemon)? = nil,
     random: any RandomNumberGenerator & Sendable,
-    openTransport: (SocketAddress) throws -> any MeshTransport
+    openTransport: (UnderlaySocketAddress) throws -> any MeshTransport
   ) throws(ControlPlaneError) {
     let now = surroundings.clock()
     var outbox = Outbox()
@@ -224,11 +224,11 @@ struct Dispatcher: ~Copyable {
   mutating func openMesh(
     _ mesh: ControlPlane.MeshOptions, name: PeerName,
     random: any RandomNumberGenerator & Sendable,
-    _ openTransport: (SocketAddress) throws -> any MeshTransport
+    _ openTransport: (UnderlaySocketAddress) throws -> any MeshTransport
   ) throws(ControlPlaneError) {
     let transport: any MeshTransport
     do {
-      transport = try openTransport(SocketAddress(mesh.listenAddress, port: mesh.port))
+      transport = try openTransport(UnderlaySocketAddress(mesh.listenAddress, port: mesh.port))
     } catch {
       throw .mesh("\(error)")
     }

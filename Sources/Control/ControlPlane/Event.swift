@@ -38,7 +38,7 @@ enum Event {
   /// Something came from the mesh's sockets, or from a router.
   case mesh(MeshInput)
   /// The resolver has answered; no address: it knows none.
-  case nameAnswered(String, [IPv4Address])
+  case nameAnswered(String, [UnderlayAddress])
   /// The server that answers queries for names has something to tell.
   case nameServer(NameServerNote)
   /// What `save` asked for is on the disk; or it is not, because of this problem.
@@ -59,7 +59,7 @@ enum Event {
   /// Peers may be reached that were not: there is an address, a route or a carrier.
   case reachable
   /// How the hosts are reached that somebody wants to reach.
-  case ways([IPv4Address: OuterWay])
+  case ways([UnderlayAddress: OuterWay])
   /// Outer packets for us are sent to these UDP ports.
   case udpPorts(Set<UInt16>)
   /// Whether the underlay's program knows which sealed packets are ours.
@@ -177,7 +177,7 @@ enum Event {
   // MARK: From endpoints and peers
 
   /// These are all the hosts that somebody wants to reach.
-  case reach(Set<IPv4Address>, for: Destination)
+  case reach(Set<UnderlayAddress>, for: Destination)
   /// UDP ports at which frames of peers arrive, beside the mesh's own.
   case meshPorts([UInt16])
   /// The ESP packets that are for us.

@@ -40,7 +40,8 @@ package protocol ForwardingEngine: Sendable {
   /// Gives what could not be done; all the rest was. A container's port drops all frames from then
   /// on if `keepsProgram`.
   func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure]
-  func setOverlayAddresses(_ addresses: [SocketAddress], port: PortIndex) throws(EngineFailure)
+  func setOverlayAddresses(
+    _ addresses: [UnderlaySocketAddress], port: PortIndex) throws(EngineFailure)
   /// Says which ESP packets are for us, instead of those before.
   func setSecurityAssociations(
     _ associations: Set<SecurityAssociation>, port: PortIndex

@@ -18,7 +18,7 @@ struct CarriedPaths {
   private var decapDevice: DecapDevice?
   private var tunnels: TunnelSockets
   private var paths: [Location: KernelPath] = [:]
-  private var addresses: [SocketAddress] = []
+  private var addresses: [UnderlaySocketAddress] = []
   private var associations: Set<SecurityAssociation> = []
   /// Seconds until a decap device is tried again.
   private var pauseSeconds: Int = 0
@@ -37,13 +37,13 @@ struct CarriedPaths {
   }
 
   /// Their addresses, in order.
-  var hosts: [IPv4Address] { Set(paths.values.map(\.outbound.destination)).sorted() }
+  var hosts: [UnderlayAddress] { Set(paths.values.map(\.outbound.destination)).sorted() }
 
   /// Whether the programs take outer packets at any address.
   var isReceiving: Bool { !addresses.isEmpty }
 
   /// Outer packets for us arrive at these, and at no others.
-  mutating func setAddresses(_ wanted: [SocketAddress]) {
+  mutating func setAddresses(_ wanted: [UnderlaySocketAddress]) {
     let gone = Set(addresses).subtracting(wanted)
     addresses = wanted
     if wanted.isEmpty { tunnels.closeAll(behind: decapDevice) }
@@ -55,7 +55,7 @@ struct CarriedPaths {
   /// These packets of ESP are for the engine, and no others; new ones come before old ones go.
   mutating func setAssociations(_ wanted: Set<SecurityAssociation>) {
     func key(_ one: SecurityAssociation) -> cprograms_security_association {
-      .init(address: one.address.bits.bigEndian, identifier: one.identifier.bigEndian)
+      .init(address: one.address.digest.bigEndian, identifier: one.identifier.bigEndian)
     }
     for one in wanted.subtracting(associations) { programs.associations[key(one)] = 1 }
     for one in associations.subtracting(wanted) { programs.associations[key(one)] = nil }
@@ -66,7 +66,8 @@ struct CarriedPaths {
   mutating func set(_ wanted: [Location: KernelPath]) {
     for (location, path) in paths where wanted[location] != path {
       programs.paths[location.bits] = nil
-      programs.sources[Self.key(path)] = nil
+      programs.ipv6Paths[location.bits] = nil
+      setSource(nil, of: path)
     }
     let new = wanted.filter { paths[$0.key] != $0.value }
     paths = wanted
@@ -113,7 +114,7 @@ struct CarriedPaths {
 
   /// Has all that arrives go to the engine.
   mutating func end() {
-    for path in paths.values { programs.sources[Self.key(path)] = nil }
+    for path in paths.values { setSource(nil, of: path) }
     tunnels.closeAll(behind: decapDevice)
     decapDevice = nil
     DecapDevice.removeDevices()
@@ -132,8 +133,12 @@ struct CarriedPaths {
 
   private mutating func furnish() {
     do {
+      // The namespace has no IPv6 until that is needed.
+      let ipv6: [EndpointPath] = paths.values.map(\.outbound).filter(\.destination.isIPv6)
+      let own: [UnderlayAddress] = addresses.map(\.address).filter { !$0.isIPv6 || !ipv6.isEmpty }
       try decapDevice?.receive(
-        at: Set(addresses.map(\.address)), Set(paths.values.map(\.arrivingPort)))
+        at: Set(own + ipv6.map(\.source)),
+        Set(paths.values.map(\.arrivingPort) + ipv6.map(\.destinationPort)))
     } catch {
       end()
       note(error)
@@ -150,32 +155,51 @@ struct CarriedPaths {
       let outbound = path.outbound
       var bytes = [UInt8](repeating: 0, count: VXLANTemplate.length)
       var span = bytes.mutableSpan
-      VXLANTemplate(
-        sourceMAC: outbound.sourceMAC, destinationMAC: outbound.destinationMAC,
-        source: outbound.source, destination: outbound.destination,
-        destinationPort: outbound.destinationPort, network: outbound.network
-      ).write(into: &span, innerLength: 0, sourcePort: 0)
+      outbound.template(network: outbound.network).write(into: &span, innerLength: 0, sourcePort: 0)
       var entry: cprograms_path = cprograms_path(
         outer: bytes, lengthMax: outbound.innerLengthMax, copiedClass: outbound.copiedClass.bits)
       (entry.arriving_port, entry.peer) = (path.arrivingPort, path.peer?.bits ?? 0)
-      programs.paths[location.bits] = entry
-      let device: Int32? = isRetired ? 0 : decapDevice?.entrance.rawValue
-      programs.sources[Self.key(path)] = device.map {
-        cprograms_source(location: location.bits, decap_device: UInt32($0))
+      if outbound.destination.isIPv6 {
+        let (source, destination): (IPv6Address, IPv6Address) = (
+          outbound.source.mapped, outbound.destination.mapped
+        )
+        programs.ipv6Paths[location.bits] = cprograms_ipv6_path(
+          common: entry,
+          addresses: (
+            source.high.bigEndian, source.low.bigEndian, destination.high.bigEndian,
+            destination.low.bigEndian
+          ),
+          encap_device: isRetired
+            ? 0 : UInt32(decapDevice?.encapDevice(to: outbound.destinationPort)?.rawValue ?? 0),
+          zero: 0)
+      } else {
+        programs.paths[location.bits] = entry
       }
+      let device: Int32? = isRetired ? 0 : decapDevice?.entrance.rawValue
+      setSource(
+        device.map { cprograms_source(location: location.bits, decap_device: UInt32($0)) }, of: path
+      )
     }
   }
 
-  private static func key(_ address: SocketAddress) -> cprograms_overlay_address {
+  private static func key(_ address: UnderlaySocketAddress) -> cprograms_overlay_address {
     cprograms_overlay_address(
-      address: address.address.bits.bigEndian, port: address.port.bigEndian, zero: 0)
+      address: address.address.digest.bigEndian, port: address.port.bigEndian, zero: 0)
   }
 
-  private static func key(_ path: KernelPath) -> cprograms_source_key {
-    cprograms_source_key(
-      address: path.outbound.destination.bits.bigEndian,
-      network: (path.arrivingNetwork.bits << 8).bigEndian, port: path.arrivingPort.bigEndian,
-      zero: 0)
+  /// Says who sends what comes from the other end of a path; nil: nobody that the kernel knows.
+  private func setSource(_ source: cprograms_source?, of path: KernelPath) {
+    let address: UnderlayAddress = path.outbound.destination
+    let (network, port): (UInt32, UInt16) = (
+      (path.arrivingNetwork.bits << 8).bigEndian, path.arrivingPort.bigEndian
+    )
+    if address.isIPv6 {
+      let halves: (UInt64, UInt64) = (address.mapped.high.bigEndian, address.mapped.low.bigEndian)
+      programs.ipv6Sources[.init(address: halves, network: network, port: port, zero: 0)] = source
+    } else {
+      programs.sources[
+        .init(address: address.digest.bigEndian, network: network, port: port, zero: 0)] = source
+    }
   }
 }
 
@@ -197,7 +221,7 @@ extension CarriedPaths {
   }
 
   /// The engine's sockets are bound to this address from now on; with nil they are to be closed.
-  mutating func setSocketAddress(_ address: IPv4Address?) {
+  mutating func setSocketAddress(_ address: UnderlayAddress?) {
     tunnels.closeAll(behind: decapDevice)
     tunnels.address = address
   }

@@ -11,6 +11,7 @@ import Inet
 /// nothing arrives there that was not judged. It all goes with the process.
 ///
 /// The devices behind `TunnelSockets` are in that namespace, too, and use the pair the other way.
+/// So do GSO packets to hosts over IPv6, for the checksums of UDP (`bpf/outer_ipv6.h`).
 struct DecapDevice: Sendable {
   private final class Room: Sendable {
     let namespace: NetworkNamespace
@@ -25,7 +26,7 @@ struct DecapDevice: Sendable {
   /// The other end.
   private let exit: InterfaceIndex
   private let programs: TrafficPrograms
-  private var addresses: Set<IPv4Address> = []
+  private var addresses: Set<UnderlayAddress> = []
   /// A device for each UDP port; they are in the host's namespace, where the containers' pairs are.
   private var devices: [UInt16: InterfaceIndex] = [:]
 
@@ -59,13 +60,16 @@ struct DecapDevice: Sendable {
   }
 
   /// Decapsulates what comes to these addresses and UDP ports, beside earlier ones.
-  mutating func receive(at wanted: Set<IPv4Address>, _ ports: Set<UInt16>) throws(HostNetworkError)
-  {
+  mutating func receive(
+    at wanted: Set<UnderlayAddress>, _ ports: Set<UInt16>
+  ) throws(HostNetworkError) {
     for address in wanted.subtracting(addresses) {
       try room.namespace.run { () throws(HostNetworkError) in
         var netlink = try NetlinkSocket()
         let inner = try netlink.existingLink(named: Self.pairName)
-        try netlink.addAddress(IPv4Prefix(address, clamping: 32), to: inner.index)
+        if address.isIPv6 { try KernelSetting("net/ipv6/conf/\(inner.name)/disable_ipv6").set("0") }
+        try netlink.addUnderlayAddress(UnderlayPrefix(address, clamping: 128), to: inner.index)
+        if address.isIPv6 { try netlink.routeAllIPv6(through: inner.index) }
       }
       addresses.insert(address)
     }
@@ -73,6 +77,9 @@ struct DecapDevice: Sendable {
       devices[port] = try makeDevice(port, in: NetworkNamespace.own())
     }
   }
+
+  /// The device that puts outer headers for a UDP port before frames; nil unless it receives there.
+  func encapDevice(to port: UInt16) -> InterfaceIndex? { devices[port] }
 
   private func makeDevice(
     _ port: UInt16, in home: borrowing NetworkNamespace

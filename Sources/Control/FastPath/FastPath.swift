@@ -163,7 +163,7 @@ package final class FastPath: ForwardingEngine {
   }
 
   package func setOverlayAddresses(
-    _ addresses: [SocketAddress], port: PortIndex
+    _ addresses: [UnderlaySocketAddress], port: PortIndex
   ) throws(EngineFailure) {
     try engine.setOverlayAddresses(addresses, port: port)
     paths.withLock { $0.setAddresses(addresses) }

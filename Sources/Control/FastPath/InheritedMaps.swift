@@ -58,11 +58,18 @@ package final class InheritedMaps: Sendable {
     var hosts: [UInt32: KernelInheritance.Place] = [:]
     for (location, name) in peers { hosts[location.bits] = .peer(name) }
     found.peers = Array(peers.values)
-    for (bits, path) in paths.entries {
-      let neighbour: KernelInheritance.Neighbour = Self.neighbour(behind: path)
+    // Those of a daemon that knew no IPv6 have the same version, and lack this one.
+    let ipv6Paths: KernelMap<UInt32, cprograms_ipv6_path>? = KernelMap(
+      named: "ipv6_ways", at: link.index.rawValue)
+    defer { if let ipv6Paths { Glibc.close(ipv6Paths.descriptor) } }
+    let neighbours: [UInt32: KernelInheritance.Neighbour] = paths.entries.mapValues(
+      Self.neighbour(behind:)
+    )
+    .merging(ipv6Paths?.entries.mapValues(Self.neighbour(behind:)) ?? [:]) { $1 }
+    for (bits, neighbour) in neighbours {
       if !Location(bits: bits).isPeer {
         hosts[bits] = .endpoint(neighbour.remote.address, neighbour.network)
-      } else if path.peer != 0 {
+      } else if neighbour.name != .unknown {
         hosts[bits] = .peer(neighbour.name)
         found.neighbours.append(neighbour)
       }
@@ -75,10 +82,29 @@ package final class InheritedMaps: Sendable {
   private static func neighbour(behind path: cprograms_path) -> KernelInheritance.Neighbour {
     let bytes: [UInt8] = path.bytes
     let outer: Span<UInt8> = bytes.span
+    return neighbour(
+      behind: path, from: UnderlayAddress(outer.loadIPv4Address(at: 26)),
+      to: UnderlayAddress(outer.loadIPv4Address(at: 30)))
+  }
+
+  private static func neighbour(behind path: cprograms_ipv6_path) -> KernelInheritance.Neighbour {
+    func address(_ high: UInt64, _ low: UInt64) -> UnderlayAddress {
+      UnderlayAddress(IPv6Address(high: UInt64(bigEndian: high), low: UInt64(bigEndian: low)))
+    }
+    let halves: (UInt64, UInt64, UInt64, UInt64) = path.addresses
+    return neighbour(
+      behind: path.common, from: address(halves.0, halves.1), to: address(halves.2, halves.3))
+  }
+
+  private static func neighbour(
+    behind path: cprograms_path, from local: UnderlayAddress, to remote: UnderlayAddress
+  ) -> KernelInheritance.Neighbour {
+    let bytes: [UInt8] = path.bytes
+    let outer: Span<UInt8> = bytes.span
     return KernelInheritance.Neighbour(
       name: PeerName(bits: path.peer),
-      local: SocketAddress(outer.loadIPv4Address(at: 26), port: path.arriving_port),
-      remote: SocketAddress(outer.loadIPv4Address(at: 30), port: outer.loadUInt16(at: 36)),
+      local: UnderlaySocketAddress(local, port: path.arriving_port),
+      remote: UnderlaySocketAddress(remote, port: outer.loadUInt16(at: 36)),
       network: VirtualNetwork(bits: outer.loadUInt32(at: 46) >> 8),
       frameLengthMax: Int(path.length_max),
       losesMarks: path.copied_class & TrafficClass.Copied.ecn.rawValue == 0)

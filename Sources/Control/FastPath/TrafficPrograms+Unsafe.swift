@@ -32,6 +32,8 @@ package final class TrafficPrograms: @unchecked Sendable {
   var stations: KernelMap<UInt64, cprograms_station> { map("stations") }
   var paths: KernelMap<UInt32, cprograms_path> { map("ways") }
   var sources: KernelMap<cprograms_source_key, cprograms_source> { map("sources") }
+  var ipv6Paths: KernelMap<UInt32, cprograms_ipv6_path> { map("ipv6_ways") }
+  var ipv6Sources: KernelMap<cprograms_ipv6_source_key, cprograms_source> { map("ipv6_sources") }
   var addresses: KernelMap<cprograms_overlay_address, UInt32> { map("addresses") }
   var associations: KernelMap<cprograms_security_association, UInt32> { map("associations") }
   var tunnels: KernelMap<UInt32, cprograms_tunnel> { map("tunnels") }

@@ -18,7 +18,7 @@ struct TunnelSockets {
   private static let pauseSeconds: Int = 60
 
   /// Where the engine's sockets are bound; nil while it has none.
-  var address: IPv4Address?
+  var address: UnderlayAddress?
 
   private let engine: any PuntPathEngine
   /// By UDP port.
@@ -52,7 +52,7 @@ struct TunnelSockets {
     guard let address else { return }
     for port in ports where devices[port] == nil && refusals[port] == nil {
       do {
-        guard address.bits == 0 else {
+        guard address.isAny else {
           throw EngineFailure("mesh.listen names one address, and a tunnel socket takes all")
         }
         let device: InterfaceIndex = try decapDevice.makeTunnel(at: port)

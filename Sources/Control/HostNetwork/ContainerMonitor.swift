@@ -62,7 +62,7 @@ extension NetworkEvent {
     switch self {
     case .routeChanged(let route, _): route.destination.contains(.faraway)
     case .addressChanged: true
-    case .linkChanged, .linkRemoved, .neighbourChanged, .overflow: false
+    case .linkChanged, .linkRemoved, .neighbourChanged, .ipv6Changed, .overflow: false
     }
   }
 
@@ -72,7 +72,7 @@ extension NetworkEvent {
     case .linkChanged(let link): link.index
     case .linkRemoved(let index, _): index
     case .addressChanged(let address, _): address.interface
-    case .neighbourChanged, .routeChanged, .overflow: nil
+    case .neighbourChanged, .routeChanged, .ipv6Changed, .overflow: nil
     }
   }
 }

@@ -27,21 +27,23 @@ package protocol Host: Sendable {
 
   // MARK: Ways to other hosts
 
+  /// The addresses of an interface, or of all, at which other hosts may reach this one.
+  func underlayAddresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [UnderlayPrefix]
   /// How a frame to an address leaves by an interface; the kernel is made to find and keep the
   /// hardware address.
   func nextHop(
-    for address: IPv4Address, through index: InterfaceIndex
+    for address: UnderlayAddress, through index: InterfaceIndex
   ) throws(HostNetworkError) -> NextHopState
   /// How the kernel itself sends packets to an address; nil if it does not.
-  func socketRoute(to address: IPv4Address) throws(HostNetworkError) -> SocketRoute?
+  func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute?
   /// The policies of the host's own IPsec, in the order in which they decide.
   func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy]
   /// What a name means, by whatever the host's resolver asks; takes as long as that likes.
-  func addresses(ofName name: String) -> [IPv4Address]
+  func addresses(ofName name: String) -> [UnderlayAddress]
   /// Has the kernel keep only hardware addresses that are still wanted on an interface, of those
   /// that `nextHop` had it find, in this process or in an earlier one.
   func forgetNeighbours(
-    except wanted: Set<IPv4Address>, on index: InterfaceIndex?
+    except wanted: Set<UnderlayAddress>, on index: InterfaceIndex?
   ) throws(HostNetworkError)
 
   // MARK: The host's own interface
@@ -221,14 +223,14 @@ package final class KernelHost: Host {
   }
 
   package func nextHop(
-    for address: IPv4Address, through index: InterfaceIndex
+    for address: UnderlayAddress, through index: InterfaceIndex
   ) throws(HostNetworkError) -> NextHopState {
     try asking { (netlink) throws(HostNetworkError) in
       try netlink.resolveNextHop(for: address, through: index)
     }
   }
 
-  package func socketRoute(to address: IPv4Address) throws(HostNetworkError) -> SocketRoute? {
+  package func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute? {
     try asking { (netlink) throws(HostNetworkError) in try netlink.socketRoute(to: address) }
   }
 
@@ -236,12 +238,20 @@ package final class KernelHost: Host {
     try xfrm.withLock { (xfrm) throws(HostNetworkError) in try xfrm?.ipsecPolicies() ?? [] }
   }
 
-  package func addresses(ofName name: String) -> [IPv4Address] {
+  package func addresses(ofName name: String) -> [UnderlayAddress] {
     HostNames.addresses(of: name)
   }
 
+  package func underlayAddresses(
+    of index: InterfaceIndex?
+  ) throws(HostNetworkError) -> [UnderlayPrefix] {
+    try asking { (netlink) throws(HostNetworkError) in
+      try netlink.underlayAddresses(of: index).map(\.prefix)
+    }
+  }
+
   package func forgetNeighbours(
-    except wanted: Set<IPv4Address>, on index: InterfaceIndex?
+    except wanted: Set<UnderlayAddress>, on index: InterfaceIndex?
   ) throws(HostNetworkError) {
     try asking { (netlink) throws(HostNetworkError) in
       try netlink.removeManagedNeighbours(except: wanted, on: index)

@@ -4,7 +4,7 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// A policy of the host's own IPsec (`ip xfrm policy`) that may concern UDP over IPv4.
+/// A policy of the host's own IPsec (`ip xfrm policy`) that may concern UDP.
 ///
 /// Only packets that pass the kernel's stack obey it.
 package struct IPsecPolicy: Equatable, Sendable {
@@ -12,8 +12,8 @@ package struct IPsecPolicy: Equatable, Sendable {
   package let isInbound: Bool
   /// Whether it is only for datagrams from certain ports.
   package let namesSourcePort: Bool
-  private let local: IPv4Prefix
-  private let remote: IPv4Prefix
+  private let local: UnderlayPrefix
+  private let remote: UnderlayPrefix
   /// What it asks of source and destination port, if anything.
   private let ports: [MaskedPort]
   /// Whether it lets packets pass as they are.
@@ -35,14 +35,15 @@ package struct IPsecPolicy: Equatable, Sendable {
     let bytes = reply.payload
     let attributes = try NetlinkAttribute.parse(bytes.dropFirst(168), call: Self.call)
     let direction = bytes.number(at: 160, size: 1)
-    guard bytes.number(at: 40, size: 2) == AF_INET, direction <= 1,
+    let family: Int32 = Int32(bytes.number(at: 40, size: 2))
+    guard family == AF_INET || family == AF_INET6, direction <= 1,
       [0, IPPROTO_UDP].contains(Int(bytes.number(at: 44, size: 1))),
       attributes[type: 21]?.payload.number(at: 0, size: 4) ?? 0 == 0,
       attributes[type: 31]?.uint32 ?? 0 == 0
     else { return nil }
-    func prefix(at offset: Int, lengthAt: Int) -> IPv4Prefix {
-      IPv4Prefix(
-        IPv4Address(bits: bytes.number(at: offset, size: 4).bigEndian),
+    func prefix(at offset: Int, lengthAt: Int) -> UnderlayPrefix {
+      UnderlayPrefix(
+        UnderlayAddress(bytes: bytes.dropFirst(offset).prefix(family == AF_INET ? 4 : 16)) ?? .any,
         clamping: UInt8(bytes.number(at: lengthAt, size: 1)))
     }
     func port(at offset: Int) -> UInt16 { UInt16(bytes.number(at: offset, size: 2)).bigEndian }
@@ -59,7 +60,9 @@ package struct IPsecPolicy: Equatable, Sendable {
 
   /// Whether it wants IPsec for some datagrams between two addresses at these ports, or refuses
   /// them; false if it lets all of them pass, and nil if it leaves that to later policies.
-  package func protects(_ own: IPv4Address, _ other: IPv4Address, at used: Set<UInt16>) -> Bool? {
+  package func protects(
+    _ own: UnderlayAddress, _ other: UnderlayAddress, at used: Set<UInt16>
+  ) -> Bool? {
     guard local.contains(own), remote.contains(other),
       ports.allSatisfy({ port in used.contains { ($0 ^ port.value) & port.mask == 0 } })
     else { return nil }

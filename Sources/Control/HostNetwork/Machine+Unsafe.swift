@@ -17,6 +17,8 @@ package struct Machine: Sendable {
   package let links: [Link]
   /// The IPv4 addresses of each interface that has some.
   package let addresses: [String: [IPv4Address]]
+  /// Those at which other hosts may reach each, of both families.
+  package let underlayAddresses: [String: [UnderlayAddress]]
   /// Networks to which routes lead, but for the default route and those of `weft0`.
   package let routes: [IPv4Prefix]
   /// Where this host takes UDP; empty if the kernel does not say.
@@ -41,8 +43,11 @@ package struct Machine: Sendable {
     }
     queueCounts = counts
     let names = Dictionary(links.map { ($0.index, $0.name) }) { first, _ in first }
-    addresses = Dictionary(grouping: try netlink.addresses()) { names[$0.interface] ?? "" }
-      .mapValues { $0.map(\.prefix.address) }
+    underlayAddresses = Dictionary(grouping: try netlink.underlayAddresses()) {
+      names[$0.interface] ?? ""
+    }
+    .mapValues { $0.map(\.prefix.address) }
+    addresses = underlayAddresses.mapValues { $0.compactMap(\.ipv4) }.filter { !$0.value.isEmpty }
     let overlay = links.first { $0.name == "weft0" }?.index
     routes = ((try? netlink.routes()) ?? []).filter { route in
       // A route with several next hops has no one interface.

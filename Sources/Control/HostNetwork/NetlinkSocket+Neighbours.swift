@@ -4,9 +4,9 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// What the kernel knows of an IPv4 address on a link.
+/// What the kernel knows of an address on a link.
 package struct Neighbour: Hashable, Sendable {
-  /// How far the kernel trusts the entry (RFC 4861, section 7.3.2, applied to ARP).
+  /// How far the kernel trusts the entry (RFC 4861, section 7.3.2, also applied to ARP).
   package enum State: Hashable, Sendable {
     /// Nothing was asked yet.
     case none
@@ -31,7 +31,7 @@ package struct Neighbour: Hashable, Sendable {
   /// The interface the address is on.
   package let interface: InterfaceIndex
   /// The address.
-  package let address: IPv4Address
+  package let address: UnderlayAddress
   /// How far the entry is trusted.
   package let state: State
   /// The hardware address, if one is known.
@@ -55,15 +55,15 @@ package struct Neighbour: Hashable, Sendable {
     }
   }
 
-  /// Reads an `RTM_NEWNEIGH` or `RTM_DELNEIGH` message; nil if it is not about IPv4 on a link.
+  /// Reads an `RTM_NEWNEIGH` or `RTM_DELNEIGH` message; nil if it is not about IP on a link.
   init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     let call = "RTM_GETNEIGH"
     guard let header = reply.header(ndmsg.self) else {
       throw .malformedReply(call: call, reason: "\(reply.payload.count) bytes for a neighbour")
     }
-    guard Int32(header.ndm_family) == AF_INET else { return nil }
+    guard [AF_INET, AF_INET6].contains(Int32(header.ndm_family)) else { return nil }
     let attributes = try reply.attributes(after: ndmsg.self, call: call)
-    guard let address = attributes.first(where: { $0.type == NDA_DST })?.address,
+    guard let address = attributes.first(where: { $0.type == NDA_DST })?.underlayAddress,
       header.ndm_ifindex > 0
     else { throw .malformedReply(call: call, reason: "a neighbour without address or interface") }
     interface = InterfaceIndex(rawValue: header.ndm_ifindex)
@@ -94,11 +94,9 @@ extension Neighbour.State {
 }
 
 extension NetlinkSocket {
-  /// The IPv4 neighbours on all links.
+  /// The neighbours on all links.
   package mutating func neighbours() throws(HostNetworkError) -> [Neighbour] {
-    var header = ndmsg()
-    header.ndm_family = UInt8(AF_INET)
-    let message = NetlinkMessage(type: RTM_GETNEIGH, header: header)
+    let message = NetlinkMessage(type: RTM_GETNEIGH, header: ndmsg())
     return try dump(message, call: "RTM_GETNEIGH") { (reply) throws(HostNetworkError) in
       Int(reply.type) == RTM_NEWNEIGH ? try Neighbour(reply) : nil
     }
@@ -106,7 +104,7 @@ extension NetlinkSocket {
 
   /// What is known of one address on a link, or nil.
   package mutating func neighbour(
-    _ address: IPv4Address, on interface: InterfaceIndex
+    _ address: UnderlayAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) -> Neighbour? {
     let message = neighbourMessage(RTM_GETNEIGH, address, interface)
     var found: Neighbour?
@@ -129,7 +127,7 @@ extension NetlinkSocket {
   /// Before Linux 5.16 no entry is managed. There each call has the kernel ask once if the entry is
   /// not fresh, and the news that it has gone stale or failed leads to the next call.
   package mutating func resolveNeighbour(
-    _ address: IPv4Address, on interface: InterfaceIndex
+    _ address: UnderlayAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) -> Neighbour? {
     if let known = try neighbour(address, on: interface) {
       if known.isManaged || known.state == .permanent || known.state == .noARP { return known }
@@ -147,7 +145,7 @@ extension NetlinkSocket {
   /// Removes an entry that `resolveNeighbour` made; false if there is none of that kind.
   @discardableResult
   package mutating func removeManagedNeighbour(
-    _ address: IPv4Address, on interface: InterfaceIndex
+    _ address: UnderlayAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) -> Bool {
     guard let known = try neighbour(address, on: interface), known.isOurs else { return false }
     do {
@@ -162,7 +160,7 @@ extension NetlinkSocket {
 
   /// Has the kernel forget what it knows of an address on a link.
   mutating func removeNeighbour(
-    _ address: IPv4Address, on interface: InterfaceIndex
+    _ address: UnderlayAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) {
     do {
       try request(
@@ -174,7 +172,7 @@ extension NetlinkSocket {
   /// Removes every entry that `resolveNeighbour` made, in this process or in an earlier one, but
   /// those of addresses that are still wanted on `interface`.
   package mutating func removeManagedNeighbours(
-    except wanted: Set<IPv4Address> = [], on interface: InterfaceIndex? = nil
+    except wanted: Set<UnderlayAddress> = [], on interface: InterfaceIndex? = nil
   ) throws(HostNetworkError) {
     for neighbour in try neighbours() where neighbour.isOurs {
       if neighbour.interface == interface, wanted.contains(neighbour.address) { continue }
@@ -183,7 +181,7 @@ extension NetlinkSocket {
   }
 
   private mutating func manage(
-    _ address: IPv4Address, on interface: InterfaceIndex, flags: Int32
+    _ address: UnderlayAddress, on interface: InterfaceIndex, flags: Int32
   ) throws(HostNetworkError) {
     // Without `NTF_USE` a kernel that passes over the attribute would empty the entry.
     var message = neighbourMessage(RTM_NEWNEIGH, flags: flags, address, interface, use: true)
@@ -193,15 +191,15 @@ extension NetlinkSocket {
   }
 
   private func neighbourMessage(
-    _ type: Int, flags: Int32 = 0, _ address: IPv4Address, _ interface: InterfaceIndex,
+    _ type: Int, flags: Int32 = 0, _ address: UnderlayAddress, _ interface: InterfaceIndex,
     use: Bool = false
   ) -> NetlinkMessage {
     var header = ndmsg()
     header.ndm_flags = use ? UInt8(NTF_USE) : 0
-    header.ndm_family = UInt8(AF_INET)
+    header.ndm_family = address.familyNumber
     header.ndm_ifindex = interface.rawValue
     var message = NetlinkMessage(type: type, flags: flags, header: header)
-    message.append(NDA_DST, address)
+    message.append(NDA_DST, bytes: address.bytes)
     return message
   }
 }

@@ -211,7 +211,7 @@ extension NetlinkSocket {
   }
 
   /// No route, and the answers of unreachable, prohibit and blackhole routes.
-  private static var refusals: [Int32] { [ENETUNREACH, EHOSTUNREACH, EACCES, EINVAL] }
+  static var refusals: [Int32] { [ENETUNREACH, EHOSTUNREACH, EACCES, EINVAL] }
 
   private func routeMessage(
     _ type: Int, flags: Int32, _ destination: IPv4Prefix, _ interface: InterfaceIndex,

@@ -21,6 +21,10 @@ extension NetlinkSocket {
         data.append(IFLA_VXLAN_COLLECT_METADATA, UInt8(1))
         data.append(IFLA_VXLAN_LEARNING, UInt8(0))
         data.append(IFLA_VXLAN_PORT, port.bigEndian)
+        // As the workers do (RFC 6936).
+        data.append(IFLA_VXLAN_UDP_ZERO_CSUM6_RX, UInt8(1))
+        // All source ports, for what it sends (`name_ipv6_outer` in bpf/outer_ipv6.h).
+        data.append(IFLA_VXLAN_PORT_RANGE, bytes: [0, 0, 0xFF, 0xFF])
         if let lower { data.append(IFLA_VXLAN_LINK, UInt32(lower.rawValue)) }
       }
     }

@@ -22,11 +22,14 @@ package enum NetworkEvent: Equatable, Sendable {
   case addressChanged(InterfaceAddress, Presence)
   /// An IPv4 route came or went.
   case routeChanged(Route, Presence)
+  /// An address of IPv6 came to an interface or left it, or, without one, a route; `isNewWay` if
+  /// hosts may be reached by it that were not.
+  case ipv6Changed(addressOf: InterfaceIndex?, isNewWay: Bool)
   /// Events were lost: everything must be read again.
   case overflow
 }
 
-/// Hears of every change to links, neighbours, IPv4 addresses and IPv4 routes of a namespace.
+/// Hears of every change to links, neighbours, addresses and routes of a namespace.
 ///
 /// Wait for `descriptor` to become readable, then `drain()`. What was there before is not told.
 package struct NetworkMonitor: ~Copyable, Sendable {
@@ -45,7 +48,10 @@ package struct NetworkMonitor: ~Copyable, Sendable {
 
   /// Begins to listen with a buffer of a given size; the kernel has a least and a largest one.
   package init(receiveBufferLength: Int) throws(HostNetworkError) {
-    let groups = [RTNLGRP_LINK, RTNLGRP_NEIGH, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE]
+    let groups = [
+      RTNLGRP_LINK, RTNLGRP_NEIGH, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR,
+      RTNLGRP_IPV6_ROUTE,
+    ]
     socket = try NetlinkSocket(
       listeningTo: groups.map(\.rawValue), receiveBufferLength: receiveBufferLength)
   }
@@ -86,7 +92,11 @@ extension NetworkEvent {
     case RTM_DELROUTE: event = try Route(reply).map { .routeChanged($0, .removed) }
     default: event = nil
     }
-    guard let event else { return nil }
+    guard let event else {
+      guard let ofIPv6 = try Self.ipv6(reply) else { return nil }
+      self = ofIPv6
+      return
+    }
     self = event
   }
 }

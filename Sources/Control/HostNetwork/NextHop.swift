@@ -7,11 +7,11 @@ package struct NextHop: Hashable, Sendable {
   /// The interface frames leave by.
   package let interface: InterfaceIndex
   /// The address they are sent from.
-  package let sourceAddress: IPv4Address
+  package let sourceAddress: UnderlayAddress
   /// The interface's own hardware address.
   package let sourceMAC: MACAddress
   /// The host or the router to it, whose hardware address the kernel was made to keep.
-  package let neighbour: IPv4Address
+  package let neighbour: UnderlayAddress
   /// Its hardware address.
   package let destinationMAC: MACAddress
   /// The largest packet that fits, in bytes: the interface's MTU, or the route's if smaller.
@@ -31,7 +31,7 @@ package enum NextHopState: Hashable, Sendable {
     case noRoute
     /// The address is this host's own.
     case local
-    /// The route has no single interface, or a router without an IPv4 address.
+    /// The route has no single interface, or a router of the other family.
     case unsupportedRoute
     /// The route leaves by another interface than the one that is wanted.
     case otherInterface(interface: String)
@@ -42,15 +42,15 @@ package enum NextHopState: Hashable, Sendable {
     /// The interface's frames are not Ethernet's.
     case notEthernet(interface: String)
     /// The host or its router was asked for its hardware address and has not answered yet.
-    case asking(IPv4Address)
+    case asking(UnderlayAddress)
     /// The host or its router does not answer; the kernel keeps asking.
-    case silent(IPv4Address)
+    case silent(UnderlayAddress)
   }
 }
 
 extension NextHopState {
   /// The address that the kernel was asked to find.
-  package var neighbour: IPv4Address? {
+  package var neighbour: UnderlayAddress? {
     switch self {
     case .resolved(let hop): hop.neighbour
     case .unresolved(.asking(let address)), .unresolved(.silent(let address)): address
@@ -65,13 +65,14 @@ extension NextHopState.Reason: CustomStringConvertible {
     switch self {
     case .noRoute: "no route"
     case .local: "the address is this host's own"
-    case .unsupportedRoute: "the route is not a plain IPv4 one through one interface"
+    case .unsupportedRoute: "the route is not a plain one through one interface"
     case .otherInterface(let name): "the route leaves by \(name), which is not the underlay"
     case .noSourceAddress(let name): "no address to send from on \(name)"
     case .interfaceDown(let name): "\(name) is down"
     case .notEthernet(let name): "\(name) is not an Ethernet interface"
     case .asking(let address): "waiting for the hardware address of \(address)"
-    case .silent(let address): "\(address) does not answer ARP"
+    case .silent(let address):
+      "\(address) does not answer \(address.isIPv6 ? "neighbour discovery" : "ARP")"
     }
   }
 }
@@ -84,9 +85,9 @@ extension NetlinkSocket {
   /// So it is after a change of links, addresses or routes. Nothing is asked on interfaces other
   /// than `wanted`, if one is given.
   package mutating func resolveNextHop(
-    for address: IPv4Address, through wanted: InterfaceIndex? = nil
+    for address: UnderlayAddress, through wanted: InterfaceIndex? = nil
   ) throws(HostNetworkError) -> NextHopState {
-    guard let route = try lookUpRoute(to: address) else { return .unresolved(.noRoute) }
+    guard let route = try underlayRoute(to: address) else { return .unresolved(.noRoute) }
     guard route.kind != .local else { return .unresolved(.local) }
     guard route.kind == .unicast, !route.hasForeignGateway, let index = route.outInterface,
       let link = try link(at: index)

@@ -97,7 +97,7 @@ package final class ResolverInterface {
     for client in wanted.subtracting(clients) {
       try inside.addRoute(IPv4Prefix(client, clamping: 32), through: index)
       // Another container may have had the address a moment ago.
-      try inside.removeNeighbour(client, on: index)
+      try inside.removeNeighbour(UnderlayAddress(client), on: index)
       clients.insert(client)
     }
     return true

@@ -15,14 +15,14 @@ package final class Tap: Sendable {
     /// Its name, which nothing else may have.
     package let name: String
     /// The host's address on it.
-    package let address: IPv4Prefix
+    package let address: UnderlayPrefix
     /// Its hardware address.
     package let mac: MACAddress
     /// Its MTU, in bytes.
     package let mtu: Int
 
     /// Describes a tap.
-    package init(name: String, address: IPv4Prefix, mac: MACAddress, mtu: Int) {
+    package init(name: String, address: UnderlayPrefix, mac: MACAddress, mtu: Int) {
       self.name = name
       self.address = address
       self.mac = mac
@@ -66,7 +66,7 @@ package final class Tap: Sendable {
     var changes: LinkChanges = .up
     (changes.mac, changes.mtu) = (options.mac, options.mtu)
     try netlink.change(index, changes)
-    try netlink.addAddress(options.address, to: index)
+    try netlink.addUnderlayAddress(options.address, to: index)
     self.device = device
     self.index = index
   }

@@ -13,7 +13,7 @@ public struct MeshForwarding: Sendable, Equatable {
     /// How one overlay reaches it.
     public struct Link: Sendable, Equatable {
       /// Where its datagrams go; nil: that is not known yet.
-      public var remote: SocketAddress?
+      public var remote: UnderlaySocketAddress?
       /// Our UDP port that its datagrams come to.
       public var localPort: UInt16
       /// Whether it may carry frames.
@@ -33,7 +33,7 @@ public struct MeshForwarding: Sendable, Equatable {
 
       /// Describes a link.
       public init(
-        remote: SocketAddress?, localPort: UInt16, isWorking: Bool, frameLengthMax: Int,
+        remote: UnderlaySocketAddress?, localPort: UInt16, isWorking: Bool, frameLengthMax: Int,
         datagramLengthMax: Int, mayFragment: Bool, probeLengthMax: Int? = nil,
         security: LinkSecurity? = nil
       ) {
@@ -53,7 +53,7 @@ public struct MeshForwarding: Sendable, Equatable {
     /// The connection's number, the same at both ends; a new connection has a new one.
     public var connectionUID: UInt64
     /// Our end of the TCP session, whose address datagrams are sent from.
-    public var local: SocketAddress
+    public var local: UnderlaySocketAddress
     /// Whether frames have to be sealed, by whichever overlay.
     public var isSealed: Bool
     /// VXLAN; nil: not common to both ends, or given up.
@@ -77,7 +77,7 @@ public struct MeshForwarding: Sendable, Equatable {
 
     /// Describes a neighbour.
     public init(
-      name: PeerName, connectionUID: UInt64, local: SocketAddress, isSealed: Bool,
+      name: PeerName, connectionUID: UInt64, local: UnderlaySocketAddress, isSealed: Bool,
       fastdp: Link?, sleeve: Link?, chosen: OverlayKind?, isFrameByFrame: Bool = false,
       losesMarks: Bool = false, finishesChecksums: Bool = false
     ) {

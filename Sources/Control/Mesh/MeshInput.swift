@@ -17,9 +17,9 @@ public struct SessionIdentifier: Hashable, Sendable, BitwiseCopyable {
 /// What happens to the mesh from outside.
 public enum MeshInput: Sendable {
   /// Somebody dialled us.
-  case accepted(SessionIdentifier, remote: SocketAddress, local: SocketAddress)
+  case accepted(SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress)
   /// What we dialled answered.
-  case dialed(SessionIdentifier, remote: SocketAddress, local: SocketAddress)
+  case dialed(SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress)
   /// What we dialled did not answer; the text says why.
   case dialFailed(SessionIdentifier, reason: String)
   /// Bytes arrived, in order.
@@ -30,9 +30,11 @@ public enum MeshInput: Sendable {
   case special(OverlaySpecial)
   /// A router says that a datagram which may not be fragmented was longer than the path to its
   /// outer `destination` carries, `pathMTU` bytes with all headers.
-  case datagramTooLong(destination: SocketAddress, pathMTU: Int)
+  case datagramTooLong(destination: UnderlaySocketAddress, pathMTU: Int)
   /// The underlay carries IP packets of so many bytes from now on.
   case underlayMTU(Int)
+  /// This host has addresses of that family alone from now on; nil: of both, or it is not known.
+  case onlyFamily(AddressFamily?)
   /// Our containers may send IP packets of so many bytes from now on.
   case overlayMTU(Int)
   /// The key that opens what comes from a neighbour by an overlay is nearly used up.
@@ -72,12 +74,12 @@ public struct MeshTarget: Hashable, Sendable {
   /// As typed, `host` or `host:port`.
   public var text: String
   /// What `text` means now; empty if it does not resolve.
-  public var addresses: [SocketAddress]
+  public var addresses: [UnderlaySocketAddress]
   /// Whether `text` names a port.
   public var hasPort: Bool
 
   /// Describes a target.
-  public init(text: String, addresses: [SocketAddress], hasPort: Bool) {
+  public init(text: String, addresses: [UnderlaySocketAddress], hasPort: Bool) {
     self.text = text
     self.addresses = addresses
     self.hasPort = hasPort
@@ -87,7 +89,7 @@ public struct MeshTarget: Hashable, Sendable {
 /// What the mesh wants done, in order.
 public enum MeshEffect: Sendable, Equatable {
   /// Connect to `remote`; the answer is `dialed` or `dialFailed`.
-  case dial(SessionIdentifier, SocketAddress)
+  case dial(SessionIdentifier, UnderlaySocketAddress)
   /// Send bytes, in order.
   case send(SessionIdentifier, [UInt8])
   /// Close at once, without sending what waits; no `closed` follows.
@@ -132,4 +134,14 @@ public struct MeshNote: Sendable, Equatable {
     self.text = text
     self.details = details
   }
+}
+
+/// A version of IP.
+public enum AddressFamily: Sendable {
+  case ipv4, ipv6
+}
+
+extension UnderlayAddress {
+  /// The version of IP that it is of.
+  public var family: AddressFamily { isIPv6 ? .ipv6 : .ipv4 }
 }

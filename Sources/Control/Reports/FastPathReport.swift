@@ -9,13 +9,13 @@ package struct FastPathReport: Codable, Sendable, Equatable {
   /// Frames and GSO packets of containers that found no room on their way to the workers.
   package var lost: UInt64
   /// The hosts to which and from which it carries frames now.
-  package var hosts: [IPv4Address]
+  package var hosts: [UnderlayAddress]
   /// Why it carries less than it could, or nothing; empty if it does not.
   package var reason: String
 
   /// Describes it.
   package init(
-    carried: UInt64 = 0, lost: UInt64 = 0, hosts: [IPv4Address] = [], reason: String = ""
+    carried: UInt64 = 0, lost: UInt64 = 0, hosts: [UnderlayAddress] = [], reason: String = ""
   ) {
     self.carried = carried
     self.lost = lost

@@ -27,7 +27,7 @@ package struct MACReport: Codable, Sendable, Equatable {
 
   /// A station behind a VXLAN endpoint of the underlay.
   package init(
-    mac: MACAddress, endpoint: IPv4Address, network: VirtualNetwork, ageSeconds: UInt64
+    mac: MACAddress, endpoint: UnderlayAddress, network: VirtualNetwork, ageSeconds: UInt64
   ) {
     self.mac = mac
     self.location = "vtep \(endpoint) vni \(network)"

@@ -4,18 +4,30 @@ internal import Inet
 
 /// A peer as its people name it: `host` or `host:port`.
 package struct PeerTarget: Hashable, Sendable, LosslessStringConvertible {
-  /// A name or an IPv4 address.
+  /// A name or an address, without brackets.
   package let host: String
   /// The port, if one is named.
   package let port: UInt16?
 
   /// What `init(_:)` reads, for people.
   package static let accepted =
-    "a host's name or IPv4 address, with its port if it is another than ours, like host-b or"
-    + " 192.0.2.2:6783"
+    "a host's name or address, with its port if it is another than ours, like host-b,"
+    + " 192.0.2.2:6783 or [2001:db8::2]:6783"
 
-  /// Reads a host's name or IPv4 address and, after a colon, a port; anything else is nil.
+  /// Reads a host's name or address and, after a colon, a port; anything else is nil.
+  ///
+  /// Before a port an address of IPv6 has to be in brackets.
   package init?(_ description: String) {
+    let isEnclosed: Bool = description.first == "[" && description.last == "]"
+    let bare: IPv6Address? = IPv6Address(
+      isEnclosed ? String(description.dropFirst().dropLast()) : description)
+    let whole: UnderlaySocketAddress? =
+      description.first == "[" ? UnderlaySocketAddress(description) : nil
+    if let address: IPv6Address = bare ?? whole?.address.mapped {
+      guard address.isUnicast || address == .loopback, whole?.port != 0 else { return nil }
+      (host, port) = (address.description, whole?.port)
+      return
+    }
     let parts = description.split(separator: ":", omittingEmptySubsequences: false)
     guard 1...2 ~= parts.count, PeerTarget.isHost(parts[0]) else { return nil }
     host = String(parts[0])
@@ -30,7 +42,9 @@ package struct PeerTarget: Hashable, Sendable, LosslessStringConvertible {
   }
 
   /// As it is written.
-  package var description: String { port.map { "\(host):\($0)" } ?? host }
+  package var description: String {
+    port.map { host.contains(":") ? "[\(host)]:\($0)" : "\(host):\($0)" } ?? host
+  }
 
   /// A host's name (RFC 1123, with the underscores that some have) or the address of one host.
   private static func isHost(_ text: Substring) -> Bool {

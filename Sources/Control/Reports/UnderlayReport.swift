@@ -44,8 +44,10 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   package var zeroCopy: Bool
   /// The interface's MTU in bytes.
   package var mtu: UInt32
-  /// The interface's addresses.
+  /// The interface's addresses of IPv4.
   package var addresses: [IPv4Prefix]
+  /// Those of IPv6 that reach beyond its link; nil if it has none.
+  package var ipv6Addresses: [UnderlayPrefix]?
   /// The UDP port that VXLAN is received on.
   package var vxlanPort: UInt16
   /// Whether it can carry frames now.
@@ -72,6 +74,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case interface, method, mode, reason, mtu, addresses, state
     case methodReason = "method_reason"
+    case ipv6Addresses = "ipv6_addresses"
     case zeroCopy = "zero_copy"
     case vxlanPort = "vxlan_port"
   }
@@ -88,7 +91,7 @@ package struct EndpointReport: Codable, Sendable, Equatable {
   }
 
   /// The endpoint's outer address.
-  package var address: IPv4Address
+  package var address: UnderlayAddress
   /// Its VXLAN network identifier.
   package var vni: UInt32
   /// The UDP port it listens on.
@@ -102,12 +105,13 @@ package struct EndpointReport: Codable, Sendable, Equatable {
   /// The interface that the route goes out of; nil without a route.
   package var outInterface: String?
   /// Our outer address towards the endpoint; nil without a route.
-  package var sourceAddress: IPv4Address?
+  package var sourceAddress: UnderlayAddress?
 
   /// Describes one endpoint.
   package init(
-    address: IPv4Address, vni: UInt32, port: UInt16, state: State, reason: String = "",
-    nextHopMAC: MACAddress? = nil, outInterface: String? = nil, sourceAddress: IPv4Address? = nil
+    address: UnderlayAddress, vni: UInt32, port: UInt16, state: State, reason: String = "",
+    nextHopMAC: MACAddress? = nil, outInterface: String? = nil,
+    sourceAddress: UnderlayAddress? = nil
   ) {
     self.address = address
     self.vni = vni

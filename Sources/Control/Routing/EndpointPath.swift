@@ -13,9 +13,9 @@ public struct EndpointPath: Sendable, Equatable {
   /// The next hop's MAC address.
   public var destinationMAC: MACAddress
   /// Our underlay address.
-  public var source: IPv4Address
+  public var source: UnderlayAddress
   /// The endpoint's underlay address.
-  public var destination: IPv4Address
+  public var destination: UnderlayAddress
   /// The UDP port on which the endpoint expects VXLAN.
   public var destinationPort: UInt16
   /// The network identifier the endpoint expects (RFC 7348, section 5).
@@ -60,8 +60,8 @@ public struct EndpointPath: Sendable, Equatable {
 
   /// Describes a path.
   public init(
-    sourceMAC: MACAddress, destinationMAC: MACAddress, source: IPv4Address,
-    destination: IPv4Address, destinationPort: UInt16, network: VirtualNetwork,
+    sourceMAC: MACAddress, destinationMAC: MACAddress, source: UnderlayAddress,
+    destination: UnderlayAddress, destinationPort: UInt16, network: VirtualNetwork,
     innerLengthMax: Int
   ) {
     self.sourceMAC = sourceMAC
@@ -73,20 +73,35 @@ public struct EndpointPath: Sendable, Equatable {
     self.innerLengthMax = innerLengthMax
   }
 
+  /// Its addresses as IPv6 has them.
+  public var ipv6: IPv6Ends { IPv6Ends(source: source.mapped, destination: destination.mapped) }
+
+  /// Its outer headers, in the family of the destination.
+  public func template(network: VirtualNetwork) -> VXLANTemplate {
+    guard let address: IPv4Address = destination.ipv4 else {
+      return VXLANTemplate(
+        sourceMAC: sourceMAC, destinationMAC: destinationMAC, ends: ipv6,
+        destinationPort: destinationPort, network: network, copied: copiedClass)
+    }
+    return VXLANTemplate(
+      sourceMAC: sourceMAC, destinationMAC: destinationMAC,
+      source: source.ipv4 ?? IPv4Address(bits: 0), destination: address,
+      destinationPort: destinationPort, network: network, copied: copiedClass)
+  }
+
   /// The snapshot's form of the path.
   ///
   /// A length that no outer packet can have becomes the nearest one that it can.
   func record(port: PortIndex, network: VirtualNetwork) -> EndpointRecord {
-    let template = VXLANTemplate(
-      sourceMAC: sourceMAC, destinationMAC: destinationMAC, source: source,
-      destination: destination, destinationPort: destinationPort, network: network,
-      copied: copiedClass)
-    let length = min(max(innerLengthMax, 0), VXLANTemplate.innerLengthMax)
+    let template: VXLANTemplate = template(network: network)
+    let length = min(
+      max(innerLengthMax, 0), VXLANTemplate.innerLengthMax - destination.extraHeaderLength)
     var record = EndpointRecord(
       template: template, innerLengthMax: UInt32(length), port: underlayPort ?? port)
     record.sealing = sealing ?? EndpointRecord.noKey
     // So that one comparison, which VXLAN needs anyway, finds the frames that are not for it.
-    if sealing != nil || sleeve != nil { record.innerLengthMax = 0 }
+    if sealing != nil || sleeve != nil || template.isIPv6 { record.innerLengthMax = 0 }
+    if template.isIPv6 { record.ipv6 = ipv6 }
     guard let sleeve else { return record }
     record.overlay = .sleeve
     record.datagramLengthMax = UInt32(clamping: sleeve.datagramLengthMax)

@@ -5,7 +5,7 @@ public import Inet
 
 /// What tells the packets of one configured endpoint from those of another.
 struct EndpointSource: Equatable {
-  let address: IPv4Address
+  let address: UnderlayAddress
   let network: VirtualNetwork
 }
 
@@ -54,7 +54,7 @@ extension ForwardingModel {
   /// those that `reuseEndpoints(_:)` gave back. Returns nil if there is an endpoint with this
   /// address and network, or no room for another.
   public mutating func addEndpoint(
-    address: IPv4Address, network: VirtualNetwork, underlayPort: PortIndex
+    address: UnderlayAddress, network: VirtualNetwork, underlayPort: PortIndex
   ) -> EndpointIndex? {
     let source = EndpointSource(address: address, network: network)
     let leftover = leftoverSources.firstIndex(of: source)

@@ -16,9 +16,9 @@ extension ForwardingModel {
     /// Peers that own floods go to.
     var flood: Set<EndpointIndex> = []
     /// Where packets may come from, and whether they have to be sealed.
-    var neighbours: [IPv4Address: Bool] = [:]
+    var neighbours: [UnderlayAddress: Bool] = [:]
     /// The neighbours in the snapshot.
-    var writtenNeighbours: [IPv4Address: Bool] = [:]
+    var writtenNeighbours: [UnderlayAddress: Bool] = [:]
     /// Whether the two differ.
     var areNeighboursPending = false
     /// Keys of peers and links, as they are to be and as they are in the snapshot.
@@ -190,7 +190,7 @@ extension ForwardingModel {
 
   /// Says from which addresses packets of the mesh are taken, and whether only sealed ones; others
   /// are nobody's.
-  public mutating func setNeighbours(_ addresses: [IPv4Address: Bool]) {
+  public mutating func setNeighbours(_ addresses: [UnderlayAddress: Bool]) {
     mesh.neighbours = addresses
     mesh.areNeighboursPending = addresses != mesh.writtenNeighbours
   }

@@ -22,7 +22,9 @@ package struct HealthProbe: Sendable {
 
   /// Returns at once; `then` is told once whether it passed.
   package func run(then: @escaping @Sendable (Bool) -> Void) {
-    guard let address = try? server.nio() else { return then(false) }
+    guard let address = try? UnderlaySocketAddress(server.address, port: server.port).nio() else {
+      return then(false)
+    }
     let outcome = Self.loop.makePromise(of: Bool.self)
     let timer = Self.loop.scheduleTask(in: .seconds(seconds)) { outcome.succeed(false) }
     let connection = ClientBootstrap(group: Self.loop).connectTimeout(.seconds(seconds))

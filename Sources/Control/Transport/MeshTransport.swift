@@ -8,7 +8,7 @@ package import Mesh
 /// What happens is told, in the order of each session, to the closure that it was made with.
 package protocol MeshTransport: Sendable {
   /// Connects; the answer is `MeshInput.dialed` or `.dialFailed`.
-  func dial(_ session: SessionIdentifier, _ remote: SocketAddress)
+  func dial(_ session: SessionIdentifier, _ remote: UnderlaySocketAddress)
   /// Sends bytes in order; when a lot waits, `MeshInput.congested` says so, and when too much does,
   /// the session is closed.
   func send(_ bytes: [UInt8], on session: SessionIdentifier)

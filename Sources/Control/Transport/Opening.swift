@@ -35,7 +35,18 @@ struct Opening {
   private func listen() throws(TransportError) -> (any Channel, NIOLoopBound<SessionTable>) {
     do {
       let table = try makeTable()
-      return (try bootstrap(table).bind(to: options.listen.nio()).wait(), table)
+      func bind(to address: UnderlayAddress) throws -> any Channel {
+        try bootstrap(table).bind(
+          to: UnderlaySocketAddress(address, port: options.listen.port).nio()
+        ).wait()
+      }
+      guard options.listen.address.isAny else {
+        return (try bind(to: options.listen.address), table)
+      }
+      // SwiftNIO's sockets of IPv6 take IPv4 as well; a host may lack the first.
+      return (
+        try (try? bind(to: UnderlayAddress(IPv6Address.unspecified))) ?? bind(to: .any), table
+      )
     } catch let error as IOError {
       throw TransportError("bind", error.errnoCode, options.listen, kind: "TCP")
     } catch {

@@ -51,14 +51,14 @@ package final class SocketTransport: MeshTransport {
     }
     logger.info(
       "listening for peers",
-      metadata: ["address": "\(SocketAddress(options.listen.address, port: localPort))"])
+      metadata: ["address": "\(UnderlaySocketAddress(options.listen.address, port: localPort))"])
   }
 
   /// What was counted so far.
   package var counts: TransportCounts { counter.now }
 
   /// Connects to `remote`, from the address that the mesh listens at.
-  package func dial(_ session: SessionIdentifier, _ remote: Inet.SocketAddress) {
+  package func dial(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress) {
     perform { $0.dial(session, remote) }
   }
 

@@ -7,9 +7,9 @@ internal import NIOCore
 /// Why the mesh's sockets cannot be opened.
 package enum TransportError: Error, Equatable, Sendable {
   /// Somebody else has the port.
-  case portTaken(Inet.SocketAddress, kind: String)
+  case portTaken(Inet.UnderlaySocketAddress, kind: String)
   /// The address is none of this host's.
-  case addressMissing(Inet.SocketAddress)
+  case addressMissing(Inet.UnderlaySocketAddress)
   /// The kernel refused a call.
   case system(call: String, errno: Int32)
   /// Something else, in words.
@@ -32,7 +32,7 @@ extension TransportError: CustomStringConvertible {
   }
 
   /// The error that a failed call at `address` means.
-  init(_ call: String, _ number: Int32, _ address: Inet.SocketAddress, kind: String) {
+  init(_ call: String, _ number: Int32, _ address: Inet.UnderlaySocketAddress, kind: String) {
     self =
       switch number {
       case EADDRINUSE: .portTaken(address, kind: kind)

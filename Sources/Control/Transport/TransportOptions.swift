@@ -6,8 +6,8 @@ internal import Synchronization
 /// Where the mesh listens, and what it may hold.
 package struct TransportOptions: Sendable {
   /// The address of the listening socket and of dialled sessions' own ends; 0.0.0.0 means all of
-  /// this host's.
-  package var listen = SocketAddress(IPv4Address(bits: 0), port: 6783)
+  /// this host's, of both families.
+  package var listen = UnderlaySocketAddress(UnderlayAddress.any, port: 6783)
   /// New sessions are let in one for each such time, after a burst.
   package var acceptInterval = Duration.milliseconds(50)
   /// How many new sessions are let in at once after a quiet time.

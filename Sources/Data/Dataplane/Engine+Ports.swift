@@ -55,7 +55,7 @@ extension Engine {
 
   /// Replaces the addresses whose packets the underlay hands to us.
   public func setOverlayAddresses(
-    _ addresses: [SocketAddress], port: PortIndex
+    _ addresses: [UnderlaySocketAddress], port: PortIndex
   ) throws(EngineFailure) {
     try device(of: port)?.setOverlayAddresses(addresses)
   }

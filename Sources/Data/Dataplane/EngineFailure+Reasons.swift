@@ -48,7 +48,7 @@ extension EngineFailure {
 
   /// The kernel refused a UDP socket.
   public static func datagramSocket(
-    address: IPv4Address, udpPort: UInt16, number: CInt
+    address: UnderlayAddress, udpPort: UInt16, number: CInt
   ) -> EngineFailure {
     EngineFailure(
       "UDP port \(udpPort) of \(address) cannot be bound: \(errorText(number))\(advice(number))")

@@ -83,15 +83,14 @@ public struct Batch: ~Copyable {
   public var sealedCount = 0
   /// Who sent the outer packet, of what came over the mesh; the UDP port only of sleeve's datagrams
   /// and of heartbeats, where it is asked for.
-  var senders = [64 of SocketAddress](
-    repeating: SocketAddress(IPv4Address(bits: 0), port: 0))
+  var senders: Senders = Senders()
   /// One bit for each row whose outer header had a mark of ECN that is not passed on yet.
   var markedRows: UInt64 = 0
   /// The outer traffic class of those rows.
   var outerClasses = [64 of UInt8](repeating: 0)
   /// By which association packets of ESP came.
   var associations = [64 of SecurityAssociation](
-    repeating: SecurityAssociation(address: IPv4Address(bits: 0), identifier: 0))
+    repeating: SecurityAssociation(address: .any, identifier: 0))
   /// Over which link sleeve's datagrams and heartbeats came.
   var links = [64 of EndpointIndex](repeating: EndpointIndex(0))
   /// Table keys of their source addresses.
@@ -120,6 +119,33 @@ public struct Batch: ~Copyable {
     for row in rows {
       verdicts[row] = .undecided
       origins[row] = origin.bits
+    }
+  }
+}
+
+/// The outer source address and UDP port of each row of a batch.
+struct Senders: ~Copyable {
+  /// An address of IPv4, which so takes one store; beyond 32 bits, the row has one of IPv6.
+  private var words = [64 of UInt64](repeating: 0)
+  private var ipv6 = [64 of IPv6Address](repeating: .unspecified)
+  var ports = [64 of UInt16](repeating: 0)
+
+  subscript(address row: Int) -> UnderlayAddress {
+    @inline(__always) get {
+      guard let bits = UInt32(exactly: words[row]) else { return UnderlayAddress(ipv6[row]) }
+      return UnderlayAddress(IPv4Address(bits: bits))
+    }
+    @inline(__always) set {
+      words[row] = newValue.isIPv6 ? .max : UInt64(newValue.digest)
+      if newValue.isIPv6 { ipv6[row] = newValue.mapped }
+    }
+  }
+
+  subscript(row: Int) -> UnderlaySocketAddress {
+    @inline(__always) get { UnderlaySocketAddress(self[address: row], port: ports[row]) }
+    @inline(__always) set {
+      self[address: row] = newValue.address
+      ports[row] = newValue.port
     }
   }
 }

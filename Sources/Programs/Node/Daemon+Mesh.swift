@@ -43,7 +43,7 @@ extension Daemon {
     _ logger: Logger, connectionCountMax: Int
   )
     -> @Sendable (
-      SocketAddress, @escaping @Sendable (MeshInput) -> Void
+      UnderlaySocketAddress, @escaping @Sendable (MeshInput) -> Void
     ) throws -> any MeshTransport
   {
     { address, receive in

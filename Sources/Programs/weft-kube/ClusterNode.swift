@@ -6,8 +6,8 @@ import Policy
 /// The little that is kept of a node of Kubernetes.
 struct ClusterNode: Equatable {
   var name: String
-  /// Where it is dialled: its internal address of IPv4, else its external one.
-  var address: IPv4Address?
+  /// Where it is dialled: its internal address, else its external one; of IPv6 if it has no other.
+  var address: UnderlayAddress?
   /// Whether it is of the system and architecture that the DaemonSet selects.
   var canRunWeft: Bool = true
   /// Its condition `NetworkUnavailable`; nil if that is not there, or unknown.
@@ -64,7 +64,9 @@ extension ClusterNode: Watched {
     facts.isLeaving =
       object.metadata.deletionTimestamp != nil
       || object.spec?.taints?.contains { $0.key == "ToBeDeletedByClusterAutoscaler" } == true
-    address = facts.addresses.first
+    address =
+      facts.addresses.first.map { UnderlayAddress($0) }
+      ?? usable.compactMap { UnderlayAddress($0.address ?? "") }.first(where: \.isUnicast)
     canRunWeft = labels["kubernetes.io/os"] == "linux" && labels["kubernetes.io/arch"] == "amd64"
     let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
     // That another network is up says nothing of Weft, which the node may have left.

@@ -124,18 +124,21 @@ enum Host {
   }
 
   /// The interface that has an address; nil if none has, or the loopback.
-  static func interface(with address: IPv4Address) -> String? {
+  static func interface(with address: UnderlayAddress) -> String? {
     var first: UnsafeMutablePointer<ifaddrs>?
     guard unsafe getifaddrs(&first) == 0 else { return nil }
     defer { unsafe freeifaddrs(first) }
     var next = unsafe first
     while let entry = unsafe next?.pointee {
       unsafe next = entry.ifa_next
-      guard let own = unsafe entry.ifa_addr, unsafe own.pointee.sa_family == AF_INET,
+      guard let own = unsafe entry.ifa_addr,
+        unsafe own.pointee.sa_family == (address.isIPv6 ? AF_INET6 : AF_INET),
         unsafe entry.ifa_flags & UInt32(IFF_LOOPBACK) == 0
       else { continue }
-      let bits = unsafe UnsafeRawPointer(own).loadUnaligned(as: sockaddr_in.self).sin_addr.s_addr
-      guard UInt32(bigEndian: bits) == address.bits else { continue }
+      // Where `sockaddr_in6` and `sockaddr_in` have it.
+      let bytes = unsafe UnsafeRawBufferPointer(
+        start: UnsafeRawPointer(own) + (address.isIPv6 ? 8 : 4), count: address.bytes.count)
+      guard unsafe Array(bytes) == address.bytes else { continue }
       // After a colon comes the label of the address.
       let label = unsafe String(cString: entry.ifa_name)
       return String(label.prefix { $0 != ":" })

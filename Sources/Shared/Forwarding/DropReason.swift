@@ -14,7 +14,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case splitHorizon
   /// A flood that nobody else is there to receive.
   case nobodyToFloodTo
-  /// The outer packet is not the UDP over IPv4 that the underlay program lets through.
+  /// The outer packet is not the UDP that the underlay program lets through.
   case outerNotUDP
   /// The outer headers claim more bytes than there are, or lengths that contradict each other.
   case outerMalformed
@@ -102,10 +102,10 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .samePort: "its destination is behind the port it came from"
     case .splitHorizon: "came from an endpoint and its destination is behind an endpoint"
     case .nobodyToFloodTo: "flooded, and nobody else is there to receive it"
-    case .outerNotUDP: "the outer packet is not UDP over IPv4"
+    case .outerNotUDP: "the outer packet is not UDP over IP"
     case .outerMalformed: "the outer headers' lengths do not fit the packet"
     case .outerChecksumWrong: "a checksum of the outer headers is wrong"
-    case .outerFragment: "the outer packet is an IPv4 fragment"
+    case .outerFragment: "the outer packet is a fragment"
     case .networkFlagMissing: "the VXLAN header does not carry a network identifier"
     case .innerTooShort: "the frame inside is shorter than an Ethernet header"
     case .endpointUnknown: "no endpoint or neighbour sends from this address with this identifier"

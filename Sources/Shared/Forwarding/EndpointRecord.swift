@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
+internal import Tables
 public import Wire
 
 /// How frames travel to one endpoint of the overlay, configured or a peer of the mesh, or over one
@@ -9,8 +10,8 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   /// Outer headers, complete but for the lengths and the source port; sleeve uses the 42 bytes of
   /// them up to UDP, and the mesh's own port is the source port there.
   public var template: VXLANTemplate
-  /// Longest inner frame, in bytes with its Ethernet header, that goes as VXLAN in clear and in one
-  /// piece; 0 if none does, because the endpoint cannot be reached, or by sleeve, or only sealed.
+  /// Longest inner frame, in bytes with its Ethernet header, that goes as VXLAN over IPv4 in clear
+  /// and in one piece; 0 if none does, because the endpoint is reached otherwise or not at all.
   public var innerLengthMax: UInt32
   /// The underlay port to send through.
   public var port: PortIndex
@@ -46,7 +47,14 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   public var finishesChecksums: Bool = false
   private var reserved0: UInt8 = 0
   private var reserved1: UInt16 = 0
-  private var reserved2: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
+  /// The addresses of the template, if that is of IPv6.
+  public var ipv6: IPv6Ends = IPv6Ends(source: .unspecified, destination: .unspecified)
+
+  /// Where its packets go.
+  @inlinable
+  public var destination: UnderlayAddress {
+    template.isIPv6 ? UnderlayAddress(ipv6.destination) : UnderlayAddress(template.destination)
+  }
 
   /// Stands for no key.
   public static var noKey: UInt16 { .max }
@@ -111,6 +119,33 @@ public enum SnapshotKey {
   @inline(__always)
   public static func source(_ address: IPv4Address, _ network: VirtualNetwork) -> UInt64 {
     1 << 63 | UInt64(network.bits) << 32 | UInt64(address.bits)
+  }
+
+  /// The key of a neighbour of either family, in a source table with this seed.
+  @inlinable
+  @inline(__always)
+  public static func neighbour(_ address: UnderlayAddress, seed: UInt64) -> UInt64 {
+    if let address: IPv4Address = address.ipv4 { return neighbour(address) }
+    return 1 << 62 | shortened(address.mapped, 0, seed: seed)
+  }
+
+  /// The key of an endpoint of either family, in a source table with this seed.
+  @inlinable
+  @inline(__always)
+  public static func source(
+    _ address: UnderlayAddress, _ network: VirtualNetwork, seed: UInt64
+  ) -> UInt64 {
+    if let address: IPv4Address = address.ipv4 { return source(address, network) }
+    return 1 << 63 | shortened(address.mapped, network.bits, seed: seed)
+  }
+
+  /// Bit 59 and a hash below it; without the seed nobody can choose an address with another's.
+  @usableFromInline
+  static func shortened(_ address: IPv6Address, _ network: UInt32, seed: UInt64) -> UInt64 {
+    func mixed(_ word: UInt64) -> UInt64 {
+      PagedTableHeader.hash(PagedTableHeader.hash(word, seed: seed), seed: ~seed)
+    }
+    return 1 << 59 | mixed(mixed(mixed(address.high) ^ address.low) ^ UInt64(network)) >> 5
   }
 }
 

@@ -49,8 +49,8 @@ public struct ControlFrame: BitwiseCopyable, Sendable, Equatable {
   public let name: UInt64
   /// The connection that a heartbeat is of; 0 of others.
   public let connectionUID: UInt64
-  /// The outer source address (`IPv4Address.bits`).
-  public let sourceAddress: UInt32
+  /// The outer source address.
+  public let sourceAddress: UnderlayAddress
   /// Bytes of the frame.
   public let frameLength: UInt32
   /// The outer source port.
@@ -65,12 +65,12 @@ public struct ControlFrame: BitwiseCopyable, Sendable, Equatable {
 
   /// Describes a frame.
   public init(
-    name: PeerName, overlay: Overlay, kind: Kind, source: SocketAddress, frameLength: Int,
+    name: PeerName, overlay: Overlay, kind: Kind, source: UnderlaySocketAddress, frameLength: Int,
     announcedLength: UInt16 = 0, connectionUID: UInt64 = 0
   ) {
     self.name = name.bits
     self.connectionUID = connectionUID
-    sourceAddress = source.address.bits
+    sourceAddress = source.address
     self.frameLength = UInt32(truncatingIfNeeded: frameLength)
     sourcePort = source.port
     self.announcedLength = announcedLength

@@ -44,7 +44,7 @@ public struct PortRequest: Sendable {
   /// The longest frame it carries, in bytes with the Ethernet header.
   public var frameLengthMax: Int
   /// Where outer packets for us arrive; for the underlay.
-  public var overlayAddresses: [SocketAddress]
+  public var overlayAddresses: [UnderlaySocketAddress]
   /// Whose ESP packets are for us, from the first frame on; for the underlay.
   public var securityAssociations: Set<SecurityAssociation>
   /// What decides in which mode its program runs, where the engine's options leave that open.
@@ -70,7 +70,7 @@ public struct PortRequest: Sendable {
   public init(
     port: PortIndex, kind: PortKind, interface: String, interfaceIndex: UInt32,
     queues: QueueCounts, recount: @escaping @Sendable () -> QueueCounts? = { nil },
-    frameLengthMax: Int, overlayAddresses: [SocketAddress] = [],
+    frameLengthMax: Int, overlayAddresses: [UnderlaySocketAddress] = [],
     securityAssociations: Set<SecurityAssociation> = [], modeSource: PortModeSource = .driver,
     isRetry: Bool = false, needsNative: Bool = false
   ) {
@@ -93,13 +93,13 @@ public struct PortRequest: Sendable {
 public struct SocketPortRequest: Sendable {
   /// The index everybody will know it by.
   public var port: PortIndex
-  /// The address to bind; 0.0.0.0: all.
-  public var address: IPv4Address
+  /// The address to bind; 0.0.0.0: all, of both families.
+  public var address: UnderlayAddress
   /// UDP ports; from the first of them goes what names none of them as its source.
   public var udpPorts: [UInt16]
 
   /// Gathers what the port is.
-  public init(port: PortIndex, address: IPv4Address, udpPorts: [UInt16]) {
+  public init(port: PortIndex, address: UnderlayAddress, udpPorts: [UInt16]) {
     self.port = port
     self.address = address
     self.udpPorts = udpPorts
@@ -122,14 +122,14 @@ public struct QueueCounts: Equatable, Sendable {
 
 /// What the overlay's ESP packets are known by when they arrive (RFC 4301, section 4.1).
 public struct SecurityAssociation: Hashable, Sendable, BitwiseCopyable {
-  /// The outer IPv4 destination address.
-  public var address: IPv4Address
+  /// The outer destination address.
+  public var address: UnderlayAddress
   /// The security parameters index (SPI), which the receiver chose.
   public var identifier: UInt32
 
   /// Pairs an address with an SPI.
   @inlinable
-  public init(address: IPv4Address, identifier: UInt32) {
+  public init(address: UnderlayAddress, identifier: UInt32) {
     self.address = address
     self.identifier = identifier
   }

@@ -100,15 +100,16 @@ public struct SnapshotWriter: ~Copyable {
 
   /// Says which endpoint sends from `address` with `network`.
   public mutating func setSource(
-    _ address: IPv4Address, _ network: VirtualNetwork, endpoint: EndpointIndex
+    _ address: UnderlayAddress, _ network: VirtualNetwork, endpoint: EndpointIndex
   ) -> Bool {
     sources.store(
-      UInt64(endpoint.number), for: SnapshotKey.source(address, network), arena: &arena)
+      UInt64(endpoint.number), for: SnapshotKey.source(address, network, seed: sources.header.seed),
+      arena: &arena)
   }
 
   /// Forgets who sends from `address` with `network`; false if nobody did.
-  public mutating func removeSource(_ address: IPv4Address, _ network: VirtualNetwork) -> Bool {
-    sources.remove(SnapshotKey.source(address, network), arena: &arena)
+  public mutating func removeSource(_ address: UnderlayAddress, _ network: VirtualNetwork) -> Bool {
+    sources.remove(SnapshotKey.source(address, network, seed: sources.header.seed), arena: &arena)
   }
 
   /// Stores how an endpoint is reached; indices are given out in order from 0.
@@ -150,8 +151,10 @@ public struct SnapshotWriter: ~Copyable {
 
   /// Says that `address` is a neighbour in the mesh, from where its packets may come: sealed only,
   /// or in clear.
-  public mutating func setNeighbour(_ address: IPv4Address, isSealed: Bool = false) -> Bool {
-    sources.store(isSealed ? 1 : 0, for: SnapshotKey.neighbour(address), arena: &arena)
+  public mutating func setNeighbour(_ address: UnderlayAddress, isSealed: Bool = false) -> Bool {
+    sources.store(
+      isSealed ? 1 : 0, for: SnapshotKey.neighbour(address, seed: sources.header.seed),
+      arena: &arena)
   }
 
   /// Says which endpoint is the one of a peer or of a link; `key` is `SnapshotKey.peer`,
@@ -166,8 +169,8 @@ public struct SnapshotWriter: ~Copyable {
   }
 
   /// Forgets a neighbour; false if it was none.
-  public mutating func removeNeighbour(_ address: IPv4Address) -> Bool {
-    sources.remove(SnapshotKey.neighbour(address), arena: &arena)
+  public mutating func removeNeighbour(_ address: UnderlayAddress) -> Bool {
+    sources.remove(SnapshotKey.neighbour(address, seed: sources.header.seed), arena: &arena)
   }
 
   /// Replaces what is known of peers: entries by short number, and the lists that they name.

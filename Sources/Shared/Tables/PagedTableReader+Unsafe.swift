@@ -15,7 +15,7 @@ public struct PagedTableReader: BitwiseCopyable {
   @usableFromInline let base: UnsafeRawPointer
   @usableFromInline let header: UnsafePointer<PagedTableHeader>
   /// Copies of the header's, which need not be loaded again for each key.
-  @usableFromInline let seed: UInt64
+  public let seed: UInt64
   @usableFromInline let leafMask: UInt32
   @usableFromInline let witness: PageWitness
 

@@ -14,17 +14,17 @@ enum ESPLayout {
   @usableFromInline static let lengthMin = 32
 }
 
-/// An ESP packet in a whole IPv4 packet, and where it is in the frame.
+/// An ESP packet in a whole IP packet, and where it is in the frame.
 public struct ESPOpened: Hashable, Sendable, BitwiseCopyable {
   /// Who sent it.
-  public let source: IPv4Address
+  public let source: UnderlayAddress
   /// The underlay address that it was sent to.
-  public let destination: IPv4Address
+  public let destination: UnderlayAddress
   /// The SPI: which key it is sealed with.
   public let identifier: UInt32
-  /// Where the SPI is: 34, and up to 74 with IPv4 options.
+  /// Where the SPI is: 34, up to 74 with IPv4 options, and 54 over IPv6.
   public let offset: Int
-  /// Bytes from there to the end of the IPv4 packet, at least 32; padding behind it is not counted.
+  /// Bytes from there to the end of the IP packet, at least 32; padding behind it is not counted.
   public let length: Int
 
   /// Opens a frame of `frameLength` bytes, at least 40, by its leading words.
@@ -45,17 +45,27 @@ public struct ESPOpened: Hashable, Sendable, BitwiseCopyable {
     guard totalLength <= frameLength &- EnvelopeLayout.ipv4,
       totalLength >= IPv4Layout.minimumLength &+ ESPLayout.lengthMin
     else { return nil }
-    source = IPv4Address(bits: UInt32(truncatingIfNeeded: words.addresses >> 16).byteSwapped)
-    destination = IPv4Address(
-      bits: UInt32(truncatingIfNeeded: words.addresses >> 48 | words.ports << 16).byteSwapped)
+    source = UnderlayAddress(
+      IPv4Address(bits: UInt32(truncatingIfNeeded: words.addresses >> 16).byteSwapped))
+    destination = UnderlayAddress(
+      IPv4Address(
+        bits: UInt32(truncatingIfNeeded: words.addresses >> 48 | words.ports << 16).byteSwapped))
     identifier = UInt32(truncatingIfNeeded: words.ports >> 16).byteSwapped
     offset = EnvelopeLayout.udp
     length = totalLength &- IPv4Layout.minimumLength
   }
 
+  init(_ packet: IPv6Opened, identifier: UInt32) {
+    source = packet.source
+    destination = packet.destination
+    self.identifier = identifier
+    offset = IPv6Ends.headerLength
+    length = packet.payloadLength
+  }
+
   fileprivate init(_ header: borrowing IPv4Header, identifier: UInt32) {
-    source = header.source
-    destination = header.destination
+    source = UnderlayAddress(header.source)
+    destination = UnderlayAddress(header.destination)
     self.identifier = identifier
     offset = EthernetLayout.length &+ header.headerLength
     length = header.totalLength &- header.headerLength
@@ -98,7 +108,7 @@ extension VXLANOpened {
   ///   - packet: The ESP packet from its SPI on, whose text is in the clear; the tag is behind it.
   ///   - source: The underlay address of the sender.
   ///   - destination: The underlay address that it was sent to.
-  public init?(packet: Span<UInt8>, source: IPv4Address, destination: IPv4Address) {
+  public init?(packet: Span<UInt8>, source: UnderlayAddress, destination: UnderlayAddress) {
     guard packet.count >= ESPLayout.lengthMin &+ ESPLayout.trailerLength else { return nil }
     let text = packet.extracting(first: packet.count &- ESPLayout.tagLength)
       .extracting(droppingFirst: ESPLayout.textOffset)

@@ -2,16 +2,23 @@
 
 public import Inet
 
-/// A whole UDP datagram in a whole IPv4 packet, and where its payload is in the frame.
+/// A whole UDP datagram in a whole IP packet, and where its payload is in the frame.
 public struct UDPOpened: Hashable, Sendable, BitwiseCopyable {
   /// Who sent it.
-  public let source: SocketAddress
+  public let source: UnderlaySocketAddress
   /// The UDP port that it was sent to; the caller decides whether it is one of ours.
   public let destinationPort: UInt16
-  /// Where the payload starts: 42, and up to 82 with IPv4 options.
+  /// Where the payload starts: 42, up to 82 with IPv4 options, and 62 over IPv6.
   public let payloadOffset: Int
   /// Bytes of the payload, from 0 on; padding after the datagram is not counted.
   public let payloadLength: Int
+
+  init(
+    source: UnderlaySocketAddress, destinationPort: UInt16, payloadOffset: Int, payloadLength: Int
+  ) {
+    (self.source, self.destinationPort) = (source, destinationPort)
+    (self.payloadOffset, self.payloadLength) = (payloadOffset, payloadLength)
+  }
 
   /// Opens a frame of `frameLength` bytes, at least 40, by its leading words.
   ///
@@ -32,7 +39,7 @@ public struct UDPOpened: Hashable, Sendable, BitwiseCopyable {
     guard totalLength <= frameLength &- EnvelopeLayout.ipv4,
       udpLength <= totalLength &- IPv4Layout.minimumLength, udpLength >= UDPLayout.headerLength
     else { return nil }
-    source = SocketAddress(
+    source = UnderlaySocketAddress(
       IPv4Address(bits: UInt32(truncatingIfNeeded: words.addresses >> 16).byteSwapped),
       port: UInt16(truncatingIfNeeded: words.ports >> 16).byteSwapped)
     destinationPort = UInt16(truncatingIfNeeded: words.ports >> 32).byteSwapped
@@ -50,7 +57,7 @@ public struct UDPOpened: Hashable, Sendable, BitwiseCopyable {
     let datagram = packet.extracting(first: header.totalLength)
       .extracting(droppingFirst: header.headerLength)
     guard let udp = UDPHeader(datagram) else { return nil }
-    source = SocketAddress(header.source, port: udp.sourcePort)
+    source = UnderlaySocketAddress(header.source, port: udp.sourcePort)
     destinationPort = udp.destinationPort
     payloadOffset = EthernetLayout.length &+ header.headerLength &+ UDPLayout.headerLength
     payloadLength = udp.length &- UDPLayout.headerLength

@@ -35,15 +35,16 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
   @usableFromInline let word4: UInt64
   @usableFromInline let word5: UInt64
   @usableFromInline let word6: UInt16
-  /// One's-complement sum of the IPv4 header with neither total length nor checksum, folded.
+  /// One's-complement sum of the IPv4 header with neither total length nor checksum, folded; over
+  /// IPv6, of all that UDP's checksum covers but lengths, source port and inner frame.
   @usableFromInline let partialSum: UInt16
   /// The bits of an untagged frame's bytes 14 and 15, the first of them lowest, that may be of
   /// `copiedClass` in either version of IP; most frames have none of them.
   public let classProbe: UInt16
   /// The bits of a packet's traffic class that its outer header is to get; `write` leaves that 0.
   public let copiedClass: UInt8
-  /// Fills the stride, so that no byte of a record in mapped memory is undefined.
-  @usableFromInline let reserved: UInt8
+  /// Bytes by which its packets are longer than over IPv4: 20 if they are written by `IPv6Ends`.
+  public let extraLength: UInt8
 
   /// Bytes that are written before an inner frame.
   public static let length = 50
@@ -84,11 +85,35 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
     VXLANFields(network: network).encode(into: &span, at: EnvelopeLayout.vxlan)
     span.store(UInt16(0), at: EnvelopeLayout.ipv4 + IPv4Layout.totalLength)
     span.store(UInt16(0), at: EnvelopeLayout.ipv4 + IPv4Layout.headerChecksum)
-    self.init(headers: span.span, copiedClass: copied.bits)
+    let sum = InternetChecksum.sum(span.span.extracting(EnvelopeLayout.ipv4..<EnvelopeLayout.udp))
+    self.init(headers: span.span, sum: sum, copiedClass: copied.bits, extraLength: 0)
+  }
+
+  /// Prepares what the headers for a peer over IPv6 have beside their addresses, by which they are
+  /// written.
+  public init(
+    sourceMAC: MACAddress, destinationMAC: MACAddress, ends: IPv6Ends, destinationPort: UInt16,
+    network: VirtualNetwork, copied: TrafficClass.Copied = .nothing
+  ) {
+    var bytes = [UInt8](repeating: 0, count: 56)
+    var span = bytes.mutableSpan
+    EthernetFields(destination: destinationMAC, source: sourceMAC, etherType: .ipv6)
+      .encode(into: &span)
+    span.store(UInt8(0x60), at: EnvelopeLayout.ipv4)
+    UDPFields(sourcePort: 0, destinationPort: destinationPort, length: 0)
+      .encode(into: &span, at: EnvelopeLayout.udp)
+    VXLANFields(network: network).encode(into: &span, at: EnvelopeLayout.vxlan)
+    let addresses: [UInt8] = ends.source.bytes + ends.destination.bytes
+    let sum: UInt64 =
+      InternetChecksum.sum(addresses.span) + UInt64(IPProtocol.udp)
+      + InternetChecksum.sum(span.span.extracting(droppingFirst: EnvelopeLayout.udp))
+    self.init(
+      headers: span.span, sum: sum, copiedClass: copied.bits,
+      extraLength: UInt8(IPv6Ends.extraLength))
   }
 
   /// Takes 56 bytes, of which 50 are the headers.
-  private init(headers: Span<UInt8>, copiedClass: UInt8) {
+  private init(headers: Span<UInt8>, sum: UInt64, copiedClass: UInt8, extraLength: UInt8) {
     func word(_ index: Int) -> UInt64 { UInt64(bigEndian: headers.loadUInt64(at: 8 * index)) }
     word0 = word(0)
     word1 = word(1)
@@ -97,12 +122,14 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
     word4 = word(4)
     word5 = word(5)
     word6 = UInt16(bigEndian: headers.loadUInt16(at: 48))
-    let ipv4 = headers.extracting(EnvelopeLayout.ipv4..<EnvelopeLayout.udp)
-    partialSum = InternetChecksum.fold(InternetChecksum.sum(ipv4))
+    partialSum = InternetChecksum.fold(sum)
     self.copiedClass = copiedClass
     classProbe = (UInt16(copiedClass) | UInt16(copiedClass) << 4).byteSwapped
-    reserved = 0
+    self.extraLength = extraLength
   }
+
+  /// Whether its packets are of IPv6, so that `IPv6Ends` writes them.
+  @inlinable public var isIPv6: Bool { extraLength != 0 }
 
   /// What the peer shall read as the network identifier.
   @inlinable public var network: VirtualNetwork {
@@ -110,7 +137,7 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
     return VirtualNetwork(bits: UInt32(high) << 8 | UInt32(word6 & 0xFF))
   }
 
-  /// The peer's underlay address.
+  /// The peer's underlay address, if that is of IPv4.
   @inlinable public var destination: IPv4Address {
     IPv4Address(bits: UInt32(truncatingIfNeeded: word3 >> 48 | word4 << 16).byteSwapped)
   }

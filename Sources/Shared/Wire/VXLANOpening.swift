@@ -5,25 +5,25 @@ public import Inet
 /// What an outer frame said, and where the inner frame is in it.
 public struct VXLANOpened: Hashable, Sendable, BitwiseCopyable {
   /// The underlay address of the sender.
-  public let source: IPv4Address
+  public let source: UnderlayAddress
   /// The underlay address that the frame was sent to.
-  public let destination: IPv4Address
+  public let destination: UnderlayAddress
   /// The UDP port that the frame was sent to; the caller decides whether it is one of ours.
   public let destinationPort: UInt16
   /// The network identifier.
   public let network: VirtualNetwork
-  /// Where the inner frame starts: 50, and up to 90 with IPv4 options.
+  /// Where the inner frame starts: 50, up to 90 with IPv4 options, and 70 over IPv6.
   public let innerOffset: Int
   /// Bytes of the inner frame, at least 14; padding after the UDP datagram is not counted.
   public let innerLength: Int
 
   @inlinable
   init(
-    addresses header: borrowing IPv4Header, port: UInt16, network: VirtualNetwork,
+    source: UnderlayAddress, destination: UnderlayAddress, port: UInt16, network: VirtualNetwork,
     inner: Range<Int>
   ) {
-    source = header.source
-    destination = header.destination
+    self.source = source
+    self.destination = destination
     destinationPort = port
     self.network = network
     innerOffset = inner.lowerBound
@@ -91,7 +91,8 @@ public func openVXLAN(_ frame: Span<UInt8>) -> VXLANOpening {
   let end = start &+ payload.count &- VXLANLayout.length
   return .opened(
     VXLANOpened(
-      addresses: header, port: udp.destinationPort, network: vxlan.network, inner: start..<end))
+      source: UnderlayAddress(header.source), destination: UnderlayAddress(header.destination),
+      port: udp.destinationPort, network: vxlan.network, inner: start..<end))
 }
 
 extension VXLANOpened {
@@ -120,9 +121,11 @@ extension VXLANOpened {
       udpLength >= headers &+ EthernetLayout.length,
       vxlan & UInt64(VXLANLayout.networkFlag) != 0
     else { return nil }
-    source = IPv4Address(bits: UInt32(truncatingIfNeeded: words.addresses >> 16).byteSwapped)
-    destination = IPv4Address(
-      bits: UInt32(truncatingIfNeeded: words.addresses >> 48 | words.ports << 16).byteSwapped)
+    source = UnderlayAddress(
+      IPv4Address(bits: UInt32(truncatingIfNeeded: words.addresses >> 16).byteSwapped))
+    destination = UnderlayAddress(
+      IPv4Address(
+        bits: UInt32(truncatingIfNeeded: words.addresses >> 48 | words.ports << 16).byteSwapped))
     destinationPort = UInt16(truncatingIfNeeded: words.ports >> 32).byteSwapped
     network = VirtualNetwork(bits: UInt32(truncatingIfNeeded: vxlan >> 32).byteSwapped >> 8)
     innerOffset = EnvelopeLayout.length

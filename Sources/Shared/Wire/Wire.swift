@@ -21,6 +21,7 @@
 //   an inner frame, the other checks a whole outer frame and says where the inner one is.
 // - `ESPEnvelope`: what is around an inner frame that travels sealed; a `VXLANTemplate` writes it.
 // - `openESP`, `ESPOpened`: a packet in which VXLAN is sealed, and what is in it when it is open.
+// - `IPv6Ends`, `IPv6Opened`: the same two ends over an underlay of IPv6.
 // - `SleeveHeader`, `SleeveSealedHeader`, `SleeveFields`, `SleeveRecordHeader`,
 //   `SleeveRecordFields`: datagrams of Weave Net's overlay; `SleeveRecords` finds all records of
 //   one, `SleeveSequence` makes its nonce, `SleeveSpecialFrame` is what two ends say themselves;

@@ -29,6 +29,16 @@ extension FuzzTarget {
     // The checksum as it is, and made right, or else little behind it would ever be reached.
     try open(bytes)
     try open(withChecksum(bytes))
+    try openIPv6(bytes)
+    if bytes.count >= 34 { try openIPv6(overIPv6(bytes)) }
+  }
+
+  private static func openIPv6(_ bytes: [UInt8]) throws {
+    let packet = IPv6Opened(bytes.span, frameLength: bytes.count)
+    let opening = packet.map { PlainOpening($0.vxlan(bytes.span)) }
+    try hold(opening == PlainOpening(ipv6: bytes), "over IPv6: \(opening as Any)")
+    guard case .opened(let sealed) = packet?.security(bytes.span) else { return }
+    try hold(sealed.offset + sealed.length <= bytes.count, "ESP within the frame: \(sealed)")
   }
 
   private static func open(_ bytes: [UInt8]) throws {
@@ -44,10 +54,12 @@ extension FuzzTarget {
   /// The inner frame in an envelope of ours opens to the same.
   private static func sealAgain(_ bytes: [UInt8], _ opened: VXLANOpened) throws {
     let inner = Array(bytes[opened.innerOffset..<opened.innerOffset + opened.innerLength])
-    guard inner.count <= VXLANTemplate.innerLengthMax else { return }
+    guard inner.count <= VXLANTemplate.innerLengthMax, let source = opened.source.ipv4,
+      let destination = opened.destination.ipv4
+    else { return }
     let template = VXLANTemplate(
       sourceMAC: MACAddress(bits: 1), destinationMAC: MACAddress(bits: 2),
-      source: opened.source, destination: opened.destination,
+      source: source, destination: destination,
       destinationPort: opened.destinationPort, network: opened.network)
     var header = [UInt8](repeating: 0xAA, count: VXLANTemplate.length)
     var span = header.mutableSpan

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import TestSupport
 import Wire
 
 extension FuzzTarget {
@@ -29,8 +30,8 @@ extension FuzzTarget {
   }
 
   private static func text(_ bytes: [UInt8]) throws {
-    let source = IPv4Address(bits: 1)
-    let destination = IPv4Address(bits: 2)
+    let source = UnderlayAddress(bits: 1)
+    let destination = UnderlayAddress(bits: 2)
     let opened = VXLANOpened(packet: bytes.span, source: source, destination: destination)
     let expected = PlainSecurity.inner(bytes)
     try hold((opened == nil) == (expected == nil), "text as defined: \(opened as Any)")
@@ -58,7 +59,7 @@ enum PlainSecurity: Equatable {
 
   init(_ opened: ESPOpened) {
     self = .opened(
-      source: UInt64(opened.source.bits), destination: UInt64(opened.destination.bits),
+      source: UInt64(opened.source.digest), destination: UInt64(opened.destination.digest),
       identifier: UInt64(opened.identifier), packet: opened.offset..<opened.offset + opened.length)
   }
 

@@ -12,11 +12,13 @@ extension FuzzTarget {
   ///
   /// A step is a byte that says what happens, and for a frame its length in two bytes and itself.
   static func worker(_ bytes: [UInt8]) throws {
-    var input = Reading(bytes)
-    var play = try WorkerPlay()
-    // More steps show nothing that another input could not show sooner.
-    for _ in 0..<100 where !input.isAtEnd { try play.step(&input) }
-    try play.end()
+    for isOverIPv6 in [false, true] {
+      var input = Reading(bytes)
+      var play = try WorkerPlay(isOverIPv6: isOverIPv6)
+      // More steps show nothing that another input could not show sooner.
+      for _ in 0..<100 where !input.isAtEnd { try play.step(&input) }
+      try play.end()
+    }
   }
 }
 
@@ -28,8 +30,9 @@ private struct WorkerPlay {
   private var wasPortClosed = false
   private var wasPortBad = false
 
-  init() throws {
+  init(isOverIPv6: Bool) throws {
     var options = MemorySwitch.Options()
+    options.isOverIPv6 = isOverIPv6
     // Some dozen frames are enough to run out of chunks.
     options.stationPortCount = 2
     options.frameCount = 32
@@ -70,7 +73,11 @@ private struct WorkerPlay {
     } else if kind & 16 != 0 {
       frame = outer(from: Int(kind >> 5) % 3, frame)
     }
-    if kind & 8 != 0 { frame = withChecksum(frame) }
+    if bridge.options.isOverIPv6, kind & 16 != 0 || kind & 8 != 0 && frame.count >= 34 {
+      frame = overIPv6(frame)
+    } else if kind & 8 != 0 {
+      frame = withChecksum(frame)
+    }
     guard let memory = bridge.ports[chosen] else { return }
     if bridge.ports.values.allSatisfy({ $0.isQuiet }), kind & 0x80 == 0, !wasPortBad {
       try arriveAlone(frame, memory)
@@ -87,13 +94,22 @@ private struct WorkerPlay {
       fromPeer: peer, Array(bytes.dropFirst(2)), network: meshNetwork(from: named[0], to: named[1]))
   }
 
+  private func open(_ frame: [UInt8]) -> PlainOpening {
+    PlainOpening(ipv6: frame) ?? PlainOpening(frame: frame)
+  }
+
+  /// What stands for a test's address in a `PlainOpening`.
+  private func number(_ address: IPv4Address) -> UInt64 {
+    UInt64(bridge.options.underlay(address).digest)
+  }
+
   /// Only this frame is on its way, so what leaves must be made of it.
   private mutating func arriveAlone(_ frame: [UInt8], _ memory: MemoryPort) throws {
     guard memory.arrive(frame) else { return }
     arrived += 1
     try breathe()
     var inner = frame
-    if memory.kind == .underlay, case .opened(_, _, _, _, let range) = PlainOpening(frame: frame) {
+    if memory.kind == .underlay, case .opened(_, _, _, _, let range) = open(frame) {
       inner = Array(frame[range])
     }
     // What is too long is cut, or its sender is told so.
@@ -118,10 +134,10 @@ private struct WorkerPlay {
     guard port == MemorySwitch.underlay else {
       return try hold(outgoing.count <= limit, "no more than fits the port")
     }
-    guard case .opened(let source, _, _, _, let range) = PlainOpening(frame: outgoing) else {
+    guard case .opened(let source, _, _, _, let range) = open(outgoing) else {
       throw Violation(description: "what goes to an endpoint is VXLAN")
     }
-    try hold(source == UInt64(MemorySwitch.ownAddress.bits), "from our address")
+    try hold(source == number(MemorySwitch.ownAddress), "from our address")
     try hold(range.count <= limit, "no more than fits the underlay")
   }
 
@@ -131,23 +147,27 @@ private struct WorkerPlay {
     guard port == MemorySwitch.underlay else {
       return try hold(outgoing == inner, "a frame arrives as it was sent")
     }
+    if bridge.options.isOverIPv6 {
+      var summed: [UInt8] = [0, 17, outgoing[18], outgoing[19]]
+      summed += outgoing[22...]
+      try hold(internetChecksum(summed) == 0, "with UDP's checksum")
+    }
     guard
-      case .opened(let source, let destination, let port, let network, let range) =
-        PlainOpening(frame: outgoing)
+      case .opened(let source, let destination, let port, let network, let range) = open(outgoing)
     else { throw Violation(description: "what goes to an endpoint is VXLAN") }
-    try hold(source == UInt64(MemorySwitch.ownAddress.bits), "from our address")
+    try hold(source == number(MemorySwitch.ownAddress), "from our address")
     try hold(outgoing[range] == inner[...], "with the frame as it was sent")
     guard port == 4789 else {
       try hold(port == UInt64(MemorySwitch.meshPort), "to the port of one kind or the other")
       return try checkMesh(destination: destination, network: UInt32(network), from)
     }
     try hold(from == .station, "endpoints reach each other without us")
-    let isKnown = (0..<2).contains { destination == UInt64(endpointAddress($0).bits) }
+    let isKnown = (0..<2).contains { destination == number(endpointAddress($0)) }
     try hold(isKnown && network == UInt64(MemorySwitch.network), "to an endpoint, in its network")
   }
 
   private func checkMesh(destination: UInt64, network: UInt32, _ from: PortKind) throws {
-    let isNeighbour = (1...2).contains { destination == UInt64(peerAddress($0).bits) }
+    let isNeighbour = (1...2).contains { destination == number(peerAddress($0)) }
     try hold(isNeighbour, "packets of the mesh go to neighbours")
     let numbers = MemorySwitch.meshShortIDs
     let (sender, receiver) = (UInt16(network & 0xFFF), UInt16(network >> 12))

@@ -17,13 +17,30 @@ enum PlainOpening: Equatable {
 
   init(_ opened: VXLANOpened, offset: Int) {
     self = .opened(
-      source: UInt64(opened.source.bits), destination: UInt64(opened.destination.bits),
+      source: UInt64(opened.source.digest), destination: UInt64(opened.destination.digest),
       port: UInt64(opened.destinationPort), network: UInt64(opened.network.bits),
       inner: offset..<offset + opened.innerLength)
   }
 
   init(frame: [UInt8]) {
     self = PlainOpening.open(frame)
+  }
+
+  /// By RFC 8200; nil unless it is a whole packet of IPv6 from an address of IPv6.
+  init?(ipv6 frame: [UInt8]) {
+    guard frame.count >= 54, plain(frame, 12, 2) == 0x86DD, frame[14] / 16 == 6,
+      plain(frame, 22, 8) != 0 || plain(frame, 30, 4) != 0xFFFF,
+      54 + Int(plain(frame, 18, 2)) <= frame.count,
+      let source = UnderlayAddress(bytes: frame[22..<38]),
+      let destination = UnderlayAddress(bytes: frame[38..<54])
+    else { return nil }
+    guard frame[20] == 17 else {
+      self = .rejected(frame[20] == 44 ? .fragment : .notUDP)
+      return
+    }
+    self = PlainOpening.open(
+      frame, udp: 54, room: Int(plain(frame, 18, 2)), source: UInt64(source.digest),
+      destination: UInt64(destination.digest))
   }
 
   private static func open(_ frame: [UInt8]) -> PlainOpening {
@@ -43,8 +60,14 @@ enum PlainOpening: Equatable {
     // More fragments, or an offset; the reserved bit and don't-fragment say nothing.
     guard fragment % 0x4000 == 0 else { return .rejected(.fragment) }
     guard frame[23] == 17 else { return .rejected(.notUDP) }
-    let udp = 14 + 4 * words
-    let room = packetLength - 4 * words
+    return open(
+      frame, udp: 14 + 4 * words, room: packetLength - 4 * words, source: plain(frame, 26, 4),
+      destination: plain(frame, 30, 4))
+  }
+
+  private static func open(
+    _ frame: [UInt8], udp: Int, room: Int, source: UInt64, destination: UInt64
+  ) -> PlainOpening {
     guard room >= 8 else { return .rejected(.truncated) }
     let datagramLength = Int(plain(frame, udp + 4, 2))
     guard datagramLength >= 8, datagramLength <= room else { return .rejected(.badUDPLength) }
@@ -52,8 +75,8 @@ enum PlainOpening: Equatable {
     guard payloadLength >= 8, frame[udp + 8] / 8 % 2 == 1 else { return .rejected(.noVXLANFlag) }
     guard payloadLength >= 8 + 14 else { return .rejected(.innerTooShort) }
     return .opened(
-      source: plain(frame, 26, 4), destination: plain(frame, 30, 4),
-      port: plain(frame, udp + 2, 2), network: plain(frame, udp + 12, 3),
+      source: source, destination: destination, port: plain(frame, udp + 2, 2),
+      network: plain(frame, udp + 12, 3),
       inner: udp + 16..<udp + 8 + payloadLength)
   }
 }

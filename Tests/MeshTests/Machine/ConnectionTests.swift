@@ -223,7 +223,7 @@ import Testing
   @Test(arguments: [(true, true), (true, false), (false, false)])
   func framesAreClearOnlyOverPathsThatBothEndsTrust(one: Bool, other: Bool) throws {
     var network = MachineNetwork(seed: 11)
-    let subnet = try #require(IPv4Prefix("10.0.0.0/24"))
+    let subnet = try #require(UnderlayPrefix("10.0.0.0/24"))
     network.add(1, password: "secret") { $0.trustedSubnets = one ? [subnet] : [] }
     network.add(2, password: "secret") { $0.trustedSubnets = other ? [subnet] : [] }
     network.connect(1, to: 2)

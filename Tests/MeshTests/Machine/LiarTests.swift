@@ -69,7 +69,8 @@ import Testing
       connections.append(
         PeerDescription.Connection(
           peer: peer(UInt64(number) + 1000),
-          address: SocketAddress(IPv4Address(bits: 0x0B00_0001 + number), port: 1).description,
+          address: UnderlaySocketAddress(UnderlayAddress(bits: 0x0B00_0001 + number), port: 1)
+            .description,
           isOutbound: true, isEstablished: true))
     }
     var invented = [described(MachineNetwork.name(2), uid: 2, version: 1)]

@@ -32,7 +32,7 @@ struct MachineBench {
   private(set) var players: [SessionIdentifier: Player] = [:]
   private(set) var notes: [MeshNote] = []
   private(set) var probes: [OverlayProbe] = []
-  private(set) var dials: [(link: SessionIdentifier, address: SocketAddress)] = []
+  private(set) var dials: [(link: SessionIdentifier, address: UnderlaySocketAddress)] = []
   private(set) var closed: Set<SessionIdentifier> = []
   private(set) var forgotten: [PeerName] = []
   /// The owner of a channel; nil: nobody owns one.
@@ -121,7 +121,7 @@ struct MachineBench {
 
   /// A player answers what the machine dialled.
   mutating func answer(
-    _ number: UInt8, _ dial: (link: SessionIdentifier, address: SocketAddress)
+    _ number: UInt8, _ dial: (link: SessionIdentifier, address: UnderlaySocketAddress)
   ) {
     play(number, on: dial.link, isOutbound: false)
     let local = MachineNetwork.address(1, port: 40_000)

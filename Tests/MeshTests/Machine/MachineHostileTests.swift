@@ -26,8 +26,8 @@ import Testing
 
   private func input(_ links: [SessionIdentifier], _ random: inout SeededGenerator) -> MeshInput {
     let link = links[random.number(below: links.count)]
-    let address = SocketAddress(
-      IPv4Address(bits: UInt32(truncatingIfNeeded: random.next())),
+    let address = UnderlaySocketAddress(
+      UnderlayAddress(bits: UInt32(truncatingIfNeeded: random.next())),
       port: UInt16(truncatingIfNeeded: random.next()))
     let header = Array("weave\u{1}\u{2}".utf8)
     switch random.number(below: 13) {
@@ -54,7 +54,7 @@ import Testing
   }
 
   private func special(
-    from source: SocketAddress, _ random: inout SeededGenerator
+    from source: UnderlaySocketAddress, _ random: inout SeededGenerator
   ) -> OverlaySpecial {
     let contents: [OverlaySpecial.Content] = [
       .heartbeat(connectionUID: random.next(), announcedLength: 1390), .fragmentationTest,

@@ -23,7 +23,7 @@ struct MachineNetwork {
     var readings: [(at: MeshInstant, forwarding: MeshForwarding)] = []
     /// When it has all keys of it.
     var keysReadAt = MeshInstant(nanoseconds: 0)
-    var dials: [(at: MeshInstant, address: SocketAddress)] = []
+    var dials: [(at: MeshInstant, address: UnderlaySocketAddress)] = []
     /// Counts starts; what is on its way to an earlier one is lost.
     var incarnation = 0
     var isUp = true
@@ -31,7 +31,7 @@ struct MachineNetwork {
 
   private enum Event {
     case input(host: UInt8, incarnation: Int, MeshInput)
-    case dial(host: UInt8, incarnation: Int, SessionIdentifier, SocketAddress)
+    case dial(host: UInt8, incarnation: Int, SessionIdentifier, UnderlaySocketAddress)
   }
 
   static let latency = Duration.milliseconds(1)
@@ -60,8 +60,8 @@ struct MachineNetwork {
     PeerName(bits: 0x0200_0000_0000 + UInt64(number))
   }
 
-  static func address(_ number: UInt8, port: UInt16 = 6783) -> SocketAddress {
-    SocketAddress(IPv4Address(bits: 0x0A00_0000 + UInt32(number)), port: port)
+  static func address(_ number: UInt8, port: UInt16 = 6783) -> UnderlaySocketAddress {
+    UnderlaySocketAddress(UnderlayAddress(bits: 0x0A00_0000 + UInt32(number)), port: port)
   }
 
   static func target(_ number: UInt8, hasPort: Bool = false) -> MeshTarget {
@@ -269,8 +269,9 @@ struct MachineNetwork {
     }
   }
 
-  private mutating func answer(_ number: UInt8, _ link: SessionIdentifier, _ address: SocketAddress)
-  {
+  private mutating func answer(
+    _ number: UInt8, _ link: SessionIdentifier, _ address: UnderlaySocketAddress
+  ) {
     let other = hosts.first { $0.value.isUp && listens($0.key, at: address) }?.key
     guard let other, !cuts.contains([number, other].sorted()) else {
       let isThere = other == nil
@@ -289,7 +290,7 @@ struct MachineNetwork {
     tell(number, .dialed(link, remote: address, local: dialler), after: Self.latency)
   }
 
-  private func listens(_ number: UInt8, at address: SocketAddress) -> Bool {
+  private func listens(_ number: UInt8, at address: UnderlaySocketAddress) -> Bool {
     Self.address(number, port: hosts[number]?.options.port ?? 0) == address
   }
 
@@ -317,7 +318,7 @@ struct MachineNetwork {
     }
     guard !blockedOverlays.contains(probe.overlay), let port = link?.localPort,
       let other = hosts.first(where: {
-        Self.address($0.key) == SocketAddress(remote.address, port: 6783)
+        Self.address($0.key) == UnderlaySocketAddress(remote.address, port: 6783)
       })?.key,
       remote.port == (probe.overlay == .fastdp ? port : hosts[other]?.options.port),
       !cuts.contains([number, other].sorted()), !deafHosts.contains(other),

@@ -100,7 +100,7 @@ import Testing
 
   @Test func messagesAreReadAsTheyWereWritten() {
     let message = NamesakeMessage(
-      .kept, uid: 0x0102_0304_0506_0708, address: IPv4Address(bits: 0xC000_0203), nickname: "b")
+      .kept, uid: 0x0102_0304_0506_0708, address: UnderlayAddress(bits: 0xC000_0203), nickname: "b")
     #expect(message.payload == [3, 1, 2, 3, 4, 5, 6, 7, 8, 0xC0, 0, 2, 3, 0x62])
     #expect(NamesakeMessage(message.payload) == message)
     for length in 0..<13 { #expect(NamesakeMessage(Array(message.payload.prefix(length))) == nil) }

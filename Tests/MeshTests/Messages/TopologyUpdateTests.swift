@@ -18,6 +18,18 @@ import Testing
     PeerDescription(
       name: b, nickname: "hostB", uid: 0x99, version: 2, shortID: ShortID(0x123), connections: []),
   ])
+
+  @Test func addressOfIPv6IsLeftOutForThoseWhoCannotReadIt() {
+    var update = Self.example
+    #expect(update.withoutIPv6 == update)
+    update.peers[0].connections[0].address = "[2001:db8::2]:6783"
+    update.peers[0].connections[0].isOutbound = true
+    #expect(
+      update.withoutIPv6.peers[0].connections == [
+        .init(peer: Self.b, address: "", isOutbound: false, isEstablished: true)
+      ])
+  }
+
   private static let summaryDefinition = hexadecimal(
     """
     62 ff830301010b7065657253756d6d61727901ff8400010601084e616d6542797465010a0001084e69636b4e616d65

@@ -26,7 +26,7 @@ import Testing
       let link = try #require(overlay.fastdpLink)
       let remote = (isOutbound ? dialledAddress : diallerAddress).address
       #expect(link.localPort == expected)
-      #expect(link.remote == SocketAddress(remote, port: expected))
+      #expect(link.remote == UnderlaySocketAddress(remote, port: expected))
       #expect(overlay.sleeveLink?.localPort == 9000)
     }
     let last = try confirmed { $0.remoteAddress.port = 65_535 }
@@ -90,11 +90,12 @@ import Testing
   @Test func changedAddressIsFollowedOnceASecond() throws {
     var overlay = try confirmed()
     for number in 0..<10 {
-      let source = SocketAddress(IPv4Address(bits: UInt32(0x0A00_0000 + number)), port: 1000)
+      let source = UnderlaySocketAddress(
+        UnderlayAddress(bits: UInt32(0x0A00_0000 + number)), port: 1000)
       let beat = heartbeat(.fastdp, fromDialler: false, source: source)
       _ = overlay.receive(beat, now: moment(.milliseconds(10 * number)))
     }
-    let first = SocketAddress(IPv4Address(bits: 0x0A00_0000), port: 6784)
+    let first = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A00_0000), port: 6784)
     #expect(overlay.fastdpLink?.remote == first)
     #expect(overlay.counts.unfollowedAddresses == 9)
     let beat = heartbeat(.fastdp, fromDialler: false)

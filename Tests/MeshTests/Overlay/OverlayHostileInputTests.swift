@@ -15,8 +15,8 @@ import Testing
       .damagedFragmentationTest, .lengthTest,
     ]
     let lengths = [0, 13, 14, 22, 700, 1400, 60_001, 65_535, .max, .min]
-    let source = SocketAddress(
-      IPv4Address(bits: 0x0A63_0001 + UInt32(random.number(below: 3))),
+    let source = UnderlaySocketAddress(
+      UnderlayAddress(bits: 0x0A63_0001 + UInt32(random.number(below: 3))),
       port: UInt16(random.number(below: 65_536)))
     return OverlaySpecial(
       overlay: random.number(below: 2) == 0 ? .fastdp : .sleeve,

@@ -9,8 +9,8 @@ import Testing
 /// The peer that is dialled, at 10.99.0.1, and the one that dials, at 10.99.0.2.
 let dialled = PeerName(bits: 0x0200_0000_000A)
 let dialler = PeerName(bits: 0x0200_0000_000B)
-let dialledAddress = SocketAddress(IPv4Address(bits: 0x0A63_0001), port: 6783)
-let diallerAddress = SocketAddress(IPv4Address(bits: 0x0A63_0002), port: 6783)
+let dialledAddress = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A63_0001), port: 6783)
+let diallerAddress = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A63_0002), port: 6783)
 let testUID: UInt64 = 0x1122_3344_5566_7788
 
 /// The key 00 01 … 1f, which vectors made with Weave's code have.
@@ -18,7 +18,7 @@ let testKey = SessionKey(bytes: Array(0..<32))
 
 /// One end's view of the connection; who dials has a TCP port of its own.
 func overlayOptions(isOutbound: Bool, key: SessionKey? = nil) -> OverlaySwitch.Options {
-  let session = SocketAddress(diallerAddress.address, port: 41_234)
+  let session = UnderlaySocketAddress(diallerAddress.address, port: 41_234)
   return OverlaySwitch.Options(
     own: isOutbound ? dialler : dialled, remote: isOutbound ? dialled : dialler,
     connectionUID: testUID, isOutbound: isOutbound,
@@ -42,7 +42,7 @@ func moment(_ duration: Duration) -> MeshInstant {
 /// A special frame that one of the two ends hears of the other.
 func special(
   _ overlay: OverlayKind, fromDialler: Bool, _ content: OverlaySpecial.Content, length: Int = 22,
-  source: SocketAddress? = nil
+  source: UnderlaySocketAddress? = nil
 ) -> OverlaySpecial {
   OverlaySpecial(
     overlay: overlay, peer: fromDialler ? dialler : dialled,
@@ -53,7 +53,7 @@ func special(
 /// A heartbeat that one of the two ends hears of the other.
 func heartbeat(
   _ overlay: OverlayKind = .sleeve, fromDialler: Bool, _ connectionUID: UInt64 = testUID,
-  source: SocketAddress? = nil
+  source: UnderlaySocketAddress? = nil
 ) -> OverlaySpecial {
   let length = overlay == .fastdp ? 1390 : 22
   return special(
@@ -82,7 +82,7 @@ extension OverlayProbe {
   private var sealedOverhead: Int { 20 + 16 + 8 + 8 + 2 + (-(18 + frameLength) & 3) + 16 }
 
   /// What the other end hears of it.
-  func heard(from peer: PeerName, at source: SocketAddress) -> OverlaySpecial {
+  func heard(from peer: PeerName, at source: UnderlaySocketAddress) -> OverlaySpecial {
     let content: OverlaySpecial.Content =
       if let connectionUID {
         .heartbeat(

@@ -150,8 +150,8 @@ import Testing
 
   @Test func translatedAddressMayMove() throws {
     var pair = try OverlayPair()
-    let first = try #require(SocketAddress("203.0.113.7:40000"))
-    let second = try #require(SocketAddress("203.0.113.7:50000"))
+    let first = try #require(UnderlaySocketAddress("203.0.113.7:40000"))
+    let second = try #require(UnderlaySocketAddress("203.0.113.7:50000"))
     pair.diallerSeenAt = first
     pair.confirmBoth()
     pair.run(until: .seconds(15))

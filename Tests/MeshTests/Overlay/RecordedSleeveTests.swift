@@ -47,7 +47,8 @@ private func specials(
       }
     found.append(
       OverlaySpecial(
-        overlay: .sleeve, peer: isFromDialler ? dialler : dialled, source: datagram.source,
+        overlay: .sleeve, peer: isFromDialler ? dialler : dialled,
+        source: .init(datagram.source.address, port: datagram.source.port),
         frameLength: frame.count, content: content))
   }
   let isMalformed = cursor.isMalformed

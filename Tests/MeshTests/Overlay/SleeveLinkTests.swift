@@ -116,7 +116,7 @@ private func test(_ content: OverlaySpecial.Content, length: Int) -> OverlaySpec
   @Test func changedAddressIsFollowedOnceASecond() throws {
     var overlay = try confirmed()
     for port: UInt16 in 1000..<1011 {
-      let source = SocketAddress(diallerAddress.address, port: port)
+      let source = UnderlaySocketAddress(diallerAddress.address, port: port)
       _ = overlay.receive(heartbeat(fromDialler: true, source: source), now: moment(.seconds(1)))
     }
     #expect(overlay.sleeveLink?.remote?.port == 1001)

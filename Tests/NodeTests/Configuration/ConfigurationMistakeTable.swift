@@ -121,7 +121,7 @@ let mistakeTable: [(String, [String])] = [
   ),
   (
     good(vtep("192.0.2.256", 1)),
-    ["4: vtep.address: \"192.0.2.256\" is not an IPv4 address; \(address)"]
+    ["4: vtep.address: \"192.0.2.256\" is not an IP address; \(address)"]
   ),
   (
     good(vtep("127.0.0.1", 1)),
@@ -180,7 +180,7 @@ private let cores =
 private let socket = "accepted: an absolute path of at most 90 bytes"
 private let faultInterface =
   "accepted: the interface of [underlay], \"weft0\" or \"containers\""
-private let address = "accepted: an IPv4 address of one host like \"192.0.2.1\""
+private let address = "accepted: an address of one host like \"192.0.2.1\" or \"2001:db8::1\""
 
 /// A good file of two lines, and what follows it.
 private func good(_ rest: String) -> String { "[underlay]\ninterface = \"eth0\"\n\(rest)" }

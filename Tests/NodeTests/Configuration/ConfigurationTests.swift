@@ -7,6 +7,7 @@ import Inet
 import Logging
 import Reports
 import Sealing
+import TestSupport
 import Testing
 
 @testable import Node
@@ -44,12 +45,12 @@ import Testing
       configuration.mesh
         == .init(
           name: PeerName(bits: 0x0200_0000_000A), nickname: "left", port: 6780,
-          listenAddress: IPv4Address(bits: 0xC000_0201),
+          listenAddress: UnderlayAddress(bits: 0xC000_0201),
           peers: ["host-b", "192.0.2.3:6784"].compactMap { PeerTarget($0) },
           passwordFile: "/etc/weft/password",
           acceptedPasswordFiles: ["/etc/weft/new", "/etc/weft/old"], cipher: .chacha20poly1305,
           rekeySeconds: 600, hasDiscovery: false, connectionCountMax: 50,
-          trustedSubnets: ["10.0.0.0/8", "192.0.2.0/24"].compactMap { IPv4Prefix($0) },
+          trustedSubnets: ["10.0.0.0/8", "192.0.2.0/24"].compactMap { UnderlayPrefix($0) },
           password: nil))
     #expect(
       configuration.addresses
@@ -60,8 +61,9 @@ import Testing
     #expect(configuration.storePath == "/var/lib/other.db")
     #expect(
       configuration.vteps == [
-        .init(address: IPv4Address(bits: 0xC000_0202), vni: VirtualNetwork(bits: 42), port: 4789),
-        .init(address: IPv4Address(bits: 0xC000_0203), vni: VirtualNetwork(bits: 43), port: 99),
+        .init(
+          address: UnderlayAddress(bits: 0xC000_0202), vni: VirtualNetwork(bits: 42), port: 4789),
+        .init(address: UnderlayAddress(bits: 0xC000_0203), vni: VirtualNetwork(bits: 43), port: 99),
       ])
     #expect(
       configuration.faults == [

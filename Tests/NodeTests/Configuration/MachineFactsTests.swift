@@ -79,7 +79,7 @@ import Testing
     let booting = MachineFacts(cores: [0], interfaces: ["wan"])
     let told = try remarks(interface, on: booting, waits: waits)
     #expect(told.count == 1)
-    #expect(told.first?.contains("\"wan\" has no IPv4 address yet") == true, "\(told)")
+    #expect(told.first?.contains("\"wan\" has no address yet") == true, "\(told)")
     #expect(try remarks(interface, on: machine, waits: waits) == [])
   }
 
@@ -203,7 +203,7 @@ import Testing
     #expect(
       mistakes(in: text, against: machine) == [
         "x.toml:8: vtep.address: 198.51.100.1 is this host's own address, on eth0; "
-          + "accepted: an IPv4 address of one host like \"192.0.2.1\""
+          + "accepted: an address of one host like \"192.0.2.1\" or \"2001:db8::1\""
       ])
   }
 }

@@ -20,7 +20,7 @@ import Testing
     let configuration = try Configuration.parse(text: bare + "[mesh]\n", file: "x.toml")
     let options = try #require(configuration.meshOptions(hostName: "hosta"))
     #expect(options.name == nil && options.nickname == "hosta" && options.port == 6783)
-    #expect(options.listenAddress.bits == 0 && options.targets.isEmpty)
+    #expect(options.listenAddress == .any && options.targets.isEmpty)
     #expect(options.password == nil && options.hasDiscovery)
     #expect(options.connectionCountMax == 500 && options.trustedSubnets.isEmpty)
     #expect(options.acceptedPasswords.isEmpty && options.ciphers == nil)
@@ -60,8 +60,8 @@ import Testing
     }
     #expect(
       mistakes(in: bare + "[mesh]\nlisten = \"192.0.2.9\"\n", against: machine) == [
-        "x.toml:4: mesh.listen: 192.0.2.9 is not an address of this host; accepted: an IPv4 "
-          + "address of this host like \"192.0.2.1\", or \"0.0.0.0\""
+        "x.toml:4: mesh.listen: 192.0.2.9 is not an address of this host; accepted: an "
+          + "address of this host like \"192.0.2.1\" or \"2001:db8::1\", or \"0.0.0.0\""
       ])
   }
 

@@ -209,7 +209,9 @@ final class PlayedEngine: IdleEngine, @unchecked Sendable {
     return []
   }
 
-  func setOverlayAddresses(_ addresses: [SocketAddress], port: PortIndex) throws(EngineFailure) {
+  func setOverlayAddresses(
+    _ addresses: [UnderlaySocketAddress], port: PortIndex
+  ) throws(EngineFailure) {
     overlayPorts = Set(addresses.map(\.port))
   }
 

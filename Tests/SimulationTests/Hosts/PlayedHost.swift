@@ -35,7 +35,7 @@ final class PlayedHost: IdleHost, @unchecked Sendable {
   private var ownPair: HostPair?
   private var lastIndex: Int32 = 4
   /// Hosts whose hardware addresses were asked for.
-  private var asked: Set<IPv4Address> = []
+  private var asked: Set<UnderlayAddress> = []
   /// Has a container tell everybody where it is.
   private let announce: (Int) -> Void
 
@@ -52,8 +52,8 @@ final class PlayedHost: IdleHost, @unchecked Sendable {
   static func path(of container: Int) -> String { "/run/netns/c\(container)" }
 
   /// The hardware address of the host with an address.
-  private static func mac(of address: IPv4Address) -> MACAddress {
-    MACAddress(bits: 0x0200_0000_0000 | UInt64(address.bits))
+  private static func mac(of address: UnderlayAddress) -> MACAddress {
+    MACAddress(bits: 0x0200_0000_0000 | UInt64(address.digest))
   }
 
   private var underlay: PlayedInterface {
@@ -185,13 +185,13 @@ final class PlayedHost: IdleHost, @unchecked Sendable {
 
   /// The first question for a host has no answer yet, as with ARP.
   func nextHop(
-    for address: IPv4Address, through index: InterfaceIndex
+    for address: UnderlayAddress, through index: InterfaceIndex
   ) throws(HostNetworkError) -> NextHopState {
     guard !asked.insert(address).inserted else { return .unresolved(.asking(address)) }
     return .resolved(
       NextHop(
-        interface: index, sourceAddress: self.address.address,
-        sourceMAC: Self.mac(of: self.address.address), neighbour: address,
+        interface: index, sourceAddress: UnderlayAddress(self.address.address),
+        sourceMAC: Self.mac(of: .init(self.address.address)), neighbour: address,
         destinationMAC: Self.mac(of: address), mtu: 1500))
   }
 

@@ -41,7 +41,7 @@ final class PlayedTransport: MeshTransport, @unchecked Sendable {
     DaemonEnd(machine: machine, incarnation: incarnation, session: session)
   }
 
-  func dial(_ session: SessionIdentifier, _ remote: SocketAddress) {
+  func dial(_ session: SessionIdentifier, _ remote: UnderlaySocketAddress) {
     world.dial(remote, end(session))
   }
   func send(_ bytes: [UInt8], on session: SessionIdentifier) { world.send(bytes, end(session)) }
@@ -57,15 +57,15 @@ extension HostWorld {
     machines[end.machine].daemon != nil && machines[end.machine].incarnation == end.incarnation
   }
 
-  fileprivate func dial(_ remote: SocketAddress, _ end: DaemonEnd) {
+  fileprivate func dial(_ remote: UnderlaySocketAddress, _ end: DaemonEnd) {
     sessions.dialling.insert(end)
     after(wire.delay(&random)) { $0.answer(remote, end) }
   }
 
   /// What becomes of a dial when it reaches the other host, or nobody.
-  private func answer(_ remote: SocketAddress, _ end: DaemonEnd) {
+  private func answer(_ remote: UnderlaySocketAddress, _ end: DaemonEnd) {
     guard isAlive(end), sessions.dialling.contains(end) else { return }
-    guard let other = machines.first(where: { $0.address == remote.address }), !other.isDark,
+    guard let other = machines.first(where: { $0.address == remote.address.ipv4 }), !other.isDark,
       other.side == machines[end.machine].side
     else {
       return failDial(end, "timed out", after: .seconds(10))
@@ -80,7 +80,7 @@ extension HostWorld {
       session: SessionIdentifier(1 << 63 | sessions.acceptedCount))
     sessions.others[end] = accepted
     sessions.others[accepted] = end
-    let local = SocketAddress(
+    let local = UnderlaySocketAddress(
       machines[end.machine].address, port: 30_000 + UInt16(sessions.acceptedCount % 30_000))
     arrive(.accepted(accepted.session, remote: local, local: remote), at: accepted)
     arrive(.dialed(end.session, remote: remote, local: local), at: end)

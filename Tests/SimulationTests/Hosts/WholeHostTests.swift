@@ -15,7 +15,7 @@ import Testing
         guard areConfigured else { return }
         options.endpoints = [
           ControlPlane.Options.Endpoint(
-            address: HostWorld.address(other), network: VirtualNetwork(bits: 42), port: 4789)
+            address: .init(HostWorld.address(other)), network: VirtualNetwork(bits: 42), port: 4789)
         ]
       }
     }

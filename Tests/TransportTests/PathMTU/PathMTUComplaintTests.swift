@@ -28,8 +28,23 @@ import Wire
     #expect(changed { $0.quotedPayload = 520 } == expected)
   }
 
+  @Test func packetTooBigIsReadUnlessItIsCutOrBelow1280() {
+    let datagram = FrameBuilder().udp(
+      sourcePort: 50_000, destinationPort: 6784, payload: [UInt8](repeating: 0, count: 1400))
+    let quote = [UInt8](overIPv6(datagram)[14..<62])
+    let destination = UnderlaySocketAddress(
+      UnderlayAddress(standingFor: FrameBuilder().destination), port: 6784)
+    for pathMTU in [1279, 1280, 1447, 1448] {
+      let message: [UInt8] = [2, 0, 0, 0] + octets(UInt32(pathMTU)) + quote
+      let expected = PathMTUComplaint(destination: destination, pathMTU: pathMTU)
+      let found = PathMTUComplaint(packet: message, ports: Self.ports)
+      #expect(found == (1280..<1448 ~= pathMTU ? expected : nil))
+      #expect(PathMTUComplaint(packet: Array(message.dropLast()), ports: Self.ports) == nil)
+    }
+  }
+
   @Test func eitherPortOfTheDatagramMayBeOurs() {
-    let other = SocketAddress(IPv4Address(bits: 0x0A4D_0102), port: 9999)
+    let other = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A4D_0102), port: 9999)
     #expect(changed { $0.destination = other } == nil)
     let found = changed {
       $0.destination = other
@@ -51,7 +66,7 @@ import Wire
       ("another type", { $0.type = 11 }), ("another code", { $0.code = 3 }),
       ("a wrong checksum", { $0.spoilsChecksum = true }),
       ("not ICMP", { $0.outerProtocol = 17 }), ("a fragment", { $0.outerFlags = 0x2000 }),
-      ("somebody else's datagram", { $0.receiver = IPv4Address(bits: 0x0A4D_0009) }),
+      ("somebody else's datagram", { $0.receiver = UnderlayAddress(bits: 0x0A4D_0009) }),
       ("TCP", { $0.quotedProtocol = 6 }), ("IPv6", { $0.quotedVersion = 6 }),
       ("it might have been fragmented", { $0.flags = 0 }),
       ("a first fragment", { $0.flags = 0x6000 }), ("a later fragment", { $0.flags = 0x4001 }),
@@ -59,12 +74,13 @@ import Wire
       ("a long UDP length", { $0.udpLength = 1481 }),
       (
         "a multicast destination",
-        { $0.destination = SocketAddress(.init(bits: 0xE000_0001), port: 6784) }
+        { $0.destination = UnderlaySocketAddress(UnderlayAddress(bits: 0xE000_0001), port: 6784) }
       ),
       (
         "port 0",
         {
-          $0.destination = SocketAddress($0.destination.address, port: 0); $0.source.port = 6783
+          $0.destination = UnderlaySocketAddress($0.destination.address, port: 0);
+          $0.source.port = 6783
         }
       ),
     ]

@@ -44,8 +44,8 @@ extension SocketTests {
       }
     }
 
-    private func far(_ port: UInt16) throws -> SocketAddress {
-      SocketAddress(try #require(IPv4Address(Hosts.far)), port: port)
+    private func far(_ port: UInt16) throws -> UnderlaySocketAddress {
+      UnderlaySocketAddress(try #require(UnderlayAddress(Hosts.far)), port: port)
     }
 
     @Test func routersComplaintIsReported() throws {

@@ -17,7 +17,7 @@ final class ProbeSocket: Sendable {
     guard descriptor >= 0 else { throw Refusal(errno: errno) }
     var mode = IP_PMTUDISC_PROBE
     let length = socklen_t(MemoryLayout<Int32>.size)
-    let local = SocketAddress(IPv4Address(bits: 0), port: port)
+    let local = UnderlaySocketAddress(UnderlayAddress.any, port: port)
     guard unsafe setsockopt(descriptor, Int32(IPPROTO_IP), IP_MTU_DISCOVER, &mode, length) == 0,
       unsafe Self.with(local, { unsafe bind(descriptor, $0, $1) }) == 0
     else { throw Refusal(errno: errno) }
@@ -27,7 +27,7 @@ final class ProbeSocket: Sendable {
 
   /// Sends a datagram, of 28 bytes more with its headers; gives whether the kernel took it.
   @discardableResult
-  func send(_ length: Int, to remote: SocketAddress) -> Bool {
+  func send(_ length: Int, to remote: UnderlaySocketAddress) -> Bool {
     let bytes = [UInt8](repeating: 7, count: length)
     return unsafe bytes.withUnsafeBytes { buffer in
       unsafe Self.with(remote) { name, length in
@@ -37,12 +37,12 @@ final class ProbeSocket: Sendable {
   }
 
   private static func with<Value>(
-    _ address: SocketAddress, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Value
+    _ address: UnderlaySocketAddress, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Value
   ) -> Value {
     var name = sockaddr_in()
     name.sin_family = sa_family_t(AF_INET)
     name.sin_port = address.port.bigEndian
-    name.sin_addr.s_addr = address.address.bits.bigEndian
+    name.sin_addr.s_addr = address.address.digest.bigEndian
     return unsafe withUnsafePointer(to: name) { pointer in
       unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { pointer in
         unsafe body(pointer, socklen_t(MemoryLayout<sockaddr_in>.size))

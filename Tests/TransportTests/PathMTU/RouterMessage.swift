@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import TestSupport
 import Wire
 
 /// An ICMP message as a router sends it, and ways to get it wrong.
 struct RouterMessage {
   /// What the message is about.
-  var destination = SocketAddress(IPv4Address(bits: 0x0A4D_0102), port: 6784)
-  var source = SocketAddress(IPv4Address(bits: 0x0A4D_0001), port: 50_000)
+  var destination = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A4D_0102), port: 6784)
+  var source = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A4D_0001), port: 50_000)
   /// The address that the message itself is for.
-  var receiver = IPv4Address(bits: 0x0A4D_0001)
+  var receiver = UnderlayAddress(bits: 0x0A4D_0001)
   var pathMTU: UInt16 = 1300
   var totalLength: UInt16 = 1500
   var udpLength: UInt16?
@@ -32,7 +33,8 @@ struct RouterMessage {
     message.replaceSubrange(2..<4, with: octets(spoilsChecksum ? sum ^ 1 : sum))
     return header(
       version: 4, words: 5, length: UInt16(20 + message.count), flags: outerFlags,
-      protocolNumber: outerProtocol, source: IPv4Address(bits: 0x0A4D_0002), destination: receiver)
+      protocolNumber: outerProtocol, source: UnderlayAddress(bits: 0x0A4D_0002),
+      destination: receiver)
       + message
   }
 
@@ -49,12 +51,12 @@ struct RouterMessage {
 
   private func header(
     version: UInt8, words: UInt8, length: UInt16, flags: UInt16, protocolNumber: UInt8,
-    source: IPv4Address, destination: IPv4Address
+    source: UnderlayAddress, destination: UnderlayAddress
   ) -> [UInt8] {
     [version << 4 | words, 0] + octets(length) + [0, 1] + octets(flags) + [
       64, protocolNumber, 0, 0,
     ]
-      + octets(source.bits) + octets(destination.bits)
+      + source.bytes + destination.bytes
       + [UInt8](repeating: 1, count: max(0, Int(words) - 5) * 4)
   }
 }

@@ -3,6 +3,7 @@
 import Foundation
 import Inet
 import Mesh
+import TestSupport
 import Testing
 
 @testable import Transport
@@ -12,7 +13,7 @@ extension SocketTests {
   @Suite struct DialTests {
     private let session = SessionIdentifier(3)
 
-    private func failure(_ station: Station, _ remote: SocketAddress) -> String {
+    private func failure(_ station: Station, _ remote: UnderlaySocketAddress) -> String {
       station.transport.dial(session, remote)
       return station.record.wait { $0.ends[session] } ?? "nothing was told"
     }
@@ -20,7 +21,7 @@ extension SocketTests {
     @Test func nobodyListens() throws {
       let station = try Station()
       let port = try RawSocket().listen(backlog: 1)
-      let reason = failure(station, SocketAddress(station.address.address, port: port))
+      let reason = failure(station, UnderlaySocketAddress(station.address.address, port: port))
       #expect(reason == "connection refused: no peer listens there")
       #expect(station.transport.counts.dialsFailed == 1)
       station.wait { $0.sessions == 0 }
@@ -30,7 +31,7 @@ extension SocketTests {
       // The kernel takes one connection more than the queue's length, and lets the others wait.
       let (full, waiting) = (try RawSocket(), try RawSocket())
       let port = full.listen(backlog: 0)
-      let address = SocketAddress(IPv4Address(bits: 0x7F00_0001), port: port)
+      let address = UnderlaySocketAddress(UnderlayAddress(bits: 0x7F00_0001), port: port)
       waiting.connect(to: address)
       let station = try Station { $0.dialTimeout = .milliseconds(200) }
       #expect(failure(station, address) == "timed out: nothing answers at that address")
@@ -39,7 +40,8 @@ extension SocketTests {
 
     @Test func addressCannotBeDialled() throws {
       let station = try Station()
-      let reason = failure(station, SocketAddress(IPv4Address(bits: 0xFFFF_FFFF), port: 6783))
+      let reason = failure(
+        station, UnderlaySocketAddress(UnderlayAddress(bits: 0xFFFF_FFFF), port: 6783))
       #expect(!reason.isEmpty && reason != "nothing was told")
       station.wait { $0.sessions == 0 && $0.dialsFailed == 1 }
     }
@@ -57,7 +59,7 @@ extension SocketTests {
     @Test func dialThatIsClosedBeforeItsAnswerTellsNothing() throws {
       let (full, waiting) = (try RawSocket(), try RawSocket())
       let port = full.listen(backlog: 0)
-      let address = SocketAddress(IPv4Address(bits: 0x7F00_0001), port: port)
+      let address = UnderlaySocketAddress(UnderlayAddress(bits: 0x7F00_0001), port: port)
       waiting.connect(to: address)
       let station = try Station()
       for number in 1...10 {

@@ -9,7 +9,7 @@ import XDP
 extension OuterFrame {
   /// The association that the tests set.
   static let association = SecurityAssociation(
-    address: ours.address, identifier: 0x5EA1_0C0D)
+    address: .init(ours.address), identifier: 0x5EA1_0C0D)
 
   /// An ESP packet; its header is as long as UDP's, with the identifier where UDP has its ports.
   static func sealed(

@@ -18,7 +18,8 @@ import XDP
   }
 
   @Test func descriptionsNameAddressAndIdentifier() {
-    let association = SecurityAssociation(address: OuterFrame.ours.address, identifier: 0xBEEF)
+    let association = SecurityAssociation(
+      address: .init(OuterFrame.ours.address), identifier: 0xBEEF)
     #expect(association.description == "192.0.2.1 0x0000beef")
     let error = ProgramError.tooManySecurityAssociations(count: 8193, capacity: 8192)
     #expect(error.description.contains("at most 8192 are accepted"))
@@ -33,7 +34,7 @@ import XDP
   private func associations(_ first: UInt32, _ count: Int) -> Set<SecurityAssociation> {
     Set(
       (0..<UInt32(count)).map {
-        SecurityAssociation(address: OuterFrame.ours.address, identifier: first &+ $0)
+        SecurityAssociation(address: .init(OuterFrame.ours.address), identifier: first &+ $0)
       })
   }
 
@@ -42,7 +43,8 @@ import XDP
     let all = associations(1, capacity)
     let others = associations(.max - UInt32(capacity), capacity)
     let mixed = associations(5000, capacity)
-    let elsewhere = SecurityAssociation(address: OuterFrame.ours.address.neighbour, identifier: 1)
+    let elsewhere = SecurityAssociation(
+      address: .init(OuterFrame.ours.address.neighbour), identifier: 1)
     for wanted in [[elsewhere], all, others, all, mixed, [], associations(7, 3), []] {
       try program.setSecurityAssociations(wanted)
       #expect(try program.securityAssociations() == wanted)
@@ -139,13 +141,14 @@ private final class AssociationChain: Sendable {
 
   /// The association of a step that is looked at.
   func association(_ step: UInt32) -> SecurityAssociation {
-    SecurityAssociation(address: OuterFrame.ours.address, identifier: step << 16)
+    SecurityAssociation(address: .init(OuterFrame.ours.address), identifier: step << 16)
   }
 
   /// Sets a step's association and a hundred others, none of which is in any other step.
   func set(_ step: UInt32) throws {
     let others = (1...100).map {
-      SecurityAssociation(address: OuterFrame.ours.address, identifier: step << 16 | UInt32($0))
+      SecurityAssociation(
+        address: .init(OuterFrame.ours.address), identifier: step << 16 | UInt32($0))
     }
     try program.setSecurityAssociations(Set(others + [association(step)]))
   }

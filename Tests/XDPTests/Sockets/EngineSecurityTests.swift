@@ -28,7 +28,8 @@ struct EngineSecurityTests {
     PortRequest(
       port: port, kind: kind, interface: "left", interfaceIndex: try interfaceIndex("left"),
       queues: QueueCounts(receive: 1, transmit: 1), frameLengthMax: 1514,
-      overlayAddresses: [OuterFrame.ours], securityAssociations: associations)
+      overlayAddresses: [.init(OuterFrame.ours.address, port: OuterFrame.ours.port)],
+      securityAssociations: associations)
   }
 
   private func received(_ engine: Engine) -> UInt64 {
@@ -105,7 +106,7 @@ struct EngineSecurityTests {
       #expect(throws: refusal, "a station's port") { try change([OuterFrame.association]) }
       #expect(engine.closePort(port) == [])
       try engine.openSockets(
-        SocketPortRequest(port: port, address: IPv4Address(bits: 0), udpPorts: [6783]))
+        SocketPortRequest(port: port, address: .any, udpPorts: [6783]))
       #expect(throws: refusal, "a port of sockets") { try change([]) }
       #expect(engine.closePort(port) == [])
       #expect(throws: refusal, "a closed port") { try change([]) }
@@ -124,7 +125,7 @@ struct EngineSecurityTests {
       let capacity = XDPProgram.securityAssociationCapacity
       let tooMany = Set(
         (0...UInt32(capacity)).map {
-          SecurityAssociation(address: OuterFrame.ours.address, identifier: $0)
+          SecurityAssociation(address: .init(OuterFrame.ours.address), identifier: $0)
         })
       let refusal = EngineFailure.program(
         .tooManySecurityAssociations(count: capacity + 1, capacity: capacity))

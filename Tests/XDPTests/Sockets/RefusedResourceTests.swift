@@ -4,6 +4,7 @@ import Forwarding
 import Glibc
 import Inet
 import Tables
+import TestSupport
 import Testing
 import XDP
 
@@ -132,7 +133,7 @@ private func openEverything(_ snapshot: SnapshotMemory, _ index: UInt32) -> Engi
     }
     try engine.openSockets(
       SocketPortRequest(
-        port: PortIndex(2), address: IPv4Address(bits: 0x7F00_0001), udpPorts: [4789, 6784]))
+        port: PortIndex(2), address: UnderlayAddress(bits: 0x7F00_0001), udpPorts: [4789, 6784]))
     return nil
   } catch {
     return error

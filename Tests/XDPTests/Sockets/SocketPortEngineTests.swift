@@ -27,7 +27,7 @@ struct SocketPortEngineTests {
   }
 
   private func request(_ udpPorts: [UInt16]) -> SocketPortRequest {
-    SocketPortRequest(port: port, address: IPv4Address(bits: 0), udpPorts: udpPorts)
+    SocketPortRequest(port: port, address: UnderlayAddress.any, udpPorts: udpPorts)
   }
 
   private func received(_ engine: Engine) -> UInt64 {
@@ -94,7 +94,7 @@ struct SocketPortEngineTests {
         try engine.removeUDPPort(7784, port: port)
         try engine.removeUDPPort(6783, port: port)
         #expect(engine.status(of: port)?.reason == "UDP port 6783 of 0.0.0.0")
-        try UDPQueueOwner.requireFree(7784, IPv4Address(bits: 0))
+        try UDPQueueOwner.requireFree(7784, UnderlayAddress.any)
       }
       let other = try PlainSocket(udpPort: 7784)
       #expect(throws: EngineFailure.self) { try engine.addUDPPort(other.udpPort, port: port) }
@@ -141,7 +141,7 @@ struct SocketPortEngineTests {
           try engine.openSockets(request([6783, other.udpPort]))
         }
         #expect(engine.status(of: port) == nil)
-        try UDPQueueOwner.requireFree(6783, IPv4Address(bits: 0))
+        try UDPQueueOwner.requireFree(6783, UnderlayAddress.any)
       }
       try engine.openSockets(request([6783, 6784]))
     }

@@ -30,7 +30,8 @@ struct WithoutPiecesTests {
     PortRequest(
       port: underlay, kind: .underlay, interface: "left",
       interfaceIndex: try interfaceIndex("left"), queues: QueueCounts(receive: 1, transmit: 1),
-      frameLengthMax: 9014, overlayAddresses: [OuterFrame.ours])
+      frameLengthMax: 9014,
+      overlayAddresses: [.init(OuterFrame.ours.address, port: OuterFrame.ours.port)])
   }
 
   private func received(_ engine: Engine, _ port: PortIndex) -> UInt64 {
@@ -49,7 +50,7 @@ struct WithoutPiecesTests {
       try engine.openPort(try request())
       try engine.openSockets(
         SocketPortRequest(
-          port: sockets, address: IPv4Address(bits: 0), udpPorts: [OuterFrame.ours.port]))
+          port: sockets, address: .any, udpPorts: [OuterFrame.ours.port]))
       let sender = try FrameSender("right")
       let lengths = [60, 3518, 3519, 3520, 3521, 3839, 3840, 3841, 9014]
       for length in lengths {

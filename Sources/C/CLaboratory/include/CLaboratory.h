@@ -18,13 +18,15 @@ int claboratory_set_feature(int interface_index, uint32_t command, uint32_t valu
 int claboratory_go_first(void);
 
 /// Opens a listening TCP socket, with cubic or with the congestion control of the machine.
-int claboratory_listen(uint32_t address, uint16_t port, bool is_cubic);
+///
+/// With `is_ipv6` the address is the end of one in fd00::/96, here and in `claboratory_connect`.
+int claboratory_listen(uint32_t address, bool is_ipv6, uint16_t port, bool is_cubic);
 
 /// Takes one connection, or gives -EAGAIN after some time; the socket's calls end after 50 ms.
 int claboratory_accept(int listener);
 
 /// Connects; the socket's calls end after 50 ms.
-int claboratory_connect(uint32_t address, uint16_t port, bool is_cubic);
+int claboratory_connect(uint32_t address, bool is_ipv6, uint16_t port, bool is_cubic);
 
 /// Sends bytes that follow from their place in the stream, the first of them at `offset`, until a
 /// time; gives how many were taken.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Many UDP datagrams with one call, over IPv4: what recvmmsg and sendmmsg need of control messages
+// Many UDP datagrams with one call: what recvmmsg and sendmmsg need of control messages
 // and arrays of headers. Functions return 0 or more, or a negated errno; none of them waits.
 // Addresses and ports are numbers in the host's byte order.
 #pragma once
@@ -19,11 +19,17 @@ enum {
 /// Errors that one call takes off a socket's queue at most.
 enum { CLINUX_ERRORS_MAX = 64 };
 
+/// An address of IPv6 in two halves, or one of IPv4 in its mapped form (RFC 4291, 2.5.5.2).
+struct clinux_address {
+  uint64_t high;
+  uint64_t low;
+};
+
 /// A message that was received: one datagram, or as many as the kernel joined (UDP_GRO).
 struct clinux_received_datagrams {
-  uint32_t source;
+  struct clinux_address source;
   /// Where it was sent to.
-  uint32_t local;
+  struct clinux_address local;
   uint16_t source_port;
   /// Bytes of each of the joined datagrams, of which the last may be shorter; 0 for one datagram.
   uint16_t segment_length;
@@ -36,9 +42,9 @@ struct clinux_received_datagrams {
 
 /// A message to be sent: one datagram, or as many as the kernel shall cut it into (UDP_SEGMENT).
 struct clinux_sent_datagrams {
-  uint32_t destination;
-  /// Our own address; 0 lets the kernel choose.
-  uint32_t source;
+  struct clinux_address destination;
+  /// Our own address; 0.0.0.0 lets the kernel choose.
+  struct clinux_address source;
   uint16_t destination_port;
   /// Bytes of each datagram, of which the last may be shorter; 0 for one datagram.
   uint16_t segment_length;
@@ -51,8 +57,9 @@ struct clinux_sent_datagrams {
 
 /// How a UDP socket is opened.
 struct clinux_datagram_options {
-  /// Where it is bound; address 0 is any.
-  uint32_t address;
+  /// Where it is bound; 0.0.0.0 is all addresses of IPv4, and :: all of both families, or of IPv4
+  /// alone where the host has no IPv6 or somebody else has that family's port.
+  struct clinux_address address;
   uint16_t port;
   /// Whether other sockets of ours are bound to the same port.
   bool is_shared;
@@ -76,7 +83,8 @@ int clinux_open_datagrams(const struct clinux_datagram_options* options);
 bool clinux_cuts_datagrams(int descriptor);
 
 /// Sets DF in what the socket sends from here on, or leaves it out so that routers may fragment.
-/// With DF the kernel goes by the interface's MTU alone.
+/// With DF the kernel goes by the interface's MTU alone. Routers of IPv6 never fragment, so there
+/// the kernel does, into pieces that every link carries.
 int clinux_set_fragmentation(int descriptor, bool may_fragment);
 
 /// Takes errors off the socket's queue; returns how many of them were about earlier datagrams, and

@@ -27,7 +27,8 @@
 /// What the names of all our programs begin with, by which a restarted daemon knows its own.
 #define CPROGRAMS_NAME_PREFIX "weft_"
 
-/// A key of `overlay_addresses`, in network byte order as in the packet.
+/// A key of `overlay_addresses`, in network byte order as in the packet; here and in an association
+/// an address of IPv6 is its `UnderlayAddress.digest`.
 ///
 /// The kernel hashes all 8 bytes, so that the last two must be zero.
 struct cprograms_overlay_address {
@@ -56,6 +57,9 @@ _Static_assert(sizeof(CPROGRAMS_NAME_PREFIX) <= 16, "the kernel cuts names at 15
 
 /// Bytes before an inner frame: Ethernet, IPv4, UDP and VXLAN.
 #define CPROGRAMS_OUTER_LENGTH 50
+
+/// The same with IPv6.
+#define CPROGRAMS_IPV6_OUTER_LENGTH 70
 
 /// A value of `ports`; all zero while the port is closed.
 struct cprograms_port {
@@ -134,6 +138,17 @@ struct cprograms_path {
   __u64 peer;
 };
 
+/// A value of `ipv6_ways`, whose keys are locations.
+struct cprograms_ipv6_path {
+  /// Its `outer` has Ethernet, and UDP and VXLAN where they are behind IPv4.
+  struct cprograms_path common;
+  /// The two halves of the source address, then those of the destination.
+  __be64 addresses[4];
+  /// The VXLAN device that puts outer headers before GSO packets; 0 if there is none.
+  __u32 encap_device;
+  __u32 zero;
+};
+
 /// What heartbeats have in the place of a connection's number, as `RestartSignal`.
 #define CPROGRAMS_PROBE 0x7765667400000001ull
 #define CPROGRAMS_BEACON 0x7765667400000002ull
@@ -149,7 +164,15 @@ struct cprograms_source_key {
   __u16 zero;
 };
 
-/// A value of `sources`.
+/// A key of `ipv6_sources`, likewise.
+struct cprograms_ipv6_source_key {
+  __be64 address[2];
+  __be32 network;
+  __be16 port;
+  __u16 zero;
+};
+
+/// A value of `sources` and `ipv6_sources`.
 struct cprograms_source {
   __u32 location;
   /// The interface behind which the kernel takes the outer headers off.

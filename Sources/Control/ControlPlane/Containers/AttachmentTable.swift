@@ -146,7 +146,7 @@ extension [PortIndex: Attachment] {
     case .linkRemoved(let index, _): changed = index
     case .linkChanged(let link): changed = link.index
     case .overflow: return Array(keys)
-    case .addressChanged, .neighbourChanged, .routeChanged: return []
+    case .addressChanged, .neighbourChanged, .routeChanged, .ipv6Changed: return []
     }
     return values.filter { $0.interface.hostEndIndex == changed }.map(\.port)
   }

@@ -90,7 +90,7 @@ struct HostPort: Part {
     case .linkRemoved(let index, _): ends.contains(index)
     case .linkChanged(let link): ends.contains(link.index)
     case .overflow: true
-    case .addressChanged, .neighbourChanged, .routeChanged: false
+    case .addressChanged, .neighbourChanged, .routeChanged, .ipv6Changed: false
     }
   }
 

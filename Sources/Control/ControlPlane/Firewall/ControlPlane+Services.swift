@@ -85,7 +85,7 @@ extension ControlPlane {
     let addresses = await withCheckedContinuation { [host = surroundings.host] continuation in
       DispatchQueue.global().async { continuation.resume(returning: host.addresses(ofName: name)) }
     }
-    guard let address = addresses.first(where: \.isUnicast) else {
+    guard let address = addresses.compactMap(\.ipv4).first(where: \.isUnicast) else {
       throw .request(
         RequestError(
           "this host's resolver has no address of another machine for \(name)", field: "target",

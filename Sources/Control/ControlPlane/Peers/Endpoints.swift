@@ -49,7 +49,7 @@ struct Endpoints: Part {
     tellRoutes(&outbox)
   }
 
-  private mutating func follow(_ ways: [IPv4Address: OuterWay], _ outbox: inout Outbox) {
+  private mutating func follow(_ ways: [UnderlayAddress: OuterWay], _ outbox: inout Outbox) {
     var isNews = false
     for position in endpoints.indices {
       let before = endpoints[position].way
@@ -65,7 +65,7 @@ struct Endpoints: Part {
     let routes = endpoints.map { endpoint in
       let options = endpoint.options
       var path = endpoint.way.path(
-        to: SocketAddress(options.address, port: options.port), network: options.network)
+        to: UnderlaySocketAddress(options.address, port: options.port), network: options.network)
       path?.copiedClass = TrafficClass.Copied(ecn: true, dscp: copiesDSCP)
       return EndpointRoute(name: options.name, path: path)
     }
@@ -139,11 +139,11 @@ extension OuterWay {
   /// - `local`: the address that they are sent from; 0.0.0.0: the way's own.
   /// - `innerLengthMax`: the longest inner frame that the other end takes, in bytes.
   func path(
-    to remote: SocketAddress, from local: IPv4Address = IPv4Address(bits: 0),
+    to remote: UnderlaySocketAddress, from local: UnderlayAddress = UnderlayAddress.any,
     network: VirtualNetwork, innerLengthMax: Int = .max
   ) -> EndpointPath? {
     let macs: (source: MACAddress, destination: MACAddress)
-    let source: IPv4Address
+    let source: UnderlayAddress
     let mtu: Int
     switch self {
     case .direct(let hop):
@@ -154,9 +154,10 @@ extension OuterWay {
     }
     var path = EndpointPath(
       sourceMAC: macs.source, destinationMAC: macs.destination,
-      source: local.bits == 0 ? source : local, destination: remote.address,
+      source: local.isAny ? source : local, destination: remote.address,
       destinationPort: remote.port, network: network,
-      innerLengthMax: min(innerLengthMax, mtu - OuterWay.headerLength))
+      innerLengthMax: min(
+        innerLengthMax, mtu - remote.address.extraHeaderLength - OuterWay.headerLength))
     if case .direct = self { path.underlayPort = .underlay } else { path.underlayPort = .sockets }
     return path
   }

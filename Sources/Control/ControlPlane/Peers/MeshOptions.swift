@@ -15,7 +15,7 @@ extension ControlPlane {
     /// The port of TCP and UDP.
     package var port: UInt16
     /// The address to receive at; 0.0.0.0: all.
-    package var listenAddress: IPv4Address
+    package var listenAddress: UnderlayAddress
     /// Whom to be connected with, each as `PeerTarget` reads it.
     package var targets: [String]
     /// The secret of the whole mesh; nil: nothing is encrypted.
@@ -33,14 +33,14 @@ extension ControlPlane {
     /// Connections at most; 0: no limit.
     package var connectionCountMax: Int
     /// Paths to these need no encryption of frames.
-    package var trustedSubnets: [IPv4Prefix]
+    package var trustedSubnets: [UnderlayPrefix]
 
     /// The configuration's defaults, for a host.
     package init(nickname: String) {
       name = nil
       self.nickname = nickname
       port = 6783
-      listenAddress = IPv4Address(bits: 0)
+      listenAddress = UnderlayAddress.any
       targets = []
       password = nil
       acceptedPasswords = []
@@ -80,6 +80,7 @@ extension ControlPlane.MeshOptions {
     machine.trustedSubnets = trustedSubnets
     if let mtu = facts.outerMTU { machine.underlayMTU = mtu }
     machine.overlayMTU = facts.overlayMTU
+    machine.onlyFamily = facts.onlyFamily
     return machine
   }
 }

@@ -11,7 +11,7 @@ internal import Wire
 /// ways there and the places of keys.
 struct NeighbourPaths {
   /// How each neighbour's underlay address is reached.
-  let ways: [IPv4Address: OuterWay]
+  let ways: [UnderlayAddress: OuterWay]
   /// Where the data plane keeps keys.
   let places: [FrameKey: UInt16]
   /// The UDP port of sleeve.
@@ -41,12 +41,14 @@ struct NeighbourPaths {
       // ESP has no ports: the kernel's sockets do not carry it.
       if sealing != nil, case .kernel? = way { return nil }
       if sealing != nil, let mtu = way?.mtu {
-        path?.innerLengthMax = min(lengthMax, UnderlayCondition.sealedFrameLengthMax(mtu: mtu))
+        path?.innerLengthMax = min(
+          lengthMax,
+          UnderlayCondition.sealedFrameLengthMax(mtu: mtu - remote.address.extraHeaderLength))
       }
       return path
     }
-    // IPv4 and UDP; then names, length and perhaps number and tag.
-    let payloadMax = (way?.mtu ?? 0) - 28
+    // IP and UDP; then names, length and perhaps number and tag.
+    let payloadMax = (way?.mtu ?? 0) - 28 - remote.address.extraHeaderLength
     let overhead = (neighbour.isSealed ? 30 : 6) + 14
     path?.innerLengthMax = min(lengthMax, payloadMax - overhead)
     path?.sleeve = EndpointPath.Sleeve(
@@ -137,7 +139,7 @@ extension MeshForwarding.Neighbour {
 
 extension [MeshForwarding.Neighbour] {
   /// Where packets of VXLAN come from, and whether they have to be sealed.
-  fileprivate var sources: [IPv4Address: Bool] {
+  fileprivate var sources: [UnderlayAddress: Bool] {
     let sources = filter { $0.fastdp != nil }.flatMap { neighbour in
       [neighbour.fastdp?.remote?.address, neighbour.sleeve?.remote?.address].compactMap(\.self)
         .map { ($0, neighbour.isSealed) }
@@ -147,7 +149,7 @@ extension [MeshForwarding.Neighbour] {
   }
 
   /// Where their datagrams come from, and ours go to.
-  var addresses: Set<IPv4Address> {
+  var addresses: Set<UnderlayAddress> {
     Set(flatMap { [$0.fastdp?.remote?.address, $0.sleeve?.remote?.address] }.compactMap(\.self))
   }
 }

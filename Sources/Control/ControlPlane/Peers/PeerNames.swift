@@ -16,13 +16,13 @@ struct PeerNames {
   /// A dial that waits for what its peer's name means now.
   struct Dial: Equatable {
     let link: SessionIdentifier
-    let remote: SocketAddress
+    let remote: UnderlaySocketAddress
   }
 
   /// What follows from an answer of the resolver.
   struct Outcome: Equatable {
     /// What the name means: what it meant before, if it has no address any more.
-    var addresses: [SocketAddress]
+    var addresses: [UnderlaySocketAddress]
     /// Whether it means something else than before.
     var isNews: Bool
     /// Whether somebody wants all of it dialled at once.
@@ -32,7 +32,7 @@ struct PeerNames {
   }
 
   private struct Entry {
-    var addresses: [SocketAddress] = []
+    var addresses: [UnderlaySocketAddress] = []
     var answeredAt: MeshInstant?
     /// Whether it is, or will be, looked up.
     var isAsked = false
@@ -88,7 +88,7 @@ struct PeerNames {
 
   /// The resolver has answered, with no address if it knows none.
   mutating func answered(
-    _ name: String, _ addresses: [SocketAddress], now: MeshInstant
+    _ name: String, _ addresses: [UnderlaySocketAddress], now: MeshInstant
   ) -> Outcome {
     lookUpCount -= 1
     var entry = entries[name] ?? Entry()

@@ -53,7 +53,7 @@ struct PeerTargets {
     let before = texts
     texts = isReplacing ? targets : texts + targets.filter { !before.contains($0) }
     for name in before where !texts.contains(name) { forget(name) }
-    for name in targets where PeerTarget(name).flatMap({ IPv4Address($0.host) }) == nil {
+    for name in targets where PeerTarget(name).flatMap({ UnderlayAddress($0.host) }) == nil {
       names.want(name)
     }
     // Those that are names have no address yet, but count as targets at once.
@@ -92,7 +92,7 @@ struct PeerTargets {
 
   /// The resolver has answered, with no address if it knows none.
   mutating func answered(
-    _ name: String, _ addresses: [IPv4Address], at now: MeshInstant
+    _ name: String, _ addresses: [UnderlayAddress], at now: MeshInstant
   ) -> Outcome {
     let found = target(name, addresses: addresses)
     let answer = names.answered(name, found.addresses, now: now)
@@ -122,7 +122,7 @@ struct PeerTargets {
     guard !target.addresses.isEmpty else {
       if withoutAddress.insert(target.text).inserted {
         logger.warning(
-          "peer's name has no IPv4 address; it is looked up again and again", metadata: name)
+          "peer's name has no address; it is looked up again and again", metadata: name)
       }
       lookUpsAt[target.text] = now.advanced(by: Self.lookUpPause)
       return []
@@ -135,11 +135,12 @@ struct PeerTargets {
     return answer.isNews ? [.redirect(target)] : []
   }
 
-  private func target(_ text: String, addresses: [IPv4Address]?) -> MeshTarget {
+  private func target(_ text: String, addresses: [UnderlayAddress]?) -> MeshTarget {
     let parsed = PeerTarget(text)
-    let found = addresses ?? parsed.flatMap { IPv4Address($0.host) }.map { [$0] } ?? []
+    let found = addresses ?? parsed.flatMap { UnderlayAddress($0.host) }.map { [$0] } ?? []
     return MeshTarget(
-      text: text, addresses: found.map { SocketAddress($0, port: parsed?.port ?? usualPort) },
+      text: text,
+      addresses: found.map { UnderlaySocketAddress($0, port: parsed?.port ?? usualPort) },
       hasPort: parsed?.port != nil)
   }
 }

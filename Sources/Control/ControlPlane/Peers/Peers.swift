@@ -27,14 +27,14 @@ struct Peers: Part {
   /// Those of them that the machine does not know, and that others were told of as restarting.
   private var absent: Set<PeerName> = []
   /// How each neighbour's underlay address is reached.
-  private var ways: [IPv4Address: OuterWay] = [:]
+  private var ways: [UnderlayAddress: OuterWay] = [:]
   private var copiesDSCP: Bool
   /// What the machine and others were told last.
   private var told = Told()
 
   private struct Told {
     var facts = UnderlayFacts(overlayMTU: 0)
-    var hosts: Set<IPv4Address> = []
+    var hosts: Set<UnderlayAddress> = []
     var ports: [UInt16] = []
     var sealedPackets: Set<SecurityAssociation> = []
     var targets = StoredTargets(configured: [], wanted: [])
@@ -244,6 +244,9 @@ struct Peers: Part {
     told.facts = facts
     if let mtu = facts.outerMTU, mtu != before.outerMTU {
       take(.underlayMTU(mtu), at: now, &outbox)
+    }
+    if facts.onlyFamily != before.onlyFamily {
+      take(.onlyFamily(facts.onlyFamily), at: now, &outbox)
     }
     if facts.overlayMTU != before.overlayMTU {
       take(.overlayMTU(facts.overlayMTU), at: now, &outbox)
@@ -544,7 +547,7 @@ extension OverlaySpecial {
       }
     self.init(
       overlay: OverlayKind(frame.overlay), peer: PeerName(bits: frame.name),
-      source: SocketAddress(IPv4Address(bits: frame.sourceAddress), port: frame.sourcePort),
+      source: UnderlaySocketAddress(frame.sourceAddress, port: frame.sourcePort),
       frameLength: Int(frame.frameLength), content: content)
   }
 }

@@ -9,8 +9,8 @@ package struct KernelInheritance: Sendable {
   package struct Neighbour: Sendable {
     package let name: PeerName
     /// Where its packets arrive, and where ours go.
-    package let local: SocketAddress
-    package let remote: SocketAddress
+    package let local: UnderlaySocketAddress
+    package let remote: UnderlaySocketAddress
     /// That of our packets, made of both short numbers.
     package let network: VirtualNetwork
     /// Bytes of the longest inner frame.
@@ -19,7 +19,8 @@ package struct KernelInheritance: Sendable {
     package let losesMarks: Bool
 
     package init(
-      name: PeerName, local: SocketAddress, remote: SocketAddress, network: VirtualNetwork,
+      name: PeerName, local: UnderlaySocketAddress, remote: UnderlaySocketAddress,
+      network: VirtualNetwork,
       frameLengthMax: Int, losesMarks: Bool
     ) {
       (self.name, self.local, self.remote, self.network) = (name, local, remote, network)
@@ -31,7 +32,7 @@ package struct KernelInheritance: Sendable {
   package enum Place: Sendable {
     case port(PortIndex)
     case peer(PeerName)
-    case endpoint(IPv4Address, VirtualNetwork)
+    case endpoint(UnderlayAddress, VirtualNetwork)
   }
 
   /// By the index of their interfaces.

@@ -52,7 +52,7 @@ struct MeshPicture {
   /// Further ones of VXLAN.
   var otherPorts: [UInt16]
   /// Where packets come from, and whether they have to be sealed.
-  var sources: [IPv4Address: Bool]
+  var sources: [UnderlayAddress: Bool]
   var links: [Link]
   var peers: [Peer]
   /// The neighbours that our own floods go to.
@@ -75,7 +75,7 @@ struct MeshPicture {
 struct EndpointRoute {
   /// What tells endpoints apart.
   struct Name: Hashable {
-    let address: IPv4Address
+    let address: UnderlayAddress
     let network: VirtualNetwork
   }
 

@@ -19,7 +19,7 @@ struct TraceNames: Sendable {
 
   /// An endpoint.
   struct Endpoint: Sendable, Equatable {
-    var address: IPv4Address
+    var address: UnderlayAddress
     var network: VirtualNetwork
     var port: UInt16
   }
@@ -130,7 +130,8 @@ struct TraceStory {
       bytes
       + [UInt8](
         repeating: 0, count: max(0, Int(min(record.receivedLength, 65_535)) - bytes.count))
-    switch openVXLAN(whole.span) {
+    let overIPv6: IPv6Opened? = IPv6Opened(whole.span, frameLength: whole.count)
+    switch overIPv6?.vxlan(whole.span) ?? openVXLAN(whole.span) {
     case .opened(let outer):
       return "VXLAN from \(outer.source), VNI \(outer.network), \(outer.innerLength) bytes inside"
     case .rejected:
@@ -141,7 +142,9 @@ struct TraceStory {
 
   /// Who sent a packet of ESP and by which key; nil if it is something else.
   private func openedBySecurity(_ whole: [UInt8], isOpen: Bool) -> String? {
-    guard case .opened(let packet) = openESP(whole.span) else { return nil }
+    let overIPv6: IPv6Opened? = IPv6Opened(whole.span, frameLength: whole.count)
+    let opening: ESPOpening = overIPv6?.security(whole.span) ?? openESP(whole.span)
+    guard case .opened(let packet) = opening else { return nil }
     let digits = String(packet.identifier, radix: 16)
     let identifier = "0x" + String(repeating: "0", count: 8 - digits.count) + digits
     let beginning = "ESP from \(packet.source), SPI \(identifier)"
@@ -193,7 +196,7 @@ struct TraceStory {
     let isSleeve = record.destination.isPeer && names.sleevePeers.contains(index)
     let overlay = isSleeve ? "sleeve" : "VXLAN"
     guard let endpoint = names.endpoints[index] else { return overlay }
-    let target = "\(overlay) to \(endpoint.address):\(endpoint.port)"
+    let target = "\(overlay) to \(UnderlaySocketAddress(endpoint.address, port: endpoint.port))"
     let isDone = record.drop == nil || record.dropStage == .end
     return isDone ? "\(target), \(record.sentLength) bytes" : target
   }

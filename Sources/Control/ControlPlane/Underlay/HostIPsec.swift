@@ -19,7 +19,7 @@ struct HostIPsec: Equatable {
   /// Why they are not known; nil if they are.
   private(set) var failure: String?
   /// The addresses of the underlay's interface.
-  var addresses: [IPv4Address] = []
+  var addresses: [UnderlayAddress] = []
   /// UDP ports of outer packets, at either end.
   var ports: Set<UInt16> = []
 
@@ -33,27 +33,27 @@ struct HostIPsec: Equatable {
   }
 
   /// Why packets to a host are not sent directly; nil if they may be.
-  func obstacle(to host: IPv4Address) -> String? {
+  func obstacle(to host: UnderlayAddress) -> String? {
     failure
       ?? (protects(host, isInbound: false) || protects(host, isInbound: true) ? Self.reason : nil)
   }
 
   /// A route to a host, less the room that ESP may take on it.
-  func narrowing(_ route: SocketRoute, to host: IPv4Address) -> SocketRoute {
+  func narrowing(_ route: SocketRoute, to host: UnderlayAddress) -> SocketRoute {
     guard protects(host, isInbound: false) else { return route }
     return SocketRoute(
       interface: route.interface, sourceAddress: route.sourceAddress,
-      mtu: route.mtu - Self.overheadMax)
+      mtu: route.mtu - Self.overheadMax - host.extraHeaderLength)
   }
 
   /// Whether the sockets have to receive what comes from a host: the kernel has to judge it, or a
   /// policy goes by our source port, which they have only while no tunnel socket has it.
-  func needsSockets(for host: IPv4Address) -> Bool {
+  func needsSockets(for host: UnderlayAddress) -> Bool {
     failure != nil || protects(host, isInbound: true)
       || protects(host, isInbound: false) && policies.contains(where: \.namesSourcePort)
   }
 
-  private func protects(_ host: IPv4Address, isInbound: Bool) -> Bool {
+  private func protects(_ host: UnderlayAddress, isInbound: Bool) -> Bool {
     addresses.contains { own in
       for policy in policies where policy.isInbound == isInbound {
         if let answer = policy.protects(own, host, at: ports) { return answer }

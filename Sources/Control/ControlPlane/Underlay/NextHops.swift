@@ -31,11 +31,11 @@ enum OuterWay: Equatable {
 /// How each host that somebody wants to reach is reached, as the kernel says.
 struct NextHops {
   private let surroundings: Surroundings
-  private var wanted: [Destination: Set<IPv4Address>] = [:]
+  private var wanted: [Destination: Set<UnderlayAddress>] = [:]
   /// The hosts or routers whose hardware addresses the kernel was asked to keep, by destination.
-  private var neighbours: [IPv4Address: IPv4Address] = [:]
+  private var neighbours: [UnderlayAddress: UnderlayAddress] = [:]
   /// All that is wanted, and the way there.
-  private(set) var known: [IPv4Address: OuterWay] = [:]
+  private(set) var known: [UnderlayAddress: OuterWay] = [:]
   /// Holds for ways that are found from now on.
   var ipsec: HostIPsec = HostIPsec()
 
@@ -50,11 +50,11 @@ struct NextHops {
   /// - `refusal`: why nothing is sent directly then.
   /// - Returns: whether some host is not wanted any more.
   mutating func want(
-    _ addresses: Set<IPv4Address>, for destination: Destination, over link: Link?,
+    _ addresses: Set<UnderlayAddress>, for destination: Destination, over link: Link?,
     refusal: String
   ) -> Bool {
     wanted[destination] = addresses
-    let all = wanted.values.reduce(into: Set<IPv4Address>()) { $0.formUnion($1) }
+    let all = wanted.values.reduce(into: Set<UnderlayAddress>()) { $0.formUnion($1) }
     let before = known.count
     known = known.filter { all.contains($0.key) }
     neighbours = neighbours.filter { all.contains($0.key) }
@@ -82,7 +82,7 @@ struct NextHops {
     }
   }
 
-  private mutating func find(_ address: IPv4Address, over link: Link?, refusal: String) {
+  private mutating func find(_ address: UnderlayAddress, over link: Link?, refusal: String) {
     let (way, neighbour) = way(to: address, over: link, refusal: refusal)
     known[address] = way
     neighbours[address] = neighbour
@@ -92,9 +92,9 @@ struct NextHops {
   /// hardware address is known; as the kernel sends them if it leaves elsewhere, or IPsec wants
   /// them.
   private func way(
-    to address: IPv4Address, over link: Link?, refusal: String
-  ) -> (way: OuterWay, neighbour: IPv4Address?) {
-    var neighbour: IPv4Address?
+    to address: UnderlayAddress, over link: Link?, refusal: String
+  ) -> (way: OuterWay, neighbour: UnderlayAddress?) {
+    var neighbour: UnderlayAddress?
     var reason = refusal
     if let obstacle = ipsec.obstacle(to: address) {
       reason = obstacle
@@ -122,7 +122,7 @@ struct NextHops {
     }
   }
 
-  private func nextHop(of address: IPv4Address, over link: Link) -> NextHopState {
+  private func nextHop(of address: UnderlayAddress, over link: Link) -> NextHopState {
     do {
       return try surroundings.host.nextHop(for: address, through: link.index)
     } catch {
@@ -131,7 +131,8 @@ struct NextHops {
     }
   }
 
-  private func note(_ what: Logger.Message, to address: IPv4Address, _ error: HostNetworkError) {
+  private func note(_ what: Logger.Message, to address: UnderlayAddress, _ error: HostNetworkError)
+  {
     surroundings.logger.warning(
       what, metadata: ["address": "\(address)", "problem": "\(error)"])
   }

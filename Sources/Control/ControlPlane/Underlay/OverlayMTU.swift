@@ -2,6 +2,7 @@
 
 internal import Forwarding
 internal import HostNetwork
+internal import Mesh
 
 /// The MTU of containers: as configured, or else what VXLAN leaves of the underlay's.
 ///
@@ -12,6 +13,12 @@ struct OverlayMTU {
   private(set) var value = 0
   /// Whether it is to be settled as soon as the underlay is in use.
   private var isDue = false
+
+  /// The family of the interface's addresses, if they are all of one.
+  var onlyFamily: AddressFamily?
+
+  /// Whether there has to be room for outer headers of IPv6.
+  func isForIPv6(_ settings: UnderlaySettings) -> Bool { settings.namesIPv6 || onlyFamily == .ipv6 }
 
   /// It is to be settled anew.
   mutating func ask() { isDue = true }
@@ -32,6 +39,6 @@ struct OverlayMTU {
       wanted: settings.overlayMTU, mtu: link?.mtu,
       frameLengthMax: settings.overlayMTU != nil
         ? engine.frameLengthMax : engine.underlayFrameLengthMax,
-      isSealed: settings.isSealed)
+      isSealed: settings.isSealed, isIPv6: isForIPv6(settings))
   }
 }

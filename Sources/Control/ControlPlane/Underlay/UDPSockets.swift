@@ -13,13 +13,13 @@ struct UDPSockets {
   }
 
   private let surroundings: Surroundings
-  private let address: IPv4Address
+  private let address: UnderlayAddress
   /// Why a port's socket could not be opened or closed, as far as it was logged.
   private var troubles: [UInt16: String] = [:]
   /// The UDP ports whose sockets are open.
   private(set) var ports: [UInt16] = []
 
-  init(at address: IPv4Address, _ surroundings: Surroundings) {
+  init(at address: UnderlayAddress, _ surroundings: Surroundings) {
     self.address = address
     self.surroundings = surroundings
   }

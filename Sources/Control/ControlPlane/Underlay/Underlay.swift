@@ -13,6 +13,8 @@ struct UnderlayFacts: Equatable {
   /// What the interface to the other hosts carries, in bytes; nil if none is configured or it is
   /// missing.
   var outerMTU: Int?
+  /// As `MeshInput.onlyFamily`.
+  var onlyFamily: AddressFamily?
 }
 
 /// The way to the other hosts: the interface, which is used through AF_XDP where it can carry that,
@@ -131,6 +133,9 @@ struct Underlay: Part {
           // One without a subnet brings a way by a route only; hosts have many for containers.
           if presence == .present, address.prefix.length < 32 { ways = true }
         case .routeChanged(let route, .present) where route.isDefault: ways = true
+        case .ipv6Changed(let index, let isNewWay):
+          if let index, link.map({ $0.index == index }) ?? true { interface = true }
+          if isNewWay { ways = true }
         case .overflow: (interface, ways) = (true, true)
         case .neighbourChanged, .routeChanged: break
         }
@@ -188,7 +193,7 @@ struct Underlay: Part {
   // MARK: What goes out
 
   private mutating func want(
-    _ hosts: Set<IPv4Address>, for destination: Destination, _ outbox: inout Outbox
+    _ hosts: Set<UnderlayAddress>, for destination: Destination, _ outbox: inout Outbox
   ) {
     let hasLeft = ways.want(
       hosts, for: destination, over: interface.link, refusal: interface.directRefusal)
@@ -229,7 +234,9 @@ struct Underlay: Part {
 extension Underlay {
   /// What others need to know now.
   var facts: UnderlayFacts {
-    UnderlayFacts(overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU)
+    UnderlayFacts(
+      overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
+      onlyFamily: interface.onlyFamily)
   }
 
   /// What containers get that are attached now, in bytes.

@@ -3,6 +3,7 @@
 internal import Forwarding
 internal import HostNetwork
 internal import Inet
+internal import Wire
 
 /// What is to be known of the underlay's interface to tell whether it still is the one in use, and
 /// what is wrong with it.
@@ -38,8 +39,11 @@ struct UnderlayCondition: Equatable {
 
   /// What keeps traffic from passing, and what to do about it; a sentence each.
   ///
-  /// Containers have at most `overlayMTU`, and what they send is sealed if `isSealed`.
-  func problems(addresses: [IPv4Prefix], overlayMTU: Int, isSealed: Bool = false) -> [String] {
+  /// Containers have at most `overlayMTU`, and what they send is sealed if `isSealed`, and has
+  /// outer headers of IPv6 if `isIPv6`.
+  func problems(
+    addresses: [UnderlayPrefix], overlayMTU: Int, isSealed: Bool = false, isIPv6: Bool = false
+  ) -> [String] {
     var problems: [String] = []
     if !isUp {
       problems.append("\(name) is down; set it up: ip link set dev \(name) up")
@@ -49,11 +53,12 @@ struct UnderlayCondition: Equatable {
     if addresses.isEmpty {
       problems.append(
         owner?.problem(of: name)
-          ?? "\(name) has no IPv4 address; add one, endpoints reach us by it")
+          ?? "\(name) has no address; add one, endpoints reach us by it")
     }
-    let room = UnderlayCondition.room(in: mtu, isSealed: isSealed)
+    let extra: Int = isIPv6 ? IPv6Ends.extraLength : 0
+    let room = UnderlayCondition.room(in: mtu - extra, isSealed: isSealed)
     if room < overlayMTU {
-      let enough = overlayMTU + UnderlayCondition.outerLength(isSealed: isSealed)
+      let enough = overlayMTU + extra + UnderlayCondition.outerLength(isSealed: isSealed)
       problems.append(
         "\(name)'s MTU of \(mtu) leaves \(room) bytes for containers, which have \(overlayMTU):"
           + " longer frames travel in pieces or not at all; set it to \(enough),"
@@ -68,11 +73,12 @@ struct UnderlayCondition: Equatable {
   ///
   /// More than VXLAN leaves is for whom it helps that large packets travel in several pieces.
   static func overlayMTU(
-    wanted: Int?, mtu: Int?, frameLengthMax: Int, isSealed: Bool = false
+    wanted: Int?, mtu: Int?, frameLengthMax: Int, isSealed: Bool = false, isIPv6: Bool = false
   ) -> Int {
     if let wanted { return max(0, min(wanted, frameLengthMax - headerLength)) }
     return room(
-      in: min(mtu ?? usualMTU, frameLengthMax - headerLength - tagLength), isSealed: isSealed)
+      in: min(mtu ?? usualMTU, frameLengthMax - headerLength - tagLength)
+        - (isIPv6 ? IPv6Ends.extraLength : 0), isSealed: isSealed)
   }
 
   /// What is left of an underlay's MTU for a container's packet, never negative.

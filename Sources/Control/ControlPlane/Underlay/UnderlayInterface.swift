@@ -15,7 +15,12 @@ struct UnderlayInterface {
   private var settings: UnderlaySettings
   /// The interface that the port is open on; nil while it is open on none.
   private(set) var link: Link?
-  private var addresses = Addresses()
+  private var addresses = Addresses() {
+    didSet {
+      let families: Set<AddressFamily> = Set(addresses.prefixes.map(\.address.family))
+      mtu.onlyFamily = families.count == 1 ? families.first : nil
+    }
+  }
   private var refusal = Refusal()
   private var pause = ReopenPause()
   private var mtu = OverlayMTU()
@@ -32,7 +37,7 @@ struct UnderlayInterface {
 
   /// The interface's own addresses.
   private struct Addresses {
-    var prefixes: [IPv4Prefix] = []
+    var prefixes: [UnderlayPrefix] = []
     /// Whether there was none since the start, as at boot.
     var areAwaited = false
     /// Whether the interface was up and had a carrier and an address when it was last looked at.
@@ -65,7 +70,7 @@ struct UnderlayInterface {
       found = try settings.interface.flatMap { (name) throws(HostNetworkError) in
         try surroundings.host.link(named: name)
       }
-      if let found { addresses.prefixes = try surroundings.host.addresses(of: found.index) }
+      if let found { addresses.prefixes = try surroundings.host.underlayAddresses(of: found.index) }
     } catch {
       throw .host(error)
     }
@@ -102,7 +107,11 @@ struct UnderlayInterface {
 
   /// Takes over what a reload can change.
   mutating func adopt(_ settings: UnderlaySettings) {
-    if settings.overlayMTU != self.settings.overlayMTU { mtu.ask() }
+    if (settings.overlayMTU, settings.namesIPv6) != (
+      self.settings.overlayMTU, self.settings.namesIPv6
+    ) {
+      mtu.ask()
+    }
     self.settings = settings
     guard link != nil || refusal.socketReason != nil else { return }
     mtu.settleIfDue(over: configuredLink, settings, surroundings.engine)
@@ -329,10 +338,15 @@ struct UnderlayInterface {
   }
 
   /// Its own addresses.
-  var ownAddresses: [IPv4Address] { addresses.prefixes.map(\.address) }
+  var ownAddresses: [UnderlayAddress] { addresses.prefixes.map(\.address) }
+
+  /// The family in which other hosts can be dialled, if not in both.
+  var onlyFamily: AddressFamily? {
+    settings.socketAddress.isAny ? mtu.onlyFamily : settings.socketAddress.family
+  }
 
   /// Where the port takes outer packets.
-  private var overlayAddresses: [SocketAddress] {
+  private var overlayAddresses: [UnderlaySocketAddress] {
     receptionObstacle == nil ? settings.overlayAddresses(addresses.prefixes, ports: ports) : []
   }
 
@@ -344,7 +358,7 @@ struct UnderlayInterface {
 
   private mutating func readAddresses(of found: Link) {
     // It may be gone by now, which the next event tells.
-    guard let prefixes = try? surroundings.host.addresses(of: found.index) else { return }
+    guard let prefixes = try? surroundings.host.underlayAddresses(of: found.index) else { return }
     guard prefixes != addresses.prefixes || addresses.trouble != nil else { return }
     addresses.prefixes = prefixes
     tellAddresses()
@@ -438,13 +452,15 @@ extension UnderlayInterface {
     let direct: UnderlayReport.Method =
       settings.tapped != nil
       ? settings.mode == .dpdk ? .dpdk : .memif : status?.mode == .segments ? .segments : .xdp
-    let report = UnderlayReport(
+    var report = UnderlayReport(
       interface: settings.interface, method: refusal.socketReason == nil ? direct : .socket,
       methodReason: refusal.socketReason ?? "", mode: status.map { ProgramMode($0.mode) },
       reason: status.map { receptionObstacle ?? $0.reason } ?? "",
       zeroCopy: status?.zeroCopy ?? false,
-      mtu: UInt32(clamping: found?.mtu ?? 0), addresses: addresses.prefixes,
+      mtu: UInt32(clamping: found?.mtu ?? 0), addresses: addresses.prefixes.compactMap(\.ipv4),
       vxlanPort: settings.vxlanPort, state: state)
+    let ipv6: [UnderlayPrefix] = addresses.prefixes.filter(\.address.isIPv6)
+    if !ipv6.isEmpty { report.ipv6Addresses = ipv6 }
     return (report, problems(found, longestMTU: longestMTU))
   }
 
@@ -454,7 +470,7 @@ extension UnderlayInterface {
       condition.owner = owner(of: $0)
       return condition.problems(
         addresses: addresses.prefixes, overlayMTU: max(mtu.value, longestMTU),
-        isSealed: settings.isSealed)
+        isSealed: settings.isSealed, isIPv6: mtu.isForIPv6(settings))
     }
     let own = [refusal.trouble, addresses.trouble, settings.listenProblem(surroundings.host)]
     let link: String? = lacksLink ? settings.tapped?.linkProblem : nil

@@ -31,15 +31,16 @@ package struct TappedUnderlay: Equatable, Sendable {
 
   package let port: Port
   /// This host's address in the outer network.
-  package let address: IPv4Prefix
+  package let address: UnderlayPrefix
   /// This host's hardware address there; nil: that of a NIC, else `02:00` and the four bytes of
-  /// `address`, which stays the same over restarts and is unique where the address is.
+  /// `address`, or of a hash of one of IPv6, which stays the same over restarts and is unique
+  /// where the address is.
   package let mac: MACAddress?
   /// The longest outer packet, in bytes.
   package let mtu: Int
 
   /// Describes an underlay.
-  package init(_ port: Port, address: IPv4Prefix, mac: MACAddress?, mtu: Int) {
+  package init(_ port: Port, address: UnderlayPrefix, mac: MACAddress?, mtu: Int) {
     self.port = port
     self.address = address
     self.mac = mac
@@ -48,7 +49,7 @@ package struct TappedUnderlay: Equatable, Sendable {
 
   /// What the tap is made with; a NIC's address is known only when that is open.
   var firstMAC: MACAddress {
-    mac ?? MACAddress(bits: 0x0200_0000_0000 | UInt64(address.address.bits))
+    mac ?? MACAddress(bits: 0x0200_0000_0000 | UInt64(address.address.digest))
   }
 
   /// The path of memif's socket; nil for DPDK.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Inet
+internal import Reports
 internal import HostNetwork
 
 /// What the configuration says about the way to the other hosts.
@@ -15,9 +16,11 @@ struct UnderlaySettings {
   let isSealed: Bool
   /// What containers get, in bytes; nil: what the underlay's MTU leaves.
   private(set) var overlayMTU: Int?
+  /// Whether an address of IPv6 is named: to listen at, of a peer or of an endpoint.
+  private(set) var namesIPv6: Bool
   let vxlanPort: UInt16
   private let meshPort: UInt16?
-  private let listenAddress: IPv4Address
+  private let listenAddress: UnderlayAddress
   /// The UDP ports that configured endpoints receive at.
   private var endpointPorts: Set<UInt16>
 
@@ -28,19 +31,21 @@ struct UnderlaySettings {
     isSealed = options.mesh?.password != nil
     vxlanPort = options.vxlanPort
     meshPort = options.mesh?.port
-    listenAddress = options.mesh?.listenAddress ?? IPv4Address(bits: 0)
+    listenAddress = options.mesh?.listenAddress ?? UnderlayAddress.any
     overlayMTU = options.overlayMTU
+    namesIPv6 = options.namesIPv6
     endpointPorts = Set(options.endpoints.map(\.port))
   }
 
   /// Takes over what a reload can change.
   mutating func adopt(_ options: ControlPlane.Options) {
     overlayMTU = options.overlayMTU
+    namesIPv6 = options.namesIPv6
     endpointPorts = Set(options.endpoints.map(\.port))
   }
 
   /// The address that sockets are bound to; 0.0.0.0: all.
-  var socketAddress: IPv4Address { listenAddress }
+  var socketAddress: UnderlayAddress { listenAddress }
 
   /// The UDP ports that outer packets for us are sent to, with those that peers use besides; from
   /// the first of them goes VXLAN.
@@ -57,11 +62,11 @@ struct UnderlaySettings {
   }
 
   /// Where outer packets for us arrive, of the addresses that there are.
-  func overlayAddresses(_ addresses: [IPv4Prefix], ports: [UInt16]) -> [SocketAddress] {
+  func overlayAddresses(_ addresses: [UnderlayPrefix], ports: [UInt16]) -> [UnderlaySocketAddress] {
     ports.flatMap { port in
       addresses.map(\.address)
-        .filter { port == vxlanPort || listenAddress.bits == 0 || $0 == listenAddress }
-        .map { SocketAddress($0, port: port) }
+        .filter { port == vxlanPort || listenAddress.isAny || $0 == listenAddress }
+        .map { UnderlaySocketAddress($0, port: port) }
     }
   }
 
@@ -70,12 +75,23 @@ struct UnderlaySettings {
   /// The sockets are bound to it all the same, and work as soon as it comes.
   func listenProblem(_ host: any Host) -> String? {
     // Every host has all of 127.0.0.0/8.
-    guard listenAddress.bits != 0, listenAddress.bits >> 24 != 127,
-      let found = try? host.addresses(of: nil),
+    guard !listenAddress.isAny, !listenAddress.isLoopback,
+      let found = try? host.underlayAddresses(of: nil),
       !found.contains(where: { $0.address == listenAddress })
     else { return nil }
     return
       "\(listenAddress), which mesh.listen names, is no address of this host; waiting for it"
+  }
+}
+
+extension ControlPlane.Options {
+  fileprivate var namesIPv6: Bool {
+    let peers: [UnderlayAddress] = (mesh?.targets ?? []).compactMap {
+      PeerTarget($0).flatMap { UnderlayAddress($0.host) }
+    }
+    return (peers + endpoints.map(\.address) + [mesh?.listenAddress ?? .any]).contains {
+      $0.isIPv6 && !$0.isAny
+    }
   }
 }
 

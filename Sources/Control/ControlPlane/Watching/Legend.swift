@@ -133,7 +133,9 @@ package struct Legend: Sendable {
     let found: [Location] =
       peers.filter { nicknames[$0.value] == text || $0.value == PeerName(text) }
       .map { Location(peer: $0.key) }
-      + names.endpoints.filter { $0.value.address == IPv4Address(text) }.map { Location($0.key) }
+      + names.endpoints.filter { $0.value.address == UnderlayAddress(text) }.map {
+        Location($0.key)
+      }
     guard found.isEmpty else { return found.sorted { $0.bits < $1.bits } }
     let all: [String] =
       peers.values.map { nicknames[$0] ?? "\($0)" } + names.endpoints.values.map { "\($0.address)" }

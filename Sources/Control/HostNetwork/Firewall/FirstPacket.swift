@@ -2,8 +2,7 @@
 
 package import Inet
 
-/// The first packet of a connection over IPv4, as far as it can be told beforehand; what is nil is
-/// not known.
+/// The first packet of a connection, as far as it can be told beforehand; what is nil is not known.
 package struct FirstPacket: Equatable, Sendable {
   /// Its way through the host.
   package enum Direction: Sendable {
@@ -33,6 +32,8 @@ package struct FirstPacket: Equatable, Sendable {
   package var source: IPv4Prefix?
   /// The addresses that it may go to.
   package var destination: IPv4Prefix?
+  /// Whether it is of IPv6; then its addresses are not known.
+  package var isIPv6: Bool = false
   /// Whether its destination was translated (DNAT).
   var isTranslated: Bool = false
 
@@ -99,6 +100,7 @@ extension ChainRule.Condition {
       return isNegated
         != names.contains { $0.hasSuffix("*") ? own.hasPrefix($0.dropLast()) : own == $0 }
     case .number(let number, let ranges, let isNegated):
+      guard number == .port || !packet.isIPv6 else { return false }
       guard let own = packet[number] else {
         // It is neither to a group, nor of the loopback.
         let isApart = ranges.allSatisfy { $0.lowerBound >> 28 >= 14 || $0.isLoopback }
@@ -117,7 +119,7 @@ extension FirstPacket {
     case .input: input
     case .output: output
     case .transport: transport
-    case .family: "ipv4"
+    case .family: isIPv6 ? "ipv6" : "ipv4"
     case .state: "new"
     case .status: isTranslated ? "dnat" : ""
     case .destinationType: direction == .input ? "local" : "unicast"

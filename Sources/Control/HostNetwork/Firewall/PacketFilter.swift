@@ -90,7 +90,7 @@ private struct RuleKeeper {
       if !rules.isEmpty { try Self.forward() }
       if !isFollowed { findings.obstacles = [moveFlows(to: rules, &netlink)].compactMap(\.self) }
       // Any address that is in no network of the host's own leads to the default route.
-      let uplink = try? netlink.socketRoute(to: .faraway)?.interface
+      let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.faraway))?.interface
       findings.obstacles += try admit(OtherFirewalls(rules, uplink: uplink), in: generation)
       findings.obstacles += taken.map {
         "port \($0.key.port) is not published here, as a program has it; `ss -lntup` shows which"

@@ -22,8 +22,10 @@ extension Ruleset.Obstacle {
   /// The start of a command that puts a rule first; nil unless the table is one of iptables.
   private var iptables: String? {
     let isTheirs = ["filter", "mangle", "raw", "security"].contains(table.name)
-    guard table.family == "ip", isTheirs, base == base.uppercased() else { return nil }
-    return "iptables\(table.isLegacy ? "-legacy" : "")"
+    guard ["ip", "ip6"].contains(table.family), isTheirs, base == base.uppercased() else {
+      return nil
+    }
+    return "\(table.family)tables\(table.isLegacy ? "-legacy" : "")"
       + "\(table.name == "filter" ? "" : " -t \(table.name)") -I \(base)"
   }
 

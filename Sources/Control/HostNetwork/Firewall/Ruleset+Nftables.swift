@@ -29,7 +29,7 @@ extension Ruleset {
     let call = "NFT_MSG_GETTABLE"
     var netlink = try NetlinkSocket(family: .netfilter)
     var flags: [String: UInt64] = [:]
-    for (family, number) in [("inet", 1 as UInt8), ("ip", 2)] {
+    for (family, number) in [("inet", 1 as UInt8), ("ip", 2), ("ip6", 10)] {
       let message = NetlinkMessage(type: 0xa01, header: NetfilterHeader(family: number))
       let tables = try netlink.dump(message, call: call) { (reply) throws(HostNetworkError) in
         try reply.attributes(after: NetfilterHeader.self, call: call)
@@ -41,10 +41,11 @@ extension Ruleset {
     return flags
   }
 
-  /// Reads the tables that have a say about IPv4, except for ours.
+  /// Reads the tables that have a say about IP, except for ours.
   ///
   /// - `flags`: those of tables, by family and name; the lowest says that one is dormant.
-  /// - `extensions`: what the matches of iptables ask in a table, by the handles of rules.
+  /// - `extensions`: what the matches of iptables ask in a table, by the handles of rules; the name
+  ///   of one of ip6tables comes behind `ip6 `.
   /// - `list`: the JSON of `nft list`.
   init(
     flags: [String: UInt64] = [:],
@@ -63,7 +64,7 @@ extension Ruleset {
     }
     let chains = try entries("chains").map { $0["chain"] }
     for chain in chains {
-      guard let family = chain["family"].string, ["ip", "inet"].contains(family),
+      guard let family = chain["family"].string, ["ip", "ip6", "inet"].contains(family),
         let table = chain["table"].string, "\(family) \(table)" != FirewallRules.table,
         let name = chain["name"].string, let hook = chain["hook"].string,
         chain["type"].string != "nat", flags["\(family) \(table)", default: 0] & 1 == 0
@@ -91,7 +92,9 @@ extension Ruleset {
         continue
       }
       let reader = RuleReader(
-        all, extensions: table.family == "ip" ? try extensions(table.name) : [:])
+        all,
+        extensions: table.family == "inet"
+          ? [:] : try extensions(table.family == "ip" ? table.name : title))
       for entry in all {
         if let name = entry["chain"]["name"].string {
           tables[place].chains[name, default: []] += []
@@ -107,7 +110,8 @@ extension Ruleset {
 private struct RuleReader {
   private static let words: [String: ChainRule.Word] = [
     "meta iif": .input, "meta iifname": .input, "meta oif": .output, "meta oifname": .output,
-    "meta l4proto": .transport, "ip protocol": .transport, "meta nfproto": .family,
+    "meta l4proto": .transport, "ip protocol": .transport, "ip6 nexthdr": .transport,
+    "meta nfproto": .family,
     "ct state": .state, "ct status": .status, "fib daddr type": .destinationType,
   ]
   private static let numbers: [String: ChainRule.Number] = [
@@ -182,12 +186,13 @@ private struct RuleReader {
     // To ask for a header's field is to ask for the header.
     let header = left["payload"]["protocol"].string ?? "ip"
     let implied: [ChainRule.Condition] =
-      ["ip", "th", "ether"].contains(header) ? [] : [.word(.transport, [header])]
+      ["ip", "th", "ether"].contains(header)
+      ? [] : [header == "ip6" ? .word(.family, ["ipv6"]) : .word(.transport, [header])]
     guard let sign, ["==", "in", "!="].contains(sign) else { return implied + [.unknown] }
     let (subject, values) = (Self.subject(left), elements(of: right))
     let names = values.compactMap(\.string).filter { !$0.hasPrefix("@") }
     if let word = Self.words[subject], names.count == values.count {
-      return [.word(word, names, isNegated: sign == "!=")]
+      return (header == "ip6" ? implied : []) + [.word(word, names, isNegated: sign == "!=")]
     }
     let ranges = values.compactMap(Self.range)
     guard let number = Self.numbers[subject], ranges.count == values.count else {

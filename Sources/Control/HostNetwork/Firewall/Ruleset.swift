@@ -37,7 +37,7 @@ package struct Ruleset: Sendable {
 
   /// The chains that do not let a packet pass.
   package func obstacles(to packet: FirstPacket) -> [Obstacle] {
-    tables.flatMap { table in
+    tables.filter { $0.family != (packet.isIPv6 ? "ip" : "ip6") }.flatMap { table in
       table.bases.filter { packet.direction.hooks.contains($0.hook) }.compactMap { base in
         var walk = Walk(table: table, packet: packet)
         var culprit: String?

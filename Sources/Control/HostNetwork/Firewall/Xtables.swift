@@ -74,8 +74,9 @@ struct XtablesMatch {
     // The numbers are those of linux/netfilter/nf_tables.h and nf_tables_compat.h.
     let call = "NFT_MSG_GETRULE"
     var netlink = try NetlinkSocket(family: .netfilter)
-    var message = NetlinkMessage(type: 0xa07, header: NetfilterHeader())
-    message.append(1, name: table)
+    let isIPv6: Bool = table.hasPrefix("ip6 ")
+    var message = NetlinkMessage(type: 0xa07, header: NetfilterHeader(family: isIPv6 ? 10 : 2))
+    message.append(1, name: isIPv6 ? String(table.dropFirst(4)) : table)
     var found: [UInt64: [ChainRule.Condition]] = [:]
     _ = try netlink.dump(message, call: call) { (reply) throws(HostNetworkError) -> Bool? in
       let rule = try reply.attributes(after: NetfilterHeader.self, call: call)

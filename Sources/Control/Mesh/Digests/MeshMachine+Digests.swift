@@ -88,6 +88,13 @@ extension MeshMachine {
   mutating func send(_ message: DigestMessage, to neighbours: [PeerName]) {
     guard !neighbours.isEmpty else { return }
     let bytes: [UInt8] = message.bytes
+    var withoutIPv6: [UInt8]?
+    if case .changes(let changes) = message, !neighbours.allSatisfy({ readsIPv6($0) }) {
+      let all: [PeerChange] = changes.map {
+        PeerChange(peer: $0.peer.withoutIPv6, base: $0.base, removed: $0.removed)
+      }
+      withoutIPv6 = DigestMessage.changes(all).bytes
+    }
     for neighbour in neighbours {
       guard let session = sessionOfPeer[neighbour] else { continue }
       // Our own questions are short, and nobody would ask them again.
@@ -95,7 +102,7 @@ extension MeshMachine {
         connections[session]?.peering?.owedChannels.insert(message.channel)
       } else {
         counts.gossipSent += 1
-        send(.digest, bytes, on: session)
+        send(.digest, readsIPv6(neighbour) ? bytes : withoutIPv6 ?? bytes, on: session)
       }
     }
   }

@@ -22,7 +22,7 @@ extension MeshMachine {
     case .broadcast:
       // Only older peers than those of today say it to everybody.
       let names = merge(try update(message.payload)).all
-      tell(.topology, messages(about: names), to: message.onward)
+      tell(.topology, messages(about: names, withIPv6: false), to: message.onward)
     case .unicast:
       throw GossipError(channel: message.channel, problem: "the channel has no unicasts")
     }
@@ -73,8 +73,15 @@ extension MeshMachine {
   // MARK: What we say
 
   /// What is known of `names`, or of everybody, in as many messages as it takes.
-  private func messages(about names: Set<PeerName>?) -> [[UInt8]] {
-    topology.update(about: names).parts(lengthMax: TopologyUpdate.usualLengthMax).map(\.gob)
+  private func messages(about names: Set<PeerName>?, withIPv6: Bool) -> [[UInt8]] {
+    let update: TopologyUpdate = topology.update(about: names)
+    return (withIPv6 ? update : update.withoutIPv6).parts(lengthMax: TopologyUpdate.usualLengthMax)
+      .map(\.gob)
+  }
+
+  func readsIPv6(_ neighbour: PeerName) -> Bool {
+    sessionOfPeer[neighbour].flatMap { connections[$0]?.peering }?.features.extensions
+      .contains(FeatureWord.ipv6) == true
   }
 
   /// Tells the others about us and these peers.
@@ -106,22 +113,28 @@ extension MeshMachine {
       topologyChannel.collect(names ?? Set(topology.peers.keys), for: congested, now: now)
     }
     let ready = neighbours.filter { !congested.contains($0) }
-    guard !ready.isEmpty else { return }
-    send(.gossip, messages(about: names), .topology, source: options.name, to: ready)
+    for withIPv6 in [true, false] {
+      let hearers: [PeerName] = ready.filter { readsIPv6($0) == withIPv6 }
+      guard !hearers.isEmpty else { continue }
+      send(
+        .gossip, messages(about: names, withIPv6: withIPv6), .topology, source: options.name,
+        to: hearers)
+    }
   }
 
   /// Tells neighbours what was noted for them, as it is known now.
   mutating func tellNews() {
     if topologyChannel.hasHeardNews { topologyChannel.share(among: someNeighbours(except: nil)) }
     let congested = Set(topologyChannel.hearers.filter { isCongested($0) })
-    var encoded: [Set<PeerName>: [[UInt8]]] = [:]
+    var encoded: [Bool: [Set<PeerName>: [[UInt8]]]] = [:]
     for (neighbour, names) in topologyChannel.takeNews(except: congested) {
       if compares(.topology, with: neighbour) {
         offerVersions(of: names, to: neighbour)
         continue
       }
-      let payloads = encoded[names] ?? messages(about: names)
-      encoded[names] = payloads
+      let withIPv6: Bool = readsIPv6(neighbour)
+      let payloads = encoded[withIPv6]?[names] ?? messages(about: names, withIPv6: withIPv6)
+      encoded[withIPv6, default: [:]][names] = payloads
       send(.gossip, payloads, .topology, source: options.name, to: [neighbour])
     }
   }

@@ -12,11 +12,18 @@ struct ConnectionMaker: Sendable {
     /// Whom we are connected with.
     var connected: [PeerName: SessionIdentifier] = [:]
     /// Hosts that have dialled us and are connected.
-    var inboundHosts: Set<IPv4Address> = []
+    var inboundHosts: Set<UnderlayAddress> = []
     /// Addresses of peers of peers.
-    var discovered: Set<SocketAddress> = []
+    var discovered: Set<UnderlaySocketAddress> = []
+    /// The family of which this host has addresses, if it has none of the other.
+    var onlyFamily: AddressFamily?
     /// Connections that may still be added.
     var room = Int.max
+
+    /// Whether this host has an address of the same family.
+    func canReach(_ remote: UnderlaySocketAddress) -> Bool {
+      onlyFamily.map { $0 == remote.address.family } ?? true
+    }
   }
 
   /// An address that is, or is to become, a connection.
@@ -57,7 +64,7 @@ struct ConnectionMaker: Sendable {
   /// What the user asked for, in that order.
   private(set) var targets: [MeshTarget] = []
   /// Every address that is or is to become a connection.
-  private(set) var candidates: [SocketAddress: Candidate] = [:]
+  private(set) var candidates: [UnderlaySocketAddress: Candidate] = [:]
 
   /// Knows nobody yet.
   init(port: UInt16) { self.port = port }
@@ -98,9 +105,9 @@ struct ConnectionMaker: Sendable {
   }
 
   /// The addresses of a target, with its port or ours.
-  func addresses(of target: MeshTarget) -> [SocketAddress] {
+  func addresses(of target: MeshTarget) -> [UnderlaySocketAddress] {
     target.hasPort
-      ? target.addresses : target.addresses.map { SocketAddress($0.address, port: port) }
+      ? target.addresses : target.addresses.map { UnderlaySocketAddress($0.address, port: port) }
   }
 
   /// Waits no longer to dial where a peer has answered last.
@@ -108,7 +115,7 @@ struct ConnectionMaker: Sendable {
     for (address, one) in candidates where one.peer == peer { retryNow(address, now: now) }
   }
 
-  private mutating func retryNow(_ address: SocketAddress, now: MeshInstant) {
+  private mutating func retryNow(_ address: UnderlaySocketAddress, now: MeshInstant) {
     guard case .waiting? = candidates[address]?.phase else { return }
     candidates[address]?.phase = .waiting(until: now)
     candidates[address]?.scheduledAt = now
@@ -122,7 +129,7 @@ struct ConnectionMaker: Sendable {
   /// Brings the candidates in line with what is wanted; returns which to dial now, in order.
   ///
   /// Each of them has to be followed by `dialing(_:_:)`.
-  mutating func plan(_ view: View, now: MeshInstant) -> [SocketAddress] {
+  mutating func plan(_ view: View, now: MeshInstant) -> [UnderlaySocketAddress] {
     renew(view, now: now)
     var room = min(view.room, Self.dialingCountMax) - dialingCount
     var due: [Due] = []
@@ -158,14 +165,16 @@ struct ConnectionMaker: Sendable {
   }
 
   private mutating func renew(_ view: View, now: MeshInstant) {
-    var wanted: [SocketAddress: Bool] = [:]
+    var wanted: [UnderlaySocketAddress: Bool] = [:]
     for target in targets {
-      for address in addresses(of: target)
+      for address in worthDialling(addresses(of: target), view)
       where target.hasPort || !view.inboundHosts.contains(address.address) {
         wanted[address] = true
       }
     }
-    for address in view.discovered where wanted[address] == nil { wanted[address] = false }
+    for address in view.discovered where wanted[address] == nil && view.canReach(address) {
+      wanted[address] = false
+    }
     for (address, candidate) in candidates {
       if let isUserMade = wanted[address] {
         candidates[address]?.isUserMade = isUserMade
@@ -184,6 +193,23 @@ struct ConnectionMaker: Sendable {
     }
   }
 
+  /// Those of a name's addresses that are dialled.
+  ///
+  /// Of both families IPv4 comes first, as its packets hold more and older peers have no other.
+  /// IPv6 is added where nobody has ever answered there, or nobody has for a while.
+  private func worthDialling(
+    _ all: [UnderlaySocketAddress], _ view: View
+  ) -> [UnderlaySocketAddress] {
+    let reachable: [UnderlaySocketAddress] = all.filter(view.canReach)
+    let ipv4: [UnderlaySocketAddress] = reachable.filter { !$0.address.isIPv6 }
+    let haveFailed: Bool = ipv4.allSatisfy { address in
+      guard let candidate = candidates[address], candidate.problem != nil else { return false }
+      return candidate.peer == nil || candidate.interval > Backoff.first * 3
+    }
+    // Dialling what cannot be reached tells people why.
+    return reachable.isEmpty ? all : haveFailed ? reachable : ipv4
+  }
+
   /// Whether the peer that answered there is connected with us by another way: a second connection
   /// would only fight with the first.
   private func isConnected(_ candidate: Candidate, _ view: View) -> Bool {
@@ -193,36 +219,38 @@ struct ConnectionMaker: Sendable {
   // MARK: What became of it
 
   /// The address is being dialled.
-  mutating func dialing(_ address: SocketAddress, _ session: SessionIdentifier) {
+  mutating func dialing(_ address: UnderlaySocketAddress, _ session: SessionIdentifier) {
     guard case .waiting(let until)? = candidates[address]?.phase else { return }
     candidates[address]?.phase = .dialing(session)
     if let until { candidates[address]?.scheduledAt = until }
   }
 
   /// The address for which a session was dialled; nil if that is not wanted any more.
-  func address(dialing session: SessionIdentifier) -> SocketAddress? {
+  func address(dialing session: SessionIdentifier) -> UnderlaySocketAddress? {
     candidates.first { $0.value.phase == .dialing(session) }?.key
   }
 
   /// Somebody presented himself there.
-  mutating func answered(_ address: SocketAddress, peer: PeerName) {
+  mutating func answered(_ address: UnderlaySocketAddress, peer: PeerName) {
     candidates[address]?.peer = peer
   }
 
   /// It is a connection now.
-  mutating func connected(_ address: SocketAddress, _ session: SessionIdentifier) {
+  mutating func connected(_ address: UnderlaySocketAddress, _ session: SessionIdentifier) {
     candidates[address]?.phase = .connected(session)
     candidates[address]?.problem = nil
     candidates[address]?.haste.end()
   }
 
   /// The other end has closed a connection that worked, and may be back in a moment.
-  mutating func expectBack(_ address: SocketAddress, now: MeshInstant) {
+  mutating func expectBack(_ address: UnderlaySocketAddress, now: MeshInstant) {
     candidates[address]?.haste.begin(now: now)
   }
 
   /// Nobody is there; dials again soon if somebody is expected back, and says whether it does.
-  mutating func retrySoon(_ address: SocketAddress, problem: String, now: MeshInstant) -> Bool {
+  mutating func retrySoon(
+    _ address: UnderlaySocketAddress, problem: String, now: MeshInstant
+  ) -> Bool {
     guard let pause = candidates[address]?.haste.pause(parts: 16, now: now) else { return false }
     candidates[address]?.problem = problem
     candidates[address]?.interval = Backoff.first
@@ -236,7 +264,7 @@ struct ConnectionMaker: Sendable {
   /// A connection that never worked is no better than an attempt, however long it lived: where
   /// datagrams are lost it ends after a minute each time.
   mutating func ended(
-    _ address: SocketAddress, problem: String, isFinal: Bool, hasWorked: Bool,
+    _ address: UnderlaySocketAddress, problem: String, isFinal: Bool, hasWorked: Bool,
     now: MeshInstant, random: inout some RandomNumberGenerator
   ) {
     guard var candidate = candidates[address] else { return }
@@ -258,7 +286,7 @@ struct ConnectionMaker: Sendable {
   /// An address to be dialled: first what the user asked for, then whoever waits longest, so that
   /// nobody waits for ever.
   private struct Due: Comparable {
-    let address: SocketAddress
+    let address: UnderlaySocketAddress
     let at: MeshInstant
     let isUserMade: Bool
 
@@ -270,8 +298,8 @@ struct ConnectionMaker: Sendable {
   }
 
   /// Orders addresses, so that equal inputs lead to equal outputs.
-  static func precedes(_ left: SocketAddress, _ right: SocketAddress) -> Bool {
-    (left.address.bits, left.port) < (right.address.bits, right.port)
+  static func precedes(_ left: UnderlaySocketAddress, _ right: UnderlaySocketAddress) -> Bool {
+    (left.address, left.port) < (right.address, right.port)
   }
 }
 
@@ -308,14 +336,14 @@ struct LostDiallers: Sendable {
   static let memory = Duration.seconds(600)
 
   private struct Entry: Sendable {
-    let address: SocketAddress
+    let address: UnderlaySocketAddress
     let until: MeshInstant
   }
 
   private var entries: [PeerName: Entry] = [:]
 
   /// Remembers a peer; of too many the one is forgotten that is lost for longest.
-  mutating func note(_ name: PeerName, at address: SocketAddress, now: MeshInstant) {
+  mutating func note(_ name: PeerName, at address: UnderlaySocketAddress, now: MeshInstant) {
     entries[name] = Entry(address: address, until: now.advanced(by: Self.memory))
     guard entries.count > Self.countMax else { return }
     let oldest = entries.min { ($0.value.until, $0.key) < ($1.value.until, $1.key) }
@@ -333,7 +361,7 @@ struct LostDiallers: Sendable {
   /// Where those are to be dialled that are not `connected`.
   func addresses(
     except connected: [PeerName: SessionIdentifier], now: MeshInstant
-  ) -> [SocketAddress] {
+  ) -> [UnderlaySocketAddress] {
     entries.filter { now < $0.value.until && connected[$0.key] == nil }.map(\.value.address)
   }
 }

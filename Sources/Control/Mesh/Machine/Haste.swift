@@ -32,11 +32,11 @@ struct Haste: Sendable {
 /// A neighbour has closed its connection; other peers may go on naming it for a moment.
 struct Departure: Sendable {
   let uid: UInt64
-  let address: IPv4Address
+  let address: UnderlayAddress
   let time: MeshInstant
 
   /// Whether who comes with its name and another UID is the same host after a restart.
-  func explains(_ features: Features, at place: IPv4Address, now: MeshInstant) -> Bool {
+  func explains(_ features: Features, at place: UnderlayAddress, now: MeshInstant) -> Bool {
     features.uid != uid && place == address && time.duration(to: now) < Haste.length
   }
 }

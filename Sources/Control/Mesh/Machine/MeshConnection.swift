@@ -50,10 +50,10 @@ struct MeshConnection: Sendable {
   }
 
   /// The two ends.
-  let remote: SocketAddress
-  let local: SocketAddress
+  let remote: UnderlaySocketAddress
+  let local: UnderlaySocketAddress
   /// The target that it was dialled for; nil if the other end dialled.
-  let dialed: SocketAddress?
+  let dialed: UnderlaySocketAddress?
   /// Our half of the connection's number.
   let connectionID: UInt64
   /// Whether we trust the path.
@@ -86,7 +86,8 @@ struct MeshConnection: Sendable {
 
   /// Begins a session.
   init(
-    remote: SocketAddress, local: SocketAddress, dialed: SocketAddress?, connectionID: UInt64,
+    remote: UnderlaySocketAddress, local: UnderlaySocketAddress, dialed: UnderlaySocketAddress?,
+    connectionID: UInt64,
     isTrusting: Bool, codec: SessionCodec, passwords: PasswordRing?, now: MeshInstant
   ) {
     self.remote = remote
@@ -162,10 +163,12 @@ struct Strangers: Sendable {
   /// At once, of one host.
   static let countMaxPerHost = 16
 
-  private(set) var waiting: [(session: SessionIdentifier, host: IPv4Address)] = []
+  private(set) var waiting: [(session: SessionIdentifier, host: UnderlayAddress)] = []
 
   /// Adds one; returns who has to leave.
-  mutating func insert(_ session: SessionIdentifier, from host: IPv4Address) -> SessionIdentifier? {
+  mutating func insert(
+    _ session: SessionIdentifier, from host: UnderlayAddress
+  ) -> SessionIdentifier? {
     var leaving: Int?
     if waiting.count(where: { $0.host == host }) >= Self.countMaxPerHost {
       leaving = waiting.firstIndex { $0.host == host }

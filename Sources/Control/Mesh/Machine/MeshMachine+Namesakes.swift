@@ -173,11 +173,11 @@ extension MeshMachine {
   }
 
   /// Where others are connected with a peer; 0.0.0.0 if they do not say.
-  private func addressOfDistant(_ name: PeerName) -> IPv4Address {
+  private func addressOfDistant(_ name: PeerName) -> UnderlayAddress {
     let others = topology.peers.values.filter { $0.name != options.name }
     let addresses = others.lazy.flatMap(\.connections).filter { $0.peer == name }
-      .compactMap { SocketAddress($0.address)?.address }
-    return addresses.min { $0.bits < $1.bits } ?? IPv4Address(bits: 0)
+      .compactMap { UnderlaySocketAddress($0.address)?.address }
+    return addresses.min() ?? UnderlayAddress.any
   }
 
   /// The connection that leads to a peer, with itself or another one.

@@ -18,7 +18,7 @@ extension MeshMachine {
   }
 
   /// A router says what the path to some address carries; all who are there hear of it.
-  mutating func tooLong(_ destination: SocketAddress, pathMTU: Int) {
+  mutating func tooLong(_ destination: UnderlaySocketAddress, pathMTU: Int) {
     let now = now
     for session in sessions(where: { $0.isReached(at: destination.address) }) {
       withOverlay(of: session) { $0.tooLong(pathMTU: pathMTU, now: now) }
@@ -123,7 +123,7 @@ extension MeshMachine {
 
 extension MeshConnection {
   /// Whether datagrams of an overlay go to this host.
-  fileprivate func isReached(at address: IPv4Address) -> Bool {
+  fileprivate func isReached(at address: UnderlayAddress) -> Bool {
     guard let overlay = peering?.overlay else { return false }
     return [overlay.sleeveLink, overlay.fastdpLink].contains { $0?.remote?.address == address }
   }

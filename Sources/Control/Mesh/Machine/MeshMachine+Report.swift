@@ -67,7 +67,7 @@ extension ConnectionMaker {
   func report(_ view: View, now: MeshInstant) -> [MeshReport.Connection] {
     let names = targets.filter(\.addresses.isEmpty).map { target in
       var line = MeshReport.Connection(address: target.text, isOutbound: true, state: .failed)
-      line.problem = "the name has no IPv4 address yet; it is looked up again and again"
+      line.problem = "the name has no address yet; it is looked up again and again"
       return line
     }
     let addresses = candidates.sorted { Self.precedes($0.key, $1.key) }.compactMap {
@@ -77,7 +77,7 @@ extension ConnectionMaker {
   }
 
   private func line(
-    _ address: SocketAddress, _ candidate: Candidate, _ view: View, now: MeshInstant
+    _ address: UnderlaySocketAddress, _ candidate: Candidate, _ view: View, now: MeshInstant
   ) -> MeshReport.Connection? {
     var line = MeshReport.Connection(
       address: address.description, isOutbound: true, state: .waiting)

@@ -8,7 +8,9 @@ extension MeshMachine {
   /// Messages of this length are so short that all connections may have one unfinished.
   private static let unfinishedLengthUsual = 64 << 10
 
-  mutating func accept(_ session: SessionIdentifier, remote: SocketAddress, local: SocketAddress) {
+  mutating func accept(
+    _ session: SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress
+  ) {
     guard connections[session] == nil else { return }
     if let oldest = strangers.insert(session, from: remote.address) {
       let problem = "too many sessions that nobody presented himself in"
@@ -17,7 +19,9 @@ extension MeshMachine {
     begin(session, remote: remote, local: local, dialed: nil)
   }
 
-  mutating func dialed(_ session: SessionIdentifier, remote: SocketAddress, local: SocketAddress) {
+  mutating func dialed(
+    _ session: SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress
+  ) {
     guard connections[session] == nil, let target = maker.address(dialing: session) else {
       effects.append(.close(session))
       return
@@ -52,8 +56,8 @@ extension MeshMachine {
   }
 
   private mutating func begin(
-    _ session: SessionIdentifier, remote: SocketAddress, local: SocketAddress,
-    dialed: SocketAddress?
+    _ session: SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress,
+    dialed: UnderlaySocketAddress?
   ) {
     let connectionID = random.next()
     let isTrusting = options.trustedSubnets.contains { $0.contains(remote.address) }
@@ -61,7 +65,7 @@ extension MeshMachine {
       name: options.name, nickname: options.nickname, uid: options.uid, connectionID: connectionID,
       shortID: topology.own.shortID, isTrusting: isTrusting,
       overlays: OverlayKind.allCases.filter(options.overlays.contains).map(\.rawValue),
-      extensions: options.isLively ? [FeatureWord.lively, FeatureWord.ecn] : [])
+      extensions: options.isLively ? [FeatureWord.lively, FeatureWord.ecn, FeatureWord.ipv6] : [])
     if options.hasSegments { features.extensions += [FeatureWord.segments, FeatureWord.checksums] }
     if options.outlivesDaemon { features.extensions.append(FeatureWord.restart) }
     if options.isLively, options.hasDigests { features.extensions.append(FeatureWord.quiet) }
@@ -186,7 +190,7 @@ extension MeshMachine {
       }
       unregister(session, peering, isReplaced: ending.isReplaced)
       if ending.isSilence, !connection.isOutbound {
-        let address = SocketAddress(connection.remote.address, port: options.port)
+        let address = UnderlaySocketAddress(connection.remote.address, port: options.port)
         lostDiallers.note(peering.features.name, at: address, now: now)
       }
     } else {
@@ -203,7 +207,7 @@ extension MeshMachine {
   }
 
   private mutating func planNextDial(
-    _ target: SocketAddress, after connection: MeshConnection, _ ending: SessionEnding
+    _ target: UnderlaySocketAddress, after connection: MeshConnection, _ ending: SessionEnding
   ) {
     let (hasWorked, problem) = (connection.peering?.isEstablished == true, ending.problem.forPeople)
     if ending.isClosed, hasWorked { maker.expectBack(target, now: now) }

@@ -114,6 +114,10 @@ extension MeshMachine {
       view.room = max(0, options.connectionCountMax - sessionOfPeer.count)
     }
     guard withDiscovery else { return view }
+    // Another interface than the underlay's may have the other family.
+    if connections.values.allSatisfy({ $0.local.address.family == options.onlyFamily }) {
+      view.onlyFamily = options.onlyFamily
+    }
     for connection in connections.values where connection.peering != nil && !connection.isOutbound {
       view.inboundHosts.insert(connection.remote.address)
     }
@@ -127,7 +131,7 @@ extension MeshMachine {
   /// Where a peer is said to be.
   struct Sighting: Hashable {
     let peer: PeerName
-    let address: SocketAddress
+    let address: UnderlaySocketAddress
   }
 
   /// Where other peers are connected with somebody we are not connected with.
@@ -152,7 +156,7 @@ extension MeshMachine {
     }
     let neighbours = Set(said.keys).union(heard.keys).sorted()
     let lists = neighbours.map { (said[$0] ?? []).joined() + (heard[$0] ?? []).interleaved() }
-    var found: Set<SocketAddress> = []
+    var found: Set<UnderlaySocketAddress> = []
     var sightings: Set<Sighting> = []
     var read: Set<Mention> = []
     for connection in lists.interleaved().prefix(Self.addressesLookedAtMax) {
@@ -186,8 +190,9 @@ extension MeshMachine {
   private static var addressesLookedAtMax: Int { 1 << 16 }
 
   /// Where to dial somebody whom another peer is connected with; nil if that is no address.
-  private func address(discovered connection: PeerDescription.Connection) -> SocketAddress? {
-    guard var address = SocketAddress(connection.address), address.address.isUnicast else {
+  private func address(discovered connection: PeerDescription.Connection) -> UnderlaySocketAddress?
+  {
+    guard var address = UnderlaySocketAddress(connection.address), address.address.isUnicast else {
       return nil
     }
     // Whoever dialled that peer had some port of its own; it listens where everybody does.

@@ -40,13 +40,15 @@ public struct MeshMachine: Sendable {
     /// most of them is ended.
     public var unfinishedLengthMax = 128 << 20
     /// Paths to these need no encryption of frames.
-    public var trustedSubnets: [IPv4Prefix] = []
+    public var trustedSubnets: [UnderlayPrefix] = []
     /// The overlays that we offer; VXLAN is always preferred.
     public var overlays = OverlayKind.allCases
     /// Whether heartbeats to other Weft peers come every 2 s, so that a death shows within 10 s.
     public var isLively = true
     /// What the underlay carries in one piece, in bytes with all headers.
     public var underlayMTU = 1500
+    /// As `MeshInput.onlyFamily`.
+    public var onlyFamily: AddressFamily?
     /// Bytes of an IP packet of our containers.
     public var overlayMTU = 1376
     /// Those that have an owner beside the machine; all others are passed on.
@@ -191,6 +193,7 @@ public struct MeshMachine: Sendable {
     case .special(let special): receive(special)
     case .datagramTooLong(let destination, let pathMTU): tooLong(destination, pathMTU: pathMTU)
     case .underlayMTU(let mtu): underlayChanged(mtu)
+    case .onlyFamily(let family): (options.onlyFamily, isPlanNeeded) = (family, true)
     case .overlayMTU(let mtu): overlayChanged(mtu)
     case .keyUsed(let peer, let overlay): keyUsed(peer, overlay)
     case .keysRead(let peers): keysRead(except: peers)

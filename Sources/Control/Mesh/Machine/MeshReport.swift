@@ -100,7 +100,7 @@ public struct MeshReport: Sendable, Equatable {
   /// The port of TCP and UDP.
   public var port: UInt16 = 6783
   /// Paths that need no encryption of frames.
-  public var trustedSubnets: [IPv4Prefix] = []
+  public var trustedSubnets: [UnderlayPrefix] = []
 
   /// Nothing.
   public init() {}

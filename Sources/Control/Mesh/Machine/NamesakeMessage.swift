@@ -24,16 +24,16 @@ struct NamesakeMessage: Sendable, Equatable {
   var kind: Kind
   /// The UID of whom it is about.
   var uid: UInt64
-  /// Where that one is, as the sender sees it; 0.0.0.0 if it does not say.
-  var address = IPv4Address(bits: 0)
+  /// Where that one is, as the sender sees it; 0.0.0.0 if it does not say, as of one of IPv6.
+  var address: UnderlayAddress = .any
   /// What its people call it.
   var nickname: String
 
   /// Says something about a peer.
-  init(_ kind: Kind, uid: UInt64, address: IPv4Address? = nil, nickname: String) {
+  init(_ kind: Kind, uid: UInt64, address: UnderlayAddress? = nil, nickname: String) {
     self.kind = kind
     self.uid = uid
-    self.address = address ?? IPv4Address(bits: 0)
+    self.address = address.flatMap { $0.isIPv6 ? nil : $0 } ?? .any
     self.nickname = nickname
   }
 
@@ -42,13 +42,13 @@ struct NamesakeMessage: Sendable, Equatable {
     guard payload.count >= 13, let kind = Kind(rawValue: payload[0]) else { return nil }
     self.kind = kind
     uid = UInt64(bigEndianBytes: payload[1..<9])
-    address = IPv4Address(bits: UInt32(bigEndianBytes: payload[9..<13]))
+    address = UnderlayAddress(IPv4Address(bits: UInt32(bigEndianBytes: payload[9..<13])))
     // Whatever cannot be shown is replaced where it is shown.
     nickname = String(decoding: payload[13...].prefix(256), as: UTF8.self)
   }
 
   /// The message on the wire.
   var payload: [UInt8] {
-    [kind.rawValue] + uid.bigEndianBytes + address.bits.bigEndianBytes + nickname.utf8.prefix(256)
+    [kind.rawValue] + uid.bigEndianBytes + address.bytes + nickname.utf8.prefix(256)
   }
 }

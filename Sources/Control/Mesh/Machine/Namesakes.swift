@@ -9,12 +9,12 @@ struct Namesakes: Sendable {
     /// What its people call it.
     var nickname: String
     /// Where it is; 0.0.0.0 if nobody says; nil: here.
-    var address: IPv4Address?
+    var address: UnderlayAddress?
 
     /// Names it.
     var description: String {
       guard let address else { return "this host, \(nickname.forPeople)," }
-      return nickname.forPeople + (address.bits == 0 ? "" : " at \(address)")
+      return nickname.forPeople + (address.isAny ? "" : " at \(address)")
     }
   }
 
@@ -28,7 +28,7 @@ struct Namesakes: Sendable {
     var refused: Host
 
     /// Whether a host that is connected now was one of them: it has another name, or is alone.
-    func concerns(_ name: PeerName, at address: IPv4Address) -> Bool {
+    func concerns(_ name: PeerName, at address: UnderlayAddress) -> Bool {
       self.name == name || staying.address == address || refused.address == address
     }
 

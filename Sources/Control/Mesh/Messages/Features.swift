@@ -100,6 +100,8 @@ enum FeatureWord {
   /// Its kernel carries frames without its daemon, and it keeps the path to a neighbour whose
   /// kernel does; about who says it alone.
   static let restart: String = "restart"
+  /// It reads addresses of IPv6 in the topology; about who says it alone.
+  static let ipv6: String = "ipv6"
 }
 
 /// A feature that is missing or wrong.

@@ -112,6 +112,9 @@ public struct TopologyUpdate: Sendable, Equatable {
     return parts
   }
 
+  /// The same for a peer that knows IPv4 alone.
+  var withoutIPv6: TopologyUpdate { TopologyUpdate(peers: peers.map(\.withoutIPv6)) }
+
   /// The update on the wire, everything in the order of names.
   public var gob: [UInt8] {
     // Weave's own numbers begin here, as another type has taken 65.
@@ -128,5 +131,20 @@ extension PeerDescription {
   /// Bytes on the wire at most, without what is said once in each update.
   fileprivate var encodedLengthMax: Int {
     connections.reduce(80 + nickname.utf8.count) { $0 + 24 + $1.address.utf8.count }
+  }
+}
+
+extension PeerDescription {
+  /// The same for a peer that knows IPv4 alone.
+  ///
+  /// A connection over IPv6 has no address, and counts as accepted, as Weave's routers would dial
+  /// the address of another even if it is empty.
+  var withoutIPv6: PeerDescription {
+    var peer: PeerDescription = self
+    for (index, one) in connections.enumerated() where one.address.utf8.first == UInt8(ascii: "[") {
+      peer.connections[index].address = ""
+      peer.connections[index].isOutbound = false
+    }
+    return peer
   }
 }

@@ -32,7 +32,7 @@ struct FastdpLink: Sendable {
   /// Whether frames get through.
   private(set) var pulse: OverlayPulse
   /// Where datagrams go.
-  private(set) var remote: SocketAddress
+  private(set) var remote: UnderlaySocketAddress
   /// Our port that datagrams come to.
   let localPort: UInt16
   /// How often it is tested.
@@ -50,7 +50,7 @@ struct FastdpLink: Sendable {
     // Both ends use the port after the one that was dialled.
     let meshPort = options.isOutbound ? options.remoteAddress.port : options.port
     localPort = meshPort &+ 1
-    remote = SocketAddress(options.remoteAddress.address, port: localPort)
+    remote = UnderlaySocketAddress(options.remoteAddress.address, port: localPort)
     refusal =
       if options.key != nil, options.terms?.canUseESP != true {
         "fastdp is sealed with AES, which this processor does not have"
@@ -74,9 +74,10 @@ struct FastdpLink: Sendable {
 
   /// The same as far as we know without the other end.
   private var ownLengthMax: Int {
-    guard exchange != nil else { return underlayMTU - Self.overhead }
+    let mtu: Int = underlayMTU - remote.address.extraHeaderLength
+    guard exchange != nil else { return mtu - Self.overhead }
     // IPv4, SPI and number, IV, tag; within it UDP, VXLAN and ESP's trailer, in steps of 4.
-    return ((underlayMTU - 52) & ~3) - 18
+    return ((mtu - 52) & ~3) - 18
   }
 
   /// What the data plane has to know; nil: it is never used.
@@ -121,7 +122,9 @@ struct FastdpLink: Sendable {
     // Only a long one shows that frames get through again.
     guard pulse.isHeard || !isShort else { return [] }
     if !isShort { announcedLength = length }
-    if special.source.address != remote.address {
+    if special.source.address != remote.address,
+      special.source.address.family == remote.address.family
+    {
       if changes.take(now: now) {
         remote.address = special.source.address
       } else {
@@ -182,7 +185,8 @@ struct FastdpLink: Sendable {
     let pause: Duration? = options.isQuiet && pulse.isAcknowledged ? upkeep.longHeartbeat : nil
     let isShort: Bool = lengths.takeShort(pause: pause, now: now)
     // What does not fit would never tell that shorter frames get through.
-    let lengthMax = exchange == nil ? .max : max(ownLengthMax, Self.heartbeatLengthMin)
+    let isPlain: Bool = exchange == nil && !remote.address.isIPv6
+    let lengthMax = isPlain ? .max : max(ownLengthMax, Self.heartbeatLengthMin)
     return [
       .probe(
         OverlayProbe(

@@ -29,7 +29,7 @@ public struct OverlaySpecial: Sendable, Equatable {
   /// From whom.
   public var peer: PeerName
   /// What its outer headers call the sender.
-  public var source: SocketAddress
+  public var source: UnderlaySocketAddress
   /// Bytes of the inner frame with its Ethernet header.
   public var frameLength: Int
   /// What it says.
@@ -37,7 +37,8 @@ public struct OverlaySpecial: Sendable, Equatable {
 
   /// Describes what came.
   public init(
-    overlay: OverlayKind, peer: PeerName, source: SocketAddress, frameLength: Int, content: Content
+    overlay: OverlayKind, peer: PeerName, source: UnderlaySocketAddress, frameLength: Int,
+    content: Content
   ) {
     self.overlay = overlay
     self.peer = peer

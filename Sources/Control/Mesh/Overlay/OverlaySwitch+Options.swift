@@ -15,9 +15,9 @@ extension OverlaySwitch {
     /// Whether we dialled.
     public var isOutbound: Bool
     /// The TCP address of the other end.
-    public var remoteAddress: SocketAddress
+    public var remoteAddress: UnderlaySocketAddress
     /// The TCP address of ours.
-    public var localAddress: SocketAddress
+    public var localAddress: UnderlaySocketAddress
     /// The port of our mesh.
     public var port: UInt16 = 6783
     /// Encrypts; nil: nothing is.
@@ -38,7 +38,7 @@ extension OverlaySwitch {
     /// Describes a connection.
     public init(
       own: PeerName, remote: PeerName, connectionUID: UInt64, isOutbound: Bool,
-      remoteAddress: SocketAddress, localAddress: SocketAddress, key: SessionKey?,
+      remoteAddress: UnderlaySocketAddress, localAddress: UnderlaySocketAddress, key: SessionKey?,
       underlayMTU: Int
     ) {
       self.own = own

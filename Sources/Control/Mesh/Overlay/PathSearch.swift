@@ -64,7 +64,7 @@ struct PathSearch: Sendable {
     mtu = limit
   }
 
-  /// Longest UDP payload of a datagram that nobody may fragment.
+  /// Longest UDP payload of a datagram that nobody may fragment, behind a header of IPv4.
   var datagramLengthMax: Int { max(0, mtu + overhead - 28) }
 
   private var floor: Int { min(limit, max(0, Self.pathMTUMin - overhead)) }

@@ -30,7 +30,7 @@ struct SleeveLink: Sendable {
   /// Whether frames get through.
   private(set) var pulse: OverlayPulse
   /// Where datagrams go; the end that was dialled has to learn it.
-  private(set) var remote: SocketAddress?
+  private(set) var remote: UnderlaySocketAddress?
   /// Its keys; nil if nothing is sealed.
   var security: LinkSecurity? { exchange?.security ?? sharedSecurity }
   /// Whether datagrams arrive in fragments.
@@ -62,8 +62,9 @@ struct SleeveLink: Sendable {
       }
     }
     let sealing = options.key == nil ? 0 : 8 + SecretBox.overhead
+    let extra: Int = options.remoteAddress.address.extraHeaderLength
     let headers = 20 + 8 + SleeveHeader.length + SleeveRecordHeader.length + EthernetHeader.length
-    search = PathSearch(underlayMTU: options.underlayMTU, overhead: headers + sealing)
+    search = PathSearch(underlayMTU: options.underlayMTU, overhead: headers + sealing + extra)
   }
 
   private static func security(_ key: SessionKey, isOutbound: Bool) -> LinkSecurity {
@@ -81,7 +82,9 @@ struct SleeveLink: Sendable {
   var link: MeshForwarding.Neighbour.Link {
     MeshForwarding.Neighbour.Link(
       remote: remote, localPort: options.port, isWorking: pulse.isWorking,
-      frameLengthMax: mtu + EthernetHeader.length, datagramLengthMax: search.datagramLengthMax,
+      frameLengthMax: mtu + EthernetHeader.length,
+      datagramLengthMax: max(
+        0, search.datagramLengthMax - options.remoteAddress.address.extraHeaderLength),
       mayFragment: mayFragment, security: security)
   }
 
@@ -105,7 +108,9 @@ struct SleeveLink: Sendable {
   mutating func receive(_ special: OverlaySpecial, now: MeshInstant) -> [OverlayEffect] {
     switch special.content {
     case .heartbeat(let connectionUID, _):
-      guard connectionUID == options.connectionUID else {
+      guard connectionUID == options.connectionUID,
+        special.source.address.family == options.remoteAddress.address.family
+      else {
         counts.foreignSpecials += 1
         return []
       }
@@ -201,7 +206,7 @@ struct SleeveLink: Sendable {
   // MARK: Heartbeats
 
   private mutating func takeHeartbeat(
-    from address: SocketAddress, now: MeshInstant
+    from address: UnderlaySocketAddress, now: MeshInstant
   ) -> [OverlayEffect] {
     var effects: [OverlayEffect] = []
     if remote == nil {

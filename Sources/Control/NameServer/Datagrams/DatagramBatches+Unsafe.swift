@@ -54,11 +54,11 @@ struct ReceivedDatagrams: ~Copyable {
   /// Who sent a message.
   func source(_ index: Int) -> SocketAddress {
     let head = head(index)
-    return SocketAddress(IPv4Address(bits: head.source), port: head.source_port)
+    return SocketAddress(IPv4Address(head.source), port: head.source_port)
   }
 
   /// The address that it was sent to.
-  func local(_ index: Int) -> IPv4Address { IPv4Address(bits: head(index).local) }
+  func local(_ index: Int) -> IPv4Address { IPv4Address(head(index).local) }
 
   /// Whether only its beginning is here.
   func isCut(_ index: Int) -> Bool { head(index).is_cut }
@@ -123,9 +123,9 @@ struct OutgoingDatagrams: ~Copyable {
     unsafe pieces[count] = iovec(
       iov_base: next, iov_len: min(max(0, length), OutgoingDatagrams.lengthMax))
     var head = clinux_sent_datagrams()
-    head.destination = remote.address.bits
+    head.destination = clinux_address(remote.address)
     head.destination_port = remote.port
-    head.source = local.bits
+    head.source = clinux_address(local)
     head.first_piece = UInt32(count)
     head.piece_count = 1
     unsafe heads[count] = head
@@ -136,5 +136,18 @@ struct OutgoingDatagrams: ~Copyable {
   mutating func send(through socket: DatagramSocket) -> Int {
     defer { count = 0 }
     return count == 0 ? 0 : unsafe socket.send(heads, count: count, pieces: pieces)
+  }
+}
+
+extension clinux_address {
+  fileprivate static let mappedIPv4: UInt64 = 0xffff << 32
+
+  init(_ address: IPv4Address) { self.init(high: 0, low: Self.mappedIPv4 | UInt64(address.bits)) }
+}
+
+extension IPv4Address {
+  /// From what a socket of IPv4 reports.
+  fileprivate init(_ address: clinux_address) {
+    self.init(bits: UInt32(truncatingIfNeeded: address.low))
   }
 }

@@ -107,7 +107,8 @@ final class DatagramSocket: Sendable {
     at address: SocketAddress, for role: Role, isShared: Bool
   ) throws(SystemFailure) -> DatagramSocket {
     var options = clinux_datagram_options(
-      address: address.address.bits, port: address.port, is_shared: isShared, is_joined: false,
+      address: clinux_address(address.address), port: address.port, is_shared: isShared,
+      is_joined: false,
       is_deaf: false, buffer_length: role == .clients ? 2 << 20 : .init(answerQueueLength))
     let descriptor = unsafe clinux_open_datagrams(&options)
     guard descriptor >= 0 else { throw SystemFailure(call: "bind", number: -descriptor) }
@@ -210,9 +211,9 @@ final class DatagramSocket: Sendable {
     _ bytes: [UInt8], to remote: SocketAddress, from local: IPv4Address? = nil
   ) -> Bool {
     var message = clinux_sent_datagrams()
-    message.destination = remote.address.bits
+    message.destination = clinux_address(remote.address)
     message.destination_port = remote.port
-    message.source = local?.bits ?? 0
+    message.source = clinux_address(local ?? IPv4Address(bits: 0))
     message.piece_count = 1
     return unsafe bytes.withUnsafeBytes { buffer in
       var piece = unsafe iovec(

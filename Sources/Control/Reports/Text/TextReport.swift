@@ -109,7 +109,11 @@ extension TextReport {
     }
     return [
       ("Underlay", "\(interface), \(underlay.state.rawValue)"), ("Mode", mode(of: underlay)),
-      ("MTU", "\(underlay.mtu) B, \(overlay)"), ("Addresses", list(underlay.addresses)),
+      ("MTU", "\(underlay.mtu) B, \(overlay)"),
+      (
+        "Addresses",
+        list(underlay.addresses.map(UnderlayPrefix.init) + (underlay.ipv6Addresses ?? []))
+      ),
     ] + vxlan
   }
 
@@ -168,7 +172,7 @@ extension TextReport {
     ]
   }
 
-  private static func list(_ addresses: [IPv4Prefix]) -> String {
+  private static func list(_ addresses: [some CustomStringConvertible]) -> String {
     addresses.isEmpty ? "none" : addresses.map(\.description).joined(separator: " ")
   }
 }

@@ -2,15 +2,17 @@
 
 internal import Glibc
 
-/// A raw socket that gets ICMP "destination unreachable" and nothing else; never waits but in
-/// `wait(until:)`.
+/// Raw sockets that get ICMP's "destination unreachable" and ICMPv6's "packet too big", and nothing
+/// else; never waits but in `wait(until:)`.
 ///
-/// Proof of safety: the descriptor is closed with the last reference, and a call of the kernel is
+/// Proof of safety: descriptors are closed with the last reference, and a call of the kernel is
 /// made by somebody who holds one. Pointers to bytes are handed over for the length of a call, with
 /// the true length; the kernel writes at most that many bytes.
 @safe
 final class ICMPSocket: Sendable {
   private let descriptor: Int32
+  /// Negative on a host without IPv6.
+  private let ipv6: Int32
 
   /// Room for what the kernel holds: some hundreds of messages.
   private static let bufferLength: Int32 = 256 << 10
@@ -18,6 +20,7 @@ final class ICMPSocket: Sendable {
   /// Opens the socket in the network namespace of the calling thread.
   init() throws(TransportError) {
     let flags = Int32(SOCK_RAW.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
+    ipv6 = Self.openIPv6(flags: flags)
     descriptor = socket(AF_INET, flags, Int32(IPPROTO_ICMP))
     guard descriptor >= 0 else { throw .system(call: "socket(SOCK_RAW)", errno: errno) }
     // A bit that is set refuses the type of its number.
@@ -29,21 +32,35 @@ final class ICMPSocket: Sendable {
     _ = unsafe setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &room, length)
   }
 
-  deinit { if descriptor >= 0 { _ = Glibc.close(descriptor) } }
+  private static func openIPv6(flags: Int32) -> Int32 {
+    let descriptor: Int32 = socket(AF_INET6, flags, Int32(IPPROTO_ICMPV6))
+    guard descriptor >= 0 else { return descriptor }
+    let refused: [UInt32] = [~(1 << 2)] + Array(repeating: .max, count: 7)
+    _ = unsafe setsockopt(descriptor, Int32(IPPROTO_ICMPV6), icmpFilter, refused, 32)
+    _ = unsafe setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, [bufferLength], 4)
+    return descriptor
+  }
+
+  deinit { for one in [descriptor, ipv6] where one >= 0 { _ = Glibc.close(one) } }
 
   /// Waits until there is something to receive; false if `event` was signalled first.
   func wait(until event: Int32) -> Bool {
     var descriptors = [
       pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0),
       pollfd(fd: event, events: Int16(POLLIN), revents: 0),
+      pollfd(fd: ipv6, events: Int16(POLLIN), revents: 0),
     ]
     _ = unsafe poll(&descriptors, nfds_t(descriptors.count), -1)
     return descriptors[1].revents == 0
   }
 
-  /// Receives a packet, with its IPv4 header, of which `limit` bytes are kept; nil if there is none
-  /// now.
+  /// Receives a packet with its IPv4 header, or a message of ICMPv6, of which `limit` bytes are
+  /// kept; nil if there is none now.
   func receive(limit: Int) -> [UInt8]? {
+    Self.receive(from: descriptor, limit: limit) ?? Self.receive(from: ipv6, limit: limit)
+  }
+
+  private static func receive(from descriptor: Int32, limit: Int) -> [UInt8]? {
     var buffer = [UInt8](repeating: 0, count: limit)
     let length = unsafe buffer.withUnsafeMutableBytes { bytes in
       unsafe recv(descriptor, bytes.baseAddress, bytes.count, 0)

@@ -6,12 +6,12 @@ internal import Wire
 /// What a router said of a datagram of ours that it could not pass on in one piece.
 package struct PathMTUComplaint: Hashable, Sendable {
   /// Where the datagram was going, with its UDP port there.
-  package let destination: SocketAddress
-  /// The longest packet that the router's next link carries, in bytes with the IPv4 header.
+  package let destination: UnderlaySocketAddress
+  /// The longest packet that the router's next link carries, in bytes with the header of IP.
   package let pathMTU: Int
 
   /// Describes a complaint.
-  package init(destination: SocketAddress, pathMTU: Int) {
+  package init(destination: UnderlaySocketAddress, pathMTU: Int) {
     self.destination = destination
     self.pathMTU = pathMTU
   }
@@ -30,6 +30,10 @@ extension PathMTUComplaint {
   /// more than what is tried next. The quoted header's checksum is not looked at, as not every
   /// router puts it right after it has counted the packet's hops down.
   init?(packet: [UInt8], ports: Set<UInt16>) {
+    guard packet.first != ICMPLayout.packetTooBig else {
+      self.init(tooBig: packet.span, ports: ports)
+      return
+    }
     guard let outer = IPv4Header(packet.span), outer.protocolNumber == IPProtocol.icmp,
       !outer.isFragment
     else { return nil }
@@ -48,13 +52,34 @@ extension PathMTUComplaint {
     else { return nil }
     self.init(destination: quoted.destination, pathMTU: pathMTU)
   }
+
+  /// The same for ICMPv6's "packet too big" (RFC 4443, section 3.2), which comes without a header
+  /// of IP, and whose checksum the kernel has verified; no link carries less than 1280 bytes.
+  private init?(tooBig message: Span<UInt8>, ports: Set<UInt16>) {
+    let (quote, datagram): (Int, Int) = (ICMPLayout.quote, ICMPLayout.quote + 40)
+    guard message.count >= datagram + UDPHeader.headerLength, message[quote] >> 4 == 6,
+      message[quote + 6] == IPProtocol.udp
+    else { return nil }
+    let (pathMTU, length): (Int, UInt16) = (
+      Int(message.loadUInt32(at: 4)), message.loadUInt16(at: quote + 4)
+    )
+    let address: IPv6Address = IPv6Address(
+      high: message.loadUInt64(at: quote + 24), low: message.loadUInt64(at: quote + 32))
+    let port: UInt16 = message.loadUInt16(at: datagram + 2)
+    guard message.loadUInt16(at: datagram + 4) == length, address.isUnicast, port > 0,
+      ports.contains(port) || ports.contains(message.loadUInt16(at: datagram)),
+      pathMTU >= 1280, pathMTU < 40 + Int(length)
+    else { return nil }
+    self.init(
+      destination: UnderlaySocketAddress(UnderlayAddress(address), port: port), pathMTU: pathMTU)
+  }
 }
 
 /// The beginning of a datagram, as a router quotes it.
 private struct QuotedDatagram {
   let totalLength: Int
   let sourcePort: UInt16
-  let destination: SocketAddress
+  let destination: UnderlaySocketAddress
 
   /// Takes a quote, which has at least an IPv4 header and the eight bytes after it, of a UDP
   /// datagram in one piece from `sender`.
@@ -77,7 +102,7 @@ private struct QuotedDatagram {
     else { return nil }
     self.totalLength = totalLength
     sourcePort = datagram.loadUInt16(at: 0)
-    destination = SocketAddress(address, port: port)
+    destination = UnderlaySocketAddress(address, port: port)
   }
 }
 
@@ -90,6 +115,8 @@ private enum ICMPLayout {
 
   static let unreachable: UInt8 = 3
   static let fragmentationNeeded: UInt8 = 4
+  /// Of ICMPv6; no packet of IPv4 begins so.
+  static let packetTooBig: UInt8 = 2
 }
 
 /// Offsets and bits in the quoted IPv4 header, which has not all of its packet behind it.

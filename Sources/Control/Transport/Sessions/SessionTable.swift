@@ -53,7 +53,7 @@ final class SessionTable {
     return handler
   }
 
-  func dial(_ session: SessionIdentifier, _ remote: Inet.SocketAddress) {
+  func dial(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress) {
     guard sessions[session] == nil else { return }
     guard dialedCount < options.dialedSessionsMax else {
       counter.count { $0.dialsFailed += 1 }
@@ -72,7 +72,7 @@ final class SessionTable {
   }
 
   private func connect(
-    _ handler: SessionHandler, to remote: Inet.SocketAddress
+    _ handler: SessionHandler, to remote: Inet.UnderlaySocketAddress
   ) throws -> EventLoopFuture<any Channel> {
     let bound = NIOLoopBound(handler, eventLoop: loop)
     var bootstrap = ClientBootstrap(group: loop)
@@ -90,8 +90,9 @@ final class SessionTable {
     for (option, value) in SessionOptions.sockets(options) {
       bootstrap = bootstrap.channelOption(option, value: value)
     }
-    if options.listen.address.bits != 0 {
-      bootstrap = bootstrap.bind(to: try Inet.SocketAddress(options.listen.address, port: 0).nio())
+    if !options.listen.address.isAny {
+      bootstrap = bootstrap.bind(
+        to: try Inet.UnderlaySocketAddress(options.listen.address, port: 0).nio())
     }
     return bootstrap.connect(to: try remote.nio())
   }
@@ -104,7 +105,9 @@ final class SessionTable {
 
   // MARK: What happens on sessions
 
-  func opened(_ handler: SessionHandler, remote: Inet.SocketAddress, local: Inet.SocketAddress) {
+  func opened(
+    _ handler: SessionHandler, remote: Inet.UnderlaySocketAddress, local: Inet.UnderlaySocketAddress
+  ) {
     let session = handler.session
     guard has(handler), opened.insert(session).inserted else { return }
     if handler.isDialed {

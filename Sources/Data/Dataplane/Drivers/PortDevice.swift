@@ -15,7 +15,7 @@ protocol PortDevice: AnyObject, Sendable {
   var status: PortStatus { get }
 
   /// Replaces the addresses whose packets are for us, if it tells those from the host's.
-  func setOverlayAddresses(_ addresses: [SocketAddress]) throws(EngineFailure)
+  func setOverlayAddresses(_ addresses: [UnderlaySocketAddress]) throws(EngineFailure)
 
   /// The same for ESP; throws if it never sees such packets.
   func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure)
@@ -27,7 +27,7 @@ protocol PortDevice: AnyObject, Sendable {
 }
 
 extension PortDevice {
-  func setOverlayAddresses(_ addresses: [SocketAddress]) throws(EngineFailure) {}
+  func setOverlayAddresses(_ addresses: [UnderlaySocketAddress]) throws(EngineFailure) {}
 
   func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {
     throw .noProgramForESP(port.request.port)

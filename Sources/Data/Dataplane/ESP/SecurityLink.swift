@@ -10,7 +10,7 @@ internal import Wire
 struct SecurityLink: BitwiseCopyable {
   private let identifier: UInt64
   private let keys: LinkKeys
-  private let address: IPv4Address
+  private let address: UnderlayAddress
   private let isResolved: Bool
   /// Why nothing with this SPI is taken, if so.
   private let refusal: DropReason?
@@ -22,7 +22,7 @@ struct SecurityLink: BitwiseCopyable {
   private init(identifier: UInt64, refusal: DropReason) {
     self.identifier = identifier
     keys = LinkKeys()
-    address = IPv4Address(bits: 0)
+    address = UnderlayAddress.any
     isResolved = false
     self.refusal = refusal
   }
@@ -30,7 +30,7 @@ struct SecurityLink: BitwiseCopyable {
   private init(identifier: UInt64, _ record: EndpointRecord) {
     self.identifier = identifier
     keys = LinkKeys(record)
-    address = record.template.destination
+    address = record.destination
     isResolved = record.isResolved
     refusal = record.isReceiving ? nil : .endpointUnknown
   }
@@ -52,7 +52,7 @@ struct SecurityLink: BitwiseCopyable {
   ///
   /// As long as the link is not resolved, its address is not known either.
   @inline(__always)
-  func keys(from source: IPv4Address) -> (keys: LinkKeys, refusal: DropReason?) {
+  func keys(from source: UnderlayAddress) -> (keys: LinkKeys, refusal: DropReason?) {
     let isOther = isResolved && address != source
     return (keys, refusal ?? (isOther ? .endpointUnknown : nil))
   }

@@ -38,7 +38,9 @@ extension Worker {
   /// Makes a frame a packet that is sealed and sent at the latest by `flush`.
   @inline(__always)
   mutating func packSealed(_ frame: Frame, _ record: EndpointRecord, from source: MeshEntry) {
-    let longest = min(record.frameLengthMax, UInt32(ESPEnvelope.innerLengthMax))
+    let extra: Int = Int(record.template.extraLength)
+    let headerLength: Int = ESPEnvelope.length &+ extra
+    let longest = min(record.frameLengthMax, UInt32(ESPEnvelope.innerLengthMax &- extra))
     guard frame.length <= longest else { return drop(frame, .tooLongForUnderlay) }
     let trailerLength = ESPEnvelope.trailerLength(innerLength: Int(frame.length))
     let behind = UInt32(truncatingIfNeeded: trailerLength &+ ESPEnvelope.tagLength)
@@ -47,10 +49,10 @@ extension Worker {
     }
     let sourcePort = EncapsulateStage.sourcePort(of: frame, in: memory)
     let packet = Frame(
-      address: frame.address &- UInt32(ESPEnvelope.length),
-      length: frame.length &+ UInt32(ESPEnvelope.length) &+ behind)
-    var header = memory.mutableBytes(at: packet.address, length: ESPEnvelope.length)
-    record.template.writeESP(
+      address: frame.address &- UInt32(truncatingIfNeeded: headerLength),
+      length: frame.length &+ UInt32(truncatingIfNeeded: headerLength) &+ behind)
+    var header = memory.mutableBytes(at: packet.address, length: headerLength)
+    record.writeESP(
       into: &header, innerLength: Int(frame.length), sourcePort: sourcePort,
       source: source.shortID)
     var trailer = memory.mutableBytes(
@@ -58,11 +60,11 @@ extension Worker {
     ESPEnvelope.writeTrailer(into: &trailer)
     if memory.mayPassClass(frame, by: record.template) {
       memory.copyClass(
-        record.template.copiedClass, outwardsOf: packet, headerLength: ESPEnvelope.length)
+        record.template.copiedClass, outwardsOf: packet, headerLength: headerLength)
     }
     if packer.waiting.isFull { flushSealing() }
     packer.waiting.append(
-      packet, sealedFrom: ESPEnvelope.outerLength, key: record.sealing, port: record.port)
+      packet, sealedFrom: ESPEnvelope.outerLength &+ extra, key: record.sealing, port: record.port)
   }
 
   /// Seals a frame that is in several chunks, or will be, elsewhere, and sends it after those that
@@ -72,16 +74,18 @@ extension Worker {
     _ frame: Frame, _ record: EndpointRecord, from source: MeshEntry
   ) {
     flushSealing()
-    let length = ESPEnvelope.packetLength(innerLength: Int(frame.length))
+    let extra: Int = Int(record.template.extraLength)
+    let length = ESPEnvelope.packetLength(innerLength: Int(frame.length)) &+ extra
     let sourcePort = EncapsulateStage.sourcePort(of: frame, in: memory)
-    memory.gather(frame, into: &packer.scratch, at: ESPEnvelope.length)
+    memory.gather(frame, into: &packer.scratch, at: ESPEnvelope.length &+ extra)
     packer.scratch.writeESP(
-      around: Int(frame.length), record.template, sourcePort: sourcePort, source: source.shortID)
+      around: Int(frame.length), record, sourcePort: sourcePort, source: source.shortID)
     memory.give(frame)
     guard let packet = memory.takeChain(length: length) else {
       return counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
     }
-    guard packer.scratch.seal(ESPEnvelope.outerLength..<length, record.sealing, of: keys) else {
+    guard packer.scratch.seal((ESPEnvelope.outerLength &+ extra)..<length, record.sealing, of: keys)
+    else {
       return drop(packet, .keyMissing)
     }
     memory.write(packer.scratch, length: length, into: packet)
@@ -98,7 +102,7 @@ extension Worker {
   ) {
     let identifier = batch.associations[row].identifier
     if !link.isLink(of: identifier) { link = SecurityLink.find(identifier, snapshot) }
-    let (linkKeys, refusal) = link.keys(from: batch.senders[row].address)
+    let (linkKeys, refusal) = link.keys(from: batch.senders[address: row])
     if let refusal {
       batch.verdicts[row] = .drop(refusal)
     } else if batch.frames[row].isChained {
@@ -119,7 +123,7 @@ extension Worker {
       return
     }
     let opened = VXLANOpened(
-      packet: packer.scratch.bytes(Int(packet.length)), source: batch.senders[row].address,
+      packet: packer.scratch.bytes(Int(packet.length)), source: batch.senders[address: row],
       destination: batch.associations[row].address)
     if let opened {
       // Padding and tag may have chunks of their own.
@@ -138,7 +142,7 @@ extension Worker {
       return
     }
     let opened = VXLANOpened(
-      packet: memory.bytes(of: batch.frames[row]), source: batch.senders[row].address,
+      packet: memory.bytes(of: batch.frames[row]), source: batch.senders[address: row],
       destination: batch.associations[row].address)
     enter(opened, row, snapshot: snapshot)
   }
@@ -170,18 +174,36 @@ extension Worker {
   }
 }
 
+extension EndpointRecord {
+  /// As `VXLANTemplate.writeESP`, in the family of its addresses.
+  @inline(__always)
+  @_lifetime(header: copy header)
+  fileprivate func writeESP(
+    into header: inout MutableSpan<UInt8>, innerLength: Int, sourcePort: UInt16, source: ShortID?
+  ) {
+    if template.isIPv6 {
+      ipv6.writeESP(
+        template, into: &header, innerLength: innerLength, sourcePort: sourcePort, source: source)
+    } else {
+      template.writeESP(
+        into: &header, innerLength: innerLength, sourcePort: sourcePort, source: source)
+    }
+  }
+}
+
 extension ScratchMemory {
   /// Writes headers and trailer around a frame of `innerLength` bytes that is where they leave
   /// room.
   mutating func writeESP(
-    around innerLength: Int, _ template: VXLANTemplate, sourcePort: UInt16, source: ShortID?
+    around innerLength: Int, _ record: EndpointRecord, sourcePort: UInt16, source: ShortID?
   ) {
-    var header = mutableBytes(0..<ESPEnvelope.length)
-    template.writeESP(
+    let headerLength: Int = ESPEnvelope.length &+ Int(record.template.extraLength)
+    var header = mutableBytes(0..<headerLength)
+    record.writeESP(
       into: &header, innerLength: innerLength, sourcePort: sourcePort, source: source)
-    let end = ESPEnvelope.length &+ innerLength
+    let end = headerLength &+ innerLength
     var packet = mutableBytes(0..<end)
-    passClass(template.copiedClass, outwardsOf: &packet, headerLength: ESPEnvelope.length)
+    passClass(record.template.copiedClass, outwardsOf: &packet, headerLength: headerLength)
     let length = ESPEnvelope.trailerLength(innerLength: innerLength)
     var trailer = mutableBytes(end..<(end &+ length))
     ESPEnvelope.writeTrailer(into: &trailer)

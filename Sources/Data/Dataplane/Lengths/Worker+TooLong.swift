@@ -85,7 +85,8 @@ extension Worker {
       record.mayFragment
     else { return false }
     switch kind {
-    case .fragmentable: return long.frame.length <= Worker.fragmentableLengthMax
+    case .fragmentable:
+      return long.frame.length <= Worker.fragmentableLengthMax &- Int(record.template.extraLength)
     case .other: return true
     case .ipv6:
       return long.isFlood || long.limit < EthernetHeader.length + Worker.ipv6LinkMTUMin

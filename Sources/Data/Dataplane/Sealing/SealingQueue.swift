@@ -13,6 +13,8 @@ struct SealingQueue: ~Copyable {
   private(set) var sealing = SealingBatch()
   /// The packets with all their headers, and where they go; nothing else in it is used.
   var packets = Batch()
+  /// One bit for each of them that gets the checksum of UDP over IPv6 once it is sealed.
+  var checksumRows: UInt64 = 0
 
   /// Packets that wait.
   @inline(__always)
@@ -46,6 +48,10 @@ struct SealingQueue: ~Copyable {
     keys.seal(&sealing, in: &bytes)
     for row in packets.rows where sealing.outcome(of: row) != .done {
       packets.verdicts[row] = .drop(.keyMissing)
+    }
+    while checksumRows != 0 {
+      memory.finishOuterChecksum(of: packets.frames[checksumRows.trailingZeroBitCount])
+      checksumRows &= checksumRows &- 1
     }
   }
 

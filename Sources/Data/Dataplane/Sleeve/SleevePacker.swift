@@ -18,6 +18,8 @@ struct OpenDatagram: BitwiseCopyable {
 /// What sending a datagram of sleeve needs of a record.
 struct SleeveHop: BitwiseCopyable {
   let template: VXLANTemplate
+  /// Its addresses, if it is of IPv6.
+  let ipv6: IPv6Ends
   /// The place of the key; `EndpointRecord.noKey` if nothing is sealed.
   let sealing: UInt16
   let port: PortIndex
@@ -28,6 +30,7 @@ struct SleeveHop: BitwiseCopyable {
   init() {
     let record = EndpointRecord.unresolved(port: PortIndex(0))
     template = record.template
+    ipv6 = record.ipv6
     sealing = record.sealing
     port = record.port
     isFragmentable = false
@@ -36,6 +39,7 @@ struct SleeveHop: BitwiseCopyable {
   /// The way to `record`'s next hop, through the fragmenting port if that is needed.
   init(_ record: EndpointRecord, isFragmentable: Bool) {
     template = record.template
+    ipv6 = record.ipv6
     sealing = record.sealing
     port = isFragmentable ? record.fragmentPort : record.port
     self.isFragmentable = isFragmentable
@@ -47,15 +51,36 @@ struct SleeveHop: BitwiseCopyable {
   }
 
   /// Bytes that a frame gets if it travels alone, with all headers.
-  var lengthAround: Int { SleeveEnvelope.length &+ overhead &+ SleeveRecordHeader.length }
+  var lengthAround: Int { outerLength &+ overhead &+ SleeveRecordHeader.length }
+
+  /// Bytes before the UDP payload.
+  var outerLength: Int { SleeveEnvelope.length &+ Int(template.extraLength) }
+
+  /// Writes those; `identification` is as for `VXLANTemplate.writeSleeve`.
+  @inline(__always)
+  @_lifetime(header: copy header)
+  func write(
+    into header: inout MutableSpan<UInt8>, payloadLength: Int, sourcePort: UInt16,
+    identification: UInt16? = nil
+  ) {
+    if template.isIPv6 {
+      ipv6.writeSleeve(
+        template, into: &header, payloadLength: payloadLength, sourcePort: sourcePort,
+        isFragmentable: isFragmentable)
+    } else {
+      template.writeSleeve(
+        into: &header, payloadLength: payloadLength, sourcePort: sourcePort,
+        identification: identification)
+    }
+  }
 
   /// Bytes of the longest frame that a datagram holds.
   var frameLengthMax: UInt32 {
-    let limit = SleeveEnvelope.payloadLengthMax &- overhead &- SleeveRecordHeader.length
+    let limit = SleeveEnvelope.length &+ SleeveEnvelope.payloadLengthMax &- lengthAround
     return UInt32(truncatingIfNeeded: limit)
   }
 
-  /// Tells next hops apart: by address, UDP port and key.
+  /// Tells next hops apart, together with `ipv6`: by address, UDP port and key.
   var key: UInt64 {
     UInt64(template.destination.bits) << 32 | UInt64(template.destinationPort) << 16
       | UInt64(sealing)
@@ -98,10 +123,11 @@ struct SleevePacker: ~Copyable {
 
   /// The place of the datagram that is open to a next hop.
   @inline(__always)
-  func place(of key: UInt64) -> Int? {
+  func place(of hop: SleeveHop) -> Int? {
+    let key: UInt64 = hop.key
     for place in 0..<min(placeCount, SleevePacker.capacity)
     where keys[place] == key && datagrams[place].payload.length > 0 {
-      return place
+      if !hop.template.isIPv6 || datagrams[place].hop.ipv6 == hop.ipv6 { return place }
     }
     return nil
   }

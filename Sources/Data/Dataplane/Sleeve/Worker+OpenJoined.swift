@@ -24,7 +24,7 @@ extension Worker {
     _ packet: Frame, _ offload: Offload, of slot: UInt16, snapshot: ForwardingSnapshot
   ) -> Bool {
     guard let lent = offload.lent,
-      let outer = UDPOpened(memory.leadingWords(of: packet), frameLength: Int(packet.length)),
+      let outer = memory.joinedDatagram(packet),
       snapshot.sleevePort != 0, outer.destinationPort == snapshot.sleevePort,
       let link = Worker.link(ofAll: lent, offload, snapshot)
     else { return false }
@@ -137,12 +137,22 @@ extension Worker {
   }
 }
 
+extension FrameMemory {
+  /// The outer headers of datagrams that the kernel has joined.
+  fileprivate func joinedDatagram(_ packet: Frame) -> UDPOpened? {
+    let length: Int = Int(packet.length)
+    guard isIPv6(packet) else { return UDPOpened(leadingWords(of: packet), frameLength: length) }
+    let head: Span<UInt8> = bytes(of: packet)
+    return IPv6Opened(head, frameLength: length)?.datagram(head)
+  }
+}
+
 /// Datagrams of one packet while their segments are joined.
 private struct Joining {
   /// The datagrams.
   let lent: LentData
   let link: EndpointIndex
-  let sender: SocketAddress
+  let sender: UnderlaySocketAddress
   /// Where they came in.
   let slot: UInt16
   /// The segments of the last datagrams.

@@ -14,7 +14,7 @@ internal import XDP
 /// every chunk has room. Others to the same next hop are copied behind it, and their chunks are
 /// free again; they count as merged. What is before the first frame:
 ///
-///     outer headers 42 | our name 6 | number 8, tag 16 if sealed | record's header 14 | frame
+///     outer headers | our name 6 | number 8, tag 16 if sealed | record's header 14 | frame
 extension Worker {
   /// Makes a frame a record of a datagram to `endpoint`, or of an endpoint that is reached by
   /// sealed VXLAN a packet; it is sealed and sent at the latest by `flush`.
@@ -44,7 +44,7 @@ extension Worker {
     let fields = SleeveRecordFields(
       source: source.name, destination: PeerName(bits: record.name),
       frameLength: UInt16(truncatingIfNeeded: frame.length))
-    let place = packer.place(of: hop.key)
+    let place = packer.place(of: hop)
     if let place, append(frame, fields, at: place) { return }
     if let place { sendOpen(at: place, snapshot: snapshot) }
     let payload = begin(frame, fields, overhead: hop.overhead, snapshot: snapshot)
@@ -88,7 +88,7 @@ extension Worker {
     _ frame: Frame, to peer: PeerName, by hop: SleeveHop, from source: MeshEntry,
     snapshot: ForwardingSnapshot
   ) {
-    if let place = packer.place(of: hop.key) { sendOpen(at: place, snapshot: snapshot) }
+    if let place = packer.place(of: hop) { sendOpen(at: place, snapshot: snapshot) }
     let fields = SleeveRecordFields(
       source: source.name, destination: peer,
       frameLength: UInt16(truncatingIfNeeded: frame.length))
@@ -116,7 +116,8 @@ extension Worker {
     var payload = frame
     let length = overhead &+ SleeveRecordHeader.length
     assert(
-      Int(frame.address) % UMEM.chunkLength >= SleeveEnvelope.length + length,
+      Int(frame.address) % UMEM.chunkLength >= SleeveEnvelope.length + IPv6Ends.extraLength
+        + length,
       "every chunk has room before its frame")
     payload.address &-= UInt32(truncatingIfNeeded: length)
     payload.length &+= UInt32(truncatingIfNeeded: length)
@@ -161,17 +162,18 @@ extension Worker {
   ) {
     let identification = hop.isFragmentable ? packer.identification() : nil
     var frame = payload
-    frame.address &-= UInt32(SleeveEnvelope.length)
-    frame.length &+= UInt32(SleeveEnvelope.length)
-    var header = memory.mutableBytes(at: frame.address, length: SleeveEnvelope.length)
-    hop.template.writeSleeve(
+    frame.address &-= UInt32(truncatingIfNeeded: hop.outerLength)
+    frame.length &+= UInt32(truncatingIfNeeded: hop.outerLength)
+    var header = memory.mutableBytes(at: frame.address, length: hop.outerLength)
+    hop.write(
       into: &header, payloadLength: Int(payload.length), sourcePort: snapshot.sleevePort,
       identification: identification)
-    guard hop.sealing != EndpointRecord.noKey else { return send(frame, to: hop.port) }
+    guard hop.sealing != EndpointRecord.noKey else { return send(frame, by: hop) }
     guard !frame.isChained else { return sendLong(payload, outer: frame, hop) }
     if packer.waiting.isFull { flushSealing() }
+    if needsChecksum(hop) { packer.waiting.checksumRows |= 1 &<< UInt64(packer.waiting.count) }
     packer.waiting.append(
-      frame, sealedFrom: SleeveEnvelope.length, key: hop.sealing,
+      frame, sealedFrom: hop.outerLength, key: hop.sealing,
       isFragmentable: hop.isFragmentable, port: hop.port)
   }
 
@@ -185,7 +187,7 @@ extension Worker {
       packer.scratch.seal(range, hop.sealing, of: keys, isFragmentable: hop.isFragmentable)
     else { return drop(frame, .keyMissing) }
     memory.write(packer.scratch, length: range.count, into: payload)
-    send(frame, to: hop.port)
+    send(frame, by: hop)
   }
 }
 

@@ -54,23 +54,23 @@ extension Worker {
     snapshot: ForwardingSnapshot
   ) {
     let length: Int = FrameKey.Layout.sleeveTextOffset &+ record.count
-    guard let frame = memory.takeChain(length: SleeveEnvelope.length &+ length) else {
+    guard let frame = memory.takeChain(length: hop.outerLength &+ length) else {
       return counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
     }
-    var header = memory.mutableBytes(at: frame.address, length: SleeveEnvelope.length)
-    hop.template.writeSleeve(into: &header, payloadLength: length, sourcePort: snapshot.sleevePort)
+    var header = memory.mutableBytes(at: frame.address, length: hop.outerLength)
+    hop.write(into: &header, payloadLength: length, sourcePort: snapshot.sleevePort)
     let isSealed: Bool
     if frame.isChained {
       isSealed = packer.scratch.seal(record, by: &sealer, from: snapshot.name)
-      memory.write(packer.scratch, length: length, into: frame, at: SleeveEnvelope.length)
+      memory.write(packer.scratch, length: length, into: frame, at: hop.outerLength)
     } else {
       var datagram = memory.mutableBytes(
-        at: frame.address &+ UInt32(SleeveEnvelope.length), length: length)
+        at: frame.address &+ UInt32(truncatingIfNeeded: hop.outerLength), length: length)
       SleeveFields(sender: snapshot.name).encode(into: &datagram)
       isSealed = sealer.seal(record, into: &datagram)
     }
     guard isSealed else { return drop(frame, .keyMissing) }
-    send(frame, to: hop.port)
+    send(frame, by: hop)
   }
 }
 

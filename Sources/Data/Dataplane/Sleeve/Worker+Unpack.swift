@@ -12,7 +12,7 @@ struct OpenedDatagram: BitwiseCopyable {
   var records = Frame(address: 0, length: 0)
   /// The link that it came over.
   var link = EndpointIndex(0)
-  var sender = SocketAddress(IPv4Address(bits: 0), port: 0)
+  var sender = UnderlaySocketAddress(UnderlayAddress.any, port: 0)
 }
 
 /// Datagrams of sleeve that were opened, until their records are taken out.

@@ -44,12 +44,12 @@ public enum DecapStage {
         openAny(&batch, row, memory, overlays)
         continue
       }
-      let key = SnapshotKey.source(opened.source, opened.network)
+      let key = SnapshotKey.source(IPv4Address(bits: opened.source.digest), opened.network)
       if key == lastKey, opened.destinationPort == lastPort {
         batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.innerOffset)
         batch.frames[row].length = UInt32(truncatingIfNeeded: opened.innerLength)
         (batch.origins[row], batch.networks[row]) = (lastOrigin, opened.network)
-        batch.senders[row].address = opened.source
+        batch.senders[address: row] = opened.source
         continue
       }
       enter(opened, &batch, row, memory, overlays)
@@ -61,8 +61,8 @@ public enum DecapStage {
     }
   }
 
-  /// Opens a frame of VXLAN that has nothing wrong, no options, no mark of congestion and only one
-  /// piece; nil otherwise.
+  /// Opens a frame of VXLAN over IPv4 that has nothing wrong, no options, no mark of congestion and
+  /// only one piece; nil otherwise.
   @inline(__always)
   private static func plain(_ frame: Frame, in memory: borrowing FrameMemory) -> VXLANOpened? {
     let least = UInt32(VXLANTemplate.length + EthernetHeader.length)
@@ -79,11 +79,40 @@ public enum DecapStage {
   private static func openAny(
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
   ) {
+    guard !memory.isIPv6(batch.frames[row]) else { return openIPv6(&batch, row, memory, overlays) }
     noteMark(&batch, row, memory)
     guard !enterPlainSecurity(&batch, row, memory), !enterSleeve(&batch, row, memory, overlays)
     else { return }
-    switch openVXLAN(batch.frames[row], in: memory) {
-    case .rejected(.notUDP): enterSecurity(&batch, row, memory)
+    let opening: VXLANOpening = openVXLAN(batch.frames[row], in: memory)
+    if case .rejected(.notUDP) = opening {
+      return enter(openESP(memory.bytes(of: batch.frames[row])), &batch, row)
+    }
+    enter(opening, &batch, row, memory, overlays)
+  }
+
+  /// The same for a packet of IPv6.
+  @inline(never)
+  private static func openIPv6(
+    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
+  ) {
+    let frame: Frame = batch.frames[row]
+    let head: Span<UInt8> = memory.bytes(of: frame)
+    guard let packet = IPv6Opened(head, frameLength: Int(frame.length)) else {
+      batch.verdicts[row] = .drop(.outerMalformed)
+      return
+    }
+    noteMark(packet.trafficClass, &batch, row)
+    if packet.nextHeader == IPProtocol.esp { return enter(packet.security(head), &batch, row) }
+    guard !enterSleeve(packet.datagram(head), &batch, row, overlays) else { return }
+    enter(packet.vxlan(head), &batch, row, memory, overlays)
+  }
+
+  @inline(__always)
+  private static func enter(
+    _ opening: VXLANOpening, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ overlays: OverlayView
+  ) {
+    switch opening {
     case .rejected(let rejection): batch.verdicts[row] = .drop(reason(for: rejection))
     case .opened(let opened):
       guard hasPieces(batch.frames[row], from: opened.innerOffset, length: opened.innerLength)
@@ -148,7 +177,7 @@ public enum DecapStage {
     _ snapshot: ForwardingSnapshot
   ) {
     let sources = snapshot.sources
-    let key = SnapshotKey.source(opened.source, opened.network)
+    let key = SnapshotKey.source(opened.source, opened.network, seed: sources.seed)
     let value = sources.probe(from: sources.home(of: key), for: key)
     guard value != PagedTableReader.missing else {
       return enterFromStranger(opened, &batch, row, memory, snapshot)

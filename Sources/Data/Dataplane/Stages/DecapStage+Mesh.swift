@@ -23,7 +23,7 @@ extension DecapStage {
     guard verdict.isAlive else { return }
     batch.networks[row] = opened.network
     // Of a heartbeat it is asked for.
-    batch.senders[row].address = opened.source
+    batch.senders[address: row] = opened.source
     batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.innerOffset)
     batch.frames[row].length = UInt32(truncatingIfNeeded: opened.innerLength)
     if verdict != .undecided { batch.relayCount &+= 1 }
@@ -35,7 +35,7 @@ extension DecapStage {
   private static func judge(
     _ opened: VXLANOpened, isSealed: Bool, _ origin: inout UInt32, _ snapshot: ForwardingSnapshot
   ) -> Verdict {
-    let neighbour = snapshot.sources.value(for: SnapshotKey.neighbour(opened.source))
+    let neighbour = snapshot.neighbour(at: opened.source)
     guard neighbour != PagedTableReader.missing else { return .drop(.endpointUnknown) }
     guard neighbour == 0 || isSealed else { return .drop(.notSealed) }
     let own = snapshot.shortID
@@ -83,7 +83,7 @@ extension DecapStage {
     guard Int(peer.number) < endpoints.count else { return .drop(.nextHopUnresolved) }
     let record = endpoints[Int(peer.number)]
     guard record.isResolved else { return .drop(.nextHopUnresolved) }
-    guard record.template.destination == opened.source else { return .relay(peer) }
+    guard record.destination == opened.source else { return .relay(peer) }
     // Two neighbours may share an address, but no port of it.
     let isElsewhere =
       record.overlay == .vxlan && record.template.destinationPort != opened.destinationPort

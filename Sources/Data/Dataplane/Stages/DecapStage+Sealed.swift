@@ -20,10 +20,8 @@ extension DecapStage {
   }
 
   /// Goes on with what is whole, but no UDP: with a packet of ESP, or not at all.
-  static func enterSecurity(
-    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory
-  ) {
-    switch openESP(memory.bytes(of: batch.frames[row])) {
+  static func enter(_ opening: ESPOpening, _ batch: inout Batch, _ row: Int) {
+    switch opening {
     case .opened(let opened): enter(opened, &batch, row)
     case .tooShort: batch.verdicts[row] = .drop(.outerMalformed)
     case .other: batch.verdicts[row] = .drop(.outerNotUDP)
@@ -38,7 +36,7 @@ extension DecapStage {
     }
     batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.offset)
     batch.frames[row].length = UInt32(truncatingIfNeeded: opened.length)
-    batch.senders[row].address = opened.source
+    batch.senders[address: row] = opened.source
     batch.associations[row] = SecurityAssociation(
       address: opened.destination, identifier: opened.identifier)
     batch.verdicts[row] = .decrypt
@@ -52,9 +50,17 @@ extension DecapStage {
   static func enterSleeve(
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
   ) -> Bool {
+    overlays.sleevePort != 0
+      && enterSleeve(datagram(batch.frames[row], in: memory), &batch, row, overlays)
+  }
+
+  /// The same with the row's datagram, if it has one.
+  @inline(__always)
+  static func enterSleeve(
+    _ opened: UDPOpened?, _ batch: inout Batch, _ row: Int, _ overlays: OverlayView
+  ) -> Bool {
     let frame = batch.frames[row]
-    guard overlays.sleevePort != 0, let opened = datagram(frame, in: memory),
-      opened.destinationPort == overlays.sleevePort
+    guard overlays.sleevePort != 0, let opened, opened.destinationPort == overlays.sleevePort
     else { return false }
     guard hasPieces(frame, from: opened.payloadOffset, length: opened.payloadLength) else {
       batch.verdicts[row] = .drop(.outerMalformed)

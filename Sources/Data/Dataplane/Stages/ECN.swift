@@ -33,7 +33,7 @@ func passClass(_ copied: UInt8, outwardsOf packet: inout MutableSpan<UInt8>, hea
 }
 
 extension DecapStage {
-  /// Whether the outer header says CE or ECT(1), which alone can change the inner one.
+  /// Whether an outer header of IPv4 says CE or ECT(1), which alone can change the inner one.
   @inline(__always)
   static func isMarked(_ packet: Frame, in memory: borrowing FrameMemory) -> Bool {
     packet.length >= 16 && memory.word(of: packet, at: 8) & 1 << 56 != 0
@@ -42,8 +42,15 @@ extension DecapStage {
   /// Keeps what the outer header of a row says, until the inner one can be read.
   static func noteMark(_ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory) {
     guard isMarked(batch.frames[row], in: memory) else { return }
+    noteMark(UInt8(memory.word(of: batch.frames[row], at: 8) >> 56), &batch, row)
+  }
+
+  /// The same for a traffic class that was read already.
+  @inline(__always)
+  static func noteMark(_ outer: UInt8, _ batch: inout Batch, _ row: Int) {
+    guard outer & 1 != 0 else { return }
     batch.markedRows |= 1 &<< UInt64(truncatingIfNeeded: row)
-    batch.outerClasses[row] = UInt8(memory.word(of: batch.frames[row], at: 8) >> 56)
+    batch.outerClasses[row] = outer
   }
 
   /// Passes these marks on to the frames, once all of them are in clear.

@@ -33,10 +33,10 @@ public enum EncapsulateStage {
     let endpoints = snapshot.endpoints
     guard Int(endpoint.number) < endpoints.count else { return .drop(.nextHopUnresolved) }
     let record = endpoints[Int(endpoint.number)]
-    // No frame fits an endpoint that is not reached by VXLAN in clear, so one comparison finds all
-    // of them.
+    // No frame fits an endpoint that is not reached by VXLAN over IPv4 in clear, so one comparison
+    // finds all of them.
     guard frame.length <= record.innerLengthMax else {
-      return otherwise(frame.length, for: endpoint, snapshot: snapshot)
+      return otherwise(&frame, from: port, for: endpoint, &memory, snapshot)
     }
     let headerLength = UInt32(VXLANTemplate.length)
     let innerLength = Int(frame.length)
@@ -72,6 +72,10 @@ public enum EncapsulateStage {
     let verdict = encapsulate(&frame, for: endpoint, memory: &memory, snapshot: snapshot)
     guard let source, verdict.isForPort else { return verdict }
     // The template has our own number in its place.
+    guard !memory.isIPv6(frame) else {
+      memory.setSource(source, overIPv6: frame)
+      return verdict
+    }
     let offset = VXLANTemplate.length - VXLANHeader.length
     var header = memory.mutableBytes(
       at: frame.address &+ UInt32(offset), length: VXLANHeader.length)
@@ -109,7 +113,7 @@ public enum EncapsulateStage {
     memory.clampSegmentSize(of: frame, to: endpoints[Int(endpoint.number)].frameLengthMax)
   }
 
-  /// What becomes of a frame that does not go as VXLAN in clear and in one piece.
+  /// What becomes of a frame that does not go as VXLAN over IPv4 in clear and in one piece.
   ///
   /// By sleeve a frame that fits one piece travels in a datagram that the underlay may not
   /// fragment, also if the packet in it might be fragmented, or is no IPv4 at all. Weave Net sends
@@ -119,11 +123,16 @@ public enum EncapsulateStage {
   /// such a frame until the next length test fails, as it does one with don't-fragment set.
   @inline(never)
   private static func otherwise(
-    _ length: UInt32, for endpoint: EndpointIndex, snapshot: ForwardingSnapshot
+    _ frame: inout Frame, from port: UInt16, for endpoint: EndpointIndex,
+    _ memory: inout FrameMemory, _ snapshot: ForwardingSnapshot
   ) -> Verdict {
     let record = snapshot.endpoints[Int(endpoint.number)]
     guard record.isResolved else { return .drop(.nextHopUnresolved) }
-    return length <= record.frameLengthMax ? .pack(endpoint) : .tooLong(endpoint)
+    guard frame.length <= record.frameLengthMax else { return .tooLong(endpoint) }
+    guard record.template.isIPv6, record.overlay == .vxlan, record.sealing == EndpointRecord.noKey
+    else { return .pack(endpoint) }
+    memory.encapsulate(&frame, overIPv6: record, sourcePort: port)
+    return .forward(Location(record.port))
   }
 
   /// The UDP source port for the flow that a frame belongs to.

@@ -20,14 +20,14 @@ extension ParseStage {
       batch.verdicts[row] = .drop(.sourceNotStation)
       return
     }
-    let source = batch.senders[row].address
+    let source = batch.senders[address: row]
     guard let link = link(from: origin.endpoint, at: source, snapshot) else {
       batch.verdicts[row] = .drop(.specialMisplaced)
       return
     }
     // Right before the frame are the headers of UDP and VXLAN.
     let headers = Frame(address: frame.address &- 16, length: 16)
-    batch.senders[row].port =
+    batch.senders.ports[row] =
       UInt16(truncatingIfNeeded: memory.word(of: headers, at: 0)).byteSwapped
     batch.links[row] = link
     batch.verdicts[row] = .punt
@@ -39,18 +39,24 @@ extension ParseStage {
   /// In clear an address proves nothing, and a neighbour may send from another than it did: which
   /// connection a heartbeat is of decides the control plane.
   private static func link(
-    from peer: EndpointIndex, at source: IPv4Address, _ snapshot: ForwardingSnapshot
+    from peer: EndpointIndex, at source: UnderlayAddress, _ snapshot: ForwardingSnapshot
   ) -> EndpointIndex? {
     guard let link = snapshot.linkByVXLAN(to: peer) else { return nil }
     let record = link.record
     if record.takesClear || record.isFrom(source) { return link.index }
     // As long as it is not resolved, its address is not known either, only that it has to seal.
-    let isSealed = snapshot.sources.value(for: SnapshotKey.neighbour(source)) == 1
+    let isSealed = snapshot.neighbour(at: source) == 1
     return !record.isResolved && isSealed ? link.index : nil
   }
 }
 
 extension ForwardingSnapshot {
+  /// What the source table has for a neighbour who sends from an address.
+  @inline(__always)
+  func neighbour(at address: UnderlayAddress) -> UInt64 {
+    sources.value(for: SnapshotKey.neighbour(address, seed: sources.seed))
+  }
+
   /// The link by VXLAN to a peer, if that is a neighbour.
   func linkByVXLAN(
     to peer: EndpointIndex
@@ -69,7 +75,7 @@ extension EndpointRecord {
   var takesClear: Bool { isReceiving && opening == EndpointRecord.noKey }
 
   /// Of a link: whether `source` is known to be its neighbour's address.
-  func isFrom(_ source: IPv4Address) -> Bool {
-    isResolved && template.destination == source
+  func isFrom(_ source: UnderlayAddress) -> Bool {
+    isResolved && destination == source
   }
 }

@@ -207,7 +207,7 @@ struct Tracer: ~Copyable {
     let packed =
       record.overlay == .sleeve
       ? length &+ SleeveHop(record, isFragmentable: false).lengthAround
-      : ESPEnvelope.packetLength(innerLength: length)
+      : ESPEnvelope.packetLength(innerLength: length) &+ Int(record.template.extraLength)
     return UInt32(truncatingIfNeeded: packed)
   }
 

@@ -5,6 +5,8 @@ public import Forwarding
 public import Inet
 
 /// Which packets the underlay's program takes for us: UDP by address and port, ESP by association.
+///
+/// Its maps know an address of IPv6 by `UnderlayAddress.digest`, as if that were one of IPv4.
 extension XDPProgram {
   /// Overlay addresses that a program has room for.
   public static var overlayAddressCapacity: Int { Int(CPROGRAMS_OVERLAY_ADDRESS_COUNT) }
@@ -61,9 +63,10 @@ extension XDPProgram {
   /// that a key is replaced without a gap; only if there is no room for both do as many go first as
   /// have to. Packets of an association that is gone are the host's from then on.
   public borrowing func setSecurityAssociations(
-    _ wanted: Set<SecurityAssociation>
+    _ all: Set<SecurityAssociation>
   ) throws(ProgramError) {
     precondition(kind == .underlay, "only the underlay has security associations")
+    let wanted = Set(all.map { SecurityAssociation(cprograms_security_association($0)) })
     let capacity = XDPProgram.securityAssociationCapacity
     guard wanted.count <= capacity else {
       throw .tooManySecurityAssociations(count: wanted.count, capacity: capacity)
@@ -115,7 +118,7 @@ extension cprograms_overlay_address {
 extension SecurityAssociation {
   fileprivate init(_ key: cprograms_security_association) {
     self.init(
-      address: IPv4Address(bits: UInt32(bigEndian: key.address)),
+      address: UnderlayAddress(IPv4Address(bits: UInt32(bigEndian: key.address))),
       identifier: UInt32(bigEndian: key.identifier))
   }
 }
@@ -123,7 +126,7 @@ extension SecurityAssociation {
 extension cprograms_security_association {
   fileprivate init(_ association: SecurityAssociation) {
     self.init(
-      address: association.address.bits.bigEndian,
+      address: association.address.digest.bigEndian,
       identifier: association.identifier.bigEndian)
   }
 }

@@ -16,7 +16,7 @@ extension Configuration {
     /// The port of TCP and UDP.
     package var port: UInt16
     /// The address to receive at; 0.0.0.0: all.
-    package var listenAddress: IPv4Address
+    package var listenAddress: UnderlayAddress
     /// Whom to be connected with.
     package var peers: [PeerTarget]
     /// The file with the secret; nil: the environment may have it.
@@ -32,7 +32,7 @@ extension Configuration {
     /// Connections at most; 0: no limit.
     package var connectionCountMax: Int
     /// Paths to these need no encryption of frames.
-    package var trustedSubnets: [IPv4Prefix]
+    package var trustedSubnets: [UnderlayPrefix]
     /// The secret, once it was read; nil: nothing is encrypted.
     package var password: Password?
     /// The secrets that others may have instead, once they were read.
@@ -68,8 +68,8 @@ extension Configuration {
     let address = mesh.listenAddress
     let isOurs =
       address == underlay.address?.address
-      || machine.addresses.values.contains { $0.contains(address) }
-    if address.bits != 0, !address.isLoopback, !isOurs {
+      || machine.underlayAddresses.values.contains { $0.contains(address) }
+    if !address.isAny, !address.isLoopback, !isOurs {
       let key = ConfigurationSettings.listen.key
       issues.add(
         line: origin.listenLine, key: key.dottedName, "\(address) is not an address of this host",
@@ -84,7 +84,7 @@ extension Configuration {
     }
     for port in [mesh.port, mesh.framePort] {
       let taken = machine.udpReceivers.filter {
-        $0.port == port && ($0.address.bits == 0 || address.bits == 0 || $0.address == address)
+        $0.port == port && ($0.address.bits == 0 || address.isAny || $0.address == address.ipv4)
       }
       guard let first = taken.map(\.address).min() else { continue }
       issues.add(
@@ -132,7 +132,7 @@ extension ConfigurationReader {
       name: value(ConfigurationSettings.meshName, in: section) ?? nil,
       nickname: value(ConfigurationSettings.nickname, in: section) ?? nil,
       port: value(ConfigurationSettings.meshPort, in: section) ?? 0,
-      listenAddress: value(ConfigurationSettings.listen, in: section) ?? IPv4Address(bits: 0),
+      listenAddress: value(ConfigurationSettings.listen, in: section) ?? UnderlayAddress.any,
       peers: value(ConfigurationSettings.peers, in: section) ?? [],
       passwordFile: value(ConfigurationSettings.passwordFile, in: section) ?? nil,
       acceptedPasswordFiles: value(ConfigurationSettings.acceptedPasswordFiles, in: section) ?? [],

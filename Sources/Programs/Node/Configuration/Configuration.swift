@@ -91,7 +91,7 @@ package struct Configuration: Sendable {
     /// With the mode `dpdk`: its device.
     package var dpdk: DPDKDevice?
     /// With either mode: the tap's address.
-    package var address: IPv4Prefix?
+    package var address: UnderlayPrefix?
     /// The tap's hardware address; nil: as `TappedUnderlay` says.
     package var mac: MACAddress?
     /// The tap's MTU in bytes; nil: the usual one.
@@ -143,7 +143,7 @@ package struct Configuration: Sendable {
   /// A plain RFC 7348 tunnel endpoint that knows nothing of Weft.
   package struct VTEP: Hashable, Sendable {
     /// Its address in the underlay.
-    package var address: IPv4Address
+    package var address: UnderlayAddress
     /// The network identifier that its frames carry.
     package var vni: VirtualNetwork
     /// The UDP port that it listens at.

@@ -146,5 +146,5 @@ struct ConfigurationOrigin: Sendable {
   /// The line each core of `workers.cores` is on.
   var coreLines: [Int: Int] = [:]
   /// The line each address of a `[[vtep]]` is on, first come.
-  var vtepLines: [IPv4Address: Int] = [:]
+  var vtepLines: [UnderlayAddress: Int] = [:]
 }

@@ -193,7 +193,7 @@ struct ConfigurationReader {
   }
 
   private struct Endpoint: Hashable {
-    let address: IPv4Address
+    let address: UnderlayAddress
     let vni: UInt32
   }
 }

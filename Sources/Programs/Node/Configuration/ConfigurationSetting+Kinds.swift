@@ -166,19 +166,20 @@ extension ConfigurationSetting where Value == String {
   }
 }
 
-extension ConfigurationSetting where Value == IPv4Address {
+extension ConfigurationSetting where Value == UnderlayAddress {
   /// The address of one host.
   static func unicastAddress(_ name: ConfigurationKeyName) -> Self {
     ConfigurationSetting(
       key: name.key(
-        type: "text", fallback: nil, accepted: "an IPv4 address of one host like \"192.0.2.1\""),
+        type: "text", fallback: nil,
+        accepted: "an address of one host like \"192.0.2.1\" or \"2001:db8::1\""),
       fallback: nil
     ) { node in
       guard case .text(let text) = node.content else {
         return .bad("\(node.kind), not text in quotes")
       }
-      guard let address = IPv4Address(text) else {
-        return .bad("\(Quoted.text(text)) is not an IPv4 address")
+      guard let address = UnderlayAddress(text) else {
+        return .bad("\(Quoted.text(text)) is not an IP address")
       }
       guard address.isUnicast else {
         return .bad("\(address) is not the address of one other host")

@@ -35,22 +35,24 @@ extension ConfigurationSettings {
         + "are named without one. Frames of peers arrive at the UDP port above it."),
     in: 1...65534, default: 6783)
 
-  static let listen = ConfigurationSetting<IPv4Address>(
-    key: name("listen", "The address at which this peer receives; 0.0.0.0 stands for all.").key(
+  static let listen = ConfigurationSetting<UnderlayAddress>(
+    key: name(
+      "listen", "The address at which this peer receives; 0.0.0.0 stands for all, of IPv4 and IPv6."
+    ).key(
       type: "text", fallback: Quoted.text("0.0.0.0"),
-      accepted: "an IPv4 address of this host like \"192.0.2.1\", or \"0.0.0.0\""),
-    fallback: IPv4Address(bits: 0)
+      accepted: "an address of this host like \"192.0.2.1\" or \"2001:db8::1\", or \"0.0.0.0\""),
+    fallback: .any
   ) { node in
     guard case .text(let text) = node.content else {
       return .bad("\(node.kind), not text in quotes")
     }
-    guard let address = IPv4Address(text) else {
-      return .bad("\(Quoted.text(text)) is not an IPv4 address")
+    guard let address = UnderlayAddress(text) else {
+      return .bad("\(Quoted.text(text)) is not an IP address")
     }
-    guard address.bits == 0 || address.isUnicast || address.isLoopback else {
+    guard address.isAny || address.isUnicast || address.isLoopback else {
       return .bad("\(address) is not the address of one host")
     }
-    return .good(address)
+    return .good(address.isAny ? .any : address)
   }
 
   static let peers = ConfigurationSetting<[PeerTarget]>.distinctTexts(
@@ -58,8 +60,8 @@ extension ConfigurationSettings {
       "peers",
       "Peers to be connected with; others are found through them. Those that do not answer are "
         + "dialled again and again.", .reload),
-    accepted: "a list of hosts' names or IPv4 addresses, each with its port if that is another "
-      + "than ours, like [\"host-b\", \"192.0.2.2:6783\"]"
+    accepted: "a list of hosts' names or addresses, each with its port if that is another "
+      + "than ours, like [\"host-b\", \"192.0.2.2:6783\", \"[2001:db8::2]:6783\"]"
   ) { text in
     PeerTarget(text).map { .good($0) } ?? .bad("is not a peer's host or host:port")
   }
@@ -120,12 +122,21 @@ extension ConfigurationSettings {
     name("connection_limit", "Connections with other peers at most; 0 for no limit."),
     in: 0...4096, default: 500)
 
-  static let trustedSubnets = ConfigurationSetting<[IPv4Prefix]>.distinctTexts(
+  static let trustedSubnets = ConfigurationSetting<[UnderlayPrefix]>.distinctTexts(
     name(
       "trusted_subnets",
       "Networks in which frames between two peers need no encryption; both ends must list them."),
-    accepted: "a list of IPv4 networks like [\"10.0.0.0/8\", \"192.0.2.0/24\"]",
-    parse: listedNetwork)
+    accepted: "a list of networks like [\"10.0.0.0/8\", \"2001:db8::/32\"]"
+  ) { text in
+    guard let prefix = UnderlayPrefix(text) else {
+      return .bad("is not a network with its prefix length")
+    }
+    guard prefix.address == prefix.network else {
+      return .bad(
+        "has bits set behind its prefix; the network is \(prefix.network)/\(prefix.length)")
+    }
+    return .good(prefix)
+  }
 
   /// Reads one of a list of networks.
   static func listedNetwork(_ text: String) -> ConfigurationReading<IPv4Prefix> {

@@ -19,12 +19,15 @@ extension ConfigurationSettings {
   static let underlayDPDK: ConfigurationSetting<DPDKDevice?> = device(
     underlay("dpdk", "The NIC or virtual device, which is Weft's alone; the mode dpdk needs it."))
 
-  static let underlayAddress: ConfigurationSetting<IPv4Prefix?> = .optionalText(
+  static let underlayAddress: ConfigurationSetting<UnderlayPrefix?> = .optionalText(
     underlay("address", "This host's address on the tap; the modes memif and dpdk need it."),
-    default: "none", accepted: "an IPv4 address with its prefix length like \"192.0.2.1/24\""
+    default: "none",
+    accepted: "an address with its prefix length like \"192.0.2.1/24\" or \"2001:db8::1/64\""
   ) { text in
-    guard let prefix = IPv4Prefix(text) else { return .bad("is not an address with a length") }
-    let isHost: Bool = (try? AddressList.sorted([.address(prefix)])) != nil
+    guard let prefix = UnderlayPrefix(text) else { return .bad("is not an address with a length") }
+    let isHost: Bool =
+      prefix.ipv4.map { (try? AddressList.sorted([.address($0)])) != nil }
+      ?? prefix.address.isUnicast
     return isHost ? .good(prefix) : .bad("is not the address of a host")
   }
 

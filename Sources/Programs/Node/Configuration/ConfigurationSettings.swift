@@ -129,7 +129,7 @@ enum ConfigurationSettings {
         + "pass in that mode, else generic."),
     default: .automatic, of: XDPMode.allCases.map { ($0.rawValue, $0) })
 
-  static let address = ConfigurationSetting<IPv4Address>.unicastAddress(
+  static let address = ConfigurationSetting<UnderlayAddress>.unicastAddress(
     .init(
       table: "vtep", name: "address", takesEffect: .reload,
       meaning: "The other host's address in the underlay."))

@@ -12,6 +12,8 @@ package struct MachineFacts: Equatable, Sendable {
   package let interfaces: [String]
   /// The IPv4 addresses of each interface that has some.
   package let addresses: [String: [IPv4Address]]
+  /// Those at which other hosts may reach each, of both families.
+  package var underlayAddresses: [String: [UnderlayAddress]]
   /// Where something on this host takes UDP already.
   package var udpReceivers: [UDPReceiver]
   /// Names by which interfaces are found besides (altnames), each with the interface's own one.
@@ -31,6 +33,7 @@ package struct MachineFacts: Equatable, Sendable {
     self.cores = cores
     self.interfaces = interfaces
     self.addresses = addresses
+    underlayAddresses = addresses.mapValues { $0.map { UnderlayAddress($0) } }
     self.udpReceivers = udpReceivers
   }
 
@@ -42,6 +45,7 @@ package struct MachineFacts: Equatable, Sendable {
       udpReceivers: machine.udpReceivers)
     let masters = Dictionary(machine.links.map { ($0.index, $0) }) { first, _ in first }
     routes = machine.routes
+    underlayAddresses = machine.underlayAddresses
     for link in machine.links {
       for name in link.otherNames { otherNames[name] = link.name }
       obstacles[link.name] = UnderlayChoice.obstacle(toXDPOn: link)
@@ -112,14 +116,14 @@ extension Configuration {
         "\(obstacle), which AF_XDP cannot use",
         accepted: "an Ethernet interface, or another underlay.mode")
     }
-    guard machine.addresses[interface, default: []].isEmpty else { return }
+    guard machine.underlayAddresses[interface, default: []].isEmpty else { return }
     if let owner = machine.owners[interface] {
       add(
         "\(Quoted.text(name)) is a port of \(owner.text), which has its address and its traffic",
         accepted: owner.interface.map(Quoted.text) ?? "the interface that has the address")
     } else {
       add(
-        "\(Quoted.text(name)) has no IPv4 address yet, by which other hosts reach this one; weftd"
+        "\(Quoted.text(name)) has no address yet, by which other hosts reach this one; weftd"
           + " waits for it", accepted: "", .remark)
     }
   }
@@ -150,7 +154,7 @@ extension Configuration {
   private func checkEndpoints(
     against machine: MachineFacts, into issues: inout ConfigurationIssues
   ) {
-    for (name, addresses) in machine.addresses.sorted(by: { $0.key < $1.key }) {
+    for (name, addresses) in machine.underlayAddresses.sorted(by: { $0.key < $1.key }) {
       for address in addresses {
         guard let line = origin.vtepLines[address] else { continue }
         issues.add(

@@ -92,7 +92,7 @@ extension HostFacts {
   }
 
   private var paths: [HostFinding] {
-    let overhead: Int = configuration.mesh.password == nil ? 50 : 84
+    let overhead: Int = (configuration.mesh.password == nil ? 50 : 84) + (usesIPv6 ? 20 : 0)
     let needed: Int = configuration.overlay.mtu.map { $0 + overhead } ?? interface?.mtu ?? 1500
     var ways: [(name: String, mtu: Int)] = interface.map { [($0.name, $0.mtu)] } ?? []
     var found: [HostFinding] = []
@@ -125,25 +125,31 @@ extension HostFacts {
       ]
     }
     let found: [HostFinding] =
-      [.input, .output].flatMap { way in ports.flatMap { closings(of: $0, way, by: filter) } }
+      [.input, .output].flatMap { way in
+        ports.flatMap { port in
+          (usesIPv4 ? closings(of: port, way, by: filter) : [])
+            + (usesIPv6 ? closings(of: port, way, by: filter, overIPv6: true) : [])
+        }
+      }
       + obstaclesToNames.map { HostFinding(.firewall, .problem, $0) }
     return found.isEmpty ? [HostFinding(.firewall, .ok, "no rule here closes Weft's ports")] : found
   }
 
   /// The chains that keep a port closed in one direction.
   private func closings(
-    of port: Port, _ direction: FirstPacket.Direction, by filter: Ruleset
+    of port: Port, _ direction: FirstPacket.Direction, by filter: Ruleset, overIPv6: Bool = false
   ) -> [HostFinding] {
     let (isUDP, isOutbound) = (port.kind == "udp", direction == .output)
     func obstacles(with host: IPv4Address?) -> [Ruleset.Obstacle] {
       var packet = FirstPacket(direction, by: interface?.name, isUDP: isUDP, port: port.number)
       let other: IPv4Prefix? = host.map { IPv4Prefix($0, clamping: 32) }
+      packet.isIPv6 = overIPv6
       if isOutbound { packet.destination = other } else { packet.source = other }
       return filter.obstacles(to: packet)
     }
     // Rules for some addresses only will do if they are for all hosts of the file.
-    let isOpenToAll: Bool =
-      !routes.isEmpty && routes.allSatisfy { obstacles(with: $0.host).isEmpty }
+    let hosts: [IPv4Address] = overIPv6 ? [] : routes.compactMap(\.host.ipv4)
+    let isOpenToAll: Bool = !hosts.isEmpty && hosts.allSatisfy { obstacles(with: $0).isEmpty }
     return obstacles(with: nil).filter { $0.isCertain || !isOpenToAll }.map { obstacle in
       // What passes the underlay's port never meets the filter, but fragments do.
       let bites: Bool = obstacle.isCertain && (!isUDP || usesSockets)
@@ -153,7 +159,7 @@ extension HostFacts {
       return HostFinding(
         .firewall, bites ? .problem : .note,
         "\(obstacle.owner) \(obstacle.isCertain ? "drops" : "may drop") what"
-          + " \(isOutbound ? "is sent" : "comes") to \(port)",
+          + " \(isOutbound ? "is sent" : "comes") to \(port)\(overIPv6 ? " over IPv6" : "")",
         advice: "run: \(commands.joined(separator: " && "))")
     }
   }

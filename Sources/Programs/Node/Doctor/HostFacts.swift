@@ -20,6 +20,8 @@ struct HostFacts {
     var transmitQueues: Int = 1
     var driver: String = ""
     var leavesChecksums: Bool = false
+    /// Whether it has addresses, and all of IPv6.
+    var lacksIPv4: Bool = false
   }
 
   /// A port of TCP or UDP.
@@ -39,7 +41,7 @@ struct HostFacts {
   var takesFramesInPieces: Bool = false
   var interface: Interface?
   /// To the hosts that the file names by address.
-  var routes: [(host: IPv4Address, route: SocketRoute?)] = []
+  var routes: [(host: UnderlayAddress, route: SocketRoute?)] = []
   /// Nil if it cannot be read.
   var filter: Ruleset?
   /// Who drops containers' queries, where the daemon does not look at the packet filter itself.
@@ -82,6 +84,18 @@ extension HostFacts {
       "net/netfilter/nf_conntrack_max")
   }
 
+  /// Whether some packets between hosts are of IPv6 for sure.
+  var usesIPv6: Bool {
+    interface?.lacksIPv4 == true || configuration.mesh.listenAddress.isIPv6
+      || routes.contains(where: \.host.isIPv6)
+  }
+
+  /// Whether some may be of IPv4.
+  var usesIPv4: Bool {
+    routes.contains { !$0.host.isIPv6 }
+      || interface?.lacksIPv4 != true && !configuration.mesh.listenAddress.isIPv6
+  }
+
   /// Where other hosts reach this one.
   var ports: [Port] {
     (configuration.hasMesh ? [Port(kind: "tcp", number: configuration.mesh.port)] : [])
@@ -100,7 +114,7 @@ extension HostFacts {
 
   private mutating func lookAtNetwork() throws(HostNetworkError) {
     var netlink: NetlinkSocket = try NetlinkSocket()
-    let peers: [IPv4Address] = configuration.mesh.peers.compactMap { IPv4Address($0.host) }
+    let peers: [UnderlayAddress] = configuration.mesh.peers.compactMap { UnderlayAddress($0.host) }
     for host in peers + configuration.vteps.map(\.address) {
       routes.append((host, try netlink.socketRoute(to: host)))
     }
@@ -112,6 +126,7 @@ extension HostFacts {
     interface = Interface(
       name: link.name, kind: link.kind, mtu: link.mtu, receiveQueues: queues.receive,
       transmitQueues: queues.transmit, driver: (try? offloads.driver(link.name)) ?? "",
-      leavesChecksums: (try? offloads.isTransmitChecksumOn(link.name)) ?? false)
+      leavesChecksums: (try? offloads.isTransmitChecksumOn(link.name)) ?? false,
+      lacksIPv4: try netlink.underlayAddresses(of: link.index).first?.prefix.address.isIPv6 == true)
   }
 }

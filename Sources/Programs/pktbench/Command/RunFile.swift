@@ -29,6 +29,7 @@ struct RunFile: ParsableCommand {
         round-trip = true            # --round-trip
         isolation = true             # --isolation
         datapath = ["engine"]        # --datapath
+        ipv6 = "outside"             # --ipv6
         ports = "memif"              # --ports
         underlay = "dpdk"            # --underlay
         flows = [1, 10000]           # --flows

@@ -106,6 +106,13 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   var datapaths: [StreamDatapath] = []
 
   @Option(
+    name: .customLong("ipv6"),
+    help: Self.help(
+      "The containers' packets, the hosts' or both are IPv6.", "inside|outside|both",
+      if: Measured.description.hasStreams))
+  var ipv6: StreamIPv6?
+
+  @Option(
     help: Self.help(
       "The bare engine on veths, or a whole weftd in shared memory.", "veth|memif|dpdk",
       if: Measured.description.hasSharedMemory))
@@ -188,7 +195,7 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
         counts: streams.isEmpty ? nil : streams, isBothWays: bothWays ? true : nil,
         hasTunnelSegmentation: tunnelSegmentation?.isOn, isWire: wire ? true : nil,
         isRoundTrip: roundTrip ? true : nil, isIsolated: isolation ? true : nil,
-        datapaths: datapaths.isEmpty ? nil : datapaths),
+        datapaths: datapaths.isEmpty ? nil : datapaths, ipv6: ipv6),
       sharedMemory: SharedMemoryWishes(
         ports: ports, underlay: underlay, flows: flows.isEmpty ? nil : flows,
         hasPolicy: policy ? true : nil,

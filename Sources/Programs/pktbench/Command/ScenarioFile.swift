@@ -11,7 +11,7 @@ struct ScenarioFile {
   static let keys = [
     "scenario", "size", "entries", "batch", "peers", "wire-mtu", "encrypted", "against", "pairs",
     "seconds", "offloads", "hosts", "path", "streams", "both-ways", "tunnel-segmentation", "wire",
-    "round-trip", "isolation", "datapath", "ports", "underlay", "flows", "policy", "silent",
+    "round-trip", "isolation", "datapath", "ipv6", "ports", "underlay", "flows", "policy", "silent",
     "client", "weftd", "hold",
   ]
 
@@ -105,7 +105,9 @@ private struct ScenarioFileReader {
       isIsolated: value("isolation", "true or false") { $0.flag },
       datapaths: list("datapath", of: #""automatic", "engine" or "xdp-underlay""#) {
         StreamDatapath(rawValue: $0.name ?? "")
-      })
+      },
+      ipv6: value("ipv6", #""inside", "outside" or "both""#) { StreamIPv6(rawValue: $0.name ?? "") }
+    )
     wishes.sharedMemory = SharedMemoryWishes(
       ports: value("ports", #""veth", "memif" or "dpdk""#) { PortChoice(rawValue: $0.name ?? "") },
       underlay: value("underlay", #""memif" or "dpdk""#) { SharedPort(rawValue: $0.name ?? "") },

@@ -45,7 +45,8 @@ final class ServedNetwork {
         for address in share { try room.run("ip address add \(address)/24 dev eth0") }
         try room.run("ip link set eth0 up")
       }
-      servers.append((room, try room.visit { claboratory_listen(0, Self.replicaPort, false) }))
+      servers.append(
+        (room, try room.visit { claboratory_listen(0, false, Self.replicaPort, false) }))
     }
     if isWeft {
       try daemon.command(["expose", "\(Self.gateway)/12"])

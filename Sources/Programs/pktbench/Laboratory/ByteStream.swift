@@ -34,13 +34,17 @@ struct ByteStream {
     var cores: LaboratoryCores?
     /// Whether both ends use cubic, whatever the machine's congestion control is.
     var isCubic: Bool = false
+    /// Whether the ends' addresses are the last bytes of those in fd00::/96 that it goes between.
+    var isIPv6: Bool = false
 
     /// The receiver's port, before and behind NAT.
     var port: UInt16 { UInt16(5001 + number) }
 
     /// Opens the receiver's listening socket.
     func listen() throws -> Int32 {
-      let listener: Int32 = try to.room.visit { claboratory_listen(to.address.bits, port, isCubic) }
+      let listener: Int32 = try to.room.visit {
+        claboratory_listen(to.address.bits, isIPv6, port, isCubic)
+      }
       guard listener != -ENOENT else {
         throw ScenarioError(.unavailable, "stream: TCP has no cubic here; run modprobe tcp_cubic")
       }
@@ -50,7 +54,7 @@ struct ByteStream {
 
     /// Connects; the calling thread is in the sender's room.
     func connect() throws -> Int32 {
-      let socket: Int32 = claboratory_connect((published ?? to.address).bits, port, isCubic)
+      let socket: Int32 = claboratory_connect((published ?? to.address).bits, isIPv6, port, isCubic)
       try ByteStream.check(Int64(socket), "connect")
       return socket
     }

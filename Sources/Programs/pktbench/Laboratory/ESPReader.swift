@@ -26,8 +26,8 @@ final class ESPReader {
 
   /// The frame in a packet; nil if the packet is not as it should be.
   func frame(in packet: [UInt8]) -> [UInt8]? {
-    guard case .opened(let opened) = openESP(packet.span), opened.source == tunnel.local,
-      opened.destination == tunnel.remote, let ethernet = EthernetHeader(packet.span),
+    guard case .opened(let opened) = openESP(packet.span), opened.source.ipv4 == tunnel.local,
+      opened.destination.ipv4 == tunnel.remote, let ethernet = EthernetHeader(packet.span),
       ethernet.source == tunnel.localMAC, ethernet.destination == tunnel.remoteMAC
     else { return nil }
     var sealed = Array(packet[opened.offset..<opened.offset + opened.length])

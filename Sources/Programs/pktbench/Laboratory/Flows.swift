@@ -44,7 +44,7 @@ struct Flows: Sendable {
   func flow(of bytes: [UInt8]) -> Int? {
     guard way == .encap else { return flow(ofInner: bytes) }
     guard case .opened(let opened) = openVXLAN(bytes.span), opened.network == Bench.network,
-      opened.source == Bench.hostAddress, let ethernet = EthernetHeader(bytes.span),
+      opened.source.ipv4 == Bench.hostAddress, let ethernet = EthernetHeader(bytes.span),
       ethernet.source == Bench.wireMAC, ethernet.destination == Bench.remoteMAC,
       let packet = IPv4Header(bytes.span.extracting(14...)),
       packet.destination == Bench.remoteAddress,

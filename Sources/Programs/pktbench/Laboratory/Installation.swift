@@ -34,6 +34,7 @@ final class Installation {
   private var routed: [RoutedHost] = []
 
   private var hostCount: Int { path == .overlay ? 2 : 1 }
+  private var isOverIPv6: Bool { setting.ipv6?.isOutside == true }
   private var hasGateway: Bool { path.isTranslated || path == .host }
   /// Those whose containers take part.
   private var attached: ArraySlice<TwoHosts.Side> { hosts.sides.prefix(hasGateway ? 1 : 2) }
@@ -48,7 +49,13 @@ final class Installation {
   init(_ name: String, _ kind: Kind, _ contest: StreamContest, in run: ScenarioRun) throws {
     hosts = try TwoHosts(name, mtu: 1450, hasOffloads: true)
     (self.kind, path, setting, self.run) = (kind, contest.path, contest.setting, run)
-    try hosts.addressWires()
+    if isOverIPv6 {
+      for side in hosts.sides {
+        try Self.add(Tunnel.ipv6(side.tunnel.local), to: "port1", in: side.host)
+      }
+    } else {
+      try hosts.addressWires()
+    }
     for side in hosts.sides {
       // The laboratory's own pair lacks offloads.
       try side.host.run("ip link delete port0")
@@ -59,6 +66,10 @@ final class Installation {
     case .weftd(let options): try startDaemons(options)
     case .kernel: try makeBridges()
     case .wireGuard: try startWireGuard()
+    }
+    for side in hosts.sides where setting.ipv6?.isInside == true {
+      try Self.add(
+        "fd00::\(side.address)", to: daemons.isEmpty ? "eth0" : "ethwe", in: side.container)
     }
     // The machine outside gets no route back, so nothing but NAT lets a stream pass.
     if hasGateway { try hosts.sides[0].container.run("ip route add default via \(Self.gateway)") }
@@ -85,7 +96,7 @@ final class Installation {
         ByteStream.Course(
           from: ends[sender], to: ends[1 - sender],
           published: path == .inward ? Self.publicAddress : nil, number: number, cores: cores,
-          isCubic: true)
+          isCubic: true, isIPv6: setting.ipv6?.isInside == true)
       }
     }
   }
@@ -93,6 +104,15 @@ final class Installation {
   /// The ports of the first host that lead to the same ones of its container.
   private func publishedPorts() throws -> [UInt16] {
     path == .inward ? try courses(count: setting.counts.max() ?? 1).map { $0.port } : []
+  }
+
+  /// Gives an interface an address of IPv6, which the laboratory has switched off.
+  private static func add(_ address: String, to interface: String, in room: Room) throws {
+    try room.furnish { (_) throws(HostNetworkError) in
+      _ = try KernelSetting("net/ipv6/conf/\(interface)/disable_ipv6").set("0")
+    }
+    try room.run(
+      "ip link set \(interface) arp on", "ip address add \(address)/64 dev \(interface) nodad")
   }
 
   private func setOffloads(of interface: String, in room: Room) throws {
@@ -142,11 +162,13 @@ final class Installation {
       guard hostCount > 1 else { continue }
       try side.host.run(
         "ip link add vxlan0 up master bridge0 type vxlan id 42 dstport \(Tunnel.port)"
-          + " remote \(side.tunnel.remote) dev port1 noudpcsum")
+          + " dev port1 remote "
+          + (isOverIPv6 ? Tunnel.ipv6(side.tunnel.remote) : "\(side.tunnel.remote) noudpcsum"))
     }
     for (number, side) in attached.enumerated() {
       let host: Room = hosts.sides[number % hostCount].host
-      try plug(side, into: host, as: "near\(number)", mtu: side.tunnel.innerMTU)
+      try plug(
+        side, into: host, as: "near\(number)", mtu: side.tunnel.innerMTU - (isOverIPv6 ? 20 : 0))
       try host.run("ip link set near\(number) master bridge0")
     }
     if hasGateway { try makeGateway() }

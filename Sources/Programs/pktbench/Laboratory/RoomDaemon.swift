@@ -18,6 +18,7 @@ final class RoomDaemon: Sendable {
     var datapath: String?
     var underlayMode: String?
     var isEncrypted: Bool = false
+    var isOverIPv6: Bool = false
     /// Further sections of its file.
     var sections: String = ""
   }
@@ -43,6 +44,8 @@ final class RoomDaemon: Sendable {
     _ = FileManager.default.createFile(
       atPath: password, contents: Data("this one is not secret at all".utf8),
       attributes: [.posixPermissions: 0o600])
+    let remote: String =
+      options.isOverIPv6 ? Tunnel.ipv6(side.tunnel.remote) : "\(side.tunnel.remote)"
     let file: URL = folder.appending(path: "weft.toml")
     let text: String = """
       \(options.datapath.map { "datapath = '\($0)'" } ?? "")
@@ -55,7 +58,7 @@ final class RoomDaemon: Sendable {
       socket = "\(folder.path)/weft.sock"
       [mesh]
       name = "02:00:00:00:00:0\(number + 1)"
-      \(number == 0 ? "" : "peers = ['\(side.tunnel.remote)']")
+      \(number == 0 ? "" : "peers = ['\(remote)']")
       \(options.isEncrypted ? "password_file = '\(password)'" : "")
       \(options.sections)
 

@@ -42,6 +42,9 @@ struct Tunnel: Equatable, Sendable {
     }
   }
 
+  /// The address of IPv6 that stands in for one of the wire's.
+  static func ipv6(_ address: IPv4Address) -> String { "2001:db8::\(address)" }
+
   /// As the other host sees it.
   var fromTheOtherEnd: Tunnel {
     var other = self

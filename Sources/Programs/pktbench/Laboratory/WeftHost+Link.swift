@@ -33,7 +33,7 @@ extension WeftHost {
         identifiers: securityAssociations.map(\.identifier)))
     model.setPeer(peer, shortID: number, path: path, broadcast: [])
     model.setMeshFlood([peer])
-    if link.overlay == .vxlan { model.setNeighbours([tunnel.remote: keys != nil]) }
+    if link.overlay == .vxlan { model.setNeighbours([UnderlayAddress(tunnel.remote): keys != nil]) }
     return peer
   }
 
@@ -41,8 +41,9 @@ extension WeftHost {
     over link: WeftTransport.PeerLink, _ tunnel: Tunnel, sealing: UInt16?
   ) -> EndpointPath {
     var path = EndpointPath(
-      sourceMAC: tunnel.localMAC, destinationMAC: tunnel.remoteMAC, source: tunnel.local,
-      destination: tunnel.remote, destinationPort: options.transport.udpPort,
+      sourceMAC: tunnel.localMAC, destinationMAC: tunnel.remoteMAC,
+      source: UnderlayAddress(tunnel.local),
+      destination: UnderlayAddress(tunnel.remote), destinationPort: options.transport.udpPort,
       network: VirtualNetwork(bits: 0),
       innerLengthMax: tunnel.frameLengthMax(by: link.overlay, isSealed: sealing != nil))
     path.sealing = sealing
@@ -58,13 +59,17 @@ extension WeftHost {
     guard let tunnel = options.tunnel, let link = options.transport.link,
       link.overlay == .vxlan, let keys = link.keys
     else { return [] }
-    return [SecurityAssociation(address: tunnel.local, identifier: keys.opening.identifier)]
+    return [
+      SecurityAssociation(
+        address: UnderlayAddress(tunnel.local), identifier: keys.opening.identifier)
+    ]
   }
 
   /// The sockets, if outer packets go through them.
   var socketRequest: SocketPortRequest? {
     guard options.transport.usesSockets, let tunnel = options.tunnel else { return nil }
     return SocketPortRequest(
-      port: WeftHost.socketPort, address: tunnel.local, udpPorts: [options.transport.udpPort])
+      port: WeftHost.socketPort, address: UnderlayAddress(tunnel.local),
+      udpPorts: [options.transport.udpPort])
   }
 }

@@ -85,13 +85,15 @@ final class WeftHost: Sendable {
     let port = options.transport.usesSockets ? WeftHost.socketPort : WeftHost.farPort
     guard
       let endpoint = model.addEndpoint(
-        address: tunnel.remote, network: tunnel.network, underlayPort: port)
+        address: UnderlayAddress(tunnel.remote), network: tunnel.network, underlayPort: port)
     else { throw ScenarioError(.unavailable, "the forwarding tables have no room for an endpoint") }
     model.setEndpoint(
       endpoint,
       reached: EndpointPath(
-        sourceMAC: tunnel.localMAC, destinationMAC: tunnel.remoteMAC, source: tunnel.local,
-        destination: tunnel.remote, destinationPort: Tunnel.port, network: tunnel.network,
+        sourceMAC: tunnel.localMAC, destinationMAC: tunnel.remoteMAC,
+        source: UnderlayAddress(tunnel.local),
+        destination: UnderlayAddress(tunnel.remote), destinationPort: Tunnel.port,
+        network: tunnel.network,
         innerLengthMax: tunnel.wireMTU - Tunnel.overhead))
     return endpoint
   }
@@ -139,7 +141,7 @@ final class WeftHost: Sendable {
       interfaceIndex: UInt32(bitPattern: link.index.rawValue),
       queues: QueueCounts(receive: 1, transmit: 1), frameLengthMax: link.mtu + 14,
       overlayAddresses: kind == .underlay
-        ? address.map { [SocketAddress($0, port: options.transport.udpPort)] } ?? []
+        ? address.map { [UnderlaySocketAddress($0, port: options.transport.udpPort)] } ?? []
         : [],
       securityAssociations: kind == .underlay ? securityAssociations : [])
   }

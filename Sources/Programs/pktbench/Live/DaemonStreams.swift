@@ -64,6 +64,7 @@ struct DaemonStreams {
     .weftd(
       [0, datapaths.count - 1].map { number in
         var options: RoomDaemon.Options = .init(program: program, isEncrypted: setting.isEncrypted)
+        options.isOverIPv6 = setting.ipv6?.isOutside == true
         switch datapaths[number] {
         case .automatic: break
         case .engine: options.datapath = "engine"

@@ -59,6 +59,9 @@ enum StreamScenario: Scenario {
       time. The figure is the median in microseconds, and the ratio is theirs over ours, so that \
       more is better. --datapath xdp-underlay is "automatic" with underlay.mode = "xdp".
 
+      With --ipv6 outside the hosts have addresses of IPv6 alone, and both sides send checksums of \
+      UDP; with inside the streams go between addresses of IPv6 that the containers are given.
+
       Offloads are on without being named if another option or a competitor needs them. How the \
       frames of each weftd have travelled stands in the progress; they must add up.
       """,

@@ -43,6 +43,18 @@ enum StreamDatapath: String, CaseIterable, Sendable, ExpressibleByArgument {
   case xdpUnderlay = "xdp-underlay"
 }
 
+/// Which packets of the overlay are of IPv6.
+enum StreamIPv6: String, CaseIterable, Sendable, ExpressibleByArgument {
+  /// The containers'.
+  case inside
+  /// The hosts'.
+  case outside
+  case both
+
+  var isInside: Bool { self != .outside }
+  var isOutside: Bool { self != .inside }
+}
+
 /// The competitors of `stream`.
 enum StreamRival: String, CaseIterable, Sendable {
   case kernelVXLAN = "kernel-vxlan"
@@ -73,6 +85,7 @@ struct StreamWishes: Equatable, Sendable {
   var isRoundTrip: Bool?
   var isIsolated: Bool?
   var datapaths: [StreamDatapath]?
+  var ipv6: StreamIPv6?
 
   /// The options beside `offloads` that were given.
   var given: [String] {
@@ -80,7 +93,7 @@ struct StreamWishes: Equatable, Sendable {
       ("hosts", hostCount != nil), ("path", paths != nil), ("streams", counts != nil),
       ("both-ways", isBothWays != nil), ("tunnel-segmentation", hasTunnelSegmentation != nil),
       ("wire", isWire != nil), ("round-trip", isRoundTrip != nil), ("isolation", isIsolated != nil),
-      ("datapath", datapaths != nil),
+      ("datapath", datapaths != nil), ("ipv6", ipv6 != nil),
     ]
     return options.filter { $0.isGiven }.map { $0.name }
   }
@@ -115,6 +128,8 @@ struct StreamSetting: Equatable, Sendable {
   var datapaths: [StreamDatapath] = [.automatic]
   /// The path of our `weftd`; nil for the one beside this program.
   var program: String?
+  /// Nil if all is IPv4.
+  var ipv6: StreamIPv6?
 
   static let hostCounts: NumberSetting = NumberSetting(range: 1...2, fallback: [2], unit: "hosts")
   static let counts: NumberSetting = NumberSetting(range: 1...16, fallback: [1], unit: "streams")
@@ -149,7 +164,7 @@ struct StreamContest: Equatable, Sendable {
     let isUsual: Bool = setting.datapaths.allSatisfy { $0 == .automatic }
     let parts: [String?] = [
       "stream", path.measureName, setting.isEncrypted ? "encrypted" : nil,
-      setting.isIsolated ? "isolated" : nil,
+      setting.isIsolated ? "isolated" : nil, setting.ipv6.map { "ipv6-\($0.rawValue)" },
       isUsual ? nil : setting.datapaths.map { $0.rawValue }.joined(separator: "-to-"),
       setting.link == .cut ? "cut" : nil, setting.link == .wire ? "wire" : nil,
       setting.isBothWays ? "both-ways" : nil, setting.isRoundTrip ? "round-trip" : "x\(count)",
@@ -187,7 +202,8 @@ extension ScenarioWishes {
       paths: streams.namedPaths, counts: streams.counts ?? [1],
       isBothWays: streams.isBothWays ?? false, link: link, isEncrypted: isEncrypted ?? false,
       isRoundTrip: streams.isRoundTrip ?? false, isIsolated: streams.isIsolated ?? false,
-      datapaths: streams.datapaths ?? [.automatic], program: sharedMemory.program)
+      datapaths: streams.datapaths ?? [.automatic], program: sharedMemory.program,
+      ipv6: streams.ipv6)
   }
 
   /// Which of them do not go together in `stream`.
@@ -208,6 +224,16 @@ extension ScenarioWishes {
     }
     if setting.isRoundTrip, setting.isBothWays || setting.counts != [1] {
       add("round-trip", "one request is under way at a time", "it without --streams or --both-ways")
+    }
+    if setting.ipv6 != nil,
+      setting.isIsolated
+        || setting.contests(against: rivals).contains(where: {
+          $0.path != .overlay || $0.rival == .wireGuard
+        })
+    {
+      add(
+        "ipv6", "it is measured in VXLAN or sleeve between two hosts",
+        "it without --isolation, wireguard-go and other paths")
     }
     if !(1...2).contains(setting.datapaths.count) {
       add(

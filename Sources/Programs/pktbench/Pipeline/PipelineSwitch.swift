@@ -144,14 +144,16 @@ final class PipelineSwitch {
   private static func addEndpoint(_ number: Int, to model: inout ForwardingModel) throws {
     guard
       let index = model.addEndpoint(
-        address: PipelineCast.endpointAddress(number), network: PipelineCast.network,
+        address: UnderlayAddress(PipelineCast.endpointAddress(number)),
+        network: PipelineCast.network,
         underlayPort: PortIndex(1))
     else { throw ScenarioError(.failed, "the table took \(number) endpoints; it is full") }
     model.setEndpoint(
       index,
       reached: EndpointPath(
         sourceMAC: PipelineCast.ownMAC, destinationMAC: PipelineCast.endpointMAC(number),
-        source: PipelineCast.ownAddress, destination: PipelineCast.endpointAddress(number),
+        source: UnderlayAddress(PipelineCast.ownAddress),
+        destination: UnderlayAddress(PipelineCast.endpointAddress(number)),
         destinationPort: PipelineCast.vxlanPort, network: PipelineCast.network,
         innerLengthMax: UMEM.frameLengthMax))
   }

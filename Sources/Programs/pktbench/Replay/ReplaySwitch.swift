@@ -81,13 +81,15 @@ final class ReplaySwitch {
   ) throws {
     guard
       let index = model.addEndpoint(
-        address: endpoint.address, network: endpoint.network, underlayPort: underlayPort)
+        address: UnderlayAddress(endpoint.address), network: endpoint.network,
+        underlayPort: underlayPort)
     else { throw ReplayError.endpointTwice(endpoint) }
     model.setEndpoint(
       index,
       reached: EndpointPath(
-        sourceMAC: ownMAC, destinationMAC: hopMAC, source: address,
-        destination: endpoint.address, destinationPort: 4789, network: endpoint.network,
+        sourceMAC: ownMAC, destinationMAC: hopMAC, source: UnderlayAddress(address),
+        destination: UnderlayAddress(endpoint.address), destinationPort: 4789,
+        network: endpoint.network,
         innerLengthMax: UMEM.frameLengthMax - VXLANTemplate.length))
   }
 

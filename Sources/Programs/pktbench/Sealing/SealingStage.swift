@@ -193,7 +193,8 @@ extension SealingStage.Options {
     if form == .esp {
       let packet = memory.span.extracting(start..<start &+ form.packetLength(frame: size))
       let opened = VXLANOpened(
-        packet: packet, source: template.destination, destination: template.destination)
+        packet: packet, source: UnderlayAddress(template.destination),
+        destination: UnderlayAddress(template.destination))
       return opened?.innerLength == size
     }
     let text = start &+ form.textOffset

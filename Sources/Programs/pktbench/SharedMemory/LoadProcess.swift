@@ -14,6 +14,7 @@ struct LoadProcess: Sendable {
   /// What the switch has to do to a frame.
   enum Job: String, Sendable {
     case plain, encap, decap, seal
+    case encapOverIPv6 = "encap6"
 
     init(_ way: Way, isEncrypted: Bool = false) {
       self =
@@ -30,6 +31,7 @@ struct LoadProcess: Sendable {
   static let receiver: (mac: String, address: String) = ("02:00:00:00:00:02", "10.32.0.2")
   static let nearHost: (mac: String, address: String) = ("02:00:00:00:01:01", "192.0.2.1")
   static let farHost: (mac: String, address: String) = ("02:00:00:00:01:02", "192.0.2.2")
+  static let ipv6Hosts: (near: String, far: String) = ("2001:db8::1", "2001:db8::2")
   static let network: Int = 42
 
   /// The switch, in messages.

@@ -42,7 +42,8 @@ struct SharedMemoryComparison {
 
   private var burden: SharedMemoryWeft.Burden {
     .init(
-      isEncrypted: plan.isEncrypted, hasPolicy: setting.hasPolicy, silentCount: setting.silentCount)
+      isEncrypted: plan.isEncrypted, hasPolicy: setting.hasPolicy, silentCount: setting.silentCount,
+      isOverIPv6: rivals.contains(.ipv4))
   }
 
   private var name: String {
@@ -50,7 +51,7 @@ struct SharedMemoryComparison {
     let parts: [String?] = [
       pacing == nil ? bench.way.rawValue : "loss", ports.containers.rawValue,
       ports.underlay == ports.containers ? nil : "underlay-\(ports.underlay.rawValue)",
-      plan.isEncrypted ? "encrypted" : nil,
+      plan.isEncrypted ? "encrypted" : nil, burden.isOverIPv6 ? "ipv6" : nil,
       setting.hasPolicy ? "policy" : nil,
       setting.silentCount > 0 ? "silent-\(setting.silentCount)" : nil,
     ]
@@ -85,6 +86,10 @@ struct SharedMemoryComparison {
     case .openVSwitch: try OpenVSwitch(on: bench)
     case .testpmd: try SharedMemoryTestpmd(on: bench)
     case .plain: try SharedMemoryWeft(rival.rawValue, program: program, .init(), on: bench)
+    case .ipv4:
+      try SharedMemoryWeft(
+        rival.rawValue, program: program,
+        .init(hasPolicy: setting.hasPolicy, silentCount: setting.silentCount), on: bench)
     case .otherBuild:
       try SharedMemoryWeft(rival.rawValue, program: DaemonStreams.otherProgram(), burden, on: bench)
     }

@@ -7,7 +7,7 @@ import Reports
 /// A real `weftd` whose ports and underlay are in shared memory, started from a file in a
 /// namespace.
 struct SharedMemoryHost {
-  /// A MAC address and an address of IPv4.
+  /// A MAC address and an address of IP.
   typealias End = (mac: String, address: String)
 
   /// A container's port.
@@ -52,7 +52,13 @@ struct SharedMemoryHost {
     let room: Room = try Room("weftd")
     _ = try room.furnish { (netlink) throws(HostNetworkError) in
       try netlink.change(try netlink.index(of: "lo"), .up)
-      return try KernelSetting("net/ipv6/conf/default/disable_ipv6").set("1")
+      guard layout.underlay.address.contains(":") else {
+        return try KernelSetting("net/ipv6/conf/default/disable_ipv6").set("1")
+      }
+      // What the host says into its tap would count as wrong frames, so it is over at once.
+      _ = try KernelSetting("net/ipv6/conf/default/addr_gen_mode").set("1")
+      _ = try KernelSetting("net/ipv6/conf/default/router_solicitations").set("0")
+      return try KernelSetting("net/ipv6/conf/default/mldv2_unsolicited_report_interval").set("1")
     }
     _ = FileManager.default.createFile(
       atPath: folder + "/password", contents: Data("this one is not secret at all".utf8),

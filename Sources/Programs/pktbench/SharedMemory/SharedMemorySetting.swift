@@ -19,6 +19,8 @@ enum SharedMemoryRival: String, CaseIterable, Sendable {
   /// Our own daemon without encryption, policy and silent ports.
   case plain
   case otherBuild = "other-build"
+  /// Our own daemon over IPv4, while ours has IPv6.
+  case ipv4
 }
 
 /// What was said about ports in shared memory; nil where nothing was.
@@ -148,6 +150,12 @@ extension ScenarioDescription {
         "dpdk, with DPDK's ports and against ovs-dpdk"
       ),
       (
+        "against",
+        against.contains(SharedMemoryRival.ipv4.rawValue)
+          && (name != Way.encap.rawValue || wishes.isEncrypted == true || against.count > 1)
+          ? "ipv4 has ours put frames into VXLAN over IPv6" : nil, "it alone, with encap in clear"
+      ),
+      (
         "underlay",
         name == Way.bridge.rawValue && wishes.sharedMemory.underlay != nil
           ? "no frame of \(name) passes the underlay" : nil, "it with encap and decap"
@@ -168,8 +176,8 @@ extension ScenarioDescription {
     "  --flows    \(SharedMemorySetting.flowCounts.accepted); usual: 1",
     "  --silent   a number of ports \(SharedMemorySetting.silentCounts.interval); usual: 0",
     "  --client   dpdk, or own with memif alone; usual: dpdk if it is installed",
-    "  --against  ovs-dpdk, testpmd, plain, other-build or none; usual: ovs-dpdk",
-    "             testpmd, or plain with --encrypted, --policy or --silent",
+    "  --against  ovs-dpdk, testpmd, plain, ipv4, other-build or none; usual:",
+    "             ovs-dpdk testpmd, or plain with --encrypted, --policy or --silent",
   ]
 
   /// How ports in shared memory are measured.
@@ -192,7 +200,8 @@ extension ScenarioDescription {
     "testpmd" hands plain frames from port to port unread, over the same kinds as ours. "plain" is \
     our own daemon without what --encrypted, --policy and --silent add; "other-build" is the weftd \
     of \(DaemonStreams.otherBuild) with them. Silent ports are memif; without DPDK's ports the \
-    idle daemon's share of a core is then measured, too.
+    idle daemon's share of a core is then measured, too. Against "ipv4", which is our own daemon, \
+    ours has an underlay of IPv6.
 
     A side is measured in slices of 0.1 s, and between them the time that a cache line takes from \
     core to core. If those times form two heaps, CORES says near or far, and only like slices are \

@@ -9,6 +9,7 @@ struct SharedMemoryWeft: SharedMemorySide {
     var isEncrypted: Bool = false
     var hasPolicy: Bool = false
     var silentCount: Int = 0
+    var isOverIPv6: Bool = false
   }
 
   let load: LoadProcess
@@ -33,6 +34,9 @@ struct SharedMemoryWeft: SharedMemorySide {
     var layout: SharedMemoryHost.Layout = .init(
       program: program, core: bench.cores.worker, underlay: LoadProcess.nearHost,
       underlayKind: bench.ports.underlay, nextHop: LoadProcess.farHost, ports: silent)
+    if burden.isOverIPv6 {
+      (layout.underlay.address, layout.nextHop.address) = LoadProcess.ipv6Hosts
+    }
     if bench.way != .decap { layout.ports.append(sender) }
     if bench.way != .encap { layout.ports.append(receiver) }
     layout.mesh = burden.isEncrypted ? .encrypted(dials: true) : burden.hasPolicy ? .alone : .absent
@@ -61,7 +65,9 @@ struct SharedMemoryWeft: SharedMemorySide {
 
   func begin(size: Int, flows: Int) throws -> String? {
     do {
-      try load.begin(.init(bench.way, isEncrypted: burden.isEncrypted), size: size, flows: flows)
+      try load.begin(
+        burden.isOverIPv6 ? .encapOverIPv6 : .init(bench.way, isEncrypted: burden.isEncrypted),
+        size: size, flows: flows)
     } catch let error as ScenarioError where error.status == .failed {
       throw ScenarioError(.failed, "\(error); \(account(try host.status()))")
     }

@@ -6,19 +6,19 @@ import Inet
 /// What the kernel knows of addresses, routes and listeners.
 ///
 /// Sound: lists of the C library are read before they are freed, once; an address is read as one
-/// of IPv4 only if its family says so; each buffer is as long as the call is told.
+/// of a family only if its family says so; each buffer is as long as the call is told.
 enum SocketQuestions {
-  /// The IPv4 addresses of interfaces that are up.
-  static func addresses() -> [(interface: String, address: IPv4Address)] {
+  /// The addresses of interfaces that are up; of IPv6 no link-local ones.
+  static func addresses() -> [(interface: String, address: UnderlayAddress)] {
     var first: UnsafeMutablePointer<ifaddrs>?
     guard unsafe getifaddrs(&first) == 0 else { return [] }
     defer { unsafe freeifaddrs(first) }
-    var found: [(interface: String, address: IPv4Address)] = []
+    var found: [(interface: String, address: UnderlayAddress)] = []
     var next = unsafe first
     while let entry = unsafe next?.pointee {
       unsafe next = entry.ifa_next
       guard unsafe entry.ifa_flags & UInt32(IFF_UP) != 0,
-        let address = unsafe entry.ifa_addr.flatMap({ unsafe ipv4($0.pointee) })
+        let address = unsafe entry.ifa_addr.flatMap({ unsafe read($0) })
       else { continue }
       // An address may have a label, like eth0:1.
       let label = unsafe String(cString: entry.ifa_name)
@@ -28,21 +28,20 @@ enum SocketQuestions {
   }
 
   /// The address from which a host would be reached; nothing is sent to it.
-  static func source(towards host: String) -> IPv4Address? {
+  static func source(towards host: String) -> UnderlayAddress? {
     var hints = unsafe addrinfo()
-    unsafe hints.ai_family = AF_INET
+    unsafe hints.ai_family = AF_UNSPEC
     var list: UnsafeMutablePointer<addrinfo>?
     guard unsafe getaddrinfo(host, "6783", &hints, &list) == 0 else { return nil }
     defer { unsafe freeaddrinfo(list) }
-    let descriptor = socket(AF_INET, Int32(SOCK_DGRAM.rawValue), 0)
+    // The resolver puts first what can be reached.
+    guard let target = unsafe list?.pointee else { return nil }
+    let descriptor = unsafe socket(target.ai_family, Int32(SOCK_DGRAM.rawValue), 0)
     defer { close(descriptor) }
-    var own = sockaddr()
-    var length = socklen_t(MemoryLayout<sockaddr>.size)
-    guard let target = unsafe list?.pointee,
-      unsafe connect(descriptor, target.ai_addr, target.ai_addrlen) == 0,
-      unsafe getsockname(descriptor, &own, &length) == 0
-    else { return nil }
-    return ipv4(own)
+    guard unsafe connect(descriptor, target.ai_addr, target.ai_addrlen) == 0 else { return nil }
+    // The target's place has room for one of its family.
+    var length: socklen_t = unsafe target.ai_addrlen
+    return unsafe getsockname(descriptor, target.ai_addr, &length) == 0 ? read(target.ai_addr) : nil
   }
 
   /// The process that listens at a unix socket; 0 if it cannot be seen, nil if there is none.
@@ -65,9 +64,12 @@ enum SocketQuestions {
     return unsafe getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &id, &length) == 0 ? id : 0
   }
 
-  private static func ipv4(_ address: sockaddr) -> IPv4Address? {
-    guard address.sa_family == AF_INET else { return nil }
-    let inet = unsafe unsafeBitCast(address, to: sockaddr_in.self)
-    return IPv4Address(bits: UInt32(bigEndian: inet.sin_addr.s_addr))
+  private static func read(_ place: UnsafePointer<sockaddr>) -> UnderlayAddress? {
+    let family: Int32 = Int32(unsafe place.pointee.sa_family)
+    guard family == AF_INET || family == AF_INET6 else { return nil }
+    let (offset, count): (Int, Int) = family == AF_INET ? (4, 4) : (8, 16)
+    let bytes: [UInt8] = unsafe Array(
+      UnsafeRawBufferPointer(start: UnsafeRawPointer(place) + offset, count: count))
+    return UnderlayAddress(bytes: bytes).flatMap { $0.mapped.isLinkLocal ? nil : $0 }
   }
 }

@@ -16,14 +16,28 @@ enum UnderlayChoice {
       let source = SocketQuestions.source(towards: host)
       if let found = own.first(where: { $0.address == source }) { return found.interface }
     }
-    if let name = ofDefaultRoute() { return name }
-    let names = Set(own.map(\.interface)).filter { name in !inner.contains { name.hasPrefix($0) } }
+    if let name = ofDefaultRoute() ?? ofDefaultRouteOfIPv6() { return name }
+    let outer = own.filter { one in !inner.contains { one.interface.hasPrefix($0) } }
+    let ipv4 = outer.filter { !$0.address.isIPv6 }
+    let names = Set((ipv4.isEmpty ? outer : ipv4).map(\.interface))
     if names.count == 1 { return names.first }
     if isQuiet { return nil }
     StandardError.write(
       "weft: no route says which interface leads to other hosts, so frames take the kernel's"
         + " sockets; --interface names one, which is faster")
     return nil
+  }
+
+  private static func ofDefaultRouteOfIPv6() -> String? {
+    // The second field is the prefix's length, the sixth the metric in eight digits.
+    var best: (metric: Substring, name: Substring)?
+    for line: Substring in WholeFile.text("/proc/net/ipv6_route").split(separator: "\n") {
+      let fields: [Substring] = line.split(separator: " ")
+      guard fields.count > 9, fields[1] == "00", fields[9] != "lo" else { continue }
+      if let best, best.metric <= fields[5] { continue }
+      best = (fields[5], fields[9])
+    }
+    return best.map { String($0.name) }
   }
 
   private static func ofDefaultRoute() -> String? {

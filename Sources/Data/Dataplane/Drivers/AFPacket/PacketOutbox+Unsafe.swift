@@ -114,6 +114,10 @@ struct PacketOutbox: ~Copyable {
         run.join(&head)
         message.offloads = Self.offloads(run.layout, size: run.size)
         message.frame_count = UInt32(truncatingIfNeeded: run.count)
+      } else if exit.isUnderlay, memory.leaveOuterChecksum(of: first) {
+        message.offloads.flags = 1
+        message.offloads.checksum_start = UInt16(IPv6Ends.headerLength)
+        message.offloads.checksum_offset = UInt16(IPv6Ends.checksumOffset - IPv6Ends.headerLength)
       }
       end(&message, first: first, exit, &memory)
       place &+= Int(message.frame_count)

@@ -55,7 +55,7 @@ final class AFXDPDevice: PortDevice {
       return try XDPProgram(.port, isMultiPiece: isMultiPiece)
     }
     let program = try XDPProgram(.underlay, isMultiPiece: isMultiPiece)
-    try program.setOverlayAddresses(request.overlayAddresses)
+    try program.setOverlayAddresses(request.overlayAddresses.map(\.key))
     try program.setSecurityAssociations(request.securityAssociations)
     return program
   }
@@ -76,8 +76,9 @@ final class AFXDPDevice: PortDevice {
     return status
   }
 
-  func setOverlayAddresses(_ addresses: [SocketAddress]) throws(EngineFailure) {
-    do { try program.program.setOverlayAddresses(addresses) } catch { throw .program(error) }
+  func setOverlayAddresses(_ addresses: [UnderlaySocketAddress]) throws(EngineFailure) {
+    let keys: [SocketAddress] = addresses.map(\.key)
+    do { try program.program.setOverlayAddresses(keys) } catch { throw .program(error) }
   }
 
   func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {
@@ -222,4 +223,11 @@ extension PortRequest {
 
   /// How long a queue is waited for that another socket has, which the kernel may be freeing.
   var busyPatienceMilliseconds: Int { isRetry ? 200 : 2000 }
+}
+
+extension UnderlaySocketAddress {
+  /// As the underlay's program knows it.
+  fileprivate var key: SocketAddress {
+    SocketAddress(IPv4Address(bits: address.digest), port: port)
+  }
 }

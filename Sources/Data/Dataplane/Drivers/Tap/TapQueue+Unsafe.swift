@@ -22,13 +22,14 @@ final class OverlayAddressTable: @unchecked Sendable {
 
   deinit { unsafe words.deallocate() }
 
-  /// An address and a port as they follow each other in a packet, but for the source port between.
-  private static func key(of address: SocketAddress) -> UInt64 {
-    UInt64(address.address.bits.byteSwapped) | UInt64(address.port.byteSwapped) << 48
+  /// An address's digest and a port, as those of IPv4 follow each other in a packet but for the
+  /// source port between.
+  static func key(of address: UnderlaySocketAddress) -> UInt64 {
+    UInt64(address.address.digest.byteSwapped) | UInt64(address.port.byteSwapped) << 48
   }
 
   /// Replaces all; those that stay are in force all the time.
-  func set(_ addresses: [SocketAddress]) throws(EngineFailure) {
+  func set(_ addresses: [UnderlaySocketAddress]) throws(EngineFailure) {
     var missing: Set<UInt64> = Set(addresses.map(Self.key))
     guard missing.count <= Self.countMax else {
       throw EngineFailure(

@@ -39,7 +39,7 @@ final class TappedDevice: PortDevice {
   var port: OpenPort { underlay.port }
   var status: PortStatus { underlay.status }
 
-  func setOverlayAddresses(_ addresses: [SocketAddress]) throws(EngineFailure) {
+  func setOverlayAddresses(_ addresses: [UnderlaySocketAddress]) throws(EngineFailure) {
     try self.addresses.set(addresses)
   }
 

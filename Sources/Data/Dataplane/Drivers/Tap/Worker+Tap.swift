@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Forwarding
+internal import Inet
 internal import Telemetry
 internal import Wire
 
@@ -60,13 +61,28 @@ extension Worker {
   @inline(__always)
   private mutating func destination(of frame: Frame) -> UInt64 {
     guard frame.length >= 42, memory.word(of: frame, at: 12) & 0xFF_FFFF == 0x45_0008 else {
-      return 0
+      return destination(overIPv6: frame)
     }
     let (kind, ends) = (
       memory.word(of: frame, at: 20) & 0xFF00_FF3F, memory.word(of: frame, at: 30)
     )
     if kind == 17 << 24 { return ends & 0xFFFF_0000_FFFF_FFFF }
     return kind == 50 << 24 ? Self.securityBit | ends.byteSwapped & 0xFFFF_FFFF : 0
+  }
+
+  @inline(never)
+  private mutating func destination(overIPv6 frame: Frame) -> UInt64 {
+    let head: Span<UInt8> = memory.bytes(of: frame)
+    guard head.count >= 62, let packet = IPv6Opened(head, frameLength: Int(frame.length)) else {
+      return 0
+    }
+    switch packet.nextHeader {
+    case IPProtocol.esp: return Self.securityBit | UInt64(head.loadUInt32(at: 54))
+    case IPProtocol.udp:
+      return OverlayAddressTable.key(
+        of: UnderlaySocketAddress(packet.destination, port: head.loadUInt16(at: 56)))
+    default: return 0
+    }
   }
 
   @inline(never)

@@ -120,15 +120,15 @@ struct UDPInbox: ~Copyable {
         stepOverMessage()
         continue
       }
-      let length = Int(datagramLength)
-      guard let frame = memory.takeChain(length: UDPInbox.headerLength &+ length) else {
+      let (length, headerLength) = (Int(datagramLength), UDPInbox.headerLength &+ extraLength)
+      guard let frame = memory.takeChain(length: headerLength &+ length) else {
         if batch.count == 0 { waitForChunks() }
         break
       }
-      var head = memory.mutableBytes(at: frame.address, length: UDPInbox.headerLength)
+      var head = memory.mutableBytes(at: frame.address, length: headerLength)
       writeHeaders(into: &head, length: length)
       let source = unsafe buffers + (message &* UDPInbox.bufferLength &+ Int(offset))
-      unsafe memory.scatter(source, count: length, into: frame, at: UDPInbox.headerLength)
+      unsafe memory.scatter(source, count: length, into: frame, at: headerLength)
       batch.append(frame)
       bytes &+= UInt64(frame.length)
       room &-= frame.pieceCount
@@ -149,7 +149,12 @@ struct UDPInbox: ~Copyable {
   private var isSound: Bool {
     let current = unsafe messages[message]
     return !current.is_cut && current.length <= UDPInbox.bufferLength
-      && datagramLength <= UDPInbox.datagramLengthMax
+      && datagramLength <= UDPInbox.datagramLengthMax &- UInt32(extraLength)
+  }
+
+  /// Bytes by which the message's headers are longer than those of IPv4.
+  private var extraLength: Int {
+    UnderlayAddress(unsafe messages[message].source).isIPv6 ? IPv6Ends.extraLength : 0
   }
 
   /// Bytes of the next datagram.
@@ -174,17 +179,22 @@ struct UDPInbox: ~Copyable {
   @_lifetime(bytes: copy bytes)
   private func writeHeaders(into bytes: inout MutableSpan<UInt8>, length: Int) {
     let current = unsafe messages[message]
-    EthernetFields(
-      destination: MACAddress(bits: 0), source: MACAddress(bits: 0), etherType: .ipv4
-    ).encode(into: &bytes)
-    var header = IPv4Fields(
-      source: IPv4Address(bits: current.source), destination: IPv4Address(bits: current.local),
-      protocolNumber: IPProtocol.udp, payloadLength: length &+ 8)
-    header.dscpAndECN = current.traffic_class
-    header.encode(into: &bytes, at: 14)
+    let (source, local) = (UnderlayAddress(current.source), UnderlayAddress(current.local))
+    if let source: IPv4Address = source.ipv4 {
+      EthernetFields(destination: .zero, source: .zero, etherType: .ipv4).encode(into: &bytes)
+      var header = IPv4Fields(
+        source: source, destination: IPv4Address(bits: local.digest),
+        protocolNumber: IPProtocol.udp, payloadLength: length &+ 8)
+      header.dscpAndECN = current.traffic_class
+      header.encode(into: &bytes, at: 14)
+    } else {
+      IPv6Ends(source: source.mapped, destination: local.mapped).writeReceived(
+        into: &bytes, datagramLength: UInt16(truncatingIfNeeded: length &+ 8),
+        trafficClass: current.traffic_class)
+    }
     UDPFields(
       sourcePort: current.source_port, destinationPort: udpPort,
       length: UInt16(truncatingIfNeeded: length &+ 8)
-    ).encode(into: &bytes, at: 34)
+    ).encode(into: &bytes, at: 34 &+ extraLength)
   }
 }

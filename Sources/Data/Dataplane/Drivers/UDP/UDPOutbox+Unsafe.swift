@@ -2,7 +2,9 @@
 
 internal import CLinux
 internal import Glibc
+internal import Inet
 internal import Telemetry
+internal import Wire
 
 /// What a queue sends through its sockets: how frames become messages.
 ///
@@ -96,28 +98,35 @@ struct UDPOutbox: ~Copyable {
     queue.removeFirst(count)
   }
 
-  /// What the headers of a frame say; nil if it is not UDP over IPv4, or longer than UDP allows.
+  /// What the headers of a frame say; nil if it is not UDP, or longer than UDP allows.
   private func read(
     _ frame: Frame, _ sockets: borrowing UDPSockets, _ memory: borrowing FrameMemory
   ) -> OutgoingDatagram? {
-    let headerLength = UInt32(UDPInbox.headerLength)
-    guard frame.headLength >= headerLength,
-      frame.length <= UDPInbox.datagramLengthMax &+ headerLength
-    else { return nil }
-    let start = unsafe UnsafeRawPointer(memory.base) + Int(frame.address)
-    let typeAndVersion = unsafe start.loadUnaligned(fromByteOffset: 12, as: UInt32.self).bigEndian
-    let protocolNumber = unsafe start.load(fromByteOffset: 23, as: UInt8.self)
-    guard typeAndVersion >> 8 == 0x0800_45, protocolNumber == 17 else { return nil }
-    let flags = unsafe start.load(fromByteOffset: 20, as: UInt8.self)
-    let source = unsafe start.loadUnaligned(fromByteOffset: 26, as: UInt32.self).bigEndian
-    let destination = unsafe start.loadUnaligned(fromByteOffset: 30, as: UInt32.self).bigEndian
-    let ports = unsafe start.loadUnaligned(fromByteOffset: 34, as: UInt32.self).bigEndian
+    let head: Span<UInt8> = memory.bytes(of: frame)
+    guard head.count >= UDPInbox.headerLength, frame.length <= Frame.lengthMax else { return nil }
+    let (source, destination): (UnderlayAddress, UnderlayAddress)
+    let (udp, mayFragment, trafficClass): (Int, Bool, UInt8)
+    if head.loadUInt32(at: 12) >> 8 == 0x0800_45, head[23] == IPProtocol.udp {
+      source = UnderlayAddress(head.loadIPv4Address(at: 26))
+      destination = UnderlayAddress(head.loadIPv4Address(at: 30))
+      (udp, mayFragment, trafficClass) = (34, head[20] & 0x40 == 0, head[15])
+    } else if let packet = IPv6Opened(head, frameLength: Int(frame.length)),
+      packet.nextHeader == IPProtocol.udp, packet.payloadLength >= UDPHeader.headerLength
+    {
+      (source, destination) = (packet.source, packet.destination)
+      (udp, trafficClass) = (IPv6Ends.headerLength, packet.trafficClass)
+      mayFragment = head.loadUInt16(at: 16) == IPv6Ends.fragmentableLabel
+    } else {
+      return nil
+    }
+    let ports: UInt32 = head.loadUInt32(at: udp)
     let socket = sockets.place(of: UInt16(truncatingIfNeeded: ports >> 16)) ?? 0
     return OutgoingDatagram(
       frame: frame,
-      flow: UInt64(destination) << 32 | UInt64(ports & 0xFFFF) << 16 | UInt64(ports >> 16),
-      source: source, length: frame.length &- headerLength, mayFragment: flags & 0x40 == 0,
-      trafficClass: UInt8(truncatingIfNeeded: typeAndVersion),
+      flow: UInt64(destination.digest) << 32 | UInt64(ports & 0xFFFF) << 16 | UInt64(ports >> 16),
+      source: source, destination: destination,
+      length: frame.length &- UInt32(truncatingIfNeeded: udp &+ UDPHeader.headerLength),
+      mayFragment: mayFragment, trafficClass: trafficClass,
       socket: UInt8(truncatingIfNeeded: socket))
   }
 
@@ -128,7 +137,7 @@ struct UDPOutbox: ~Copyable {
       let first = unsafe datagrams[place]
       unsafe messages[messageCount] = OutgoingMessage(
         sent: clinux_sent_datagrams(
-          destination: first.destination, source: first.source,
+          destination: clinux_address(first.destination), source: clinux_address(first.source),
           destination_port: first.destinationPort, segment_length: 0,
           first_piece: UInt32(pieceCount), piece_count: 0, traffic_class: first.trafficClass),
         flow: first.flow, length: 0, count: 0, socket: first.socket,
@@ -150,7 +159,8 @@ struct UDPOutbox: ~Copyable {
       let next = unsafe datagrams[place]
       guard next.flow == first.flow, !next.isPlanned else { continue }
       let message = unsafe messages[messageCount]
-      guard next.source == first.source, next.mayFragment == first.mayFragment,
+      guard next.source == first.source, next.destination == first.destination,
+        next.mayFragment == first.mayFragment,
         next.trafficClass == first.trafficClass, next.length <= first.length, next.length > 0,
         message.count < UDPOutbox.segmentCountMax,
         message.length &+ next.length <= UDPOutbox.cutLengthMax
@@ -165,7 +175,7 @@ struct UDPOutbox: ~Copyable {
   private mutating func append(_ place: Int, _ memory: borrowing FrameMemory) {
     let datagram = unsafe datagrams[place]
     unsafe datagrams[place].isPlanned = true
-    var header = UDPInbox.headerLength
+    var header = datagram.headerLength
     var piece = memory.firstPiece(of: datagram.frame)
     repeat {
       unsafe pieces[pieceCount] = iovec(

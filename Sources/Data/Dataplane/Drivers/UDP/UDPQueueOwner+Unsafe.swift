@@ -20,13 +20,13 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   public struct Options: Sendable {
     /// The index everybody knows the port by.
     public var port: PortIndex
-    /// Where its sockets are bound; 0.0.0.0 is any address.
-    public var address: IPv4Address
+    /// Where its sockets are bound; 0.0.0.0 is any address of either family.
+    public var address: UnderlayAddress
     /// Whether the kernel is to join what it receives and to cut what it sends, if it can.
     public var hasSegmentation = true
 
     /// Gathers what a part of a port is.
-    public init(port: PortIndex, address: IPv4Address) {
+    public init(port: PortIndex, address: UnderlayAddress) {
       self.port = port
       self.address = address
     }
@@ -165,7 +165,7 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   /// Sockets of one user may share a port without any of them knowing. So one is bound that shares
   /// with none, and closed again; who binds the port in between is not noticed.
   public static func requireFree(
-    _ udpPort: UInt16, _ address: IPv4Address
+    _ udpPort: UInt16, _ address: UnderlayAddress
   ) throws(EngineFailure) {
     let options = Options(port: PortIndex(0), address: address)
     Glibc.close(try bind(udpPort, options, isShared: false))
@@ -175,7 +175,8 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     _ udpPort: UInt16, _ options: Options, isShared: Bool
   ) throws(EngineFailure) -> CInt {
     var wanted = clinux_datagram_options(
-      address: options.address.bits, port: udpPort, is_shared: isShared,
+      address: options.address.isAny ? clinux_address() : clinux_address(options.address),
+      port: udpPort, is_shared: isShared,
       is_joined: options.hasSegmentation, is_deaf: udpPort == 0, buffer_length: waitingLength)
     let descriptor = unsafe clinux_open_datagrams(&wanted)
     guard descriptor >= 0 else {

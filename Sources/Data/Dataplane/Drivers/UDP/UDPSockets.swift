@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
+internal import Inet
 
 /// A UDP socket, and what is known of it.
 struct UDPSocket: BitwiseCopyable {
@@ -110,10 +111,11 @@ struct UDPSockets: ~Copyable {
 struct OutgoingDatagram: BitwiseCopyable {
   /// It, with its headers.
   var frame: Frame
-  /// Destination address and port, and our own port.
+  /// The destination's digest and port, and our own port.
   var flow: UInt64
-  /// Our own address; 0 lets the kernel choose.
-  var source: UInt32
+  /// Our own address; 0.0.0.0 lets the kernel choose.
+  var source: UnderlayAddress
+  var destination: UnderlayAddress
   /// Bytes behind the headers.
   var length: UInt32
   var mayFragment: Bool
@@ -124,7 +126,8 @@ struct OutgoingDatagram: BitwiseCopyable {
   /// The place of the socket it leaves through.
   var socket: UInt8
 
-  var destination: UInt32 { UInt32(truncatingIfNeeded: flow >> 32) }
+  /// Bytes of its headers.
+  var headerLength: Int { Int(frame.length &- length) }
   var destinationPort: UInt16 { UInt16(truncatingIfNeeded: flow >> 16) }
 }
 
@@ -146,4 +149,12 @@ struct OutgoingMessage: BitwiseCopyable {
   var mayBeTooLong = false
   /// Whether nothing of it is left to be done.
   var isDone = false
+}
+
+extension clinux_address {
+  init(_ address: UnderlayAddress) { self.init(high: address.mapped.high, low: address.mapped.low) }
+}
+
+extension UnderlayAddress {
+  init(_ address: clinux_address) { self.init(IPv6Address(high: address.high, low: address.low)) }
 }

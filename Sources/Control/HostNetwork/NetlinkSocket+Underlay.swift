@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import Glibc
+package import Inet
+
+// Addresses and routes of the network between hosts, which may be of either family.
+
+/// How the kernel would send a packet to another host; the fields are those of `Route`.
+struct UnderlayRoute {
+  let kind: Route.Kind
+  let outInterface: InterfaceIndex?
+  /// Of IPv6 it is mostly link-local.
+  let gateway: UnderlayAddress?
+  let hasForeignGateway: Bool
+  let preferredSource: UnderlayAddress?
+  var mtu: Int?
+}
+
+extension UnderlayRoute {
+  fileprivate init(_ route: Route) {
+    self.init(
+      kind: route.kind, outInterface: route.outInterface,
+      gateway: route.gateway.map { UnderlayAddress($0) },
+      hasForeignGateway: route.hasForeignGateway,
+      preferredSource: route.preferredSource.map { UnderlayAddress($0) }, mtu: route.mtu)
+  }
+
+  /// Reads the answer to `RTM_GETROUTE` for an address of IPv6.
+  fileprivate init?(_ reply: NetlinkReply) throws(HostNetworkError) {
+    guard let header = reply.header(rtmsg.self) else { return nil }
+    let all: [NetlinkAttribute] = try reply.attributes(after: rtmsg.self, call: "RTM_GETROUTE")
+    func attribute(_ type: rtattr_type_t) -> NetlinkAttribute? { all[type: Int(type.rawValue)] }
+    let metrics: [NetlinkAttribute] = try attribute(RTA_METRICS)?.nested(call: "RTM_GETROUTE") ?? []
+    let type: Int = Int(header.rtm_type)
+    self.init(
+      kind: type == RTN_UNICAST ? .unicast : type == RTN_LOCAL ? .local : .other(header.rtm_type),
+      outInterface: attribute(RTA_OIF)?.interfaceIndex,
+      gateway: attribute(RTA_GATEWAY)?.underlayAddress, hasForeignGateway: false,
+      preferredSource: attribute(RTA_PREFSRC)?.underlayAddress,
+      mtu: metrics[type: RTAX_MTU]?.uint32.map { Int($0) })
+  }
+}
+
+extension NetlinkSocket {
+  /// As `lookUpRoute`, for either family.
+  mutating func underlayRoute(
+    to address: UnderlayAddress
+  ) throws(HostNetworkError) -> UnderlayRoute? {
+    if let address: IPv4Address = address.ipv4 {
+      return try lookUpRoute(to: address).map { UnderlayRoute($0) }
+    }
+    guard var route = try askForRoute(toIPv6: address, flags: 0) else { return nil }
+    if route.mtu != nil {
+      route.mtu = try askForRoute(toIPv6: address, flags: UInt32(RTM_F_FIB_MATCH))?.mtu
+    }
+    return route
+  }
+
+  private mutating func askForRoute(
+    toIPv6 address: UnderlayAddress, flags: UInt32
+  ) throws(HostNetworkError) -> UnderlayRoute? {
+    var header: rtmsg = rtmsg()
+    (header.rtm_family, header.rtm_dst_len, header.rtm_flags) = (address.familyNumber, 128, flags)
+    var message: NetlinkMessage = NetlinkMessage(type: RTM_GETROUTE, header: header)
+    message.append(Int(RTA_DST.rawValue), bytes: address.bytes)
+    var found: UnderlayRoute?
+    do {
+      try request(message, call: "RTM_GETROUTE", subject: address.description) {
+        (reply) throws(HostNetworkError) in found = try UnderlayRoute(reply)
+      }
+    } catch .system(let error) where (Self.refusals + [EOPNOTSUPP]).contains(error.errno) {
+      return nil
+    }
+    return found
+  }
+
+  /// The addresses of one interface, or of all, at which other hosts may reach this one: IPv4's
+  /// first, and of IPv6 no link-local ones.
+  package mutating func underlayAddresses(
+    of interface: InterfaceIndex? = nil
+  ) throws(HostNetworkError) -> [(interface: InterfaceIndex, prefix: UnderlayPrefix)] {
+    var header: ifaddrmsg = ifaddrmsg()
+    header.ifa_family = UInt8(AF_INET6)
+    header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
+    let ipv4: [InterfaceAddress] = try addresses(of: interface)
+    // A kernel without IPv6 answers with those of IPv4, or refuses.
+    let ipv6: [IPv6InterfaceAddress]
+    do {
+      ipv6 = try dump(NetlinkMessage(type: RTM_GETADDR, header: header), call: "RTM_GETADDR") {
+        (reply) throws(HostNetworkError) in try IPv6InterfaceAddress(reply)
+      }
+    } catch .system(let error) where [EOPNOTSUPP, EAFNOSUPPORT].contains(error.errno) {
+      ipv6 = []
+    }
+    return ipv4.map { ($0.interface, UnderlayPrefix($0.prefix)) }
+      + ipv6.filter { interface ?? $0.interface == $0.interface }.map { ($0.interface, $0.prefix) }
+  }
+
+  /// Gives an interface an address of either family; one of IPv6 can be used at once.
+  package mutating func addUnderlayAddress(
+    _ prefix: UnderlayPrefix, to interface: InterfaceIndex
+  ) throws(HostNetworkError) {
+    if let prefix: IPv4Prefix = prefix.ipv4 { return try addAddress(prefix, to: interface) }
+    var header: ifaddrmsg = ifaddrmsg()
+    (header.ifa_family, header.ifa_prefixlen) = (UInt8(AF_INET6), prefix.length)
+    (header.ifa_flags, header.ifa_index) = (
+      UInt8(IFA_F_NODAD), UInt32(bitPattern: interface.rawValue)
+    )
+    var message: NetlinkMessage = NetlinkMessage(
+      type: RTM_NEWADDR, flags: NLM_F_CREATE | NLM_F_EXCL, header: header)
+    message.append(IFA_LOCAL, bytes: prefix.address.bytes)
+    try request(message, call: "RTM_NEWADDR", subject: prefix.description)
+  }
+
+  /// Has all of IPv6 be on the link of an interface.
+  package mutating func routeAllIPv6(through interface: InterfaceIndex) throws(HostNetworkError) {
+    var header: rtmsg = rtmsg()
+    (header.rtm_family, header.rtm_table) = (UInt8(AF_INET6), UInt8(RT_TABLE_MAIN.rawValue))
+    (header.rtm_protocol, header.rtm_type) = (UInt8(RTPROT_STATIC), UInt8(RTN_UNICAST))
+    var message: NetlinkMessage = NetlinkMessage(
+      type: RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE, header: header)
+    message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
+    try request(message, call: "RTM_NEWROUTE", subject: "::/0")
+  }
+}
+
+/// An address of IPv6 by which an interface is reached from beyond its link.
+private struct IPv6InterfaceAddress {
+  let interface: InterfaceIndex
+  let prefix: UnderlayPrefix
+
+  /// Reads an `RTM_NEWADDR` or `RTM_DELADDR` message; nil if it is about any other.
+  init?(_ reply: NetlinkReply) throws(HostNetworkError) {
+    guard let header = reply.header(ifaddrmsg.self), Int32(header.ifa_family) == AF_INET6 else {
+      return nil
+    }
+    let all: [NetlinkAttribute] = try reply.attributes(after: ifaddrmsg.self, call: "RTM_GETADDR")
+    guard let address = (all[type: IFA_LOCAL] ?? all[type: IFA_ADDRESS])?.underlayAddress,
+      address.isIPv6, address.isUnicast
+    else { return nil }
+    interface = InterfaceIndex(rawValue: Int32(bitPattern: header.ifa_index))
+    prefix = UnderlayPrefix(address, clamping: header.ifa_prefixlen)
+  }
+}
+
+extension NetworkEvent {
+  /// Reads a message about an address or a route of IPv6; nil for any other, and for those that
+  /// every interface has.
+  static func ipv6(_ reply: NetlinkReply) throws(HostNetworkError) -> NetworkEvent? {
+    let type: Int = Int(reply.type)
+    if type == RTM_NEWADDR || type == RTM_DELADDR {
+      return try IPv6InterfaceAddress(reply).map {
+        .ipv6Changed(addressOf: $0.interface, isNewWay: type == RTM_NEWADDR && !$0.prefix.isSingle)
+      }
+    }
+    guard type == RTM_NEWROUTE || type == RTM_DELROUTE, let header = reply.header(rtmsg.self),
+      Int32(header.rtm_family) == AF_INET6, header.rtm_table != RT_TABLE_LOCAL.rawValue
+    else { return nil }
+    let all: [NetlinkAttribute] = try reply.attributes(after: rtmsg.self, call: "RTM_GETROUTE")
+    guard all[type: Int(RTA_DST.rawValue)]?.underlayAddress?.mapped.isLinkLocal != true else {
+      return nil
+    }
+    return .ipv6Changed(addressOf: nil, isNewWay: type == RTM_NEWROUTE && header.rtm_dst_len == 0)
+  }
+}
+
+extension NetlinkAttribute {
+  /// The value if it has the size of an address of either family.
+  var underlayAddress: UnderlayAddress? { UnderlayAddress(bytes: payload) }
+}
+
+extension UnderlayAddress {
+  /// `AF_INET` or `AF_INET6`.
+  var familyNumber: UInt8 { UInt8(isIPv6 ? AF_INET6 : AF_INET) }
+}
