@@ -250,7 +250,10 @@ let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
   module(
     "HostNetwork",
-    ["CHandover", "CLinux", "CNetfilter", "CSurvey", "Forwarding", "Inet", "Reports", logging]),
+    [
+      "CHandover", "CLinux", "CNetfilter", "CSurvey", "Forwarding", "Inet", "Reports", "Wire",
+      logging,
+    ]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("Reports", ["Inet"]),

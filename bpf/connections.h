@@ -31,8 +31,9 @@ enum { RESET = 32 };
 
 /// Kinds of frames, above the flags of TCP.
 enum {
-  /// IPv4 whose connection only a worker can tell.
+  /// Only a worker can tell its connection.
   UNREAD = 1 << 8,
+  /// IPv6 where the cluster has no prefix, which belongs to no connection.
   IPV6 = 1 << 9,
   /// It was admitted when it arrived, and is only to be translated.
   JUDGED = 1 << 10,
@@ -41,6 +42,12 @@ enum {
   /// It asks for an echo, so its connection is to be one that was opened from its side.
   ECHO_REQUEST = 1 << 12,
 };
+
+/// As `IPv6Transport`.
+enum { TCP_IPV6 = 240, UDP_IPV6 = 241, ICMP_IPV6 = 243, ALIAS = 246 };
+
+/// As `ConnectionTable.aliasBase`.
+static const __u32 ALIAS_BASE = 0xf0000000;
 
 /// As `FilterTables.returnCodepoint`.
 enum { RETURN_CODEPOINT = 59 };
@@ -55,35 +62,6 @@ struct flow {
   /// 0 while nothing is tracked.
   __u32 flags;
 };
-
-static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start,
-                                           const struct segments* frames) {
-  struct cprograms_tracking* terms = find(&tracking, 0);
-  if (!terms || !terms->seed)
-    return (struct flow){};
-  if (frames->is_ipv6)
-    return (struct flow){.flags = IPV6};
-  __u16 words[14], tcp = bpf_htons(16);
-  int is_icmp = frames->protocol == IPPROTO_ICMP;
-  if ((frames->protocol != IPPROTO_TCP && frames->protocol != IPPROTO_UDP && !is_icmp) ||
-      bpf_skb_load_bytes(buffer, start + ETH_HLEN, words, sizeof words) ||
-      bpf_ntohs(words[0]) >> 8 != 0x45 || words[3] & bpf_htons(0x3fff) ||
-      (frames->protocol == IPPROTO_TCP && bpf_skb_load_bytes(buffer, start + 46, &tcp, sizeof tcp)))
-    return (struct flow){.flags = UNREAD};
-  struct flow flow = {station_at(&words[6]) << 16 | bpf_ntohs(words[9]),
-                      (__u32)bpf_ntohs(words[10]) << 16 | bpf_ntohs(words[11]),
-                      (__u32)frames->protocol << 24 | (bpf_ntohs(tcp) & 0x17) |
-                          (frames->traffic_class >> 2 == RETURN_CODEPOINT ? ASKS_RETURN : 0)};
-  if (!is_icmp)
-    return flow;
-  // As `FlowEnds`: who asks for an echo has its identifier as port, who answers the complement.
-  __u32 type = flow.ports >> 24, identifier = bpf_ntohs(words[12]);
-  if (type & ~8 || bpf_ntohs(words[1]) < sizeof words)
-    return (struct flow){.flags = UNREAD};
-  flow.ports = (identifier << 16 | identifier) ^ (type ? 0xffff : 0xffff0000);
-  flow.flags |= type ? ECHO_REQUEST : 0;
-  return flow;
-}
 
 /// `entry` again, for loads that have to come after the one which gave `word`.
 ///
@@ -118,6 +96,70 @@ __attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed) {
   return -1;
 }
 
+/// As `ConnectionTable.shorten`, for the address at a place of a frame.
+__attribute__((noinline)) int shorten(struct __sk_buff* buffer, __u32 place) {
+  struct cprograms_tracking* terms = find(&tracking, 0);
+  __be64 halves[2];
+  if (!terms || bpf_skb_load_bytes(buffer, place, halves, sizeof halves))
+    return ~0;
+  __u64 high = bpf_be64_to_cpu(halves[0]), low = bpf_be64_to_cpu(halves[1]);
+  if (has_prefix(&terms->prefix, high, low) && (__u32)low < ALIAS_BASE)
+    return low;
+  __u64 tag = (high * terms->seed) >> 32 << 32 | (__u32)ALIAS << 24 | EGRESS;
+  int slot = locate(low, tag, terms->seed);
+  volatile struct cprograms_connection* entry = find(&connections_1, slot);
+  return entry && entry->translation == high ? ALIAS_BASE | slot : ~0;
+}
+
+static __always_inline struct flow flow_of_ipv6(struct __sk_buff* buffer, __u32 start,
+                                                const struct segments* frames) {
+  __u16 words[7] = {[6] = bpf_htons(16)};
+  int is_tcp = frames->protocol == IPPROTO_TCP;
+  if ((!is_tcp && frames->protocol != IPPROTO_UDP && !frames->is_echo) ||
+      bpf_skb_load_bytes(buffer, start + 54, words, is_tcp ? sizeof words : 8))
+    return (struct flow){.flags = UNREAD};
+  __u32 transport = is_tcp ? TCP_IPV6 : frames->is_echo ? ICMP_IPV6 : UDP_IPV6;
+  struct flow flow = {(__u64)shorten(buffer, start + 22) << 32 | (__u32)shorten(buffer, start + 38),
+                      (__u32)bpf_ntohs(words[0]) << 16 | bpf_ntohs(words[1]),
+                      transport << 24 | (bpf_ntohs(words[6]) & 0x17) |
+                          (frames->traffic_class >> 2 == RETURN_CODEPOINT ? ASKS_RETURN : 0)};
+  if (!frames->is_echo)
+    return flow;
+  __u32 asks = flow.ports >> 24 == 128, identifier = bpf_ntohs(words[2]);
+  flow.ports = (identifier << 16 | identifier) ^ (asks ? 0xffff : 0xffff0000);
+  flow.flags |= asks ? ECHO_REQUEST : 0;
+  return flow;
+}
+
+static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start,
+                                           const struct segments* frames) {
+  struct cprograms_tracking* terms = find(&tracking, 0);
+  if (!terms || !terms->seed)
+    return (struct flow){};
+  if (frames->is_ipv6)
+    return terms->prefix.high ? flow_of_ipv6(buffer, start, frames) : (struct flow){.flags = IPV6};
+  __u16 words[14], tcp = bpf_htons(16);
+  int is_icmp = frames->protocol == IPPROTO_ICMP;
+  if ((frames->protocol != IPPROTO_TCP && frames->protocol != IPPROTO_UDP && !is_icmp) ||
+      bpf_skb_load_bytes(buffer, start + ETH_HLEN, words, sizeof words) ||
+      bpf_ntohs(words[0]) >> 8 != 0x45 || words[3] & bpf_htons(0x3fff) ||
+      (frames->protocol == IPPROTO_TCP && bpf_skb_load_bytes(buffer, start + 46, &tcp, sizeof tcp)))
+    return (struct flow){.flags = UNREAD};
+  struct flow flow = {station_at(&words[6]) << 16 | bpf_ntohs(words[9]),
+                      (__u32)bpf_ntohs(words[10]) << 16 | bpf_ntohs(words[11]),
+                      (__u32)frames->protocol << 24 | (bpf_ntohs(tcp) & 0x17) |
+                          (frames->traffic_class >> 2 == RETURN_CODEPOINT ? ASKS_RETURN : 0)};
+  if (!is_icmp)
+    return flow;
+  // As `FlowEnds`: who asks for an echo has its identifier as port, who answers the complement.
+  __u32 type = flow.ports >> 24, identifier = bpf_ntohs(words[12]);
+  if (type & ~8 || bpf_ntohs(words[1]) < sizeof words)
+    return (struct flow){.flags = UNREAD};
+  flow.ports = (identifier << 16 | identifier) ^ (type ? 0xffff : 0xffff0000);
+  flow.flags |= type ? ECHO_REQUEST : 0;
+  return flow;
+}
+
 /// Finds and marks the connection of a frame that passes a port.
 __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u32 port) {
   struct cprograms_tracking* terms = find(&tracking, 0);
@@ -147,7 +189,7 @@ __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u
   if (!(flags & JUDGED) && ((found & (STAMP | HAIRPIN)) != stamp || (flags & 0x12) == 2))
     return IS_FOR_WORKERS;
   // `translate` knows TCP and UDP alone.
-  if (flags >> 24 == IPPROTO_ICMP && found & TRANSLATED)
+  if ((flags >> 24 == IPPROTO_ICMP || flags >> 24 == ICMP_IPV6) && found & TRANSLATED)
     return flags & JUDGED ? PASSES : IS_FOR_WORKERS;
   if ((flags & (ECHO_REQUEST | JUDGED)) == ECHO_REQUEST &&
       !(found & OPENED_HERE) != !(tag & EGRESS))
@@ -194,11 +236,54 @@ static __always_inline int passes(struct flow* flow, struct segments* frames, __
   return 1;
 }
 
+/// Writes the address that 32 bits of a key stand for at a place of a frame of IPv6, and mends the
+/// checksum at `sum`; 0 if that is done. It is global, so that the kernel checks it once.
+__attribute__((noinline)) int expand(struct __sk_buff* buffer, __u32 place, __u32 address,
+                                     __u32 sum, __u32 zero) {
+  struct cprograms_tracking* terms = find(&tracking, 0);
+  __be64 old[2], new[2];
+  if (!terms || bpf_skb_load_bytes(buffer, place, old, sizeof old))
+    return 1;
+  new[0] = bpf_cpu_to_be64(terms->prefix.high);
+  new[1] = bpf_cpu_to_be64(terms->prefix.low | address);
+  if (address >= ALIAS_BASE) {
+    volatile struct cprograms_connection* entry = find(&connections_1, address - ALIAS_BASE);
+    if (!entry || (__u32)entry->tag >> 24 != ALIAS)
+      return 1;
+    new[0] = bpf_cpu_to_be64(entry->translation);
+    new[1] = bpf_cpu_to_be64(entry->addresses);
+  }
+  if (old[0] == new[0] && old[1] == new[1])
+    return 0;
+  __u32 change = bpf_csum_diff((__be32*)old, sizeof old, (__be32*)new, sizeof new, 0);
+  // The first call moves a NIC's sum over the packet as if a header's checksum evened the address
+  // out, as IPv4's does; the second one moves it back.
+  return bpf_l4_csum_replace(buffer, sum, 0, change, zero | BPF_F_PSEUDO_HDR) ||
+         bpf_skb_store_bytes(buffer, place, new, sizeof new, BPF_F_RECOMPUTE_CSUM);
+}
+
+/// `translate` for IPv6.
+__attribute__((noinline)) int translate_ipv6(struct __sk_buff* buffer, __u64 addresses, __u32 ports,
+                                             __u64 station, __u32 is_udp) {
+  __be32 old, new = bpf_htonl(ports);
+  __be64 receiver = bpf_cpu_to_be64(station << 16);
+  __u32 sum = is_udp ? 60 : 70, zero = is_udp ? BPF_F_MARK_MANGLED_0 : 0;
+  if (expand(buffer, 22, addresses >> 32, sum, zero) || expand(buffer, 38, addresses, sum, zero) ||
+      bpf_skb_load_bytes(buffer, 54, &old, sizeof old) ||
+      bpf_l4_csum_replace(buffer, sum, old, new, zero | 4))
+    return 1;
+  return bpf_skb_store_bytes(buffer, 54, &new, sizeof new, 0) ||
+         bpf_skb_store_bytes(buffer, 0, &receiver, ETH_ALEN, 0);
+}
+
 /// Gives a frame without outer headers the ends that `passes` has found; 0 if that is done.
 static __always_inline int translate(struct __sk_buff* buffer, const struct flow* flow,
                                      const struct segments* frames) {
   if (!(flow->flags & TRANSLATED))
     return 0;
+  if (frames->is_ipv6)
+    return translate_ipv6(buffer, flow->addresses, flow->ports, frames->destination,
+                          frames->protocol == IPPROTO_UDP);
   __be32 old[3], new[3] = {bpf_htonl(flow->addresses >> 32), bpf_htonl(flow->addresses),
                            bpf_htonl(flow->ports)};
   __be64 receiver = bpf_cpu_to_be64(frames->destination << 16);

@@ -120,8 +120,11 @@ static __always_inline int carry(struct __sk_buff* buffer, struct segments* fram
   if (!terms || terms->is_paused)
     return NOT_CARRIED;
   __u64 lapse = lapse_of(terms, now);
+  if (lapse && (!frames->count || frames->protocol == IPPROTO_ICMPV6) &&
+      switch_arp(buffer, from, terms->underlay, lapse))
+    return TC_ACT_STOLEN;
   if (!frames->count)
-    return lapse && switch_arp(buffer, from, terms->underlay, lapse) ? TC_ACT_STOLEN : NOT_CARRIED;
+    return NOT_CARRIED;
   frames->lapse = lapse;
   if (buffer->vlan_present || frames->longest > length_max ||
       !may_send(find(&guards, from), find(&guard_terms, 0), frames) || !is_at(frames, from))

@@ -26,8 +26,11 @@ static __always_inline int may_send(const struct cprograms_guard* guard,
   if (!frames->is_ipv6)
     return matches(&guard->addresses, frames->sender, ~0ull);
   // Anything else may advertise an address.
-  return (frames->protocol == IPPROTO_TCP || frames->protocol == IPPROTO_UDP) &&
-         matches(&terms->ipv6_prefixes, frames->sender, 0);
+  if (frames->protocol != IPPROTO_TCP && frames->protocol != IPPROTO_UDP && !frames->is_echo)
+    return 0;
+  return has_prefix(&terms->prefix, frames->sender, frames->sender_low)
+             ? matches(&guard->addresses, (__u32)frames->sender_low, ~0ull)
+             : matches(&terms->ipv6_prefixes, frames->sender, 0);
 }
 
 static __always_inline int may_receive(const struct cprograms_guard* guard,
@@ -35,7 +38,11 @@ static __always_inline int may_receive(const struct cprograms_guard* guard,
                                        const struct segments* frames) {
   if (!guard || !terms)
     return 0;
-  return !guard->station || terms->gateway == from + 1 || frames->is_ipv6 ||
-         matches(&guard->addresses, frames->sender, 0) ||
-         !matches(&terms->subnets, frames->sender, 0);
+  if (!guard->station || terms->gateway == from + 1)
+    return 1;
+  __u32 sender = frames->is_ipv6 ? frames->sender_low : frames->sender;
+  // Without the prefix: as `IPv6Address.isUnicast`.
+  if (frames->is_ipv6 && !has_prefix(&terms->prefix, frames->sender, frames->sender_low))
+    return !terms->prefix.high || (frames->sender >> 56 && frames->sender >> 54 < 0x3fa);
+  return matches(&guard->addresses, sender, 0) || !matches(&terms->subnets, sender, 0);
 }

@@ -5,6 +5,8 @@
 // pages that a program cannot point into.
 #pragma once
 
+#include <linux/in6.h>
+
 #include "parsing.h"
 
 /// A frame with a packet of IPv4 or IPv6.
@@ -18,7 +20,9 @@ struct segments {
   __u32 bytes;
   __u32 longest;
   /// Whether it is IPv6.
-  __u8 is_ipv6;
+  __u8 is_ipv6 : 1;
+  /// Whether it is an echo of ICMPv6, or asks for one.
+  __u8 is_echo : 1;
   /// DSCP and ECN.
   __u8 traffic_class;
   /// What follows IP's header.
@@ -27,6 +31,8 @@ struct segments {
   __u8 is_syn;
   /// The source address, of IPv6 its first half, in the machine's byte order.
   __u64 sender;
+  /// Of IPv6 its second half.
+  __u64 sender_low;
   /// Since when no daemon runs, or 0; not measured, but set by whoever looks stations up.
   __u64 lapse;
 };
@@ -52,6 +58,16 @@ static __always_inline int load(struct __sk_buff* buffer, __u32 start, __u16* ta
 
 static __always_inline __u64 station_at(const __u16* words) {
   return (__u64)bpf_ntohs(words[0]) << 32 | (__u64)bpf_ntohs(words[1]) << 16 | bpf_ntohs(words[2]);
+}
+
+static __always_inline __u64 half_at(const __u16* words) {
+  return station_at(words) << 16 | bpf_ntohs(words[3]);
+}
+
+/// Whether an address of IPv6 has the cluster's prefix.
+static __always_inline int has_prefix(const struct cprograms_cluster_prefix* prefix, __u64 high,
+                                      __u64 low) {
+  return prefix->high && high == prefix->high && !((low ^ prefix->low) >> 32);
 }
 
 /// Reads the frame that begins at `start` and ends with the buffer.
@@ -82,7 +98,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
   found->is_ipv6 = words[6] == bpf_htons(ETH_P_IPV6);
   found->protocol = protocol;
   found->traffic_class = bpf_ntohs(words[7]) >> (found->is_ipv6 ? 4 : 0);
-  found->sender = station_at(&words[11]) << 16 | bpf_ntohs(words[14]);
+  found->sender = half_at(&words[11]);
   if (!found->is_ipv6)
     found->sender &= 0xffffffff;
   __u32 size = buffer->gso_size;
@@ -92,6 +108,13 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
   __u32 needed = headers + (protocol == IPPROTO_TCP ? 20 : protocol == IPPROTO_UDP ? 8 : 0);
   if (!is_ip || stated < needed || stated > length || words[0] & bpf_htons(GROUP_BIT << 8))
     return SHAPE_OTHER;
+  if (found->is_ipv6) {
+    if (load(buffer, start + sizeof words, words, 8))
+      return SHAPE_OTHER;
+    found->sender_low = half_at(words);
+    found->is_echo = protocol == IPPROTO_ICMPV6 && stated >= headers + 8 &&
+                     !load(buffer, start + headers, words, 2) && bpf_ntohs(words[0]) >> 9 == 64;
+  }
   if (protocol == IPPROTO_TCP) {
     // The data offset and the flags (RFC 9293, section 3.1).
     __u16 tcp;

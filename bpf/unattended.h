@@ -5,6 +5,7 @@
 #pragma once
 
 #include "connections.h"
+#include "discovery.h"
 #include "outer_ipv6.h"
 #include "punt.h"
 #include "switch.h"
@@ -110,9 +111,6 @@ static __always_inline int answer_for_frontend(struct __sk_buff* buffer, struct 
   return !bpf_skb_store_bytes(buffer, 0, arp, sizeof *arp, 0);
 }
 
-/// What `judge_arp` says of a frame.
-enum arp_verdict { ARP_REFUSED, ARP_ANSWERED, ARP_PASSES };
-
 /// Looks at a frame from a location, which came by the port `from`, and learns its sender.
 ///
 /// This and `spread_arp` are global, so that the kernel checks each once, and apart, as both
@@ -154,6 +152,8 @@ __attribute__((noinline)) int spread_arp(struct __sk_buff* buffer, __u32 from, _
                          sizeof sender))
     return 0;
   struct passage passage = {buffer, buffer->len - start, address_at(sender), from, underlay};
+  if (ethernet[6] == bpf_htons(ETH_P_IPV6))
+    passage.sender = discovery_sender(buffer, start);
   __u32 to = guessed_location(station_at(ethernet), lapse);
   int is_flood = to == ~0u;
   if (is_flood && !may_flood(from, start ? OUTER_FLOOD_COUNT_MAX : FLOOD_COUNT_MAX))
@@ -193,6 +193,13 @@ static __always_inline int switch_arp(struct __sk_buff* buffer, __u32 origin, __
                                       __u64 lapse) {
   __u32 from = origin & IS_ENDPOINT ? underlay : origin;
   enum arp_verdict verdict = judge_arp(buffer, origin, from, lapse);
+  __u32 entrance = interface_for(from, DISCOVERY_LENGTH);
+  if (verdict == ARP_REFUSED && entrance && !buffer->vlan_present) {
+    __u32 start = origin & IS_ENDPOINT ? outer_length(buffer) : 0;
+    verdict = judge_discovery(buffer, start, origin, from, lapse);
+    if (verdict == ARP_ANSWERED)
+      bpf_clone_redirect(buffer, entrance, 0);
+  }
   if (verdict == ARP_PASSES)
     spread_arp(buffer, from, underlay, lapse);
   return verdict != ARP_REFUSED;

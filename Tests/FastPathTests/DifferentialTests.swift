@@ -17,8 +17,8 @@ extension LoadedPrograms {
   /// Whatever the kernel carries, a worker would have sent, byte for byte; all else reaches the
   /// workers or the host unchanged.
   @Suite struct DifferentialTests {
-    @Test(arguments: [false, true])
-    func generatedFramesLeaveTheKernelAsTheyLeaveAWorker(isOverIPv6: Bool) throws {
+    @Test(arguments: [false, true], [false, true])
+    func generatedFramesLeaveTheKernelAsTheyLeaveAWorker(isOverIPv6: Bool, inIPv6: Bool) throws {
       let environment = ProcessInfo.processInfo.environment
       // A soak tries something else each time.
       let isSoak = environment["WEFT_SOAK"] != nil
@@ -27,8 +27,8 @@ extension LoadedPrograms {
       let again =
         "\(isSoak ? "WEFT_SOAK=1 " : "")WEFT_SEED=\(seed) .ci/swift test --filter DifferentialTests"
       let roundCount = isSoak ? 480 : 24
-      try FastPathBench.run(isOverIPv6: isOverIPv6) { bench in
-        var traffic = Traffic(seed: seed, isOverIPv6: isOverIPv6)
+      try FastPathBench.run(isOverIPv6: isOverIPv6, prefix: inIPv6 ? testPrefix : nil) { bench in
+        var traffic = Traffic(seed: seed, isOverIPv6: isOverIPv6, hasPrefix: inIPv6)
         var comparison = try Comparison(bench)
         for round in 0..<roundCount {
           // Connections outlive the rules that they were admitted by.
@@ -43,7 +43,8 @@ extension LoadedPrograms {
         print("\(again): \(comparison.summary)")
         #expect(comparison.differences.count == 0, "\(again)\n\(comparison.firstDifferences)")
         #expect(comparison.carriedCount > comparison.frameCount / 5, "\(again)")
-        for kind in Comparison.Kind.allCases {
+        let kinds = Comparison.Kind.allCases.split(separator: .fragment).map(Array.init)
+        for kind in inIPv6 ? kinds[1] : kinds[0] + [.fragment] {
           #expect(comparison.carried[kind, default: 0] >= 5, "\(kind); \(again)")
         }
       }
@@ -242,7 +243,8 @@ private struct Comparison {
   /// What has to be among the carried frames, or the test would say nothing about it.
   enum Kind: CaseIterable {
     case local, toEndpoint, fromEndpoint, toPeer, fromPeer, byDecapDevice
-    case isolated, underPolicy, toService, fromService, ipv6, options, fragment, syn
+    case isolated, underPolicy, toService, fromService, ipv6, options, syn, fragment
+    case isolatedIPv6, underPolicyIPv6, toServiceIPv6, fromServiceIPv6, outsideIPv6, echoIPv6
   }
 
   private(set) var differences: [String] = []
@@ -313,7 +315,9 @@ private struct Comparison {
   private func entries(of frames: [[UInt8]]) -> [UInt64?] {
     let table = ConnectionTable(connections.words)
     return frames.flatMap { frame -> [UInt64?] in
-      guard let ends = FlowEnds(frame.span, at: 14) else { return [] }
+      guard let ends = Traffic.ends(of: frame, by: { table.shorten($0, testPrefix) }) else {
+        return []
+      }
       let key = ConnectionKey(
         local: ends.source, remote: ends.destination, transport: ends.transport)
       return [table.find(key, .egress), table.find(key.reversed, .ingress)].flatMap {
@@ -342,7 +346,15 @@ private struct Comparison {
       .fragment: isIPv4 && old[20] & 0x3F | old[21] != 0,
       .syn: old[14] == 0x45 && old[23] == 6 && old.count > 47 && old[47] & 2 != 0,
     ]
-    return all.filter(\.value).map(\.key)
+    guard !isIPv4, old.count >= 54, new.count >= 54 else { return all.filter(\.value).map(\.key) }
+    let isUnderPolicy = all[.underPolicy] == true
+    let more: [Kind: Bool] = [
+      .isolatedIPv6: isolated.contains(port), .underPolicyIPv6: isUnderPolicy,
+      .toServiceIPv6: old[38..<54] != new[38..<54], .fromServiceIPv6: old[22..<38] != new[22..<38],
+      .outsideIPv6: old[22] != new[22] || old[38] != new[38],
+      .echoIPv6: isUnderPolicy && old[20] == 58,
+    ]
+    return all.merging(more) { $1 }.filter(\.value).map(\.key)
   }
 
   private static func inner(_ frame: [UInt8], at port: PortIndex) -> [UInt8] {

@@ -53,9 +53,11 @@ final class FastPathBench {
   private var tables: Tables
 
   /// Runs a test on the host of `Site`, where every station is known.
-  static func run(isOverIPv6: Bool = false, _ test: (FastPathBench) throws -> Void) throws {
+  static func run(
+    isOverIPv6: Bool = false, prefix: ClusterPrefix? = nil, _ test: (FastPathBench) throws -> Void
+  ) throws {
     try inOwnNamespace {
-      let bench = try make()
+      let bench = try make(prefix)
       try bench.plug(.underlay, frameLengthMax: isOverIPv6 ? 1584 : 1564)
       for (port, length) in Site.ports { try bench.plug(port, frameLengthMax: length) }
       bench.tell(
@@ -67,7 +69,7 @@ final class FastPathBench {
     }
   }
 
-  private static func make() throws -> FastPathBench {
+  private static func make(_ prefix: ClusterPrefix?) throws -> FastPathBench {
     let engine = StubEngine()
     let fastPath = try FastPath(TrafficPrograms(), beside: engine, isUnderlayOnXDP: false)
     var options = MemorySwitch.Options()
@@ -78,12 +80,12 @@ final class FastPathBench {
     let unread = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
     var model = try ForwardingModel(memory: unread, seed: 1, options: .init())
     swap(&model, &worker.model)
-    return FastPathBench(fastPath, engine, worker, model)
+    return FastPathBench(fastPath, engine, worker, model, prefix)
   }
 
   private init(
     _ fastPath: FastPath, _ engine: StubEngine, _ worker: MemorySwitch,
-    _ model: consuming ForwardingModel
+    _ model: consuming ForwardingModel, _ prefix: ClusterPrefix?
   ) {
     programs = fastPath.programs
     self.fastPath = fastPath
@@ -92,7 +94,7 @@ final class FastPathBench {
     let surroundings = Surroundings(
       host: NoHost(), engine: fastPath,
       logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
-      clock: { MeshInstant(nanoseconds: 0) }, wallClock: { 0 })
+      clock: { MeshInstant(nanoseconds: 0) }, wallClock: { 0 }, prefix: prefix)
     tables = Tables(model, surroundings)
   }
 

@@ -18,16 +18,22 @@ struct Traffic {
   }
 
   private static let service = IPv4Address(bits: 0x0A60_0001)
+  /// Their addresses of IPv6 have another prefix than the cluster's.
+  private static let (outerService, stranger) = (
+    IPv4Address(bits: 0xC000_0250), IPv4Address(bits: 0xC633_6407)
+  )
 
   private var random: SeededGenerator
   /// The latest ones.
   private var flows: [Flow] = []
   private let noise: [UInt8]
+  /// Whether the cluster has a prefix, and most frames are IPv6.
+  private let hasPrefix: Bool
 
   private let isOverIPv6: Bool
 
-  init(seed: UInt64, isOverIPv6: Bool = false) {
-    self.isOverIPv6 = isOverIPv6
+  init(seed: UInt64, isOverIPv6: Bool = false, hasPrefix: Bool = false) {
+    (self.isOverIPv6, self.hasPrefix) = (isOverIPv6, hasPrefix)
     random = SeededGenerator(seed: seed)
     noise = random.bytes(1600)
   }
@@ -54,6 +60,7 @@ struct Traffic {
       IPv4Prefix(IPv4Address(bits: 0x0A20_0000 + UInt32($0) << 16), clamping: 16)
     }
     rules.ipv6Prefixes = chance(70) ? [IPv6Subnet("fd00::/64")].compactMap(\.self) : []
+    rules.prefix = hasPrefix ? testPrefix : nil
     return rules
   }
 
@@ -77,7 +84,18 @@ struct Traffic {
   }
 
   mutating func frontends() -> [Frontend] {
-    [(Self.service, UInt16(80)), (Self.service, 53), (Site.stations[1].address, 8080)].flatMap {
+    guard hasPrefix else { return frontends(at: Self.service) }
+    let others = frontends(at: Self.service) + frontends(at: Self.outerService).dropLast(2)
+    return frontends(at: Self.service)
+      + others.map {
+        var frontend = $0
+        frontend.ipv6 = [Self.outerService: inIPv6(Self.outerService)]
+        return frontend
+      }
+  }
+
+  private mutating func frontends(at service: IPv4Address) -> [Frontend] {
+    [(service, UInt16(80)), (service, 53), (Site.stations[1].address, 8080)].flatMap {
       address, port in
       [false, true].map { isUDP in
         let replicas = Site.stations.prefix(8).filter { _ in chance(40) }.map {
@@ -114,8 +132,10 @@ struct Traffic {
 
   /// Has the receiver of a frame answer it from now on, to the ends that it has seen.
   mutating func answer(_ frame: [UInt8]) {
-    guard chance(15), frame.count >= 42, frame[12...13] == [8, 0],
-      let ends = FlowEnds(frame.span, at: 14), ends.transport == 6 || ends.transport == 17,
+    guard chance(15), frame.count >= 42, frame[12...13] == [8, 0] || hasPrefix,
+      let ends = Self.ends(
+        of: frame, by: { IPv4Address(bits: UInt32(truncatingIfNeeded: $0.low)) }),
+      [6, 17].contains(IPv6Transport.number(of: ends.transport)),
       let receiver = Site.stations.first(where: { octets($0.mac.bits, 6)[...] == frame[..<6] })
     else { return }
     let builder = FrameBuilder(
@@ -124,8 +144,16 @@ struct Traffic {
       source: ends.destination.address, destination: ends.source.address)
     remember(
       Flow(
-        sender: receiver.number, builder: builder, transport: ends.transport,
-        ports: (ends.destination.port, ends.source.port)))
+        sender: receiver.number, builder: builder,
+        transport: IPv6Transport.number(of: ends.transport),
+        ports: (ends.destination.port, ends.source.port), isIPv6: ends.isIPv6))
+  }
+
+  /// Those of a frame of either family.
+  static func ends(of frame: [UInt8], by shorten: (IPv6Address) -> IPv4Address) -> FlowEnds? {
+    guard let packet = IPv6Chain(frame.span, at: 14) else { return FlowEnds(frame.span, at: 14) }
+    let addresses = (shorten(packet.source), shorten(packet.destination))
+    return FlowEnds(packet, in: frame.span, at: 14, as: addresses)
   }
 
   private mutating func remember(_ flow: Flow) { flows = flows.suffix(11) + [flow] }
@@ -143,6 +171,10 @@ struct Traffic {
     } else {
       flow.isIPv6 = chance(20)
     }
+    guard hasPrefix, chance(85) else { return flow }
+    flow.isIPv6 = true
+    if chance(30) { flow.builder.destination = any(of: [Self.outerService, Self.stranger]) }
+    if chance(10) { flow.builder.source = Self.stranger }
     return flow
   }
 
@@ -176,6 +208,14 @@ struct Traffic {
         protocolNumber: flow.transport, payload: octets(source) + octets(destination) + payload)
     }
     guard flow.isIPv6 else { return frame }
+    if hasPrefix {
+      if chance(3) { return builder.neighbour(any(of: [135, 136]), of: builder.destination) }
+      let header: (UInt8, [UInt8]) = (
+        any(of: [0, 43, 44, 60]), [0, 0, any(of: [0, 1, 8]), 0, 0, 0, 0]
+      )
+      frame = inIPv6(frame, behind: chance(5) ? [header] : [])
+      return chance(3) ? builder.fromLinkLocal(frame) : frame
+    }
     frame = builder.ipv6(
       nextHeader: flow.transport, payload: Array(frame[(34 + builder.options.count)...]))
     if chance(90) { frame[22] = 0xFD }

@@ -65,6 +65,33 @@ extension LoadedPrograms {
       }
     }
 
+    @Test func neighbourDiscoveryIsSwitchedAndGuardedAsARPIs() throws {
+      try FastPathBench.run(prefix: testPrefix) { bench throws in
+        var rules = IsolationRules()
+        let (own, other) = (Site.stations[0], Site.stations[1])
+        rules.ports[port(4)] = .init(
+          mac: own.mac, addresses: [IPv4Prefix(own.address, clamping: 24)])
+        rules.prefix = testPrefix
+        bench.tell(.isolation(rules))
+        bench.lapse()
+        let builder = Site.builder(from: 0, to: 1)
+        let asking = builder.neighbour(135, of: other.address)
+        for frame in [
+          asking, builder.fromLinkLocal(asking), builder.neighbour(136, of: own.address),
+        ] {
+          #expect(try bench.fate(of: frame, at: port(4)) == .copied)
+        }
+        for frame in [
+          builder.neighbour(136, of: other.address),
+          builder.neighbour(135, of: other.address, at: other.mac),
+          builder.fromLinkLocal(builder.neighbour(135, of: Site.stations[2].address)),
+          builder.icmpv6(type: 134, [UInt8](repeating: 0, count: 28)),
+        ] {
+          #expect(try bench.fate(of: frame, at: port(4)) == .punted(frame, from: port(4)))
+        }
+      }
+    }
+
     @Test func onlyProbesAndBeaconsAreAnsweredAndOnlyWithoutADaemon() throws {
       try FastPathBench.run { bench throws in
         var mesh = Site.mesh

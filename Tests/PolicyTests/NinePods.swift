@@ -4,6 +4,7 @@ import Inet
 import PolicyRules
 import Reports
 import Routing
+import TestSupport
 
 @testable import Policy
 
@@ -36,6 +37,8 @@ struct NinePods {
   private let specification: Specification
   /// For each of the addresses.
   private let filters: [PortFilter]
+  /// The same with the families of all blocks exchanged.
+  private let ipv6Filters: [PortFilter]
   private let wiring: Wiring
 
   init(_ text: String, on wiring: Wiring) throws {
@@ -50,9 +53,25 @@ struct NinePods {
     let own = Self.pods.map { compiler.filter(of: $0) }
     wiring.set(own)
     filters = own + Self.addresses.dropFirst(own.count).map { _ in PortFilter() }
+    compiler = PolicyCompiler(
+      policies: try policies(Self.exchangingFamilies(text)), workloads: Self.pods,
+      namespaces: Self.namespaces)
+    compiler.prefix = testPrefix
+    let others = Self.pods.map { compiler.filter(of: $0) }
+    wiring.other?.set(others)
+    ipv6Filters = others + filters.dropFirst(own.count)
   }
 
-  /// Asks model, compiler and worker about all pairs; returns how many were admitted and refused.
+  /// Policies that are to mean for IPv6 what these mean for IPv4.
+  private static func exchangingFamilies(_ text: String) -> String {
+    text.replacing(/'::\/0'|\d+\.\d+\.\d+\.\d+\/\d+/) { match in
+      guard let block = IPv4Prefix(String(match.output)) else { return "0.0.0.0/0" }
+      return block.length == 0 ? "'::/0'" : "'\(inIPv6(block.address))/\(96 + block.length)'"
+    }
+  }
+
+  /// Asks model, compiler and worker about all pairs in both families; returns how many were
+  /// admitted and refused in each.
   func probe(_ ports: () -> [(PortTransport, UInt16)]) throws -> SIMD2<Int> {
     var counts = SIMD2<Int>()
     let ingress = Self.addresses.map { specification.rules(of: $0, "Ingress") }
@@ -71,6 +90,13 @@ struct NinePods {
               == specification.allows(connection, with: client, by: ingress[to]),
             try wiring.connects(from, to, transport, port) == verdict.admits
           else { throw Disagreement(description: "\(connection): \(verdict) by\n\(text)") }
+          func end(_ rules: RuleList, _ peer: IPv4Address) -> PolicyVerdict.End {
+            .init(by: rules, peer: inIPv6(peer), in: testPrefix, transport: number, port: port)
+          }
+          guard end(ipv6Filters[from].egress, server).admits == verdict.egress.admits,
+            end(ipv6Filters[to].ingress, client).admits == verdict.ingress.admits,
+            try wiring.other?.connects(from, to, transport, port) == verdict.admits
+          else { throw Disagreement(description: "IPv6, \(connection): \(verdict) by\n\(text)") }
           counts[verdict.admits ? 0 : 1] += 1
         }
       }

@@ -14,11 +14,17 @@ final class Wiring {
   private let bridge: MemorySwitch
   /// Another one for each probe, so that each is a new connection.
   private var clientPort: UInt16 = 10_000
+  /// Whether it sends IPv6.
+  private let isIPv6: Bool
+  /// The same for IPv6.
+  let other: Wiring?
 
-  init() throws {
+  init(isIPv6: Bool = false) throws {
+    (self.isIPv6, other) = (isIPv6, isIPv6 ? nil : try Wiring(isIPv6: true))
     var options = MemorySwitch.Options()
     (options.stationPortCount, options.fillTarget) = (NinePods.pods.count, 32)
     bridge = try MemorySwitch(options)
+    bridge.model.tracker.setPrefix(isIPv6 ? testPrefix : nil)
     for station in NinePods.addresses.indices {
       bridge.learn(station, at: isPod(station) ? behind(port: station) : behind(endpoint: 0))
     }
@@ -54,13 +60,14 @@ final class Wiring {
     let builder = FrameBuilder(
       sourceMAC: stationMAC(from.0), destinationMAC: stationMAC(to.0),
       source: NinePods.addresses[from.0], destination: NinePods.addresses[to.0])
-    let frame =
+    var frame =
       switch transport {
       case .tcp: builder.tcp(sourcePort: from.1, destinationPort: to.1, flags: flags)
       case .udp: builder.udp(sourcePort: from.1, destinationPort: to.1)
       case .sctp:
         builder.ipv4(protocolNumber: 132, payload: octets(from.1) + octets(to.1) + octets(0, 8))
       }
+    if isIPv6 { frame = inIPv6(frame) }
     let sent =
       try isPod(from.0)
       ? bridge.pass(frame, into: port(from.0))

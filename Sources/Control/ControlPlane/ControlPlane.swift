@@ -82,7 +82,8 @@ package actor ControlPlane {
     do { monitors = try HostMonitors() } catch { throw .host(error) }
     executor = SerialQueueExecutor(label: "weft.control")
     surroundings = Surroundings(
-      host: host, engine: engine, logger: logger, clock: clock, wallClock: wallClock)
+      host: host, engine: engine, logger: logger, clock: clock, wallClock: wallClock,
+      prefix: options.ipv6Prefix)
     var options = options
     options.hasFirewall = packetFilter != nil
     self.packetFilter = packetFilter

@@ -50,6 +50,8 @@ extension ControlPlane {
     package var copiesDSCP: Bool = false
     /// Which containers are isolated, and how.
     package var isolation: IsolationOptions = IsolationOptions()
+    /// Nil: containers get no addresses of IPv6.
+    package var ipv6Prefix: ClusterPrefix?
     /// The underlay that a tap stands for, if `underlayMode` says so.
     package var tappedUnderlay: TappedUnderlay?
     /// What is to be attached without anybody asking; each passes `validated()`.

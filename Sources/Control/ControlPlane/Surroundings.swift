@@ -19,6 +19,8 @@ struct Surroundings: Sendable {
   let clock: @Sendable () -> MeshInstant
   /// Seconds since 1970, which may jump; for what peers want to hear.
   let wallClock: @Sendable () -> Int
+  /// Nil if the overlay has no addresses of IPv6.
+  var prefix: ClusterPrefix?
 
   /// Opens the data plane's port on the host end of a veth, for packets of up to `mtu` bytes or, if
   /// that is nil, of the host end's MTU.

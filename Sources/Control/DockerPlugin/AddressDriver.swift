@@ -6,7 +6,7 @@ import Reports
 
 /// Docker's IPAM driver: gives out addresses that nobody else in the cluster has.
 struct AddressDriver: Sendable {
-  private let service: any DockerService
+  let service: any DockerService
   private let fixed: FixedAddresses
   private let random: @Sendable () -> UInt64
 
@@ -22,9 +22,7 @@ struct AddressDriver: Sendable {
   func pool(
     _ request: DockerRequest.Pool, in scope: DockerDriver.Scope, beside networks: [IPv4Prefix]
   ) async throws -> DockerAnswer.Pool {
-    guard request.isIPv6 != true else {
-      throw ServiceError(.invalidRequest, "Weft gives out no addresses of IPv6")
-    }
+    if request.isIPv6 == true { return try await ipv6Pool(request) }
     guard let allocation = await service.allocation(), allocation.phase != .off else {
       throw ServiceError(
         .notFound, "this weftd gives out no addresses; `weft status ipam` says why")
@@ -65,7 +63,10 @@ struct AddressDriver: Sendable {
   }
 
   /// Gives the address that is named, or any of the pool.
-  func address(_ request: DockerRequest.Address) async throws -> DockerAnswer.Address {
+  func address(
+    _ request: DockerRequest.Address, among networks: [IPv4Prefix]
+  ) async throws -> DockerAnswer.Address {
+    if request.poolID == Self.ipv6Pool { return try await ipv6Address(request, among: networks) }
     let pool = try AddressPool(identifier: request.poolID)
     let holder = request.options?.mac.flatMap { MACAddress($0) }.map(HolderReport.docker)
     guard let text = request.address, !text.isEmpty else {
@@ -102,6 +103,7 @@ struct AddressDriver: Sendable {
 
   /// Takes an address back; Docker may release what it has released already.
   func release(_ request: DockerRequest.Address) async throws {
+    guard request.poolID != Self.ipv6Pool else { return }
     let pool = try AddressPool(identifier: request.poolID)
     guard pool.asker != .node, let address = request.address.flatMap({ IPv4Address($0) })
     else { return }

@@ -86,7 +86,8 @@ package struct DockerDriver: Sendable {
     case "IpamDriver.GetDefaultAddressSpaces": return DockerAnswer.AddressSpaces()
     case "IpamDriver.RequestPool":
       return try await addresses.pool(read(), in: scope, beside: networks.subnets)
-    case "IpamDriver.RequestAddress": return try await addresses.address(read())
+    case "IpamDriver.RequestAddress":
+      return try await addresses.address(read(), among: networks.subnets)
     case "IpamDriver.ReleaseAddress": try await addresses.release(read())
     default: throw ServiceError(.notFound, "this version of Weft does not know \(path)")
     }

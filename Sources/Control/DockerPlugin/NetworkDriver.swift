@@ -64,8 +64,13 @@ actor NetworkDriver {
   }
 
   func create(_ request: DockerRequest.Network, in scope: DockerDriver.Scope) async throws {
-    guard request.IPv6Data?.isEmpty ?? true else {
-      throw ServiceError(.invalidRequest, "networks of Weft have no addresses of IPv6")
+    guard
+      request.IPv6Data?.first?.AddressSpace ?? DockerAnswer.AddressSpaces.local
+        == DockerAnswer.AddressSpaces.local
+    else {
+      throw ServiceError(
+        .invalidRequest,
+        "addresses of IPv6 have to be Weft's own: give --ipam-driver weft, or no --ipv6")
     }
     // All that is to be known of it comes with each endpoint.
     guard request.Options?.given?[ProxyEndpoint.networkOption] == nil else { return }

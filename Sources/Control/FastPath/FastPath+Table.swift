@@ -38,7 +38,7 @@ extension FastPath: KernelTable {
       subnets: patterns(rules.subnets.count > CPROGRAMS_PATTERN_COUNT ? all : rules.subnets),
       ipv6_prefixes: cprograms_patterns(
         rules.ipv6Prefixes.map { .init(value: $0.bits, mask: $0.mask) }),
-      gateway: rules.gateway.map { UInt64($0.number) + 1 } ?? 0)
+      gateway: rules.gateway.map { UInt64($0.number) + 1 } ?? 0, prefix: .init(rules.prefix))
     for port in Set(rules.ports.keys).union(before.ports.keys)
     where rules.ports[port] != before.ports[port] {
       let identity = rules.ports[port]
@@ -59,7 +59,7 @@ extension FastPath: KernelTable {
     for key in new.subtracting(old) { map[key] = 1 }
     programs.tracking[0] = cprograms_tracking(
       seed: terms.seed, version: UInt32(truncatingIfNeeded: terms.version),
-      target_count: UInt32(clamping: terms.targets.count))
+      target_count: UInt32(clamping: terms.targets.count), prefix: .init(terms.prefix))
   }
 
   package func setCarrying(_ isCarrying: Bool) { writeLease { $0.isOff = !isCarrying } }
@@ -153,5 +153,11 @@ extension FastPath: KernelTable {
     return FastPathReport(
       carried: ports.withLock { $0.carriedCount }, lost: engine.puntPathDrops(of: .station),
       hosts: obstacle == nil ? paths.withLock { $0.hosts } : [], reason: obstacle ?? "")
+  }
+}
+
+extension cprograms_cluster_prefix {
+  fileprivate init(_ prefix: ClusterPrefix?) {
+    self.init(high: prefix?.base.high ?? 0, low: prefix?.base.low ?? 0)
   }
 }

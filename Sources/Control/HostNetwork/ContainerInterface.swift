@@ -45,6 +45,9 @@ package struct AttachSpecification: Hashable, Sendable {
   /// How fast the container may receive and send; nil: without a limit.
   package var bandwidth: Bandwidth?
 
+  /// Nil: it gets no addresses of IPv6.
+  package var ipv6: ClusterPrefix?
+
   /// Whether there is a container.
   var hasNamespace: Bool { memif != namespacePath && !isDPDK }
 
@@ -155,7 +158,9 @@ package struct ContainerInterface: Hashable, Sendable {
   }
 
   /// Tells the segment where addresses are: those given, or all of the container's.
-  package func announce(_ prefixes: [IPv4Prefix]? = nil) throws(HostNetworkError) {
+  package func announce(
+    _ prefixes: [IPv4Prefix]? = nil, alsoIn ipv6: ClusterPrefix? = nil
+  ) throws(HostNetworkError) {
     // Only the client sends frames of a port in shared memory.
     guard record.isVeth else { return }
     let prefixes = prefixes ?? record.addresses
@@ -164,7 +169,22 @@ package struct ContainerInterface: Hashable, Sendable {
       for prefix in prefixes {
         // Somebody inside may have given it another hardware address.
         try GratuitousARP.announce(prefix.address, at: link.mac ?? mac, on: link.index)
+        guard let other: IPv6Address = ipv6?.address(of: prefix.address) else { continue }
+        try GratuitousARP.announce(other, at: link.mac ?? mac, on: link.index)
       }
+    }
+  }
+
+  /// Has the container's addresses and default route of IPv6 follow those of IPv4.
+  package func mirror(in prefix: ClusterPrefix) throws(HostNetworkError) {
+    guard record.isVeth, record.vlan == nil, !record.isAwaited else { return }
+    let addresses: [IPv4Prefix] = record.addresses
+    try inside { (netlink, link) throws(HostNetworkError) in
+      try netlink.mirror(addresses, on: link, in: prefix)
+      guard link.isUp, let gateway = try netlink.gateway(to: .faraway, through: link.index) else {
+        return
+      }
+      try netlink.mirror(gateway: gateway, of: addresses, on: link, in: prefix)
     }
   }
 

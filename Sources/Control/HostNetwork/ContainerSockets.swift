@@ -5,11 +5,11 @@ internal import Forwarding
 internal import Glibc
 internal import Inet
 
-/// The sockets of a network namespace over IPv4, as the tables of /proc/net list them (proc(5)).
+/// The sockets of a network namespace, as the tables of /proc/net list them (proc(5)).
 ///
 /// Those tables are there in every kernel, while sock_diag needs modules.
 struct ContainerSockets {
-  private var connected: [ConnectionKey] = []
+  private var connected: [(key: ConnectionKey, ipv6: RunningConnection.Addresses?)] = []
   /// The protocol's number above the port, of sockets that wait for anybody.
   private var listening: Set<UInt32> = []
   /// From here on the namespace gives ports to clients.
@@ -43,7 +43,7 @@ struct ContainerSockets {
     return sockets
   }
 
-  /// Adds the lines of a table; those that say nothing of IPv4 are passed over.
+  /// Adds the lines of a table.
   private mutating func add(_ table: String, transport: UInt8) {
     for line in table.utf8.split(separator: UInt8(ascii: "\n")) {
       let fields = line.split(separator: UInt8(ascii: " "), maxSplits: 4).map(Substring.init)
@@ -55,7 +55,10 @@ struct ContainerSockets {
         listening.insert(UInt32(transport) << 16 | UInt32(local.port))
       } else if state != 6, local.address.bits != 0 {
         // State 6 is TIME-WAIT, in which nothing is sent any more.
-        connected.append(ConnectionKey(local: local, remote: remote, transport: transport))
+        connected.append((ConnectionKey(local: local, remote: remote, transport: transport), nil))
+      } else if state != 6, let own = Self.ipv6(fields[1]), let other = Self.ipv6(fields[2]) {
+        let key: ConnectionKey = ConnectionKey(local: local, remote: remote, transport: transport)
+        connected.append((key, RunningConnection.Addresses(local: own, remote: other)))
       }
     }
   }
@@ -72,16 +75,27 @@ struct ContainerSockets {
     return SocketAddress(IPv4Address(bits: isIPv4 ? UInt32(bigEndian: last) : 0), port: port)
   }
 
+  /// The address of IPv6 in such a text.
+  private static func ipv6(_ text: Substring) -> IPv6Address? {
+    guard text.count == 37, let words = UInt128(text.prefix(32), radix: 16) else { return nil }
+    return IPv6Address(
+      number: [96, 64, 32, 0].reduce(0) { (sum: UInt128, shift: Int) in
+        sum << 32 | UInt128(UInt32(bigEndian: UInt32(truncatingIfNeeded: words >> shift)))
+      })
+  }
+
   /// The connections, with who opened each.
   ///
   /// The kernel does not keep that. A connection was accepted if somebody listens at its port, or,
   /// as a server may have stopped listening, if only the other end's port is one of clients.
   var connections: [RunningConnection] {
-    connected.map { key in
+    connected.map { key, ipv6 in
       let isAccepted: Bool =
         listening.contains(UInt32(key.transport) << 16 | UInt32(key.local.port))
         || key.local.port < ephemeralPortMin && key.remote.port >= ephemeralPortMin
-      return RunningConnection(key, isOpenedHere: !isAccepted)
+      var connection: RunningConnection = RunningConnection(key, isOpenedHere: !isAccepted)
+      connection.ipv6 = ipv6
+      return connection
     }
   }
 }

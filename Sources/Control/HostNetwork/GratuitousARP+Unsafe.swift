@@ -2,6 +2,7 @@
 
 internal import CLinux
 package import Inet
+internal import Wire
 
 /// Telling a segment that an address is now at a hardware address (RFC 5227, section 3).
 ///
@@ -14,8 +15,22 @@ package enum GratuitousARP {
   package static func announce(
     _ address: IPv4Address, at mac: MACAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) {
-    let subject = "gratuitous ARP for \(address)"
-    let frame = frame(address, at: mac)
+    try send(frame(address, at: mac), on: interface, subject: "gratuitous ARP for \(address)")
+  }
+
+  /// The same for IPv6, by a neighbour advertisement to all (RFC 4861, section 7.2.6).
+  static func announce(
+    _ address: IPv6Address, at mac: MACAddress, on interface: InterfaceIndex
+  ) throws(HostNetworkError) {
+    var frame: [UInt8] = Array(repeating: 0, count: NeighbourMessage.frameLength)
+    var bytes: MutableSpan<UInt8> = frame.mutableSpan
+    NeighbourMessage.advertise(address, at: mac, into: &bytes)
+    try send(frame, on: interface, subject: "the advertisement of \(address)")
+  }
+
+  private static func send(
+    _ frame: [UInt8], on interface: InterfaceIndex, subject: String
+  ) throws(HostNetworkError) {
     let socket = FileDescriptor(
       owning: try shimCall("socket", subject: subject) { clinux_open_packet_socket() })
     let number = socket.rawValue

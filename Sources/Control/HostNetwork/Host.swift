@@ -138,6 +138,8 @@ package enum ContainerChange: Equatable, Sendable {
   case finishFrames
   /// It leads to these addresses.
   case route(IPv4Prefix)
+  /// It has the IPv6 side that follows from its IPv4 side, if the cluster has a prefix.
+  case mirror
 }
 
 /// A container's pair whose ends are still down.
@@ -174,9 +176,11 @@ package final class KernelHost: Host {
   /// Nil on a kernel without IPsec.
   private let xfrm: Mutex<NetlinkSocket?>
   private let queueCounter: QueueCounter
+  private let ipv6: ClusterPrefix?
 
-  /// Begins to talk to the kernel.
-  package init() throws(HostNetworkError) {
+  /// Begins to talk to the kernel; with a prefix each address on the overlay comes with a second.
+  package init(ipv6: ClusterPrefix? = nil) throws(HostNetworkError) {
+    self.ipv6 = ipv6
     netlink = Mutex(try NetlinkSocket())
     xfrm = Mutex(try Self.openXfrm())
     queueCounter = try QueueCounter()
@@ -259,7 +263,9 @@ package final class KernelHost: Host {
   }
 
   package func makeHostPair(_ options: HostPair.Options) throws(HostNetworkError) -> HostPair {
-    try HostPair.create(options)
+    let pair: HostPair = try HostPair.create(options)
+    try mirror(on: pair.host)
+    return pair
   }
 
   package func removeHostPair() throws(HostNetworkError) { try HostPair.remove() }
@@ -273,12 +279,25 @@ package final class KernelHost: Host {
     if let mac = link.mac {
       try? GratuitousARP.announce(address.address, at: mac, on: link.index)
     }
+    try mirror(on: link)
+  }
+
+  /// Has the addresses of IPv6 of the host's own interface follow those of IPv4.
+  private func mirror(on link: Link) throws(HostNetworkError) {
+    guard let ipv6 else { return }
+    let added: [IPv6Prefix] = try asking { (netlink) throws(HostNetworkError) in
+      let addresses: [IPv4Prefix] = try netlink.addresses(of: link.index).map(\.prefix)
+      return try netlink.mirror(addresses, on: link, in: ipv6)
+    }
+    guard let mac: MACAddress = link.mac else { return }
+    for one in added { try? GratuitousARP.announce(one.address, at: mac, on: link.index) }
   }
 
   package func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError) {
     try asking { (netlink) throws(HostNetworkError) in
       _ = try netlink.removeAddress(address, from: link.index)
     }
+    try mirror(on: link)
   }
 
   package func testFrameSender(of pair: HostPair) throws(HostNetworkError) -> TestFrameSender? {
@@ -336,7 +355,9 @@ package final class KernelHost: Host {
   package func prepare(
     _ specification: AttachSpecification
   ) throws(HostNetworkError) -> any PreparedContainer {
-    try KernelPreparedContainer(specification)
+    var specification: AttachSpecification = specification
+    if specification.vlan == nil { specification.ipv6 = ipv6 }
+    return try KernelPreparedContainer(specification)
   }
 
   package func inspect(
@@ -363,13 +384,14 @@ package final class KernelHost: Host {
     case .noteLoss(let addresses): try interface.noteLoss(of: addresses)
     case .finishFrames: try interface.finishFrames()
     case .route(let addresses): try interface.addRoute(to: addresses)
+    case .mirror: if let ipv6 { try interface.mirror(in: ipv6) }
     }
   }
 
   package func announce(
     _ interface: ContainerInterface, _ addresses: [IPv4Prefix]?
   ) throws(HostNetworkError) {
-    try interface.announce(addresses)
+    try interface.announce(addresses, alsoIn: interface.record.vlan == nil ? ipv6 : nil)
   }
 
   package func runningConnections(

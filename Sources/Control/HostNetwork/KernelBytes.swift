@@ -32,3 +32,8 @@ struct NetfilterHeader: NetlinkHeader {
   var version: UInt8 = 0
   var resource: UInt16 = 0
 }
+
+extension NetfilterHeader {
+  /// For one version of IP.
+  init(isIPv6: Bool) { self.init(family: isIPv6 ? 10 : 2) }
+}

@@ -150,6 +150,7 @@ package struct PreparedInterface: ~Copyable {
     for prefix in record.addresses {
       try netlink.addAddress(prefix, to: link.index)
     }
+    if let ipv6 = specification.ipv6 { try netlink.mirror(record.addresses, on: link, in: ipv6) }
     if let bandwidth = specification.bandwidth { try netlink.limit(link, to: bandwidth) }
     try netlink.change(link.index, .up)
     if let gateway = specification.gateway, let all = IPv4Prefix(IPv4Address(bits: 0), length: 0) {
@@ -158,6 +159,9 @@ package struct PreparedInterface: ~Copyable {
       if !isNear { try netlink.addRoute(IPv4Prefix(gateway, clamping: 32), through: link.index) }
       // The container may be taken off the network that has the default route now.
       try netlink.addRoute(all, through: link.index, gateway: gateway, isFallback: true)
+      if let ipv6 = specification.ipv6 {
+        try netlink.mirror(gateway: gateway, of: record.addresses, on: link, in: ipv6)
+      }
     }
     if specification.hasMulticastRoute { try netlink.addMulticastRoute(through: link.index) }
   }

@@ -65,6 +65,8 @@ package struct ClusterService: Codable, Equatable, Sendable {
     package var isForThisNode: Bool?
     /// The zones that its hints name; nil if they name none.
     package var zones: [String]?
+    /// In an `IPv6Part`, where it listens; `address` has only the port then.
+    package var ipv6: IPv6Address?
 
     /// Describes an endpoint.
     package init(
@@ -78,7 +80,7 @@ package struct ClusterService: Codable, Equatable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-      case address, zones
+      case address, zones, ipv6
       case isForThisNode = "for_this_node"
       case isReady = "ready"
       case isTerminating = "terminating"
@@ -100,9 +102,37 @@ package struct ClusterService: Codable, Equatable, Sendable {
     }
   }
 
+  /// What is different for IPv6.
+  package struct IPv6Part: Codable, Equatable, Sendable {
+    /// What pods connect to.
+    package var clusterIP: IPv6Address
+    /// Its ports, with the endpoints of this family.
+    package var ports: [Port]
+    /// As those of the Service.
+    package var externalIPs: [IPv6Address] = []
+    /// The addresses that are for `sources` only.
+    package var restricted: [IPv6Address] = []
+    /// Who may connect there.
+    package var sources: [IPv6Prefix] = []
+
+    /// A plain one.
+    package init(clusterIP: IPv6Address, ports: [Port]) {
+      self.clusterIP = clusterIP
+      self.ports = ports
+    }
+
+    private enum CodingKeys: String, CodingKey {
+      case ports, restricted, sources
+      case clusterIP = "cluster_ip"
+      case externalIPs = "external_ips"
+    }
+  }
+
   /// `namespace/name`.
   package var name: String
-  /// What pods connect to.
+  /// Nil if it has no cluster IP of IPv6.
+  package var ipv6: IPv6Part?
+  /// What pods connect to; 0.0.0.0, and it has no ports, if it is there in IPv6 only.
   package var clusterIP: IPv4Address
   /// Its ports.
   package var ports: [Port]
@@ -129,7 +159,7 @@ package struct ClusterService: Codable, Equatable, Sendable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case name, ports, restriction
+    case name, ports, restriction, ipv6
     case affinitySeconds = "affinity_seconds"
     case healthPort = "health_port"
     case clusterIP = "cluster_ip"

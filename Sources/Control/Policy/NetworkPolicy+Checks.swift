@@ -183,12 +183,12 @@ extension Field {
     guard block.isGiven else { return }
     try block.expect(keys: ["cidr", "except"])
     try block["cidr"].expect("a subnet like 10.32.1.0/24, or 10.32.1.5/32 for one address") {
-      IPv4Prefix($0) != nil || $0.resemblesIPv6Subnet
+      IPv4Prefix($0) != nil || IPv6Prefix($0) != nil
     }
     let whole = IPv4Prefix(block["cidr"].value.string ?? "")
     for hole in try block["except"].items() {
       try hole.expect("a smaller subnet inside of cidr") { text in
-        guard let whole else { return text.resemblesIPv6Subnet }
+        guard let whole else { return IPv6Prefix(text) != nil }
         return IPv4Prefix(text).map { whole.contains($0.address) && $0.length > whole.length }
           ?? false
       }
@@ -218,12 +218,5 @@ extension String {
     let isPlain = { (byte: UInt8) in 48...57 ~= byte || 97...122 ~= byte }
     return utf8.count <= length && isPlain(utf8.first ?? 0) && isPlain(utf8.last ?? 0)
       && utf8.allSatisfy { isPlain($0) || signs.utf8.contains($0) }
-  }
-
-  /// Policies for both families have such blocks; they admit nobody here.
-  fileprivate var resemblesIPv6Subnet: Bool {
-    let parts = split(separator: "/")
-    return parts.count == 2 && UInt8(parts[1]) ?? .max <= 128 && parts[0].count { $0 == ":" } > 1
-      && parts[0].allSatisfy { $0.isHexDigit || $0 == ":" }
   }
 }

@@ -47,7 +47,7 @@ package struct NetworkPolicy: Codable, Hashable, Sendable {
     package var ipBlock: Block?
   }
 
-  /// A subnet with holes; one of IPv6 has nobody in it.
+  /// A subnet with holes, of either family.
   package struct Block: Codable, Hashable, Sendable {
     /// The subnet.
     package var cidr: String

@@ -42,6 +42,10 @@ package struct PolicyAnswer: Codable, Equatable, Sendable {
   package var fromPod: String?
   /// The same for the server.
   package var toPod: String?
+  /// The client, if the question was about IPv6; `from` is 0.0.0.0 for one that is outside.
+  package var fromIPv6: IPv6Address?
+  /// The same for the server.
+  package var toIPv6: IPv6Address?
 
   /// Describes a connection.
   package init(from: IPv4Address, to: SocketAddress, verdict: PolicyVerdict) {
@@ -54,6 +58,8 @@ package struct PolicyAnswer: Codable, Equatable, Sendable {
     case from, to, verdict
     case fromPod = "from_pod"
     case toPod = "to_pod"
+    case fromIPv6 = "from_ipv6"
+    case toIPv6 = "to_ipv6"
   }
 }
 
@@ -83,7 +89,9 @@ extension TextReport {
     for one in answers {
       let rules = [one.verdict.egress, one.verdict.ingress].map { $0.rule ?? "no policy" }
       let result = one.verdict.admits ? "admitted" : "refused"
-      let ends = [("\(one.from)", one.fromPod), ("\(one.to)", one.toPod)].map { address, pod in
+      let from: String = one.fromIPv6?.description ?? "\(one.from)"
+      let to: String = one.toIPv6.map { "[\($0)]:\(one.to.port)" } ?? "\(one.to)"
+      let ends = [(from, one.fromPod), (to, one.toPod)].map { address, pod in
         pod.map { "\(address) (\($0))" } ?? address
       }
       table.append(ends + [result] + rules)

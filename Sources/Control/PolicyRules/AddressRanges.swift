@@ -47,3 +47,42 @@ extension [ClosedRange<IPv4Address>] {
     return low < count && self[low].contains(address)
   }
 }
+
+extension [ClosedRange<IPv6Address>] {
+  /// A subnet of IPv6 without its holes; nothing if one of them is not understood.
+  init(ipv6Block block: NetworkPolicy.Block) {
+    self = []
+    let holes: [IPv6Prefix] = (block.except ?? []).compactMap { IPv6Prefix($0) }
+    guard let whole = IPv6Prefix(block.cidr)?.numbers, holes.count == block.except?.count ?? 0
+    else {
+      return
+    }
+    var next: UInt128 = whole.lowerBound
+    for hole in holes.map(\.numbers).sorted(by: { $0.lowerBound < $1.lowerBound })
+    where hole.overlaps(next...whole.upperBound) {
+      if next < hole.lowerBound {
+        append(IPv6Address(number: next)...IPv6Address(number: hole.lowerBound - 1))
+      }
+      guard hole.upperBound < whole.upperBound else { return }
+      next = hole.upperBound + 1
+    }
+    append(IPv6Address(number: next)...IPv6Address(number: whole.upperBound))
+  }
+}
+
+extension IPv6Prefix {
+  fileprivate var numbers: ClosedRange<UInt128> { network.number...network.number | ~mask.number }
+}
+
+extension ClusterPrefix {
+  /// The addresses of IPv4 whose addresses of IPv6 are in some ranges.
+  func embedded(in ranges: [ClosedRange<IPv6Address>]) -> AddressRanges {
+    let all: ClosedRange<IPv6Address> = base...address(of: IPv4Address(bits: .max))
+    return .merged(
+      ranges.filter(all.overlaps).map { $0.clamped(to: all) }.map {
+        IPv4Address(
+          bits: UInt32(truncatingIfNeeded: $0.lowerBound.low))...IPv4Address(
+            bits: UInt32(truncatingIfNeeded: $0.upperBound.low))
+      })
+  }
+}

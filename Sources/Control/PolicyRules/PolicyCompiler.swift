@@ -40,6 +40,8 @@ package struct PolicyCompiler: Sendable {
   ///
   /// A block of ingress that has the former admits the latter, as for the API server's webhooks.
   package var nodes: [IPv4Address: [IPv4Address]] = [:]
+  /// Nil if workloads have no addresses of IPv6; then blocks of that family admit nobody.
+  package var prefix: ClusterPrefix?
   /// Groups of earlier filters; they stand in for equal ones, which makes comparing filters cheap.
   package var earlier: Set<RuleGroup> = []
   /// The policies that there is no room for, by `namespace/name`.
@@ -177,11 +179,15 @@ package struct PolicyCompiler: Sendable {
       let own: [FilterRule.Ports] = rule.ports(among: named)
       for one in compile(rule, number: index, of: policy, direction) {
         let ports: [FilterRule.Ports]? = own.isEmpty ? one.ports : one.ports.map { $0 + own }
-        guard one.peers?.isEmpty != true, ports?.isEmpty != true else { continue }
+        let hasPeers: Bool = one.peers?.isEmpty != true || one.ipv6Peers?.isEmpty == false
+        guard hasPeers, ports?.isEmpty != true else { continue }
+        held += one.ipv6Peers?.count ?? 0
         let list = one.peers.map { lists.insert($0) }
         if let list, list.inserted { held += list.memberAfterInsert.count }
         rules.append(
-          FilterRule(one.name, admits: true, peers: list?.memberAfterInsert, ports: ports))
+          FilterRule(
+            one.name, admits: true, peers: list?.memberAfterInsert, ipv6Peers: one.ipv6Peers,
+            ports: ports))
         if rules.count == RuleGroup.ruleCountMax { close() }
         guard held <= room else { return nil }
       }
@@ -196,6 +202,33 @@ package struct PolicyCompiler: Sendable {
   ) -> [FilterRule] {
     let name = "\(policy.fullName) \(direction)[\(index)]"
     let given = (direction == .ingress ? rule.from : rule.to) ?? []
+    let blocks: [NetworkPolicy.Peer] = given.filter { $0.ipBlock != nil }
+    guard let prefix, !blocks.isEmpty else {
+      return compile(rule, called: name, with: given, of: policy, direction)
+    }
+    // A selector chooses both addresses of a workload, and a block those of its own family.
+    let selectors: [NetworkPolicy.Peer] = given.filter { $0.ipBlock == nil }
+    var list: [FilterRule] =
+      selectors.isEmpty ? [] : compile(rule, called: name, with: selectors, of: policy, direction)
+    list += compile(rule, called: name, with: blocks, of: policy, direction).map {
+      FilterRule(name, admits: true, peers: $0.peers, ipv6Peers: [], ports: $0.ports)
+    }
+    let ranges = blocks.compactMap(\.ipBlock).flatMap([ClosedRange<IPv6Address>].init(ipv6Block:))
+    list.append(FilterRule(name, admits: true, peers: [], ipv6Peers: ranges, ports: rule.numbered))
+    for (port, servers) in servers(of: rule, among: prefix.embedded(in: ranges), direction) {
+      let own = servers.map {
+        prefix.address(of: $0.lowerBound)...prefix.address(of: $0.upperBound)
+      }
+      list.append(FilterRule(name, admits: true, peers: [], ipv6Peers: own, ports: [port]))
+    }
+    return list
+  }
+
+  /// The same for some of its peers.
+  private mutating func compile(
+    _ rule: NetworkPolicy.Rule, called name: String, with given: [NetworkPolicy.Peer],
+    of policy: NetworkPolicy, _ direction: Direction
+  ) -> [FilterRule] {
     var peers = given.isEmpty ? nil : census.addresses(of: given, from: policy.namespace)
     if direction == .ingress, !nodes.isEmpty, given.contains(where: { $0.ipBlock != nil }) {
       let blocks: AddressRanges = .merged(
@@ -203,16 +236,24 @@ package struct PolicyCompiler: Sendable {
       let own: [IPv4Address] = nodes.filter { blocks.covers($0.key) }.flatMap(\.value)
       peers = peers.map { own.isEmpty ? $0 : .merged($0 + own.map { $0...$0 }) }
     }
-    let ports = rule.ports ?? []
-    let numbered = ports.isEmpty ? nil : ports.compactMap(\.numbered)
-    var list = [FilterRule(name, admits: true, peers: peers, ports: numbered)]
-    // A name may stand for another number at each server.
+    return [FilterRule(name, admits: true, peers: peers, ports: rule.numbered)]
+      + servers(of: rule, among: peers, direction).map {
+        FilterRule(name, admits: true, peers: $1, ports: [$0])
+      }
+  }
+
+  /// Who among some peers has the ports that a rule of egress names; a name may stand for another
+  /// number at each server.
+  private func servers(
+    of rule: NetworkPolicy.Rule, among peers: AddressRanges?, _ direction: Direction
+  ) -> [(FilterRule.Ports, AddressRanges)] {
+    var list: [(FilterRule.Ports, AddressRanges)] = []
     var seen: Set<NetworkPolicy.Port> = []
-    for port in ports where direction == .egress && seen.insert(port).inserted {
+    for port in rule.ports ?? [] where direction == .egress && seen.insert(port).inserted {
       guard let portName = port.port?.string, let transport = port.transport else { continue }
       for (number, servers) in census.servers(of: portName, transport, among: peers) {
-        let one = FilterRule.Ports(transport: transport.number, range: number...number)
-        list.append(FilterRule(name, admits: true, peers: servers, ports: [one]))
+        list.append(
+          (FilterRule.Ports(transport: transport.number, range: number...number), servers))
       }
     }
     return list
@@ -227,6 +268,22 @@ extension PolicyVerdict.End {
     let rule = rules.first { rule in
       let hasPort = rule.ports?.contains { $0.transport == transport && $0.range.contains(port) }
       return hasPort != false && rule.peers?.contains { $0.contains(peer) } != false
+    }
+    self.init(admits: rule?.admits ?? true, rule: rule?.name)
+  }
+
+  /// The same for IPv6.
+  package init(
+    by rules: some Sequence<FilterRule>, peer: IPv6Address, in prefix: ClusterPrefix,
+    transport: UInt8, port: UInt16
+  ) {
+    let short: IPv4Address? = prefix.embedded(in: peer)
+    let rule = rules.first { rule in
+      let hasPort = rule.ports?.contains { $0.transport == transport && $0.range.contains(port) }
+      let hasPeer: Bool? =
+        rule.ipv6Peers?.contains { $0.contains(peer) }
+        ?? rule.peers?.contains { short.map($0.contains) == true }
+      return hasPort != false && hasPeer != false
     }
     self.init(admits: rule?.admits ?? true, rule: rule?.name)
   }
@@ -245,6 +302,11 @@ extension NetworkPolicy {
 }
 
 extension NetworkPolicy.Rule {
+  /// Its ports that are numbers; nil if it is for all.
+  fileprivate var numbered: [FilterRule.Ports]? {
+    ports?.isEmpty == false ? ports?.compactMap(\.numbered) : nil
+  }
+
   /// Those of a server's ports that it names.
   fileprivate func ports(among named: [Workload.Port]) -> [FilterRule.Ports] {
     named

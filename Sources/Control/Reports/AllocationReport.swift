@@ -126,6 +126,8 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   package var range: IPv4Prefix
   /// Where addresses come from if nobody says otherwise.
   package var defaultSubnet: IPv4Prefix
+  /// What comes before an address to make one of IPv6; nil if containers get none.
+  package var ipv6Prefix: ClusterPrefix?
   /// Nil unless hosts are about to agree.
   package var consensus: Consensus?
   /// The range in the order of addresses; empty until it is divided.
@@ -159,6 +161,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case phase, range, consensus, parts, shares, waiting, problems
     case defaultSubnet = "default_subnet"
+    case ipv6Prefix = "ipv6_prefix"
     case activeCount = "active"
   }
 }

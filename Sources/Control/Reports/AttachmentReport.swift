@@ -25,6 +25,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var mac: MACAddress
   /// The container's addresses; in the answer to a detach, those that were taken away.
   package var addresses: [IPv4Prefix]
+  /// Those of IPv6, in the same order; nil if the cluster has no prefix.
+  package var ipv6Addresses: [IPv6Prefix]?
   /// Whether frames can flow.
   package var state: State
   /// Why the state is what it is, as one sentence; empty if there is nothing to say.
@@ -70,8 +72,19 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   /// What lists call it: its pod, its identifier in Docker, or its namespace.
   package var title: String { pod ?? container ?? ContainerNamespace.label(netns) }
 
+  /// The prefix of its addresses of IPv6; nil if it has none.
+  package var ipv6Prefix: ClusterPrefix? {
+    ipv6Addresses?.first.map { ClusterPrefix(of: $0.address) }
+  }
+
+  /// Gives it the addresses of IPv6 that stand for its others.
+  package mutating func mirror(in prefix: ClusterPrefix?) {
+    ipv6Addresses = prefix.map { addresses.map($0.prefix) }
+  }
+
   private enum CodingKeys: String, CodingKey {
     case labels
+    case ipv6Addresses = "ipv6_addresses"
     case hostInterface = "host_interface"
     case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
     case vlan, parent, memif, dpdk, pod, gateway

@@ -25,6 +25,8 @@ public struct IsolationRules: Equatable, Sendable {
   public var subnets: [IPv4Prefix] = []
   /// Where their addresses of IPv6 may be, beside the link-local one of their MAC address.
   public var ipv6Prefixes: [IPv6Subnet] = []
+  /// Nil if containers have no addresses of IPv6.
+  public var prefix: ClusterPrefix?
   /// What they may send beside IPv4, ARP and IPv6; nil: everything.
   public var etherTypes: [UInt16]?
   /// The port whose frames reach all of them.
@@ -44,6 +46,7 @@ final class GuardRecords {
     guard let last = rules.ports.keys.map(\.number).max() else { return }
     terms.subnets = list(rules.subnets.map(Self.pattern))
     terms.ipv6Prefixes = list(rules.ipv6Prefixes.map { BitPattern(value: $0.bits, mask: $0.mask) })
+    terms.prefix = rules.prefix
     terms.etherTypes = list(
       rules.etherTypes?.map { BitPattern(value: UInt64($0), mask: .max) }
         ?? [BitPattern(value: 0, mask: 0)])

@@ -281,7 +281,8 @@ package struct Daemon: Sendable {
       var options = controlOptions(configuration)
       let kept = openStore(for: &options, &found.records)
       started = try ControlPlane(
-        options: options, host: try KernelHost(), engine: engine, model: model,
+        options: options, host: try KernelHost(ipv6: options.ipv6Prefix), engine: engine,
+        model: model,
         store: kept.writer, saved: kept.contents,
         packetFilter: configuration.hasFirewall ? KernelPacketFilter() : nil, logger: logger,
         random: SystemRandomNumberGenerator(),
@@ -373,6 +374,7 @@ package struct Daemon: Sendable {
     options.leaseSeconds = configuration.attachments.leaseSeconds
     options.copiesDSCP = configuration.underlay.copiesDSCP
     options.isolation = configuration.isolation
+    options.ipv6Prefix = configuration.ipv6Prefix
     options.tappedUnderlay = configuration.underlay.tapped
     options.ports = configuration.ports
     return options

@@ -2,6 +2,7 @@
 
 import ControlClient
 import Inet
+import Reports
 
 /// Gives addresses to a plugin that makes the interface itself.
 struct AddressPlugin {
@@ -49,7 +50,8 @@ struct AddressPlugin {
     }
     var result = NetworkResult(cniVersion: invocation.version)
     result.ips = NetworkResult.addresses(
-      addresses, gateway: gateway, interface: nil, for: invocation.version)
+      addresses, gateway: gateway, alsoIn: try? client.allocation().ipv6Prefix, interface: nil,
+      for: invocation.version)
     result.routes = invocation.configuration.ipam?.routes
     result.dns = invocation.configuration.dns
     return result

@@ -290,11 +290,14 @@ struct Invocation {
 
   /// The destination that stands for all others.
   static let everywhere: String = "0.0.0.0/0"
+  /// The same for IPv6.
+  static let everywhereInIPv6: String = "::/0"
 
   /// Whether the container is to reach what is elsewhere by Weft: unless routes are listed without
   /// that one, or an earlier plugin has made it.
   func hasDefaultRoute(among listed: [Configuration.Route]?) throws(PluginError) -> Bool {
-    let routes = listed ?? [.init(dst: Self.everywhere)]
+    // The route of IPv6 comes with that of IPv4.
+    let routes = listed?.filter { $0.dst != Self.everywhereInIPv6 } ?? [.init(dst: Self.everywhere)]
     if let other = routes.first(where: { $0.dst != Self.everywhere }) {
       throw PluginError(
         .configuration,
@@ -314,6 +317,11 @@ struct Invocation {
     let length = Int(try subnet()?.length ?? usual.length)
     let prefixes: [IPv4Prefix] = try wanted.map { (text) throws(PluginError) in
       if let prefix = IPv4Prefix(text) { return prefix }
+      if let other: IPv6Address = IPv6Address(text) ?? IPv6Prefix(text)?.address,
+        let own: IPv4Address = (try? client.allocation())?.ipv6Prefix?.embedded(in: other)
+      {
+        return IPv4Prefix(own, clamping: UInt8(length))
+      }
       guard let address = IPv4Address(text), let prefix = IPv4Prefix(address, length: length)
       else { throw PluginError(.configuration, "'\(text)' is no address like 10.32.0.5") }
       return prefix

@@ -89,11 +89,15 @@ struct NetworkPlugin {
     }
     result.interfaces = interfaces
     let addresses = NetworkResult.addresses(
-      report.granted ?? report.addresses, gateway: home.gateway, interface: interfaces.count - 1,
+      report.granted ?? report.addresses, gateway: home.gateway, alsoIn: report.ipv6Prefix,
+      interface: interfaces.count - 1,
       for: invocation.version)
     result.ips = (result.ips ?? []) + addresses
     if let gateway = home.gateway {
       result.routes = (result.routes ?? []) + [.init(dst: Invocation.everywhere, gw: "\(gateway)")]
+      if let other: IPv6Address = report.ipv6Prefix?.address(of: gateway) {
+        result.routes?.append(.init(dst: Invocation.everywhereInIPv6, gw: "\(other)"))
+      }
     }
     // Plugins in Go write an empty one for none.
     let resolvers = [invocation.configuration.dns, home.resolver, result.dns].compactMap(\.self)

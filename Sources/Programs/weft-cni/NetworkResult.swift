@@ -30,15 +30,23 @@ struct NetworkResult: Codable {
   var routes: [Invocation.Configuration.Route]?
   var dns: Invocation.Configuration.Resolver?
 
-  /// Addresses in the words of a version.
+  /// Addresses in the words of a version, and with a prefix those of IPv6 behind them.
   static func addresses(
-    _ prefixes: [IPv4Prefix], gateway: IPv4Address?, interface: Int?, for version: String
+    _ prefixes: [IPv4Prefix], gateway: IPv4Address?, alsoIn ipv6: ClusterPrefix?, interface: Int?,
+    for version: String
   ) -> [Address] {
-    prefixes.map { prefix in
+    let first: [Address] = prefixes.map { prefix in
       Address(
         address: "\(prefix)", gateway: gateway.map { "\($0)" }, interface: interface,
         version: version.hasPrefix("0.") ? "4" : nil)
     }
+    guard let ipv6 else { return first }
+    return first
+      + prefixes.map { prefix in
+        Address(
+          address: "\(ipv6.prefix(of: prefix))", gateway: gateway.map { "\(ipv6.address(of: $0))" },
+          interface: interface, version: version.hasPrefix("0.") ? "6" : nil)
+      }
   }
 
   /// As it is written.

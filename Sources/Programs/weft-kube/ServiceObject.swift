@@ -55,24 +55,20 @@ struct ServiceObject: Watched {
 
   var key: String { metadata.fullName }
 
-  /// As a node sees it; nil without a cluster IP of IPv4, and if it asks for another proxy.
+  /// As a node sees it; nil without a cluster IP, and if it asks for another proxy.
   func service(with slices: [SliceObject], at node: String) -> ClusterService? {
-    let addresses = (spec.clusterIPs ?? [spec.clusterIP ?? ""]).compactMap { IPv4Address($0) }
-    guard let address = addresses.first, !metadata.isHeadless,
+    let texts: [String] = spec.clusterIPs ?? [spec.clusterIP ?? ""]
+    let address: IPv4Address? = texts.compactMap { IPv4Address($0) }.first
+    let other: IPv6Address? = texts.compactMap { IPv6Address($0) }.first
+    guard address != nil || other != nil, !metadata.isHeadless,
       metadata.labels?["service.kubernetes.io/service-proxy-name"] == nil
     else { return nil }
-    let ports = (spec.ports ?? []).compactMap { port -> ClusterService.Port? in
-      guard let number = port.number, let transport = port.transport else { return nil }
-      // One that moves between slices is in both for a moment.
-      var seen: Set<SocketAddress> = []
-      let endpoints = slices.flatMap { $0.endpoints(of: port, at: node) }
-        .sorted { $0.rank < $1.rank }.filter { seen.insert($0.address).inserted }
-      let nodePort: UInt16? = port.nodePort == 0 ? nil : port.nodePort
-      return .init(transport: transport, port: number, nodePort: nodePort, endpoints: endpoints)
-    }
-    var service = ClusterService(name: key, clusterIP: address, ports: ports)
+    var service = ClusterService(
+      name: key, clusterIP: address ?? IPv4Address(bits: 0),
+      ports: address == nil ? [] : ports(with: slices.filter { !$0.isIPv6 }, at: node))
+    service.ipv6 = other.map { part(at: $0, ports(with: slices.filter(\.isIPv6), at: node)) }
     let external = Set((spec.externalIPs ?? []).compactMap { IPv4Address($0) })
-    let (balancers, sources) = (balancerAddresses, sourceRanges)
+    let (balancers, sources) = (Set(balancerAddresses.compactMap { IPv4Address($0) }), sourceRanges)
     if sources.isEmpty || balancers.isEmpty {
       service.externalIPs = external.union(balancers).sorted()
     } else {
@@ -87,10 +83,42 @@ struct ServiceObject: Watched {
     return service
   }
 
+  private func ports(with slices: [SliceObject], at node: String) -> [ClusterService.Port] {
+    (spec.ports ?? []).compactMap { port -> ClusterService.Port? in
+      guard let number = port.number, let transport = port.transport else { return nil }
+      // One that moves between slices is in both for a moment.
+      var seen: Set<[UInt128]> = []
+      let endpoints = slices.flatMap { $0.endpoints(of: port, at: node) }
+        .sorted { $0.rank < $1.rank }.filter {
+          seen.insert([$0.rank.0, UInt128($0.rank.1)]).inserted
+        }
+      let nodePort: UInt16? = port.nodePort == 0 ? nil : port.nodePort
+      return .init(transport: transport, port: number, nodePort: nodePort, endpoints: endpoints)
+    }
+  }
+
+  private func part(
+    at address: IPv6Address, _ ports: [ClusterService.Port]
+  ) -> ClusterService.IPv6Part {
+    var part = ClusterService.IPv6Part(clusterIP: address, ports: ports)
+    let external: Set<IPv6Address> = Set((spec.externalIPs ?? []).compactMap { IPv6Address($0) })
+    let balancers: Set<IPv6Address> = Set(balancerAddresses.compactMap { IPv6Address($0) })
+    let sources: [IPv6Prefix] = (spec.loadBalancerSourceRanges ?? []).compactMap {
+      IPv6Prefix($0.filter { !$0.isWhitespace })
+    }
+    if sources.isEmpty || sources.contains(where: { $0.length == 0 }) {
+      part.externalIPs = external.union(balancers).sorted()
+    } else {
+      part.externalIPs = external.subtracting(balancers).sorted()
+      (part.restricted, part.sources) = (balancers.sorted(), sources)
+    }
+    return part
+  }
+
   /// Not those of a balancer that makes connections of its own, which nobody is to pass by.
-  private var balancerAddresses: Set<IPv4Address> {
+  private var balancerAddresses: [String] {
     let entrances = (status?.loadBalancer?.ingress ?? []).filter { $0.ipMode != "Proxy" }
-    return Set(entrances.compactMap { IPv4Address($0.ip ?? "") })
+    return entrances.compactMap(\.ip)
   }
 
   /// Those of IPv4; none if they admit everybody.
@@ -143,6 +171,7 @@ struct SliceObject: Watched {
   let endpoints: [Endpoint]?
 
   var key: String { metadata.fullName }
+  var isIPv6: Bool { addressType == "IPv6" }
   /// The key of its Service.
   var owner: String {
     "\(metadata.namespace ?? "")/\(metadata.labels?["kubernetes.io/service-name"] ?? "")"
@@ -156,12 +185,15 @@ struct SliceObject: Watched {
     return (endpoints ?? []).compactMap { one in
       let isReady = one.conditions?.ready ?? true
       let isTerminating = one.conditions?.terminating ?? false
-      guard let address = IPv4Address(one.addresses?.first ?? ""),
+      let text: String = one.addresses?.first ?? ""
+      let ipv6: IPv6Address? = isIPv6 ? IPv6Address(text) : nil
+      guard let address = isIPv6 ? ipv6.map({ _ in IPv4Address(bits: 0) }) : IPv4Address(text),
         isReady || isTerminating && one.conditions?.serving != false
       else { return nil }
       var endpoint = ClusterService.Endpoint(
         SocketAddress(address, port: number), isReady: isReady, isTerminating: isTerminating,
         isLocal: (one.nodeName ?? one.topology?["kubernetes.io/hostname"]) == node)
+      endpoint.ipv6 = ipv6
       let (zones, nodes) = (one.hints?.forZones ?? [], one.hints?.forNodes ?? [])
       if !zones.isEmpty { endpoint.zones = zones.compactMap(\.name) }
       if !nodes.isEmpty { endpoint.isForThisNode = nodes.contains { $0.name == node } }
@@ -176,7 +208,7 @@ extension ObjectMetadata {
 }
 
 extension ClusterService.Endpoint {
-  fileprivate var rank: (IPv4Address, UInt16, Int) {
-    (address.address, address.port, isReady ? 0 : 1)
+  fileprivate var rank: (UInt128, UInt16, Int) {
+    (ipv6?.number ?? UInt128(address.address.bits), address.port, isReady ? 0 : 1)
   }
 }

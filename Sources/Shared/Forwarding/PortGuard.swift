@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import Inet
+
 /// What a snapshot says of an isolated port, by the port's number; 24 bytes.
 public struct PortGuard: BitwiseCopyable, Sendable, Equatable {
   /// The `SnapshotKey.station` of its container; 0 if the port is not isolated.
@@ -55,6 +57,8 @@ public struct GuardTerms: BitwiseCopyable, Sendable, Equatable {
   public var subnets: PatternList = PatternList()
   /// The first halves of addresses of IPv6 that may be used beside the link-local one.
   public var ipv6Prefixes: PatternList = PatternList()
+  /// Nil if containers have no addresses of IPv6; then subnets do not keep that apart.
+  public var prefix: ClusterPrefix?
   /// What may be sent beside IPv4, ARP and IPv6.
   public var etherTypes: PatternList = PatternList()
   /// Whose frames reach every port: the host, which is gateway and name server of all subnets.

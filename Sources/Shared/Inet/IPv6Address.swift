@@ -35,6 +35,14 @@ public struct IPv6Address: Hashable, Sendable, BitwiseCopyable {
     (0..<16).map { UInt8(truncatingIfNeeded: ($0 < 8 ? high : low) >> (56 - $0 % 8 * 8)) }
   }
 
+  /// Makes an address of its number.
+  public init(number: UInt128) {
+    self.init(high: UInt64(number >> 64), low: UInt64(truncatingIfNeeded: number))
+  }
+
+  /// The address as a number.
+  public var number: UInt128 { UInt128(high) << 64 | UInt128(low) }
+
   /// ff00::/8.
   @inlinable
   public var isMulticast: Bool { high >> 56 == 0xFF }

@@ -25,12 +25,13 @@ private struct IPv6Halves {
 }
 
 /// Writes IPv6 and ICMPv6, and of the packet what fits the least MTU and `answer`.
+///
+/// `told` is 0 for an error about the port. Nobody sends less than every link carries, whatever is
+/// said (RFC 8201, section 4).
 @_lifetime(answer: copy answer)
-func writePacketTooBig(
-  to bytes: Span<UInt8>, _ packet: InnerPacket, _ mtu: Int, _ answer: inout MutableSpan<UInt8>
+func writeError(
+  to bytes: Span<UInt8>, _ packet: InnerPacket, mtu told: Int, _ answer: inout MutableSpan<UInt8>
 ) -> Int? {
-  // Nobody sends less than every link carries, whatever is said (RFC 8201, section 4).
-  let told = max(mtu, IPv6Layout.linkMTUMin)
   let headers = IPv6Layout.length &+ ICMPLayout.length
   // Two at a time: `min` of more makes an array of them.
   let room = min(IPv6Layout.linkMTUMin, answer.count &- packet.offset) &- headers
@@ -50,8 +51,8 @@ func writePacketTooBig(
   copy(destination, to: &answer, at: start &+ IPv6Layout.source)
   copy(source, to: &answer, at: start &+ IPv6Layout.destination)
   let message = start &+ IPv6Layout.length
-  // Type 2, code 0, checksum 0.
-  answer.store(UInt32(0x0200_0000), at: message)
+  // Type 2 and code 0, or type 1 and code 4; checksum 0.
+  answer.store(UInt32(told > 0 ? 0x0200_0000 : 0x0104_0000), at: message)
   answer.store(UInt32(truncatingIfNeeded: told), at: message &+ ICMPLayout.mtu)
   copy(bytes.extracting(first: quotedLength), to: &answer, at: message &+ ICMPLayout.length)
   // Addresses and message are summed as they lie; length and protocol complete the pseudo header.

@@ -31,25 +31,27 @@ public func writeTooBigAnswer(
   let length: Int? =
     switch packet.kind {
     case .unfragmentable: room > 0 ? writeUnreachable(to: bytes, packet, room, &answer) : nil
-    case .ipv6: writePacketTooBig(to: bytes, packet, room, &answer)
+    case .ipv6: writeError(to: bytes, packet, mtu: max(room, IPv6Layout.linkMTUMin), &answer)
     case .fragmentable, .other: nil
     }
   guard let length else { return nil }
   return writeWayBack(of: frame, upTo: packet.offset, into: &answer) &+ length
 }
 
-/// Writes a frame that tells the sender of `frame` that nobody has that port (RFC 792); returns its
-/// length, or nil where `writeTooBigAnswer` may give no answer either.
+/// Writes a frame that tells the sender of `frame` that nobody has that port (RFC 792, RFC 4443);
+/// returns its length, or nil where `writeTooBigAnswer` may give no answer either.
 @_lifetime(answer: copy answer)
 public func writePortUnreachable(
   to frame: Span<UInt8>, frameLength: Int, into answer: inout MutableSpan<UInt8>
 ) -> Int? {
   let packet = InnerPacket(frame, frameLength: frameLength)
-  guard packet.kind == .fragmentable || packet.kind == .unfragmentable, !packet.isForGroup else {
-    return nil
-  }
+  guard packet.kind != .other, !packet.isForGroup else { return nil }
   let bytes = frame.extracting(droppingFirst: packet.offset)
-  guard let length = writeUnreachable(to: bytes, packet, 0, &answer) else { return nil }
+  let length: Int? =
+    packet.kind == .ipv6
+    ? writeError(to: bytes, packet, mtu: 0, &answer)
+    : writeUnreachable(to: bytes, packet, 0, &answer)
+  guard let length else { return nil }
   return writeWayBack(of: frame, upTo: packet.offset, into: &answer) &+ length
 }
 

@@ -37,6 +37,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case overlay
   /// A worker with ports of both kinds, and the books it keeps.
   case worker
+  /// Extension headers, fragments and neighbour discovery against isolation and a policy.
+  case ipv6
   /// What a packet socket receives: GSO packets, and frames without their checksum.
   case gso
   /// The messages and the rings of a client of memif.
@@ -76,6 +78,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .sealing: try FuzzTarget.sealing(bytes)
     case .overlay: try FuzzTarget.overlay(bytes)
     case .worker: try FuzzTarget.worker(bytes)
+    case .ipv6: try FuzzTarget.ipv6(bytes)
     case .gso: try FuzzTarget.gso(bytes)
     case .memif: try FuzzTarget.memif(bytes)
     case .toml: try FuzzTarget.toml(bytes)

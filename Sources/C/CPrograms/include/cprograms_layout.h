@@ -98,6 +98,12 @@ struct cprograms_guard {
   struct cprograms_patterns addresses;
 };
 
+/// As `ClusterPrefix`, in the machine's byte order; all zero if there is none.
+struct cprograms_cluster_prefix {
+  __u64 high;
+  __u64 low;
+};
+
 /// The one value of `guard_terms`, as `GuardTerms`.
 struct cprograms_guard_terms {
   /// These or more are the subnets.
@@ -106,6 +112,7 @@ struct cprograms_guard_terms {
   struct cprograms_patterns ipv6_prefixes;
   /// One more than the number of the port whose frames reach all others; 0 if there is none.
   __u64 gateway;
+  struct cprograms_cluster_prefix prefix;
 };
 
 /// A value of `stations`, whose keys are `MACAddress.bits`.
@@ -263,6 +270,7 @@ struct cprograms_tracking {
   __u32 version;
   /// Frontends and replicas; if there are more than `targets` holds, anybody may be one.
   __u32 target_count;
+  struct cprograms_cluster_prefix prefix;
 };
 
 /// What a kernel does with frames in several pieces.

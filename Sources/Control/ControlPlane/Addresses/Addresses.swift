@@ -446,6 +446,7 @@ extension Addresses {
   /// What people see.
   func report(at now: MeshInstant) -> AllocationReport {
     var report = AllocationReport(allocator.report(at: now.time))
+    report.ipv6Prefix = surroundings.prefix
     report.problems += refusals.sorted { $0.key.bits < $1.key.bits }.map(\.value)
     if let problem = ledger.problem { report.problems.append(problem) }
     return report

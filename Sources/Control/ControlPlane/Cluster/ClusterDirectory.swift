@@ -70,7 +70,7 @@ struct ClusterDirectory: Part {
     records = saved.cluster.records
     agenda.storedClock = documents.removals.clock
     agenda.clockZero = Int(surroundings.clock().seconds) - documents.removals.clock
-    base.kubernetes = saved.cluster.kubernetes
+    (base.kubernetes, base.prefix) = (saved.cluster.kubernetes, options.ipv6Prefix)
     base.own.health = documents.rosters[name]?.health ?? [:]
     base.suffix = options.names.map { ".\($0.zone.domain)".dropLast().lowercased() } ?? ""
   }

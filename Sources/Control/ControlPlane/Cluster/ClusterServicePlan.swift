@@ -15,6 +15,8 @@ struct ClusterServicePlan {
     var zone: String?
     /// Those of its interfaces.
     var addresses: Set<IPv4Address> = []
+    /// Nil if pods have no addresses of IPv6.
+    var prefix: ClusterPrefix?
   }
 
   /// The timeout of affinity that Kubernetes has by default.
@@ -40,10 +42,36 @@ struct ClusterServicePlan {
         addFrontend(at: service.clusterIP, port, to: inner, station)
       }
       for address in service.externalIPs { addFrontend(at: address, port, to: all, station) }
-      for address in service.restriction?.addresses ?? [] {
-        addFrontend(at: address, port, to: all, for: service.restriction?.sources ?? [], station)
+      // Without a pod among its sources, the packet filter refuses them all.
+      let clients: [IPv4Prefix] = service.restriction?.sources ?? []
+      for address in service.restriction?.addresses ?? [] where !clients.isEmpty {
+        addFrontend(at: address, port, to: all, for: clients, station)
       }
       if node.replacesProxy { addEntrances(port, inner: inner, all: all) }
+    }
+  }
+
+  /// Adds the same for the Service's part in IPv6.
+  mutating func addIPv6(_ standIns: inout StandIns, station: (IPv4Address) -> MACAddress?) {
+    guard let prefix = node.prefix, let part = standIns.part(of: service, in: prefix) else {
+      return
+    }
+    let plan: ClusterServicePlan = ClusterServicePlan(part, on: node, station: station)
+    func meanings(_ all: [IPv4Address]) -> [IPv4Address: IPv6Address] {
+      Dictionary(all.compactMap { one in standIns.addresses[one].map { (one, $0) } }) { $1 }
+    }
+    for var one in plan.frontends {
+      one.ipv6 = meanings([one.address.address] + one.replicas.map(\.address.address))
+      frontends.append(one)
+    }
+    for var one in plan.entrances {
+      let targets: [SocketAddress] =
+        Array(one.targets.keys) + Array((one.localTargets ?? [:]).keys) + one.keepers
+      one.ipv6 = meanings(targets.map(\.address) + [one.key.address].compactMap(\.self))
+      if let address = one.key.address, part.restriction?.addresses.contains(address) == true {
+        (one.sources, one.ipv6Sources) = ([], service.ipv6?.sources ?? [])
+      }
+      entrances.append(one)
     }
   }
 
@@ -135,8 +163,14 @@ extension ClusterService.Port {
 extension ClusterService {
   /// What it takes of `ServicePlan.entryCountMax`.
   var entryCount: Int {
-    let addressCount: Int = 1 + externalIPs.count + (restriction?.addresses.count ?? 0)
-    return ports.reduce(0) { sum, port in
+    Self.entryCount(of: ports, at: 1 + externalIPs.count + (restriction?.addresses.count ?? 0))
+      + (ipv6.map {
+        Self.entryCount(of: $0.ports, at: 1 + $0.externalIPs.count + $0.restricted.count)
+      } ?? 0)
+  }
+
+  private static func entryCount(of ports: [Port], at addressCount: Int) -> Int {
+    ports.reduce(0) { sum, port in
       sum + (addressCount + (port.nodePort == nil ? 0 : 1)) * (1 + port.endpoints.count)
     }
   }

@@ -22,6 +22,7 @@ struct ClusterServicePlans {
   private var inhabitants: Catalog<IPv4Address, ClusterView.Inhabitant> = Catalog()
   private var node: ClusterServicePlan.Node = ClusterServicePlan.Node()
   private var gateway: MACAddress?
+  private var standIns: StandIns = StandIns()
   /// The names of the Services that have an endpoint at an address.
   private var users: [IPv4Address: [String]] = [:]
 
@@ -30,11 +31,15 @@ struct ClusterServicePlans {
   {
     let new: KubernetesObjects = view.kubernetes ?? KubernetesObjects()
     let node = ClusterServicePlan.Node(
-      replacesProxy: new.replacesProxy, zone: new.node?.zone, addresses: localAddresses)
-    if node != self.node || gateway != self.gateway { self = ClusterServicePlans() }
+      replacesProxy: new.replacesProxy, zone: new.node?.zone, addresses: localAddresses,
+      prefix: view.prefix)
+    if node != self.node || gateway != self.gateway || standIns.addresses.count > StandIns.countMax
+    {
+      self = ClusterServicePlans()
+    }
     let old: KubernetesObjects = objects
     var names: Set<String> = Set(new.services.changes(since: old.services))
-    for name in names { note(name, old.services[name], new.services[name]) }
+    for name in names { note(name, old.services[name], new.services[name], in: view.prefix) }
     if !users.isEmpty {
       let moved: [IPv4Address] = view.inhabitants.changes(since: inhabitants).filter {
         view.inhabitants[$0]?.member.mac != inhabitants[$0]?.member.mac
@@ -52,15 +57,21 @@ struct ClusterServicePlans {
     if let plan = entries[index].plan { return plan }
     guard let service = objects.services[entries[index].name] else { return nil }
     // The host of a pod may tell nothing, as one of an earlier version does.
-    let plan = ClusterServicePlan(service, on: node) {
+    let station: (IPv4Address) -> MACAddress? = { [inhabitants, objects, gateway] in
       inhabitants[$0]?.member.mac ?? (objects.hasPod(at: $0) ? nil : gateway)
     }
+    var plan: ClusterServicePlan = ClusterServicePlan(service, on: node, station: station)
+    plan.addIPv6(&standIns, station: station)
     entries[index].plan = plan
     return plan
   }
 
-  private mutating func note(_ name: String, _ old: ClusterService?, _ new: ClusterService?) {
-    let (before, now) = (old?.endpointAddresses ?? [], new?.endpointAddresses ?? [])
+  private mutating func note(
+    _ name: String, _ old: ClusterService?, _ new: ClusterService?, in prefix: ClusterPrefix?
+  ) {
+    let (before, now) = (
+      old?.endpointAddresses(in: prefix) ?? [], new?.endpointAddresses(in: prefix) ?? []
+    )
     for address in before.subtracting(now) {
       users[address]?.removeAll { $0 == name }
       if users[address]?.isEmpty == true { users[address] = nil }
@@ -82,7 +93,9 @@ struct ClusterServicePlans {
 }
 
 extension ClusterService {
-  fileprivate var endpointAddresses: Set<IPv4Address> {
-    Set(ports.flatMap { $0.endpoints.map(\.address.address) })
+  fileprivate func endpointAddresses(in prefix: ClusterPrefix?) -> Set<IPv4Address> {
+    let others: [IPv6Address] = ipv6?.ports.flatMap(\.endpoints).compactMap(\.ipv6) ?? []
+    return Set(ports.flatMap { $0.endpoints.map(\.address.address) })
+      .union(others.compactMap { prefix?.embedded(in: $0) })
   }
 }

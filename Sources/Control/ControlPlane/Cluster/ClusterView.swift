@@ -71,6 +71,8 @@ struct ClusterView: Equatable {
   var isOutdated: Bool = false
   /// What this host says.
   var own: Roster = Roster()
+  /// Nil if containers have no addresses of IPv6.
+  var prefix: ClusterPrefix?
   /// What follows a short name, such as `.weave.local`.
   var suffix: String = ""
   /// Those of the last `house`.

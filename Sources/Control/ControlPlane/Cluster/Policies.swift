@@ -17,6 +17,8 @@ struct Policies: Part {
 
   /// Where this host answers queries for names; nil if it does not.
   private let namePort: UInt16?
+  /// A view has it only while there is a policy or a service.
+  private let prefix: ClusterPrefix?
   private var view: ClusterView = ClusterView()
   /// Empty while there is no policy.
   private var population: Population = Population()
@@ -30,7 +32,7 @@ struct Policies: Part {
   private let limits: RuleLimits
 
   init(_ options: ControlPlane.Options, limits: RuleLimits = RuleLimits()) {
-    namePort = options.names?.port
+    (namePort, prefix) = (options.names?.port, options.ipv6Prefix)
     self.limits = limits
   }
 
@@ -38,7 +40,7 @@ struct Policies: Part {
   private func evaluator(of view: ClusterView) -> PolicyEvaluator {
     var evaluator: PolicyEvaluator = PolicyEvaluator(
       view, namePort: namePort, census: isActive ? population.census : nil)
-    evaluator.compiler.limits = limits
+    (evaluator.compiler.limits, evaluator.compiler.prefix) = (limits, prefix)
     for filter in told.values {
       evaluator.compiler.earlier.formUnion(filter.ingress.groups + filter.egress.groups)
     }
@@ -199,8 +201,9 @@ extension Policies {
         targets.isEmpty ? "the service has no replica at that port" : "too many have these names",
         accepted: "the address of a container")
     }
+    let typed: (IPv6Address?, IPv6Address?) = (IPv6Address(question.from), IPv6Address(question.to))
     return clients.flatMap { client in
-      targets.map { evaluator.answer(from: client, to: $0, transport: transport) }
+      targets.map { evaluator.answer(from: client, to: $0, transport: transport, typed: typed) }
     }
   }
 

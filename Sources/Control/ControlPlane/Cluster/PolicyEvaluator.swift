@@ -23,6 +23,7 @@ struct PolicyEvaluator {
     var population: Population = Population()
     if census == nil { population.follow(view) }
     compiler = PolicyCompiler(policies: policies, census: census ?? population.census)
+    compiler.prefix = view.prefix
     for home in view.homes where home.isReachable {
       // Those of a node that has just gone may be a pod's by now.
       let own: [IPv4Address] = home.roster.addresses.filter { view.inhabitants[$0] == nil }
@@ -107,6 +108,14 @@ struct PolicyEvaluator {
   /// What somebody means in a field of a question.
   func addresses(of text: String, field: String) throws(RequestError) -> [IPv4Address] {
     if let address = IPv4Address(text) { return [address] }
+    if let other: IPv6Address = IPv6Address(text) {
+      guard let prefix: ClusterPrefix = compiler.prefix else {
+        throw RequestError(
+          "containers have no addresses of IPv6", field: field,
+          accepted: PolicyQuestion.accepted(field))
+      }
+      return [prefix.embedded(in: other) ?? IPv4Address(bits: 0)]
+    }
     let name = view.short(text)
     let found = view.workloads.filter { $0.names.contains(name) || $0.fullName == name }
     guard !found.isEmpty else {
@@ -117,9 +126,11 @@ struct PolicyEvaluator {
     return found.flatMap(\.addresses).sorted()
   }
 
-  /// What the filters at both ends say to a connection.
+  /// What the filters at both ends say to a connection; `typed` are addresses of IPv6 that were
+  /// asked about, and make it one of that family.
   mutating func answer(
-    from client: IPv4Address, to server: SocketAddress, transport: UInt8
+    from client: IPv4Address, to server: SocketAddress, transport: UInt8,
+    typed: (client: IPv6Address?, server: IPv6Address?) = (nil, nil)
   ) -> PolicyAnswer {
     let ends = [client, server.address].map { address -> PortFilter in
       guard client != server.address else { return PortFilter() }
@@ -140,6 +151,17 @@ struct PolicyEvaluator {
       egress: .init(by: ends[0].egress, peer: server.address, transport: transport, port: port),
       ingress: .init(by: ends[1].ingress, peer: seen, transport: transport, port: port))
     var answer: PolicyAnswer = PolicyAnswer(from: client, to: server, verdict: verdict)
+    if let prefix: ClusterPrefix = compiler.prefix, typed.client != nil || typed.server != nil {
+      let from: IPv6Address = typed.client ?? prefix.address(of: client)
+      let to: IPv6Address =
+        (server.address.bits == 0 ? typed.server : nil) ?? prefix.address(of: server.address)
+      let other: PolicyVerdict = PolicyVerdict(
+        egress: .init(by: ends[0].egress, peer: to, in: prefix, transport: transport, port: port),
+        ingress: .init(
+          by: ends[1].ingress, peer: from, in: prefix, transport: transport, port: port))
+      answer = PolicyAnswer(from: client, to: server, verdict: other)
+      (answer.fromIPv6, answer.toIPv6) = (from, to)
+    }
     let names: KubernetesNames = KubernetesNames(view)
     (answer.fromPod, answer.toPod) = (names.pod(at: client), names.pod(at: server.address))
     return answer

@@ -33,7 +33,13 @@ struct ServicePlan {
   private let gateway: MACAddress?
   /// Whether replicas are to be judged by the clients of published ports.
   private var keepsSource: Bool { view.own.gateway != nil }
-  private var taken: (frontends: Set<Entrance.Key>, entrances: Set<Entrance.Key>) = ([], [])
+  private var taken: (frontends: Set<Place>, entrances: Set<Place>) = ([], [])
+
+  /// What only one service can have.
+  private struct Place: Hashable {
+    let key: Entrance.Key
+    let isIPv6: Bool
+  }
 
   /// From nothing.
   init(
@@ -81,12 +87,16 @@ struct ServicePlan {
   private mutating func add(_ frontend: Frontend, of name: String) {
     let (address, port) = (frontend.address.address, frontend.address.port)
     let key = Entrance.Key(address, port: port, frontend.isUDP ? .udp : .tcp)
-    let isFree = taken.frontends.insert(key).inserted
+    let isFree = taken.frontends.insert(Place(key: key, isIPv6: frontend.ipv6 != nil)).inserted
     if isFree { frontends.append(frontend) } else { rivals.insert(name) }
   }
 
   private mutating func add(_ entrance: Entrance, of name: String) {
-    let isFree = taken.entrances.insert(entrance.key).inserted
+    // Weft's own are there in both families.
+    let families: [Bool] = entrance.isOfKubernetes ? [entrance.ipv6 != nil] : [false, true]
+    let isFree: Bool = families.allSatisfy {
+      taken.entrances.insert(Place(key: entrance.key, isIPv6: $0)).inserted
+    }
     if isFree { entrances.append(entrance) } else { rivals.insert(name) }
   }
 
@@ -121,6 +131,13 @@ struct ServicePlan {
         SocketAddress(prefix.address, port: port.port), isUDP: port.isUDP,
         choice: service.balance.choices.engine, replicas: replicas)
       add(frontend, of: service.name)
+      guard view.prefix != nil else { continue }
+      // A machine outside has no address in the prefix.
+      var other: Frontend = Frontend(
+        frontend.address, isUDP: port.isUDP, choice: frontend.choice,
+        replicas: replicas.filter { prefix.contains($0.address.address) })
+      other.ipv6 = [:]
+      add(other, of: service.name)
     }
     let local = report.replicas.filter { view.inhabitants[$0.address]?.isLocal == true }
     let hasOutsider = report.replicas.contains { view.inhabitants[$0.address] == nil }

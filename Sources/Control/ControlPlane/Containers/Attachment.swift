@@ -174,15 +174,25 @@ struct Attachment {
     }
   }
 
-  /// Gives the container its route to the resolver, which goes whenever its interface is down.
+  /// Gives the container its route to the resolver and its IPv6 side, which go whenever its
+  /// interface is down.
   ///
   /// That fails if its path is gone; it then has the route from before, or from Docker.
   func lead(to resolver: IPv4Prefix?, _ surroundings: Surroundings) {
-    guard let resolver, vlan == nil, interface.record.isVeth, !interface.record.isAwaited else {
-      return
-    }
+    guard vlan == nil, interface.record.isVeth, !interface.record.isAwaited else { return }
     var interface: ContainerInterface = interface
-    try? surroundings.host.change(&interface, .route(resolver))
+    if let resolver { try? surroundings.host.change(&interface, .route(resolver)) }
+    mirror(surroundings)
+  }
+
+  /// Has its addresses of IPv6 follow those of IPv4.
+  func mirror(_ surroundings: Surroundings) {
+    guard surroundings.prefix != nil else { return }
+    var interface: ContainerInterface = interface
+    do { try surroundings.host.change(&interface, .mirror) } catch {
+      surroundings.logger.warning(
+        "container without IPv6", metadata: metadata.merging(["problem": "\(error)"]) { $1 })
+    }
   }
 
   /// Keeps the record true; says what of it cannot be recorded.

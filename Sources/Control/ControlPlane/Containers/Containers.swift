@@ -369,6 +369,7 @@ struct Containers: Part {
       }
       throw .host(error)
     }
+    attachment.mirror(surroundings)
     attachments[port] = attachment
     attachment.tell(&outbox)
   }
@@ -432,6 +433,7 @@ struct Containers: Part {
     } catch {
       throw .host(error)
     }
+    attachment.mirror(surroundings)
     attachments[port] = attachment
     attachment.tell(&outbox)
     return report
@@ -506,6 +508,7 @@ extension Containers {
 
   func report(of port: PortIndex) -> AttachmentReport? {
     guard var report = attachments[port]?.report else { return nil }
+    if report.vlan == nil { report.mirror(in: surroundings.prefix) }
     if report.memif != nil || report.dpdk != nil {
       let isLinkUp: Bool = surroundings.engine.status(of: port)?.isLinkUp == true
       report.memif?.connected = isLinkUp

@@ -181,9 +181,11 @@ struct HostPort: Part {
   /// The host as if it were a container; nil while weft0 is missing.
   var attachment: AttachmentReport? {
     guard let pair, let mac = pair.host.mac else { return nil }
-    return AttachmentReport(
+    var report: AttachmentReport = AttachmentReport(
       hostInterface: pair.switchEnd.name, interface: pair.host.name, netns: AttachmentReport.host,
       mac: mac, addresses: exposed, state: .attached)
+    report.mirror(in: surroundings.prefix)
+    return report
   }
 
   /// Gives the host again what it had.

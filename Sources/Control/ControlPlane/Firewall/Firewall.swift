@@ -31,6 +31,7 @@ struct Firewall: Part {
   private let logger: Logger
   private let nameServer: FirewallRules.NameServer?
   private let keepsSource: Bool
+  private let prefix: ClusterPrefix?
   private var wanted: SavedFirewall
   private var published: PublishedPorts
   private var exposed: [IPv4Prefix] = []
@@ -56,7 +57,7 @@ struct Firewall: Part {
     nameServer = options.names.map {
       FirewallRules.NameServer(port: $0.port, addresses: $0.addresses)
     }
-    keepsSource = options.keepsSource
+    (keepsSource, prefix) = (options.keepsSource, options.ipv6Prefix)
     logger = surroundings.logger
     wanted = saved
     published = PublishedPorts(saved: saved.published)
@@ -140,7 +141,7 @@ struct Firewall: Part {
     rules.exposures = exposed.map {
       FirewallRules.Exposure($0, masquerades: wanted.masquerades["\($0.address)"] ?? true)
     }
-    rules.unrouted = isolated
+    (rules.unrouted, rules.prefix) = (isolated, prefix)
     rules.entrances = entrances
     rules.publications = published.publications(from: exposed)
     (rules.localPods, rules.servers) = (pods.wanted, servers)

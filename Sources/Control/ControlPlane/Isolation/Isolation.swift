@@ -29,13 +29,14 @@ struct Isolation: Part {
   private var options: IsolationOptions
   /// What hosts give out; nil if the range may be somebody else's network.
   private let range: IPv4Prefix?
+  private let prefix: ClusterPrefix?
   private var occupants: [PortIndex: Occupant] = [:]
   private var told: IsolationRules = IsolationRules()
   /// Whether `Event.isolationDue` is on its way: a start takes hundreds over at once.
   private var isDue: Bool = false
 
   init(_ options: ControlPlane.Options) {
-    self.options = options.isolation
+    (self.options, prefix) = (options.isolation, options.ipv6Prefix)
     range = options.allocation.flatMap { $0.isRangeInDoubt ? nil : $0.settings.range }
   }
 
@@ -57,6 +58,7 @@ struct Isolation: Part {
 
   private var rules: IsolationRules {
     var rules = IsolationRules()
+    rules.prefix = prefix
     guard options.scope != .off else { return rules }
     rules.ports = occupants.compactMapValues {
       $0.isIsolated ?? (options.scope == .all) ? $0.identity : nil

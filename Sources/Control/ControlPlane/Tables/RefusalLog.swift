@@ -18,7 +18,9 @@ struct RefusalLog {
   private static let lineCountMax: Int = 20
   /// Those of them about one client, so that one that tries everybody hides nobody else.
   private static let clientLineCountMax: Int = 5
-  private static let protocols: [UInt8: String] = [1: "icmp", 6: "tcp", 17: "udp", 132: "sctp"]
+  private static let protocols: [UInt8: String] = [
+    1: "icmp", 6: "tcp", 17: "udp", 58: "icmpv6", 132: "sctp",
+  ]
 
   mutating func collect(from tracker: ConnectionTracker, at now: MeshInstant, _ logger: Logger) {
     guard tracker.isActive else { return }
@@ -32,13 +34,18 @@ struct RefusalLog {
       let own: Int = recent.values.count { $0.client == key.local.address }
       guard own < Self.clientLineCountMax else { continue }
       recent[refusal.rule] = (now.seconds, key.local.address)
-      let hasPorts = [6, 17, 132].contains(key.transport)
+      let hasPorts = [6, 17, 132].contains(key.protocolNumber)
+      var (from, to): (String, String) = ("\(key.local.address)", "\(key.remote.address)")
+      if let (client, server) = refusal.ipv6 {
+        from = client?.description ?? "outside"
+        to = server.map { hasPorts ? "[\($0)]" : "\($0)" } ?? "outside"
+      }
       logger.notice(
         "connection refused",
         metadata: [
-          "rule": "\(refusal.rule)", "from": "\(key.local.address)",
-          "to": hasPorts ? "\(key.remote)" : "\(key.remote.address)",
-          "protocol": "\(Self.protocols[key.transport] ?? String(key.transport))",
+          "rule": "\(refusal.rule)", "from": "\(from)",
+          "to": hasPorts ? "\(to):\(key.remote.port)" : "\(to)",
+          "protocol": "\(Self.protocols[key.protocolNumber] ?? String(key.protocolNumber))",
         ])
     }
   }

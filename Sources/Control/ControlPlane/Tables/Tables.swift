@@ -39,6 +39,7 @@ struct Tables: Part, ~Copyable {
   init(_ model: consuming ForwardingModel, _ surroundings: Surroundings) {
     self.model = model
     self.model.shares = StationShares()
+    self.model.tracker.setPrefix(surroundings.prefix)
     self.surroundings = surroundings
     kernel = surroundings.engine.kernelTable.map { KernelTableWriter($0) }
   }

@@ -26,6 +26,8 @@ struct AddressSelection {
   private let kind: Kind
   private let client: NameClient
   private let isStrict: Bool
+  /// Whether it is only those that have an address of IPv6, which machines outside have not.
+  private(set) var isIPv6: Bool = false
 
   /// Nil if the name does not exist for the client.
   init?(of record: PackedRecord, askedAs form: Form, by client: NameClient) {
@@ -45,9 +47,17 @@ struct AddressSelection {
     }
   }
 
+  /// Those of them that have an address of IPv6; nil if there is none.
+  func forIPv6(of record: PackedRecord) -> AddressSelection? {
+    var rest: AddressSelection = self
+    rest.isIPv6 = true
+    return (0..<record.count).contains { rest.contains($0, of: record) } ? rest : nil
+  }
+
   /// Whether the address at a place of the record is among them.
   func contains(_ index: Int, of record: PackedRecord) -> Bool {
-    switch kind {
+    if isIPv6, record.scope(index) == .outside { return false }
+    return switch kind {
     case .all: true
     case .reachable:
       record.scope(index) == .outside || client.reaches(record.address(index), isStrict: isStrict)

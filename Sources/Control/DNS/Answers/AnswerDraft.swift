@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
+
 /// An answer that is being written: question, records, extensions; its header comes last.
 struct AnswerDraft {
   /// Says more about a failure (RFC 8914, section 4).
@@ -17,11 +19,13 @@ struct AnswerDraft {
   private var flags: DNSFlags = .authoritative
   private var detail: Detail?
   private var timeToLive: UInt32 = 0
+  /// What comes before each address, if those of IPv6 are asked for.
+  private var prefix: ClusterPrefix?
   var code = ResponseCode.noError
 
   /// Bytes of an address's record: a pointer to the question's name, type, class, time to live,
   /// length and address.
-  private static let addressLength = 16
+  private var addressLength: Int { prefix == nil ? 16 : 28 }
   /// Bytes of extensions with a detail.
   private static let extensionsLength = 17
   /// A pointer to the question's name.
@@ -43,18 +47,26 @@ struct AnswerDraft {
 
   // MARK: Records
 
-  mutating func beginAddresses(_ timeToLive: UInt32) { self.timeToLive = timeToLive }
+  mutating func beginAddresses(_ timeToLive: UInt32, in prefix: ClusterPrefix?) {
+    (self.timeToLive, self.prefix) = (timeToLive, prefix)
+  }
 
-  /// Where the address of an answer is.
-  func addressOffset(_ index: Int) -> Int { firstAnswer + index * AnswerDraft.addressLength + 12 }
+  /// Where the last four bytes of the address of an answer are.
+  func addressOffset(_ index: Int) -> Int { firstAnswer + (index + 1) * addressLength - 4 }
 
   /// Adds an address of the question's name, unless there is no room, which the answer then says.
   mutating func addAddress(_ address: UInt32, _ memory: inout MutableSpan<UInt8>) {
-    guard length + AnswerDraft.addressLength <= limit else {
+    guard length + addressLength <= limit else {
       flags.insert(.truncated)
       return
     }
-    begin(.a, dataLength: 4, timeToLive, &memory)
+    begin(prefix == nil ? .a : .aaaa, dataLength: addressLength - 12, timeToLive, &memory)
+    if let base: IPv6Address = prefix?.base {
+      memory.store(UInt32(base.high >> 32), at: length)
+      memory.store(UInt32(truncatingIfNeeded: base.high), at: length + 4)
+      memory.store(UInt32(base.low >> 32), at: length + 8)
+      length += 12
+    }
     memory.store(address, at: length)
     length += 4
     answerCount += 1

@@ -6,7 +6,7 @@ extension NameResponder {
     _ record: PackedRecord, _ selection: AddressSelection, _ zone: NameZone,
     to draft: inout AnswerDraft, _ memory: inout MutableSpan<UInt8>
   ) {
-    draft.beginAddresses(zone.timeToLive)
+    draft.beginAddresses(zone.timeToLive, in: selection.isIPv6 ? zone.ipv6Prefix : nil)
     switch Balancing(number: record.balancing) ?? .random {
     case .random: shuffle(record, selection, localOnly: false, to: &draft, &memory)
     case .localFirst:

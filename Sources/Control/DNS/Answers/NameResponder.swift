@@ -15,15 +15,15 @@ public enum NameOutcome: Sendable, Equatable {
 /// Answers queries about the names of a table.
 ///
 /// Each thread has one of its own: it holds whose turn it is, and random numbers. It allocates
-/// nothing while it answers.
+/// nothing while it answers for a name.
 ///
 /// What is asked of the table: names within the domain; others as if the domain followed, as far as
 /// they are on the client's networks (`AddressSelection`); and reverse names of addresses that have
 /// a name or are within a range of the zone. Single labels are asked of nobody else. Only A
-/// records exist, so that other types of an existing name get an empty answer. Names that do not
-/// exist get NXDOMAIN, but SERVFAIL as long as the table is not complete: clients try again then,
-/// and nobody remembers that the name is missing. (To say nothing would cost them a timeout of
-/// seconds.)
+/// records exist, and with a prefix AAAA, so that other types of an existing name get an empty
+/// answer. Names that do not exist get NXDOMAIN, but SERVFAIL as long as the table is not
+/// complete: clients try again then, and nobody remembers that the name is missing. (To say nothing
+/// would cost them a timeout of seconds.)
 ///
 /// For a container `db.dns.podman` is `db`. Those of podman search that domain first, so that a
 /// short name is not looked for in the host's domains before.
@@ -70,6 +70,8 @@ public struct NameResponder: Sendable {
     var form: AddressSelection.Form = isPodmans ? .dotted : .full
     if question.labelCount == (isPodmans ? 3 : 1) { form = .short }
     if form != .full { name.append(table.zone.domain) }
+    let embedded: IPv4Address? = table.zone.embeddedAddress(of: question, query)
+    if let embedded { name = NameKey(DomainName(reverse: embedded)) }
     var draft = AnswerDraft(
       question, sizeMax: min(question.sizeMax(transport, udpSizeMax: Int(udpSizeMax)), memory.count)
     )
@@ -79,11 +81,17 @@ public struct NameResponder: Sendable {
       switch (record.kind, question.type) {
       case (.addresses, .a), (.addresses, .any):
         addAddresses(record, selection, table.zone, to: &draft, &memory)
+      case (.addresses, .aaaa) where table.zone.ipv6Prefix != nil:
+        guard let rest: AddressSelection = selection.forIPv6(of: record) else {
+          draft.addAuthority(query, question, table, &memory)
+          break
+        }
+        addAddresses(record, rest, table.zone, to: &draft, &memory)
       case (.pointer, .ptr), (.pointer, .any): draft.addPointer(record, table.zone, &memory)
       default: draft.addAuthority(query, question, table, &memory)
       }
     } else {
-      switch isPodmans ? .unknown : table.zone.place(of: question, query) {
+      switch isPodmans || embedded != nil ? .unknown : table.zone.place(of: question, query) {
       case .elsewhere where question.flags.contains(.recursionDesired) && client.isForwarded:
         return .forward(type: question.type)
       case .elsewhere: draft.refuse(.refused)

@@ -9,6 +9,8 @@ public struct NameZone: Hashable, Sendable {
   /// Where containers get their addresses: those without a name are unknown here, and nobody else
   /// is asked about them.
   public var ranges: [IPv4Prefix]
+  /// Nil if containers have no addresses of IPv6.
+  public var ipv6Prefix: ClusterPrefix?
   /// Seconds for which an answer may be kept.
   public var timeToLive: UInt32
   /// Seconds for which it may be kept that a name does not exist.

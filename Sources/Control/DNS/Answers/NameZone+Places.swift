@@ -26,6 +26,20 @@ extension NameZone {
     return .unknown
   }
 
+  /// The address of IPv4 in a reverse name of the cluster's prefix (RFC 3596, section 2.5).
+  func embeddedAddress(of question: borrowing ParsedQuery, _ query: Span<UInt8>) -> IPv4Address? {
+    guard question.labelCount == 34, let prefix: ClusterPrefix = ipv6Prefix else { return nil }
+    var reader: DNSReader = DNSReader(query, at: 12)
+    guard let name: DomainName = try? reader.name() else { return nil }
+    let labels: [String] = name.labels.map { String(decoding: $0.map(lowerCased), as: UTF8.self) }
+    let digits: [String] = labels.prefix(32).reversed()
+    guard labels.suffix(2) == ["ip6", "arpa"],
+      digits.allSatisfy({ $0.utf8.count == 1 && $0.allSatisfy(\.isHexDigit) }),
+      let number: UInt128 = UInt128(digits.joined(), radix: 16)
+    else { return nil }
+    return prefix.embedded(in: IPv6Address(number: number))
+  }
+
   /// NS, SOA, DS, RRSIG, NSEC, DNSKEY, NSEC3, NSEC3PARAM.
   private static let typesOfZones: Set<UInt16> = [2, 6, 43, 46, 47, 48, 50, 51]
 

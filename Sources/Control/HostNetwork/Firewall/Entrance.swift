@@ -76,6 +76,10 @@ package struct Entrance: Equatable, Sendable {
   package var isSilent: Bool = false
   /// Whether it is one of kube-proxy's, which has its port also if a program listens there.
   package var isOfKubernetes: Bool = false
+  /// For one of Kubernetes in IPv6, as `Frontend.ipv6`; others are there in both families.
+  package var ipv6: [IPv4Address: IPv6Address]?
+  /// Its `sources`.
+  package var ipv6Sources: [IPv6Prefix] = []
 
   /// One that leads nowhere yet.
   package init(_ key: Key) { self.key = key }
@@ -152,8 +156,10 @@ extension Entrance {
 
   var chain: FirewallChain {
     var rules: [String] = []
-    if !sources.isEmpty {
-      let subnets: [String] = sources.map { "\($0.network)/\($0.length)" }
+    let subnets: [String] =
+      sources.map { "\($0.network)/\($0.length)" }
+      + ipv6Sources.map { "\($0.network)/\($0.length)" }
+    if !subnets.isEmpty {
       rules.append("ip saddr != \(FirewallRules.set(subnets)) drop")
     }
     if let localTargets, !targets.isEmpty {

@@ -88,6 +88,8 @@ package struct FirewallRules: Equatable, Sendable {
   package var nameServer: NameServer?
   /// The resolver's address, while containers on Docker's bridges ask there; that takes no table.
   package var bridgesResolver: IPv4Address?
+  /// Nil if the overlay has no addresses of IPv6.
+  package var prefix: ClusterPrefix?
   /// The bridges of Docker that there are.
   var dockerBridges: [String] = []
 

@@ -21,9 +21,11 @@ package struct OtherFirewalls {
   private let rules: FirewallRules
   /// The interface of the default route.
   private let uplink: String?
+  private let isIPv6: Bool
 
   /// Those beside these rules.
-  init(_ rules: FirewallRules, uplink: String?) {
+  init(_ rules: FirewallRules, uplink: String?, isIPv6: Bool = false) {
+    self.isIPv6 = isIPv6
     self.rules = rules
     self.uplink = uplink
   }
@@ -32,7 +34,7 @@ package struct OtherFirewalls {
 
   /// The commands of nft(8) after which iptables has those that are wanted; none if it has.
   func commands(for ruleset: Ruleset) -> [String] {
-    guard let table = ruleset.tables.first(where: { $0.family == "ip" && $0.name == "filter" })
+    guard let table = ruleset.tables.first(where: { $0.family == (isIPv6 ? "ip6" : "ip") && $0.name == "filter" })
     else { return [] }
     func closes(_ name: String) -> Bool {
       table.bases.contains { $0.name == name && $0.drops }
@@ -65,7 +67,7 @@ package struct OtherFirewalls {
     let ours = present.filter { $0.comment == comment }
     let reached = present.prefix(end ?? present.count).filter { $0.comment == comment }
     guard ours != reached || ours.map(\.conditions) != wanted.map(\.conditions) else { return [] }
-    let place = "rule ip filter \(chain)"
+    let place = "rule \(table.family) filter \(chain)"
     let adding = end.map { "insert \(place) handle \(present[$0].handle)" } ?? "add \(place)"
     return ours.map { "delete \(place) handle \($0.handle)" }
       + wanted.map { "\(adding) \($0.text) accept comment \"\(comment)\"" }
@@ -139,7 +141,16 @@ package struct OtherFirewalls {
   }
 
   /// Who drops what containers need, a sentence each with the command that mends all of it.
-  func obstacles(in ruleset: Ruleset) -> [String] { Self.obstacles(to: needs, in: ruleset) }
+  func obstacles(in ruleset: Ruleset) -> [String] {
+    var needs: [(packet: FirstPacket, title: String)] = needs
+    for place in needs.indices where isIPv6 {
+      // Rules are read with addresses of IPv4 only.
+      (needs[place].packet.source, needs[place].packet.destination) = (nil, nil)
+      needs[place].packet.isIPv6 = true
+      needs[place].title += " in IPv6"
+    }
+    return Self.obstacles(to: needs, in: ruleset)
+  }
 
   /// The same for queries alone, on a host whose packet filter Weft leaves alone.
   package static func obstacles(

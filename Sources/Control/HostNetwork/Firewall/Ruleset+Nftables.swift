@@ -65,7 +65,7 @@ extension Ruleset {
     let chains = try entries("chains").map { $0["chain"] }
     for chain in chains {
       guard let family = chain["family"].string, ["ip", "ip6", "inet"].contains(family),
-        let table = chain["table"].string, "\(family) \(table)" != FirewallRules.table,
+        let table = chain["table"].string, table != "weft" || family == "inet",
         let name = chain["name"].string, let hook = chain["hook"].string,
         chain["type"].string != "nat", flags["\(family) \(table)", default: 0] & 1 == 0
       else { continue }

@@ -22,10 +22,13 @@ struct TrackedFlow {
 
   private static let call: String = "ctnetlink"
 
-  private init?(_ reply: NetlinkReply) throws(HostNetworkError) {
+  /// What stands for an address of IPv6.
+  typealias Shortening = (IPv6Address) -> IPv4Address
+
+  private init?(_ reply: NetlinkReply, _ shorten: Shortening?) throws(HostNetworkError) {
     let attributes = try reply.attributes(after: NetfilterHeader.self, call: Self.call)
-    guard let original = try Self.ends(attributes[type: 1]),
-      let answer = try Self.ends(attributes[type: 2])
+    guard let original = try Self.ends(attributes[type: 1], shorten),
+      let answer = try Self.ends(attributes[type: 2], shorten)
     else { return nil }
     (client, asked) = original
     (target, seen) = answer
@@ -34,13 +37,17 @@ struct TrackedFlow {
 
   /// Source and destination of a tuple; nil unless it is one of UDP.
   private static func ends(
-    _ tuple: NetlinkAttribute?
+    _ tuple: NetlinkAttribute?, _ shorten: Shortening?
   ) throws(HostNetworkError) -> (SocketAddress, SocketAddress)? {
+    func address(_ type: Int, in all: [NetlinkAttribute]) -> IPv4Address? {
+      guard let shorten else { return all[type: type]?.address }
+      return all[type: type + 2].flatMap { IPv6Address(bytes: $0.payload) }.map(shorten)
+    }
     guard let parts = try tuple?.nested(call: call),
       let addresses = try parts[type: 1]?.nested(call: call),
       let ports = try parts[type: 2]?.nested(call: call),
       ports[type: 1]?.uint8 == UInt8(IPPROTO_UDP),
-      let source = addresses[type: 1]?.address, let destination = addresses[type: 2]?.address,
+      let source = address(1, in: addresses), let destination = address(2, in: addresses),
       let sourcePort = ports[type: 2]?.bigEndian, let port = ports[type: 3]?.bigEndian
     else { return nil }
     return (
@@ -50,17 +57,22 @@ struct TrackedFlow {
   }
 
   /// Deletes the entries that are stale; the next packet of each meets the rules anew.
-  static func delete(where isStale: (TrackedFlow) -> Bool) throws(HostNetworkError) {
+  ///
+  /// With `shorten` it is about those of IPv6.
+  static func delete(
+    shortening shorten: Shortening? = nil, where isStale: (TrackedFlow) -> Bool
+  ) throws(HostNetworkError) {
+    let header: NetfilterHeader = NetfilterHeader(isIPv6: shorten != nil)
     var netlink = try NetlinkSocket(family: .netfilter)
-    var listing = NetlinkMessage(type: 0x101, header: NetfilterHeader())
+    var listing = NetlinkMessage(type: 0x101, header: header)
     // The kernel leaves out what is not of this protocol (CTA_FILTER).
     listing.nest(1) { $0.nest(2) { $0.append(1, UInt8(IPPROTO_UDP)) } }
     listing.nest(25) { $0.append(1, UInt32(1 << 3)) }
     let stale = try netlink.dump(listing, call: call) { (reply) throws(HostNetworkError) in
-      try TrackedFlow(reply).flatMap { isStale($0) ? $0 : nil }
+      try TrackedFlow(reply, shorten).flatMap { isStale($0) ? $0 : nil }
     }
     for flow in stale {
-      var deletion = NetlinkMessage(type: 0x102, header: NetfilterHeader())
+      var deletion = NetlinkMessage(type: 0x102, header: header)
       for part in flow.identity {
         deletion.append(part.type == 1 ? 0x8001 : part.type, bytes: Array(part.payload))
       }
@@ -81,9 +93,10 @@ struct StaleFlows {
     /// By what clients ask for; 0.0.0.0 stands for every address of the host.
     fileprivate var entrances: [SocketAddress: Entrance] = [:]
     fileprivate let exposures: [FirewallRules.Exposure]
+    fileprivate let prefix: ClusterPrefix?
 
     init(_ rules: FirewallRules) {
-      exposures = rules.exposures
+      (exposures, prefix) = (rules.exposures, rules.prefix)
       // As in the rules, a port of this host comes before one of all hosts.
       let published: [Entrance] = rules.publications.reversed().flatMap(\.udpEntrances)
       for one in rules.entrances + rules.redirected + published where one.key.transport == .udp {
@@ -97,6 +110,21 @@ struct StaleFlows {
   let now: Translations
   /// The addresses of the host.
   let local: Set<IPv4Address>
+
+  /// What stands for each of the host's addresses of IPv6 outside of the overlay.
+  static let ownOutside: IPv4Address = IPv4Address(bits: 0xC000_0201)
+
+  /// Has flows of IPv6 be told as those of IPv4 are; all strangers look alike.
+  static func shortening(for rules: [Translations], own: Set<IPv6Address>) -> TrackedFlow.Shortening
+  {
+    let named = rules.flatMap(\.entrances.values).flatMap { $0.ipv6 ?? [:] }.map { ($1, $0) }
+    let known: [IPv6Address: IPv4Address] = Dictionary(named) { $1 }
+    let prefix: ClusterPrefix? = rules.compactMap(\.prefix).last
+    return { address in
+      prefix?.embedded(in: address) ?? known[address]
+        ?? (own.contains(address) ? ownOutside : .faraway)
+    }
+  }
 
   func contains(_ flow: TrackedFlow) -> Bool {
     let (old, new) = (before.flatMap { entrance(of: flow, $0) }, entrance(of: flow, now))

@@ -36,6 +36,7 @@ extension TextReport {
         "IPAM",
         "\(allocation.range), \(WeaveText.phase(allocation))"
           + (isWhole ? "" : ", default subnet \(allocation.defaultSubnet)")
+          + (allocation.ipv6Prefix.map { ", IPv6 in \($0)" } ?? "")
       ),
       (
         "",

@@ -21,7 +21,9 @@ package enum TextReport {
   package static func text(_ attachments: [AttachmentReport]) -> String {
     var table = TextTable([.left, .left, .left], separator: " ")
     for attachment in attachments {
-      var last = attachment.addresses.map(\.description)
+      var last =
+        attachment.addresses.map(\.description)
+        + (attachment.ipv6Addresses ?? []).map(\.description)
       if let vlan = attachment.vlan { last.append("vlan:\(attachment.parent ?? "").\(vlan)") }
       if let memif = attachment.memif {
         last.append(memif.socket == attachment.netns ? "memif" : "memif:\(memif.socket)")

@@ -5,8 +5,8 @@ internal import Inet
 /// Some rules as `FilterTables` reads them.
 struct Classifier {
   /// Where a list of ranges begins (+1) or ends (−1).
-  private struct Edge {
-    let position: UInt32
+  private struct Edge<Position> {
+    let position: Position
     let list: Int32
     let change: Int32
   }
@@ -24,31 +24,43 @@ struct Classifier {
     setLength = (rules.count + 63) / 64
     let addresses = ranges(of: rules.map(\.peers)) { $0.lowerBound.bits...$0.upperBound.bits }
     let ports = ranges(of: rules.map(\.ports)) { $0.numbers }
-    let firstSet: Int = 2 + addresses.count + ports.count + rules.count
+    let longer = ranges(of: rules.map { $0.ipv6Peers ?? ($0.peers == nil ? nil : []) }) {
+      $0.lowerBound.number...$0.upperBound.number
+    }
+    let part: Int = 2 + addresses.count + ports.count + rules.count
+    let firstSet: Int = part + setLength + 1 + longer.count * 3
     words.reserveCapacity(firstSet + sets.count)
-    words += [pair(addresses.count, ports.count), UInt64(setLength)]
+    words += [pair(addresses.count, ports.count), pair(part, setLength)]
     for range in addresses + ports {
-      words.append(pair(range.first, range.set.map { firstSet + $0 } ?? 0))
+      words.append(pair(Int(range.first), range.set.map { firstSet + $0 } ?? 0))
     }
     words += rules.map(decision)
+    words += Array(repeating: 0, count: setLength) + [UInt64(longer.count)]
+    for (index, rule) in rules.enumerated() where rule.ipv6Peers == nil {
+      words[part + index / 64] |= 1 << UInt64(index % 64)
+    }
+    for range in longer {
+      words += [UInt64(range.first >> 64), UInt64(truncatingIfNeeded: range.first)]
+      words.append(UInt64(range.set.map { firstSet + $0 } ?? 0))
+    }
     words += sets
   }
 
   /// From 0 on, each range's beginning and the place of its set among `sets`; nil if it is empty.
   ///
   /// A rule without a list matches everywhere.
-  private mutating func ranges<Item: Hashable>(
-    of lists: [[Item]?], numbers: (Item) -> ClosedRange<UInt32>
-  ) -> [(first: Int, set: Int?)] {
+  private mutating func ranges<Item: Hashable, Position: FixedWidthInteger>(
+    of lists: [[Item]?], numbers: (Item) -> ClosedRange<Position>
+  ) -> [(first: Position, set: Int?)] {
     // The rules that have each list.
     var owners: [[Int]] = []
-    var edges: [Edge] = [Edge(position: 0, list: 0, change: 0)]
+    var edges: [Edge<Position>] = [Edge(position: 0, list: 0, change: 0)]
     for (list, rules) in Dictionary(grouping: lists.indices, by: { lists[$0] }) {
       let number: Int32 = Int32(owners.count)
       owners.append(rules)
-      for range in list?.map(numbers) ?? [0...UInt32.max] {
+      for range in list?.map(numbers) ?? [0...Position.max] {
         edges.append(Edge(position: range.lowerBound, list: number, change: 1))
-        guard range.upperBound < UInt32.max else { continue }
+        guard range.upperBound < Position.max else { continue }
         edges.append(Edge(position: range.upperBound + 1, list: number, change: -1))
       }
     }
@@ -56,7 +68,7 @@ struct Classifier {
     var set: [UInt64] = Array(repeating: 0, count: setLength)
     // Ranges of one list may overlap.
     var depths: [Int32] = Array(repeating: 0, count: owners.count)
-    var ranges: [(first: Int, set: Int?)] = []
+    var ranges: [(first: Position, set: Int?)] = []
     for (index, edge) in edges.enumerated() {
       let (list, wasInside) = (Int(edge.list), depths[Int(edge.list)] > 0)
       depths[list] += edge.change
@@ -69,7 +81,7 @@ struct Classifier {
         places[set] = place
         sets += set
       }
-      ranges.append((Int(edge.position), place))
+      ranges.append((edge.position, place))
     }
     return ranges
   }

@@ -13,6 +13,8 @@ struct ConnectionSweeper {
   private(set) var entryCount: Int = 0
   /// Who had no room for a new connection then, in sentences.
   private(set) var problems: [String] = []
+  /// The aliases that frontends have, which stay without a connection.
+  var pinned: Set<IPv4Address> = []
   /// By slot: seconds since a frame was seen.
   private var idleSeconds: [Int32] = []
 
@@ -31,6 +33,7 @@ struct ConnectionSweeper {
     let shares: ConnectionShares = table.shares
     var ports: [IPv4Address: PortIndex]?
     var cramped: [UInt16: Connection] = [:]
+    var (aliases, used): ([Connection], Set<IPv4Address>) = ([], pinned)
     entryCount = 0
     for slot in 0..<ConnectionTable.slotCount where table.isTaken(slot) {
       guard let one = table.connection(in: slot) else { continue }
@@ -40,14 +43,30 @@ struct ConnectionSweeper {
         let isOpenedHere: Bool = one.has(Connection.Flag.openedHere | Connection.Flag.hairpin)
         shares.assign(slot, to: table.holder(of: one.key, isOpenedHere: isOpenedHere, at: port))
       }
+      guard one.aliased == nil else {
+        aliases.append(one)
+        continue
+      }
       age(one, in: table, by: seconds)
       guard table.isTaken(slot) else { continue }
       entryCount += 1
+      if one.key.isIPv6 {
+        for end in [one.key.local, one.key.remote, one.translation.remote]
+        where end.address.bits >= ConnectionTable.aliasBase { used.insert(end.address) }
+      }
       // With a margin, as whoever is at the limit gets below it whenever an entry ends.
       let holder: Holder = shares.holder(of: slot)
       guard !shares.hasRoom(for: holder, margin: shares.freeCount / 32) else { continue }
       let isOpener: Bool = shares.count(of: holder.opener) * 4 >= shares.count(of: holder.acceptor)
       cramped[isOpener ? holder.opener : holder.acceptor] = one
+    }
+    for alias in aliases {
+      if used.contains(IPv4Address(bits: ConnectionTable.aliasBase | UInt32(alias.slot))) {
+        idleSeconds[alias.slot] = 0
+      } else {
+        age(alias, in: table, by: seconds)
+      }
+      if table.isTaken(alias.slot) { entryCount += 1 }
     }
     problems = cramped.sorted {
       (shares.count(of: $0.key), $0.key) > (shares.count(of: $1.key), $1.key)
@@ -73,9 +92,11 @@ struct ConnectionSweeper {
     // By the port, as a container may send from any address.
     let sender = occupants.first { Holder(openedAt: $0.key).opener == account }?.value
     let holder: Holder = shares.holder(of: sample.slot)
-    let opener: IPv4Address =
+    let address: IPv4Address =
       sender?.addresses.first?.address
       ?? (holder.acceptor == 0 ? sample.key.local : sample.key.remote).address
+    let isOutside: Bool = sample.key.isIPv6 && address.bits >= ConnectionTable.aliasBase
+    let opener: String = isOutside ? "a network of IPv6 outside" : "\(address)"
     let whose: String =
       account == holder.acceptor ? "to \(sample.key.local.address)" : "that \(opener) has opened"
     return "connections \(whose) have \(shares.count(of: account)) entries of the conntrack table,"
@@ -106,6 +127,8 @@ struct ConnectionSweeper {
     of one: Connection, marks: UInt64, _ shares: ConnectionShares
   ) -> Int32 {
     if one.key.transport == ConnectionKey.affinity { return Int32(clamping: one.receiver.bits) }
+    if one.key.transport == IPv6Transport.alias { return 2 }
+    if one.key.transport == IPv6Transport.fragments { return 1 }
     let holder: Holder = shares.holder(of: one.slot)
     let hasMany: Bool =
       shares.count(of: holder.opener) > crowdedCount
@@ -116,7 +139,7 @@ struct ConnectionSweeper {
     if marks & Mark.answered != Mark.answered { return isCrowded ? 5 : 30 }
     // The transitory timeout of RFC 5382, section 5.
     if isEnded { return 240 }
-    if one.key.transport != 6 { return hasMany ? 30 : 180 }
+    if one.key.protocolNumber != 6 { return hasMany ? 30 : 180 }
     return marks & Mark.closed == 0 ? 86_400 : 3600
   }
 
@@ -143,7 +166,8 @@ struct ConnectionSweeper {
     var candidates: [(rank: (Int, Int, Int32), entry: Connection)] = []
     for slot in 0..<ConnectionTable.slotCount
     where table.isTaken(slot) && isAbove(shares.holder(of: slot)) {
-      guard let one = table.connection(in: slot) else { continue }
+      // An alias goes once its connections have.
+      guard let one = table.connection(in: slot), one.aliased == nil else { continue }
       let marks: UInt64 = one.marks | (table.partner(of: one)?.marks ?? 0)
       let opened: Int = shares.count(of: shares.holder(of: slot).opener)
       let unanswered: Int = marks & Mark.answered == Mark.answered ? 0 : 1

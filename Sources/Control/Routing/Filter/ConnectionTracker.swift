@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Forwarding
-internal import Inet
+public import Inet
 internal import Tables
 
 /// What the kernel's programs have to know beside the table of connections.
@@ -14,6 +14,9 @@ public struct TrackingTerms: Equatable, Sendable {
   public internal(set) var ports: Set<PortIndex> = []
   /// Frontends and their replicas, by `FilterTables.key`.
   public internal(set) var targets: Set<UInt64> = []
+
+  /// Nil if IPv6 is not tracked.
+  public internal(set) var prefix: ClusterPrefix?
 
   /// Nothing is tracked.
   public init() {}
@@ -31,6 +34,8 @@ public final class ConnectionTracker {
     public let count: UInt64
     /// One of them; its local end opened the connection.
     public let sample: ConnectionKey
+    /// For IPv6 its addresses, as far as the table has them.
+    public let ipv6: (client: IPv6Address?, server: IPv6Address?)?
   }
 
   /// Where the table is kept; a predecessor's connections that are there go on.
@@ -66,6 +71,11 @@ public final class ConnectionTracker {
     !filters.isEmpty || !frontends.isEmpty || !image.returnPaths.servers.isEmpty
   }
 
+  /// Has IPv6 be tracked from the next commit on, or with nil no longer.
+  public func setPrefix(_ prefix: ClusterPrefix?) {
+    if prefix != image.prefix { (image.prefix, isPending) = (prefix, true) }
+  }
+
   /// These hold from the next commit on.
   public func setReturnPaths(_ paths: ReturnPaths) {
     if paths != image.returnPaths { (image.returnPaths, isPending) = (paths, true) }
@@ -86,7 +96,7 @@ public final class ConnectionTracker {
     guard !gone.isEmpty else { return }
     let table = ConnectionTable(memory.words)
     for slot in 0..<ConnectionTable.slotCount where table.isTaken(slot) {
-      guard let one = table.connection(in: slot) else { continue }
+      guard let one = table.connection(in: slot), one.aliased == nil else { continue }
       if gone.contains(one.key.local.address) { table.remove(one) }
     }
   }
@@ -108,12 +118,25 @@ public final class ConnectionTracker {
     guard let memory = memory ?? openTable() else { return }
     let table = ConnectionTable(memory.words)
     table.version &+= 1
+    var pinned: Set<IPv4Address> = []
+    let usable: [Frontend] = frontends.compactMap { frontend in
+      frontend.shortened { address in
+        let short = image.prefix.flatMap {
+          table.shorten(address, $0, for: .init(openedAt: PortIndex(0)))
+        }
+        if let short { pinned.insert(short) }
+        return short
+      }
+    }
+    sweeper.pinned.formUnion(pinned)
     let next = image.memory(
-      of: filters, at: occupants.mapValues(\.mac), frontends, version: table.version)
+      of: filters, at: occupants.mapValues(\.mac), usable, version: table.version)
     guard let copy = next else { return }
+    (sweeper.pinned, terms.prefix) = (pinned, image.prefix)
     enterRunning(in: table)
     writer.setFilter((copy, memory))
     (terms.seed, terms.version, isPending) = (table.seed, table.version, image.isMakeshift)
+    if usable.count < frontends.count { isPending = true }
     (terms.ports, terms.targets) = (Set(filters.keys), image.targets.keys)
   }
 
@@ -138,8 +161,13 @@ public final class ConnectionTracker {
   public func takeRefusals() -> [Refusal] {
     guard let memory else { return [] }
     return ruleNames.compactMap { number, name in
-      let (count, sample) = ConnectionTable(memory.words).takeRefusals(by: number)
-      return count > 0 ? Refusal(rule: name, count: count, sample: sample) : nil
+      let table: ConnectionTable = ConnectionTable(memory.words)
+      let (count, sample) = table.takeRefusals(by: number)
+      guard count > 0 else { return nil }
+      let ipv6 = (sample.isIPv6 ? image.prefix : nil).map {
+        (table.expand(sample.local.address, $0), table.expand(sample.remote.address, $0))
+      }
+      return Refusal(rule: name, count: count, sample: sample, ipv6: ipv6)
     }.sorted { $0.rule < $1.rule }
   }
 
@@ -162,7 +190,9 @@ public final class ConnectionTracker {
       let own: Set<IPv4Address> = Set(occupants[port]?.addresses.map(\.address) ?? [])
       // Of the rules before, so that the next frame is judged.
       let stamp: UInt64 = FilterTables.stamp(of: port, version: table.version &- 1)
-      for one in connections where own.contains(one.key.local.address) {
+      for found in connections {
+        guard let one = shortened(found, at: port, in: table), own.contains(one.key.local.address)
+        else { continue }
         let holder = table.holder(of: one.key, isOpenedHere: one.isOpenedHere, at: port)
         guard table.shares.hasRoom(for: holder), table.find(one.key, .egress) == nil,
           table.find(one.key, .ingress) == nil
@@ -177,6 +207,23 @@ public final class ConnectionTracker {
       }
     }
     running = [:]
+  }
+
+  /// With the key that frames of IPv6 have; nil if they have none.
+  private func shortened(
+    _ one: RunningConnection, at port: PortIndex, in table: ConnectionTable
+  ) -> RunningConnection? {
+    guard let ipv6 = one.ipv6 else { return one }
+    let holder: ConnectionShares.Holder = .init(openedAt: port)
+    guard let prefix = image.prefix, let local = prefix.embedded(in: ipv6.local),
+      table.shares.hasRoom(for: holder),
+      let remote = table.shorten(ipv6.remote, prefix, for: holder)
+    else { return nil }
+    let key: ConnectionKey = ConnectionKey(
+      local: SocketAddress(local, port: one.key.local.port),
+      remote: SocketAddress(remote, port: one.key.remote.port),
+      transport: IPv6Transport.of(one.key.transport))
+    return RunningConnection(key, isOpenedHere: one.isOpenedHere)
   }
 }
 

@@ -31,6 +31,8 @@ struct FilterImage {
 
   /// What the next image is to have beside filters and frontends.
   var returnPaths: ReturnPaths = ReturnPaths()
+  /// Nil if containers have no addresses of IPv6.
+  var prefix: ClusterPrefix?
 
   /// By the name of each rule that refuses; those without one share the last number.
   private(set) var numbers: [String: UInt16] = [:]
@@ -91,6 +93,8 @@ struct FilterImage {
     var head = [UInt64](repeating: 0, count: targets.start)
     head[FilterTables.Head.version.rawValue] = version
     head[FilterTables.Head.portCount.rawValue] = UInt64(portCount)
+    head[FilterTables.Head.prefixHigh.rawValue] = prefix?.base.high ?? 0
+    head[FilterTables.Head.prefixLow.rawValue] = prefix?.base.low ?? 0
     for port in filters.keys {
       head[FilterTables.Head.ports.rawValue + Int(port.number) * 2 + 1] = stations[port]?.bits ?? 0
     }
@@ -124,7 +128,7 @@ struct FilterImage {
     func decision(_ rule: FilterRule) -> UInt64 {
       rule.admits ? 0 : UInt64(numbers[rule.name] ?? Self.sharedNumber)
     }
-    // By the first group of each run, with its decision for what is not IPv4.
+    // By the first group of each run, with its decision for what has no ends.
     var starts: [RuleGroup: (place: Int, other: UInt64?)] = [:]
     classifiers = [:]
     for run in runs {

@@ -4,8 +4,28 @@ internal import Forwarding
 internal import Inet
 
 extension Frontend {
-  /// Its protocol's number in IPv4.
-  var transport: UInt8 { isUDP ? 17 : 6 }
+  /// As `ConnectionKey.transport`.
+  var transport: UInt8 {
+    let number: UInt8 = isUDP ? 17 : 6
+    return ipv6 == nil ? number : IPv6Transport.of(number)
+  }
+
+  /// With the addresses that keys have for those outside of the cluster's prefix; nil if `shorten`
+  /// has none for one.
+  func shortened(by shorten: (IPv6Address) -> IPv4Address?) -> Frontend? {
+    guard let ipv6, !ipv6.isEmpty else { return self }
+    let known: [IPv4Address: IPv4Address] = ipv6.compactMapValues(shorten)
+    guard known.count == ipv6.count else { return nil }
+    func short(_ one: SocketAddress) -> SocketAddress {
+      SocketAddress(known[one.address] ?? one.address, port: one.port)
+    }
+    var copy: Frontend = Frontend(
+      short(address), isUDP: isUDP, choice: choice,
+      replicas: replicas.map { Replica(short($0.address), mac: $0.mac, weight: $0.weight) },
+      answersARP: answersARP, affinitySeconds: affinitySeconds, clients: clients)
+    copy.ipv6 = [:]
+    return copy
+  }
 
   /// As `FilterTables` reads it; the order of `replicas` does not matter.
   ///

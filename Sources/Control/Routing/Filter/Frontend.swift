@@ -54,6 +54,8 @@ public struct Frontend: Hashable, Sendable {
   public let affinitySeconds: Int
   /// Who it is there for, everybody if empty; the frames of others pass as they are.
   public let clients: [IPv4Prefix]
+  /// Nil for one of IPv4; else its addresses stand for those in the cluster's prefix, or for these.
+  public var ipv6: [IPv4Address: IPv6Address]?
 
   /// Describes a frontend.
   public init(

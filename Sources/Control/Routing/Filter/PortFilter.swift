@@ -46,16 +46,20 @@ public struct FilterRule: Hashable, Sendable {
   public let admits: Bool
   /// Addresses at the other end; nil: anybody.
   public let peers: [ClosedRange<IPv4Address>]?
+  /// Those of IPv6; nil: the ones that stand for `peers` in the cluster's prefix, or anybody.
+  public let ipv6Peers: [ClosedRange<IPv6Address>]?
   /// Nil: every protocol and port.
   public let ports: [Ports]?
 
-  /// Describes a rule; only one with neither `peers` nor `ports` matches what is not IPv4.
+  /// Describes a rule; only one with neither `peers` nor `ports` matches what has no ends.
   public init(
-    _ name: String, admits: Bool, peers: [ClosedRange<IPv4Address>]? = nil, ports: [Ports]? = nil
+    _ name: String, admits: Bool, peers: [ClosedRange<IPv4Address>]? = nil,
+    ipv6Peers: [ClosedRange<IPv6Address>]? = nil, ports: [Ports]? = nil
   ) {
     self.name = name
     self.admits = admits
     self.peers = peers
+    self.ipv6Peers = ipv6Peers
     self.ports = ports
   }
 }

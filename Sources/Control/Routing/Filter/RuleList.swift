@@ -18,7 +18,10 @@ public final class RuleGroup: Hashable, Sendable {
   private init(_ rules: [FilterRule]) {
     self.rules = rules
     let (peers, ports) = (Set(rules.compactMap(\.peers)), Set(rules.compactMap(\.ports)))
-    entryCount = rules.count + peers.reduce(0) { $0 + $1.count } + ports.reduce(0) { $0 + $1.count }
+    // A range of IPv6 takes the room of two.
+    let longer: Int = Set(rules.compactMap(\.ipv6Peers)).reduce(0) { $0 + 2 * $1.count }
+    let ranges: Int = peers.reduce(0) { $0 + $1.count } + ports.reduce(0) { $0 + $1.count }
+    entryCount = rules.count + ranges + longer
     var hasher: Hasher = Hasher()
     hasher.combine(rules.map(\.name))
     hasher.combine(peers)

@@ -12,7 +12,18 @@ extension Conntrack {
     let type = memory.bytes(of: frame).loadUInt16(at: 12)
     if type == 0x0806 { return direction == .egress ? answerARP(frame, &memory) : nil }
     guard type == 0x0800, let ends = FlowEnds(memory.bytes(of: frame), at: EthernetHeader.length)
-    else { return judgeAlone(nil) }
+    else {
+      return type == 0x86DD ? passIPv6(frame, &memory, isFlooded: isFlooded) : judgeAlone(nil)
+    }
+    let codepoint: UInt8 = memory.bytes(of: frame)[ends.start &+ 1] >> 2
+    return pass(frame, ends, codepoint: codepoint, &memory, isFlooded: isFlooded)
+  }
+
+  /// The same for a packet whose ends and DSCP are read.
+  @inline(__always)
+  func pass(
+    _ frame: Frame, _ ends: FlowEnds, codepoint: UInt8, _ memory: inout FrameMemory, isFlooded: Bool
+  ) -> Verdict? {
     let receiver = memory.bytes(of: frame).loadMACAddress(at: 0)
     let key = key(from: ends.source, to: ends.destination, ends.transport)
     // Keys name no port, and the entry would be another station's.
@@ -28,7 +39,7 @@ extension Conntrack {
     }
     if ends.isError, let about = translateError(frame, &memory) { return turn(about) }
 
-    let isNoEcho = ends.transport == IPProtocol.icmp && key.ports >> 32 == 0
+    let isNoEcho = ends.isICMP && key.ports >> 32 == 0
     guard !receiver.isMulticast, !isNoEcho || receiver == FilterTables.frontendMAC else {
       let verdict = judgeAlone(key)
       if verdict == nil, ends.hasMore, tables.isFiltered(port) { expectFragments(ends, as: nil) }
@@ -36,8 +47,7 @@ extension Conntrack {
     }
     let hop = Hop(
       sender: memory.bytes(of: frame).loadMACAddress(at: 6), receiver: receiver,
-      asksReturn: direction == .ingress
-        && memory.bytes(of: frame)[ends.start &+ 1] >> 2 == FilterTables.returnCodepoint)
+      asksReturn: direction == .ingress && codepoint == FilterTables.returnCodepoint)
     switch decide(ends, hop) {
     case .untracked: return nil
     case .ended(let verdict): return verdict
@@ -52,12 +62,12 @@ extension Conntrack {
   }
 
   /// For what belongs to no connection.
-  private func judgeAlone(_ key: ConnectionKey?) -> Verdict? {
+  func judgeAlone(_ key: ConnectionKey?) -> Verdict? {
     let rule = tables.refusal(of: key, direction, at: port)
     return rule == 0 ? nil : .refuse(by: rule)
   }
 
-  private func turn(_ connection: Connection) -> Verdict? {
+  func turn(_ connection: Connection) -> Verdict? {
     connection.has(Flag.hairpin) ? .forward(Location(port)) : nil
   }
 
@@ -68,10 +78,16 @@ extension Conntrack {
     let unfinished = direction == .ingress ? unfinishedChecksum(of: frame, &memory) : nil
     let new = direction == .egress ? connection.translation : connection.translation.reversed
     var bytes = memory.mutableBytes(at: frame.address, length: Int(frame.headLength))
-    ends.rewrite(&bytes, source: new.local, destination: new.remote)
+    var change: UInt64 = UInt64(~ends.source.address.bits) &+ UInt64(new.local.address.bits)
+    if !ends.isIPv6 {
+      ends.rewrite(&bytes, source: new.local, destination: new.remote)
+    } else if let source = expand(new.local), let destination = expand(new.remote) {
+      change = ends.rewrite(ipv6: &bytes, source: source, destination: destination)
+    } else {
+      return .drop(.noReplica)
+    }
     if let unfinished {
       // It stays so, by which later stages know a segment that they may cut.
-      let change = UInt64(~ends.source.address.bits) &+ UInt64(new.local.address.bits)
       let sum = InternetChecksum.fold(UInt64(unfinished.pseudoSum) &+ change)
       bytes.store(sum, at: unfinished.place)
     }
@@ -92,8 +108,8 @@ extension Conntrack {
   /// Translates an error of ICMP with what it quotes (RFC 5508, section 4.2); returns the admitted
   /// connection that it is about, and else leaves the frame alone.
   func translateError(_ frame: Frame, _ memory: inout FrameMemory) -> Connection? {
-    guard let ends = FlowEnds(memory.bytes(of: frame), at: EthernetHeader.length), ends.isError,
-      let quoted = FlowEnds(memory.bytes(of: frame), at: ends.payload &+ 8, isQuoted: true),
+    guard let ends = ends(in: memory.bytes(of: frame), at: EthernetHeader.length), ends.isError,
+      let quoted = self.ends(in: memory.bytes(of: frame), at: ends.payload &+ 8, isQuoted: true),
       quoted.source.address == ends.destination.address,
       let about = connections.find(
         key(from: quoted.destination, to: quoted.source, quoted.transport), direction),
@@ -103,17 +119,24 @@ extension Conntrack {
     _ = translate(frame, ends, by: about, &memory)
     let new = direction == .egress ? about.translation : about.translation.reversed
     var bytes = memory.mutableBytes(at: frame.address, length: Int(frame.headLength))
-    quoted.rewrite(&bytes, source: new.remote, destination: new.local, within: ends)
+    if !ends.isIPv6 {
+      quoted.rewrite(&bytes, source: new.remote, destination: new.local, within: ends)
+    } else if let source = expand(new.remote), let destination = expand(new.local) {
+      quoted.rewrite(ipv6: &bytes, source: source, destination: destination, within: ends)
+    }
     return about
   }
 
   // MARK: Fragments
 
   private func fragmentKey(of ends: FlowEnds) -> ConnectionKey {
-    key(
-      from: SocketAddress(ends.source.address, port: ends.identification),
-      to: SocketAddress(ends.destination.address, port: 0x100 | UInt16(ends.transport)),
-      ConnectionKey.fragments)
+    let number: UInt16 = UInt16(truncatingIfNeeded: ends.identification)
+    let rest: UInt16 =
+      ends.isIPv6 ? UInt16(ends.identification >> 16) : 0x100 | UInt16(ends.transport)
+    return key(
+      from: SocketAddress(ends.source.address, port: number),
+      to: SocketAddress(ends.destination.address, port: rest),
+      ends.isIPv6 ? IPv6Transport.fragments : ConnectionKey.fragments)
   }
 
   /// Has the later fragments of a packet, which show no ports, follow the first one.

@@ -51,14 +51,16 @@ struct Conntrack: BitwiseCopyable {
     let holder: ConnectionShares.Holder =
       direction == .egress
       ? .init(openedAt: port)
-      : .init(acceptedAt: port, from: key.remote.address, seed: connections.seed)
+      : .init(
+        acceptedAt: port, from: key.isIPv6 ? opener(of: key) : key.remote.address,
+        seed: connections.seed)
     return connections.shares.hasRoom(for: holder) ? holder : nil
   }
 
   /// Decides about a packet that goes to one station.
   func decide(_ ends: FlowEnds, _ hop: Hop) -> Decision {
     let key = key(from: ends.source, to: ends.destination, ends.transport)
-    let isRunning = ends.transport == IPProtocol.tcp && !ends.isOpening
+    let isRunning = ends.isTCP && !ends.isOpening
     guard let known = connections.find(key, direction) else {
       // It began before its address was a frontend, and somebody else answers it.
       return open(key, hop, isBalanced: !isRunning || hop.receiver == FilterTables.frontendMAC)
@@ -100,7 +102,7 @@ struct Conntrack: BitwiseCopyable {
     )
   }
 
-  private func refuse(_ key: ConnectionKey, _ opening: FlowDirection, by rule: UInt16) -> Decision {
+  func refuse(_ key: ConnectionKey, _ opening: FlowDirection, by rule: UInt16) -> Decision {
     connections.countRefusal(by: rule, of: opening == .egress ? key : key.reversed)
     return .ended(.refuse(by: rule))
   }

@@ -61,11 +61,10 @@ public enum IsolateStage {
     }
     let bytes = memory.bytes(of: frame)
     guard let (type, start) = payload(of: bytes) else { return false }
+    if type == ipv6 { return hears(ipv6: bytes.extracting(droppingFirst: start), own, snapshot) }
     let place = start &+ (type == ipv4 ? 12 : 14)
     guard type == ipv4 || type == arp, place &+ 4 <= bytes.count else { return true }
-    let source = UInt64(bytes.loadUInt32(at: place))
-    return snapshot.matches(source, own.addresses)
-      || !snapshot.matches(source, snapshot.guardTerms.subnets)
+    return snapshot.isNear(bytes.loadUInt32(at: place), to: own)
   }
 
   private static var ipv4: UInt16 { 0x0800 }
@@ -118,44 +117,11 @@ public enum IsolateStage {
       // A probe names no sender (RFC 5227, section 2.1.1).
       let sender = packet.loadUInt32(at: 14)
       return sender == 0 || snapshot.has(sender, own.addresses) ? nil : .addressSpoofed
-    case ipv6: return isOwn(ipv6: packet, own, snapshot) ? nil : .addressSpoofed
+    case ipv6: return objection(toIPv6: packet, own, snapshot)
     default:
       return snapshot.matches(UInt64(type), snapshot.guardTerms.etherTypes)
         ? nil : .etherTypeRefused
     }
-  }
-
-  /// Whether a packet of IPv6 comes from an address of the container, and advertises no other.
-  private static func isOwn(
-    ipv6 packet: Span<UInt8>, _ own: PortGuard, _ snapshot: ForwardingSnapshot
-  ) -> Bool {
-    guard packet.count >= 40 else { return false }
-    // Who has no address yet asks groups without one (RFC 4862, section 5.4.2).
-    let isAsking = packet.loadUInt64(at: 8) | packet.loadUInt64(at: 16) == 0 && packet[24] == 0xFF
-    guard isAsking || isOwn(at: 8, of: packet, own, snapshot) else { return false }
-    var (next, start) = (packet[6], 40)
-    // Options and routes; Linux takes no advertisement in fragments (RFC 6980).
-    while next == 0 || next == 43 || next == 60 {
-      guard start &+ 8 <= packet.count else { return false }
-      (next, start) = (packet[start], start &+ 8 &+ Int(packet[start &+ 1]) &* 8)
-    }
-    guard next == 58 else { return true }
-    // It is nobody's router: no advertisement of one, and no redirect.
-    guard start < packet.count, packet[start] != 134, packet[start] != 137 else { return false }
-    // A neighbour advertisement names its target (RFC 4861, section 4.4).
-    guard packet[start] == 136 else { return true }
-    return start &+ 24 <= packet.count && isOwn(at: start &+ 8, of: packet, own, snapshot)
-  }
-
-  private static func isOwn(
-    at place: Int, of packet: Span<UInt8>, _ own: PortGuard, _ snapshot: ForwardingSnapshot
-  ) -> Bool {
-    let (prefix, mac) = (packet.loadUInt64(at: place), MACAddress(bits: own.station).bits)
-    // Modified EUI-64 (RFC 4291, appendix A).
-    let maker: UInt64 = (mac >> 24 ^ 0x02_0000) << 40
-    let identifier: UInt64 = maker | 0xFF_FE00_0000 | mac & 0xFF_FFFF
-    if prefix == 0xFE80 << 48, packet.loadUInt64(at: place &+ 8) == identifier { return true }
-    return snapshot.matches(prefix, snapshot.guardTerms.ipv6Prefixes)
   }
 }
 
@@ -168,12 +134,17 @@ extension ForwardingSnapshot {
     return found.station == 0 ? nil : found
   }
 
-  fileprivate func matches(_ bits: UInt64, _ list: PatternList) -> Bool {
+  /// Whether an address is in one of a port's subnets, or in none that is kept apart.
+  func isNear(_ address: UInt32, to own: PortGuard) -> Bool {
+    matches(UInt64(address), own.addresses) || !matches(UInt64(address), guardTerms.subnets)
+  }
+
+  func matches(_ bits: UInt64, _ list: PatternList) -> Bool {
     for place in list.places(of: patterns.count) where patterns[place].matches(bits) { return true }
     return false
   }
 
-  fileprivate func has(_ address: UInt32, _ list: PatternList) -> Bool {
+  func has(_ address: UInt32, _ list: PatternList) -> Bool {
     for place in list.places(of: patterns.count) where patterns[place].value == address {
       return true
     }

@@ -16,6 +16,24 @@ extension Configuration {
     static let usual = IPv4Prefix(IPv4Address(bits: 0x0A20_0000), clamping: 12)
   }
 
+  /// Where containers' addresses of IPv6 are.
+  package enum IPv6Choice: Hashable, Sendable {
+    /// In the prefix that follows from the range.
+    case automatic
+    /// In the one that somebody typed.
+    case prefix(ClusterPrefix)
+  }
+
+  /// What comes before a container's address to make one of IPv6; nil if it gets none.
+  package var ipv6Prefix: ClusterPrefix? {
+    switch (addresses.ipv6, addresses.range) {
+    case (nil, _): nil
+    case (.prefix(let prefix)?, _): prefix
+    case (.automatic?, .network(let range)?): ClusterPrefix(derivedFrom: range)
+    case (.automatic?, _): ClusterPrefix(derivedFrom: AddressRange.usual)
+    }
+  }
+
   /// How addresses are given out; used only if there is a mesh.
   package struct Addresses: Equatable, Sendable {
     /// Nil: the usual ones, if no route of this host leads there.
@@ -30,6 +48,8 @@ extension Configuration {
     package var isObserver: Bool
     /// Until the addresses of a host that is gone are taken over, in hours; nil: never.
     package var takeoverHours: Int?
+    /// Nil: containers get no addresses of IPv6; it counts without a mesh, too.
+    package var ipv6: IPv6Choice?
   }
 
   /// How addresses are given out, for the control plane; nil if they are not.
@@ -102,7 +122,8 @@ extension ConfigurationReader {
       hostCount: value(ConfigurationSettings.hostCount, in: section) ?? nil,
       seed: value(ConfigurationSettings.ringSeed, in: section) ?? [],
       isObserver: value(ConfigurationSettings.isObserver, in: section) ?? false,
-      takeoverHours: value(ConfigurationSettings.takeoverHours, in: section) ?? nil)
+      takeoverHours: value(ConfigurationSettings.takeoverHours, in: section) ?? nil,
+      ipv6: value(ConfigurationSettings.ipv6Prefix, in: section) ?? nil)
   }
 
   private mutating func check(

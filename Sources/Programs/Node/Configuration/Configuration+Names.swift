@@ -33,6 +33,7 @@ extension Configuration {
     var options = ControlPlane.NameOptions()
     if case .domain(let domain) = names.domain { options.zone.domain = domain }
     options.zone.timeToLive = names.timeToLive
+    options.zone.ipv6Prefix = ipv6Prefix
     switch addresses.range {
     case .nothing: break
     case .network(let range): options.zone.ranges = [range]

@@ -77,6 +77,7 @@ struct ConfigurationPlace: Sendable {
     meshKey(ConfigurationSettings.ringSeed, at: \.addresses.seed),
     meshKey(ConfigurationSettings.isObserver, at: \.addresses.isObserver),
     meshKey(ConfigurationSettings.takeoverHours, at: \.addresses.takeoverHours),
+    key(ConfigurationSettings.ipv6Prefix, at: \.addresses.ipv6),
     meshKey(ConfigurationSettings.domain, at: \.names.domain),
     meshKey(ConfigurationSettings.nameAddresses, at: \.names.addresses),
     meshKey(ConfigurationSettings.namePort, at: \.names.port),

@@ -24,6 +24,18 @@ extension ConfigurationSettings {
     default: "the whole range", accepted: "an IPv4 network within the range like \"10.32.0.0/16\"",
     parse: subnet)
 
+  static let ipv6Prefix = ConfigurationSetting<Configuration.IPv6Choice?>.optionalText(
+    ipam(
+      "ipv6_prefix",
+      "Gives each container an address of IPv6, too: the first 96 bits of this, and then its "
+        + "address of IPv4. The same on all hosts; \"auto\" is a unique local one that follows "
+        + "from the range."),
+    default: "no IPv6", accepted: "\"auto\", or a network of 96 bits or fewer like \"fd00:1::/64\""
+  ) { text in
+    if text == "auto" { return .good(.automatic) }
+    return ClusterPrefix(text).map { .good(.prefix($0)) } ?? .bad("is not such a network")
+  }
+
   static let hostCount = ConfigurationSetting<Int?>.optionalNumber(
     ipam(
       "host_count",

@@ -212,6 +212,7 @@ extension ConfigurationTable {
         ConfigurationSettings.range.key, ConfigurationSettings.defaultSubnet.key,
         ConfigurationSettings.hostCount.key, ConfigurationSettings.ringSeed.key,
         ConfigurationSettings.isObserver.key, ConfigurationSettings.takeoverHours.key,
+        ConfigurationSettings.ipv6Prefix.key,
       ]),
     ConfigurationTable(
       name: "dns", isRepeated: false,

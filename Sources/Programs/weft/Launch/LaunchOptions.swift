@@ -61,6 +61,14 @@ struct LaunchOptions: ParsableArguments {
   @Option(help: ArgumentHelp("The subnet of containers that ask for none.", valueName: "cidr"))
   var ipallocDefaultSubnet: String?
 
+  @Flag(name: .customLong("ipv6"), help: "Give containers unique local addresses of IPv6, too.")
+  var hasIPv6: Bool = false
+
+  @Option(
+    name: .customLong("ipv6-prefix"),
+    help: ArgumentHelp("The same with a prefix of your own.", valueName: "cidr"))
+  var ipv6Prefix: String?
+
   @Option(
     help: ArgumentHelp(
       "Who divides the range: consensus[=N], seed=MAC,... or observer.", valueName: "mode"))
@@ -186,6 +194,7 @@ struct LaunchOptions: ParsableArguments {
       .list("mesh", "trusted_subnets", trustedSubnets.map(Self.items)),
       .text("ipam", "range", ipallocRange),
       .text("ipam", "default_subnet", ipallocDefaultSubnet),
+      .text("ipam", "ipv6_prefix", ipv6Prefix ?? (hasIPv6 ? "auto" : nil)),
       try division(),
       .text("api", "address", httpAddr.flatMap(Self.place)),
       .text("metrics", "address", statusAddr.flatMap(Self.place)),

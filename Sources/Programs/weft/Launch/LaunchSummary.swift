@@ -16,7 +16,7 @@ struct LaunchSummary {
     "mesh.port": "--port ", "mesh.trusted_subnets": "--trusted-subnets ", "overlay.mtu": "--mtu ",
     "ipam.range": "--ipalloc-range ", "ipam.default_subnet": "--ipalloc-default-subnet ",
     "ipam.host_count": "--ipalloc-init consensus=", "ipam.seed": "--ipalloc-init seed=",
-    "dns.domain": "--dns-domain ",
+    "ipam.ipv6_prefix": "--ipv6-prefix ", "dns.domain": "--dns-domain ",
   ]
 
   private var isSealed: Bool { !file.texts(of: "mesh.password_file").isEmpty }

@@ -14,6 +14,8 @@ struct NetavarkEndpoint {
   private let words: [String]
   /// By `--ip`; at `podman network reload` also those that it had, so one may come twice.
   private let fixed: Set<IPv4Address>
+  /// By `--ip6`; the address in the end of each is among `fixed`.
+  private let fixedIPv6: [IPv6Address]
   /// Without names, addresses and the host as the gateway.
   private let request: AttachRequest
   /// By what weftd keeps the interface's addresses.
@@ -31,10 +33,13 @@ struct NetavarkEndpoint {
     network = try NetavarkNetwork(call["network"])
     identifier = call["container_id"].string ?? ""
     words = ([call["container_name"]] + own["aliases"].elements).compactMap(\.string)
+    let typed: [JSONValue] = own["static_ips"].elements
+    fixedIPv6 = typed.compactMap { IPv6Address($0.string ?? "") }
     fixed = Set(
-      try own["static_ips"].elements.map { (one) throws(RequestError) in
+      try typed.filter { IPv6Address($0.string ?? "") == nil }.map { (one) throws(RequestError) in
         try one.read("--ip", like: "an address of IPv4 like 10.40.0.5") as IPv4Address?
-      }.compactMap(\.self))
+      }.compactMap(\.self) + fixedIPv6.map { IPv4Address(bits: UInt32(truncatingIfNeeded: $0.low)) }
+    )
     holder = HolderReport.attachment(netns: netns, interface: interface)
     var request = AttachRequest(netns: netns, in: network)
     request.interface = interface
@@ -83,7 +88,14 @@ struct NetavarkEndpoint {
     return status(of: report, gateway: request.gateway, server: server)
   }
 
-  private func checkFixed() throws(RequestError) {
+  private func checkFixed() throws {
+    for address in fixedIPv6 {
+      let prefix: ClusterPrefix? = try client.allocation().ipv6Prefix
+      guard prefix?.embedded(in: address) == nil else { continue }
+      throw RequestError(
+        "\(address) is not on this network",
+        accepted: prefix.map { "an --ip6 of \($0) that ends with an address of it" } ?? "no --ip6")
+    }
     let subnets: [IPv4Prefix] = network.subnets.map(\.prefix)
     for address in fixed where !subnets.contains(where: { $0.contains(address) }) {
       throw RequestError(
@@ -134,10 +146,14 @@ struct NetavarkEndpoint {
   private func status(
     of report: AttachmentReport, gateway: IPv4Address?, server: IPv4Address?
   ) -> JSONValue {
-    let subnets: [JSONValue] = (report.granted ?? report.addresses).map { prefix in
+    let subnets: [JSONValue] = (report.granted ?? report.addresses).flatMap { prefix in
+      let near: IPv4Address? = gateway.flatMap { prefix.contains($0) ? $0 : nil }
       var one = JSONValue.object(["ipnet": .text("\(prefix)")])
-      if let gateway, prefix.contains(gateway) { one["gateway"] = .text("\(gateway)") }
-      return one
+      if let near { one["gateway"] = .text("\(near)") }
+      guard let ipv6: ClusterPrefix = report.ipv6Prefix else { return [one] }
+      var other: JSONValue = .object(["ipnet": .text("\(ipv6.prefix(of: prefix))")])
+      if let near { other["gateway"] = .text("\(ipv6.address(of: near))") }
+      return [one, other]
     }
     return .object([
       "dns_server_ips": .list(server.map { [.text("\($0)")] } ?? []),

@@ -46,7 +46,8 @@ struct NetavarkNetwork {
       if let number = ["0": false, "1": true][options[name].string ?? ""] { return number }
       return try options[name].read("the option \(name)", like: "true or false")
     }
-    subnets = try network["subnets"].elements.map(Subnet.init)
+    // Those of IPv6 follow from the others.
+    subnets = try network["subnets"].elements.filter { $0.ipv6Subnet == nil }.map(Subnet.init)
     isInternal = network["internal"] == .flag(true)
     hasNames = network["dns_enabled"] == .flag(true)
     nameServers = try network["network_dns_servers"].elements.map { (one) throws(RequestError) in
@@ -82,21 +83,46 @@ struct NetavarkNetwork {
     try checkFeatures(of: given)
     let network = try NetavarkNetwork(given)
     _ = try AttachRequest(pid: 1, in: network).validated()
-    try network.checkSubnets(within: try network.client.allocation())
+    let allocation: AllocationReport = try network.client.allocation()
+    try network.checkSubnets(within: allocation)
     try network.checkApart(from: otherSubnets(of: given["driver"]))
     var kept: JSONValue = given
     if network.subnets.isEmpty {
       kept["subnets"] = .list([.object(["subnet": .text("\(try network.client.defaultSubnet())")])])
+    }
+    if given["ipv6_enabled"] == .flag(true)
+      || given["subnets"].elements.count > network.subnets.count
+    {
+      try addIPv6(to: &kept, typed: given["subnets"].elements.compactMap(\.ipv6Subnet), allocation)
     }
     // With its own driver podman would give out the same addresses on every host.
     kept["ipam_options"]["driver"] = .text("weft")
     return kept
   }
 
-  private static func checkFeatures(of network: JSONValue) throws(RequestError) {
-    guard network["ipv6_enabled"] != .flag(true) else {
-      throw RequestError("Weft gives out no addresses of IPv6", accepted: "no --ipv6")
+  /// Lists the subnet of IPv6 that belongs to each one of IPv4; throws if another one was typed.
+  private static func addIPv6(
+    to network: inout JSONValue, typed: [IPv6Prefix], _ allocation: AllocationReport
+  ) throws(RequestError) {
+    guard let prefix: ClusterPrefix = allocation.ipv6Prefix else {
+      throw RequestError(
+        "this weftd gives out no addresses of IPv6", accepted: "--ipv6 to `weft launch` first")
     }
+    let listed: [JSONValue] = network["subnets"].elements.filter { $0.ipv6Subnet == nil }
+    let own: [IPv6Prefix] = listed.compactMap { IPv4Prefix($0["subnet"].string ?? "") }.map {
+      prefix.prefix(of: IPv4Prefix($0.network, clamping: $0.length))
+    }
+    for other in typed where !own.contains(other) {
+      throw RequestError(
+        "a subnet of IPv6 follows from that of IPv4, and is not \(other)",
+        accepted:
+          "--ipv6 without such a --subnet, or \(own.map(\.description).joined(separator: " and "))")
+    }
+    network["subnets"] = .list(listed + own.map { .object(["subnet": .text("\($0)")]) })
+    network["ipv6_enabled"] = .flag(true)
+  }
+
+  private static func checkFeatures(of network: JSONValue) throws(RequestError) {
     guard network["routes"].elements.isEmpty else {
       throw RequestError(
         "Weft's networks have no route but the default one",
@@ -155,6 +181,11 @@ struct NetavarkNetwork {
         accepted: "a --subnet of that range, or none")
     }
   }
+}
+
+extension JSONValue {
+  /// What an element of a network's `subnets` names, if that is of IPv6.
+  fileprivate var ipv6Subnet: IPv6Prefix? { IPv6Prefix(self["subnet"].string ?? "") }
 }
 
 extension NetavarkNetwork.Subnet {

@@ -41,8 +41,15 @@ public struct ConnectionKey: BitwiseCopyable, Sendable, Equatable {
   public var local: SocketAddress { Self.end(addresses >> 32, ports >> 48) }
   /// The other end.
   public var remote: SocketAddress { Self.end(addresses, ports >> 32) }
-  /// The protocol's number in IPv4.
+  /// The protocol's number in IPv4, or an `IPv6Transport`.
   public var transport: UInt8 { UInt8(truncatingIfNeeded: ports >> 24) }
+  /// Whether it is one of IPv6; `ConnectionTable.shorten` says what its addresses are then.
+  public var isIPv6: Bool { IPv6Transport.includes(transport) }
+  /// The protocol's number, in either family.
+  public var protocolNumber: UInt8 {
+    transport == IPv6Transport.other
+      ? UInt8(truncatingIfNeeded: local.port) : IPv6Transport.number(of: transport)
+  }
   /// As the other end sees it.
   public var reversed: Self { Self(local: remote, remote: local, transport: transport) }
 
@@ -153,6 +160,21 @@ public struct RunningConnection: Sendable, Equatable {
   public let key: ConnectionKey
   /// Whether the station opened it.
   public let isOpenedHere: Bool
+  /// For IPv6 its addresses, of which the key says nothing.
+  public var ipv6: Addresses?
+
+  /// Those of both ends.
+  public struct Addresses: Sendable, Equatable {
+    /// The station's.
+    public let local: IPv6Address
+    /// The other one.
+    public let remote: IPv6Address
+
+    /// Pairs them.
+    public init(local: IPv6Address, remote: IPv6Address) {
+      (self.local, self.remote) = (local, remote)
+    }
+  }
 
   /// Describes one.
   public init(_ key: ConnectionKey, isOpenedHere: Bool) {

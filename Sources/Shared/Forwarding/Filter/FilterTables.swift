@@ -9,12 +9,15 @@ public import Inet
 ///
 /// - **The head**: the words of `Head`, then for each port the pair of places of its lists for
 ///   ingress and egress, and its container's MAC address; 0 for none.
-/// - **A list**: the pair of its classifiers' number and the decision for what is not IPv4; the
+/// - **A list**: the pair of its classifiers' number and the decision for what has no ends; the
 ///   place of each classifier. The first with a rule that matches decides. Lists share classifiers.
 /// - **A classifier** (Lakshman and Stiliadis, SIGCOMM 1998), with places from its own start: the
-///   pair of the numbers of address ranges and port ranges; a set's length; for each range in order
-///   the pair of its beginning and the place of the set of rules that match there, or 0 if none
-///   does; each rule's decision; the sets. A decision is 0, or the number of the rule that refuses.
+///   pair of the numbers of address ranges and port ranges; the pair of the place of its part for
+///   IPv6, and a set's length; for each range in order the pair of its beginning and the place of
+///   the set of rules that match there, or 0 if none does; each rule's decision; the sets. A
+///   decision is 0, or the number of the rule that refuses.
+/// - **Its part for IPv6**: the set of rules whose addresses of IPv4 stand for those of IPv6, too;
+///   the number of ranges of IPv6; for each in order two words of its beginning, and a set's place.
 /// - **Targets**, a hash table with linear probing: a key, and 1 or the place of a frontend, a
 ///   server or a gateway.
 /// - **A frontend**: the pair of its `Choice`, below its seconds of affinity from bit 8 on and
@@ -38,6 +41,10 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     case targets
     /// Their slots, less one.
     case targetMask
+    /// The first half of the cluster's prefix; 0 without one.
+    case prefixHigh
+    /// Its second half.
+    case prefixLow
     /// The first port.
     case ports
   }
@@ -71,6 +78,13 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   /// Whether there is any frontend or return path.
   public var hasFrontends: Bool { words[Head.targets.rawValue] != 0 }
+
+  /// Nil if containers have no addresses of IPv6; then that belongs to no connection.
+  public var prefix: ClusterPrefix? {
+    let base = IPv6Address(
+      high: words[Head.prefixHigh.rawValue], low: words[Head.prefixLow.rawValue])
+    return base.high == 0 ? nil : ClusterPrefix(of: base)
+  }
 
   /// Whether a port has rules.
   public func isFiltered(_ port: PortIndex) -> Bool { classifiers(of: port) != 0 }
@@ -135,10 +149,11 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   public func refusal(
     of key: ConnectionKey?, _ direction: FlowDirection, at port: PortIndex
   ) -> UInt16 {
-    let list = Int(classifiers(of: port) >> (direction == .ingress ? 32 : 0) & 0xFFFF_FFFF)
+    let list = list(of: port, direction)
     guard list != 0 else { return 0 }
     let (count, other) = pair(list)
     guard let key else { return UInt16(truncatingIfNeeded: other) }
+    if key.isIPv6 { return refusal(ofIPv6: key, with: nil, direction, at: port) }
     let opened = key.transport == 1 ? 0 : (direction == .egress ? key.remote : key.local).port
     let (address, service) = (Int(key.remote.address.bits), Int(key.transport) << 16 | Int(opened))
     for link in 0..<count {
@@ -157,6 +172,65 @@ public struct FilterTables: BitwiseCopyable, Sendable {
       }
     }
     return 0
+  }
+
+  @inline(__always)
+  private func list(of port: PortIndex, _ direction: FlowDirection) -> Int {
+    Int(classifiers(of: port) >> (direction == .ingress ? 32 : 0) & 0xFFFF_FFFF)
+  }
+
+  /// The same for IPv6; `peer` is the address of the other end, which else the key has to tell.
+  @inline(never)
+  public func refusal(
+    ofIPv6 key: ConnectionKey, with peer: IPv6Address?, _ direction: FlowDirection,
+    at port: PortIndex
+  ) -> UInt16 {
+    let list: Int = list(of: port, direction)
+    guard list != 0 else { return 0 }
+    let (count, other): (Int, Int) = pair(list)
+    guard let prefix, let peer = peer ?? connections.expand(key.remote.address, prefix) else {
+      return UInt16(truncatingIfNeeded: other)
+    }
+    let hasPorts: Bool = key.transport <= IPv6Transport.sctp
+    let opened: UInt16 = hasPorts ? (direction == .egress ? key.remote : key.local).port : 0
+    let service: Int = Int(key.protocolNumber) << 16 | Int(opened)
+    for link in 0..<count {
+      let start: Int = pair(list &+ 1 &+ link).1
+      let ((addressCount, portCount), (part, length)) = (pair(start), pair(start &+ 1))
+      let ports: Int = start &+ 2 &+ addressCount
+      let byPort: Int = set(for: service, from: ports, count: portCount)
+      guard byPort != 0 else { continue }
+      var byShort: Int = 0
+      if let short: IPv4Address = prefix.embedded(in: peer) {
+        byShort = set(for: Int(short.bits), from: start &+ 2, count: addressCount)
+      }
+      let byAddress: Int = set(for: peer, at: start &+ part &+ length)
+      for index in 0..<length {
+        var rules: UInt64 = byAddress == 0 ? 0 : words[start &+ byAddress &+ index]
+        if byShort != 0 {
+          rules |= words[start &+ byShort &+ index] & words[start &+ part &+ index]
+        }
+        rules &= words[start &+ byPort &+ index]
+        guard rules != 0 else { continue }
+        let rule: Int = index &* 64 &+ rules.trailingZeroBitCount
+        return UInt16(truncatingIfNeeded: words[ports &+ portCount &+ rule])
+      }
+    }
+    return 0
+  }
+
+  /// The place of the set for an address among the ranges whose number is at `start`.
+  private func set(for address: IPv6Address, at start: Int) -> Int {
+    var (place, count): (Int, Int) = (start &+ 1, pair(start).1)
+    while count > 1 {
+      let middle: Int = place &+ (count >> 1) &* 3
+      let high: UInt64 = words[middle]
+      if high < address.high || high == address.high && words[middle &+ 1] <= address.low {
+        place = middle
+      }
+      count &-= count >> 1
+    }
+    return pair(place &+ 2).1
   }
 
   // MARK: Frontends
@@ -276,7 +350,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     if Int(key.remote.address.bits) & mask == network { return key.remote.address }
     let list = place(of: Self.key(ofGateway: gateway))
     // Only these two can be given another port.
-    guard list != 0, key.transport == 6 || key.transport == 17 else { return nil }
+    guard list != 0, key.protocolNumber == 6 || key.protocolNumber == 17 else { return nil }
     for index in 0..<pair(list).1 {
       let address = pair(list &+ 1 &+ index).1
       if address & mask == network { return IPv4Address(bits: UInt32(truncatingIfNeeded: address)) }

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlAPI
+import Inet
+import Reports
+
+// Docker asks for a pool and an address of IPv6 after those of IPv4, and is told the ones that
+// stand for them. Nothing is kept.
+extension AddressDriver {
+  /// What Docker calls the one pool of IPv6.
+  static let ipv6Pool: String = "ipv6"
+
+  private func prefix() async throws(ServiceError) -> ClusterPrefix {
+    guard let prefix: ClusterPrefix = await service.allocation()?.ipv6Prefix else {
+      throw ServiceError(
+        .invalidRequest, "this weftd gives out no addresses of IPv6: launch it with --ipv6 first")
+    }
+    return prefix
+  }
+
+  /// The cluster's prefix, as the request does not say which subnet of IPv4 it belongs to.
+  func ipv6Pool(_ request: DockerRequest.Pool) async throws -> DockerAnswer.Pool {
+    let prefix: ClusterPrefix = try await prefix()
+    guard request.addressSpace != DockerAnswer.AddressSpaces.global else {
+      throw ServiceError(
+        .invalidRequest, "leave --ipv6 out for a swarm: its containers get IPv6 all the same")
+    }
+    var pool: String = "\(prefix)"
+    if let typed: String = request.pool, !typed.isEmpty {
+      guard let network = IPv6Prefix(typed), prefix.embedded(in: network) != nil else {
+        throw ServiceError(
+          .invalidRequest,
+          "addresses of IPv6 are in \(prefix), and not in '\(typed.prefix(64))': leave that"
+            + " --subnet out")
+      }
+      pool = "\(network.network)/\(network.length)"
+    }
+    return DockerAnswer.Pool(
+      PoolID: Self.ipv6Pool, Pool: pool, Data: ["com.docker.network.gateway": pool])
+  }
+
+  /// The one that stands for the address which the same endpoint has in one of the `networks`.
+  func ipv6Address(
+    _ request: DockerRequest.Address, among networks: [IPv4Prefix]
+  ) async throws -> DockerAnswer.Address {
+    let prefix: ClusterPrefix = try await prefix()
+    let typed: IPv6Address? = request.address.flatMap { IPv6Address($0) }
+    guard let mac: MACAddress = request.options?.mac.flatMap({ MACAddress($0) }) else {
+      // A gateway, which containers do not use, or an address that is left out.
+      return DockerAnswer.Address(Address: "\(typed ?? prefix.base)/96")
+    }
+    let holder: HolderReport? = await service.holders().first {
+      $0.holder == HolderReport.docker(mac)
+    }
+    guard let own: IPv4Prefix = holder?.addresses.last else {
+      throw ServiceError(.invalidRequest, "a network of Weft needs IPv4: leave --ipv4=false out")
+    }
+    let length: UInt8 = networks.first { $0.contains(own.address) }?.length ?? own.length
+    let address: IPv6Prefix = prefix.prefix(of: IPv4Prefix(own.address, clamping: length))
+    if let typed, typed != address.address {
+      throw ServiceError(
+        .invalidRequest,
+        "an address of IPv6 follows from that of IPv4, here \(address.address): choose by --ip, and"
+          + " leave --ip6 out")
+    }
+    return DockerAnswer.Address(Address: "\(address)")
+  }
+}

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+
+/// Compares the kernel's rules of one family with what is wanted, and remembers what spares the
+/// next look.
+struct RuleKeeper {
+  /// Entrances and servers up to which a table is cheap to write whole, and to read back at once.
+  private static let smallCount: Int = 256
+
+  /// The rules that the kernel has, and the digest of its table if that was read since.
+  private var written: (rules: FirewallRules, digest: Int?)?
+  /// The tables of others, and the generation of nftables in which they were read and ours was
+  /// right.
+  private var seen: (generation: UInt64, ruleset: Ruleset)?
+  /// What all flows of UDP are known to follow.
+  private var followed: StaleFlows.Translations?
+  /// Whether those are the translations of `written`.
+  private var isFollowed: Bool = false
+  private let isIPv6: Bool
+  /// Whether it was told last to have no rules.
+  private(set) var isClear: Bool = false
+  /// The generations of nftables before and after the last look, if only we wrote between them.
+  private(set) var ownGenerations: ClosedRange<UInt64>?
+
+  init(isIPv6: Bool) { self.isIPv6 = isIPv6 }
+
+  /// What the keeper of the other family has written is no reason to read anything anew.
+  mutating func overlook(_ generations: ClosedRange<UInt64>?) {
+    guard let generations, seen?.generation == generations.lowerBound else { return }
+    seen?.generation = generations.upperBound
+  }
+
+  mutating func enforce(_ rules: FirewallRules) -> FirewallFindings {
+    var findings = FirewallFindings()
+    (isClear, ownGenerations) = (rules.isEmpty, nil)
+    do throws(HostNetworkError) {
+      var rules = rules
+      var netlink = try NetlinkSocket()
+      let links = rules.isEmpty && rules.bridgesResolver == nil ? [] : try netlink.links()
+      rules.dockerBridges = FirewallRules.dockerBridges(among: links)
+      // Who publishes a port on all hosts cannot know whose clients that would take away.
+      let taken = rules.entrances.filter {
+        $0.yieldsToPrograms && Netfilter.isTaken(port: $0.key.port, isUDP: $0.key.transport == .udp)
+      }
+      if !taken.isEmpty { rules.entrances.removeAll(where: taken.contains) }
+      var generation = try Netfilter.generation()
+      if seen?.generation != generation {
+        seen = nil
+        findings.wasChanged = !verify()
+      }
+      let count: UInt64 = try write(rules)
+      // Our own transactions are no reason to read anything anew.
+      if count > 0, let start = generation, try Netfilter.generation() == start + count {
+        (generation, ownGenerations) = (start + count, start...start + count)
+      }
+      // A large table is read when it has come to rest.
+      if written?.digest == nil, count == 0 || Self.isSmall(rules), !verify() { generation = nil }
+      if !rules.isEmpty { try isIPv6 ? Self.forwardIPv6(links) : Self.forward() }
+      if !isFollowed { findings.obstacles = [moveFlows(to: rules, &netlink)].compactMap(\.self) }
+      // Any address that is in no network of the host's own leads to the default route.
+      let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.faraway))?.interface
+      findings.obstacles += try admit(OtherFirewalls(rules, uplink: uplink, isIPv6: isIPv6), in: generation)
+      findings.obstacles += taken.map {
+        "port \($0.key.port) is not published here, as a program has it; `ss -lntup` shows which"
+      }
+    } catch {
+      // A kernel without nftables has nothing to remove.
+      if !rules.isEmpty { findings.failure = error.description }
+    }
+    return findings
+  }
+
+  private static func isSmall(_ rules: FirewallRules) -> Bool {
+    rules.entrances.count + (rules.servers?.all.count ?? 0) <= smallCount
+  }
+
+  /// Whether the table is as it was written; if it is not, all is written anew.
+  private mutating func verify() -> Bool {
+    // While others write without a pause it cannot be read, and the next look tries again.
+    guard let (rules, digest) = written, !rules.isEmpty,
+      let found = try? TableSurvey(isIPv6: isIPv6)
+    else {
+      return true
+    }
+    guard digest.map({ $0 == found.digest }) ?? (found.entryCount == rules.entryCount) else {
+      (written, followed) = (nil, nil)
+      return false
+    }
+    written?.digest = found.digest
+    return true
+  }
+
+  /// Returns the number of transactions.
+  private mutating func write(_ rules: FirewallRules) throws(HostNetworkError) -> UInt64 {
+    let before: FirewallRules? = written?.rules
+    guard before != rules else { return 0 }
+    (written, isFollowed) = (nil, false)
+    var count: UInt64 = 0
+    // To remove the table takes no prefix.
+    let prefix: ClusterPrefix = rules.prefix ?? ClusterPrefix(of: .unspecified)
+    let wording = isIPv6 ? IPv6Wording(prefix, for: [before, rules].compactMap(\.self)) : nil
+    func run(_ change: TableChange) throws(HostNetworkError) {
+      for commands in change.transactions {
+        try Netfilter.run(wording?.translate(commands) ?? commands)
+        count += 1
+      }
+    }
+    do throws(HostNetworkError) {
+      if let before, !before.isEmpty, !rules.isEmpty {
+        try run(TableChange(from: before, to: rules))
+      } else if !Self.isSmall(rules) || rules.entrances.contains(where: { $0.affinity != nil }) {
+        try run(TableChange(from: try TableSurvey(isIPv6: isIPv6), to: rules))
+      } else if !rules.isEmpty || before?.isEmpty != true {
+        try run(TableChange(replacingBy: rules))
+      }
+    } catch {
+      // Somebody has changed the table just now, or left in it what cannot be taken apart.
+      followed = nil
+      try run(TableChange(replacingBy: rules))
+    }
+    written = (rules, nil)
+    return count
+  }
+
+  /// Has flows of UDP follow the rules; returns why they do not, and then the next look tries
+  /// again.
+  private mutating func moveFlows(
+    to rules: FirewallRules, _ netlink: inout NetlinkSocket
+  ) -> String? {
+    let wanted = StaleFlows.Translations(rules)
+    isFollowed = wanted == followed || followed == nil && rules.isEmpty
+    guard !isFollowed else { return nil }
+    do throws(HostNetworkError) {
+      var local = Set(try netlink.addresses(of: nil).map(\.prefix.address))
+      var shorten: TrackedFlow.Shortening?
+      if isIPv6 {
+        let own: Set<IPv6Address> = Set(try netlink.ipv6Addresses(of: nil).map(\.address))
+        shorten = StaleFlows.shortening(for: [followed, wanted].compactMap(\.self), own: own)
+        local = Set(rules.exposures.map(\.prefix.address) + [StaleFlows.ownOutside])
+      }
+      try TrackedFlow.delete(
+        shortening: shorten, where: StaleFlows(before: followed, now: wanted, local: local).contains
+      )
+      (followed, isFollowed) = (wanted, true)
+      return nil
+    } catch {
+      return "flows of UDP stay with targets that are gone: \(error); it takes a kernel with"
+        + " CONFIG_NF_CT_NETLINK"
+    }
+  }
+
+  /// Gives iptables our exceptions, or takes them out; returns what is in the way all the same.
+  ///
+  /// `generation` is from before this, so a look that writes here is followed by a full one.
+  private mutating func admit(
+    _ others: OtherFirewalls, in generation: UInt64?
+  ) throws(HostNetworkError) -> [String] {
+    var ruleset: Ruleset
+    if let seen { ruleset = seen.ruleset } else { ruleset = try Ruleset.nftables() }
+    let commands = others.commands(for: ruleset)
+    if !commands.isEmpty {
+      try Netfilter.run(commands.joined(separator: "\n"))
+      ruleset = try Ruleset.nftables()
+    }
+    seen = generation.map { ($0, ruleset) }
+    ruleset.tables += Ruleset.Table.legacy()
+    return others.obstacles(in: ruleset)
+  }
+
+  /// It stays on when the rules go, as others may have come to rely on it.
+  private static func forward() throws(HostNetworkError) {
+    let setting = KernelSetting("net/ipv4/ip_forward")
+    if try setting.value() == "0" { try setting.set("1") }
+  }
+
+  /// The same for IPv6.
+  ///
+  /// A host that forwards forgets its routers and hears no new ones, except by interfaces whose
+  /// `accept_ra` is 2; so those that hear routers now get that first.
+  private static func forwardIPv6(_ links: [Link]) throws(HostNetworkError) {
+    let setting: KernelSetting = KernelSetting("net/ipv6/conf/all/forwarding")
+    guard try setting.value() == "0" else { return }
+    for link in links where !link.isLoopback && !link.name.hasPrefix(FirewallRules.interface) {
+      let accepts: KernelSetting = KernelSetting("net/ipv6/conf/\(link.name)/accept_ra")
+      let forwards: KernelSetting = KernelSetting("net/ipv6/conf/\(link.name)/forwarding")
+      if try accepts.value() == "1", try forwards.value() == "0" { try accepts.set("2") }
+    }
+    try setting.set("1")
+  }
+}

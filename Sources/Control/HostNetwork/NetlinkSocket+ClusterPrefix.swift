@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import Glibc
+internal import Inet
+
+// The IPv6 side of an interface on the overlay. It follows from the IPv4 side, so nothing of it is
+// recorded, and it can be compared and mended at any time.
+extension NetlinkSocket {
+  /// Bytes of a packet that IPv6 needs every link to carry (RFC 8200, section 5).
+  private static var mtuMin: Int { 1280 }
+
+  /// Has an interface of this namespace have the addresses that stand for `addresses`, and no other
+  /// such ones; returns those that are new.
+  ///
+  /// Without IPv6 in the kernel, or room for it, there are none.
+  @discardableResult
+  mutating func mirror(
+    _ addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
+  ) throws(HostNetworkError) -> [IPv6Prefix] {
+    guard link.mtu >= Self.mtuMin, try Self.enableIPv6(on: link.name) else { return [] }
+    let wanted: [IPv6Prefix] = addresses.map(prefix.prefix)
+    let present: [IPv6Prefix] = try overlayAddresses(of: link.index)
+    for one in present where !wanted.contains(one) {
+      // One of an earlier prefix has the same end.
+      let end: UInt32 = UInt32(truncatingIfNeeded: one.address.low)
+      guard
+        prefix.embedded(in: one.address) != nil
+          || addresses.contains(where: { $0.address.bits == end })
+      else { continue }
+      try change(one, on: link.index, isThere: false)
+    }
+    let missing: [IPv6Prefix] = wanted.filter { !present.contains($0) }
+    for one in missing { try change(one, on: link.index, isThere: true) }
+    return missing
+  }
+
+  /// Has an interface lead everywhere through the router that has an address of IPv4.
+  mutating func mirror(
+    gateway: IPv4Address, of addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
+  ) throws(HostNetworkError) {
+    guard try !overlayAddresses(of: link.index).isEmpty else { return }
+    var header: rtmsg = rtmsg()
+    header.rtm_family = UInt8(AF_INET6)
+    header.rtm_table = UInt8(RT_TABLE_MAIN.rawValue)
+    header.rtm_protocol = UInt8(RTPROT_STATIC)
+    header.rtm_type = UInt8(RTN_UNICAST)
+    if !addresses.contains(where: { $0.contains(gateway) }) {
+      header.rtm_flags = UInt32(RTNH_F_ONLINK)
+    }
+    var message = NetlinkMessage(
+      type: RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE, header: header)
+    message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: link.index.rawValue))
+    message.append(Int(RTA_GATEWAY.rawValue), bytes: prefix.address(of: gateway).bytes)
+    // Behind the routes that are there; with one of the same metric it would share the traffic.
+    message.append(Int(RTA_PRIORITY.rawValue), 1024 + UInt32(bitPattern: link.index.rawValue))
+    try request(message, call: "RTM_NEWROUTE", subject: "::/0")
+  }
+
+  /// False if the kernel has no IPv6.
+  ///
+  /// Nobody else has an address whose IPv4 address was found free, so there is no wait for
+  /// duplicates; neighbours that move are noticed as soon as by ARP.
+  private static func enableIPv6(on name: String) throws(HostNetworkError) -> Bool {
+    let settings: [(String, String)] = [
+      ("conf/\(name)/accept_dad", "0"), ("conf/\(name)/accept_ra", "0"),
+      ("conf/\(name)/accept_redirects", "0"), ("conf/\(name)/keep_addr_on_down", "1"),
+      ("neigh/\(name)/base_reachable_time_ms", "5000"),
+      ("neigh/\(name)/delay_first_probe_time", "2"), ("neigh/\(name)/ucast_solicit", "1"),
+      ("conf/\(name)/disable_ipv6", "0"),
+    ]
+    for (path, value) in settings {
+      guard try KernelSetting("net/ipv6/\(path)").set(value) else { return false }
+    }
+    return true
+  }
+
+  /// The addresses of IPv6 whose subnets are as small as those of IPv4.
+  private mutating func overlayAddresses(
+    of interface: InterfaceIndex
+  ) throws(HostNetworkError) -> [IPv6Prefix] {
+    try ipv6Addresses(of: interface).filter { $0.length >= 96 }
+  }
+
+  /// The addresses of IPv6 of an interface, or of all.
+  mutating func ipv6Addresses(
+    of interface: InterfaceIndex?
+  ) throws(HostNetworkError) -> [IPv6Prefix] {
+    let call: String = "RTM_GETADDR"
+    var header: ifaddrmsg = ifaddrmsg()
+    header.ifa_family = UInt8(AF_INET6)
+    header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
+    return try dump(NetlinkMessage(type: RTM_GETADDR, header: header), call: call) {
+      (reply) throws(HostNetworkError) -> IPv6Prefix? in
+      guard let found = reply.header(ifaddrmsg.self), found.ifa_family == header.ifa_family,
+        interface == nil || found.ifa_index == header.ifa_index,
+        let bytes = try reply.attributes(after: ifaddrmsg.self, call: call)[type: IFA_ADDRESS]
+      else { return nil }
+      return IPv6Address(bytes: bytes.payload).map { IPv6Prefix($0, clamping: found.ifa_prefixlen) }
+    }
+  }
+
+  private mutating func change(
+    _ address: IPv6Prefix, on interface: InterfaceIndex, isThere: Bool
+  ) throws(HostNetworkError) {
+    var header: ifaddrmsg = ifaddrmsg()
+    header.ifa_family = UInt8(AF_INET6)
+    header.ifa_prefixlen = address.length
+    header.ifa_flags = isThere ? UInt8(IFA_F_NODAD) : 0
+    header.ifa_index = UInt32(bitPattern: interface.rawValue)
+    var message = NetlinkMessage(
+      type: isThere ? RTM_NEWADDR : RTM_DELADDR, flags: isThere ? NLM_F_CREATE | NLM_F_EXCL : 0,
+      header: header)
+    message.append(IFA_ADDRESS, bytes: address.address.bytes)
+    do {
+      try request(
+        message, call: isThere ? "RTM_NEWADDR" : "RTM_DELADDR", subject: address.description)
+    } catch .system(let error) where error.errno == EEXIST || error.errno == EADDRNOTAVAIL {}
+  }
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Wire
+
+// What IPv6 needs before it can be tracked as IPv4 is: 32 bits for each address
+// (`ConnectionTable.shorten`), and neighbour discovery in the place of ARP.
+extension Conntrack {
+  /// As `pass`.
+  @inline(never)
+  func passIPv6(_ frame: Frame, _ memory: inout FrameMemory, isFlooded: Bool) -> Verdict? {
+    let start: Int = EthernetHeader.length
+    guard let prefix: ClusterPrefix = tables.prefix,
+      let packet: IPv6Chain = IPv6Chain(memory.bytes(of: frame), at: start)
+    else { return judgeAlone(nil) }
+    if let message: NeighbourMessage = NeighbourMessage(packet, in: memory.bytes(of: frame)) {
+      return direction == .egress ? answer(message, in: packet, frame, prefix, &memory) : nil
+    }
+    guard var ends = ends(of: packet, in: memory.bytes(of: frame), at: start, prefix) else {
+      return judgeAlone(nil)
+    }
+    let codepoint: UInt8 = UInt8(memory.bytes(of: frame).loadUInt16(at: start) >> 6 & 63)
+    let key: ConnectionKey = key(from: ends.source, to: ends.destination, ends.transport)
+    let isPeerKnown: Bool = key.remote.address != ConnectionTable.unknown
+    if !ends.isLater, !isPeerKnown || key.local.address == ConnectionTable.unknown {
+      if ends.isError, let about = translateError(frame, &memory) { return turn(about) }
+      // It has no entry, and what is refused is to cost no alias either.
+      let receiver: MACAddress = memory.bytes(of: frame).loadMACAddress(at: 0)
+      let isAlone: Bool = receiver.isMulticast || ends.isICMP && key.ports >> 32 == 0
+      let target: Int = direction == .egress && !isAlone ? tables.target(of: key) : 0
+      let peer: IPv6Address = direction == .egress ? packet.destination : packet.source
+      let rule: UInt16 =
+        target > 1 ? 0 : tables.refusal(ofIPv6: key, with: peer, direction, at: port)
+      if rule != 0 {
+        if !isAlone { _ = refuse(key, direction, by: rule) }
+        return .refuse(by: rule)
+      }
+      let asksReturn: Bool = direction == .ingress && codepoint == FilterTables.returnCodepoint
+      guard !isAlone || ends.hasMore, tables.isFiltered(port) || asksReturn || target != 0 else {
+        return receiver == FilterTables.frontendMAC ? .drop(.noReplica) : nil
+      }
+      guard enterAliases(of: packet, prefix),
+        let known = self.ends(of: packet, in: memory.bytes(of: frame), at: start, prefix)
+      else { return .drop(.connectionTableFull) }
+      ends = known
+    }
+    return pass(frame, ends, codepoint: codepoint, &memory, isFlooded: isFlooded)
+  }
+
+  /// The ends of a packet in a frame, of the version that its EtherType says.
+  func ends(in bytes: Span<UInt8>, at start: Int, isQuoted: Bool = false) -> FlowEnds? {
+    guard bytes.loadUInt16(at: 12) == 0x86DD else {
+      return FlowEnds(bytes, at: start, isQuoted: isQuoted)
+    }
+    guard let prefix: ClusterPrefix = tables.prefix,
+      let packet: IPv6Chain = IPv6Chain(bytes, at: start)
+    else { return nil }
+    return ends(of: packet, in: bytes, at: start, prefix, isQuoted: isQuoted)
+  }
+
+  private func ends(
+    of packet: IPv6Chain, in bytes: Span<UInt8>, at start: Int, _ prefix: ClusterPrefix,
+    isQuoted: Bool = false
+  ) -> FlowEnds? {
+    let source: IPv4Address = connections.shorten(packet.source, prefix)
+    let destination: IPv4Address = connections.shorten(packet.destination, prefix)
+    return FlowEnds(packet, in: bytes, at: start, as: (source, destination), isQuoted: isQuoted)
+  }
+
+  /// False if the share of who sends it is used up.
+  private func enterAliases(of packet: IPv6Chain, _ prefix: ClusterPrefix) -> Bool {
+    let opener: IPv4Address =
+      prefix.embedded(in: packet.source) ?? ConnectionTable.opener(at: packet.source)
+    let holder: ConnectionShares.Holder =
+      direction == .egress
+      ? .init(openedAt: port) : .init(acceptedAt: port, from: opener, seed: connections.seed)
+    return connections.shares.hasRoom(for: holder)
+      && connections.shorten(packet.source, prefix, for: holder) != nil
+      && connections.shorten(packet.destination, prefix, for: holder) != nil
+  }
+
+  /// Who the other end of a key counts as in the shares.
+  @inline(never)
+  func opener(of key: ConnectionKey) -> IPv4Address {
+    guard key.remote.address.bits >= ConnectionTable.aliasBase, let end = expand(key.remote) else {
+      return key.remote.address
+    }
+    return ConnectionTable.opener(at: end.address)
+  }
+
+  /// What an end of a key stands for; nil if its alias is gone.
+  func expand(_ end: SocketAddress) -> (address: IPv6Address, port: UInt16)? {
+    guard let prefix: ClusterPrefix = tables.prefix,
+      let address: IPv6Address = connections.expand(end.address, prefix)
+    else { return nil }
+    return (address, end.port)
+  }
+
+  /// Turns a solicitation of a frontend's address into its answer (RFC 4861, section 7.2.4).
+  private func answer(
+    _ message: NeighbourMessage, in packet: IPv6Chain, _ frame: Frame, _ prefix: ClusterPrefix,
+    _ memory: inout FrameMemory
+  ) -> Verdict? {
+    guard message.isSolicitation, packet.source != .unspecified,
+      let sought: IPv4Address = prefix.embedded(in: message.target),
+      tables.target(SocketAddress(sought, port: 0), transport: 0) != 0
+    else { return nil }
+    let asker: MACAddress = memory.bytes(of: frame).loadMACAddress(at: 6)
+    var bytes = memory.mutableBytes(at: frame.address, length: Int(frame.headLength))
+    NeighbourMessage.advertise(
+      message.target, at: FilterTables.frontendMAC, to: (packet.source, asker), into: &bytes)
+    return .forward(Location(port))
+  }
+}

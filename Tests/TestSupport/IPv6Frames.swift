@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+/// The cluster's prefix in tests, fd00:1:2:3:4:5::/96.
+public let testPrefix = ClusterPrefix(
+  of: IPv6Address(high: 0xFD00_0001_0002_0003, low: 0x4_0005 << 32))
+/// Where machines outside are in tests, 2001:db8::/96.
+public let outsidePrefix = ClusterPrefix(of: IPv6Address(high: 0x2001_0DB8 << 32, low: 0))
+
+/// The address of IPv6 of who has one of IPv4: those from 128.0.0.0 on are outside.
+public func inIPv6(_ address: IPv4Address) -> IPv6Address {
+  (address.bits >> 31 == 0 ? testPrefix : outsidePrefix).address(of: address)
+}
+
+/// A frame of IPv4 that is no fragment as one of IPv6 (RFC 7915), with right checksums.
+///
+/// `headers` are put before its payload: each one's number, and its bytes behind the first.
+public func inIPv6(_ frame: [UInt8], behind headers: [(UInt8, [UInt8])] = []) -> [UInt8] {
+  let addresses = [26, 30].flatMap { place in
+    inIPv6(IPv4Address(bits: frame[place..<place + 4].reduce(0) { $0 << 8 | UInt32($1) })).bytes
+  }
+  var payload = Array(frame[(14 + Int(frame[14] & 15) * 4)...])
+  let transport: UInt8 = frame[23] == 1 ? 58 : frame[23]
+  if transport == 58 { payload[0] = [8: 128, 0: 129, 3: 1][payload[0]] ?? payload[0] }
+  if let place = [6: 16, 17: 6, 58: 2][transport] {
+    payload.replaceSubrange(place..<place + 2, with: [0, 0])
+    let sum = internetChecksum(
+      addresses + octets(UInt16(payload.count)) + [0, transport] + payload)
+    payload.replaceSubrange(place..<place + 2, with: octets(sum == 0 ? UInt16.max : sum))
+  }
+  let numbers = headers.map(\.0) + [transport]
+  payload = zip(numbers.dropFirst(), headers).flatMap { [$0] + $1.1 } + payload
+  let start: [UInt8] = [0x86, 0xDD, 0x60 | frame[15] >> 4, frame[15] << 4, 0, 0]
+  let rest: [UInt8] = octets(UInt16(payload.count)) + [numbers[0], 64] + addresses + payload
+  return Array(frame[..<12]) + start + rest
+}
+
+extension FrameBuilder {
+  /// A message of ICMPv6; `body` follows its checksum.
+  public func icmpv6(type: UInt8, code: UInt8 = 0, _ body: [UInt8]) -> [UInt8] {
+    inIPv6(ipv4(protocolNumber: 58, payload: [type, code, 0, 0] + body))
+  }
+
+  /// A solicitation (135) or advertisement (136) of a neighbour, which names a hardware address.
+  public func neighbour(
+    _ type: UInt8, of target: IPv4Address, at mac: MACAddress? = nil, flags: UInt8 = 0
+  ) -> [UInt8] {
+    let option: [UInt8] = [type - 134, 1] + octets((mac ?? sourceMAC).bits, 6)
+    var frame = icmpv6(type: type, [flags, 0, 0, 0] + inIPv6(target).bytes + option)
+    frame[21] = 255
+    return frame
+  }
+
+  /// A frame of IPv6 with the link-local address of `sourceMAC` as its source.
+  public func fromLinkLocal(_ frame: [UInt8]) -> [UInt8] {
+    let mac = octets(sourceMAC.bits, 6)
+    let own: [UInt8] =
+      octets(0xFE80 << 48, 8) + [mac[0] ^ 2, mac[1], mac[2], 0xFF, 0xFE] + mac[3...]
+    return Array(frame[..<22]) + own + frame[38...]
+  }
+}
