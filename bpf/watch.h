@@ -72,6 +72,23 @@ __attribute__((noinline)) int count_flow(__u32 slot) {
   return 0;
 }
 
+/// Gives the frame of IPv6 that is seen the receiver that 32 bits of a key stand for.
+__attribute__((noinline)) int note_receiver(__u32 address, __u32 ports) {
+  struct watch_state* state = find(&watch_states, 0);
+  struct cprograms_tracking* terms = find(&tracking, 0);
+  if (!state || !terms)
+    return 0;
+  struct cwatch_sighting* seen = &state->seen;
+  struct cprograms_connection* alias = find(&connections_1, address - ALIAS_BASE);
+  __u64 high = alias ? alias->translation : terms->prefix.high;
+  __u64 low = alias ? alias->addresses : terms->prefix.low | address;
+  seen->service_prefix = seen->destination_prefix;
+  seen->destination_prefix = (struct cwatch_prefix){{high >> 32, high, low >> 32}};
+  seen->source = seen->source >> 16 << 16 | ports >> 16;
+  seen->destination = cwatch_end(&seen->destination_prefix, low) | (ports & 0xffff);
+  return 0;
+}
+
 /// Notes a frame without outer headers, with the ends of `struct flow` if it is translated to such.
 __attribute__((noinline)) int note_flow(struct __sk_buff* buffer, __u32 is_translated,
                                         __u64 addresses, __u32 ports) {
@@ -83,8 +100,12 @@ __attribute__((noinline)) int note_flow(struct __sk_buff* buffer, __u32 is_trans
   seen->service = 0;
   if (is_translated) {
     __u64 asked = seen->destination;
-    seen->source = addresses >> 32 << 16 | ports >> 16;
-    seen->destination = (addresses & 0xffffffff) << 16 | (ports & 0xffff);
+    if (asked >> 48) {
+      note_receiver(addresses, ports);
+    } else {
+      seen->source = addresses >> 32 << 16 | ports >> 16;
+      seen->destination = (addresses & 0xffffffff) << 16 | (ports & 0xffff);
+    }
     seen->service = asked == seen->destination ? 0 : asked;
   }
   int slot = locate_flow();

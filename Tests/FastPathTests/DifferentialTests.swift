@@ -50,9 +50,10 @@ extension LoadedPrograms {
       }
     }
 
-    @Test func kernelCapturesAndCountsWhatItCarriesAsAWorkerDoes() throws {
-      try FastPathBench.run { bench in
-        var (traffic, comparison) = (Traffic(seed: 9), try Comparison(bench))
+    @Test(arguments: [false, true])
+    func kernelCapturesAndCountsWhatItCarriesAsAWorkerDoes(inIPv6: Bool) throws {
+      try FastPathBench.run(prefix: inIPv6 ? testPrefix : nil) { bench in
+        var (traffic, comparison) = (Traffic(seed: 9, hasPrefix: inIPv6), try Comparison(bench))
         // not ip or len + ip[9] > 70
         let program: [[UInt64]] = [
           [40, 0, 0, 12], [21, 0, 5, 2048], [48, 0, 0, 23], [7, 0, 0, 0], [128, 0, 0, 0],
@@ -76,7 +77,9 @@ extension LoadedPrograms {
             let flows = watch.flows?.sweep(at: 0, isLast: true) ?? []
             return (
               frames.map { "\($0.frame.location) \($0.frame.isLeaving) \($0.bytes)" },
-              flows.map { "\($0.client) \($0.server) \($0.service as Any) \($0.progress)" }
+              flows.map {
+                "\($0.client) \($0.server) \($0.service as Any) \($0.ipv6Service as Any) \($0.progress)"
+              }
             )
           }
           guard comparison.carriedCount > before else {

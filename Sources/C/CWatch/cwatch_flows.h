@@ -18,7 +18,7 @@ enum {
   CWATCH_RETIRED = 1,
 };
 
-enum { CWATCH_ICMP = 1, CWATCH_TCP = 6, CWATCH_UDP = 17, CWATCH_SCTP = 132 };
+enum { CWATCH_ICMP = 1, CWATCH_TCP = 6, CWATCH_UDP = 17, CWATCH_ICMPV6 = 58, CWATCH_SCTP = 132 };
 enum { CWATCH_FIN = 1, CWATCH_SYN = 2, CWATCH_RST = 4, CWATCH_ACK = 16 };
 
 /// A flow is known by its tag, a keyed hash of its ends. So one word claims a slot, and a frame can
@@ -39,23 +39,63 @@ struct cwatch_head {
   __u32 held[CWATCH_HOLDER_COUNT];
 };
 
-_Static_assert(sizeof(struct cwatch_flow) == 128, "two cache lines");
+_Static_assert(sizeof(struct cwatch_flow) == 192, "two cache lines, and one for IPv6");
 _Static_assert(sizeof(struct cwatch_head) <= sizeof(struct cwatch_bucket), "it fits its place");
 
 #define CWATCH_INLINE static inline __attribute__((always_inline))
 
-/// Reads the ends of the frame at `start`; 0 if it is of no connection of IPv4.
+/// An end of IPv6, without its port.
+CWATCH_INLINE __u64 cwatch_end(const struct cwatch_prefix* prefix, __u32 last) {
+  __u32 hash =
+      ((prefix->words[0] * 0x9e3779b1 ^ prefix->words[1]) * 0x9e3779b1 ^ prefix->words[2]) *
+      0x9e3779b1;
+  return (__u64)(hash >> 16 | 1) << 48 | (__u64)last << 16;
+}
+
+/// Reads the address of IPv6 at a place; returns its end, or 0 if the frame is too short.
+CWATCH_INLINE __u64 cwatch_read_end(cwatch_frame* frame, __u32 place,
+                                    struct cwatch_prefix* prefix) {
+  __u32 words[4];
+  if (cwatch_load(frame, place, words, sizeof words))
+    return 0;
+  for (int index = 0; index < 3; index++)
+    prefix->words[index] = __builtin_bswap32(words[index]);
+  return cwatch_end(prefix, __builtin_bswap32(words[3]));
+}
+
+/// Reads the ends of the frame at `start`; 0 if it is of no connection. Of the extension headers of
+/// IPv6 it follows that of a first fragment.
 CWATCH_INLINE int cwatch_read(cwatch_frame* frame, __u32 start, struct cwatch_sighting* seen) {
   // From the EtherType on.
   __u16 ip[11], next[7];
-  if (cwatch_load(frame, start + 12, ip, sizeof ip) || ip[0] != __builtin_bswap16(0x0800))
+  if (cwatch_load(frame, start + 12, ip, sizeof ip))
     return 0;
-  __u32 header = (__builtin_bswap16(ip[1]) >> 8 & 15) * 4;
-  if (header < 20 || ip[4] & __builtin_bswap16(0x1fff))
+  __u32 header, length;
+  if (ip[0] == __builtin_bswap16(0x0800)) {
+    header = (__builtin_bswap16(ip[1]) >> 8 & 15) * 4;
+    length = __builtin_bswap16(ip[2]);
+    if (header < 20 || ip[4] & __builtin_bswap16(0x1fff))
+      return 0;
+    seen->protocol = __builtin_bswap16(ip[5]);
+    seen->source = (__u64)__builtin_bswap32(ip[7] | (__u32)ip[8] << 16) << 16;
+    seen->destination = (__u64)__builtin_bswap32(ip[9] | (__u32)ip[10] << 16) << 16;
+  } else if (ip[0] == __builtin_bswap16(0x86dd)) {
+    header = 40;
+    length = header + __builtin_bswap16(ip[3]);
+    seen->protocol = __builtin_bswap16(ip[4]) >> 8;
+    if (seen->protocol == 44) {
+      if (cwatch_load(frame, start + 54, next, 4) || __builtin_bswap16(next[1]) >> 3)
+        return 0;
+      seen->protocol = __builtin_bswap16(next[0]) >> 8;
+      header += 8;
+    }
+    seen->source = cwatch_read_end(frame, start + 22, &seen->source_prefix);
+    seen->destination = cwatch_read_end(frame, start + 38, &seen->destination_prefix);
+    if (!seen->destination || !seen->protocol || seen->protocol == 43 || seen->protocol == 60)
+      return 0;
+  } else {
     return 0;
-  seen->protocol = __builtin_bswap16(ip[5]);
-  seen->source = (__u64)__builtin_bswap32(ip[7] | (__u32)ip[8] << 16) << 16;
-  seen->destination = (__u64)__builtin_bswap32(ip[9] | (__u32)ip[10] << 16) << 16;
+  }
   seen->flags = 0;
   seen->has_data = 1;
   start += 14 + header;
@@ -64,11 +104,15 @@ CWATCH_INLINE int cwatch_read(cwatch_frame* frame, __u32 start, struct cwatch_si
       return 0;
     seen->sequence = next[2] | (__u32)next[3] << 16;
     seen->flags = __builtin_bswap16(next[6]);
-    seen->has_data = __builtin_bswap16(ip[2]) > header + (__builtin_bswap16(next[6]) >> 12) * 4;
-  } else if (seen->protocol == CWATCH_ICMP) {
-    if (cwatch_load(frame, start, next, 8) || __builtin_bswap16(next[0]) & ~0x0800)
+    seen->has_data = length > header + (__builtin_bswap16(next[6]) >> 12) * 4;
+  } else if (seen->protocol == CWATCH_ICMP || seen->protocol == CWATCH_ICMPV6) {
+    if (cwatch_load(frame, start, next, 8))
       return 0;
-    seen->flags = next[0] ? CWATCH_SYN : CWATCH_SYN | CWATCH_ACK;
+    __u32 kind = __builtin_bswap16(next[0]), is_old = seen->protocol == CWATCH_ICMP;
+    int asks = kind == (is_old ? 0x0800 : 0x8000);
+    if (!asks && kind != (is_old ? 0 : 0x8100))
+      return 0;
+    seen->flags = asks ? CWATCH_SYN : CWATCH_SYN | CWATCH_ACK;
     next[0] = next[1] = next[2];
   } else if (seen->protocol != CWATCH_UDP && seen->protocol != CWATCH_SCTP) {
     return 1;
@@ -144,6 +188,10 @@ CWATCH_INLINE __u32 cwatch_enter(struct cwatch_head* head, struct cwatch_bucket*
     int side = seen->source > seen->destination;
     flow->ends[0] = side ? seen->destination : seen->source;
     flow->ends[1] = side ? seen->source : seen->destination;
+    if (seen->source >> 48) {
+      flow->prefixes[0] = side ? seen->destination_prefix : seen->source_prefix;
+      flow->prefixes[1] = side ? seen->source_prefix : seen->destination_prefix;
+    }
     flow->places[0] = flow->places[1] = CWATCH_NOWHERE;
     flow->sequence = seen->sequence;
     flow->holder = holder;
@@ -185,8 +233,10 @@ CWATCH_INLINE void cwatch_count(struct cwatch_flow* flow, const struct cwatch_si
     flow->places[side] = seen->from;
   if (flow->places[side ^ 1] == CWATCH_NOWHERE)
     flow->places[side ^ 1] = seen->to;
-  if (seen->service && !flow->service && flow->client == side)
+  if (seen->service && !flow->service && flow->client == side) {
+    flow->service_prefix = seen->service_prefix;
     flow->service = seen->service;
+  }
   __u32 marks = CWATCH_BY_WORKER << (seen->is_in_kernel & 1), flags = seen->flags;
   if (seen->drop) {
     __sync_fetch_and_add(&flow->dropped, seen->frames);

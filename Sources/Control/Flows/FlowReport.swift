@@ -40,8 +40,10 @@ package struct FlowReport: Codable, Equatable, Sendable {
       case other
     }
 
-    /// Its address on the overlay.
+    /// Its address on the overlay; 0.0.0.0 if it has one of IPv6 alone.
     package var address: IPv4Address
+    /// The one that the connection has, if that is of IPv6.
+    package var ipv6: IPv6Address?
     /// What sort of thing it is.
     package var kind: Kind = .other
     /// What people call it; a pod as `namespace/name`.
@@ -61,7 +63,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
     package init(address: IPv4Address) { self.address = address }
 
     /// Its name, or else its address.
-    package var title: String { name ?? "\(address)" }
+    package var title: String { name ?? ipv6?.description ?? "\(address)" }
   }
 
   /// The service that the client has asked for.
@@ -70,6 +72,8 @@ package struct FlowReport: Codable, Equatable, Sendable {
     package var name: String?
     /// Its address.
     package var address: IPv4Address
+    /// As that of a `Party`.
+    package var ipv6: IPv6Address?
     /// Its port.
     package var port: UInt16
 
@@ -102,7 +106,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
   package var ended: Bool?
   /// How many it stands for; nil except in a summary.
   package var connections: UInt64?
-  /// `tcp`, `udp`, `sctp`, `icmp`, or the number of another protocol.
+  /// `tcp`, `udp`, `sctp`, `icmp`, `icmpv6`, or the number of another protocol.
   package var transport: String
   /// Who opened it.
   package var client: Party
@@ -146,6 +150,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
     case 1: "icmp"
     case 6: "tcp"
     case 17: "udp"
+    case 58: "icmpv6"
     case 132: "sctp"
     default: String(number)
     }

@@ -34,8 +34,10 @@ package struct FlowText {
   private func cells(_ flow: FlowReport) -> [String] {
     var (server, port): (String, String) = (title(flow.server), flow.transport)
     if let number = flow.serverPort { port = "\(number)/\(flow.transport)" }
+    if flow.server.ipv6 != nil, flow.serverPort != nil { port += "6" }
     if let service = flow.service {
-      server = "\(service.name ?? "\(service.address)"):\(service.port) > \(server)"
+      let address: String = service.ipv6.map { "[\($0)]" } ?? "\(service.address)"
+      server = "\(service.name ?? address):\(service.port) > \(server)"
     }
     let first: String =
       flow.connections.map { String($0) } ?? String(flow.time.dropFirst(11).prefix(12))

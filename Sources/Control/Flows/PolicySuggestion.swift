@@ -100,7 +100,12 @@ package struct PolicySuggestion {
     let own: Group = group(of: subject)
     rules[own] = rules[own] ?? [:]
     guard let peer else { return }
-    rules[own, default: [:]][direction, default: [:]][group(of: peer), default: []].insert(port)
+    var other: Group = group(of: peer)
+    if other.namespace == nil, let ipv6: IPv6Address = peer.ipv6 {
+      other = Group(
+        title: other.title, namespace: nil, selector: "\"\(ipv6)/128\"", home: other.home)
+    }
+    rules[own, default: [:]][direction, default: [:]][other, default: []].insert(port)
   }
 
   private func group(of party: FlowReport.Party) -> Group {
@@ -177,7 +182,7 @@ package struct PolicySuggestion {
 
   /// Whose an address is.
   private static func remark(_ peer: Group) -> String {
-    peer.namespace != nil || peer.selector.hasPrefix(peer.title)
+    peer.namespace != nil || peer.selector.trimmingPrefix("\"").hasPrefix(peer.title)
       ? "" : "  # \(Terminal.line(peer.title))"
   }
 

@@ -28,6 +28,8 @@ struct FlowInterpreter {
     let server: SocketAddress
     let transport: UInt8
     let service: SocketAddress?
+    /// Those of client, server and service, for IPv6.
+    let ipv6: [IPv6Address?]?
   }
 
   /// Answers of each sort that are kept.
@@ -45,18 +47,23 @@ struct FlowInterpreter {
   mutating func kind(of flow: Flow) -> FlowKind {
     let hasPorts: Bool = flow.hasPorts
     let server: SocketAddress = SocketAddress(
-      flow.server.address.address, port: hasPorts ? flow.server.address.port : 0)
+      address(of: flow.server), port: hasPorts ? flow.server.address.port : 0)
     let key: Key = Key(
-      client: flow.client.address.address, server: server, transport: flow.transport,
-      service: flow.service)
+      client: address(of: flow.client), server: server, transport: flow.transport,
+      service: flow.service,
+      ipv6: flow.server.ipv6.map { [flow.client.ipv6, $0, flow.ipv6Service] })
     if let known = kinds[key] { return known }
     var report: FlowReport = FlowReport(
       FlowReport.transport(flow.transport), from: party(at: flow.client),
       to: party(at: flow.server), port: hasPorts ? server.port : nil)
     // What is refused or has no replica gets no other address.
-    if flow.service != nil || legend.service(at: server.address) != nil {
-      let asked: SocketAddress = flow.service ?? server
-      report.service = FlowReport.Service(name: legend.service(at: asked.address), at: asked)
+    var asked: SocketAddress = flow.service ?? server
+    let ipv6: IPv6Address? = flow.ipv6Service ?? flow.server.ipv6
+    if let ipv6 { asked.address = legend.embedded(in: ipv6) }
+    let name: String? = ipv6.map(legend.service) ?? legend.service(at: asked.address)
+    if flow.service != nil || name != nil {
+      report.service = FlowReport.Service(name: name, at: asked)
+      report.service?.ipv6 = ipv6
     }
     judge(&report, key)
     if kinds.count >= Self.keptCountMax { kinds = [:] }
@@ -65,9 +72,15 @@ struct FlowInterpreter {
     return kind
   }
 
+  private func address(of end: Flow.End) -> IPv4Address {
+    end.ipv6.map(legend.embedded) ?? end.address.address
+  }
+
   private mutating func judge(_ report: inout FlowReport, _ key: Key) {
+    let ipv6: (IPv6Address?, IPv6Address?) = (report.client.ipv6, report.server.ipv6)
     if inForce == nil { inForce = PolicyOracle(legend, hasReportOnly: false) }
-    let found = inForce?.verdict(from: key.client, to: key.server, transport: key.transport)
+    let found = inForce?.verdict(
+      from: key.client, to: key.server, transport: key.transport, ipv6: ipv6)
     let ends: [PolicyVerdict.End] = found.map { [$0.egress, $0.ingress] } ?? []
     // One that passes here may be refused on the other host.
     let refusal: PolicyVerdict.End? = ends.first { !$0.admits }
@@ -78,17 +91,19 @@ struct FlowInterpreter {
     }
     guard refusal == nil, legend.hasReportOnlyPolicies else { return }
     if reportOnly == nil { reportOnly = PolicyOracle(legend, hasReportOnly: true) }
-    let tried = reportOnly?.verdict(from: key.client, to: key.server, transport: key.transport)
+    let tried = reportOnly?.verdict(
+      from: key.client, to: key.server, transport: key.transport, ipv6: ipv6)
     guard let tried, !tried.admits else { return }
     report.verdict = .wouldRefuse
     report.rule = (tried.egress.admits ? tried.ingress : tried.egress).rule
   }
 
   private mutating func party(at end: Flow.End) -> FlowReport.Party {
-    let address: IPv4Address = end.address.address
+    let address: IPv4Address = address(of: end)
     if owners.count >= Self.keptCountMax { owners = [:] }
     var party: FlowReport.Party = owners[address] ?? legend.party(at: address)
     owners[address] = party
+    party.ipv6 = end.ipv6
     if party.host == nil, let location = end.location { party.host = legend.host(at: location) }
     return party
   }

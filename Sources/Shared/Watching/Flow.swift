@@ -35,6 +35,8 @@ public struct Flow: BitwiseCopyable, Sendable {
   public struct End: BitwiseCopyable, Sendable {
     /// As between the two containers; for an echo the port is its identifier.
     public let address: SocketAddress
+    /// Nil for IPv4; else `address` has its last 32 bits.
+    public let ipv6: IPv6Address?
     /// Nil if no frame came from it, and none went to it alone.
     public let location: Location?
     /// What it has sent, with what was dropped.
@@ -65,6 +67,8 @@ public struct Flow: BitwiseCopyable, Sendable {
   public let server: End
   /// What the client had asked for, if that is not the server.
   public let service: SocketAddress?
+  /// As `End.ipv6`.
+  public let ipv6Service: IPv6Address?
   /// The protocol's number.
   public let transport: UInt8
   /// When its first frame was seen, in nanoseconds of CLOCK_MONOTONIC.
@@ -85,15 +89,24 @@ public struct Flow: BitwiseCopyable, Sendable {
         IPv4Address(bits: UInt32(truncatingIfNeeded: end >> 16)),
         port: UInt16(truncatingIfNeeded: end))
     }
+    func ipv6(_ end: UInt64, _ prefix: cwatch_prefix) -> IPv6Address? {
+      guard end >> 48 != 0 else { return nil }
+      return IPv6Address(
+        high: UInt64(prefix.words.0) << 32 | UInt64(prefix.words.1),
+        low: UInt64(prefix.words.2) << 32 | end >> 16 & 0xFFFF_FFFF)
+    }
     func location(_ place: UInt32) -> Location? { place == .max ? nil : Location(bits: place) }
     let low: End = End(
-      address: address(flow.ends.0), location: location(flow.places.0), frames: flow.frames.0,
+      address: address(flow.ends.0), ipv6: ipv6(flow.ends.0, flow.prefixes.0),
+      location: location(flow.places.0), frames: flow.frames.0,
       bytes: flow.bytes.0, drop: Drop(word: flow.drops.0))
     let high: End = End(
-      address: address(flow.ends.1), location: location(flow.places.1), frames: flow.frames.1,
+      address: address(flow.ends.1), ipv6: ipv6(flow.ends.1, flow.prefixes.1),
+      location: location(flow.places.1), frames: flow.frames.1,
       bytes: flow.bytes.1, drop: Drop(word: flow.drops.1))
     (client, server) = flow.client == 0 ? (low, high) : (high, low)
     service = flow.service == 0 ? nil : address(flow.service)
+    ipv6Service = ipv6(flow.service, flow.service_prefix)
     (transport, marks, droppedCount) = (flow.protocol, flow.marks, flow.dropped)
     (started, active) = (flow.started, max(flow.started, flow.active))
     (self.slot, self.hasEnded) = (slot, hasEnded)

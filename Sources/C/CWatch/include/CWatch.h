@@ -27,7 +27,7 @@ int cwatch_table_descriptor(const struct cwatch_table* table);
 /// Connections of TCP, and frames of other protocols, that found no room.
 uint64_t cwatch_table_lost(const struct cwatch_table* table);
 
-/// Fills in what a frame's headers say; false if it is of no connection of IPv4.
+/// Fills in what a frame's headers say; false if it is of no connection.
 bool cwatch_sight(const uint8_t* bytes, size_t count, struct cwatch_sighting* seen);
 /// Counts a frame; from any thread.
 void cwatch_table_note(struct cwatch_table* table, struct cwatch_sighting* seen);

@@ -2,13 +2,19 @@
 //
 // What workers and tc programs write of connections and frames, and the daemon reads. A place is
 // `Location.bits`; an end is an address of IPv4 above 16 bits of port; a drop is 0, or one more
-// than a `DropReason` below the number of the rule, which begins at bit 8.
+// than a `DropReason` below the number of the rule, which begins at bit 8. An end of IPv6 has the
+// last 32 bits of its address there, and above them 16 that depend on the others and are not 0.
 #pragma once
 
 #include <linux/types.h>
 
 /// The place of a frame that is flooded or dropped before its receiver is known.
 #define CWATCH_NOWHERE 0xffffffffu
+
+/// The first 96 bits of an address of IPv6, in the machine's byte order.
+struct cwatch_prefix {
+  __u32 words[3];
+};
 
 /// What one frame, or GSO packet, tells of its connection.
 struct cwatch_sighting {
@@ -31,6 +37,8 @@ struct cwatch_sighting {
   __u8 flags;
   __u8 has_data;
   __u8 is_in_kernel;
+  /// Only of IPv6.
+  struct cwatch_prefix source_prefix, destination_prefix, service_prefix;
 };
 
 /// The bits of a flow's `marks`.
@@ -73,6 +81,9 @@ struct cwatch_flow {
   __u64 active;
   __u64 known_frames;
   __u64 unused;
+  /// Only of IPv6, and not the sweep's.
+  struct cwatch_prefix prefixes[2], service_prefix;
+  __u32 rest[7];
 };
 
 /// What precedes the bytes of a captured frame.

@@ -94,6 +94,17 @@ package struct Legend: Sendable {
     return named.pod ?? named.netns.map { ContainerNamespace.label($0) }
   }
 
+  /// The same for IPv6.
+  package func service(at address: IPv6Address) -> String? {
+    if let own: IPv4Address = view.prefix?.embedded(in: address) { return service(at: own) }
+    return view.kubernetes?.services.first { $0.ipv6?.clusterIP == address }?.name
+  }
+
+  /// The address of IPv4 of who has one of IPv6; 0.0.0.0 outside of the cluster's prefix.
+  package func embedded(in address: IPv6Address) -> IPv4Address {
+    view.prefix?.embedded(in: address) ?? IPv4Address(bits: 0)
+  }
+
   /// The other host that is at a location; nil for a port.
   package func host(at location: Location) -> String? {
     guard location.isEndpoint else { return nil }
@@ -162,8 +173,9 @@ package struct PolicyOracle {
 
   /// What the filters at both ends say.
   package mutating func verdict(
-    from client: IPv4Address, to server: SocketAddress, transport: UInt8
+    from client: IPv4Address, to server: SocketAddress, transport: UInt8,
+    ipv6: (client: IPv6Address?, server: IPv6Address?)
   ) -> PolicyVerdict {
-    evaluator.answer(from: client, to: server, transport: transport).verdict
+    evaluator.answer(from: client, to: server, transport: transport, typed: ipv6).verdict
   }
 }

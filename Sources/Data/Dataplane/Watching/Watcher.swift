@@ -86,6 +86,7 @@ struct Watcher: ~Copyable {
   mutating func noteTranslations(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
     for row in batch.rows where sightedRows & (1 << UInt64(row)) != 0 {
       let asked: UInt64 = sightings[row].destination
+      sightings[row].service_prefix = sightings[row].destination_prefix
       _ = WatchHandles.sight(memory.bytes(of: batch.frames[row]), &sightings[row])
       if sightings[row].destination != asked { sightings[row].service = asked }
     }
