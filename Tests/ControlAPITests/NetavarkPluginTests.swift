@@ -73,7 +73,7 @@ import Testing
         (#"{"options":{"isolated":"maybe"}}"#, "true or false"),
         (#"{"options":{"gateway":"224.0.0.1"}}"#, "one router"),
         (#"{"options":{"label.a b":"c"}}"#, "labels like"),
-        (#"{"subnets":[{"subnet":"fd00::/64"}]}"#, "subnet of IPv4"),
+        (#"{"subnets":[{"subnet":"fd00::/64"}]}"#, "no addresses of IPv6"),
         (#"{"subnets":[{"subnet":"192.168.0.0/24"}]}"#, "is not within"),
         (#"{"subnets":[{"subnet":"10.40.0.0/31"}]}"#, "fewer than 4"),
         (ranged("0.10", "0.20"), "--ip-range"), (ranged("1.1", "1.127"), "--ip-range"),

@@ -69,6 +69,33 @@ struct ClusterServicePlanTests {
     }
   }
 
+  @Test mutating func partInIPv6HasItsOwnAddressesEndpointsAndSources() {
+    var port = service.ports[0]
+    port.endpoints = [inIPv6(read("10.32.0.5")), read("2001:db8::1")].map {
+      var endpoint = ClusterService.Endpoint(read("0.0.0.0:82"))
+      endpoint.ipv6 = $0
+      return endpoint
+    }
+    var part = ClusterService.IPv6Part(clusterIP: read("fd00:96::1"), ports: [port])
+    (part.restricted, part.sources) = ([read("2001:db8:f::8")], [read("2001:db8::/64")])
+    service.ipv6 = part
+    let node = ClusterServicePlan.Node(replacesProxy: true, prefix: testPrefix)
+    var (plan, standIns) = (
+      ClusterServicePlan(service, on: node) { _ in MACAddress(bits: 2) }, StandIns()
+    )
+    plan.addIPv6(&standIns) { _ in MACAddress(bits: 2) }
+    // No pod is among the balancer's sources.
+    let frontends = plan.frontends.filter { $0.ipv6 != nil }.map { one in
+      ([one.address] + one.replicas.map(\.address)).map {
+        "\(one.ipv6?[$0.address] ?? inIPv6($0.address))"
+      }
+    }
+    #expect(frontends == [["fd00:96::1", "fd00:1:2:3:4:5:a20:5", "2001:db8::1"]])
+    #expect(
+      "\(plan.entrances.filter { $0.ipv6 != nil }.map(\.ipv6Sources))"
+        == "[[], [2001:db8::/64], []]")
+  }
+
   @Test mutating func sctpIsThePacketFiltersAlone() {
     service.ports[0].transport = .sctp
     #expect(plan().frontends.isEmpty)

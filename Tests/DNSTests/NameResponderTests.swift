@@ -27,6 +27,34 @@ import Testing
       answer.flags == [.response, .authoritative, .recursionDesired, .recursionAvailable])
   }
 
+  @Test func withAPrefixContainersHaveAddressesOfIPv6AndMachinesOutsideNone() throws {
+    var zone = Self.zone
+    zone.ipv6Prefix = testPrefix
+    var registry = NameRegistry(name: here, zone: zone, random: SeededGenerator(seed: 1))
+    let all = (1...60).map { address("10.32.0.\($0)") }
+    for one in all { try registry.add("web.weave.local", one, for: "container\(one)") }
+    for text in ["web", "far"] {
+      try registry.add("\(text).weave.local", address("192.0.2.9"), for: NameEntry.outsideContainer)
+    }
+    var asking = Asking(registry.table)
+    let whole = try asking.ask("web", .aaaa, over: .tcp)
+    #expect(whole.answers.compactMap { IPv6Address(bytes: $0.data) }.sorted() == all.map(inIPv6))
+    let cut = try asking.ask("web", .aaaa)
+    #expect(cut.flags.contains(.truncated) && Set(cut.answers.map(\.data)).count == 17)
+    let none = try asking.ask("far", .aaaa)
+    #expect(none.code == .noError && none.answers.isEmpty && none.authorities.count == 1)
+    func reverse(_ one: IPv6Address) -> String {
+      String(one.number, radix: 16, uppercase: true).reversed().map { "\($0)." }.joined()
+        + "IP6.arpa"
+    }
+    #expect(
+      try asking.ask(reverse(inIPv6(all[0])), .ptr).answers.map(\.data) == [
+        name("web.weave.local").wire
+      ])
+    #expect(try asking.ask(reverse(inIPv6(address("10.32.9.9"))), .ptr).code == .nameError)
+    #expect(asking.outcome(of: reverse(inIPv6(address("192.0.2.9"))), .ptr) == .forward(type: .ptr))
+  }
+
   @Test func subdomainsAreNamesAndWhatIsAboveThemExists() throws {
     var asking = try Self.asking()
     #expect(try asking.ask("web.shop.weave.local").addresses == [address("10.32.0.2")])

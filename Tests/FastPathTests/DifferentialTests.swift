@@ -77,9 +77,8 @@ extension LoadedPrograms {
             let flows = watch.flows?.sweep(at: 0, isLast: true) ?? []
             return (
               frames.map { "\($0.frame.location) \($0.frame.isLeaving) \($0.bytes)" },
-              flows.map {
-                "\($0.client) \($0.server) \($0.service as Any) \($0.ipv6Service as Any) \($0.progress)"
-              }
+              flows.map { "\($0.client) \($0.server) \($0.service as Any) \($0.progress)" }
+                + flows.map { "\($0.ipv6Service as Any)" }
             )
           }
           guard comparison.carriedCount > before else {

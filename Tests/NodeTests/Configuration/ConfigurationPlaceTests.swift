@@ -155,6 +155,7 @@ private let changedFiles = [
   ("ipam.host_count", "host_count = 5", "host_count = 6"),
   ("ipam.seed", "02:00:00:00:00:0b", "02:00:00:00:00:0c"),
   ("ipam.observer", "observer = true", "observer = false"),
+  ("ipam.ipv6_prefix", "fd00:7::/64", "auto"),
   ("ipam.takeover_hours", "takeover_hours = 48", "takeover_hours = 24"),
   ("dns.domain", "domain = \"rc.local\"", "domain = \"rd.local\""),
   ("dns.addresses", "addresses = [\"127.0.0.1\"]\n", ""),

@@ -119,7 +119,8 @@ import Testing
         cipher = "chacha20\\u0070oly1305", \
         connection_limit = 0x32, trusted_subnets = ["10.0.0.0/8", "192.0.2.0/24",] }
         ipam = { range = "10.40.0.0/13", default_subnet = '10.40.1.0/24', host_count = 0b101, \
-        seed = [ "2::b" ], observer = true, takeover_hours = 4_8 }
+        seed = [ "2::b" ], observer = true, takeover_hours = 4_8,
+        ipv6_prefix = "FD00:7:0::/96" }
         dns = { domain = "rc\\u002elocal", addresses = [ '127.0.0.1' ], port = 5_353, \
         ttl_seconds = 0x5, resolv_conf = "/etc/weft/resolv.conf" }
         docker = { plugin = "/run/plugin.sock", engine = '/run/engine.sock', \
@@ -253,6 +254,7 @@ let completeFile = """
   seed = ["02:00:00:00:00:0b"]
   observer = true
   takeover_hours = 48
+  ipv6_prefix = "fd00:7::/64"
 
   [dns]
   domain = "rc.local"

@@ -177,6 +177,12 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("[\"00:00:00:00:00:00\"]", "is not a peer's name")
   ],
   "ipam.observer": [.init("\"true\"", "\"true\" is text, not a truth value; write it without")],
+  "ipam.ipv6_prefix": text
+    + [
+      "", "yes", "fd00::", "fd00::/97", "fd00::1/64", "fe80::/64", "ff00::/8", "::/0", "10.0.0.0/8",
+    ].map {
+      .init("\"\($0)\"", "is not such a network")
+    },
   "ipam.takeover_hours": numbers(1...8760, unit: "h"),
   "dns.domain": text + [
     .init("\"a b\"", "\"a b\" is not a domain"), .init("\"a..b\"", "\"a..b\" is not a domain"),

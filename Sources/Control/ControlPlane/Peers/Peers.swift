@@ -71,7 +71,7 @@ struct Peers: Part {
       at: surroundings.clock())
     var wanted: MeshMachine.Options = options.machineOptions(
       name: name, uid: uid, facts: facts, channels: channels, hasSegments: table != nil)
-    wanted.outlivesDaemon = leaseSeconds != nil
+    (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, surroundings.prefix)
     wanted.shortID = inherited.first?.network.source
     machine = MeshMachine(wanted, random: random)
   }

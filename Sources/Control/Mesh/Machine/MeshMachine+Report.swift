@@ -32,7 +32,22 @@ extension MeshMachine {
   }
 
   /// What is wrong and what to do about it, a sentence each.
-  public func problems(now: MeshInstant) -> [String] { namesakes.problems(now: now) }
+  public func problems(now: MeshInstant) -> [String] {
+    namesakes.problems(now: now) + [prefixProblem].compactMap(\.self)
+  }
+
+  /// Nil if the containers of all neighbours have their addresses of IPv6 where ours have.
+  private var prefixProblem: String? {
+    let others: [String] = connections.values.compactMap(\.peering?.features).compactMap { one in
+      let word: String? = one.extensions.first { $0.hasPrefix(FeatureWord.prefix) }
+      let theirs = word.flatMap { ClusterPrefix(String($0.dropFirst(FeatureWord.prefix.count))) }
+      return theirs == options.prefix ? nil : "\(one.name) has \(theirs?.description ?? "none")"
+    }
+    guard let first: String = others.min() else { return nil }
+    return "containers of \(others.count) of its peers are not reached by IPv6, as this host has"
+      + " \(options.prefix.map { "the prefix \($0)" } ?? "no prefix") and \(first); set ipam.ipv6_prefix"
+      + " to the same on all hosts"
+  }
 
   /// What a peer's people call it; empty if that is not known.
   public func nickname(of peer: PeerName) -> String { topology.peers[peer]?.nickname ?? "" }

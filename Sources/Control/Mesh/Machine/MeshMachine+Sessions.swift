@@ -69,6 +69,7 @@ extension MeshMachine {
     if options.hasSegments { features.extensions += [FeatureWord.segments, FeatureWord.checksums] }
     if options.outlivesDaemon { features.extensions.append(FeatureWord.restart) }
     if options.isLively, options.hasDigests { features.extensions.append(FeatureWord.quiet) }
+    if let prefix = options.prefix { features.extensions.append("\(FeatureWord.prefix)\(prefix)") }
     features.digests = digestedChannels.map(\.name).sorted()
     if options.passwords != nil {
       features.suites = options.suites.isEmpty ? nil : options.suites.map(\.name)

@@ -91,6 +91,8 @@ enum FeatureWord {
   static let lively = "lively"
   /// Heartbeats of VXLAN may be short, and those of the session say when the next one comes.
   static let quiet: String = "quiet"
+  /// How the word begins that has its `ClusterPrefix`; about who says it alone.
+  static let prefix: String = "prefix="
   /// Its ports take GSO packets; this one is about who says it alone.
   static let segments: String = "segments"
   /// It passes marks of congestion on to the inner packet (RFC 6040); about who says it alone.
