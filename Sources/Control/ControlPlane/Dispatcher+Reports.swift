@@ -17,7 +17,8 @@ extension Dispatcher {
     let sum = account.dropFirst().reduce(account.first ?? .none) { $0 + $1 }
     let (underlayReport, underlayProblems) = underlay.report(longestMTU: containers.longestMTU)
     let lossCounts = containers.lossCounts
-    var problems: [String] = underlayProblems + [hostPort.report].compactMap(\.self)
+    var problems: [String] =
+      underlayProblems + [hostPort.report, hostPort.ipv6Problem].compactMap(\.self)
     problems += addressProblems
     problems += peers?.problems(at: now) ?? []
     problems += allocationReport()?.problems ?? []

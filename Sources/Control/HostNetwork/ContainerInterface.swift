@@ -181,9 +181,8 @@ package struct ContainerInterface: Hashable, Sendable {
     let addresses: [IPv4Prefix] = record.addresses
     try inside { (netlink, link) throws(HostNetworkError) in
       try netlink.mirror(addresses, on: link, in: prefix)
-      guard link.isUp, let gateway = try netlink.gateway(to: .faraway, through: link.index) else {
-        return
-      }
+      guard link.isUp else { return }
+      let gateway: IPv4Address? = try netlink.gateway(to: .faraway, through: link.index)
       try netlink.mirror(gateway: gateway, of: addresses, on: link, in: prefix)
     }
   }

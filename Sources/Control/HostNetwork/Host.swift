@@ -181,6 +181,9 @@ package final class KernelHost: Host {
   /// Begins to talk to the kernel; with a prefix each address on the overlay comes with a second.
   package init(ipv6: ClusterPrefix? = nil) throws(HostNetworkError) {
     self.ipv6 = ipv6
+    if ipv6 != nil, try KernelSetting("net/ipv6/conf/all/forwarding").value() == nil {
+      throw .noIPv6
+    }
     netlink = Mutex(try NetlinkSocket())
     xfrm = Mutex(try Self.openXfrm())
     queueCounter = try QueueCounter()

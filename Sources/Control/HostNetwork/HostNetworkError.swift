@@ -61,6 +61,8 @@ package enum HostNetworkError: Error, Equatable, Sendable {
   case notANetworkNamespace(path: String, reason: String)
   /// The namespace is the host's own: the container has no network of its own to attach to.
   case hostNamespace(path: String)
+  /// The cluster has a prefix, and the kernel no IPv6.
+  case noIPv6
   /// Another namespace is now at the path of a recorded attachment.
   case namespaceReplaced(path: String, recorded: UInt64, found: UInt64)
   /// No interface has the name.
@@ -119,6 +121,8 @@ extension HostNetworkError: CustomStringConvertible {
     case .notANetworkNamespace(let path, let reason):
       "\(path) is not a network namespace (\(reason)); "
         + "give a path like /run/netns/NAME or /proc/PID/ns/net"
+    case .noIPv6:
+      "this kernel has no IPv6: start it without ipv6.disable=1, or take ipam.ipv6_prefix away"
     case .hostNamespace(let path):
       "\(path) is the host's own network namespace: "
         + "a container started with host networking cannot be attached"

@@ -2,14 +2,11 @@
 
 internal import CLinux
 internal import Glibc
-internal import Inet
+package import Inet
 
 // The IPv6 side of an interface on the overlay. It follows from the IPv4 side, so nothing of it is
 // recorded, and it can be compared and mended at any time.
 extension NetlinkSocket {
-  /// Bytes of a packet that IPv6 needs every link to carry (RFC 8200, section 5).
-  private static var mtuMin: Int { 1280 }
-
   /// Has an interface of this namespace have the addresses that stand for `addresses`, and no other
   /// such ones; returns those that are new.
   ///
@@ -18,7 +15,7 @@ extension NetlinkSocket {
   mutating func mirror(
     _ addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
   ) throws(HostNetworkError) -> [IPv6Prefix] {
-    guard link.mtu >= Self.mtuMin, try Self.enableIPv6(on: link.name) else { return [] }
+    guard link.mtu >= ClusterPrefix.mtuMin, try Self.enableIPv6(on: link.name) else { return [] }
     let wanted: [IPv6Prefix] = addresses.map(prefix.prefix)
     let present: [IPv6Prefix] = try overlayAddresses(of: link.index)
     for one in present where !wanted.contains(one) {
@@ -35,9 +32,10 @@ extension NetlinkSocket {
     return missing
   }
 
-  /// Has an interface lead everywhere through the router that has an address of IPv4.
+  /// Has an interface lead everywhere through the router that has an address of IPv4, or with nil
+  /// no longer.
   mutating func mirror(
-    gateway: IPv4Address, of addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
+    gateway: IPv4Address?, of addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
   ) throws(HostNetworkError) {
     guard try !overlayAddresses(of: link.index).isEmpty else { return }
     var header: rtmsg = rtmsg()
@@ -45,16 +43,21 @@ extension NetlinkSocket {
     header.rtm_table = UInt8(RT_TABLE_MAIN.rawValue)
     header.rtm_protocol = UInt8(RTPROT_STATIC)
     header.rtm_type = UInt8(RTN_UNICAST)
-    if !addresses.contains(where: { $0.contains(gateway) }) {
+    if let gateway, !addresses.contains(where: { $0.contains(gateway) }) {
       header.rtm_flags = UInt32(RTNH_F_ONLINK)
     }
     var message = NetlinkMessage(
-      type: RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE, header: header)
+      type: gateway == nil ? RTM_DELROUTE : RTM_NEWROUTE,
+      flags: gateway == nil ? 0 : NLM_F_CREATE | NLM_F_REPLACE, header: header)
     message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: link.index.rawValue))
-    message.append(Int(RTA_GATEWAY.rawValue), bytes: prefix.address(of: gateway).bytes)
+    if let gateway {
+      message.append(Int(RTA_GATEWAY.rawValue), bytes: prefix.address(of: gateway).bytes)
+    }
     // Behind the routes that are there; with one of the same metric it would share the traffic.
     message.append(Int(RTA_PRIORITY.rawValue), 1024 + UInt32(bitPattern: link.index.rawValue))
-    try request(message, call: "RTM_NEWROUTE", subject: "::/0")
+    do {
+      try request(message, call: gateway == nil ? "RTM_DELROUTE" : "RTM_NEWROUTE", subject: "::/0")
+    } catch .system(let error) where error.errno == ESRCH {}
   }
 
   /// False if the kernel has no IPv6.
@@ -117,4 +120,9 @@ extension NetlinkSocket {
         message, call: isThere ? "RTM_NEWADDR" : "RTM_DELADDR", subject: address.description)
     } catch .system(let error) where error.errno == EEXIST || error.errno == EADDRNOTAVAIL {}
   }
+}
+
+extension ClusterPrefix {
+  /// Bytes of a packet that IPv6 needs every link to carry (RFC 8200, section 5).
+  package static var mtuMin: Int { 1280 }
 }

@@ -292,6 +292,13 @@ struct Attachment {
     return report
   }
 
+  /// The same with its addresses of IPv6, if it has room for them.
+  func report(in prefix: ClusterPrefix?) -> AttachmentReport {
+    var report: AttachmentReport = report
+    if vlan == nil, mtu >= ClusterPrefix.mtuMin { report.mirror(in: prefix) }
+    return report
+  }
+
   var metadata: Logger.Metadata {
     [
       "interface": "\(interface.hostEnd)", "netns": "\(interface.record.namespacePath)",

@@ -99,6 +99,7 @@ struct Containers: Part {
     guard let attachment = attachments[port], attachment.departure == nil else { return }
     let routes = (try? surroundings.host.routes(of: attachment.interface)) ?? ContainerRoutes()
     attachments[port]?.routes = routes
+    if routes.gateway != attachment.routes.gateway { attachment.mirror(surroundings) }
     guard routes.isOnlyWayOut != attachment.routes.isOnlyWayOut else { return }
     outbox.tell(.onlyWayOut(port, routes.isOnlyWayOut))
   }
@@ -507,8 +508,7 @@ extension Containers {
   }
 
   func report(of port: PortIndex) -> AttachmentReport? {
-    guard var report = attachments[port]?.report else { return nil }
-    if report.vlan == nil { report.mirror(in: surroundings.prefix) }
+    guard var report = attachments[port]?.report(in: surroundings.prefix) else { return nil }
     if report.memif != nil || report.dpdk != nil {
       let isLinkUp: Bool = surroundings.engine.status(of: port)?.isLinkUp == true
       report.memif?.connected = isLinkUp

@@ -246,6 +246,14 @@ extension HostPort {
   /// Why the port is not open; nil if it is.
   var report: String? { problem }
 
+  /// Why containers get no addresses of IPv6 although there is a prefix; nil if they do.
+  var ipv6Problem: String? {
+    guard surroundings.prefix != nil, 1..<ClusterPrefix.mtuMin ~= overlayMTU else { return nil }
+    return
+      "containers get no IPv6, which needs an MTU of \(ClusterPrefix.mtuMin), and the overlay has"
+      + " \(overlayMTU); raise overlay.mtu, or take ipam.ipv6_prefix away"
+  }
+
   /// The name of the host's end, or nothing while there is none.
   var interfaceName: String { pair?.host.name ?? "" }
 

@@ -50,18 +50,23 @@ enum Netfilter {
     return (bytes, Dictionary(uniqueKeysWithValues: used))
   }
 
-  /// Whether a program of the host receives at a port, at any of its addresses.
-  static func isTaken(port: UInt16, isUDP: Bool) -> Bool {
+  /// Whether a program of the host receives at a port, at any of its addresses; with `isIPv6` also
+  /// one that has only that family.
+  static func isTaken(port: UInt16, isUDP: Bool, isIPv6: Bool = false) -> Bool {
     let kind = isUDP ? SOCK_DGRAM : SOCK_STREAM
-    let descriptor = socket(AF_INET, Int32(kind.rawValue | SOCK_CLOEXEC.rawValue), 0)
+    let descriptor = socket(
+      isIPv6 ? AF_INET6 : AF_INET, Int32(kind.rawValue | SOCK_CLOEXEC.rawValue), 0)
     guard descriptor >= 0 else { return false }
     defer { close(descriptor) }
     // Connections of TCP that have ended are in nobody's way.
     var reuses: Int32 = isUDP ? 0 : 1
     _ = unsafe setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &reuses, 4)
-    var address = sockaddr_in()
-    address.sin_family = sa_family_t(AF_INET)
-    address.sin_port = port.bigEndian
+    var isAlone: Int32 = 0
+    if isIPv6 { _ = unsafe setsockopt(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &isAlone, 4) }
+    // That of IPv4 begins alike, and is shorter.
+    var address = sockaddr_in6()
+    address.sin6_family = sa_family_t(isIPv6 ? AF_INET6 : AF_INET)
+    address.sin6_port = port.bigEndian
     return unsafe withUnsafeBytes(of: address) { bytes in
       let place = unsafe bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self)
       return unsafe bind(descriptor, place, socklen_t(bytes.count)) != 0 && errno == EADDRINUSE

@@ -41,7 +41,8 @@ struct RuleKeeper {
       rules.dockerBridges = FirewallRules.dockerBridges(among: links)
       // Who publishes a port on all hosts cannot know whose clients that would take away.
       let taken = rules.entrances.filter {
-        $0.yieldsToPrograms && Netfilter.isTaken(port: $0.key.port, isUDP: $0.key.transport == .udp)
+        $0.yieldsToPrograms
+          && Netfilter.isTaken(port: $0.key.port, isUDP: $0.key.transport == .udp, isIPv6: isIPv6)
       }
       if !taken.isEmpty { rules.entrances.removeAll(where: taken.contains) }
       var generation = try Netfilter.generation()

@@ -54,7 +54,10 @@ extension Ruleset {
   ) throws(HostNetworkError) {
     func entries(_ subject: String) throws(HostNetworkError) -> [JSONValue] {
       let text = try list(subject)
-      guard text.utf8.count <= Self.listingLengthMax || subject.hasSuffix(" ip filter") else {
+      guard
+        text.utf8.count <= Self.listingLengthMax || subject.hasSuffix(" ip filter")
+          || subject.hasSuffix(" ip6 filter")
+      else {
         throw .malformedReply(call: "nft list \(subject)", reason: "too long")
       }
       guard let all = try? JSONForm.decode(JSONValue.self, from: Data(text.utf8)) else {
@@ -87,7 +90,7 @@ extension Ruleset {
         for subject in subjects { all += try entries(subject) }
       } catch {
         // That one gets rules of ours; of others nothing is said if they cannot be read.
-        guard title != "ip filter" else { throw error }
+        guard title != "ip filter", title != "ip6 filter" else { throw error }
         tables[place].bases = []
         continue
       }

@@ -45,8 +45,8 @@ extension MeshMachine {
     }
     guard let first: String = others.min() else { return nil }
     return "containers of \(others.count) of its peers are not reached by IPv6, as this host has"
-      + " \(options.prefix.map { "the prefix \($0)" } ?? "no prefix") and \(first); set ipam.ipv6_prefix"
-      + " to the same on all hosts"
+      + " \(options.prefix.map { "the prefix \($0)" } ?? "no prefix") and \(first); set"
+      + " ipam.ipv6_prefix to the same on all hosts"
   }
 
   /// What a peer's people call it; empty if that is not known.

@@ -61,7 +61,7 @@ public struct MeshMachine: Sendable {
     public var hasSegments: Bool = false
     /// Whether our kernel carries frames without this process, which neighbours are told.
     public var outlivesDaemon: Bool = false
-    /// That of its containers' addresses of IPv6, which all peers are to share; nil: they have none.
+    /// That of containers' addresses of IPv6, which all peers are to share; nil: there are none.
     public var prefix: ClusterPrefix?
     /// The short number to begin with; nil: any.
     public var shortID: ShortID?

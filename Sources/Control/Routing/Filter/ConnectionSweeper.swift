@@ -63,8 +63,9 @@ struct ConnectionSweeper {
     for alias in aliases {
       if used.contains(IPv4Address(bits: ConnectionTable.aliasBase | UInt32(alias.slot))) {
         idleSeconds[alias.slot] = 0
-      } else {
-        age(alias, in: table, by: seconds)
+      } else if let now = table.connection(in: alias.slot), now.key == alias.key {
+        // A worker may have given it a connection behind the scan, and has marked it then.
+        age(now, in: table, by: seconds)
       }
       if table.isTaken(alias.slot) { entryCount += 1 }
     }
