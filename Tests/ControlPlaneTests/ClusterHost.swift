@@ -31,7 +31,7 @@ final class ClusterHost {
   /// Starts with a disk, and takes containers over.
   init(
     _ number: UInt64, disk: StoredState = StoredState(), finding: [UInt16] = [],
-    log: any LogHandler = SwiftLogNoOpLogHandler()
+    prefix: ClusterPrefix? = nil, log: any LogHandler = SwiftLogNoOpLogHandler()
   ) throws {
     name = PeerName(bits: number)
     self.disk = disk
@@ -39,6 +39,7 @@ final class ClusterHost {
     options.mesh = ControlPlane.MeshOptions(nickname: "h")
     options.mesh?.name = name
     options.names = ControlPlane.NameOptions()
+    options.ipv6Prefix = prefix
     parts = ClusterParts(
       options, saved: try ControlPlane.Saved(disk, from: "disk"),
       Surroundings(engine: Engine(), clock: clock, log: log))

@@ -126,6 +126,45 @@ import Testing
     #expect(error?.description.contains("is a node port") == true)
   }
 
+  @Test func serviceOfIPv6AloneIsListedAndItsClientsAreJudged() throws {
+    let hosts = try (1...3).map { try ClusterHost($0, prefix: ClusterPrefix("fd00:77::/96")) }
+    var state = try shop()
+    let block = "{ipBlock: {cidr: '2001:db8::/64', except: ['2001:db8::3/128']}}"
+    state.policies = [try policy("p", in: "x", from: block)]
+    var endpoint = ClusterService.Endpoint(SocketAddress(IPv4Address(bits: 0), port: 80))
+    endpoint.ipv6 = IPv6Address("fd00:77::a20:2")
+    var six = ClusterService(name: "x/six", clusterIP: IPv4Address(bits: 0), ports: [])
+    six.ipv6 = ClusterService.IPv6Part(
+      clusterIP: try #require(IPv6Address("fd00:96::6")),
+      ports: [.init(transport: .tcp, port: 8, nodePort: nil, endpoints: [endpoint])])
+    state.services.append(six)
+    for (index, host) in hosts.enumerated() {
+      state.node = ClusterState.Node(addresses: [read("192.0.2.\(index + 1)")])
+      state.node?.ipv6Addresses = [try #require(IPv6Address("2001:db8::\(index + 1)"))]
+      host.pass(.kubernetes(state))
+    }
+    hosts[0].arrive(2, labels: [:], pod: "x/db")
+    for host in hosts.dropFirst() { host.meet(hosts[0]) }
+    func admits(_ from: String, _ to: String, _ port: String = "8") throws -> [Bool] {
+      try hosts[0].parts.answers(to: PolicyQuestion(from: from, to: to, port: port))
+        .map(\.verdict.admits)
+    }
+    // The second node by its address on the overlay, the third, and the second as it is known.
+    for to in ["x/six", "fd00:96::6"] {
+      let all = try ["fd00:77::a20:902", "fd00:77::a20:903", "2001:db8::2"].map {
+        try admits($0, to)
+      }
+      #expect(all == [[true], [false], [true]])
+    }
+    #expect(try admits("x/web", "x/six") == [false])
+    #expect(try admits("x/web", "2001:db8:1::1") == [true])
+    #expect(six.readyCount() == 1 && six.readyCount { $0.isLocal } == 0)
+    let report = KubernetesServiceReport(six, pods: ["fd00:77::a20:2": "x/db"])
+    let words = TextReport.text(ofKubernetes: [report]).split(whereSeparator: \.isWhitespace)
+    #expect(
+      words.suffix(6).joined(separator: " ") == "x/six fd00:96::6 - 8/TCP [fd00:77::a20:2]:80 x/db")
+  }
+
   @Test func changeOfAnEndpointWritesOneRecord() throws {
     let host = try ClusterHost(1)
     host.pass(.kubernetes(try shop()))

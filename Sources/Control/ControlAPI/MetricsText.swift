@@ -199,7 +199,7 @@ struct MetricsText {
       "weft_kubernetes_age_seconds", "Time since weft-kube last said that it watches the cluster.",
       known.ageSeconds.map { [Sample($0)] } ?? [])
     // Every node has every Service.
-    let ready = services.map { ($0.kubernetes.readyAddresses.count, $0.kubernetes.name) }
+    let ready = services.map { ($0.kubernetes.readyCount(), $0.kubernetes.name) }
     gauge(
       "weft_kubernetes_service_endpoints",
       "Ready endpoints of a Service; the 1,000 Services with the fewest.",

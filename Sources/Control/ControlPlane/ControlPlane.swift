@@ -328,7 +328,8 @@ package actor ControlPlane {
       }
     case .answerChecks(let answers):
       guard !isStopping else { return }
-      listening.health = listening.health ?? HealthServer()
+      listening.health =
+        listening.health ?? HealthServer(hasIPv6: dispatcher.options.ipv6Prefix != nil)
       listening.health?.serve(answers) { [weak self] taken in
         self?.enqueue { $0.pass(.healthPortsTaken(taken)) }
       }

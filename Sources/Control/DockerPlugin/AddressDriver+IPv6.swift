@@ -58,6 +58,9 @@ extension AddressDriver {
     let length: UInt8 = networks.first { $0.contains(own.address) }?.length ?? own.length
     let address: IPv6Prefix = prefix.prefix(of: IPv4Prefix(own.address, clamping: length))
     if let typed, typed != address.address {
+      // Docker does not give back what it has got so far.
+      try? await service.takeBack(own.address, of: HolderReport.docker(mac))
+      await fixed.keep(own.address)
       throw ServiceError(
         .invalidRequest,
         "an address of IPv6 follows from that of IPv4, here \(address.address): choose by --ip, and"

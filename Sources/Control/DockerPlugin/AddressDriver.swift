@@ -7,7 +7,7 @@ import Reports
 /// Docker's IPAM driver: gives out addresses that nobody else in the cluster has.
 struct AddressDriver: Sendable {
   let service: any DockerService
-  private let fixed: FixedAddresses
+  let fixed: FixedAddresses
   private let random: @Sendable () -> UInt64
 
   init(

@@ -12,6 +12,8 @@ package struct ClusterState: Codable, Equatable, Sendable {
     package var zone: String?
     /// Its internal and external addresses.
     package var addresses: [IPv4Address]
+    /// Those of IPv6; nil if it has none.
+    package var ipv6Addresses: [IPv6Address]?
     /// Whether it is being deleted, or the cluster's autoscaler is about to do that.
     package var isLeaving: Bool
 
@@ -24,6 +26,7 @@ package struct ClusterState: Codable, Equatable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
       case zone, addresses
+      case ipv6Addresses = "ipv6_addresses"
       case isLeaving = "leaving"
     }
   }
@@ -39,7 +42,7 @@ package struct ClusterState: Codable, Equatable, Sendable {
   package var namespaces: [String: [String: String]] = [:]
   /// As the API server has checked them.
   package var policies: [NetworkPolicy] = []
-  /// Those with a cluster IP of IPv4.
+  /// Those with a cluster IP.
   package var services: [ClusterService] = []
   /// Whether Weft serves node ports, external addresses and the host's own connections, too.
   package var replacesProxy: Bool = false

@@ -40,6 +40,8 @@ package struct PolicyCompiler: Sendable {
   ///
   /// A block of ingress that has the former admits the latter, as for the API server's webhooks.
   package var nodes: [IPv4Address: [IPv4Address]] = [:]
+  /// The same by their addresses of IPv6.
+  package var ipv6Nodes: [IPv6Address: [IPv4Address]] = [:]
   /// Nil if workloads have no addresses of IPv6; then blocks of that family admit nobody.
   package var prefix: ClusterPrefix?
   /// Groups of earlier filters; they stand in for equal ones, which makes comparing filters cheap.
@@ -214,7 +216,16 @@ package struct PolicyCompiler: Sendable {
       FilterRule(name, admits: true, peers: $0.peers, ipv6Peers: [], ports: $0.ports)
     }
     let ranges = blocks.compactMap(\.ipBlock).flatMap([ClosedRange<IPv6Address>].init(ipv6Block:))
-    list.append(FilterRule(name, admits: true, peers: [], ipv6Peers: ranges, ports: rule.numbered))
+    var peers: [ClosedRange<IPv6Address>] = ranges
+    if direction == .ingress {
+      let own: [IPv4Address] = ipv6Nodes.filter { node in ranges.contains { $0.contains(node.key) }
+      }
+      .flatMap(\.value)
+      for address in own.sorted() {
+        peers.append(prefix.address(of: address)...prefix.address(of: address))
+      }
+    }
+    list.append(FilterRule(name, admits: true, peers: [], ipv6Peers: peers, ports: rule.numbered))
     for (port, servers) in servers(of: rule, among: prefix.embedded(in: ranges), direction) {
       let own = servers.map {
         prefix.address(of: $0.lowerBound)...prefix.address(of: $0.upperBound)

@@ -64,9 +64,13 @@ package final class HealthServer: Sendable {
 
   private let loop: any EventLoop = HealthProbe.loop
   private let desk: NIOLoopBoundBox<Desk?>
+  private let hasIPv6: Bool
 
-  /// One that listens nowhere yet.
-  package init() { desk = .makeEmptyBox(eventLoop: loop) }
+  /// One that listens nowhere yet; it will in IPv4, and with `hasIPv6` in both families.
+  package init(hasIPv6: Bool) {
+    self.hasIPv6 = hasIPv6
+    desk = .makeEmptyBox(eventLoop: loop)
+  }
 
   /// Listens at these ports and at no others; `then` is told those that cannot be had.
   package func serve(
@@ -98,6 +102,17 @@ package final class HealthServer: Sendable {
   }
 
   private func listen(at port: UInt16) -> EventLoopFuture<any Channel> {
+    guard hasIPv6 else { return bootstrap(at: port).bind(host: "0.0.0.0", port: Int(port)) }
+    // A node whose kernel has no IPv6 still answers in IPv4.
+    return bootstrap(at: port)
+      .serverChannelOption(
+        ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 0
+      )
+      .bind(host: "::", port: Int(port))
+      .flatMapError { [self] _ in bootstrap(at: port).bind(host: "0.0.0.0", port: Int(port)) }
+  }
+
+  private func bootstrap(at port: UInt16) -> ServerBootstrap {
     ServerBootstrap(group: loop).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .childChannelOption(.allowRemoteHalfClosure, value: true)
       .childChannelInitializer { [self] channel in
@@ -112,7 +127,6 @@ package final class HealthServer: Sendable {
           try channel.pipeline.syncOperations.addHandler(RequestReader(desk, port: port))
         }
       }
-      .bind(host: "0.0.0.0", port: Int(port))
   }
 }
 

@@ -60,6 +60,8 @@ extension ClusterNode: Watched {
     let usable = all.filter { $0.type == "InternalIP" } + all.filter { $0.type == "ExternalIP" }
     name = object.metadata.name
     facts.addresses = usable.compactMap { IPv4Address($0.address ?? "") }.filter(\.isUnicast)
+    let others: [IPv6Address] = usable.compactMap { IPv6Address($0.address ?? "") }
+    facts.ipv6Addresses = others.isEmpty ? nil : others
     facts.zone = labels["topology.kubernetes.io/zone"]
     facts.isLeaving =
       object.metadata.deletionTimestamp != nil

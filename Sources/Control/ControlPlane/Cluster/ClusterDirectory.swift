@@ -290,6 +290,7 @@ struct ClusterDirectory: Part {
     base.ports = members
     base.own.isNode = base.kubernetes == nil ? nil : true
     base.own.nodeAddresses = base.kubernetes?.node?.addresses
+    base.own.nodeIPv6Addresses = base.prefix == nil ? nil : base.kubernetes?.node?.ipv6Addresses
     base.own.members = base.ports.values.filter { $0.labels != nil }
       .sorted { $0.mac.bits < $1.mac.bits }
     agenda.roster.isWanted = base.own != documents.rosters[name]

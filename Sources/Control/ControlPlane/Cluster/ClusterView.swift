@@ -30,6 +30,8 @@ struct Roster: Codable, Equatable {
   var isNode: Bool?
   /// The addresses that Kubernetes knows such a node by.
   var nodeAddresses: [IPv4Address]?
+  /// Those of IPv6.
+  var nodeIPv6Addresses: [IPv6Address]?
   /// The hardware address of its weft0, if it has `firewall.keep_source`.
   var gateway: MACAddress?
 }

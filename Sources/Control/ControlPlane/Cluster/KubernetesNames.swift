@@ -7,9 +7,10 @@ internal import Policy
 struct KubernetesNames: Sendable {
   private let inhabitants: Catalog<IPv4Address, ClusterView.Inhabitant>
   private let objects: KubernetesObjects?
+  private let prefix: ClusterPrefix?
 
   init(_ view: ClusterView = ClusterView()) {
-    (inhabitants, objects) = (view.inhabitants, view.kubernetes)
+    (inhabitants, objects, prefix) = (view.inhabitants, view.kubernetes, view.prefix)
   }
 
   /// The pod at an address; nil outside of Kubernetes.
@@ -28,9 +29,10 @@ struct KubernetesNames: Sendable {
     (objects?.services.sorted ?? []).map { service in
       var pods: [String: String] = [:]
       for endpoint in service.ports.flatMap(\.endpoints) {
-        if let name = pod(at: endpoint.address.address) {
-          pods["\(endpoint.address.address)"] = name
-        }
+        pods[endpoint.host] = pod(at: endpoint.address.address)
+      }
+      for address in service.ipv6?.ports.flatMap(\.endpoints).compactMap(\.ipv6) ?? [] {
+        pods["\(address)"] = prefix?.embedded(in: address).flatMap { pod(at: $0) }
       }
       return KubernetesServiceReport(service, pods: pods)
     }

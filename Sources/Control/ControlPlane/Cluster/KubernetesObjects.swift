@@ -42,7 +42,9 @@ struct KubernetesObjects: Equatable, Sendable {
   /// Takes in a change.
   mutating func apply(_ change: ClusterChange) {
     Self.apply(change.pods, to: &pods, indexedIn: &podNames) { $0.addresses }
-    Self.apply(change.services, to: &services, indexedIn: &serviceNames) { [$0.clusterIP] }
+    Self.apply(change.services, to: &services, indexedIn: &serviceNames) {
+      $0.hasIPv4 ? [$0.clusterIP] : []
+    }
     for (name, labels) in change.namespaces { namespaces[name] = labels }
     for (name, policy) in change.policies { policies[name] = policy }
     node = change.node ?? node

@@ -51,8 +51,7 @@ struct NodeHealth: Part {
     var checks: [UInt16: Check] = [:]
     for service in state.services {
       guard let port = service.healthPort else { continue }
-      let ready = service.ports.flatMap(\.endpoints).filter { $0.isLocal && $0.isReady }
-      checks[port] = Check(name: service.name, count: Set(ready.map(\.address.address)).count)
+      checks[port] = Check(name: service.name, count: service.readyCount { $0.isLocal })
     }
     return checks
   }

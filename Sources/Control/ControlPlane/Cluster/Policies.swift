@@ -176,6 +176,22 @@ extension Policies {
     var evaluator = evaluator(of: view)
     evaluator.compiler.omitted = omitted
     let clients = try evaluator.addresses(of: question.from, field: "from")
+    let source: IPv6Address? = IPv6Address(question.from)
+    if let prefix, let part = ipv6Part(called: question.to, isPreferred: source != nil) {
+      let found: ClusterService.Port? = part.ports.first {
+        $0.port == port && $0.transport.number == transport
+      }
+      let servers: [ClusterService.Endpoint] = found?.servers(in: view.kubernetes?.node?.zone) ?? []
+      try Self.checkCounts(clients.count, servers.count)
+      return clients.flatMap { (client: IPv4Address) -> [PolicyAnswer] in
+        servers.map { (one: ClusterService.Endpoint) -> PolicyAnswer in
+          let short: IPv4Address? = one.ipv6.flatMap { prefix.embedded(in: $0) }
+          let target = SocketAddress(short ?? IPv4Address(bits: 0), port: one.address.port)
+          return evaluator.answer(
+            from: client, to: target, transport: transport, typed: (source, one.ipv6))
+        }
+      }
+    }
     let service: IPv4Address? = service(called: question.to)
     let servers: [IPv4Address]
     if let service {
@@ -185,6 +201,7 @@ extension Policies {
     }
     if let name = self.service(withNodePort: port, transport: transport),
       servers.contains(where: { evaluator.compiler.nodes[$0] != nil })
+        || IPv6Address(question.to).flatMap({ evaluator.compiler.ipv6Nodes[$0] }) != nil
     {
       throw RequestError(
         "that is a node port, where policies judge the connection to an endpoint", field: "to",
@@ -196,32 +213,51 @@ extension Policies {
       let frontend = frontends.first { $0.address == target && transport == ($0.isUDP ? 17 : 6) }
       return frontend?.replicas.map(\.address) ?? (service == nil ? [target] : [])
     }
-    guard 1...Self.answerCountMax ~= clients.count * targets.count else {
-      throw RequestError(
-        targets.isEmpty ? "the service has no replica at that port" : "too many have these names",
-        accepted: "the address of a container")
-    }
-    let typed: (IPv6Address?, IPv6Address?) = (IPv6Address(question.from), IPv6Address(question.to))
+    try Self.checkCounts(clients.count, targets.count)
+    let typed: (IPv6Address?, IPv6Address?) = (source, IPv6Address(question.to))
     return clients.flatMap { client in
       targets.map { evaluator.answer(from: client, to: $0, transport: transport, typed: typed) }
     }
   }
 
+  private static func checkCounts(_ clients: Int, _ targets: Int) throws(RequestError) {
+    guard 1...answerCountMax ~= clients * targets else {
+      throw RequestError(
+        targets == 0 ? "the service has no replica at that port" : "too many have these names",
+        accepted: "the address of a container")
+    }
+  }
+
   /// The address of a service of Weft, or of a Service of Kubernetes.
-  ///
-  /// The latter is `service/namespace/name`, or `namespace/name` if no pod is called so.
   private func service(called text: String) -> IPv4Address? {
     let name: String = view.short(text)
     if let own = view.services.first(where: { $0.name == name })?.prefix { return own.address }
+    return clusterService(called: name)?.clusterIP
+  }
+
+  /// The part in IPv6 of the Service that has this cluster IP, or this name and no other part;
+  /// with `isPreferred` also of one that has both.
+  private func ipv6Part(called text: String, isPreferred: Bool) -> ClusterService.IPv6Part? {
+    if let address: IPv6Address = IPv6Address(text) {
+      return view.kubernetes?.services.first { $0.ipv6?.clusterIP == address }?.ipv6
+    }
+    guard let service: ClusterService = clusterService(called: view.short(text)) else { return nil }
+    return isPreferred || !service.hasIPv4 ? service.ipv6 : nil
+  }
+
+  /// By `service/namespace/name`, or by `namespace/name` if no pod is called so.
+  private func clusterService(called name: String) -> ClusterService? {
     guard let objects = view.kubernetes, objects.pods[name] == nil else { return nil }
     let parts: [Substring] = name.split(separator: "/")
     let isSpelled: Bool = parts.count == 3 && ["service", "svc"].contains(parts[0])
-    return objects.services[isSpelled ? "\(parts[1])/\(parts[2])" : name]?.clusterIP
+    return objects.services[isSpelled ? "\(parts[1])/\(parts[2])" : name]
   }
 
   private func service(withNodePort number: UInt16, transport: UInt8) -> String? {
     view.kubernetes?.services.first { service in
-      service.ports.contains { $0.nodePort == number && $0.transport.number == transport }
+      (service.ports + (service.ipv6?.ports ?? [])).contains {
+        $0.nodePort == number && $0.transport.number == transport
+      }
     }?.name
   }
 

@@ -28,6 +28,9 @@ struct PolicyEvaluator {
       // Those of a node that has just gone may be a pod's by now.
       let own: [IPv4Address] = home.roster.addresses.filter { view.inhabitants[$0] == nil }
       for address in home.roster.nodeAddresses ?? [] { compiler.nodes[address, default: []] += own }
+      for address in home.roster.nodeIPv6Addresses ?? [] {
+        compiler.ipv6Nodes[address, default: []] += own
+      }
     }
   }
 
@@ -155,10 +158,12 @@ struct PolicyEvaluator {
       let from: IPv6Address = typed.client ?? prefix.address(of: client)
       let to: IPv6Address =
         (server.address.bits == 0 ? typed.server : nil) ?? prefix.address(of: server.address)
+      let source: IPv6Address =
+        compiler.ipv6Nodes[from]?.first.map { prefix.address(of: $0) } ?? from
       let other: PolicyVerdict = PolicyVerdict(
         egress: .init(by: ends[0].egress, peer: to, in: prefix, transport: transport, port: port),
         ingress: .init(
-          by: ends[1].ingress, peer: from, in: prefix, transport: transport, port: port))
+          by: ends[1].ingress, peer: source, in: prefix, transport: transport, port: port))
       answer = PolicyAnswer(from: client, to: server, verdict: other)
       (answer.fromIPv6, answer.toIPv6) = (from, to)
     }
