@@ -60,7 +60,9 @@ extension ControlRoutes {
       Route(.get, "/ui") { _ in
         guard let access = control.pageAccess else {
           throw ServiceError(
-            .notFound, "no page is served; add the line [ui] to weftd's file, and restart it")
+            .notFound,
+            "no page is served; add the line [ui] to weftd's file, usually /etc/weft/weft.toml, and"
+              + " run `weft stop` and `weft launch`")
         }
         return try Self.answer(["url": access.url])
       },

@@ -65,6 +65,12 @@ package struct Diagnosis: Codable, Equatable, Sendable {
       return add(.problem, "service", "\(name) does not have this port, but \(all)")
     }
     let upCount: Int = report.replicas.count { $0.state == .up }
+    if upCount > 0, report.service.check == nil {
+      return add(
+        .note, "service",
+        "nothing checks the \(report.replicas.count) replicas of \(name), so a dead one gets"
+          + " connections, too; run `weft service update \(name) --check tcp`")
+    }
     add(
       upCount > 0 ? .ok : .problem, "service",
       report.replicas.isEmpty
@@ -90,17 +96,38 @@ package struct Diagnosis: Codable, Equatable, Sendable {
     for one in own where one.state == .down {
       add(.problem, "subnet", "the interface of \(name) is down: \(one.detail)")
     }
-    let subnets: [IPv4Prefix] = own.flatMap(\.addresses)
+    note(
+      own.compactMap(\.gateway), in: own.flatMap(\.addresses), called: name, sendingTo: other,
+      of: title)
+  }
+
+  private mutating func note(
+    _ gateways: [IPv4Address], in subnets: [IPv4Prefix], called name: String,
+    sendingTo other: IPv4Address, of title: String
+  ) {
     if let shared = subnets.first(where: { $0.contains(other) }) {
       return add(.ok, "subnet", "\(title) is in the subnet of \(name), \(Self.subnet(shared))")
     }
     let fact: String =
       "\(title) has \(other), which is outside the subnet of \(name),"
       + " \(subnets.map(Self.subnet).joined(separator: " and "))"
-    guard let gateway = own.compactMap(\.gateway).first else {
+    guard let gateway = gateways.first else {
       return add(.problem, "subnet", "\(fact); attach both to one subnet")
     }
     add(.note, "subnet", "\(fact); it is reached only if the gateway \(gateway) passes that on")
+  }
+
+  /// Each end has the other in its subnets, or neither; where one lies within the other, it is not
+  /// so.
+  package mutating func note(_ ends: [(title: String, address: IPv4Address, subnets: [IPv4Prefix])])
+  {
+    for (own, other) in zip(ends, ends.reversed())
+    where !own.subnets.isEmpty && other.subnets.contains(where: { $0.contains(own.address) })
+      && !own.subnets.contains(where: { $0.contains(other.address) })
+    {
+      findings.removeAll { $0.topic == "subnet" && $0.level == .ok }
+      note([], in: own.subnets, called: own.title, sendingTo: other.address, of: other.title)
+    }
   }
 
   private static func subnet(_ prefix: IPv4Prefix) -> String {
@@ -113,11 +140,18 @@ package struct Diagnosis: Codable, Equatable, Sendable {
     for (name, end) in ends where !end.admits {
       add(
         .problem, "policy",
-        "refused at \(name): \(end.rule ?? ""); add a rule that admits \(client) to \(server)")
+        "refused at \(name): \(end.rule ?? ""); add a rule that admits \(client) to \(server)"
+          + (answer.to.port == 0 ? "" : " at port \(answer.to.port)"))
     }
     guard answer.verdict.admits else { return }
     let rules: String = ends.compactMap(\.1.rule).joined(separator: " and ")
     add(.ok, "policy", rules.isEmpty ? "no policy restricts them" : "admitted by \(rules)")
+  }
+
+  /// What policies would say if those that only report were in force.
+  package mutating func note(tried verdict: PolicyVerdict) {
+    guard let end = [verdict.egress, verdict.ingress].first(where: { !$0.admits }) else { return }
+    add(.note, "policy", "a policy that only reports would refuse it: \(end.rule ?? "")")
   }
 
   /// One end is on another host.
@@ -177,7 +211,9 @@ package struct Diagnosis: Codable, Equatable, Sendable {
         add(.problem, "traffic", "\(start) was reset: nobody listens at its port")
       case (_, .unanswered):
         add(flow.transport == "tcp" ? .problem : .note, "traffic", "\(start) got no answer")
-      default: add(.ok, "traffic", "\(start) was answered")
+      default:
+        add(
+          hasProblem ? .note : .ok, "traffic", "\(start) was \(hasProblem ? "still " : "")answered")
       }
     }
   }

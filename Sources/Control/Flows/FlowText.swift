@@ -42,7 +42,8 @@ package struct FlowText {
     let first: String =
       flow.connections.map { String($0) } ?? String(flow.time.dropFirst(11).prefix(12))
     return [
-      first, title(flow.client), server, port, flow.verdict.rawValue, flow.state.rawValue,
+      first, title(flow.client), server, port, flow.verdict.rawValue,
+      isSummary && flow.state == .open ? "answered" : flow.state.rawValue,
       "\(flow.sent.frames)/\(flow.received.frames)",
       "\(Self.amount(flow.sent.bytes))/\(Self.amount(flow.received.bytes))",
       flow.carriedBy.joined(separator: "+"), flow.rule ?? flow.dropReason ?? "",

@@ -54,6 +54,13 @@ extension Diagnosis {
       let asked: IPv4Address? = service?.service.prefix?.address
       look(at: pair, asked: asked, legend, attachments: attachments, connections: connections)
     }
+    if legend.hasReportOnlyPolicies {
+      var oracle: PolicyOracle = PolicyOracle(legend, hasReportOnly: true)
+      for pair in pairs where pair.verdict.admits {
+        let ipv6: (IPv6Address?, IPv6Address?) = (pair.fromIPv6, pair.toIPv6)
+        note(tried: oracle.verdict(from: pair.from, to: pair.to, transport: transport, ipv6: ipv6))
+      }
+    }
     var latest: [FlowReport] = []
     for pair in pairs {
       let conditions: [(name: String, value: String)] = [
@@ -85,11 +92,13 @@ extension Diagnosis {
         of: isToService ? "the service" : other.title)
       break
     }
+    if asked == nil { note(ends.map { ($0.title, $0.address, legend.subnets(at: $0.address)) }) }
     note(pair, from: ends[0].title, to: ends[1].title)
     guard ends.contains(where: \.local) else { return noteOtherHosts() }
     for end in ends where !end.local {
       guard let peer = legend.owner(of: end.address)?.peer else { continue }
-      note(host: end.host ?? "\(peer)", reachedBy: connections.filter { $0.peer?.name == peer })
+      let host: String = legend.nicknames[peer] ?? "the host of \(end.title), \(peer)"
+      note(host: host, reachedBy: connections.filter { $0.peer?.name == peer })
     }
   }
 }

@@ -15,6 +15,8 @@ struct Member: Codable, Equatable {
   var labels: [String: String]?
   /// What Kubernetes calls it, `namespace/name`.
   var pod: String?
+  /// Those of the subnets of `addresses`; nil if its host is of an earlier version.
+  var lengths: [UInt8]?
 }
 
 /// Whether replicas have passed their checks, by `BalancedService.key(of:)`.

@@ -104,7 +104,8 @@ struct Residents {
       let own = Set(addresses.flatMap { names[$0] ?? [] }.map { short($0.hostname) })
       members[one.key] = Member(
         mac: one.value.mac, addresses: addresses, names: own.sorted(),
-        labels: badges[one.key]?.labels, pod: badges[one.key]?.pod)
+        labels: badges[one.key]?.labels, pod: badges[one.key]?.pod,
+        lengths: one.value.addresses.map(\.length))
     }
   }
 }

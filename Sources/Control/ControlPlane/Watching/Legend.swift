@@ -66,6 +66,13 @@ package struct Legend: Sendable {
       isLocal: home?.isLocal == true)
   }
 
+  /// The addresses of the container's interface that has one, with their subnets; none if these
+  /// are not known.
+  package func subnets(at address: IPv4Address) -> [IPv4Prefix] {
+    guard let member: Member = view.inhabitants[address]?.member else { return [] }
+    return zip(member.addresses, member.lengths ?? []).map { IPv4Prefix($0, clamping: $1) }
+  }
+
   /// The service of Weft or Kubernetes that has an address.
   package func service(at address: IPv4Address) -> String? {
     view.services.first { $0.prefix?.address == address }?.name

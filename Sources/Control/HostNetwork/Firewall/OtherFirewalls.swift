@@ -34,7 +34,10 @@ package struct OtherFirewalls {
 
   /// The commands of nft(8) after which iptables has those that are wanted; none if it has.
   func commands(for ruleset: Ruleset) -> [String] {
-    guard let table = ruleset.tables.first(where: { $0.family == (isIPv6 ? "ip6" : "ip") && $0.name == "filter" })
+    guard
+      let table = ruleset.tables.first(where: {
+        $0.family == (isIPv6 ? "ip6" : "ip") && $0.name == "filter"
+      })
     else { return [] }
     func closes(_ name: String) -> Bool {
       table.bases.contains { $0.name == name && $0.drops }

@@ -61,7 +61,8 @@ struct RuleKeeper {
       if !isFollowed { findings.obstacles = [moveFlows(to: rules, &netlink)].compactMap(\.self) }
       // Any address that is in no network of the host's own leads to the default route.
       let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.faraway))?.interface
-      findings.obstacles += try admit(OtherFirewalls(rules, uplink: uplink, isIPv6: isIPv6), in: generation)
+      findings.obstacles += try admit(
+        OtherFirewalls(rules, uplink: uplink, isIPv6: isIPv6), in: generation)
       findings.obstacles += taken.map {
         "port \($0.key.port) is not published here, as a program has it; `ss -lntup` shows which"
       }
