@@ -3,6 +3,12 @@
 #
 # Kubernetes on the machines of cni.sh, with its control plane on a.
 
+# By machine, its address of IPv6; with any the cluster is dual-stack.
+declare -A ipv6=()
+
+# also TEXT: the second of a list of both families, in a cluster that has both.
+also() { echo "${ipv6[*]:+,$1}"; }
+
 kube() { on a kubectl --kubeconfig "$scratch/admin" --cache-dir "$scratch/cache" "$@"; }
 system() { kube -n kube-system "$@"; }
 create() { kube create --validate=false -f "$1" >/dev/null; }
@@ -18,7 +24,8 @@ start_api_server() {
   start a kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address "${address[a]}" \
     --tls-cert-file "$scratch/server.crt" --tls-private-key-file "$key" \
     --service-account-issuer weft --service-account-signing-key-file "$key" \
-    --service-account-key-file "$key" --service-cluster-ip-range 10.96.0.0/24 \
+    --service-account-key-file "$key" \
+    --service-cluster-ip-range "10.96.0.0/24$(also fd00:96::/112)" \
     --token-auth-file "$scratch/tokens" --authorization-mode RBAC --allow-privileged \
     --kubelet-preferred-address-types InternalIP
   within 180 kube get --raw /readyz
@@ -83,10 +90,10 @@ protectKernelDefaults: true
 volumePluginDir: /run/volumes
 END
   start "$1" kubelet --config "$scratch/$1/kubelet.yaml" --kubeconfig "$scratch/admin" \
-    --node-ip "${address[$1]}" "${options[@]}"
+    --node-ip "${address[$1]}$(also "${ipv6[$1]-}")" "${options[@]}"
   within 120 kube get node "$1"
   start "$1" kube-proxy --kubeconfig "$scratch/admin" --proxy-mode iptables \
-    --cluster-cidr 10.32.0.0/12 --conntrack-max-per-core 0
+    --cluster-cidr "10.32.0.0/12$(also fd00:77::a20:0/108)" --conntrack-max-per-core 0
 }
 
 # replace_proxy NODE...: all of them.
@@ -95,7 +102,9 @@ replace_proxy() {
   for machine; do
     end "$machine" kube-proxy KILL
     on "$machine" kube-proxy --cleanup >/dev/null 2>&1 || true
-    if on "$machine" iptables -t nat -S | grep KUBE-SVC; then fail "kube-proxy's rules stay"; fi
+    if on "$machine" sh -c 'iptables -t nat -S; ip6tables -t nat -S' | grep KUBE-SVC; then
+      fail "kube-proxy's rules stay"
+    fi
   done
   system patch configmap weft -p "data: {WEFT_REPLACE_KUBE_PROXY: 'true',
     KUBERNETES_SERVICE_HOST: ${address[a]}, KUBERNETES_SERVICE_PORT: '6443'}" >/dev/null

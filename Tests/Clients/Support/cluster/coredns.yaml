@@ -67,6 +67,7 @@ metadata: {name: kube-dns, namespace: kube-system}
 spec:
   type: NodePort
   clusterIP: 10.96.0.10
+  ipFamilyPolicy: PreferDualStack
   selector: {app: coredns}
   ports:
     - {name: udp, port: 53, nodePort: 30053, protocol: UDP}

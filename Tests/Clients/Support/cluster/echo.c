@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The program of pods in `kubernetes-services`. At ports 80 and 81 of TCP and UDP, or from $PORT
-// on, it tells each client its $NAME and the client's address, and then repeats what it gets.
+// on, it tells each client its $NAME and the client's address, and then repeats what it gets. It
+// listens at each address in $ADDRESS, which has commas between them.
 //
 // The port after these is open while it is ready, which the datagrams "ready" and "unready" decide.
 // After SIGTERM it serves for $LINGER seconds more, or until the datagram "exit"; with $DRAINS it
@@ -15,15 +16,24 @@
 #include <string.h>
 #include <unistd.h>
 
+typedef union {
+  struct sockaddr any;
+  struct sockaddr_in ipv4;
+  struct sockaddr_in6 ipv6;
+} Place;
+
 static int first_port, probed = -1;
+static const char* first_address;
 
 static const char* setting(const char* name, const char* usual) { return getenv(name) ?: usual; }
 
-static int open_port(int kind, int port) {
-  struct sockaddr_in place = {AF_INET, htons(port), {inet_addr(setting("ADDRESS", "0.0.0.0"))}};
-  int descriptor = socket(AF_INET, kind, 0), yes = 1;
+static int open_port(const char* address, int kind, int port) {
+  Place place = {.ipv6 = {AF_INET6, htons(port)}};
+  if (!inet_pton(AF_INET6, address, &place.ipv6.sin6_addr))
+    place.ipv4 = (struct sockaddr_in){AF_INET, htons(port), {inet_addr(address)}};
+  int descriptor = socket(place.any.sa_family, kind, 0), yes = 1;
   setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
-  if (bind(descriptor, (struct sockaddr*)&place, sizeof place))
+  if (bind(descriptor, &place.any, sizeof place))
     exit(1);
   listen(descriptor, 1024);
   return descriptor;
@@ -35,18 +45,21 @@ static void spawn(void* (*work)(void*), long descriptor) {
     pthread_detach(thread);
 }
 
-static int greet(char* text, struct sockaddr_in client) {
-  char address[INET_ADDRSTRLEN];
-  inet_ntop(AF_INET, &client.sin_addr, address, sizeof address);
+static int greet(char* text, Place client) {
+  char address[INET6_ADDRSTRLEN];
+  if (client.any.sa_family == AF_INET6)
+    inet_ntop(AF_INET6, &client.ipv6.sin6_addr, address, sizeof address);
+  else
+    inet_ntop(AF_INET, &client.ipv4.sin_addr, address, sizeof address);
   return snprintf(text, 128, "%s %s\n", setting("NAME", "?"), address);
 }
 
 static void* serve_stream(void* argument) {
   int descriptor = (long)argument;
-  struct sockaddr_in client = {};
+  Place client = {};
   socklen_t size = sizeof client;
   char bytes[16384];
-  getpeername(descriptor, (struct sockaddr*)&client, &size);
+  getpeername(descriptor, &client.any, &size);
   ssize_t count = greet(bytes, client);
   while (send(descriptor, bytes, count, MSG_NOSIGNAL) == count &&
          (count = read(descriptor, bytes, sizeof bytes)) > 0) {
@@ -64,7 +77,7 @@ static void* accept_streams(void* argument) {
 
 static void set_ready(int is_ready) {
   if (is_ready && probed < 0)
-    spawn(accept_streams, probed = open_port(SOCK_STREAM, first_port + 2));
+    spawn(accept_streams, probed = open_port(first_address, SOCK_STREAM, first_port + 2));
   if (is_ready || probed < 0)
     return;
   shutdown(probed, SHUT_RDWR);
@@ -73,9 +86,9 @@ static void set_ready(int is_ready) {
 
 static void* serve_datagrams(void* argument) {
   for (char asked[16384], answer[sizeof asked + 128];;) {
-    struct sockaddr_in client;
+    Place client;
     socklen_t size = sizeof client;
-    struct sockaddr* place = (struct sockaddr*)&client;
+    struct sockaddr* place = &client.any;
     ssize_t count = recvfrom((long)argument, asked, sizeof asked - 1, 0, place, &size);
     if (count < 0)
       continue;
@@ -96,9 +109,12 @@ int main(void) {
   sigaddset(&endings, SIGTERM);
   pthread_sigmask(SIG_BLOCK, &endings, NULL);
   first_port = atoi(setting("PORT", "80"));
-  for (int port = first_port; port < first_port + 2; port++) {
-    spawn(accept_streams, open_port(SOCK_STREAM, port));
-    spawn(serve_datagrams, open_port(SOCK_DGRAM, port));
+  first_address = strtok(strdup(setting("ADDRESS", "0.0.0.0")), ",");
+  for (const char* address = first_address; address; address = strtok(NULL, ",")) {
+    for (int port = first_port; port < first_port + 2; port++) {
+      spawn(accept_streams, open_port(address, SOCK_STREAM, port));
+      spawn(serve_datagrams, open_port(address, SOCK_DGRAM, port));
+    }
   }
   set_ready(!getenv("UNREADY"));
   int received;

@@ -3,6 +3,9 @@
 
 A client is a node, the machine `far` or a pod, by name. Its sockets are made in its network
 namespace, which takes a thousandth of the time of `kubectl exec`.
+
+All addresses here are of the family that WEFT_FAMILY names, 4 or 6. In a dual-stack cluster a
+Service has both, with that one first.
 """
 
 import contextlib
@@ -16,10 +19,25 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-NODES = {"a": "192.0.2.1", "b": "192.0.2.2", "c": "192.0.2.3"}
-FAR = "192.0.2.9"
-# A second address of that machine.
-STRANGER = "198.51.100.7"
+IS_IPV6 = os.environ["WEFT_FAMILY"] == "6"
+
+
+def either(ipv4, ipv6):
+    return ipv6 if IS_IPV6 else ipv4
+
+
+FAMILY = either("IPv4", "IPv6")
+API_SERVER = "192.0.2.1", 6443
+WIRE = either("192.0.2.", "2001:db8::")
+NODES = {"a": WIRE + "1", "b": WIRE + "2", "c": WIRE + "3"}
+FAR = WIRE + "9"
+# A second address of that machine, and its subnet.
+STRANGER = either("198.51.100.7", "2001:db8:100::7")
+STRANGERS = either("198.51.100.0/24", "2001:db8:100::/48")
+# With a number, an external address of a Service.
+EXTERNAL = either("203.0.113.", "2001:db8:113::")
+POD_RANGE = either("10.32.0.0/12", "fd00:77::a20:0/108")
+LOOPBACK = either("127.0.0.1", "::1")
 TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
 BOTH = (TCP, UDP)
 REFUSED, SILENT = "refused", "silent"
@@ -74,7 +92,20 @@ def on(machine, *command):
 # --- Clients -------------------------------------------------------------------------------------
 
 
-def open_socket(client, kind, protocol=0):
+def is_ours(address):
+    return (":" in address) == IS_IPV6
+
+
+def alone(address):
+    """The subnet that has no other address."""
+    return f"{address}/{either(32, 128)}"
+
+
+def domain(address):
+    return socket.AF_INET6 if ":" in address else socket.AF_INET
+
+
+def open_socket(client, kind, protocol=0, towards=FAR):
     def enter(file):
         if libc.setns(file.fileno(), 0):
             raise OSError(ctypes.get_errno(), "setns")
@@ -82,7 +113,7 @@ def open_socket(client, kind, protocol=0):
     with open("/proc/thread-self/ns/net") as own, open(namespaces[client]) as other:
         enter(other)
         try:
-            return socket.socket(socket.AF_INET, kind, protocol)
+            return socket.socket(domain(towards), kind, protocol)
         finally:
             enter(own)
 
@@ -90,7 +121,7 @@ def open_socket(client, kind, protocol=0):
 def connect(client, place, kind=TCP, source=("", 0), seconds=2.0):
     if client == "stranger":
         client, source = "far", (STRANGER, source[1])
-    made = open_socket(client, kind)
+    made = open_socket(client, kind, towards=place[0])
     try:
         made.settimeout(seconds)
         if source != ("", 0):
@@ -173,9 +204,9 @@ def api(method, kind, name="", body=None, namespace="default"):
     with open(f"{SCRATCH}/tokens") as tokens:
         headers = {"Authorization": "Bearer " + tokens.read().split(",")[0]}
     headers["Content-Type"] = f"application/{'merge-patch+' if method == 'PATCH' else ''}json"
-    connection = http.client.HTTPConnection(NODES["a"], 6443)
+    connection = http.client.HTTPConnection(*API_SERVER)
     connection.sock = trust.wrap_socket(
-        connect("a", (NODES["a"], 6443), seconds=PATIENCE), server_hostname=NODES["a"]
+        connect("a", API_SERVER, seconds=PATIENCE), server_hostname=API_SERVER[0]
     )
     with contextlib.closing(connection):
         connection.request(method, path, body and json.dumps(body), headers)
@@ -218,7 +249,7 @@ def pod_spec(node=None, is_probed=False, container=None, settings=None, **more):
     def field(name, path):
         return {"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}
 
-    variables = [field("NAME", "metadata.name"), field("ADDRESS", "status.podIP")]
+    variables = [field("NAME", "metadata.name"), field("ADDRESS", "status.podIPs")]
     variables += [{"name": key, "value": str(value)} for key, value in (settings or {}).items()]
     own = {"name": "echo", "image": "echo:1", "imagePullPolicy": "Never", "env": variables}
     own["ports"] = [{"name": "second", "containerPort": 81}] if "hostNetwork" not in more else []
@@ -241,11 +272,12 @@ def await_pod(name):
         return api("GET", "pods", name, namespace=space[name])["status"]
 
     until(lambda: status()["phase"], "Running", name, 180)
-    ip[name] = status()["podIP"]
+    first = status()["podIP"]
+    ip[name] = next(one["ip"] for one in status()["podIPs"] if is_ours(one["ip"]))
     if ip[name] == NODES[home[name]]:
         namespaces[name] = namespaces[home[name]]
     else:
-        find_namespace(name, lambda one: one["addresses"][0].split("/")[0] == ip[name])
+        find_namespace(name, lambda one: one["addresses"][0].split("/")[0] == first)
 
 
 def attachments(node):
@@ -256,7 +288,6 @@ def attachments(node):
 
 def find_namespace(pod, is_it):
     found = next(filter(is_it, attachments(home[pod])))
-    ip[pod] = found["addresses"][0].split("/")[0]
     folder = os.path.join("/proc", FIRST[home[pod]], "root", "run/netns")
     namespaces[pod] = os.path.join(folder, os.path.basename(found["netns"]))
 
@@ -282,7 +313,10 @@ class Service:
         Service.count += 1
         self.name, self.namespace = f"s{os.getpid()}-{Service.count}", namespace
         self.labels = {self.name: "yes"}
-        spec = {"selector": self.labels, "ports": ports(), **spec}
+        families = {"ipFamilies": [FAMILY], "ipFamilyPolicy": "PreferDualStack"}
+        if spec.get("type") == "ExternalName":
+            families = {}
+        spec = {"selector": self.labels, "ports": ports(), **families, **spec}
         self.spec = create("services", self.name, namespace, spec=spec)["spec"]
         self.choose(*pods)
 
@@ -298,7 +332,7 @@ class Service:
 
     def balance(self, node, mode="VIP"):
         """Has a load balancer send what is for its address to a node; returns that and the port."""
-        address = f"203.0.113.{100 + Service.count % 100}"
+        address = f"{EXTERNAL}{100 + Service.count % 100}"
         status = {"loadBalancer": {"ingress": [{"ip": address, "ipMode": mode}]}}
         patch("services", f"{self.name}/status", self.namespace, status=status)
         on("far", "ip", "route", "replace", address, "via", NODES[node])
@@ -306,7 +340,7 @@ class Service:
 
     @property
     def place(self):
-        return self.spec["clusterIP"], 8
+        return next(filter(is_ours, self.spec["clusterIPs"])), 8
 
     def at(self, node):
         return NODES[node], self.spec["ports"][0]["nodePort"]
@@ -322,4 +356,4 @@ def add_policy(name, selector=None, namespace="default", **spec):
 
 
 def block(*subnets, **more):
-    return [{"ipBlock": {"cidr": one if "/" in one else f"{one}/32", **more}} for one in subnets]
+    return [{"ipBlock": {"cidr": one if "/" in one else alone(one), **more}} for one in subnets]

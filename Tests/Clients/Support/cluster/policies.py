@@ -68,7 +68,7 @@ def expect(passes):
 
 
 def cases():
-    a, subnet = {"role": "a"}, "10.32.0.0/12"
+    a, subnet = {"role": "a"}, POD_RANGE
     name = {"kubernetes.io/metadata.name": "y"}
     return {
         "none": ([], lambda c, s, p: True),
@@ -167,12 +167,16 @@ def cases():
             lambda c, s, p: c != "xa" or s == "yb",
         ),
         "out to a block with a hole": (
-            [egress(rule(*block(subnet, **{"except": [ip["xb"] + "/32"]})), of=a)],
+            [egress(rule(*block(subnet, **{"except": [alone(ip["xb"])]})), of=a)],
             lambda c, s, p: (c, s) != ("xa", "xb"),
+        ),
+        "out to a block of the other family": (
+            [egress(rule(*block(either("::/0", "0.0.0.0/0"))), of=a)],
+            lambda c, s, p: c != "xa",
         ),
         "another policy fills the hole": (
             [
-                egress(rule(*block(subnet, **{"except": [ip["xb"] + "/32"]}))),
+                egress(rule(*block(subnet, **{"except": [alone(ip["xb"])]}))),
                 egress(rule(*block(ip["xb"]))),
             ],
             lambda c, s, p: True,

@@ -17,6 +17,8 @@ from lab import *
 SERVERS, PODS = ["sa", "sb", "sc"], ["ca", "cb", "cc"]
 INSIDE = PODS + list(NODES)
 ALL = INSIDE + ["far"]
+# How many bytes a raw socket gets in front of the transport's header.
+RAW_HEADER = either(20, 0)
 
 
 def prepare():
@@ -71,7 +73,7 @@ def endpoints_are_in_slices_that_somebody_wrote():
     for pod, number, target in (("sa", 8, 80), ("sb", 8, 81), ("sc", 9, 80)):
         own = [{**one, "port": target, "targetPort": None} for one in ports(number)]
         metadata = {"labels": {"kubernetes.io/service-name": service.name}}
-        body = {"addressType": "IPv4", "ports": own, "endpoints": [{"addresses": [ip[pod]]}]}
+        body = {"addressType": FAMILY, "ports": own, "endpoints": [{"addresses": [ip[pod]]}]}
         create("endpointslices", f"{service.name}-{pod}", metadata=metadata, **body)
     reach(INSIDE, [service.place], ["sa", "sb"])
     reach(INSIDE, [(service.place[0], 9)], ["sc"])
@@ -167,12 +169,12 @@ def first_packets_of_sctp_pass_both_ways():
             try:
                 asking.sendto(sctp_init(next(numbers), place[1]), (place[0], 0))
                 packet, seen = serving.recvfrom(200)
-                port, own = struct.unpack("!HH", packet[20:24])
+                port, own = struct.unpack_from("!HH", packet, RAW_HEADER)
                 serving.sendto(sctp_init(own, port, is_answer=True), seen)
                 packet, seen = asking.recvfrom(200)
             except OSError:
                 return False
-        return (own, seen[0], struct.unpack("!H", packet[20:22])[0]) == (80, *place)
+        return (own, seen[0], struct.unpack_from("!H", packet, RAW_HEADER)[0]) == (80, *place)
 
     cases = [(client, service.place) for client in ("ca", "cb", "a")]
     for case in cases + [("far", place) for place in service.node_ports]:
@@ -195,16 +197,17 @@ def sctp_init(source, destination, is_answer=False):
 
 
 def node_ports_and_external_addresses_answer_everybody():
-    service = Service("sa", "sb", type="NodePort", externalIPs=["203.0.113.50"])
-    on("far", "ip", "route", "replace", "203.0.113.50", "via", NODES["c"])
-    reach(ALL, service.node_ports + [("203.0.113.50", 8)], ["sa", "sb"])
+    external = EXTERNAL + "50"
+    service = Service("sa", "sb", type="NodePort", externalIPs=[external])
+    on("far", "ip", "route", "replace", external, "via", NODES["c"])
+    reach(ALL, service.node_ports + [(external, 8)], ["sa", "sb"])
     service.leave_out("sa", "sb")
-    reach(["far", "ca"], service.node_ports + [("203.0.113.50", 8)], [REFUSED], [TCP])
+    reach(["far", "ca"], service.node_ports + [(external, 8)], [REFUSED], [TCP])
 
 
 def service_changes_its_type():
     service = Service("sb", type="ExternalName", externalName="example.org")
-    service.change(type="ClusterIP", externalName=None)
+    service.change(type="ClusterIP", externalName=None, ipFamilies=[FAMILY])
     reach(["ca", "a"], [service.place], ["sb"])
     service.change(type="NodePort", ports=[{**one, "nodePort": 30007} for one in ports()])
     old, place = service.node_ports, service.place
@@ -215,6 +218,23 @@ def service_changes_its_type():
     old = service.node_ports
     service.change(type="ExternalName", externalName="example.org", ports=ports())
     shut(["ca", "a"], old + [place])
+
+
+def service_of_one_family_gains_and_loses_the_other():
+    """Where there is no other, nothing changes."""
+    service = Service(
+        "sb", type="LoadBalancer", externalTrafficPolicy="Local", ipFamilyPolicy="SingleStack"
+    )
+    health = service.spec["healthCheckNodePort"]
+    others = []
+    for policy in ("SingleStack", "PreferDualStack", "SingleStack"):
+        service.change(ipFamilyPolicy=policy)
+        gone, others = others, [(one, 8) for one in service.spec["clusterIPs"][1:]]
+        reach(INSIDE, [service.place] + others, ["sb"])
+        shut(["ca", "a"], gone)
+        see("far", service.at("b"), "sb", FAR)
+        for node, status in zip(NODES.values(), (503, 200, 503)):
+            until(lambda: get("far", (node, health), "/healthz")[0], status, node)
 
 
 def internal_policy_local_keeps_to_the_node():
@@ -264,12 +284,12 @@ def balancer_learns_which_nodes_have_endpoints():
 
 
 def balancer_is_for_its_source_ranges():
-    service = Service("sb", type="LoadBalancer", loadBalancerSourceRanges=[f" {FAR}/32"])
+    service = Service("sb", type="LoadBalancer", loadBalancerSourceRanges=[" " + alone(FAR)])
     balancer = service.balance("a")
     reach(["far"], [balancer], ["sb"])
     reach(["stranger", "ca", "a"], [balancer], [SILENT])
     reach(["stranger"], [service.at("a")], ["sb"])
-    service.change(loadBalancerSourceRanges=["198.51.100.0/24", f"{ip['ca']}/32"])
+    service.change(loadBalancerSourceRanges=[STRANGERS, alone(ip["ca"])])
     reach(["stranger", "ca"], [balancer], ["sb"])
     reach(["far", "cb"], [balancer], [SILENT])
 
@@ -372,7 +392,7 @@ def connection_outlasts_its_endpoint_and_a_segment_beyond_its_window():
             raw.settimeout(10)
             while not (packet := raw.recv(2000)).endswith(b"1"):
                 pass
-            port, _, sequence, expected = struct.unpack("!HHII", packet[20:32])
+            port, _, sequence, expected = struct.unpack_from("!HHII", packet, RAW_HEADER)
             raw.sendto(
                 stray(ip["sb"], seen, port, (expected + (1 << 30)) % (1 << 32), sequence), (seen, 0)
             )
@@ -386,7 +406,7 @@ def connection_outlasts_its_endpoint_and_a_segment_beyond_its_window():
 def stray(source, destination, port, sequence, acknowledged):
     """A segment of TCP from port 80."""
     segment = struct.pack("!HHIIHHHH2s", 80, port, sequence, acknowledged, 0x5018, 500, 0, 0, b"!!")
-    covered = socket.inet_aton(source) + socket.inet_aton(destination)
+    covered = b"".join(socket.inet_pton(domain(one), one) for one in (source, destination))
     covered += struct.pack("!HH", 6, len(segment)) + segment
     total = sum(struct.unpack(f"!{len(covered) // 2}H", covered))
     return segment[:16] + struct.pack("!H", -total % 0xFFFF) + segment[18:]
@@ -396,11 +416,13 @@ def stray(source, destination, port, sequence, acknowledged):
 
 
 def host_ports_differ_by_address_and_protocol():
-    places = [("127.0.0.1", "TCP"), (NODES["b"], "TCP"), (NODES["b"], "UDP")]
+    places = [(LOOPBACK, "TCP"), (NODES["b"], "TCP"), (NODES["b"], "UDP")]
     for number, (address, protocol) in enumerate(places):
         port = {"containerPort": 80, "hostPort": 5432, "hostIP": address, "protocol": protocol}
         add_pod(f"port{number}", "b", container={"ports": [port]})
-    reach(["b"], [("127.0.0.1", 5432)], ["port0"], [TCP])
+    # Linux routes nothing that comes from ::1, so in IPv6 the node asks from its own address.
+    source = either("", NODES["b"]), 0
+    until(lambda: ask("b", (LOOPBACK, 5432), source=source)[0], "port0", LOOPBACK)
     for pod, kind in (("port1", TCP), ("port2", UDP)):
         reach(ALL + [pod], [(NODES["b"], 5432)], [pod], [kind])
         see("far", (NODES["b"], 5432), pod, FAR, [kind])
@@ -408,6 +430,13 @@ def host_ports_differ_by_address_and_protocol():
     add_policy("office", {"pod": "port1"}, ingress=[{"from": block(FAR)}])
     shut(["stranger", "cb"], [(NODES["b"], 5432)], [TCP])
     reach(["far"], [(NODES["b"], 5432)], ["port1"], [TCP])
+
+
+def host_port_without_an_address_is_at_all():
+    both = [{"containerPort": 80, "hostPort": 5433, "protocol": one} for one in ("TCP", "UDP")]
+    add_pod("anywhere", "b", container={"ports": both})
+    reach(ALL + ["anywhere"], [(NODES["b"], 5433)], ["anywhere"])
+    see("far", (NODES["b"], 5433), "anywhere", FAR)
 
 
 # --- Policies know the client --------------------------------------------------------------------
@@ -448,10 +477,11 @@ def cache_on_the_node_stands_in_for_a_service():
     reach(["ca"], [place], ["sb"])
     # What NodeLocal DNSCache does.
     on("a", "ip", "link", "add", "nodelocaldns", "type", "bridge")
-    on("a", "ip", "address", "add", f"{place[0]}/32", "dev", "nodelocaldns")
-    rules = f"""table ip cache {{
-      chain in {{ type filter hook prerouting priority raw; ip daddr {place[0]} notrack; }}
-      chain out {{ type filter hook output priority raw; ip saddr {place[0]} notrack; }}
+    on("a", "ip", "address", "add", alone(place[0]), "dev", "nodelocaldns", *either([], ["nodad"]))
+    header = either("ip", "ip6")
+    rules = f"""table inet cache {{
+      chain in {{ type filter hook prerouting priority raw; {header} daddr {place[0]} notrack; }}
+      chain out {{ type filter hook output priority raw; {header} saddr {place[0]} notrack; }}
     }}"""
     on("a", "nft", rules)
     try:
@@ -461,7 +491,7 @@ def cache_on_the_node_stands_in_for_a_service():
         reach(["ca"], [place], ["cache"])
         reach(["cb"], [place], ["sb"])
     finally:
-        on("a", "nft", "delete table ip cache")
+        on("a", "nft", "delete table inet cache")
         on("a", "ip", "link", "delete", "nodelocaldns")
     reach(["ca"], [place], ["sb"])
 
@@ -492,6 +522,7 @@ SCENARIOS = [
     first_packets_of_sctp_pass_both_ways,
     node_ports_and_external_addresses_answer_everybody,
     service_changes_its_type,
+    service_of_one_family_gains_and_loses_the_other,
     internal_policy_local_keeps_to_the_node,
     external_policy_local_holds_for_those_outside_alone,
     balancer_learns_which_nodes_have_endpoints,
@@ -504,6 +535,7 @@ SCENARIOS = [
     client_keeps_its_port_and_changes_the_node,
     connection_outlasts_its_endpoint_and_a_segment_beyond_its_window,
     host_ports_differ_by_address_and_protocol,
+    host_port_without_an_address_is_at_all,
     policies_judge_the_client_of_a_node_port,
     block_of_node_addresses_admits_the_nodes,
     pod_is_admitted_before_its_status_has_an_address,

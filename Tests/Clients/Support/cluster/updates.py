@@ -121,10 +121,11 @@ def deployment_is_updated_under_load():
 
 
 def coredns_is_updated_under_load():
+    addresses = api("GET", "services", "kube-dns", namespace="kube-system")["spec"]["clusterIPs"]
     roll(
         "coredns",
         "kube-system",
-        ("10.96.0.10", 53),
+        (next(filter(is_ours, addresses)), 53),
         30053,
         QUERY,
         lambda answer: bytes([10, 96, 0, 1]) in answer,
