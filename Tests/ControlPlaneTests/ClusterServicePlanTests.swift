@@ -39,6 +39,30 @@ struct ClusterServicePlanTests {
     #expect(frontends(plan(own: "203.0.113.7")).count == 2)
   }
 
+  @Test mutating func addressesOfTheNodeCountInIPv6Too() throws {
+    var endpoint = ClusterService.Endpoint(SocketAddress(IPv4Address(bits: 0), port: 81))
+    endpoint.ipv6 = IPv6Address("fd00:77::a20:2")
+    var part = ClusterService.IPv6Part(
+      clusterIP: try #require(IPv6Address("fd00:96::1")),
+      ports: [.init(transport: .tcp, port: 80, nodePort: nil, endpoints: [endpoint])])
+    part.restricted = [try #require(IPv6Address("2001:db8:113::8"))]
+    part.sources = [try #require(IPv6Prefix("2001:db8::/64"))]
+    service.ipv6 = part
+    let whole = service
+    func outcome(own: String) throws -> String {
+      let node = ClusterServicePlan.Node(
+        replacesProxy: true, ipv6Addresses: [try #require(IPv6Address(own))],
+        prefix: ClusterPrefix("fd00:77::/96"))
+      var plan = ClusterServicePlan(whole, on: node) { _ in MACAddress(bits: 2) }
+      var standIns = StandIns()
+      plan.addIPv6(&standIns) { _ in MACAddress(bits: 2) }
+      let count = plan.frontends.filter { $0.ipv6 != nil }.count
+      return "\(count) \(plan.entrances.flatMap(\.ipv6Sources))"
+    }
+    #expect(try outcome(own: "2001:db8::1") == "1 [2001:db8::/64, 2001:db8:113::8/128]")
+    #expect(try outcome(own: "fd00:96::1") == "0 [2001:db8::/64]")
+  }
+
   @Test mutating func localPoliciesDropAndOnlyNoEndpointAtAllRefuses() {
     (service.isInternalLocal, service.isExternalLocal) = (true, true)
     #expect(frontends(plan()) == ["203.0.113.7 1"])

@@ -157,7 +157,7 @@ enum Event {
   /// Hosts are to tell of their containers, also without a policy or service.
   case membersWanted
   /// The interfaces of this node of Kubernetes have these addresses.
-  case localAddresses(Set<IPv4Address>)
+  case localAddresses(Set<UnderlayAddress>)
   /// Load balancers are to get these answers at these ports, and none at others.
   case healthAnswers([UInt16: HealthAnswer])
   /// The addresses of all services, by their names.

@@ -15,7 +15,7 @@ struct Balancer: Part {
   private var view: ClusterView = ClusterView()
   private var services: [BalancedServiceReport] = []
   private var gateway: MACAddress?
-  private var localAddresses: Set<IPv4Address> = []
+  private var localAddresses: Set<UnderlayAddress> = []
   private var plan: ServicePlan = ServicePlan(ClusterView(), [], gateway: nil)
   private var foreign: ClusterServicePlans = ClusterServicePlans()
   private var addresses: [String: IPv4Prefix] = [:]

@@ -15,6 +15,8 @@ struct ClusterServicePlan {
     var zone: String?
     /// Those of its interfaces.
     var addresses: Set<IPv4Address> = []
+    /// Those of IPv6, if pods have such.
+    var ipv6Addresses: Set<IPv6Address> = []
     /// Nil if pods have no addresses of IPv6.
     var prefix: ClusterPrefix?
   }
@@ -53,10 +55,13 @@ struct ClusterServicePlan {
 
   /// Adds the same for the Service's part in IPv6.
   mutating func addIPv6(_ standIns: inout StandIns, station: (IPv4Address) -> MACAddress?) {
-    guard let prefix = node.prefix, let part = standIns.part(of: service, in: prefix) else {
-      return
-    }
-    let plan: ClusterServicePlan = ClusterServicePlan(part, on: node, station: station)
+    guard let prefix = node.prefix, let given: ClusterService.IPv6Part = service.ipv6,
+      let part = standIns.part(of: service, in: prefix)
+    else { return }
+    var seen: Node = node
+    seen.addresses = node.ipv6Addresses.contains(given.clusterIP) ? [part.clusterIP] : []
+    let plan: ClusterServicePlan = ClusterServicePlan(part, on: seen, station: station)
+    let hasNode: Bool = given.sources.contains { node.ipv6Addresses.contains(where: $0.contains) }
     func meanings(_ all: [IPv4Address]) -> [IPv4Address: IPv6Address] {
       Dictionary(all.compactMap { one in standIns.addresses[one].map { (one, $0) } }) { $1 }
     }
@@ -69,7 +74,9 @@ struct ClusterServicePlan {
         Array(one.targets.keys) + Array((one.localTargets ?? [:]).keys) + one.keepers
       one.ipv6 = meanings(targets.map(\.address) + [one.key.address].compactMap(\.self))
       if let address = one.key.address, part.restriction?.addresses.contains(address) == true {
-        (one.sources, one.ipv6Sources) = ([], service.ipv6?.sources ?? [])
+        let own: IPv6Address = standIns.addresses[address] ?? prefix.address(of: address)
+        one.sources = []
+        one.ipv6Sources = given.sources + (hasNode ? [IPv6Prefix(own, clamping: 128)] : [])
       }
       entrances.append(one)
     }

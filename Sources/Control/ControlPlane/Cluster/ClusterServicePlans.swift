@@ -27,11 +27,15 @@ struct ClusterServicePlans {
   private var users: [IPv4Address: [String]] = [:]
 
   /// `gateway` is weft0, behind which all endpoints are that are no containers.
-  mutating func follow(_ view: ClusterView, gateway: MACAddress?, localAddresses: Set<IPv4Address>)
-  {
+  mutating func follow(
+    _ view: ClusterView, gateway: MACAddress?, localAddresses: Set<UnderlayAddress>
+  ) {
     let new: KubernetesObjects = view.kubernetes ?? KubernetesObjects()
+    let others: [IPv6Address] =
+      view.prefix == nil ? [] : localAddresses.filter(\.isIPv6).map(\.mapped)
     let node = ClusterServicePlan.Node(
-      replacesProxy: new.replacesProxy, zone: new.node?.zone, addresses: localAddresses,
+      replacesProxy: new.replacesProxy, zone: new.node?.zone,
+      addresses: Set(localAddresses.compactMap(\.ipv4)), ipv6Addresses: Set(others),
       prefix: view.prefix)
     if node != self.node || gateway != self.gateway || standIns.addresses.count > StandIns.countMax
     {

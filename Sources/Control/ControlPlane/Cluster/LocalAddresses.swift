@@ -11,7 +11,7 @@ struct LocalAddresses: Part {
 
   private let host: any Host
   /// Nil outside of Kubernetes.
-  private var told: Set<IPv4Address>?
+  private var told: Set<UnderlayAddress>?
 
   init(_ surroundings: Surroundings) { host = surroundings.host }
 
@@ -28,15 +28,19 @@ struct LocalAddresses: Part {
   }
 
   private static func isConcern(_ event: NetworkEvent) -> Bool {
-    if case .addressChanged = event { true } else { event == .overflow }
+    switch event {
+    case .addressChanged, .overflow: true
+    case .ipv6Changed(let interface, _): interface != nil
+    default: false
+    }
   }
 
   /// An address counts if some other interface than that of IPVS has it.
-  private func read() throws(HostNetworkError) -> Set<IPv4Address> {
-    var counts: [IPv4Address: Int] = [:]
-    for one in try host.addresses(of: nil) { counts[one.address, default: 0] += 1 }
+  private func read() throws(HostNetworkError) -> Set<UnderlayAddress> {
+    var counts: [UnderlayAddress: Int] = [:]
+    for one in try host.underlayAddresses(of: nil) { counts[one.address, default: 0] += 1 }
     if let ipvs = try host.link(named: Self.ipvsInterface) {
-      for one in try host.addresses(of: ipvs.index) { counts[one.address, default: 0] -= 1 }
+      for one in try host.underlayAddresses(of: ipvs.index) { counts[one.address, default: 0] -= 1 }
     }
     return Set(counts.filter { $0.value > 0 }.keys)
   }

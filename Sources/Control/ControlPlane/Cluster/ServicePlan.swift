@@ -44,7 +44,7 @@ struct ServicePlan {
   /// From nothing.
   init(
     _ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?,
-    localAddresses: Set<IPv4Address> = []
+    localAddresses: Set<UnderlayAddress> = []
   ) {
     var foreign: ClusterServicePlans = ClusterServicePlans()
     foreign.follow(view, gateway: gateway, localAddresses: localAddresses)
