@@ -271,16 +271,15 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
   return deliver(buffer, underlay, to, interface);
 }
 
-/// What becomes of a packet of VXLAN that is not carried while no daemon runs.
-static __always_inline int stand_in(struct __sk_buff* buffer, const struct outer* outer,
-                                    __u32 underlay, __u64 lapse) {
-  struct cprograms_source* source = source_of(buffer, outer);
-  if (!source)
+/// What becomes of a packet of VXLAN from a location that is not carried while no daemon runs.
+__attribute__((noinline)) int stand_in(struct __sk_buff* buffer, __u32 origin) {
+  struct cprograms_lease* terms = find(&lease_2, 0);
+  __u64 lapse = terms ? lapse_of(terms, bpf_ktime_get_coarse_ns()) : 0;
+  if (!terms || !lapse)
     return TC_ACT_UNSPEC;
-  __u32 origin = source->location;
   if (answer_probe(buffer, origin))
     return bpf_redirect(buffer->ifindex, 0);
-  return switch_arp(buffer, origin, underlay, lapse) ? TC_ACT_STOLEN : TC_ACT_UNSPEC;
+  return switch_arp(buffer, origin, terms->underlay, lapse) ? TC_ACT_STOLEN : TC_ACT_UNSPEC;
 }
 
 /// Reads the outer headers of a packet; returns whether it is whole and has no options.
@@ -293,13 +292,9 @@ static __always_inline int read_outer(struct __sk_buff* buffer, struct outer* ou
   return outer->ip.version == 4 && outer->ip.ihl == 5 && !(outer->ip.frag_off & bpf_htons(0x3fff));
 }
 
-/// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
-///
-/// Packets with options, fragments and the like reach the engine through the host: by its UDP
-/// sockets, or by a tunnel socket. So does all that is not carried while no daemon runs, as another
-/// program may have the ports by then.
-SEC("tc")
-int weft_outer(struct __sk_buff* buffer) {
+/// The verdict of `weft_outer`, or the location of the host whose packet is for `stand_in`; one
+/// within the other they would need more stack than there is.
+__attribute__((noinline)) int judge_outer(struct __sk_buff* buffer) {
   struct outer outer = {};
   if (buffer->pkt_type != PACKET_HOST || buffer->vlan_present || !read_outer(buffer, &outer) ||
       (outer.ip.protocol != IPPROTO_UDP && outer.ip.protocol != IPPROTO_ESP))
@@ -328,14 +323,27 @@ int weft_outer(struct __sk_buff* buffer) {
       is_known && is_carrying ? decapsulate(buffer, &outer, &frames, underlay, now) : NOT_CARRIED;
   if (verdict != NOT_CARRIED && verdict != FOLLOWS)
     return verdict;
-  if (lapse)
-    return is_carrying ? stand_in(buffer, &outer, underlay, lapse) : TC_ACT_UNSPEC;
+  if (lapse) {
+    struct cprograms_source* source = is_carrying ? source_of(buffer, &outer) : 0;
+    return source ? source->location : TC_ACT_UNSPEC;
+  }
   struct cprograms_backlog* backlog = find(&backlogs, underlay);
   if (!backlog || !frames.protocol || frames.is_syn)
     return punt(buffer, underlay, 0);
   __u32 position = advance(backlog, 1);
   note_punted(outer_flow(&outer, underlay), position, verdict == FOLLOWS, now);
   return punt(buffer, underlay, position);
+}
+
+/// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
+///
+/// Packets with options, fragments and the like reach the engine through the host: by its UDP
+/// sockets, or by a tunnel socket. So does all that is not carried while no daemon runs, as another
+/// program may have the ports by then.
+SEC("tc")
+int weft_outer(struct __sk_buff* buffer) {
+  int verdict = judge_outer(buffer);
+  return verdict < FOLLOWS ? stand_in(buffer, verdict) : verdict;
 }
 
 /// On the decap device's VXLAN devices, which get only what `weft_outer` has judged.
