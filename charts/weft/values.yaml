@@ -13,6 +13,9 @@ image:
 # Variables of the pods, such as {WEFT_MTU: 8950}. A ConfigMap named weft overrides them.
 settings: {}
 
+# For a dual-stack cluster: a network like fd00:1::/96 for the pods' addresses of IPv6, or auto.
+ipv6Prefix: ""
+
 # The Secret with the keys `password` and `accepted`; without it nothing is encrypted.
 passwordSecret: weft
 

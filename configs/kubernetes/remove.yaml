@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Takes Weft off all nodes, whose pods lose their network; see docs/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 1574919663
+# 'make manifests' renders this from charts/weft. Checksum of both: 4024696710
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1

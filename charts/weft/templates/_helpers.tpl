@@ -8,6 +8,9 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{/* The variables that follow from the values. */}}
 {{- define "weft.settings" -}}
 {{- $all := dict "WEFT_KEEP_SOURCE" .Values.keepSource }}
+{{- if .Values.ipv6Prefix }}
+{{- $_ := set $all "WEFT_IPV6_PREFIX" .Values.ipv6Prefix }}
+{{- end }}
 {{- if .Values.replaceKubeProxy }}
 {{- $_ := required "replaceKubeProxy needs apiServer.host" .Values.apiServer.host }}
 {{- $_ := set $all "WEFT_REPLACE_KUBE_PROXY" true }}
