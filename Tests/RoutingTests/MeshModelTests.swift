@@ -39,7 +39,7 @@ struct MeshModelTests {
     let record = snapshot.endpoints[Int(peer.number)]
     #expect(record.isResolved && record.port == PortIndex(9))
     #expect(record.template.network == VirtualNetwork(bits: 0x123ABC))
-    #expect(record.template.destination == path(to: 3).destination)
+    #expect(record.destination == path(to: 3).destination)
     #expect(snapshot.peer(ShortID(truncating: 0x123))?.endpoint == peer.number)
     #expect(snapshot.peer(ShortID(truncating: 0xABC)) == nil)
   }

@@ -34,7 +34,7 @@ struct MeshPublicationTests {
       let template = snapshot.endpoints[Int(peers[number].number)].template
       return entry?.endpoint != peers[number].number
         || Int(template.network.destination.number) != shortID
-        || template.destination != path(to: state % 50).destination
+        || template.destination != path(to: state % 50).destination.ipv4
         || snapshot.list(shortID) != members.filter { $0 != peers[number].number }
     }
   }

@@ -117,7 +117,8 @@ private func resummed(_ frame: [UInt8]) -> [UInt8] {
   private func open(_ text: [UInt8]) -> VXLANOpened? {
     let around = [UInt8](repeating: 0xEE, count: 16)
     return VXLANOpened(
-      packet: (around + text + around).span, source: outer.source, destination: outer.destination)
+      packet: (around + text + around).span, source: .init(outer.source),
+      destination: .init(outer.destination))
   }
 
   private func text(_ padding: [UInt8], length: Int? = nil, next: UInt8 = 17) -> [UInt8] {
@@ -168,7 +169,8 @@ private func resummed(_ frame: [UInt8]) -> [UInt8] {
     for length in 0..<48 {
       let bytes = [UInt8](repeating: 17, count: length)
       let opened = VXLANOpened(
-        packet: bytes.span, source: outer.source, destination: outer.destination)
+        packet: bytes.span, source: .init(outer.source),
+        destination: .init(outer.destination))
       #expect(opened == nil)
     }
   }
