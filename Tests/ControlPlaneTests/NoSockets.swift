@@ -6,7 +6,7 @@ import Transport
 
 /// For control planes without a mesh, which never ask.
 func noSockets(
-  _ address: SocketAddress, _ receive: @escaping @Sendable (MeshInput) -> Void
+  _ address: UnderlaySocketAddress, _ receive: @escaping @Sendable (MeshInput) -> Void
 ) throws -> any MeshTransport {
   throw TransportError.other("a test has no sockets")
 }

@@ -11,8 +11,8 @@ import Testing
 @Suite struct PeerNamesTests {
   private let start = MeshInstant(nanoseconds: 1_000_000_000)
 
-  private func address(_ number: UInt32) -> SocketAddress {
-    SocketAddress(IPv4Address(bits: 0xC000_0200 + number), port: 6783)
+  private func address(_ number: UInt32) -> UnderlaySocketAddress {
+    UnderlaySocketAddress(UnderlayAddress(IPv4Address(bits: 0xC000_0200 + number)), port: 6783)
   }
 
   private func dial(_ link: UInt64, _ number: UInt32) -> PeerNames.Dial {

@@ -54,7 +54,7 @@ struct Journal {
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
     case .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .underlayMTU, .overlayMTU,
       .keyUsed,
-      .keysRead, .passwords, .congested, .silentLinksWanted:
+      .keysRead, .passwords, .congested, .silentLinksWanted, .onlyFamily:
       "\(input)"
     }
   }
@@ -110,7 +110,7 @@ struct Journal {
     case .closed(let link, _): mix(link.number ^ 4 << 32)
     case .tell(_, let payload, _): mix(payload)
     case .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack, .underlayMTU,
-      .overlayMTU,
+      .overlayMTU, .onlyFamily,
       .keyUsed, .keysRead, .passwords, .congested, .refuse, .digest, .silentLinksWanted:
       mix(5 << 32)
     }

@@ -39,8 +39,8 @@ private struct OverlayScript {
       options, remoteOverlays: choices & 8 == 0 ? ["fastdp", "sleeve"] : ["sleeve"])
   }
 
-  private static func address(_ number: UInt8) -> SocketAddress {
-    SocketAddress(IPv4Address(bits: 0x0A63_0000 + UInt32(number)), port: 6783)
+  private static func address(_ number: UInt8) -> UnderlaySocketAddress {
+    UnderlaySocketAddress(IPv4Address(bits: 0x0A63_0000 + UInt32(number)), port: 6783)
   }
 
   mutating func step(_ input: inout Reading) throws {

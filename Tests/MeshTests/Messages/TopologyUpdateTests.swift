@@ -2,9 +2,10 @@
 
 import Gob
 import Inet
-import Mesh
 import TestSupport
 import Testing
+
+@testable import Mesh
 
 @Suite struct TopologyUpdateTests {
   private static let a = PeerName(bits: 0x0200_0000_000A)

@@ -58,7 +58,7 @@ final class PlayedHost: IdleHost, @unchecked Sendable {
 
   private var underlay: PlayedInterface {
     PlayedInterface(
-      index: Self.underlayIndex, name: Self.underlayName, mac: Self.mac(of: address.address))
+      index: Self.underlayIndex, name: Self.underlayName, mac: Self.mac(of: .init(address.address)))
   }
 
   // MARK: Containers

@@ -17,7 +17,7 @@ extension OuterFrame {
   ) -> OuterFrame {
     var frame = OuterFrame()
     frame.protocolNumber = 50
-    frame.destination = association.address
+    frame.destination = association.address.ipv4 ?? IPv4Address(bits: 0)
     frame.identifier = association.identifier
     if let payload { frame.payload = payload }
     return frame

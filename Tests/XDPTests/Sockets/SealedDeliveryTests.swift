@@ -120,7 +120,7 @@ import XDP
     for round in 0..<300 {
       let identifier = UInt32(1 + round % 50)
       let other = OuterFrame.sealed(
-        .init(address: OuterFrame.ours.address, identifier: identifier)
+        .init(address: .init(OuterFrame.ours.address), identifier: identifier)
       ).bytes
       for _ in 0..<4 {
         try sender.send(ours[round % ours.count])
