@@ -5,7 +5,9 @@ enum SizeRules {
   static let trackedBytesMax = 256 * 1024
 
   /// Larger files that are there for a reason, with the reason.
-  static let largeFiles: [String: String] = [:]
+  static let largeFiles: [String: String] = [
+    "Sources/C/CPrograms/objects/fastpath.o": "committed, so that a build needs no compiler for BPF"
+  ]
 
   static let columns: Rule = { file in
     file.lines.enumerated().compactMap { index, line in
