@@ -21,6 +21,19 @@ import Testing
     #expect(node.isNetworkUnavailable == expected)
   }
 
+  @Test(arguments: [
+    ("linux", "amd64", true), ("linux", "arm64", true), ("linux", "s390x", false),
+    ("windows", "amd64", false),
+  ])
+  func weftIsExpectedOnTheNodesOfTheDaemonSet(system: String, kind: String, expected: Bool) throws {
+    let text = """
+      {"metadata": {"name": "a",
+        "labels": {"kubernetes.io/os": "\(system)", "kubernetes.io/arch": "\(kind)"}}}
+      """
+    let node = try JSONDecoder().decode(ClusterNode.self, from: Data(text.utf8))
+    #expect(node.canRunWeft == expected)
+  }
+
   @Test func nodeIsUnavailableOnceWeftdIsAwayForLongerThanARestart() {
     var condition = NetworkCondition(of: cluster, seenFrom: "a")
     func verdict(_ said: Bool?, isUp: Bool, at second: Int) -> NetworkCondition.Verdict? {

@@ -50,7 +50,8 @@ resources:
   weftKube:
     requests: {cpu: 10m, memory: 64Mi}
 
-nodeSelector: {kubernetes.io/os: linux, kubernetes.io/arch: amd64}
+# Among the nodes of amd64 and arm64.
+nodeSelector: {kubernetes.io/os: linux}
 tolerations: [{operator: Exists}]
 priorityClassName: system-node-critical
 podAnnotations: {}

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Takes Weft off all nodes, whose pods lose their network; see docs/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 4024696710
+# 'make manifests' renders this from charts/weft. Checksum of both: 2029129241
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -85,7 +85,12 @@ spec:
       hostPID: true
       # A Service's variables could have the names of settings.
       enableServiceLinks: false
-      nodeSelector: {"kubernetes.io/arch":"amd64","kubernetes.io/os":"linux"}
+      nodeSelector: {"kubernetes.io/os":"linux"}
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+              - matchExpressions: [{key: kubernetes.io/arch, operator: In, values: [amd64, arm64]}]
       tolerations: [{"operator":"Exists"}]
       initContainers:
         - name: remove

@@ -8,7 +8,7 @@ struct ClusterNode: Equatable {
   var name: String
   /// Where it is dialled: its internal address, else its external one; of IPv6 if it has no other.
   var address: UnderlayAddress?
-  /// Whether it is of the system and architecture that the DaemonSet selects.
+  /// Whether it is of the system and an architecture that the DaemonSet selects.
   var canRunWeft: Bool = true
   /// Its condition `NetworkUnavailable`; nil if that is not there, or unknown.
   var isNetworkUnavailable: Bool?
@@ -69,7 +69,9 @@ extension ClusterNode: Watched {
     address =
       facts.addresses.first.map { UnderlayAddress($0) }
       ?? usable.compactMap { UnderlayAddress($0.address ?? "") }.first(where: \.isUnicast)
-    canRunWeft = labels["kubernetes.io/os"] == "linux" && labels["kubernetes.io/arch"] == "amd64"
+    canRunWeft =
+      labels["kubernetes.io/os"] == "linux"
+      && ["amd64", "arm64"].contains(labels["kubernetes.io/arch"] ?? "")
     let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
     // That another network is up says nothing of Weft, which the node may have left.
     let isOurs: Bool = condition?.reason == NetworkCondition.Verdict.up.rawValue

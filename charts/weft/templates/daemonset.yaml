@@ -46,6 +46,11 @@ spec:
       # A Service's variables could have the names of settings.
       enableServiceLinks: false
       nodeSelector: {{ toJson .Values.nodeSelector }}
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+              - matchExpressions: [{key: kubernetes.io/arch, operator: In, values: [amd64, arm64]}]
       tolerations: {{ toJson .Values.tolerations }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
