@@ -42,7 +42,7 @@ struct SingleStages: ~Copyable {
     bursts = PipelineStage.allCases.map { _ in [] }
     reader.goOnline()
     for port in [pipeline.input, pipeline.output] { ports.start(port.slot, memory: &memory) }
-    exhale()
+    _ = ports.exhale(memory: &memory)
   }
 
   /// Goes through all stages until they took `seconds` together; returns nanoseconds for each frame
@@ -110,15 +110,11 @@ struct SingleStages: ~Copyable {
       let count = ports.send(&batches[index], from: 0, slot, memory: &memory)
       isSent = count == batches[index].count && batches[index].verdicts[0] == expected && isSent
     }
-    exhale()
+    _ = ports.exhale(memory: &memory)
     note(.send, since: started)
     guard isSent else {
       throw ScenarioError(.failed, "a frame went astray in the stages; this is a mistake in them")
     }
-  }
-
-  private mutating func exhale() {
-    _ = ports.exhale(memory: &memory)
   }
 
   @discardableResult
