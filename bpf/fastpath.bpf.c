@@ -91,7 +91,7 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   if (outer == CPROGRAMS_IPV6_OUTER_LENGTH) {
     int device = send_over_ipv6(buffer, frames, location);
     if (device < 0)
-      return miss(buffer, from);
+      return device == LOST || flow->flags & TRANSLATED ? miss(buffer, from) : NOT_CARRIED;
     count(frames, from, 0, underlay, CPROGRAMS_IPV6_OUTER_LENGTH);
     buffer->mark = 0;
     return bpf_redirect(device ?: interface, 0);

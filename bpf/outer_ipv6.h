@@ -23,6 +23,7 @@ struct __attribute__((aligned(8))) ipv6_outer {
 };
 
 enum {
+  LOST = -2,
   IPV6_HEADERS_LENGTH = ETH_HLEN + sizeof(struct ipv6hdr),
   /// Bytes that `sum_between` takes at once, and at most.
   SUM_STEP = 64,
@@ -149,7 +150,8 @@ __attribute__((noinline)) int name_ipv6_outer(struct __sk_buff* buffer, __u32 lo
 }
 
 /// Readies a frame for a host that is reached over IPv6. Returns the encap device if it has to pass
-/// that, 0 if it has its outer headers, and -1 if it is lost.
+/// that, 0 if it has its outer headers, `NOT_CARRIED` if it is as it was, as a container's own
+/// tunnel stays, and `LOST` if it is spoiled.
 ///
 /// Without the device, as while no daemon runs, the checksum of a GSO packet is right for all its
 /// full segments; a receiver that looks at it has a shorter last one sent again, by itself.
@@ -159,7 +161,7 @@ __attribute__((noinline)) int send_over_ipv6(struct __sk_buff* buffer,
   __u32 source_port = outer_source_port(buffer) & 0xffff;
   __u64* end = find(&encap_ends, source_port % 1024);
   if (!frames || !path || !end)
-    return -1;
+    return NOT_CARRIED;
   __u64 now = bpf_ktime_get_coarse_ns();
   int is_tcp = frames->protocol == IPPROTO_TCP;
   // Behind extension headers nobody here finds a checksum that is still to be finished.
@@ -169,7 +171,7 @@ __attribute__((noinline)) int send_over_ipv6(struct __sk_buff* buffer,
     if (buffer->gso_size)
       set_time(end, now + QUEUE_NANOSECONDS);
     return name_ipv6_outer(buffer, location, source_port, frames->traffic_class)
-               ? -1
+               ? NOT_CARRIED
                : path->encap_device;
   }
   __u16 inner[ETH_HLEN / 2];
@@ -179,12 +181,13 @@ __attribute__((noinline)) int send_over_ipv6(struct __sk_buff* buffer,
   if (buffer->gso_size)
     length = frames->longest;
   int sum = sum_on_wire(buffer, frames, length);
-  if (sum < 0 || load(buffer, 0, inner, ETH_HLEN) || make_room(buffer, 1, 0) ||
-      bpf_skb_store_bytes(buffer, CPROGRAMS_IPV6_OUTER_LENGTH, inner, ETH_HLEN, 0))
-    return -1;
+  if (sum < 0 || load(buffer, 0, inner, ETH_HLEN) || make_room(buffer, 1, 0))
+    return NOT_CARRIED;
+  if (bpf_skb_store_bytes(buffer, CPROGRAMS_IPV6_OUTER_LENGTH, inner, ETH_HLEN, 0))
+    return LOST;
   return write_ipv6_outer(buffer, location, (__u32)sum << 16 | length, source_port,
                           frames->traffic_class)
-             ? -1
+             ? LOST
              : 0;
 }
 

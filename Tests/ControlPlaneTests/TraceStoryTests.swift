@@ -110,7 +110,7 @@ struct TraceStoryTests {
     record.port = PortIndex(1)
     record.drop = .outerNotUDP
     record.dropStage = .open
-    let reason = "the outer packet is not UDP over IPv4 (outerNotUDP)"
+    let reason = "the outer packet is not UDP over IP (outerNotUDP)"
     #expect(lines(record) == ["open: no Ethernet header", "end: \(reason)"])
     var tooLong = Self.record(FrameBuilder().udp(sourcePort: 1, destinationPort: 2))
     tooLong.drop = .tooLongForUnderlay

@@ -224,7 +224,7 @@ struct SealedForgeryTests {
     #expect(try bench.pass(part).isEmpty)
     let builder = FrameBuilder(source: peerAddress(1), destination: MemorySwitch.ownAddress)
     #expect(try bench.pass(builder.ipv4(protocolNumber: 51, payload: inner)).isEmpty)
-    #expect(try bench.pass(builder.ipv6(nextHeader: 50, payload: inner)).isEmpty)
+    #expect(try bench.pass(builder.ipv6(nextHeader: 51, payload: inner)).isEmpty)
     let account = try bench.bridge.account
     #expect(account.dropped(.outerFragment) == 1 && account.dropped(.outerNotUDP) == 2)
     #expect(try bench.isInOrder())

@@ -67,9 +67,11 @@ extension LoadedPrograms {
 
     @Test func decapDeviceThatDeliversNothingIsLeftForAMinute() throws {
       try FastPathBench.run { bench in
-        let packet = outer(from: 0, Site.builder(from: 5, to: 0).ipv6(nextHeader: 59, payload: [0]))
+        let segment = Site.builder(from: 5, to: 0).tcp(sourcePort: 1, destinationPort: 2, flags: 16)
+        let packet = outer(from: 0, segment)
         // One frame may be under way.
         for isLeft in [false, true] {
+          bench.sendStreamsByDecapDevice()
           _ = try bench.fate(of: packet, at: .underlay, isQueueLosing: true)
           #expect(bench.usedDecapDevice)
           bench.fastPath.renew()

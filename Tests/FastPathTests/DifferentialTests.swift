@@ -35,6 +35,7 @@ extension LoadedPrograms {
           comparison.follow(
             round & 1 == 0 ? IsolationRules() : traffic.isolation(),
             round & 2 == 0 ? [:] : traffic.filters(), round & 4 == 0 ? [] : traffic.frontends())
+          bench.sendStreamsByDecapDevice(round % 3 == 0)
           for _ in 0..<600 {
             let (frame, port) = traffic.next()
             for sent in try comparison.pass(frame, into: port) { traffic.answer(sent) }
@@ -294,7 +295,13 @@ private struct Comparison {
     let hints = bench.worker.takeHints()
     var objection: String?
     switch fate {
-    case .carried(let result, let exit):
+    case .carried(var result, let exit):
+      // The encap device, which does not run here, gives some frames their outer headers of IPv6.
+      if let whole = sent[.underlay]?.first, whole[12] == 0x86, result[12] == 0x86,
+        ![6, 17].contains(result[20]), Array(whole.dropFirst(70)) == result
+      {
+        result = whole
+      }
       carriedCount += 1
       for kind in kinds(frame, from: port, result, to: exit) { carried[kind, default: 0] += 1 }
       if !hints.isEmpty { objection = "the worker learns a station" }

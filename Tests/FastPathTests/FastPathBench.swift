@@ -98,6 +98,13 @@ final class FastPathBench {
     tables = Tables(model, surroundings)
   }
 
+  /// Has segments of TCP from other hosts take the decap device, as they do behind a GSO packet
+  /// that the kernel cannot strip; or no longer.
+  func sendStreamsByDecapDevice(_ isOn: Bool = true) {
+    let ends: KernelMap<UInt32, UInt64> = programs.map("queue_ends")
+    for place in 0..<UInt32(1024) { ends[place] = isOn ? .max : 0 }
+  }
+
   // MARK: Tables
 
   private func plug(_ port: PortIndex, frameLengthMax: Int) throws {

@@ -220,7 +220,11 @@ extension RealHosts {
         let filter = words("tc filter add dev weft-vx4789 ingress prio 1 bpf da bytecode")
         try bed.a.namespace.run(filter + ["1,6 0 0 2"])
         try one.pingEventually(far)
-        #expect(try bed.a.statusText().contains("does not deliver what it opens"))
+        // From Linux 6.3 on these need none either; `CarriedPathsTests` sends some there anyway.
+        let counts = try bed.a.namespace.run("ip -json -stats link show weft-vx4789")
+        let isUsed = !counts.contains(#""rx":{"bytes":0,"#)
+        #expect(try bed.a.statusText().contains("does not deliver what it opens") == isUsed)
+        guard isUsed else { return }
         try eventually("what was lost is counted") {
           try bed.a.status().port("eth0")?.kernel_drops.rx_dropped ?? 0 > 0
         }

@@ -65,7 +65,7 @@ extension RealHosts {
         let heard = listener.output.split(separator: "\n").dropFirst()
         #expect(heard == ["plain []", "tagged [7]", "last [7, 8]"])
         try eventually("a worker has counted the others") {
-          try host.status().dropped("endpointUnknown") == 4
+          try host.status().dropped("endpointUnknown") == 5
         }
         #expect(try stack.count(of: "UdpNoPorts") == unheard)
       }

@@ -85,7 +85,7 @@ package final class TrafficPrograms: @unchecked Sendable {
 
   deinit { unsafe bpf_object__close(object) }
 
-  private func map<Key, Value>(_ name: String) -> KernelMap<Key, Value> {
+  func map<Key, Value>(_ name: String) -> KernelMap<Key, Value> {
     let found = unsafe bpf_object__find_map_by_name(object, name)
     precondition(
       unsafe found != nil && bpf_map__key_size(found) == MemoryLayout<Key>.size

@@ -34,7 +34,7 @@ struct Connect: ParsableCommand {
 
   @Argument(
     help: ArgumentHelp(
-      "Names or IPv4 addresses of hosts, each with its port if it is another than ours.",
+      "Names or addresses of hosts, each with its port if it is another than ours.",
       valueName: "peer"))
   var peers: [String]
 

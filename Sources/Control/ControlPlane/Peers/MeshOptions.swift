@@ -16,6 +16,8 @@ extension ControlPlane {
     package var port: UInt16
     /// The address to receive at; 0.0.0.0: all.
     package var listenAddress: UnderlayAddress
+    /// Whether the file says that peers are to come by IPv6.
+    package var listensOnIPv6: Bool = false
     /// Whom to be connected with, each as `PeerTarget` reads it.
     package var targets: [String]
     /// The secret of the whole mesh; nil: nothing is encrypted.
@@ -81,6 +83,8 @@ extension ControlPlane.MeshOptions {
     if let mtu = facts.outerMTU { machine.underlayMTU = mtu }
     machine.overlayMTU = facts.overlayMTU
     machine.onlyFamily = facts.onlyFamily
+    machine.acceptsIPv6 =
+      listensOnIPv6 || targets.contains { PeerTarget($0).flatMap { IPv6Address($0.host) } != nil }
     return machine
   }
 }

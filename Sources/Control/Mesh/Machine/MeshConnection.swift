@@ -167,8 +167,11 @@ struct Strangers: Sendable {
 
   /// Adds one; returns who has to leave.
   mutating func insert(
-    _ session: SessionIdentifier, from host: UnderlayAddress
+    _ session: SessionIdentifier, from address: UnderlayAddress
   ) -> SessionIdentifier? {
+    // Who has one address of IPv6 has all of its /64.
+    let host: UnderlayAddress =
+      address.isIPv6 ? UnderlayAddress(IPv6Address(high: address.mapped.high, low: 0)) : address
     var leaving: Int?
     if waiting.count(where: { $0.host == host }) >= Self.countMaxPerHost {
       leaving = waiting.firstIndex { $0.host == host }

@@ -41,12 +41,14 @@ extension MeshMachine {
     let others: [String] = connections.values.compactMap(\.peering?.features).compactMap { one in
       let word: String? = one.extensions.first { $0.hasPrefix(FeatureWord.prefix) }
       let theirs = word.flatMap { ClusterPrefix(String($0.dropFirst(FeatureWord.prefix.count))) }
-      return theirs == options.prefix ? nil : "\(one.name) has \(theirs?.description ?? "none")"
+      return theirs == options.prefix
+        ? nil : "\(one.name)(\(one.nickname.forPeople)) has \(theirs?.description ?? "none")"
     }
     guard let first: String = others.min() else { return nil }
     return "containers of \(others.count) of its peers are not reached by IPv6, as this host has"
       + " \(options.prefix.map { "the prefix \($0)" } ?? "no prefix") and \(first); set"
-      + " ipam.ipv6_prefix to the same on all hosts"
+      + " ipam.ipv6_prefix to the same on all hosts, as `weft launch --ipv6` does, and restart"
+      + " weftd there"
   }
 
   /// What a peer's people call it; empty if that is not known.

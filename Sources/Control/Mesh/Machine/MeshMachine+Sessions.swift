@@ -17,6 +17,21 @@ extension MeshMachine {
       end(oldest, SessionEnding(refusal: .crowded, problem: problem))
     }
     begin(session, remote: remote, local: local, dialed: nil)
+    if let problem: String = objection(to: remote.address) {
+      end(session, SessionEnding(refusal: .limit, problem: problem))
+    }
+  }
+
+  /// Why no session is taken from an address; nil if one is.
+  ///
+  /// A mesh without a password is as closed as its firewall, which may know nothing of IPv6.
+  private func objection(to address: UnderlayAddress) -> String? {
+    guard address.isIPv6 else { return nil }
+    if address.mapped.isLinkLocal { return "it is from a link-local address: dial another one" }
+    let isWanted: Bool =
+      options.acceptsIPv6 || options.passwords != nil || options.onlyFamily == .ipv6
+      || options.prefix != nil
+    return isWanted ? nil : "without a password this host takes no IPv6: set mesh.listen = \"::\""
   }
 
   mutating func dialed(

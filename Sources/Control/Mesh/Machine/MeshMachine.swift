@@ -63,6 +63,8 @@ public struct MeshMachine: Sendable {
     public var outlivesDaemon: Bool = false
     /// That of containers' addresses of IPv6, which all peers are to share; nil: there are none.
     public var prefix: ClusterPrefix?
+    /// Whether it takes sessions over IPv6 even if it has IPv4, and no password or prefix.
+    public var acceptsIPv6: Bool = true
     /// The short number to begin with; nil: any.
     public var shortID: ShortID?
 

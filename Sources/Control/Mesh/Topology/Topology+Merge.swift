@@ -140,7 +140,11 @@ extension PeerDescription {
   fileprivate func isNewer(than known: PeerDescription) -> Bool {
     if version != known.version { return version > known.version }
     if uid != known.uid { return uid > known.uid }
-    return shortID != nil && known.shortID == nil
+    if (shortID == nil) != (known.shortID == nil) { return shortID != nil }
+    // A copy that has passed a peer without IPv6 has lost those addresses.
+    return connections.contains { $0.address.hasPrefix("[") }
+      && !known.connections.contains { $0.address.hasPrefix("[") }
+      && known.connections.contains(where: \.address.isEmpty)
   }
 }
 

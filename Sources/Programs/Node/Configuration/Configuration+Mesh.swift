@@ -45,7 +45,8 @@ extension Configuration {
     var options = ControlPlane.MeshOptions(nickname: mesh.nickname ?? hostName)
     options.name = mesh.name
     options.port = mesh.port
-    options.listenAddress = mesh.listenAddress
+    options.listenAddress = mesh.listenAddress.isAny ? .any : mesh.listenAddress
+    options.listensOnIPv6 = mesh.listenAddress.isIPv6
     options.targets = mesh.peers.map(\.description)
     options.password = mesh.password
     options.acceptedPasswords = mesh.acceptedPasswords

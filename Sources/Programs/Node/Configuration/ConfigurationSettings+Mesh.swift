@@ -37,7 +37,9 @@ extension ConfigurationSettings {
 
   static let listen = ConfigurationSetting<UnderlayAddress>(
     key: name(
-      "listen", "The address at which this peer receives; 0.0.0.0 stands for all, of IPv4 and IPv6."
+      "listen",
+      "The address at which this peer receives; 0.0.0.0 stands for all. A host that has IPv4 and "
+        + "no password takes peers by IPv6 only with \"::\", or if the file names IPv6 elsewhere."
     ).key(
       type: "text", fallback: Quoted.text("0.0.0.0"),
       accepted: "an address of this host like \"192.0.2.1\" or \"2001:db8::1\", or \"0.0.0.0\""),
@@ -52,7 +54,7 @@ extension ConfigurationSettings {
     guard address.isAny || address.isUnicast || address.isLoopback else {
       return .bad("\(address) is not the address of one host")
     }
-    return .good(address.isAny ? .any : address)
+    return .good(address)
   }
 
   static let peers = ConfigurationSetting<[PeerTarget]>.distinctTexts(

@@ -86,14 +86,14 @@ extension HostFacts {
 
   /// Whether some packets between hosts are of IPv6 for sure.
   var usesIPv6: Bool {
-    interface?.lacksIPv4 == true || configuration.mesh.listenAddress.isIPv6
+    interface?.lacksIPv4 == true || configuration.mesh.listensOnIPv6Alone
       || routes.contains(where: \.host.isIPv6)
   }
 
   /// Whether some may be of IPv4.
   var usesIPv4: Bool {
     routes.contains { !$0.host.isIPv6 }
-      || interface?.lacksIPv4 != true && !configuration.mesh.listenAddress.isIPv6
+      || interface?.lacksIPv4 != true && !configuration.mesh.listensOnIPv6Alone
   }
 
   /// Where other hosts reach this one.
@@ -129,4 +129,8 @@ extension HostFacts {
       leavesChecksums: (try? offloads.isTransmitChecksumOn(link.name)) ?? false,
       lacksIPv4: try netlink.underlayAddresses(of: link.index).first?.prefix.address.isIPv6 == true)
   }
+}
+
+extension Configuration.Mesh {
+  fileprivate var listensOnIPv6Alone: Bool { listenAddress.isIPv6 && !listenAddress.isAny }
 }

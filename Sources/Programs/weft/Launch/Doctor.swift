@@ -101,7 +101,9 @@ struct Doctor: ParsableCommand {
         .mtu, .note, "the path to \(peer) carries \(mtu) bytes of containers' \(overlayMTU)",
         advice: "set overlay.mtu = \(mtu) on all hosts")
     }
-    guard connection.overlay == "sleeve" else { return nil }
+    guard connection.overlay == "sleeve", !connection.overlayReason.contains("faster") else {
+      return nil
+    }
     return HostFinding(
       .firewall, .note, "frames to \(peer) go by sleeve: \(connection.overlayReason)",
       advice: "for VXLAN let the UDP port above mesh.port pass, or with a password ESP")

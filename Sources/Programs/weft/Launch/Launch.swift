@@ -58,7 +58,7 @@ struct Launch: ParsableCommand {
   @Argument(
     parsing: .allUnrecognized,
     help: ArgumentHelp(
-      "Names or IPv4 addresses of other hosts; one is enough to find all.", valueName: "peer"))
+      "Names or addresses of other hosts; one is enough to find all.", valueName: "peer"))
   var words: [String] = []
 
   @OptionGroup(title: "Settings") var options: LaunchOptions

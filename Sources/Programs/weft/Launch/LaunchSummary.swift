@@ -66,8 +66,10 @@ struct LaunchSummary {
       let value = file.texts(of: key).joined(separator: ",")
       words.append(flag + (value.isEmpty ? "''" : value))
     }
-    let own = file.texts(of: "mesh.listen") + status.underlay.addresses.map { "\($0.address)" }
-    words.append(own.first { $0 != "0.0.0.0" } ?? status.hostName)
+    let own =
+      file.texts(of: "mesh.listen") + status.underlay.addresses.map { "\($0.address)" }
+      + (status.underlay.ipv6Addresses ?? []).map { "\($0.address)" }
+    words.append(own.first { $0 != "0.0.0.0" && $0 != "::" } ?? status.hostName)
     return words.joined(separator: " ")
   }
 }
