@@ -226,7 +226,7 @@ struct DropReasonTests {
     case .outerNotUDP:
       return [
         sender.arpRequest(), sender.tcp(sourcePort: 1, destinationPort: 4789),
-        sender.ipv6(nextHeader: 17, payload: []),
+        sender.ipv6(nextHeader: 6, payload: [UInt8](repeating: 0, count: 20)),
       ]
     case .outerMalformed:
       var short = good

@@ -47,7 +47,7 @@ extension RealHosts {
           try host.ip("address del \(TestHost.Place.a.address)/24 dev eth0")
         } else {
           try host.ip("address del \(TestHost.Place.a.address)/24 dev eth0")
-          try expectProblem(bed.a, "eth0 has no IPv4 address")
+          try expectProblem(bed.a, "eth0 has no address")
           try host.ip("address add \(new)/24 dev eth0")
         }
         try eventually("frames leave from the new address", within: .seconds(10)) {

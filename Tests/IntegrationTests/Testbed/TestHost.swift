@@ -146,7 +146,7 @@ final class TestHost {
   /// Waits until a UDP port is a tunnel socket's, which belongs to no process, or weftd's own.
   func waitForSocket(at port: Int, isTunnel: Bool) throws {
     try eventually("UDP port \(port) \(isTunnel ? "has a" : "has no") tunnel socket") {
-      let sockets = try namespace.run("ss -4Hulnp sport = :\(port)")
+      let sockets = try namespace.run("ss -Hulnp sport = :\(port)")
       return !sockets.isEmpty && sockets.contains("weftd") != isTunnel
     }
   }

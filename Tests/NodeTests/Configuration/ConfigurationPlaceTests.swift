@@ -66,7 +66,7 @@ import Testing
     let without = try Configuration.parse(text: String(text), file: "x.toml")
     for (before, after) in [(with, without), (without, with)] {
       var running = before
-      #expect(running.adopt(after) == ConfigurationChanges(waiting: ["mesh"]))
+      #expect(running.adopt(after) == ConfigurationChanges(waiting: ["mesh", "ipam.ipv6_prefix"]))
       #expect(running == before)
     }
   }
@@ -94,7 +94,7 @@ import Testing
         "attachments.xdp",
         "store.path", "mesh.name", "mesh.nickname", "mesh.port", "mesh.listen", "mesh.cipher",
         "mesh.discovery", "mesh.connection_limit", "mesh.trusted_subnets", "ipam.range",
-        "ipam.default_subnet", "ipam.host_count", "ipam.seed", "ipam.observer",
+        "ipam.default_subnet", "ipam.host_count", "ipam.seed", "ipam.observer", "ipam.ipv6_prefix",
         "dns.domain", "dns.addresses", "dns.port", "dns.ttl_seconds", "dns.resolv_conf",
         "docker.plugin", "docker.engine", "docker.settings", "docker.proxy", "docker.attach_all",
         "docker.set_resolver", "firewall.enabled", "firewall.keep_source", "metrics.address",

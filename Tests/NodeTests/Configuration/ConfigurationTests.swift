@@ -57,7 +57,8 @@ import Testing
         == .init(
           range: IPv4Prefix("10.40.0.0/13").map { .network($0) },
           defaultSubnet: IPv4Prefix("10.40.1.0/24"), hostCount: 5,
-          seed: [PeerName(bits: 0x0200_0000_000B)], isObserver: true, takeoverHours: 48))
+          seed: [PeerName(bits: 0x0200_0000_000B)], isObserver: true, takeoverHours: 48,
+          ipv6: ClusterPrefix("fd00:7::/96").map { .prefix($0) }))
     #expect(configuration.storePath == "/var/lib/other.db")
     #expect(
       configuration.vteps == [
@@ -83,7 +84,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 90)
+    #expect(keys.count == 91)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -119,8 +120,7 @@ import Testing
         cipher = "chacha20\\u0070oly1305", \
         connection_limit = 0x32, trusted_subnets = ["10.0.0.0/8", "192.0.2.0/24",] }
         ipam = { range = "10.40.0.0/13", default_subnet = '10.40.1.0/24', host_count = 0b101, \
-        seed = [ "2::b" ], observer = true, takeover_hours = 4_8,
-        ipv6_prefix = "FD00:7:0::/96" }
+        seed = [ "2::b" ], observer = true, takeover_hours = 4_8, ipv6_prefix = "FD00:7::/96" }
         dns = { domain = "rc\\u002elocal", addresses = [ '127.0.0.1' ], port = 5_353, \
         ttl_seconds = 0x5, resolv_conf = "/etc/weft/resolv.conf" }
         docker = { plugin = "/run/plugin.sock", engine = '/run/engine.sock', \
