@@ -156,7 +156,7 @@ extension Worker {
       batch.verdicts[row] = .drop(.securityUnknown)
       return
     }
-    DecapStage.enterFromMesh(opened, &batch, row, memory, snapshot)
+    DecapStage.enterFromMesh(Envelope(opened), &batch, row, memory, snapshot)
   }
 
   @inline(__always)

@@ -41,8 +41,9 @@ struct Conntrack: BitwiseCopyable {
   func key(
     from source: SocketAddress, to destination: SocketAddress, _ transport: UInt8
   ) -> ConnectionKey {
-    let key = ConnectionKey(local: source, remote: destination, transport: transport)
-    return direction == .egress ? key : key.reversed
+    direction == .egress
+      ? ConnectionKey(local: source, remote: destination, transport: transport)
+      : ConnectionKey(local: destination, remote: source, transport: transport)
   }
 
   /// Who has the entries of a connection that is opened in this direction; nil if its share of the

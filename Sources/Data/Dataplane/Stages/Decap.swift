@@ -153,15 +153,15 @@ public enum DecapStage {
     _ overlays: OverlayView
   ) {
     guard !overlays.mayHave(opened.destinationPort) else {
-      return enterByPort(opened, &batch, row, memory, overlays)
+      return enterByPort(Envelope(opened), &batch, row, memory, overlays)
     }
-    enterFromEndpoint(opened, &batch, row, memory, overlays.snapshot)
+    enterFromEndpoint(Envelope(opened), &batch, row, memory, overlays.snapshot)
   }
 
   /// Goes on with a frame whose port looks like one of the mesh's.
   @inline(never)
   private static func enterByPort(
-    _ opened: VXLANOpened, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ overlays: OverlayView
   ) {
     if opened.destinationPort == overlays.meshPort {
@@ -173,7 +173,7 @@ public enum DecapStage {
 
   @inline(__always)
   private static func enterFromEndpoint(
-    _ opened: VXLANOpened, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) {
     let sources = snapshot.sources
@@ -182,15 +182,15 @@ public enum DecapStage {
     guard value != PagedTableReader.missing else {
       return enterFromStranger(opened, &batch, row, memory, snapshot)
     }
-    batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.innerOffset)
-    batch.frames[row].length = UInt32(truncatingIfNeeded: opened.innerLength)
+    batch.frames[row].address &+= opened.innerOffset
+    batch.frames[row].length = opened.innerLength
     batch.origins[row] = Location(EndpointIndex(UInt16(truncatingIfNeeded: value))).bits
   }
 
   /// From no endpoint: perhaps from a peer that we dialled at a port of its own.
   @inline(never)
   private static func enterFromStranger(
-    _ opened: VXLANOpened, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) {
     guard snapshot.isOtherMeshPort(opened.destinationPort) else {
@@ -209,6 +209,26 @@ public enum DecapStage {
     case .noVXLANFlag: .networkFlagMissing
     case .innerTooShort: .innerTooShort
     }
+  }
+}
+
+/// What is needed of a `VXLANOpened`, in four registers.
+///
+/// A larger argument goes over the stack, and is put there for every frame, call or no call.
+struct Envelope: BitwiseCopyable {
+  let source: UnderlayAddress
+  let network: VirtualNetwork
+  let destinationPort: UInt16
+  /// Bytes from the outer frame's start to the inner one's.
+  let innerOffset: UInt32
+  /// Bytes of the inner frame.
+  let innerLength: UInt32
+
+  @inline(__always)
+  init(_ opened: VXLANOpened) {
+    (source, network, destinationPort) = (opened.source, opened.network, opened.destinationPort)
+    innerOffset = UInt32(truncatingIfNeeded: opened.innerOffset)
+    innerLength = UInt32(truncatingIfNeeded: opened.innerLength)
   }
 }
 

@@ -11,7 +11,7 @@ extension DecapStage {
   /// One that came in ESP was opened with a key of the neighbour's by now.
   @inline(never)
   static func enterFromMesh(
-    _ opened: VXLANOpened, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) {
     let isSealed = batch.verdicts[row] == .decrypt
@@ -24,8 +24,8 @@ extension DecapStage {
     batch.networks[row] = opened.network
     // Of a heartbeat it is asked for.
     batch.senders[address: row] = opened.source
-    batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.innerOffset)
-    batch.frames[row].length = UInt32(truncatingIfNeeded: opened.innerLength)
+    batch.frames[row].address &+= opened.innerOffset
+    batch.frames[row].length = opened.innerLength
     if verdict != .undecided { batch.relayCount &+= 1 }
   }
 
@@ -33,7 +33,7 @@ extension DecapStage {
   /// whose frame it is.
   @inline(__always)
   private static func judge(
-    _ opened: VXLANOpened, isSealed: Bool, _ origin: inout UInt32, _ snapshot: ForwardingSnapshot
+    _ opened: Envelope, isSealed: Bool, _ origin: inout UInt32, _ snapshot: ForwardingSnapshot
   ) -> Verdict {
     let neighbour = snapshot.neighbour(at: opened.source)
     guard neighbour != PagedTableReader.missing else { return .drop(.endpointUnknown) }
@@ -56,13 +56,13 @@ extension DecapStage {
   /// from an address that we do not know yet: one to us, over a link that takes what is in clear.
   @inline(never)
   private static func judgeStranger(
-    _ opened: VXLANOpened, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) -> Verdict {
     let frame = batch.frames[row]
     let inner = Frame(
-      address: frame.address &+ UInt32(truncatingIfNeeded: opened.innerOffset),
-      length: UInt32(truncatingIfNeeded: opened.innerLength))
+      address: frame.address &+ opened.innerOffset,
+      length: opened.innerLength)
     guard SleeveSpecialFrame.isSpecial(memory.bytes(of: inner)),
       snapshot.shortID != PeerEntry.nobody,
       opened.network.destination.number == snapshot.shortID,
@@ -77,7 +77,7 @@ extension DecapStage {
   /// routes, two of them would toss it back and forth.
   @inline(__always)
   private static func relay(
-    to peer: EndpointIndex, _ opened: VXLANOpened, _ snapshot: ForwardingSnapshot
+    to peer: EndpointIndex, _ opened: Envelope, _ snapshot: ForwardingSnapshot
   ) -> Verdict {
     let endpoints = snapshot.endpoints
     guard Int(peer.number) < endpoints.count else { return .drop(.nextHopUnresolved) }
