@@ -71,6 +71,13 @@ struct CarriedPaths {
     }
     let new = wanted.filter { paths[$0.key] != $0.value }
     paths = wanted
+    // Over IPv6 GSO packets need the device from the first one on, for their checksums.
+    if decapDevice == nil, pauseSeconds == 0, !isRetired,
+      new.values.contains(where: \.outbound.destination.isIPv6)
+    {
+      makeDevice()
+      return enter(paths)
+    }
     furnish()
     enter(new)
   }
@@ -87,10 +94,14 @@ struct CarriedPaths {
     if decapDevice != nil { end() }
     pauseSeconds = max(pauseSeconds - 1, 0)
     guard !paths.isEmpty, pauseSeconds == 0 else { return }
+    makeDevice()
+    enter(paths)
+  }
+
+  private mutating func makeDevice() {
     do { decapDevice = try DecapDevice(programs) } catch { return note(error) }
     trouble = nil
     furnish()
-    enter(paths)
   }
 
   /// False if frames were queued, however slowly, and none came out; one may be under way.
