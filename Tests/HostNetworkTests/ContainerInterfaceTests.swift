@@ -61,7 +61,7 @@ extension KernelTests {
           ("ipv6/conf/ethwe/accept_ra", "0"), ("ipv4/conf/ethwe/promote_secondaries", "1"),
           ("ipv4/neigh/ethwe/base_reachable_time_ms", "5000"),
           ("ipv4/neigh/ethwe/delay_first_probe_time", "2"),
-          ("ipv4/neigh/ethwe/ucast_solicit", "1"),
+          ("ipv4/neigh/ethwe/ucast_solicit", "1"), ("ipv4/neigh/ethwe/mcast_resolicit", "2"),
         ] {
           let found = try namespaces[1].execute("cat /proc/sys/net/\(setting)")
           #expect(found == value + "\n", "\(setting)")

@@ -70,7 +70,7 @@ extension NetlinkSocket {
       ("conf/\(name)/accept_redirects", "0"), ("conf/\(name)/keep_addr_on_down", "1"),
       ("neigh/\(name)/base_reachable_time_ms", "5000"),
       ("neigh/\(name)/delay_first_probe_time", "2"), ("neigh/\(name)/ucast_solicit", "1"),
-      ("conf/\(name)/disable_ipv6", "0"),
+      ("neigh/\(name)/mcast_resolicit", "2"), ("conf/\(name)/disable_ipv6", "0"),
     ]
     for (path, value) in settings {
       guard try KernelSetting("net/ipv6/\(path)").set(value) else { return false }

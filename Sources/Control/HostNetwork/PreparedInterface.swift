@@ -176,6 +176,8 @@ package struct PreparedInterface: ~Copyable {
       ("net/ipv4/neigh/\(name)/base_reachable_time_ms", "5000"),
       ("net/ipv4/neigh/\(name)/delay_first_probe_time", "2"),
       ("net/ipv4/neigh/\(name)/ucast_solicit", "1"),
+      // Frames go on meanwhile, and after a crash of weftd the kernel's path answers the last one.
+      ("net/ipv4/neigh/\(name)/mcast_resolicit", "2"),
     ]
   }
 }
