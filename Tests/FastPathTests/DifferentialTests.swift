@@ -65,6 +65,8 @@ extension LoadedPrograms {
           capture.choose((4...7).map { behind(port: $0) })
           return Watch(flows: try FlowTable(isForKernel: isKernel, seed: 1), capture: capture)
         }
+        // For its first 2 s a table guesses otherwise who is the client, and one is the younger.
+        Thread.sleep(forTimeInterval: 2.1)
         try bench.fastPath.watch(watches[0])
         bench.worker.watch(watches[1])
         var (capturedCount, countedCount) = (0, 0)
