@@ -84,7 +84,7 @@ bool clinux_cuts_datagrams(int descriptor);
 
 /// Sets DF in what the socket sends from here on, or leaves it out so that routers may fragment.
 /// With DF the kernel goes by the interface's MTU alone. Routers of IPv6 never fragment, so there
-/// the kernel does, into pieces that every link carries.
+/// the kernel does, by the path MTU that it has learned.
 int clinux_set_fragmentation(int descriptor, bool may_fragment);
 
 /// Takes errors off the socket's queue; returns how many of them were about earlier datagrams, and
