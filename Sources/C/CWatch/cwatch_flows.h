@@ -235,7 +235,8 @@ CWATCH_INLINE void cwatch_count(struct cwatch_flow* flow, const struct cwatch_si
     flow->places[side ^ 1] = seen->to;
   if (seen->service && !flow->service && flow->client == side) {
     flow->service_prefix = seen->service_prefix;
-    flow->service = seen->service;
+    // A full barrier: who sees the service sees its prefix.
+    __sync_val_compare_and_swap(&flow->service, 0, seen->service);
   }
   __u32 marks = CWATCH_BY_WORKER << (seen->is_in_kernel & 1), flags = seen->flags;
   if (seen->drop) {

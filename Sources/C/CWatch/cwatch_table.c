@@ -116,6 +116,15 @@ static bool age(__u64* tag, struct cwatch_flow* flow, uint64_t now, bool is_crow
   return true;
 }
 
+/// Shows a copy of a flow, whose service's prefix was read after the service.
+static void show(cwatch_visitor* visit, void* context, const struct cwatch_flow* flow,
+                 uint32_t slot, bool has_ended) {
+  __u64 service = __atomic_load_n(&flow->service, __ATOMIC_ACQUIRE);
+  struct cwatch_flow copy = *flow;
+  copy.service = service;
+  visit(context, &copy, slot, has_ended);
+}
+
 void cwatch_table_sweep(struct cwatch_table* table, uint64_t now, bool is_last,
                         cwatch_visitor* visit, void* context) {
   bool is_crowded = table->count > CWATCH_SHARE / 2;
@@ -130,10 +139,10 @@ void cwatch_table_sweep(struct cwatch_table* table, uint64_t now, bool is_last,
     if (found != CWATCH_RETIRED && !is_last) {
       table->count++;
       if (age(tag, flow, now, is_crowded))
-        visit(context, flow, slot, false);
+        show(visit, context, flow, slot, false);
       continue;
     }
-    visit(context, flow, slot, true);
+    show(visit, context, flow, slot, true);
     __sync_fetch_and_sub(&table->head->held[flow->holder % CWATCH_HOLDER_COUNT], 1);
     memset(flow, 0, sizeof *flow);
     __atomic_store_n(tag, CWATCH_FREE, __ATOMIC_RELEASE);
@@ -146,6 +155,6 @@ void cwatch_table_list(const struct cwatch_table* table, cwatch_visitor* visit, 
     const struct cwatch_flow* flow = &bucket->flows[slot % CWATCH_BUCKET_LENGTH];
     if (__atomic_load_n(&bucket->tags[slot % CWATCH_BUCKET_LENGTH], __ATOMIC_ACQUIRE) &&
         __atomic_load_n(&flow->started, __ATOMIC_ACQUIRE))
-      visit(context, flow, slot, false);
+      show(visit, context, flow, slot, false);
   }
 }
