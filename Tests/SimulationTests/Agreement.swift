@@ -33,6 +33,14 @@ extension World {
         + " \(numbers.count), or others"
     }
     return disagreementAboutPeers(numbers) ?? disagreementAboutWays(numbers)
+      ?? numbers.first(where: hasOutdatedLinks).map { "host \($0) forwards by outdated links" }
+  }
+
+  private func hasOutdatedLinks(_ number: Int) -> Bool {
+    var machine = hosts[number].machine
+    machine.staleLinks = Set(machine.connections.keys)
+    machine.renewForwarding()
+    return machine.forwarding.neighbours != hosts[number].machine.forwarding.neighbours
   }
 
   private func isOnlyAware(of numbers: [Int], _ number: Int) -> Bool {

@@ -168,6 +168,7 @@ extension MeshMachine {
       address: connection.remote.description, isOutbound: connection.isOutbound)
     if known == nil { ownerEffects.append(.peersFound([features.name])) }
     topologyChanged(about: [features.name])
+    staleLinks.insert(session)
     isForwardingStale = true
     isPlanNeeded = true
     note(

@@ -66,8 +66,8 @@ extension MeshMachine {
   /// Works out what the data plane has to know, and says so if it is something new.
   mutating func renewForwarding() {
     isForwardingStale = false
+    let neighbours = currentNeighbours()
     staleLinks = []
-    let neighbours = sessionOfPeer.sorted { $0.key < $1.key }.compactMap { neighbour($0.value) }
     let usable = Set(neighbours.filter(\.isEstablished).map(\.name))
     var peers: [MeshForwarding.Peer] = []
     for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
@@ -86,6 +86,16 @@ extension MeshMachine {
     guard renewed != forwarding else { return }
     forwarding = renewed
     effects.append(.forwardingChanged)
+  }
+
+  /// All neighbours by name; only those of `staleLinks` are described anew, as that is much work.
+  private func currentNeighbours() -> [MeshForwarding.Neighbour] {
+    var known: ArraySlice<MeshForwarding.Neighbour> = forwarding.neighbours[...]
+    return sessionOfPeer.sorted { $0.key < $1.key }.compactMap { name, session in
+      known = known.drop { $0.name < name }
+      return known.first?.name == name && !staleLinks.contains(session)
+        ? known.first : neighbour(session)
+    }
   }
 
   private func neighbour(_ session: SessionIdentifier) -> MeshForwarding.Neighbour? {
