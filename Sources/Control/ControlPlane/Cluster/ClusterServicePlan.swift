@@ -71,7 +71,7 @@ struct ClusterServicePlan {
     }
     for var one in plan.entrances {
       let targets: [SocketAddress] =
-        Array(one.targets.keys) + Array((one.localTargets ?? [:]).keys) + one.keepers
+        Array(one.targets.keys) + Array((one.localTargets ?? [:]).keys) + Array(one.keepers)
       one.ipv6 = meanings(targets.map(\.address) + [one.key.address].compactMap(\.self))
       if let address = one.key.address, part.restriction?.addresses.contains(address) == true {
         let own: IPv6Address = standIns.addresses[address] ?? prefix.address(of: address)
