@@ -36,6 +36,61 @@ import Testing
     #expect(ours.digest { _ in true } == theirs.digest { _ in true })
   }
 
+  @Test func hostsThatKeptDifferentOnesOfTooManyRemovalsAgreeAndTellThemToANewcomer() {
+    let removals = (1...30_000).map { document(.policy, $0, body: "") }
+    let live = document(.policy, 30_001)
+    func keep(_ heard: [Document]) -> Documents {
+      var documents = Documents()
+      for one in heard {
+        _ = documents.put(one)
+        for key in documents.removals.takeSurplus() { documents.drop(key) }
+      }
+      return documents
+    }
+    func digest(_ documents: Documents) -> GossipDigest { documents.digest { _ in true } }
+    func told(by ours: Documents, to theirs: Documents) -> [Document] {
+      ours.lacked(by: audience(digest(ours), digest(theirs)), withHosts: { _ in true }, turn: 0)
+    }
+    var (ours, theirs) = (keep(removals + [live]), keep(removals.reversed() + [live]))
+    #expect(Set(ours.all.keys) != Set(theirs.all.keys) && digest(ours) == digest(theirs))
+    let newcomer = keep(told(by: ours, to: Documents()))
+    #expect(newcomer.all.count == ours.all.count && digest(newcomer) == digest(ours))
+    let removal = document(.policy, 30_001, version: 2, body: "")
+    _ = ours.put(removal)
+    #expect(told(by: ours, to: theirs).contains(removal))
+    _ = theirs.put(removal)
+    #expect(digest(ours) == digest(theirs))
+  }
+
+  @Test func namesArePulledInPartsThatBringEachOnce() throws {
+    let time: Int64 = 1_700_000_000
+    var hosts = (1...3).map {
+      NameRegistry(name: PeerName(bits: $0), random: SeededGenerator(seed: $0))
+    }
+    for index in hosts.indices { hosts[index].peersFound((1...3).map { PeerName(bits: $0) }) }
+    for number in 0..<UInt32(24_000) {
+      try hosts[number < 20_000 ? 0 : 1].add(
+        "c\(number).weave.local", IPv4Address(bits: number), for: String(repeating: "c", count: 64))
+    }
+    for saying in hosts[1].takeSayings(wallClock: time) {
+      _ = try hosts[0].hear(saying.payload, on: .names, by: .gossip, wallClock: time)
+    }
+    var (ours, theirs, counts) = (NameDigests(), NameDigests(), [Int]())
+    for _ in 0..<4 {
+      let buckets = ours.digest(of: .names, in: hosts[0], wallClock: time)
+        .buckets(differingFrom: theirs.digest(of: .names, in: hosts[2], wallClock: time))
+      let puller = GossipAudience(.these([hosts[2].name]), buckets: buckets)
+      let answer = ours.state(of: .names, in: hosts[0], for: puller, wallClock: time)
+      #expect(answer.joined().count <= NameDigests.answerLengthMax)
+      #expect(answer.isEmpty == (hosts[2].count == 24_000))
+      for payload in answer {
+        _ = try hosts[2].hear(payload, on: .names, by: .gossip, wallClock: time)
+      }
+      counts.append(hosts[2].count)
+    }
+    #expect(counts[0] < 10_000 && counts[2] == 24_000, "\(counts)")
+  }
+
   @Test func rosterOfAHostThatIsGoneMakesNoDifference() {
     let ours = Documents([document(.host, 1), document(.host, 2)])
     #expect(ours.digest { $0.bits == 1 } == Documents([document(.host, 1)]).digest { _ in true })
@@ -46,13 +101,45 @@ import Testing
     let ours = Documents((1...300).map { document(.host, $0, body: body) })
     var theirs = Documents()
     #expect(ours.all.count == 300)
-    for _ in 0..<2 {
+    for _ in 0..<3 {
       let lacking = audience(ours.digest { _ in true }, theirs.digest { _ in true })
       let told = ours.lacked(by: lacking, withHosts: { _ in true }, turn: 9)
-      #expect(Document.payload(told).count < 9 << 20)
+      #expect(Document.payload(told).count < 7 << 20)
       for one in told { _ = theirs.put(one) }
     }
     #expect(theirs.all.count == 300)
+  }
+
+  @Test func digestThatFollowsChangesOfNamesIsThatOfAllEntries() throws {
+    var random = SeededGenerator(seed: 1)
+    var hosts = (1...4).map {
+      NameRegistry(name: PeerName(bits: $0), random: SeededGenerator(seed: $0))
+    }
+    var (digests, totals, time) = (NameDigests(), Set<[UInt64]>(), Int64(1_700_000_000))
+    for step in 0..<600 {
+      let number = Int.random(in: hosts.indices, using: &random)
+      let (name, peer) = ("n\(random.next() % 5).weave.local", hosts[number].name)
+      switch random.next() % 8 {
+      case 0: hosts[0].peersForgotten([peer])
+      case 1: hosts[0].sweep(wallClock: time)
+      case 2, 3: hosts[number].remove(hostname: name, wallClock: time)
+      default:
+        hosts[0].peersFound([peer])
+        try hosts[number].add(name, IPv4Address(bits: 5), for: "c\(random.next() % 2)")
+      }
+      for saying in hosts[number].takeSayings(wallClock: time) where number != 0 {
+        _ = try hosts[0].hear(saying.payload, on: saying.channel, by: .gossip, wallClock: time)
+      }
+      time += step % 20 == 0 ? 400 : 1
+      var fresh = NameDigests()
+      let digest = digests.digest(of: .names, in: hosts[0], wallClock: time)
+      try #require(digest == fresh.digest(of: .names, in: hosts[0], wallClock: time), "\(step)")
+      let byHost = hosts[0].changeCountOfHost.keys.map(hosts[0].entries(ofHost:))
+      try #require(Set(byHost.joined()) == Set(hosts[0].entries), "\(step)")
+      try #require(byHost.joined().count == hosts[0].count && !byHost.contains([]), "\(step)")
+      totals.insert(digest.sums)
+    }
+    #expect(totals.count > 200)
   }
 
   @Test func namesAgreeWhileOneHostHasForgottenARemovalAndTheOtherHasNot() throws {

@@ -104,9 +104,10 @@ extension World {
     case .stateWanted(let channel, let audience):
       guard let own = NameChannel(rawValue: channel.name), let names = hosts[number].names
       else { return }
-      for payload in NameDigests.state(of: own, in: names, for: audience, wallClock: wallClock) {
-        give(.tell(channel, payload, to: audience), to: number)
-      }
+      let time = wallClock
+      let state = hosts[number].nameDigests.state(
+        of: own, in: names, for: audience, wallClock: time)
+      for payload in state { give(.tell(channel, payload, to: audience), to: number) }
     case .digestWanted(let channel):
       guard let own = NameChannel(rawValue: channel.name), let names = hosts[number].names
       else { return }
@@ -134,7 +135,7 @@ extension World {
   /// The first of these hosts that knows other names than theirs; nil if there is none.
   func disagreementOfNames(among numbers: [Int]) -> String? {
     func live(_ number: Int) -> [NameEntry] {
-      hosts[number].names?.unorderedEntries.filter(\.isLive) ?? []
+      hosts[number].names?.entries.filter(\.isLive) ?? []
     }
     let all = Set(
       numbers.flatMap { number in live(number).filter { $0.origin == hosts[number].options.name } })

@@ -17,10 +17,12 @@ public struct TokenBucket: Sendable {
     fillTime = product.overflow ? .max : product.partialValue
   }
 
-  /// Whether it may be done once more.
-  public mutating func take(now: MeshInstant) -> Bool {
-    guard wait(now: now) == .zero else { return false }
-    fullAt = max(fullAt, now.nanoseconds).clampedSum(pause)
+  /// Whether it may be done `count` times more; if not, no token is taken.
+  public mutating func take(_ count: Int = 1, now: MeshInstant) -> Bool {
+    let cost = UInt64(max(0, count)).multipliedReportingOverflow(by: pause)
+    let next = max(fullAt, now.nanoseconds).clampedSum(cost.overflow ? .max : cost.partialValue)
+    guard next <= now.nanoseconds.clampedSum(fillTime) else { return false }
+    fullAt = next
     return true
   }
 

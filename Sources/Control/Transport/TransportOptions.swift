@@ -22,6 +22,9 @@ package struct TransportOptions: Sendable {
   package var unconsumedLengthMax = 256 << 10
   /// If more bytes than that wait to be sent on a session, the mesh is told that it is congested,
   /// until a quarter of them is left.
+  ///
+  /// While a third of `unsentLengthTotalMax` waits on all
+  /// together, a session's share of that third is enough.
   package var congestedLength = 2 << 20
   /// A session of which more bytes than that wait to be sent is closed.
   package var unsentLengthMax = 16 << 20

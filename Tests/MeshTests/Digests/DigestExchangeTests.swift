@@ -54,6 +54,36 @@ import Testing
     #expect(bench.machine.answerDeadline == nil)
   }
 
+  @Test mutating func pullIsRepeatedForNewsInItsAnswerAndNotForOtherNews() throws {
+    let link = join(2)
+    try say(.total(Tally.channel, 77, wantsAnswer: false), on: link)
+    #expect(try questions(on: link).count == 1)
+    try bench.say(.gossip, "tally", Tally.payload([MachineNetwork.name(2): 5]), on: link)
+    try say(.pulled(Tally.channel, 77), on: link)
+    #expect(try questions(on: link).count == 1)
+    _ = bench.tally?.count()
+    try say(.pulled(Tally.channel, 77), on: link)
+    #expect(try questions(on: link).isEmpty && bench.machine.answerDeadline == nil)
+  }
+
+  @Test mutating func broadcastThatIsTooMuchForAllIsOfferedToAFewWithDigests() throws {
+    let (links, old) = ((2...41).map { join($0) }, bench.join(42))
+    func hearers(_ tag: MessageTag) -> [SessionIdentifier] {
+      (links + [old]).filter { link in
+        bench.takeHeard(on: link).contains {
+          $0.tag == tag && (tag != .digest || $0.payload == total.bytes)
+        }
+      }
+    }
+    let total = DigestMessage.total(Tally.channel, 0, wantsAnswer: false)
+    bench.give(.tell(Tally.channel, [UInt8](repeating: 0, count: 1 << 20), to: .everybody))
+    #expect(hearers(.gossipBroadcast) == [old])
+    bench.wait(.seconds(2))
+    #expect(hearers(.digest).count == GossipSample.count(peers: 42))
+    bench.give(.tell(Tally.channel, [UInt8](repeating: 0, count: 1 << 19), to: .everybody))
+    #expect(hearers(.gossipBroadcast) == links + [old])
+  }
+
   @Test mutating func neighbourThatDoesNotAnswerIsPassedOver() throws {
     let links = [join(2), join(3)]
     let version = PeerVersion(name: MachineNetwork.name(9), uid: 9, version: 4)

@@ -94,6 +94,23 @@ extension SocketTests {
       #expect(station.record.read { $0.ends[second] } == nil)
     }
 
+    @Test func lessMakesASessionCongestedWhileMuchWaitsOnAll() throws {
+      let station = try Station {
+        $0.congestedLength = 15 << 20
+        $0.unsentLengthTotalMax = 21 << 20
+      }
+      let (one, other) = (try RawSocket(), try RawSocket())
+      one.connect(to: station.address)
+      let first = try station.record.need { $0.accepted.first }
+      other.connect(to: station.address)
+      let second = try station.record.need { $0.accepted.dropFirst().first }
+      station.transport.send(stream(6 << 20), on: first)
+      station.transport.send(stream(10 << 20), on: second)
+      #expect(station.record.wait { $0.congestion[second] } == [true])
+      #expect(station.record.read { $0.ends.isEmpty })
+      withExtendedLifetime((one, other)) {}
+    }
+
     @Test func everythingSentBeforeTheEndIsReceivedThoughNothingIsConsumed() throws {
       let station = try Station(consumes: false) { $0.unconsumedLengthMax = 1000 }
       do {

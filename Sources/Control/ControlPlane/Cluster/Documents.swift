@@ -128,9 +128,9 @@ struct Documents {
   static let reportOnlySizeMax: Int = 1 << 20
   /// Bytes of all rosters: 300 hosts with 110 containers of 500 bytes.
   static let rosterSizeMax: Int = 16 << 20
-  /// Bytes of the rosters that are told at once; with all other documents they fit into what may
-  /// wait for a neighbour.
-  static let toldRosterSizeMax: Int = 8 << 20
+  /// Bytes of the rosters that are told at once; with all other documents and an answer about names
+  /// they fit into what may wait for a neighbour.
+  static let toldRosterSizeMax: Int = 6 << 20
 
   /// By key.
   private(set) var all: [String: Document] = [:]
@@ -146,6 +146,10 @@ struct Documents {
   var removals: Removals = Removals()
   /// The digest of all but rosters.
   private var ruleDigest: GossipDigest = GossipDigest()
+  /// The same without removals, and with a mark in each bucket: a host that has few removals
+  /// differs from it everywhere, and so is told all of them.
+  private var crowdedDigest: GossipDigest = (UInt8.min...UInt8.max)
+    .reduce(into: GossipDigest()) { $0.insert(1, into: $1) }
   /// What each host's roster adds to that.
   private var rosterHashes: [PeerName: (hash: UInt64, bucket: UInt8)] = [:]
   /// Bytes that are left by `Document.Kind.account`.
@@ -178,7 +182,7 @@ struct Documents {
 
   /// The digest of all policies and services, and of the rosters of some hosts.
   func digest(withHosts isTold: (PeerName) -> Bool) -> GossipDigest {
-    var digest: GossipDigest = ruleDigest
+    var digest: GossipDigest = removals.isCrowded ? crowdedDigest : ruleDigest
     for (host, one) in rosterHashes where isTold(host) { digest.insert(one.hash, into: one.bucket) }
     return digest
   }
@@ -241,7 +245,9 @@ struct Documents {
     if document.kind == .host {
       rosterHashes[document.writer] = (document.hash, document.bucket)
     } else {
-      ruleDigest.insert(document.hash, into: document.bucket)
+      let (hash, bucket): (UInt64, UInt8) = (document.hash, document.bucket)
+      ruleDigest.insert(hash, into: bucket)
+      if !document.isRemoval { crowdedDigest.insert(hash, into: bucket) }
     }
     room[document.kind.account, default: 0] -= Self.weight(document)
     if !document.isRemoval {
@@ -271,7 +277,9 @@ struct Documents {
     if document.kind == .host {
       rosterHashes[document.writer] = nil
     } else {
-      ruleDigest.remove(document.hash, from: document.bucket)
+      let (hash, bucket): (UInt64, UInt8) = (document.hash, document.bucket)
+      ruleDigest.remove(hash, from: bucket)
+      if !document.isRemoval { crowdedDigest.remove(hash, from: bucket) }
     }
     unreadable.remove(key)
     removals.remove(key)

@@ -29,6 +29,11 @@ struct Removals {
   /// Whether none is remembered.
   var isEmpty: Bool { entries.isEmpty }
 
+  /// Whether some may have gone for want of room: then no two hosts need have the same ones.
+  ///
+  /// It is less than `takeSurplus` leaves, so all hosts come to the same answer.
+  var isCrowded: Bool { size > Self.sizeMax / 4 * 3 }
+
   /// Remembers one that was made at a time of `clock`.
   mutating func add(_ key: String, size: Int, at time: Int) {
     remove(key)

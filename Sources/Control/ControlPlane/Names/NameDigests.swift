@@ -9,8 +9,16 @@ internal import Mesh
 /// The names of one host are in one bucket, as they come and go together. A host's rules of
 /// balancing are one item.
 struct NameDigests {
+  /// Bytes of names, about, in the answer to one pull; all of them may be more than can wait for a
+  /// neighbour.
+  static let answerLengthMax: Int = 1 << 20
+
+  /// Where the answer to each neighbour's last pull broke off, and so the next one begins.
+  private var bookmarks: [PeerName: (host: PeerName, index: Int)] = [:]
   /// That of names as it was last, with what it was made of.
   private var last: (changeCount: UInt64, minute: Int64, digest: GossipDigest)?
+  /// Each host's part of it, with the count of changes that it was made at.
+  private var sums: [PeerName: (changeCount: UInt64, sum: UInt64)] = [:]
 
   /// The digest of a channel; `wallClock` is in seconds since 1970.
   mutating func digest(
@@ -29,23 +37,69 @@ struct NameDigests {
     }
     // Each host forgets a removal at another second; all stop counting it at the same, before that.
     let oldest: Int64 = (minute + 1) * 60 - NameRegistry.tombstoneTime
-    for entry in registry.unorderedEntries where entry.isLive || entry.tombstone >= oldest {
-      digest.insert(Self.hash(of: entry).value, into: Self.bucket(of: entry.origin))
+    let known: [PeerName: (changeCount: UInt64, sum: UInt64)] = last?.minute == minute ? sums : [:]
+    sums = [:]
+    for (host, changeCount) in registry.changeCountOfHost {
+      var sum: UInt64 = 0
+      if let part = known[host], part.changeCount == changeCount {
+        sum = part.sum
+      } else {
+        for entry in registry.entries(ofHost: host) where entry.isLive || entry.tombstone >= oldest
+        {
+          sum &+= Self.hash(of: entry).value
+        }
+      }
+      sums[host] = (changeCount, sum)
+      digest.insert(sum, into: Self.bucket(of: host))
     }
     last = (registry.changeCount, minute, digest)
     return digest
   }
 
   /// What an audience lacks of a channel, as messages.
-  static func state(
+  mutating func state(
     of channel: NameChannel, in registry: NameRegistry, for audience: GossipAudience,
     wallClock: Int64
   ) -> [[UInt8]] {
     guard channel == .names else {
       return registry.state(of: channel, wallClock: wallClock)
-        .filter { audience.lacks(hash(of: $0).bucket) }
+        .filter { audience.lacks(Self.hash(of: $0).bucket) }
     }
-    return registry.names(ofHosts: { audience.lacks(bucket(of: $0)) }, wallClock: wallClock)
+    guard let puller = audience.puller else {
+      return registry.state(of: .names, wallClock: wallClock)
+    }
+    let hosts: [PeerName] = registry.changeCountOfHost.keys
+      .filter { audience.lacks(Self.bucket(of: $0)) }.sorted()
+    return NameRegistry.messages(answer(puller, hosts, registry), wallClock: wallClock)
+  }
+
+  /// Peers are gone.
+  mutating func forget(_ peers: [PeerName]) {
+    for peer in peers { bookmarks[peer] = nil }
+  }
+
+  /// As many entries of these hosts as one answer has room for: from a neighbour's bookmark on, and
+  /// then those before it.
+  private mutating func answer(
+    _ puller: PeerName, _ hosts: [PeerName], _ registry: NameRegistry
+  ) -> [NameEntry] {
+    let mark: (host: PeerName, index: Int) = bookmarks.removeValue(forKey: puller) ?? (.unknown, 0)
+    let after: [PeerName] = hosts.filter { $0 >= mark.host }
+    var (told, room): ([NameEntry], Int) = ([], Self.answerLengthMax)
+    for (place, host) in (after + hosts.filter { $0 <= mark.host }).enumerated() {
+      let entries: [NameEntry] = registry.entries(ofHost: host)
+      for index in entries.indices
+      where host != mark.host || (index >= mark.index) == (place < after.count) {
+        // The numbers of an entry take up to 32 bytes.
+        room -= entries[index].hostname.utf8.count + entries[index].container.utf8.count + 32
+        guard room >= 0 else {
+          bookmarks[puller] = (host, index)
+          return told
+        }
+        told.append(entries[index])
+      }
+    }
+    return told
   }
 
   private static func bucket(of host: PeerName) -> UInt8 {

@@ -154,9 +154,7 @@ struct Names: Part {
       hear(message, on: channel, at: now, &outbox)
     case .stateWanted(let wanted, let audience):
       guard let channel = NameChannel(wanted) else { return }
-      for payload in NameDigests.state(
-        of: channel, in: registry, for: audience, wallClock: wallClock)
-      {
+      for payload in digests.state(of: channel, in: registry, for: audience, wallClock: wallClock) {
         outbox.tell(.say(wanted, payload, to: audience))
       }
       return
@@ -167,6 +165,7 @@ struct Names: Part {
     case .peersFound(let peers): registry.peersFound(peers)
     case .peersForgotten(let peers):
       registry.peersForgotten(peers)
+      digests.forget(peers)
       for peer in peers { strangeClocks.forget(peer) }
     case .attached(let report):
       follow(container(of: report), report.addresses, behind: report.hostInterface)

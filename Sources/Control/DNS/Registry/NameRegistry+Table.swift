@@ -9,8 +9,10 @@ extension NameRegistry {
     let hostname = entry.hostname.lowerCasedName
     let former = entriesOfName[hostname, default: []].put(entry)
     changeCount += 1
+    entriesOfHost[entry.origin, default: HostEntries()].changeCount = changeCount
     if former == nil {
       count += 1
+      entriesOfHost[entry.origin]?.names.insert(hostname)
       if entry.origin == name { namesOfContainer[entry.container, default: []].insert(hostname) }
     }
     if (former?.isLive ?? false) != entry.isLive { note(entry, hostname) }
@@ -39,6 +41,13 @@ extension NameRegistry {
       count -= entries.count - kept.count
       changeCount += 1
       for var entry in entries where isGone(entry) {
+        entriesOfHost[entry.origin]?.changeCount = changeCount
+        if !kept.contains(where: { $0.origin == entry.origin }) {
+          entriesOfHost[entry.origin]?.names.remove(hostname)
+          if entriesOfHost[entry.origin]?.names.isEmpty == true {
+            entriesOfHost[entry.origin] = nil
+          }
+        }
         if entry.origin == name, !kept.contains(where: { $0.container == entry.container }) {
           namesOfContainer[entry.container]?.remove(hostname)
           if namesOfContainer[entry.container]?.isEmpty ?? false {

@@ -47,6 +47,8 @@ public struct NameRegistry: Sendable {
   private let isForgetful: Bool
   /// All entries by name, in lower case.
   var entriesOfName: [String: [NameEntry]] = [:]
+  /// For each host that has entries, what they are.
+  var entriesOfHost: [PeerName: HostEntries] = [:]
   /// For each address the names that it has now, in lower case and in order.
   var namesOfAddress: [IPv4Address: [String]] = [:]
   /// For each container of this host the names that it has or had, in lower case.
@@ -61,6 +63,14 @@ public struct NameRegistry: Sendable {
   /// What the table does not have yet.
   var changedNames: Set<String> = []
   var changedAddresses: Set<IPv4Address> = []
+
+  /// Where the entries of one host are, so that its part of a digest costs no walk over all.
+  struct HostEntries: Sendable {
+    /// Their names, in lower case.
+    var names: Set<String> = []
+    /// The registry's `changeCount` after one of them last came, changed or went.
+    var changeCount: UInt64 = 0
+  }
 
   /// Entries that are kept of one name, or of one address, at most.
   static let likeCountMax = NameTable.addressesMax
@@ -101,8 +111,19 @@ public struct NameRegistry: Sendable {
     return entries
   }
 
-  /// The same in any order, without a copy.
-  public var unorderedEntries: some Sequence<NameEntry> { entriesOfName.values.joined() }
+  /// Each host that has entries, with what `changeCount` was after they last changed.
+  public var changeCountOfHost: [PeerName: UInt64] { entriesOfHost.mapValues(\.changeCount) }
+
+  /// The entries that one host has made, those of removed names included, in any order.
+  public func entries(ofHost host: PeerName) -> [NameEntry] {
+    var entries: [NameEntry] = []
+    for name in entriesOfHost[host]?.names ?? [] {
+      // By index, so that those of hundreds of other hosts are not copied.
+      let all: [NameEntry] = entriesOfName[name, default: []]
+      for index in all.indices where all[index].origin == host { entries.append(all[index]) }
+    }
+    return entries
+  }
 
   /// The entries of one name that hold, whatever its case.
   public func entries(of hostname: String) -> [NameEntry] {
@@ -360,10 +381,9 @@ public struct NameRegistry: Sendable {
     }
   }
 
-  /// The entries that some hosts have made, as messages.
-  public func names(ofHosts isWanted: (PeerName) -> Bool, wallClock: Int64) -> [[UInt8]] {
-    let wanted: [NameEntry] = unorderedEntries.filter { isWanted($0.origin) }
-    return NameMessage.gobs(wanted, timestamp: wallClock, areUnique: true)
+  /// Messages with some entries of a registry.
+  public static func messages(_ entries: [NameEntry], wallClock: Int64) -> [[UInt8]] {
+    NameMessage.gobs(entries, timestamp: wallClock, areUnique: true)
   }
 
   /// What this host changed since the last call.

@@ -19,8 +19,8 @@ struct DigestExchange: Sendable {
   private struct Pull: Sendable {
     let neighbour: PeerName
     let until: MeshInstant
-    /// Our total when it began.
-    let before: UInt64
+    /// Whether the owner has heard something new in the answer.
+    var hasNews: Bool = false
     /// The neighbour's total when it was over; nil: it is not.
     var after: UInt64?
   }
@@ -86,6 +86,11 @@ struct DigestExchange: Sendable {
     isDigestNeeded = true
   }
 
+  /// The owner has heard something new from a neighbour.
+  mutating func noteNews(from neighbour: PeerName) {
+    if pull?.neighbour == neighbour { pull?.hasNews = true }
+  }
+
   /// Somebody is a neighbour no more.
   mutating func leave(_ neighbour: PeerName) {
     (hearers[neighbour], requests[neighbour]) = (nil, nil)
@@ -111,7 +116,7 @@ struct DigestExchange: Sendable {
     if let over = pull, let after = over.after {
       pull = nil
       // An answer has only so much; as long as it has news there may be more.
-      if own.total != over.before, !totals.contains(where: { $0.neighbour == over.neighbour }) {
+      if over.hasNews, !totals.contains(where: { $0.neighbour == over.neighbour }) {
         totals.append((over.neighbour, after, false))
       }
     }
@@ -129,7 +134,7 @@ struct DigestExchange: Sendable {
     guard !totals.isEmpty else { return steps }
     let next: PeerName = totals.removeFirst().neighbour
     let until: MeshInstant = now.advanced(by: MeshTiming.answer * (1 << lateCount))
-    pull = Pull(neighbour: next, until: until, before: own.total)
+    pull = Pull(neighbour: next, until: until)
     return steps + [.send(.pull(channel, own), to: next)]
   }
 

@@ -77,6 +77,14 @@ public struct GossipAudience: Hashable, Sendable {
   /// Whether it may lack items that are in a bucket of the owner's digest.
   public func lacks(_ bucket: UInt8) -> Bool { buckets?.contains(bucket) ?? true }
 
+  /// The neighbour that has pulled; nil if the audience is another.
+  ///
+  /// It pulls again as long as it hears news, so an owner may tell it only a part at a time.
+  public var puller: PeerName? {
+    guard buckets != nil, case .these(let neighbours) = range else { return nil }
+    return neighbours.first
+  }
+
   /// Nobody: for what is already where it has to be.
   public static let nobody = GossipAudience(.nobody)
   /// A few neighbours, who pass on what is news to them: cheap, for what may take some seconds.

@@ -62,6 +62,7 @@ extension MeshMachine {
     switch audience.range {
     case .nobody: break
     case .neighbours(let except):
+      if let except { exchanges[channel]?.noteNews(from: except) }
       var chosen = someNeighbours(except: except)
       // What we have heard, most of those with digests have heard as well.
       for neighbour in chosen where except != nil && compares(channel, with: neighbour) {
@@ -131,7 +132,8 @@ extension MeshMachine {
     for session in congested.compactMap({ sessionOfPeer[$0] }) {
       connections[session]?.peering?.owedChannels.insert(channel)
     }
-    let sessions = neighbours.filter { !congested.contains($0) }.compactMap { sessionOfPeer[$0] }
+    let ready = neighbours.filter { !congested.contains($0) }
+    let sessions = hearers(of: payloads, on: channel, among: ready).compactMap { sessionOfPeer[$0] }
     guard !sessions.isEmpty else { return }
     for payload in payloads {
       let envelope = GossipEnvelope(
@@ -142,6 +144,23 @@ extension MeshMachine {
         send(tag, envelope, on: session)
       }
     }
+  }
+
+  /// Those neighbours that are sent payloads now: all, unless `LongGossip` has no room for them.
+  ///
+  /// Then a few of those with digests are to pull them, and pass the news on.
+  private mutating func hearers(
+    of payloads: [[UInt8]], on channel: GossipChannel, among neighbours: [PeerName]
+  ) -> [PeerName] {
+    let length: Int = payloads.reduce(0) { $0 + $1.count }
+    guard length >= LongGossip.lengthMin, exchanges[channel] != nil else { return neighbours }
+    let pullers: [PeerName] = neighbours.filter { compares(channel, with: $0) }
+    if longGossip.admits(length * pullers.count, now: now) { return neighbours }
+    let count: Int = GossipSample.count(peers: topology.peers.count)
+    for neighbour in pullers.shuffled(using: &random).prefix(count) {
+      longGossip.owe(LongGossip.Debt(channel: channel, neighbour: neighbour), now: now)
+    }
+    return neighbours.filter { !compares(channel, with: $0) }
   }
 
   // MARK: Everything

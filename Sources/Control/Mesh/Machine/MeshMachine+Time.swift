@@ -6,7 +6,7 @@ extension MeshMachine {
   /// When `MeshInput.deadline` is due; nil: never.
   public var nextDeadline: MeshInstant? {
     gossipAt.earlier(topologyChannel.nextDeadline).earlier(routes.dueAt).earlier(dialAt)
-      .earlier(answerDeadline).earlier(connectionsDeadline)
+      .earlier(answerDeadline).earlier(connectionsDeadline).earlier(longGossip.dueAt)
   }
 
   /// How often links are tested.
@@ -32,6 +32,9 @@ extension MeshMachine {
       deadlines[session] = connections[session]?.nextDeadline
     }
     if answerDeadline.isDue(now) { giveUpAnswers() }
+    if let debt = longGossip.takeDebt(now: now), compares(debt.channel, with: debt.neighbour) {
+      offerState(of: debt.channel, to: debt.neighbour)
+    }
     if topologyChannel.collectAt.isDue(now) { collectGarbage() }
     if topologyChannel.newsAt.isDue(now) { tellNews() }
     if let names = topologyChannel.takeAnnouncement(now: now) { announce(names) }

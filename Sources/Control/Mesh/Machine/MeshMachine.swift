@@ -113,6 +113,7 @@ public struct MeshMachine: Sendable {
   var exchanges: [GossipChannel: DigestExchange] = [:]
   /// For each neighbour, the channels of which both ends have digests.
   var comparedChannels: [PeerName: Set<GossipChannel>] = [:]
+  var longGossip: LongGossip = LongGossip()
   /// Gossip of channels that we only pass on.
   var seen = SeenPayloads()
   var maker: ConnectionMaker
@@ -142,7 +143,7 @@ public struct MeshMachine: Sendable {
   var isPlanNeeded = false
   /// Whether `forwarding` might be out of date.
   var isForwardingStale = false
-  /// The sessions whose links might be.
+  /// The sessions that are new in it, or whose links might be.
   var staleLinks: Set<SessionIdentifier> = []
   private var dialCount: UInt64 = 0
 

@@ -148,7 +148,10 @@ final class SessionTable {
 
   /// Tells once that a lot waits on a session, and once that it does not any more.
   private func followCongestion(of handler: SessionHandler) {
-    let length = options.congestedLength
+    // Among hundreds the usual length for each would be more than all may have.
+    let part: Int = options.unsentLengthTotalMax / 3
+    let share: Int = unsentLength > part ? part / max(1, sessions.count) : .max
+    let length: Int = min(options.congestedLength, share)
     let isCongested = handler.unsentLength > (handler.isCongested ? length / 4 : length)
     guard isCongested != handler.isCongested else { return }
     handler.isCongested = isCongested
