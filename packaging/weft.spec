@@ -17,7 +17,7 @@ Summary: Overlay network for containers
 License: Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND ISC AND MIT AND LGPL-2.1-or-later
 Group: System Environment/Daemons
 Requires(post): coreutils, grep
-Requires(preun): grep
+Requires(preun): coreutils, grep
 Recommends: iproute, libpcap
 Suggests: containernetworking-plugins, ethtool
 
@@ -31,6 +31,15 @@ the plugins for netavark and CNI. It needs Linux 5.10 or newer.
 
 %install
 cp -a %{staged}/. %{buildroot}
+
+# Beside an installation by `make install` or a tarball the package's programs would never run.
+%pre
+for prefix in /usr/local /usr; do
+  [ -e "$prefix/share/weft/installed-files" ] || continue
+  echo "weft: Weft is installed in $prefix without a package: run 'make uninstall', or its" \
+    "tarball's 'install --remove', which keep configuration and data" >&2
+  [ "$1" != 1 ] || exit 1
+done
 
 # A first installation starts nothing: without a password anybody could join.
 %post
@@ -55,14 +64,18 @@ if [ "$1" = 0 ]; then
       "and remove the package again" >&2
     exit 1
   fi
+  # What runs is not the package's then.
+  [ ! -e /usr/local/share/weft/installed-files ] || exit 0
   if [ -d /run/systemd/system ]; then
     systemctl --quiet disable --now weft.service weft-proxy.service || :
   fi
+  # What is no service; in a chroot it would be the host's.
+  if [ "$(stat -Lc %%d:%%i /proc/1/root 2>&1)" = "$(stat -Lc %%d:%%i /)" ] &&
+    { [ ! -d /run/systemd/system ] || [ -S /run/weft/weft.sock ]; }; then
+    /usr/bin/weft stop >/dev/null || :
+  fi
   # The kernel would go on carrying frames for a weftd that was killed.
   /usr/sbin/weftd --errand end lease >/dev/null || :
-  if [ -S /run/weft/weft.sock ]; then
-    echo "weft: a weftd that is no service may still run: end it by SIGTERM" >&2
-  fi
 fi
 
 %postun
