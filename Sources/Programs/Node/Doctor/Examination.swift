@@ -174,6 +174,14 @@ package struct Examination {
     if !missing.isEmpty {
       add(.limits, .problem, "no \(missing.joined(separator: ", "))", "grant that to weftd")
     }
+    if geteuid() == 0, missing.isEmpty,
+      !FileManager.default.isWritableFile(atPath: "/proc/sys/net/ipv4/ip_forward")
+    {
+      add(
+        .limits, .problem, "/proc/sys/net is read-only, so weftd cannot set its interfaces up",
+        "have it mounted writable: in Docker by --privileged, in systemd-nspawn by"
+          + " SYSTEMD_NSPAWN_API_VFS_WRITABLE=network")
+    }
     let need: String = "frames take \(bytes >> 20) MiB"
     if held >> Self.lockingCapability & 1 == 0,
       let locked = Int(value("/proc/self/limits", "Max", "locked", "memory")), locked < bytes

@@ -127,6 +127,13 @@ struct Launch: ParsableCommand {
         "\(LaunchFile.path) was edited by hand: run 'weft launch' without peers and settings, in"
           + " the environment too, to start with it, or add --force to replace it and keep a copy")
     }
+    // Earlier versions wrote no section for Docker unless they were asked to.
+    let earlier = LaunchFile(all.filter { $0.section != "docker" })
+    if let old, !options.namesDocker, ControlClient(socketPath: old.socketPath).isServed(),
+      !LaunchDraft(file: earlier, password: password, old: old).changesSomething
+    {
+      return try start(old, draft: nil)
+    }
     let draft = LaunchDraft(file: file, password: password, old: old)
     try start(file, draft: draft.changesSomething ? draft : nil, move: move)
   }

@@ -202,6 +202,9 @@ struct LaunchOptions: ParsableArguments {
     return (entries + (try names())).compactMap { $0 }
   }
 
+  /// Whether a flag says how Docker is to be served.
+  var namesDocker: Bool { dockerApi != nil || noProxy || noDefaultIpalloc || withoutDns }
+
   /// The section for Docker, which may be installed later.
   func docker() throws -> [LaunchFile.Entry] {
     let local = ShellEnvironment.ownDockerHost.flatMap { $0.hasPrefix("unix://") ? $0 : nil }
