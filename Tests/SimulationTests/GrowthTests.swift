@@ -137,7 +137,17 @@ extension World {
       }.first
     }
     traffic = Traffic()
-    let time = pass(atMost: .seconds(300)) { problem($0) == nil }
+    var questions = 0
+    let time = pass(atMost: .seconds(300)) { world in
+      guard let problem = problem(world) else { return true }
+      // A second of a large world takes minutes.
+      if run.peerCount > 100, questions % 4 == 0 {
+        let links = hosts.reduce(0) { $0 + $1.established.count } / 2
+        print("\(questions / 4) s after \(event), with \(links) connections: \(problem)")
+      }
+      questions += 1
+      return false
+    }
     guard isSound(in: "GrowthTests") else { return false }
     guard let time else {
       fail("after \(event): \(problem(self) ?? "too late")", in: "GrowthTests")
