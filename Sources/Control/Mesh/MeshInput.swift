@@ -62,7 +62,9 @@ public enum MeshInput: Sendable {
   /// is left alone.
   case redirect(MeshTarget)
   /// A peer has shown that it runs again: where it answered last is dialled at once.
-  case peerIsBack(PeerName)
+  ///
+  /// With an address, that is dialled like one that another peer has told of.
+  case peerIsBack(PeerName, at: UnderlaySocketAddress? = nil)
   /// Somebody watches: neighbours are asked for `MeshReport.silentLinks`.
   case silentLinksWanted
   /// Dial these peers no more; what is connected stays so.

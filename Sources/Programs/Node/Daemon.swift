@@ -106,6 +106,7 @@ package struct Daemon: Sendable {
       limit: Machine.raiseOpenFileLimit(), workers: cores.count,
       cores: cores.count + coresLeft.count)
     if let shortage { throw DaemonError(.unavailable, shortage) }
+    try predecessor?.checkRoom(for: configuration)
     let claim = ClaimHolder(after: predecessor, at: configuration.api.socket)
     if predecessor == nil { try claim.take(canOverlap: false) }
     defer { withExtendedLifetime(claim) {} }

@@ -44,6 +44,30 @@ package struct Predecessor: Sendable {
     return try Predecessor(process: process)
   }
 
+  /// Throws if a successor with this configuration would fail once this one has made way for it.
+  func checkRoom(for configuration: Configuration) throws(DaemonError) {
+    let stays: String = "so the weftd that runs stays"
+    for port in HostFacts(configuration: configuration).ports {
+      guard let socket = port.socket(at: configuration.mesh.listenAddress),
+        let owner = Processes.owner(ofSocket: socket), Processes.name(of: owner) != "weftd"
+      else { continue }
+      throw DaemonError(
+        .unavailable,
+        "\(port) is in use by \(Processes.name(of: owner)), process \(owner), \(stays); end that,"
+          + " or give Weft another port")
+    }
+    let folder: String = URL(filePath: configuration.api.socket).deletingLastPathComponent().path
+    guard !FileManager.default.fileExists(atPath: folder) else { return }
+    do {
+      try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+      // The API makes it with its own mode.
+      try FileManager.default.removeItem(atPath: folder)
+    } catch {
+      throw DaemonError(
+        .unavailable, "the directory \(folder) cannot be made, \(stays); give another api.socket")
+    }
+  }
+
   /// As proc_pid_status(5) says; nil if there is no such process.
   private var status: String? {
     let path: String = "/proc/\(process)/status"

@@ -37,6 +37,7 @@ struct Status: ParsableCommand {
 
         established  frames pass, by the way in OVERLAY, up to MTU bytes
         pending      there is a session; a way for frames is being looked for
+        restarting   a weftd has ended at one end; the kernels carry frames meanwhile
         connecting   is being dialled for the first time
         retrying     is being dialled again; REMARK says what went wrong
         failed       could not be dialled; REMARK says why, and when it is again

@@ -50,6 +50,14 @@ import Testing
     #expect(bench.dials.count == count + 1)
   }
 
+  @Test func peerThatIsBackAndThatNobodyKnowsIsDialledWhereItWas() throws {
+    var bench = MachineBench()
+    bench.give(.peerIsBack(MachineNetwork.name(5), at: MachineNetwork.target(5).addresses[0]))
+    try #require(bench.dials.count == 1)
+    bench.answer(5, bench.dials[0])
+    #expect(bench.machine.sessionOfPeer[MachineNetwork.name(5)] != nil)
+  }
+
   @Test func addressesThatNobodyCanHaveAreNotDialled() throws {
     var bench = MachineBench()
     let two = bench.join(2)

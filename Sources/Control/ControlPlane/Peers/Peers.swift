@@ -334,7 +334,9 @@ struct Peers: Part {
         if restarting.hear(signal, from: frame.peer, at: now) { followForwarding(&outbox) }
         // Only a daemon sends these, and it may have no target to dial.
         if signal == .beacon, restarting.contains(frame.peer) {
-          take(.peerIsBack(frame.peer), at: now, &outbox)
+          take(
+            .peerIsBack(frame.peer, at: restarting.overdueAddress(of: frame.peer)), at: now, &outbox
+          )
         }
       } else {
         take(.special(frame), at: now, &outbox)

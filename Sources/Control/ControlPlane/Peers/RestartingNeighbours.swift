@@ -49,6 +49,8 @@ struct RestartingNeighbours {
     var unansweredCount: Int = 0
     /// Whether its kernel has answered last, and no daemon.
     var isOnLease: Bool = false
+    /// Beacons of its daemon since then.
+    var beaconCount: Int = 0
   }
 
   private static let pause: Duration = .milliseconds(500)
@@ -92,6 +94,16 @@ struct RestartingNeighbours {
 
   /// Whether a neighbour's path is kept.
   func contains(_ peer: PeerName) -> Bool { kept[peer] != nil }
+
+  /// Where one is to be dialled whose daemon has run for 2 s without a connection; else nil.
+  ///
+  /// Until then the usual ways have their turn, so that both ends do not dial at once.
+  func overdueAddress(of peer: PeerName) -> UnderlaySocketAddress? {
+    guard let one = kept[peer], one.beaconCount > 4, let vxlan = one.path.neighbour.fastdp?.remote
+    else { return nil }
+    // VXLAN is at the port above that of sessions.
+    return UnderlaySocketAddress(vxlan.address, port: vxlan.port &- 1)
+  }
 
   /// Whether it is, or the neighbour is about to connect again: its names and replicas stay.
   func isExpected(_ peer: PeerName) -> Bool { contains(peer) || awaited[peer] != nil }
@@ -199,8 +211,12 @@ struct RestartingNeighbours {
     case .goodbye:
       if let path = connected[peer] { leaving.insert(path.neighbour.connectionUID) }
       return kept.removeValue(forKey: peer) != nil
-    case .answer: kept[peer]?.beaconEnd = now.advanced(by: patience)
-    case .beacon: guard let one = kept[peer], now < one.beaconEnd else { return false }
+    case .answer:
+      kept[peer]?.beaconEnd = now.advanced(by: patience)
+      kept[peer]?.beaconCount = 0
+    case .beacon:
+      guard let one = kept[peer], now < one.beaconEnd else { return false }
+      kept[peer]?.beaconCount += 1
     }
     kept[peer]?.isConfirmed = true
     kept[peer]?.isOnLease = signal == .answer

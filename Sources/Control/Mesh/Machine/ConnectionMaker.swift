@@ -328,7 +328,8 @@ enum Backoff {
 /// Peers that had dialled us and then fell silent, and where they listened.
 ///
 /// Usually whoever dialled does it again. But it may know us only by an address that we do not have
-/// any more: then we have to go to it.
+/// any more: then we have to go to it. The same holds for a neighbour that is back from a crash and
+/// knows only peers that are down.
 struct LostDiallers: Sendable {
   /// Peers that are remembered at most.
   static let countMax = 64

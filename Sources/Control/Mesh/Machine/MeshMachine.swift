@@ -213,7 +213,10 @@ public struct MeshMachine: Sendable {
     case .connect(let targets, let isReplacing):
       maker.connect(targets, isReplacing: isReplacing, now: self.now)
       isPlanNeeded = true
-    case .peerIsBack(let peer):
+    case .peerIsBack(let peer, let address):
+      if let address, sessionOfPeer[peer] == nil {
+        lostDiallers.note(peer, at: address, now: self.now)
+      }
       maker.retryNow(peer, now: self.now)
       isPlanNeeded = true
     case .redirect(let target):

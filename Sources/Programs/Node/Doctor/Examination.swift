@@ -129,24 +129,8 @@ package struct Examination {
   }
 
   private mutating func lookForOwner(of port: HostFacts.Port, at address: UnderlayAddress) {
-    let sockets: [[String]] = ["", "6"].flatMap {
-      KernelSurvey.lines(of: "/proc/net/\(port.kind)\($0)")
-    }
-    let taker: [String]? = sockets.first { fields in
-      guard fields.count > 9, port.kind == "udp" || fields[3] == "0A",
-        UInt16(fields[1].suffix(4), radix: 16) == port.number
-      else { return false }
-      // Words of 32 bits, each as it lies in memory.
-      let digits: [Character] = Array(fields[1].dropLast(5))
-      let bytes: [UInt8] = stride(from: 0, to: digits.count, by: 8).flatMap { start in
-        let word: UInt32 = UInt32(String(digits[start...].prefix(8)), radix: 16) ?? 0
-        return UnderlayAddress(IPv4Address(bits: UInt32(bigEndian: word))).bytes
-      }
-      guard let bound = UnderlayAddress(bytes: bytes) else { return false }
-      return bound.isAny || address.isAny || bound == address
-    }
-    guard let taker else { return add(.ports, .ok, "\(port) is free") }
-    if let process = Processes.owner(ofSocket: taker[9]) {
+    guard let socket = port.socket(at: address) else { return add(.ports, .ok, "\(port) is free") }
+    if let process = Processes.owner(ofSocket: socket) {
       let owner: String = "\(Processes.name(of: process)), process \(process)"
       add(.ports, .problem, "\(port) is in use by \(owner)", "end it, or give Weft another port")
     } else {

@@ -16,11 +16,14 @@ struct DaemonService {
   let client: ControlClient
   /// Nil unless systemd is in charge.
   private let systemctl: ChildProgram?
+  /// Whether it is the daemon of the host's file.
+  private let isLaunched: Bool
 
   /// Finds out who is in charge of the daemon at this socket.
-  init(socketPath: String, mayBeUnit: Bool = true) {
+  init(socketPath: String, isLaunched: Bool = true) {
+    self.isLaunched = isLaunched
     client = ControlClient(socketPath: socketPath)
-    systemctl = mayBeUnit ? Self.manager(of: Self.unit) : nil
+    systemctl = isLaunched ? Self.manager(of: Self.unit) : nil
   }
 
   /// Where people read the log.
@@ -68,6 +71,33 @@ struct DaemonService {
 
   /// Ends the daemon, however it was started, and waits for that; false if none ran.
   func stop() throws -> Bool {
+    var didRun: Bool = try stopServing()
+    // One that is starting, or takes the place of the one that just ended, does not answer yet.
+    while isLaunched, let id = Self.launchedDaemon {
+      let isOver: Bool = Self.wait(seconds: Self.secondsMax) {
+        Self.hasEnded(id) || client.isServed()
+      }
+      guard isOver else {
+        throw LaunchFailure(
+          "weftd runs, but does not answer at \(client.socketPath): 'kill \(id)' ends it",
+          code: .unavailable)
+      }
+      didRun = try stopServing() || didRun
+    }
+    return didRun
+  }
+
+  /// A weftd of this network namespace that was started with the host's file.
+  private static var launchedDaemon: pid_t? {
+    let all: [String] = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
+    return all.compactMap { pid_t($0) }.first { id in
+      WholeFile.text("/proc/\(id)/comm") == "weftd\n"
+        && link("/proc/\(id)/ns/net") == link("/proc/self/ns/net")
+        && WholeFile.text("/proc/\(id)/cmdline").contains("\0--config\0\(LaunchFile.path)\0")
+    }
+  }
+
+  private func stopServing() throws -> Bool {
     let didRun = client.isServed()
     try order("stop")
     guard let id = SocketQuestions.listener(at: client.socketPath) else { return didRun }

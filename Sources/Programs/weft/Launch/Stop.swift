@@ -39,7 +39,7 @@ struct Stop: ParsableCommand {
       }
       let own = (try LaunchFile.read() ?? LaunchFile([])).socketPath
       let path = daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? own
-      let service = DaemonService(socketPath: path, mayBeUnit: path == own)
+      let service = DaemonService(socketPath: path, isLaunched: path == own)
       if path == own { try ProxyService.stop() }
       let didRun = try service.stop()
       // The kernel would go on carrying frames for a weftd that was killed.
