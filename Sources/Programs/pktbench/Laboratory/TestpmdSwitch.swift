@@ -109,7 +109,8 @@ struct TestpmdStatistics: Equatable {
     else { return nil }
     self.dropped = UInt64(dropped)
     guard let spent = lines.first(where: { $0.contains("CPU cycles/packet") }) else { return }
-    guard let cycles = TestpmdStatistics.number(after: "total cycles=", in: spent),
+    // DPDK 22.11 calls them "total cycles", and later ones "busy cycles".
+    guard let cycles = TestpmdStatistics.number(after: " cycles=", in: spent),
       let megahertz = TestpmdStatistics.number(after: " at ", in: spent), megahertz > 0
     else { return nil }
     busySeconds = cycles / megahertz / 1e6
