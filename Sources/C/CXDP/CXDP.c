@@ -60,6 +60,9 @@ int cxdp_open_socket(struct xsk_socket** socket, const char* interface, uint32_t
                      struct xsk_umem* umem, struct xsk_ring_prod* fill,
                      struct xsk_ring_cons* completion, cxdp_rings* rings,
                      const struct xsk_socket_config* configuration) {
+  // libxdp 1.5 would take its own default, and the caller's idea of the rings would be wrong.
+  if (!configuration->rx_size || !configuration->tx_size)
+    return -EINVAL;
   if (!fill)
     fill = &rings->fill;
   if (!completion)
