@@ -112,7 +112,8 @@ extension KernelTests {
           var netlink = try NetlinkSocket()
           return try netlink.neighbours()
         }
-        #expect(listed.map(\.address) == [target])
+        // The kernel adds one of IPv6 whenever it reports its multicast groups.
+        #expect(listed.map(\.address).filter { !$0.isIPv6 } == [target])
       }
     }
 
