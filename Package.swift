@@ -63,16 +63,17 @@ let part =
 /// The package manager looks for tests in an index, which needs nothing of the system's modules.
 let smallIndex: [String] = ["-index-ignore-system-modules"]
 
+/// Sanitizer builds start from nothing, where compiling a module at a time is a third faster. Other
+/// debug builds compile file by file, so that they are incremental.
+let wholeModules: [String] =
+  part == .whole
+  ? [] : ["-whole-module-optimization", "-num-threads", "1", "-no-emit-module-separately-wmo"]
+
 /// One optimised build serves programs, tests and benchmarks, so tests see into its modules.
-///
-/// Other builds take a module at a time as well: file by file takes half as long again.
 let common: [SwiftSetting] =
   strict + stamps + [
     .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
-    .unsafeFlags(
-      ["-whole-module-optimization", "-num-threads", "1", "-no-emit-module-separately-wmo"]
-        + smallIndex,
-      .when(configuration: .debug)),
+    .unsafeFlags(wholeModules + smallIndex, .when(configuration: .debug)),
   ]
 
 /// For what is compiled for longer than it runs.
