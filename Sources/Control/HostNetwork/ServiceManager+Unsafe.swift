@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CLinux
 internal import Glibc
 
 /// Whoever started this process and wants to know how it is, such as systemd (sd_notify(3)).
