@@ -226,6 +226,7 @@ let lowerLayers: [Target] = [
   module("Gob", settings: quick),
   module("IPAM", ["Gob", "Inet"], settings: quick),
   module("DNS", ["Gob", "Inet"], settings: quick),
+  module("Nftables", ["Inet"], settings: quick),
   module("Mesh", ["Gob", "Inet", "Sealing", "Wire"], settings: quick),
   module(
     "XDP", ["CIntrinsics", "CLinux", "CPrograms", "CXDP", "Forwarding", "Inet", "Tables"],

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// A rule or a part of one. The kernel evaluates statements until one does not match.
+package struct NFTRule: Equatable, Sendable {
+  private(set) var statements: [NFTStatement]
+
+  package init(_ statements: NFTStatement?...) { self.statements = statements.compactMap(\.self) }
+
+  /// Returns the rule with further statements; nil is skipped.
+  package func then(_ statements: NFTStatement?...) -> NFTRule {
+    var rule: NFTRule = self
+    rule.statements += statements.compactMap(\.self)
+    return rule
+  }
+
+  package func then(all other: NFTRule) -> NFTRule {
+    var rule: NFTRule = self
+    rule.statements += other.statements
+    return rule
+  }
+}
+
+package enum NFTStatement: Equatable, Sendable {
+  /// Matches `.ip` or `.ip6`. In an `inet` or `bridge` table it must precede every field and
+  /// value that depends on the IP version.
+  case ipVersion(NFTFamily)
+  /// The field equals one of the values, or lies within one.
+  case matchAny(NFTField, [NFTValue], negated: Bool = false)
+  case matchTuples([NFTField], Set<[NFTValue]>)
+  case lookup([NFTField], in: String, negated: Bool = false)
+  /// The connection is in any of these states.
+  case state(Set<NFTConnectionState>)
+  /// `ct status dnat`.
+  case wasDNATed
+  /// Compares a counter, a random number or a hash.
+  case below(NFTField, UInt32)
+  /// Adds the field's value to a dynamic set or restarts its timeout. No match if the set is full.
+  case update(set: String, NFTField, seconds: Int)
+  /// Rewrites an address and the checksums, without conntrack.
+  case setSource(NFTValue)
+  case setDestination(NFTValue)
+  case setDSCP(UInt8)
+  case snat(NFTOperand)
+  case dnat(NFTOperand, port: NFTOperand? = nil)
+  case masquerade
+  /// Answers with ICMP "port unreachable".
+  case reject
+  case resetTCP
+  case verdict(NFTVerdict)
+  case verdictMap([NFTField], String)
+
+  package static let accept: Self = .verdict(.accept)
+  package static let drop: Self = .verdict(.drop)
+  package static let `return`: Self = .verdict(.return)
+
+  package static func jump(_ chain: String) -> Self { .verdict(.jump(chain)) }
+
+  package static func match(_ field: NFTField, _ value: NFTValue) -> Self {
+    .matchAny(field, [value])
+  }
+
+  package static func match(_ field: NFTField, not value: NFTValue) -> Self {
+    .matchAny(field, [value], negated: true)
+  }
+}
+
+package enum NFTVerdict: Equatable, Sendable {
+  case accept, drop, `return`
+  case jump(String)
+  case goto(String)
+}
+
+package enum NFTConnectionState: UInt32, Sendable {
+  case invalid = 1
+  case established = 2
+  case related = 4
+  case new = 8
+}
+
+/// The source of an address or port for NAT.
+package enum NFTOperand: Equatable, Sendable {
+  case value(NFTValue)
+  case field(NFTField)
+  case map(NFTField, [NFTElement])
+}
+
+/// A property of a packet or its connection.
+package enum NFTField: Hashable, Sendable {
+  case inputInterface, outputInterface
+  case inputIndex, outputIndex
+  case source, destination, dscp
+  /// `meta l4proto`. Match it before a port or an ICMP type.
+  case transport
+  case sourcePort, destinationPort, icmpType
+  /// The route type of the address (`fib saddr type`), such as `.local`.
+  case sourceType, destinationType
+  /// `.original` or `.reply`.
+  case direction
+  /// As the client sent them, before NAT.
+  case originalDestination, originalPort
+  case counter(modulus: UInt32)
+  case random(modulus: UInt32)
+  case hash([NFTField], modulus: UInt32, seed: UInt32)
+}
+
+package enum NFTValue: Hashable, Sendable {
+  case number(UInt32)
+  /// A number that differs between IPv4 and IPv6.
+  case versioned(ipv4: UInt32, ipv6: UInt32)
+  case ports(ClosedRange<UInt16>)
+  /// An interface name. Outside of sets, a trailing `*` matches any suffix.
+  case name(String)
+  case address(IPv4Address)
+  case prefix(IPv4Prefix)
+  case range(ClosedRange<IPv4Address>)
+  case address6(IPv6Address)
+  case prefix6(IPv6Prefix)
+  case range6(ClosedRange<IPv6Address>)
+
+  package static let tcp: Self = .number(6)
+  package static let udp: Self = .number(17)
+  package static let sctp: Self = .number(132)
+  package static let icmp: Self = .versioned(ipv4: 1, ipv6: 58)
+  package static let icmpRedirect: Self = .versioned(ipv4: 5, ipv6: 137)
+  package static let local: Self = .number(2)
+  package static let original: Self = .number(0)
+  package static let reply: Self = .number(1)
+
+  package static func port(_ port: UInt16) -> Self { .ports(port...port) }
+}

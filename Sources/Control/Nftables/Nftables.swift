@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// A typed model of nftables and its netlink encoding. The module has only values; `NetlinkSocket`
+// in `HostNetwork` sends them to the kernel. Numbers are those of linux/netfilter/nf_tables.h.
+//
+// Reading order:
+// - `NFTTable`, `NFTChain`, `NFTSet`, `NFTCommand`: objects, and changes to them.
+// - `NFTRule`, `NFTStatement`, `NFTField`, `NFTValue`: what a rule matches and does.
+// - `NFTBatch`: commands encoded as one atomic transaction.
+
+package enum NFTFamily: UInt8, Sendable {
+  case inet = 1
+  case ip = 2
+  case bridge = 7
+  case ip6 = 10
+
+  package var name: String {
+    switch self {
+    case .inet: "inet"
+    case .ip: "ip"
+    case .bridge: "bridge"
+    case .ip6: "ip6"
+    }
+  }
+}
+
+package struct NFTTable: Hashable, Sendable {
+  package let family: NFTFamily
+  package let name: String
+
+  package init(_ family: NFTFamily, _ name: String) {
+    self.family = family
+    self.name = name
+  }
+}
+
+package enum NFTHook: UInt32, Sendable {
+  case prerouting, input, forward, output, postrouting
+}
+
+package struct NFTChain: Equatable, Sendable {
+  package enum Kind: Equatable, Sendable {
+    /// Reached only by jumps.
+    case regular
+    case filter(NFTHook, priority: Int32, dropsByDefault: Bool = false)
+    case nat(NFTHook, priority: Int32)
+  }
+
+  package let name: String
+  package let kind: Kind
+  package let rules: [NFTRule]
+
+  package init(_ name: String, _ kind: Kind = .regular, rules: [NFTRule]) {
+    self.name = name
+    self.kind = kind
+    self.rules = rules
+  }
+}
+
+/// The declaration of a set or map.
+package struct NFTSet: Hashable, Sendable {
+  package enum Kind: Hashable, Sendable {
+    case plain
+    /// Holds prefixes and ranges of one field. Overlaps are merged only within one command.
+    case intervals
+    /// Filled by `NFTStatement.update`; elements expire.
+    case dynamic
+    case verdictMap
+    case map(to: NFTField)
+  }
+
+  package let name: String
+  let key: [NFTField]
+  let kind: Kind
+  let ipVersion: NFTFamily?
+
+  /// A set of addresses in an `inet` or `bridge` table needs `ipVersion`: `.ip` or `.ip6`.
+  package init(_ name: String, key: [NFTField], kind: Kind = .plain, ipVersion: NFTFamily? = nil) {
+    self.name = name
+    self.key = key
+    self.kind = kind
+    self.ipVersion = ipVersion
+  }
+}
+
+package struct NFTElement: Equatable, Sendable {
+  let key: [NFTValue]
+  let value: NFTValue?
+  let verdict: NFTVerdict?
+
+  /// `key` has one value for each field of the set's key.
+  package init(_ key: [NFTValue], value: NFTValue? = nil, verdict: NFTVerdict? = nil) {
+    self.key = key
+    self.value = value
+    self.verdict = verdict
+  }
+}
+
+/// A change to a table. Adding an object that exists succeeds; deleting a missing one fails.
+package enum NFTCommand: Equatable, Sendable {
+  case addTable
+  case deleteTable
+  case addChain(String, NFTChain.Kind)
+  case flushChain(String)
+  case deleteChain(String)
+  case addSet(NFTSet)
+  case flushSet(String)
+  case deleteSet(String)
+  case addElements(NFTSet, [NFTElement])
+  case deleteElements(NFTSet, [NFTElement])
+  /// Appends the rule, or inserts it before the rule that has the handle `before`.
+  case addRule(NFTRule, chain: String, before: UInt64? = nil, comment: String? = nil)
+  case deleteRule(handle: UInt64, chain: String)
+
+  /// Deletes the table if it exists.
+  package static let removeTable: [NFTCommand] = [.addTable, .deleteTable]
+
+  /// Adds all chains before their rules, so that the chains can jump to each other.
+  package static func add(_ chains: [NFTChain]) -> [NFTCommand] {
+    chains.map { .addChain($0.name, $0.kind) }
+      + chains.flatMap { chain in chain.rules.map { NFTCommand.addRule($0, chain: chain.name) } }
+  }
+}
