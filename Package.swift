@@ -258,10 +258,12 @@ let upperLayers: [Target] = [
     ]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
-  module("Reports", ["Inet"]),
-  module("Policy", ["CYAML", "Inet", "Reports"]),
-  module("Flows", ["Inet", "Policy", "Reports"]),
-  module("PolicyRules", ["Inet", "Policy", "Reports", "Routing"]),
+  module("APICore", ["Inet"]),
+  module("Reports", ["APICore", "Inet"]),
+  module("ReportText", ["Inet", "Policy", "Reports"]),
+  module("Policy", ["APICore", "CYAML", "Inet"]),
+  module("Flows", ["APICore", "Inet", "Policy", "Reports"]),
+  module("PolicyRules", ["APICore", "Inet", "Policy", "Routing"]),
   module("Store", ["CSQLite", "Inet"], settings: quick),
   module("ControlPlane", partsOfControlPlane),
 
@@ -278,16 +280,18 @@ let upperLayers: [Target] = [
       "CPage", "ControlPlane", "Flows", "Forwarding", "Inet", "Mesh", "Policy", "Reports", "Tables",
       "Watching", lifecycle, logging,
     ]),
-  module("ControlClient", ["Policy", "Reports"]),
+  module("ControlClient", ["APICore"]),
   module(
     "ControlAPI",
     [
-      "ControlClient", "ControlPlane", "Flows", "Inet", "Mesh", "Policy", "Reports", httpTypes,
+      "ControlClient", "ControlPlane", "Flows", "HostNetwork", "IPAM", "Inet", "Mesh", "Policy",
+      "ReportText", "Reports", httpTypes,
       hummingbirdCore, lifecycle, logging, nioCore, nioHTTP1, nioPosix,
     ]),
   module("DockerProxy", ["CRelay", "ControlClient", "Inet", "Reports"], settings: quick),
   module(
-    "DockerPlugin", ["ControlAPI", "ControlClient", "DockerProxy", "Inet", "Reports", logging]),
+    "DockerPlugin",
+    ["ControlAPI", "ControlClient", "ControlPlane", "DockerProxy", "Inet", "Reports", logging]),
   module(
     "Node",
     [
@@ -304,7 +308,10 @@ let upperLayers: [Target] = [
     path: "Sources/C/CLaboratory"),
   program("weftd", ["CCommit", "HostNetwork", "Node", "Reports", arguments, logging]),
   program(
-    "weft", ["ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "Reports", arguments]),
+    "weft",
+    [
+      "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports", arguments,
+    ]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
   program("weft-kube", ["CCurl", "ControlClient", "Inet", "Policy", "Reports"]),
   program(
@@ -389,7 +396,7 @@ let upperTests: [Target] = [
     "ControlPlaneTests",
     [
       "ControlPlane", "ControlPlaneTestSupport", "Forwarding", "HostNetwork", "IPAM", "Inet",
-      "Mesh", "Policy", "Reports", "Routing", "Store", "Transport", logging,
+      "Mesh", "Policy", "ReportText", "Reports", "Routing", "Store", "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(
@@ -415,7 +422,7 @@ let upperTests: [Target] = [
     "ControlAPITests",
     [
       "ControlAPI", "ControlClient", "ControlPlane", "Forwarding", "Inet", "Mesh", "Node",
-      "Reports", "Sealing", "weft", lifecycle, logging, nioCore,
+      "ReportText", "Reports", "Sealing", "weft", lifecycle, logging, nioCore,
     ]),
   tests(
     "NodeTests",

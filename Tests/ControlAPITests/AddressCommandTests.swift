@@ -2,6 +2,7 @@
 
 import Foundation
 import Mesh
+import ReportText
 import Reports
 import Testing
 

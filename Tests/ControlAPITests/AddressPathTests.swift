@@ -4,6 +4,7 @@ import ControlClient
 import ControlPlane
 import Foundation
 import Inet
+import ReportText
 import Reports
 import Testing
 
@@ -101,9 +102,10 @@ import Testing
       #expect(try await ask("GET /ip", server).contains(#""containerid":"weave:expose""#))
       let addresses = [Samples.prefix("10.40.0.1/16")]
       let report = HolderReport(holder: "weft:expose", addresses: addresses)
-      #expect(try await server.ask { try $0.expose(ExposeRequest()) } == report)
-      #expect(try await server.ask { try $0.hide(HideRequest(addresses: addresses)) } == report)
-      #expect(try await server.ask { try $0.hide(HideRequest()) }.addresses.isEmpty)
+      #expect(try await server.ask { try $0.call(API.expose, ExposeRequest()) } == report)
+      #expect(
+        try await server.ask { try $0.call(API.hide, HideRequest(addresses: addresses)) } == report)
+      #expect(try await server.ask { try $0.call(API.hide, HideRequest()) }.addresses.isEmpty)
     }
     #expect(await service.holders().isEmpty)
   }
@@ -116,8 +118,8 @@ import Testing
       #expect(try await ask("GET /ipinfo/tracker", server) == "200 ")
       #expect(try await ask("GET /ring", server) == "200 ")
       #expect(try await ask("GET /status", server).contains("\n        Service: ipam\n"))
-      #expect(try await server.ask { try $0.allocation() } == Samples.allocation)
-      try await server.ask { try $0.prime() }
+      #expect(try await server.ask { try $0.call(API.allocation) } == Samples.allocation)
+      try await server.ask { try $0.call(API.prime) }
     }
   }
 
@@ -131,12 +133,14 @@ import Testing
       #expect(try await ask("DELETE /peer/x", server) == "200 0 IPs taken over from x\n")
       #expect(try await ask("DELETE /peer", server) == "204 ")
       let report = TakeoverReport(peer: Samples.hosts[2], count: 65_536)
-      #expect(try await server.ask { try $0.takeOver("hostc") } == report)
+      #expect(try await server.ask { try $0.call(API.takeOver, "hostc") } == report)
       await #expect(
         throws: ControlClientError.refused(
           status: 404, ErrorReport(error: "nobody knows a host a /?%"))
-      ) { try await server.ask { try $0.takeOver("a /?%") } }
-      #expect(try await server.ask { try $0.leave() } == LeaveReport(heir: Samples.hosts[1]))
+      ) { try await server.ask { try $0.call(API.takeOver, "a /?%") } }
+      #expect(
+        try await server.ask { try $0.call(API.leave, false) }
+          == LeaveReport(heir: Samples.hosts[1]))
     }
   }
 
@@ -249,7 +253,7 @@ import Testing
     try await serve(service) { server in
       let client = ControlClient(socketPath: server.path, timeout: .seconds(1))
       let report = try await blocking {
-        try client.attach(AttachRequest(pid: 1, waitSeconds: 20))
+        try client.call(API.attach, AttachRequest(pid: 1, waitSeconds: 20))
       }
       #expect(report.granted == [Samples.prefix("10.40.0.1/16")])
     }

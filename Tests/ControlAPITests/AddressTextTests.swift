@@ -2,6 +2,7 @@
 
 import Foundation
 import Inet
+import ReportText
 import Reports
 import Testing
 
@@ -82,7 +83,6 @@ import Testing
              IPAM: 10.32.0.0/12, ready, default subnet 10.40.0.0/16
                    3 in use and 524285 free here, 65536 unreachable, 1 waiting
           Problem: hostc is gone since 1d; if for good, run 'weft rmpeer hostc'
-
 
         """), "\(text)")
     var status = Self.status

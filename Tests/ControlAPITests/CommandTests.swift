@@ -5,6 +5,7 @@ import ControlPlane
 import Foundation
 import Glibc
 import Inet
+import ReportText
 import Reports
 import Testing
 

@@ -28,7 +28,7 @@ import Testing
       let request = AttachRequest(
         netns: "/run/netns/c1", addresses: [.address(Samples.prefix)], mac: Samples.mac,
         interface: "eth1")
-      let report = try await server.ask { try $0.attach(request) }
+      let report = try await server.ask { try $0.call(API.attach, request) }
       #expect(report.netns == "/run/netns/c1" && report.addresses == [Samples.prefix])
       #expect(report.mac == Samples.mac && report.interface == "eth1")
       #expect(await service.requests == [request])
@@ -36,12 +36,14 @@ import Testing
       var listed = report
       listed.granted = nil
       let expected = listed
-      #expect(try await server.ask { try $0.attachments() } == [expected])
-      #expect(try await server.ask { try $0.status() } == Samples.status)
-      #expect(try await server.ask { try $0.macs() } == Samples.macs)
-      let detached = try await server.ask { try $0.detach(DetachRequest(netns: "/run/netns/c1")) }
+      #expect(try await server.ask { try $0.call(API.listAttachments) } == [expected])
+      #expect(try await server.ask { try $0.call(API.status) } == Samples.status)
+      #expect(try await server.ask { try $0.call(API.listMACs) } == Samples.macs)
+      let detached = try await server.ask {
+        try $0.call(API.detach, DetachRequest(netns: "/run/netns/c1"))
+      }
       #expect(detached == [expected])
-      #expect(try await server.ask { try $0.attachments() } == [])
+      #expect(try await server.ask { try $0.call(API.listAttachments) } == [])
     }
   }
 
@@ -55,7 +57,7 @@ import Testing
           ErrorReport(error: "no", field: "pid", accepted: "another"))
       ) {
         try await server.ask {
-          try $0.attach(AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
+          try $0.call(API.attach, AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
         }
       }
     }
@@ -66,7 +68,7 @@ import Testing
       await #expect(
         throws: ControlClientError.refused(
           status: 404, ErrorReport(error: "pid 1 is not attached"))
-      ) { try await server.ask { try $0.detach(DetachRequest(pid: 1)) } }
+      ) { try await server.ask { try $0.call(API.detach, DetachRequest(pid: 1)) } }
     }
   }
 
@@ -135,7 +137,7 @@ import Testing
       #expect(status == 413)
       let report = try JSONForm.decode(ErrorReport.self, from: answer)
       #expect(report.accepted == "at most 65536 bytes")
-      #expect(try await server.ask { try $0.attachments() } == [])
+      #expect(try await server.ask { try $0.call(API.listAttachments) } == [])
     }
   }
 
@@ -165,15 +167,16 @@ import Testing
         for number in 1...50 {
           group.addTask {
             let report = try await server.ask {
-              try $0.attach(
-                AttachRequest(pid: Int32(number), addresses: [.address(Samples.prefix)]))
+              try $0.call(
+                API.attach, AttachRequest(pid: Int32(number), addresses: [.address(Samples.prefix)])
+              )
             }
             #expect(report.netns == "pid \(number)")
           }
         }
         try await group.waitForAll()
       }
-      #expect(try await server.ask { try $0.attachments() }.count == 50)
+      #expect(try await server.ask { try $0.call(API.listAttachments) }.count == 50)
     }
   }
 
@@ -181,7 +184,7 @@ import Testing
     let service = FakeControlService(delay: .milliseconds(500))
     try await serve(service) { server in
       async let report = server.ask {
-        try $0.attach(AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
+        try $0.call(API.attach, AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
       }
       while await service.requests.isEmpty { try await Task.sleep(for: .milliseconds(5)) }
       await server.stop()
@@ -210,7 +213,7 @@ import Testing
       let client = ControlClient(socketPath: server.path, timeout: .seconds(1))
       await #expect(throws: ControlClientError.timedOut(path: server.path, seconds: 1)) {
         try await blocking {
-          try client.attach(AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
+          try client.call(API.attach, AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
         }
       }
     }

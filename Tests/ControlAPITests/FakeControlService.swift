@@ -136,20 +136,34 @@ actor FakeControlService: ControlService {
   }
 }
 
-/// Docker and services are tried on real hosts only.
+/// Docker, services, policies and flows are tried on real hosts only.
 extension FakeControlService {
-  private var absent: ServiceError { ServiceError(.notFound, "a fake has none") }
+  private static let absent = ServiceError(.notFound, "a fake has none")
 
-  func attach(docker request: DockerAttachRequest) throws(ServiceError) -> AttachmentReport {
-    throw absent
-  }
-  func detach(docker request: DockerAttachRequest) throws(ServiceError) -> [AttachmentReport] {
-    throw absent
-  }
-  func services() -> [ServiceReport] { [] }
-  func add(_ request: ServiceRequest) throws(ServiceError) -> ServiceReport { throw absent }
-  func bind(_ name: String, to target: ServiceTarget) throws(ServiceError) -> ServiceReport {
-    throw absent
-  }
-  func removeService(_ name: String) throws(ServiceError) -> ServiceReport { throw absent }
+  static let routes: [APIRoute<FakeControlService>] = [
+    .on(API.listAttachments) { fake, _ in await fake.attachments() },
+    .on(API.listHostAttachments) { fake, _ in await fake.hostAttachment().map { [$0] } ?? [] },
+    .on(API.attach) { try await $0.attach($1) },
+    .on(API.detach) { try await $0.detach($1) },
+    .on(API.listMACs) { fake, _ in await fake.macs() },
+    .on(API.trace) { try await $0.trace($1) },
+    .on(API.expose) { HolderReport(holder: HolderReport.host, addresses: try await $0.expose($1)) },
+    .on(API.hide) {
+      HolderReport(holder: HolderReport.host, addresses: try await $0.hide($1.addresses))
+    },
+    .metrics,
+    .on(API.addNames) { try await $0.addNames($1) },
+    .on(API.removeNames) { NameRemovalReport(removed: try await $0.removeNames($1)) },
+    .on(API.lookUp) { try await $0.lookUp($1) },
+    .on(API.balance) { fake, request in
+      try await fake.balance(request)
+      return request
+    },
+    .on(API.attachDocker) { _, _ in throw absent },
+    .on(API.detachDocker) { _, _ in throw absent },
+    .on(API.listServices) { _, _ in [] },
+    .on(API.addService) { _, _ in throw absent },
+    .on(API.bindService) { _, _ in throw absent },
+    .on(API.removeService) { _, _ in throw absent },
+  ]
 }

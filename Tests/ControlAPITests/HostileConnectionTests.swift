@@ -23,7 +23,7 @@ import Testing
           let answer = await RawConnection.exchange(input, path: server.path)
           #expect(answer != nil, "the server refuses connections")
         }
-        let status = try await server.ask { try $0.status() }
+        let status = try await server.ask { try $0.call(API.status) }
         #expect(status == Samples.status)
       }
     }
@@ -105,7 +105,7 @@ import Testing
         server in
         try await Self.holding(count, of: server.path, saying: "POST /attachments HTTP/1.1\r\nCon")
         {
-          let status = try await server.ask { try $0.status() }
+          let status = try await server.ask { try $0.call(API.status) }
           #expect(status == Samples.status)
         }
       }
@@ -121,7 +121,7 @@ import Testing
       ) { server in
         try await Self.holding(ClientShares.shareMax + 20, of: server.path, saying: text) {
           for _ in 0..<100 {
-            let status = try await server.ask { try $0.status() }
+            let status = try await server.ask { try $0.call(API.status) }
             #expect(status == Samples.status)
           }
         }
@@ -150,7 +150,7 @@ import Testing
         try? await holding(1, of: path, saying: text) { for await _ in stopped { break } }
       }
       try await Task.sleep(for: .milliseconds(300))
-      _ = try await server.ask { try $0.status() }
+      _ = try await server.ask { try $0.call(API.status) }
     }
     try await served
     announce.finish()

@@ -22,7 +22,7 @@ import Testing
       try await RunningServer.run(at: path) { server in
         #expect(try mode(path) == 0o600)
         #expect(try mode("\(directory)/a/b") == 0o755)
-        _ = try await server.ask { try $0.status() }
+        _ = try await server.ask { try $0.call(API.status) }
       }
       #expect(try files("\(directory)/a/b") == [])
     }
@@ -38,7 +38,7 @@ import Testing
       }
       #expect(try files(directory) == ["other"])
       await #expect(throws: ControlClientError.notRunning(path: path)) {
-        try await blocking { try ControlClient(socketPath: path).status() }
+        try await blocking { try ControlClient(socketPath: path).call(API.status) }
       }
     }
   }
@@ -69,10 +69,10 @@ import Testing
       do { _ = RawConnection(path: path, listening: true) }
       #expect(try files(directory) == ["weft.sock"], "a killed daemon leaves its file behind")
       await #expect(throws: ControlClientError.notRunning(path: path)) {
-        try await blocking { try ControlClient(socketPath: path).status() }
+        try await blocking { try ControlClient(socketPath: path).call(API.status) }
       }
       try await RunningServer.run(at: path) { server in
-        _ = try await server.ask { try $0.status() }
+        _ = try await server.ask { try $0.call(API.status) }
         #expect(try mode(path) == 0o600)
       }
     }
@@ -92,7 +92,7 @@ import Testing
             FakeControlService(), socketPath: path, logger: .silent
           ).prepare()
         }
-        _ = try await first.ask { try $0.status() }
+        _ = try await first.ask { try $0.call(API.status) }
       }
     }
     let text = "\(ControlServerError.anotherServer("/run/weft/weft.sock"))"
@@ -159,14 +159,14 @@ import Testing
       let room = ControlClient.pathLengthMax - directory.utf8.count - 1
       let name = String(repeating: "a", count: room)
       try await RunningServer.run(at: "\(directory)/\(name)") { server in
-        _ = try await server.ask { try $0.status() }
+        _ = try await server.ask { try $0.call(API.status) }
       }
       try await RunningServer.run(at: "\(directory)/with %2F space?#") { server in
-        _ = try await server.ask { try $0.status() }
+        _ = try await server.ask { try $0.call(API.status) }
       }
       let tooLong = "\(directory)/\(name)a"
       await #expect(throws: ControlClientError.unusablePath(tooLong)) {
-        try await blocking { try ControlClient(socketPath: tooLong).status() }
+        try await blocking { try ControlClient(socketPath: tooLong).call(API.status) }
       }
     }
   }

@@ -2,9 +2,10 @@
 
 import Foundation
 import Inet
+import Reports
 import Testing
 
-@testable import Reports
+@testable import ReportText
 
 @Suite struct TextReportTests {
   @Test func statusLooksLikeThis() {

@@ -3,6 +3,7 @@
 import ControlClient
 import Foundation
 import Inet
+import ReportText
 import Reports
 import Testing
 
@@ -23,8 +24,8 @@ import Testing
     let service = FakeControlService()
     try await serve(service) { server in
       let request = TraceRequest(count: 3, port: "eth0", mac: Samples.mac, seconds: 4)
-      let first = try await server.ask { try $0.trace(request) }
-      let second = try await server.ask { try $0.trace(TraceRequest(count: 1)) }
+      let first = try await server.ask { try $0.call(API.trace, request) }
+      let second = try await server.ask { try $0.call(API.trace, TraceRequest(count: 1)) }
       #expect(first == Samples.trace && second == Samples.trace)
       #expect(await service.traces == [request, TraceRequest(count: 1)])
     }
@@ -59,7 +60,7 @@ import Testing
       await #expect(
         throws: ControlClientError.refused(
           status: 409, ErrorReport(error: "another trace is under way"))
-      ) { try await server.ask { try $0.trace(TraceRequest(count: 1)) } }
+      ) { try await server.ask { try $0.call(API.trace, TraceRequest(count: 1)) } }
     }
   }
 
@@ -68,7 +69,7 @@ import Testing
     try await serve(service) { server in
       let client = ControlClient(socketPath: server.path, timeout: .seconds(1))
       await #expect(throws: ControlClientError.timedOut(path: server.path, seconds: 2)) {
-        try await blocking { try client.trace(TraceRequest(count: 1, seconds: 1)) }
+        try await blocking { try client.call(API.trace, TraceRequest(count: 1, seconds: 1)) }
       }
       #expect(await service.traces.count == 1)
       try await Self.eventually { await service.tracesEnded == 1 }
@@ -78,7 +79,7 @@ import Testing
   @Test func stopOfTheServerEndsATraceWithWhatThereIs() async throws {
     let service = FakeControlService(delay: .seconds(60))
     try await serve(service) { server in
-      async let report = server.ask { try $0.trace(TraceRequest(count: 1, seconds: 60)) }
+      async let report = server.ask { try $0.call(API.trace, TraceRequest(count: 1, seconds: 60)) }
       try await Self.eventually { await service.traces.count == 1 }
       await server.stop()
       let answer = try await report

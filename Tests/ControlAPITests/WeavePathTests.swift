@@ -5,6 +5,7 @@ import ControlPlane
 import Foundation
 import Inet
 import Mesh
+import ReportText
 import Reports
 import Testing
 
@@ -71,20 +72,20 @@ import Testing
     let service = FakeControlService(mesh: Samples.mesh, security: Samples.security)
     try await serve(service) { server async throws in
       #expect(
-        try await server.ask { try $0.connections() }
+        try await server.ask { try $0.call(API.listConnections) }
           == ConnectionReport.all(in: Samples.mesh, security: Samples.security))
     }
   }
 
   @Test func theClientUnderstandsEachOfThem() async throws {
     try await serve { server async throws in
-      let connections = try await server.ask { try $0.connections() }
+      let connections = try await server.ask { try $0.call(API.listConnections) }
       #expect(connections == ConnectionReport.all(in: Samples.mesh))
-      let peers = try await server.ask { try $0.peers() }
+      let peers = try await server.ask { try $0.call(API.listPeers) }
       #expect(peers == MeshPeerReport.all(in: Samples.mesh))
-      #expect(try await server.ask { try $0.targets() } == Samples.mesh.targets)
-      #expect(try await server.ask { try $0.report() }.hasPrefix("{\n    \"Ready\""))
-      #expect(try await server.ask { try $0.status() } == Samples.status)
+      #expect(try await server.ask { try $0.call(API.listTargets) } == Samples.mesh.targets)
+      #expect(try await server.ask { try $0.call(API.report, []) }.hasPrefix("{\n    \"Ready\""))
+      #expect(try await server.ask { try $0.call(API.status) } == Samples.status)
     }
   }
 
@@ -179,7 +180,7 @@ import Testing
       await #expect(
         throws: ControlClientError.refused(
           status: 503, ErrorReport(error: "weftd is stopping"))
-      ) { try await server.ask { try $0.connect(ConnectRequest(targets: ["a"])) } }
+      ) { try await server.ask { try $0.call(API.connect, ConnectRequest(targets: ["a"])) } }
     }
   }
 

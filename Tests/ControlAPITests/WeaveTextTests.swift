@@ -4,6 +4,7 @@ import ControlPlane
 import Foundation
 import Inet
 import Mesh
+import ReportText
 import Reports
 import Testing
 

@@ -14,7 +14,7 @@ import Testing
   @Test func answerEndsWithItsLengthWhateverTheServerDoesThen() throws {
     let (targets, request) = try SpeakingServer.saying(
       "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n[\"a\"]", isPatient: true
-    ) { try Self.client($0).targets() }
+    ) { try Self.client($0).call(API.listTargets) }
     #expect(targets == ["a"])
     #expect(request.hasPrefix("GET /status/targets HTTP/1.0\r\nHost: localhost\r\n"))
     #expect(request.hasSuffix("\r\nAccept: application/json\r\n\r\n"))
@@ -22,7 +22,7 @@ import Testing
 
   @Test func answerWithoutLengthEndsWithTheConnection() throws {
     let (targets, _) = try SpeakingServer.saying("HTTP/1.0 200 OK\r\n\r\n[\"a\", \"b\"]") {
-      try Self.client($0).targets()
+      try Self.client($0).call(API.listTargets)
     }
     #expect(targets == ["a", "b"])
   }
@@ -40,7 +40,7 @@ import Testing
   func whatBreaksAConversationIsNamed(answer: String, reason: String) throws {
     _ = try SpeakingServer.saying(answer) { path in
       #expect(throws: ControlClientError.broken(path: path, reason: reason)) {
-        try Self.client(path).targets()
+        try Self.client(path).call(API.listTargets)
       }
     }
   }
@@ -50,20 +50,24 @@ import Testing
       #expect(
         throws: ControlClientError.refused(
           status: 503, ErrorReport(error: "weftd answered with status 503"))
-      ) { try Self.client(path).targets() }
+      ) { try Self.client(path).call(API.listTargets) }
     }
   }
 
   @Test func silenceEndsWithTheTime() throws {
     _ = try SpeakingServer.saying("HTTP/1.1 200 OK\r\n", isPatient: true) { path in
       let client = ControlClient(socketPath: path, timeout: .milliseconds(200))
-      #expect(throws: ControlClientError.timedOut(path: path, seconds: 0)) { try client.targets() }
+      #expect(throws: ControlClientError.timedOut(path: path, seconds: 0)) {
+        try client.call(API.listTargets)
+      }
     }
   }
 
   @Test(arguments: ["", "/a\0b", "/" + String(repeating: "a", count: 103)])
   func pathsThatCannotBeASocketsAreRefused(path: String) {
-    #expect(throws: ControlClientError.unusablePath(path)) { try Self.client(path).targets() }
+    #expect(throws: ControlClientError.unusablePath(path)) {
+      try Self.client(path).call(API.listTargets)
+    }
   }
 
   @Test func nobodyServesWhereNothingIs() throws {

@@ -5,6 +5,7 @@ import Forwarding
 import FoundationEssentials
 import Inet
 import Policy
+import ReportText
 import Reports
 import Routing
 import Store

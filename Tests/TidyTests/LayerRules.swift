@@ -33,7 +33,7 @@ enum LayerRules {
         4, .control,
         [
           "ControlPlane", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
-          "PolicyRules", "Flows",
+          "PolicyRules", "Flows", "APICore", "ReportText",
         ]
       ),
       (
@@ -111,7 +111,8 @@ enum LayerRules {
 
   /// What `weft` is made of, which is started for a moment and has to be small.
   static let partsOfClient: Set = [
-    "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "Reports", "weft", "weft-cni",
+    "APICore", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports",
+    "weft", "weft-cni",
   ]
   private static let librariesOfClient: Set = [
     "ArgumentParser", "CRelay", "CYAML", "FoundationEssentials", "Glibc",

@@ -39,9 +39,8 @@ struct PageState: Encodable {
     await service.askForSilentLinks()
     // Answers that take longer show the next time.
     try? await Task.sleep(for: .milliseconds(100))
-    // If they cannot be, the status says why.
-    _ = try? await service.recordFlows(forSeconds: Self.recordingSeconds)
-    flows = await service.flowSummary(FlowQuery(count: Self.flowCountMax))
+    flows = await service.flowSummary(
+      FlowQuery(count: Self.flowCountMax), recordingFor: Self.recordingSeconds)
     services = await service.balancedServices()
     containers = await service.attachments().map { Container(title: $0.title, attachment: $0) }
     let mesh: MeshReport? = await service.meshReport()
@@ -59,4 +58,9 @@ struct PageState: Encodable {
     // Last, as the page takes the time of the answer for that of its counters.
     status = await service.status()
   }
+}
+
+extension PageAccess {
+  /// The response of `GET /ui`.
+  package var report: [String: String] { ["url": url] }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Reports
+package import APICore
 
 /// Why a request to the daemon brought no result.
 package enum ControlClientError: Error, Equatable, Sendable, CustomStringConvertible {

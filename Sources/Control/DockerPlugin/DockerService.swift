@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ControlAPI
+package import ControlPlane
 package import Inet
 package import Reports
 
 /// What the daemon does for Docker beside what it does for others.
 package protocol DockerService: ControlService {
+  var control: ControlPlane { get }
+
   /// Makes the interface of an endpoint, for Docker to move it into its container; gives its name,
   /// and what Docker is to call it there.
   ///

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ControlAPI
+import ControlPlane
 import FoundationEssentials
 import Inet
 package import Logging
@@ -207,11 +208,11 @@ package actor DockerWatch {
   ) async throws(ServiceError) -> AttachmentReport {
     try await relink(short, to: NamespaceLinks.namespace(of: process))
     let interface = await attachment(of: short)?.interface ?? NamespaceLinks.interface
-    return try await service.attach(
-      AttachRequest(
-        netns: links.path(short), addresses: addresses, interface: interface,
-        names: [], isolated: request?.isolated ?? records[short]?.isolated,
-        multicastRoute: request?.multicastRoute ?? records[short]?.multicastRoute))
+    let wanted = AttachRequest(
+      netns: links.path(short), addresses: addresses, interface: interface,
+      names: [], isolated: request?.isolated ?? records[short]?.isolated,
+      multicastRoute: request?.multicastRoute ?? records[short]?.multicastRoute)
+    do { return try await service.control.attach(wanted) } catch { throw error.serviceError }
   }
 
   /// The interface that a container has by its link; Docker may have chosen its name.

@@ -87,7 +87,12 @@ struct Creation {
 
   /// That of containers' names, without its dot; nil if weftd answers no container's queries.
   private func domain() throws(Refusal) -> String? {
-    do { return try ControlClient(socketPath: settings.daemonSocket).domainOfResolver() } catch {
+    let client = ControlClient(socketPath: settings.daemonSocket)
+    do {
+      guard try client.call(API.dnsAddressAndPort).hasSuffix(":53") else { return nil }
+      return try client.call(API.domain).split(separator: ".").joined(separator: ".")
+    } catch {
+      if case .refused(404, _) = error { return nil }
       throw Refusal(
         503, "\(error); for a container without Weft run: eval $(weft env --restore)")
     }

@@ -39,7 +39,7 @@ package struct Diagnosis: Codable, Equatable, Sendable {
         one.level == .problem ? "PROBLEM" : one.level.rawValue, one.topic, one.sentence,
       ])
     }
-    return TextReport.lines(table.lines())
+    return table.text()
   }
 
   private mutating func add(_ level: Finding.Level, _ topic: String, _ sentence: String) {

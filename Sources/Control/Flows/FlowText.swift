@@ -28,7 +28,7 @@ package struct FlowText {
       table.append(row)
       widths = zip(widths, row).map { max($0, min($1.count, 48)) }
     }
-    return rows.isEmpty ? "" : TextReport.lines(table.lines(minimum: widths))
+    return table.text(minimum: widths)
   }
 
   private func cells(_ flow: FlowReport) -> [String] {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 import FoundationEssentials
 import Inet
-package import Reports
 
 /// What the API server would refuse is refused here, and so are keys that it would drop.
 extension NetworkPolicy {

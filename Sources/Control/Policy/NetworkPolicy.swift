@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Reports
+package import APICore
 
 /// Who may talk to whom: `NetworkPolicy` of `networking.k8s.io/v1`, with the same JSON.
 ///

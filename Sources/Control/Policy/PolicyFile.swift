@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Reports
+package import APICore
 
 /// Policies as people write them, and as `kubectl get` prints them: YAML or JSON.
 package enum PolicyFile {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Reports
+package import APICore
 
 /// The body of `POST /policies/test`: ask what would become of a connection.
 package struct PolicyQuestion: StrictRequest {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
-package import Reports
 
 /// A policy, and how many it is about.
 package struct PolicyReport: Codable, Equatable, Sendable {
@@ -60,42 +59,5 @@ package struct PolicyAnswer: Codable, Equatable, Sendable {
     case toPod = "to_pod"
     case fromIPv6 = "from_ipv6"
     case toIPv6 = "to_ipv6"
-  }
-}
-
-extension TextReport {
-  /// `weft policy ls`: one line for each policy.
-  package static func text(ofPolicies reports: [PolicyReport]) -> String {
-    let titles = ["NAME", "SOURCE", "SELECTS", "CONTAINERS", "INGRESS", "EGRESS"]
-    var table = TextTable(columns: titles.map { ($0, .left) })
-    for report in reports {
-      let policy = report.policy
-      let rules = NetworkPolicy.Direction.allCases.map { direction -> String in
-        guard policy.isolates(direction) else { return "-" }
-        let count = policy.rules(direction).count
-        return count == 0 ? "closed" : count == 1 ? "1 rule" : "\(count) rules"
-      }
-      let selector = policy.spec.podSelector?.description ?? "all"
-      table.append(
-        [policy.fullName, report.source.rawValue, selector, "\(report.subjects)"] + rules)
-    }
-    return lines(table.lines())
-  }
-
-  /// `weft policy test`: one line for each connection.
-  package static func text(ofAnswers answers: [PolicyAnswer]) -> String {
-    let titles = ["FROM", "TO", "RESULT", "AT THE CLIENT", "AT THE SERVER"]
-    var table = TextTable(columns: titles.map { ($0, .left) })
-    for one in answers {
-      let rules = [one.verdict.egress, one.verdict.ingress].map { $0.rule ?? "no policy" }
-      let result = one.verdict.admits ? "admitted" : "refused"
-      let from: String = one.fromIPv6?.description ?? "\(one.from)"
-      let to: String = one.toIPv6.map { "[\($0)]:\(one.to.port)" } ?? "\(one.to)"
-      let ends = [(from, one.fromPod), (to, one.toPod)].map { address, pod in
-        pod.map { "\(address) (\($0))" } ?? address
-      }
-      table.append(ends + [result] + rules)
-    }
-    return lines(table.lines())
   }
 }

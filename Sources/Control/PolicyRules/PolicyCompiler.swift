@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import Inet
 package import Policy
-import Reports
 package import Routing
 
 /// Makes filters from one state of policies and workloads.

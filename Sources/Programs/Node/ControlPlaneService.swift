@@ -3,11 +3,12 @@
 internal import ControlAPI
 internal import ControlPlane
 internal import DockerPlugin
+import Flows
 internal import HostNetwork
-internal import IPAM
 internal import Inet
 internal import Mesh
 internal import Observing
+import Policy
 internal import Reports
 internal import Store
 
@@ -29,19 +30,11 @@ struct ControlPlaneService: DockerService {
   /// Who has used up a share of the connections of any server.
   let crowding: Crowding = Crowding()
 
-  func attach(_ request: AttachRequest) async throws(ServiceError) -> AttachmentReport {
-    do {
-      return try await control.attach(request)
-    } catch {
-      throw serviceError(error)
-    }
-  }
-
   func detach(_ request: DetachRequest) async throws(ServiceError) -> [AttachmentReport] {
     do {
       return try await control.detach(request)
     } catch {
-      throw serviceError(error)
+      throw error.serviceError
     }
   }
 
@@ -62,14 +55,6 @@ struct ControlPlaneService: DockerService {
 
   func macs() async -> [MACReport] { await control.macReports() }
 
-  func trace(_ request: TraceRequest) async throws(ServiceError) -> TraceReport {
-    do {
-      return try await control.trace(request)
-    } catch {
-      throw serviceError(error)
-    }
-  }
-
   func meshReport() async -> MeshReport? { await control.meshReport() }
 
   func security() async -> [PeerName: SecurityReport] { await control.securityReports() }
@@ -78,7 +63,7 @@ struct ControlPlaneService: DockerService {
     do {
       try await control.connect(request.targets, isReplacing: request.isReplacing)
     } catch {
-      throw serviceError(error)
+      throw error.serviceError
     }
   }
 
@@ -86,15 +71,13 @@ struct ControlPlaneService: DockerService {
     do {
       try await control.forget(request.targets)
     } catch {
-      throw serviceError(error)
+      throw error.serviceError
     }
   }
 
   // MARK: Addresses
 
   func allocation() async -> AllocationReport? { await control.allocationReport() }
-
-  func hostAttachment() async -> AttachmentReport? { await control.hostAttachment() }
 
   func holders() async -> [HolderReport] { await control.holderReports() }
 
@@ -104,28 +87,28 @@ struct ControlPlaneService: DockerService {
     _ subnet: IPv4Prefix?, for holder: String
   ) async throws(ServiceError) -> IPv4Prefix {
     do { return try await control.allocate(subnet, for: holder) } catch {
-      throw serviceError(error)
+      throw error.serviceError
     }
   }
 
   func claim(_ address: IPv4Prefix, for holder: String) async throws(ServiceError) {
-    do { try await control.claim(address, holder: holder) } catch { throw serviceError(error) }
+    do { try await control.claim(address, holder: holder) } catch { throw error.serviceError }
   }
 
   func release(
     _ address: IPv4Address?, of holder: String
   ) async throws(ServiceError) -> [IPv4Prefix] {
     do { return try await control.release(address, of: holder) } catch {
-      throw serviceError(error)
+      throw error.serviceError
     }
   }
 
   func prime() async throws(ServiceError) {
-    do { try await control.prime() } catch { throw serviceError(error) }
+    do { try await control.prime() } catch { throw error.serviceError }
   }
 
   func takeOver(_ peer: String) async throws(ServiceError) -> TakeoverReport {
-    do { return try await control.takeOver(peer) } catch { throw serviceError(error) }
+    do { return try await control.takeOver(peer) } catch { throw error.serviceError }
   }
 
   func leave(isForced: Bool) async throws(ServiceError) -> PeerReference? {
@@ -134,32 +117,12 @@ struct ControlPlaneService: DockerService {
       try await control.keep(record: MachineIdentity.removal)
       return heir
     } catch {
-      throw serviceError(error)
+      throw error.serviceError
     }
   }
 
   func expose(_ request: ExposeRequest) async throws(ServiceError) -> [IPv4Prefix] {
-    do { return try await control.expose(request) } catch { throw serviceError(error) }
-  }
-
-  func hide(_ addresses: [IPv4Prefix]) async throws(ServiceError) -> [IPv4Prefix] {
-    do { return try await control.hide(addresses) } catch { throw serviceError(error) }
-  }
-
-  // MARK: Services
-
-  func services() async -> [ServiceReport] { await control.serviceReports() }
-
-  func add(_ request: ServiceRequest) async throws(ServiceError) -> ServiceReport {
-    do { return try await control.add(request) } catch { throw serviceError(error) }
-  }
-
-  func bind(_ name: String, to target: ServiceTarget) async throws(ServiceError) -> ServiceReport {
-    do { return try await control.bind(name, to: target) } catch { throw serviceError(error) }
-  }
-
-  func removeService(_ name: String) async throws(ServiceError) -> ServiceReport {
-    do { return try await control.removeService(name) } catch { throw serviceError(error) }
+    do { return try await control.expose(request) } catch { throw error.serviceError }
   }
 
   // MARK: Names
@@ -173,25 +136,17 @@ struct ControlPlaneService: DockerService {
   func addNames(_ request: NameRequest) async throws(ServiceError) -> [NameReport] {
     var resolved = await docker?.watch.resolved(request) ?? request
     if resolved != request { resolved.hostname = request.hostname ?? request.container }
-    do { return try await control.addNames(resolved) } catch { throw serviceError(error) }
+    do { return try await control.addNames(resolved) } catch { throw error.serviceError }
   }
 
   func removeNames(_ request: NameRequest) async throws(ServiceError) -> Int {
     let request = await docker?.watch.resolved(request) ?? request
-    do { return try await control.removeNames(request) } catch { throw serviceError(error) }
-  }
-
-  func balance(_ request: BalanceRequest) async throws(ServiceError) {
-    do { try await control.balance(request) } catch { throw serviceError(error) }
-  }
-
-  func lookUp(_ text: String) async throws(ServiceError) -> [String] {
-    do { return try await control.lookUp(text) } catch { throw serviceError(error) }
+    do { return try await control.removeNames(request) } catch { throw error.serviceError }
   }
 
   // MARK: Docker
 
-  private func watch() throws(ServiceError) -> DockerWatch {
+  func watch() throws(ServiceError) -> DockerWatch {
     guard let docker else {
       throw ServiceError(
         .notFound,
@@ -201,22 +156,13 @@ struct ControlPlaneService: DockerService {
     return docker.watch
   }
 
-  func attach(docker request: DockerAttachRequest) async throws(ServiceError) -> AttachmentReport {
-    try await watch().attach(request)
-  }
-
-  func detach(docker request: DockerAttachRequest) async throws(ServiceError) -> [AttachmentReport]
-  {
-    try await watch().detach(request)
-  }
-
   func nameService() async -> (addresses: [IPv4Prefix], domain: String)? {
     await control.nameService()
   }
 
   func addAlias(_ request: NameRequest) async throws(ServiceError) {
     do { _ = try await control.addNames(request, isCommon: false) } catch {
-      throw serviceError(error)
+      throw error.serviceError
     }
   }
 
@@ -228,24 +174,28 @@ struct ControlPlaneService: DockerService {
     await control.noteDocker(servers: servers, isAskedOnHost: isAskedOnHost)
   }
 
+  func introduce(_ namespaces: [String], labels: [String: String]) async {
+    await control.introduce(namespaces, labels: labels)
+  }
+
   func hasRoute(into subnet: IPv4Prefix) async -> Bool { await control.hasRoute(into: subnet) }
 
   func checkNames(_ hostnames: [String]) async throws(ServiceError) {
-    do { try await control.checkNames(hostnames) } catch { throw serviceError(error) }
+    do { try await control.checkNames(hostnames) } catch { throw error.serviceError }
   }
 
   func check(_ vlan: VLAN) async throws(ServiceError) {
-    do { try await control.check(vlan) } catch { throw serviceError(error) }
+    do { try await control.check(vlan) } catch { throw error.serviceError }
   }
 
   func keep(network: DockerRecords.Network?, as identifier: String) async throws(ServiceError) {
     let change = StoreChange(.dockerNetwork, identifier, network)
-    do { try await control.keep(record: change) } catch { throw serviceError(error) }
+    do { try await control.keep(record: change) } catch { throw error.serviceError }
   }
 
   func keep(container: DockerRecords.Container?, as identifier: String) async throws(ServiceError) {
     let change = StoreChange(.dockerContainer, identifier, container)
-    do { try await control.keep(record: change) } catch { throw serviceError(error) }
+    do { try await control.keep(record: change) } catch { throw error.serviceError }
   }
 
   private func endpoint(
@@ -261,50 +211,30 @@ struct ControlPlaneService: DockerService {
     _ identifier: String, _ request: AttachRequest, isSwarms: Bool, mtu: Int?
   ) async throws(ServiceError) -> (name: String, prefix: String) {
     let endpoint = try endpoint(identifier, isSwarms: isSwarms)
-    do { try await control.join(endpoint, request, mtu: mtu) } catch { throw serviceError(error) }
+    do { try await control.join(endpoint, request, mtu: mtu) } catch { throw error.serviceError }
     return (endpoint.containerEnd, endpoint.interfacePrefix)
   }
 
   func leave(_ identifier: String) async throws(ServiceError) {
     let endpoint = try endpoint(identifier)
-    do { try await control.leave(endpoint) } catch { throw serviceError(error) }
+    do { try await control.leave(endpoint) } catch { throw error.serviceError }
+  }
+}
+
+extension ControlPlaneService: ClusterControl, FlowControl {
+  func balancedServices() async -> [BalancedServiceReport] { await control.balancedServices() }
+
+  func kubernetesServices() async -> [KubernetesServiceReport] {
+    await control.kubernetesServices()
   }
 
-  func serviceError(_ error: ControlPlaneError) -> ServiceError {
-    var answer: ServiceError = refusal(for: error)
-    if case .notSaved = error { answer.isDone = true }
-    return answer
+  func flowSummary(_ query: FlowQuery, recordingFor seconds: UInt64) async -> FlowPage {
+    // If recording fails, the status reports the reason.
+    _ = try? await recorder.ask(forSeconds: seconds)
+    return await recorder.summary(query)
   }
 
-  private func refusal(for error: ControlPlaneError) -> ServiceError {
-    switch error {
-    case .request(let request): ServiceError(request)
-    case .notAttached: ServiceError(.notFound, error.description)
-    case .noMesh: ServiceError(.notFound, error.description)
-    case .tracing, .serviceInTheWay: ServiceError(.conflict, error.description)
-    case .alreadyAttached, .addressTaken: ServiceError(.conflict, error.description)
-    case .host(.interfaceExists), .host(.addressExists): ServiceError(.conflict, error.description)
-    case .host(.socketInUse), .host(.notASocket): ServiceError(.conflict, error.description)
-    case .host(.namespaceMissing): ServiceError(.notFound, error.description)
-    case .host(.notANetworkNamespace), .host(.hostNamespace):
-      ServiceError(.invalidRequest, error.description)
-    case .name: ServiceError(.invalidRequest, error.description, field: "hostname")
-    case .noNames, .noService, .noPolicy: ServiceError(.notFound, error.description)
-    case .notSaved, .noFirewall: ServiceError(.unavailable, error.description)
-    case .noAllocation: ServiceError(.notFound, error.description)
-    case .address(let address): ServiceError(kind(of: address), error.description)
-    case .addressAwaited: ServiceError(.unavailable, error.description)
-    case .stopping: ServiceError(.unavailable, error.description)
-    default: ServiceError(.failed, error.description)
-    }
-  }
+  func flowCounts() async -> FlowCounts { await recorder.counts }
 
-  private func kind(of error: AddressError) -> ServiceError.Kind {
-    switch error {
-    case .malformed, .subnet, .ambiguousPeer: .invalidRequest
-    case .unknownPeer: .notFound
-    case .held, .owned, .connected, .hasLeft: .conflict
-    case .unreachable: .unavailable
-    }
-  }
+  func askForSilentLinks() async { await control.askForSilentLinks() }
 }

@@ -42,15 +42,20 @@ struct AddressPlugin {
     var addresses = try invocation.wantedAddresses(client)
     let isNew = try client.addressesByHolder()[holder] == nil
     do throws(ControlClientError) {
-      for prefix in addresses { try client.claim(prefix, for: holder) }
-      if addresses.isEmpty { addresses = try client.allocate(subnet, for: holder) }
+      for prefix in addresses { try client.call(API.claim, (holder, prefix)) }
+      if addresses.isEmpty, let subnet {
+        addresses = try client.call(API.allocateInSubnet, (holder, subnet))
+      } else if addresses.isEmpty {
+        addresses = try client.call(API.allocate, holder)
+      }
     } catch {
       if isNew { try? release(invocation.guest) }
       throw PluginError(error)
     }
     var result = NetworkResult(cniVersion: invocation.version)
     result.ips = NetworkResult.addresses(
-      addresses, gateway: gateway, alsoIn: try? client.allocation().ipv6Prefix, interface: nil,
+      addresses, gateway: gateway, alsoIn: try? client.call(API.allocation).ipv6Prefix,
+      interface: nil,
       for: invocation.version)
     result.routes = invocation.configuration.ipam?.routes
     result.dns = invocation.configuration.dns
@@ -58,7 +63,7 @@ struct AddressPlugin {
   }
 
   private func release(_ guest: Guest) throws(PluginError) {
-    do { try client.release(holder(guest)) } catch {
+    do { try client.call(API.release, holder(guest)) } catch {
       // It had none, or never got as far.
       if case .refused(status: 400, _) = error { return }
       throw PluginError(error)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlClient
-import FoundationEssentials
 import Inet
 import Reports
 
@@ -9,7 +8,9 @@ extension ControlClient {
   /// Answers `STATUS`: throws unless a container could be added now.
   func checkService(withAddresses: Bool) throws(PluginError) {
     let allocation: AllocationReport?
-    do { allocation = try status().allocation } catch { throw PluginError(.cutOff, "\(error)") }
+    do { allocation = try call(API.status).allocation } catch {
+      throw PluginError(.cutOff, "\(error)")
+    }
     // An idle one begins with the first container.
     guard withAddresses, allocation?.phase != .ready, allocation?.phase != .idle else { return }
     throw PluginError(.unavailable, "containers get no addresses now: see `weft status ipam`")
@@ -17,17 +18,9 @@ extension ControlClient {
 
   /// Who has which addresses on this host.
   func addressesByHolder() throws(PluginError) -> [String: [IPv4Prefix]] {
-    struct Answer: Decodable {
-      struct Owner: Decodable {
-        let containerid: String
-        let addrs: [IPv4Prefix]
-      }
-      let owned: [Owner]
+    guard let answer = try? call(API.listOwners) else {
+      throw PluginError(.later, "weftd on \(socketPath) lists no addresses: is it running?")
     }
-    let exchange = HTTPExchange(socketPath: socketPath, timeout: timeout, answerLengthMax: 64 << 20)
-    guard let body = try? exchange.send("GET", "/ip").body,
-      let answer = try? JSONForm.decode(Answer.self, from: Data(body))
-    else { throw PluginError(.later, "weftd on \(socketPath) lists no addresses: is it running?") }
     return Dictionary(answer.owned.map { ($0.containerid, $0.addrs) }, uniquingKeysWith: +)
   }
 }

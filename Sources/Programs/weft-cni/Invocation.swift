@@ -313,12 +313,12 @@ struct Invocation {
     let typed = arguments["IP"]?.split(separator: ",").map(String.init)
     let wanted = configuration.runtimeConfig?.ips ?? configuration.args?.cni?.ips ?? typed ?? []
     guard !wanted.isEmpty else { return [] }
-    let usual = try asking { () throws(ControlClientError) in try client.defaultSubnet() }
+    let usual = try asking { () throws(ControlClientError) in try client.call(API.defaultSubnet) }
     let length = Int(try subnet()?.length ?? usual.length)
     let prefixes: [IPv4Prefix] = try wanted.map { (text) throws(PluginError) in
       if let prefix = IPv4Prefix(text) { return prefix }
       if let other: IPv6Address = IPv6Address(text) ?? IPv6Prefix(text)?.address,
-        let own: IPv4Address = (try? client.allocation())?.ipv6Prefix?.embedded(in: other)
+        let own: IPv4Address = (try? client.call(API.allocation))?.ipv6Prefix?.embedded(in: other)
       {
         return IPv4Prefix(own, clamping: UInt8(length))
       }

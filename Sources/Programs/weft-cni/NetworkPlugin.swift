@@ -60,7 +60,9 @@ struct NetworkPlugin {
       }
       (request.memif, request.bandwidth) = (memif, invocation.bandwidth)
       mayBeAttached = true
-      let report = try asking { () throws(ControlClientError) in try client.attach(request) }
+      let report = try asking { () throws(ControlClientError) in
+        try client.call(API.attach, request)
+      }
       receipt.mac = report.mac
       try receipts.write(receipt, for: guest)
       return result(report, at: home)
@@ -148,7 +150,7 @@ struct NetworkPlugin {
       // In the container's own subnet, or answers would not find back.
       let own = wanted.first.map { IPv4Prefix($0.network, clamping: $0.length) } ?? subnet
       home.gateway = try asking { () throws(ControlClientError) in
-        try client.expose(ExposeRequest(addresses: own.map { [.subnet($0)] } ?? []))
+        try client.call(API.expose, ExposeRequest(addresses: own.map { [.subnet($0)] } ?? []))
           .addresses.first?.address
       }
       home.isOurs = true
@@ -160,7 +162,7 @@ struct NetworkPlugin {
   private func resolver(
     for report: AttachmentReport, at home: Home
   ) -> Invocation.Configuration.Resolver? {
-    guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let names = try? client.names()
+    guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let names = try? client.call(API.names)
     else { return nil }
     if report.memif == nil, let server = names.server(behind: report.interface) {
       return .init(nameservers: ["\(server)"], search: [NamesReport.searchDomain])
@@ -181,7 +183,7 @@ struct NetworkPlugin {
 
   /// What podman calls the container; pods have names in Kubernetes' own DNS.
   private var names: [String] {
-    guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let known = try? client.names()
+    guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let known = try? client.call(API.names)
     else { return [] }
     let aliases = invocation.configuration.runtimeConfig?.aliases?[invocation.network] ?? []
     return known.names(
@@ -211,16 +213,17 @@ struct NetworkPlugin {
     of guest: Guest, _ receipt: Receipts.Receipt?
   ) throws(PluginError) -> AttachmentReport? {
     guard let receipt else { return nil }
-    return try asking { () throws(ControlClientError) in try client.attachments() }.first {
-      $0.netns == receipt.netns && $0.interface == guest.ifname && $0.mac == receipt.mac ?? $0.mac
-    }
+    return try asking { () throws(ControlClientError) in try client.call(API.listAttachments) }
+      .first {
+        $0.netns == receipt.netns && $0.interface == guest.ifname && $0.mac == receipt.mac ?? $0.mac
+      }
   }
 
   /// Nothing is to be done for what is not there: runtimes ask more than once.
   private func remove(_ guest: Guest) throws(PluginError) {
     if let report = try attachment(of: guest, receipt(of: guest)) {
       let request = DetachRequest(netns: report.netns, interface: report.interface)
-      do { _ = try client.detach(request) } catch {
+      do { _ = try client.call(API.detach, request) } catch {
         guard case .refused(status: 404, _) = error else { throw PluginError(error) }
       }
     }

@@ -120,7 +120,7 @@ enum Command {
     }
     let client = ControlClient(socketPath: settings.socket, timeout: .seconds(4))
     let report: AllocationReport
-    do { report = try client.allocation() } catch { throw KubeError("\(error)") }
+    do { report = try client.call(API.allocation) } catch { throw KubeError("\(error)") }
     guard report.phase == .ready else {
       throw KubeError("addresses are not given out (\(report.phase)): see `weft status ipam`")
     }

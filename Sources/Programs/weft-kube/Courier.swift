@@ -12,7 +12,15 @@ protocol ClusterRecipient {
   func apply(_ change: ClusterChange) throws(ControlClientError)
 }
 
-extension ControlClient: ClusterRecipient {}
+extension ControlClient: ClusterRecipient {
+  func set(_ state: ClusterState) throws(ControlClientError) {
+    try call(API.setClusterState, state)
+  }
+
+  func apply(_ change: ClusterChange) throws(ControlClientError) {
+    try call(API.changeClusterState, (change, length: 0))
+  }
+}
 
 /// Brings weftd the state of the cluster once, and from then on what changes.
 struct Courier {

@@ -86,7 +86,8 @@ struct Follower {
   }
 
   private mutating func look(at now: ContinuousClock.Instant) throws -> [AllocationReport.Share] {
-    let status = try ControlClient(socketPath: client.socketPath, timeout: .seconds(10)).status()
+    let status = try ControlClient(socketPath: client.socketPath, timeout: .seconds(10)).call(
+      API.status)
     if status.uptimeSeconds < uptime ?? .max {
       isExposed = false
       departures.postponeAll(at: now)
@@ -97,8 +98,8 @@ struct Follower {
 
   private func dial() throws {
     let targets = Cluster.targets(of: options.node, among: nodes, and: options.otherPeers)
-    guard try client.targets().sorted() != targets else { return }
-    try client.connect(ConnectRequest(targets: targets, isReplacing: true))
+    guard try client.call(API.listTargets).sorted() != targets else { return }
+    try client.call(API.connect, ConnectRequest(targets: targets, isReplacing: true))
     Log.info("peers to dial: \(targets.isEmpty ? "none" : targets.joined(separator: " "))")
   }
 
@@ -111,7 +112,7 @@ struct Follower {
       let present = try server.nodes(named: Cluster.nodeName(of: peer)).keys
       guard !present.map(cluster.peer).contains(peer) else { continue }
       // weftd refuses if it reaches the peer at this moment.
-      let count = try client.takeOver(peer.name.description).count
+      let count = try client.call(API.takeOver, peer.name.description).count
       departures.settle(peer)
       Log.info("node \(peer.nickname) is gone: \(count) addresses taken over")
     }
@@ -120,7 +121,7 @@ struct Follower {
   /// A node needs an address of its own before it has a pod, to reach those of other nodes.
   private mutating func expose() throws {
     guard !isExposed else { return }
-    let addresses = try client.expose(ExposeRequest(addresses: [])).addresses
+    let addresses = try client.call(API.expose, ExposeRequest(addresses: [])).addresses
     isExposed = true
     Log.info("this node has \(addresses.map(\.description).joined(separator: " "))")
   }

@@ -19,7 +19,7 @@ struct Removal {
 
   /// Throws if a weftd runs.
   func check() throws(KubeError) {
-    guard (try? client.status()) == nil else {
+    guard (try? client.call(API.status)) == nil else {
       throw KubeError("weftd still runs on this node: delete the DaemonSet of Weft first")
     }
   }
@@ -45,14 +45,14 @@ struct Removal {
   /// Hands the node's addresses to a node that keeps Weft, if there is one.
   private func leave() {
     _ = wait(seconds: 5) { $0.mesh?.peers ?? 1 > 1 }
-    do { _ = try client.leave(isForced: true) } catch {
+    do { _ = try client.call(API.leave, true) } catch {
       Log.warning("the addresses of this node are not handed over: \(error)")
     }
   }
 
   private func wait(seconds: Int, until holds: (StatusReport) -> Bool) -> Bool {
     for _ in 0..<seconds * 10 {
-      if let status = try? client.status(), holds(status) { return true }
+      if let status = try? client.call(API.status), holds(status) { return true }
       Host.sleep(.milliseconds(100))
     }
     return false

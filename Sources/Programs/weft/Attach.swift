@@ -3,6 +3,7 @@
 import ArgumentParser
 import ControlClient
 import Inet
+import ReportText
 import Reports
 
 /// `weft attach`.
@@ -207,23 +208,23 @@ struct Attach: ParsableCommand {
     let (request, docker) = try requests()
     var server: NamesReport?
     if resolver {
-      let names = try connection.daemon.ask { client throws(ControlClientError) in
-        try client.names()
-      }
+      let names = try connection.daemon.call(API.names)
       guard names.hasContainersServer else { throw Failure.exit(withoutServer: names) }
       server = names
     }
     let report = try connection.daemon.ask { client throws(ControlClientError) in
-      if let docker { try client.attach(docker: docker) } else { try client.attach(request) }
+      if let docker {
+        try client.call(API.attachDocker, docker)
+      } else {
+        try client.call(API.attach, request)
+      }
     }
-    try connection.show({ _ in report }, as: TextReport.text(attached:))
+    try connection.show(report, as: TextReport.text(attached:))
     let files = ContainerFiles(pid: report.pid ?? namespace.pid, netns: namespace.netns)
     if let server {
       let servers = server.containersServers.map { "nameserver \($0)\n" }
       // With the domain to search each short name is a full one, which all networks hear.
-      let usual: IPv4Prefix? = try connection.daemon.ask { client throws(ControlClientError) in
-        try client.status().allocation?.defaultSubnet
-      }
+      let usual: IPv4Prefix? = try connection.daemon.call(API.status).allocation?.defaultSubnet
       let hearsAll: Bool =
         usual.map { subnet in report.addresses.contains { $0.covers(subnet) } } ?? true
       let search: String = hearsAll ? "search \(server.domain)\n" : ""

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
 import Inet
 import Reports
 
@@ -70,7 +69,7 @@ struct Balance: ParsableCommand {
   func validate() throws { try Reading.check(request.check) }
 
   func run() throws {
-    try daemon.ask { client throws(ControlClientError) in try client.balance(request) }
+    _ = try daemon.call(API.balance, request)
   }
 }
 

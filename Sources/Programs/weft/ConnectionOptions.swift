@@ -24,6 +24,13 @@ struct SocketOptions: ParsableArguments {
     }
   }
 
+  /// Sends one request; an error has been printed when this throws.
+  func call<Input, Output>(_ request: APIRequest<Input, Output>, _ input: Input) throws -> Output {
+    do { return try client.call(request, input) } catch { throw Failure.exit(error) }
+  }
+
+  func call<Output>(_ request: APIRequest<Void, Output>) throws -> Output { try call(request, ()) }
+
   /// Talks to weftd there.
   var client: ControlClient {
     let environment = ProcessInfo.processInfo.environment["WEFT_SOCKET"] ?? ""
@@ -39,12 +46,22 @@ struct ConnectionOptions: ParsableArguments {
   @Flag(help: "Print the API's JSON instead of text.")
   var json = false
 
-  /// Asks weftd and prints its answer as JSON or as what `text` makes of it.
-  func show<Answer: Encodable>(
-    _ ask: (ControlClient) throws(ControlClientError) -> Answer, as text: (Answer) -> String
-  ) throws {
-    let answer = try daemon.ask(ask)
+  /// Prints a response as JSON, or as rendered by `text`.
+  func show<Answer: Encodable>(_ answer: Answer, as text: (Answer) -> String) throws {
     print(json ? try JSONForm.pretty(answer) + "\n" : text(answer), terminator: "")
+  }
+
+  /// Sends one request and prints its response.
+  func show<Input, Output: Encodable>(
+    _ request: APIRequest<Input, Output>, _ input: Input, as text: (Output) -> String
+  ) throws {
+    try show(daemon.call(request, input), as: text)
+  }
+
+  func show<Output: Encodable>(
+    _ request: APIRequest<Void, Output>, as text: (Output) -> String
+  ) throws {
+    try show(request, (), as: text)
   }
 }
 

@@ -3,6 +3,7 @@
 import ArgumentParser
 import ControlClient
 import Inet
+import ReportText
 import Reports
 
 /// `weft detach`.
@@ -75,18 +76,15 @@ struct Detach: ParsableCommand {
   func run() throws {
     if let docker = try dockerRequest() {
       return try connection.show(
-        { client throws(ControlClientError) in try client.detach(docker: docker) },
-        as: { line(of: $0, typed: docker.addresses) })
+        API.detachDocker, docker, as: { line(of: $0, typed: docker.addresses) })
     }
     let (request, typed) = (try request(), try words.map(Reading.heldOrSubnet))
-    try connection.show(
-      { client throws(ControlClientError) in try client.detach(request) },
-      as: { line(of: $0, typed: typed) })
+    try connection.show(API.detach, request, as: { line(of: $0, typed: typed) })
   }
 
   private func line(of taken: [AttachmentReport], typed: [AddressArgument]) -> String {
     let usual: IPv4Prefix? =
-      typed.contains(.defaultSubnet) ? try? connection.daemon.client.defaultSubnet() : nil
+      typed.contains(.defaultSubnet) ? try? connection.daemon.client.call(API.defaultSubnet) : nil
     return TextReport.addresses(taken, typed: typed, defaultSubnet: usual)
   }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
+import ReportText
 import Reports
 
 /// `weft expose`.
@@ -58,8 +58,6 @@ struct Expose: ParsableCommand {
   }
 
   func run() throws {
-    try connection.show(
-      { client throws(ControlClientError) in try client.expose(request) },
-      as: { TextReport.line(of: $0.addresses) })
+    try connection.show(API.expose, request, as: { TextReport.line(of: $0.addresses) })
   }
 }

@@ -3,6 +3,7 @@
 import ArgumentParser
 import ControlClient
 import Inet
+import ReportText
 import Reports
 
 /// `weft hide`.
@@ -43,12 +44,9 @@ struct Hide: ParsableCommand {
   }
 
   func run() throws {
-    try connection.show(
-      { client throws(ControlClientError) in
-        let report: HolderReport = try hide(by: client)
-        Self.warnOfDocker(without: report.addresses)
-        return report
-      }, as: { TextReport.line(of: $0.addresses) })
+    let report: HolderReport = try connection.daemon.ask(hide)
+    Self.warnOfDocker(without: report.addresses)
+    try connection.show(report, as: { TextReport.line(of: $0.addresses) })
   }
 
   /// An earlier `weft env --install` has made an exposed address Docker's name server.
@@ -64,9 +62,11 @@ struct Hide: ParsableCommand {
   }
 
   private func hide(by client: ControlClient) throws(ControlClientError) -> HolderReport {
-    guard !addresses.isEmpty else { return try client.hide(request) }
-    let usual: IPv4Prefix? = addresses.contains(.defaultSubnet) ? try client.defaultSubnet() : nil
-    let meant: [IPv4Prefix] = try client.hostAttachments().flatMap(\.addresses).filter { held in
+    guard !addresses.isEmpty else { return try client.call(API.hide, request) }
+    let usual: IPv4Prefix? =
+      addresses.contains(.defaultSubnet) ? try client.call(API.defaultSubnet) : nil
+    let meant: [IPv4Prefix] = try client.call(API.listHostAttachments).flatMap(\.addresses).filter {
+      held in
       addresses.contains { $0.means(held, defaultSubnet: usual) }
     }
     for typed in request.addresses where !meant.contains(where: { $0.address == typed.address }) {
@@ -74,7 +74,7 @@ struct Hide: ParsableCommand {
     }
     // To weftd none would mean all.
     guard !meant.isEmpty else { return HolderReport(holder: HolderReport.host, addresses: []) }
-    var report: HolderReport = try client.hide(HideRequest(addresses: meant))
+    var report: HolderReport = try client.call(API.hide, HideRequest(addresses: meant))
     report.addresses = addresses.ordering(report.addresses, defaultSubnet: usual)
     return report
   }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
 import Reports
 
 /// `weft label`.
@@ -37,8 +36,7 @@ struct Label: ParsableCommand {
       container: container, labels: try Reading.labels(changes.filter { !removals.contains($0) }),
       remove: removals.map { String($0.dropLast()) })
     try connection.show(
-      { client throws(ControlClientError) in try client.label(request) },
-      as: { labels in labels.map { "\($0)=\($1)\n" }.sorted().joined() })
+      API.label, request, as: { labels in labels.map { "\($0)=\($1)\n" }.sorted().joined() })
   }
 }
 

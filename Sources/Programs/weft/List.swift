@@ -3,6 +3,7 @@
 import ArgumentParser
 import ControlClient
 import Inet
+import ReportText
 import Reports
 
 /// `weft ps`.
@@ -42,16 +43,20 @@ struct List: ParsableCommand {
 
   func run() throws {
     try connection.show(
-      listed, as: { WeaveName.isUsed ? WeaveText.containers($0) : TextReport.text($0) })
+      connection.daemon.ask(listed),
+      as: { WeaveName.isUsed ? WeaveText.containers($0) : TextReport.text($0) })
   }
 
   /// In the order in which they were named.
   private func listed(by client: ControlClient) throws(ControlClientError) -> [AttachmentReport] {
-    var all: [AttachmentReport] = try client.attachments()
+    var all: [AttachmentReport] = try client.call(API.listAttachments)
     guard !containers.isEmpty else {
-      return WeaveName.isUsed && !connection.json ? try client.hostAttachments() + all : all
+      return WeaveName.isUsed && !connection.json
+        ? try client.call(API.listHostAttachments) + all : all
     }
-    if containers.contains(AttachmentReport.host) { all += try client.hostAttachments() }
+    if containers.contains(AttachmentReport.host) {
+      all += try client.call(API.listHostAttachments)
+    }
     return containers.flatMap { Self.meant(by: $0, among: all, client) }
   }
 
@@ -59,7 +64,7 @@ struct List: ParsableCommand {
   private static func meant(
     by word: String, among all: [AttachmentReport], _ client: ControlClient
   ) -> [AttachmentReport] {
-    let addresses: [String] = (try? client.lookUp(word)) ?? []
+    let addresses: [String] = (try? client.call(API.lookUp, word)) ?? []
     let named: [AttachmentReport] = all.filter { one in
       word == one.pod || word == one.netns || word == ContainerNamespace.label(one.netns)
         || one.addresses.contains { addresses.contains("\($0.address)") }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
 import Policy
+import ReportText
 import Reports
 
 /// `weft policy`.
@@ -61,7 +61,7 @@ struct PolicyCommand: ParsableCommand {
         throw ExitCode.failure
       }
       try connection.show(
-        { client throws(ControlClientError) in try client.apply(policies, reportOnly: reportOnly) },
+        reportOnly ? API.applyReportOnlyPolicies : API.applyPolicies, policies,
         as: { TextReport.text(ofPolicies: $0) })
     }
   }
@@ -73,9 +73,7 @@ struct PolicyCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-      try connection.show(
-        { client throws(ControlClientError) in try client.policies() },
-        as: { TextReport.text(ofPolicies: $0) })
+      try connection.show(API.listPolicies, as: { TextReport.text(ofPolicies: $0) })
     }
   }
 
@@ -93,8 +91,7 @@ struct PolicyCommand: ParsableCommand {
 
     func run() throws {
       try connection.show(
-        { client throws(ControlClientError) in try client.removePolicy(name, reportOnly: reportOnly)
-        },
+        reportOnly ? API.removeReportOnlyPolicy : API.removePolicy, name,
         as: { "\($0.policy.fullName)\n" })
     }
   }
@@ -117,10 +114,8 @@ struct PolicyCommand: ParsableCommand {
     func run() throws {
       let question = PolicyQuestion(from: from, to: to, port: port)
       try Reading.check(question.numbers)
-      let answers = try connection.daemon.ask { client throws(ControlClientError) in
-        try client.test(question)
-      }
-      try connection.show({ _ in answers }, as: { TextReport.text(ofAnswers: $0) })
+      let answers = try connection.daemon.call(API.testPolicies, question)
+      try connection.show(answers, as: { TextReport.text(ofAnswers: $0) })
       guard answers.allSatisfy(\.verdict.admits) else { throw ExitCode(2) }
     }
   }

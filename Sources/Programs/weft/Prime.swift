@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
+import Reports
 
 /// `weft prime`.
 struct Prime: ParsableCommand {
@@ -27,6 +27,6 @@ struct Prime: ParsableCommand {
   @OptionGroup var daemon: SocketOptions
 
   func run() throws {
-    try daemon.ask { client throws(ControlClientError) in try client.prime() }
+    try daemon.call(API.prime)
   }
 }

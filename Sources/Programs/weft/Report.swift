@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
+import Reports
 
 /// `weft report`.
 struct Report: ParsableCommand {
@@ -39,9 +39,7 @@ struct Report: ParsableCommand {
   @OptionGroup var daemon: SocketOptions
 
   func run() throws {
-    let report = try daemon.ask { client throws(ControlClientError) in
-      try client.report(format: format)
-    }
+    let report = try daemon.call(API.report, format.map { [$0] } ?? [])
     print(report, terminator: "")
   }
 }

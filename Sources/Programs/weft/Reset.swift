@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
 import Reports
 
 /// `weft reset`.
@@ -32,9 +31,7 @@ struct Reset: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws {
-    let status = try connection.daemon.ask { client throws(ControlClientError) in
-      try client.status()
-    }
+    let status = try connection.daemon.call(API.status)
     let count = status.allocation?.shares.first?.count ?? 0
     if !force, count > 0, (status.mesh?.peers ?? 1) < 2 {
       StandardError.write(
@@ -42,7 +39,7 @@ struct Reset: ParsableCommand {
       throw ExitCode.failure
     }
     try connection.show(
-      { client throws(ControlClientError) in try client.leave(isForced: force) },
+      API.leave, force,
       as: { report in
         guard count > 0 else { return "there were no IPs to hand over\n" }
         guard let heir = report.heir else { return "\(count) IPs left to nobody\n" }

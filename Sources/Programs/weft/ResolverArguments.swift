@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import ReportText
 import Reports
 
 /// `weft dns-args`.
@@ -29,7 +30,7 @@ struct ResolverArguments: ParsableCommand {
 
   func run() throws {
     let names = try daemon.ask { client throws(ControlClientError) -> NamesReport? in
-      do throws(ControlClientError) { return try client.names() } catch {
+      do throws(ControlClientError) { return try client.call(API.names) } catch {
         guard case .refused(404, _) = error else { throw error }
         StandardError.write("weft: \(error)")
         return nil

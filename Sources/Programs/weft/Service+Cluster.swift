@@ -3,6 +3,7 @@
 import ArgumentParser
 import ControlClient
 import Policy
+import ReportText
 import Reports
 
 // The commands for services of all hosts.
@@ -57,7 +58,7 @@ extension Service {
       service.failures = failures ?? service.failures
       try Reading.check(service.validate)
       try connection.show(
-        { client throws(ControlClientError) in try client.set(service, isNew: isNew) },
+        isNew ? API.addBalancedService : API.replaceBalancedService, service,
         as: { TextReport.text(ofBalanced: [$0]) })
     }
 
@@ -98,9 +99,7 @@ extension Service {
     @OptionGroup var settings: Settings
 
     func run() throws {
-      let known = try settings.connection.daemon.ask { client throws(ControlClientError) in
-        try client.balancedService(settings.name)
-      }
+      let known = try settings.connection.daemon.call(API.balancedService, settings.name)
       try settings.send(known.service, isNew: false)
     }
   }
@@ -112,10 +111,10 @@ extension Service {
     private var kubernetes: [KubernetesServiceReport] = []
 
     init(_ client: ControlClient) throws(ControlClientError) {
-      own = try client.services()
+      own = try client.call(API.listServices)
       do {
-        balanced = try client.balancedServices()
-        kubernetes = try client.kubernetesServices()
+        balanced = try client.call(API.listBalancedServices)
+        kubernetes = try client.call(API.listKubernetesServices)
       } catch {
         // The weftd that runs may be older than this program.
         guard case .refused(404, _) = error else { throw error }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
+import ReportText
 import Reports
 
 /// `weft service`.
@@ -67,9 +67,7 @@ struct Service: ParsableCommand {
         name: binding.name, direction: direction, transport: udp ? .udp : .tcp,
         port: port ?? binding.target.port, target: binding.target)
       try Reading.check(request.check)
-      try connection.show(
-        { client throws(ControlClientError) in try client.add(request) },
-        as: { TextReport.text(ofServices: [$0]) })
+      try connection.show(API.addService, request, as: { TextReport.text(ofServices: [$0]) })
     }
   }
 
@@ -102,8 +100,7 @@ struct Service: ParsableCommand {
 
     func run() throws {
       try connection.show(
-        { client throws(ControlClientError) in try client.bind(binding.name, to: binding.target) },
-        as: { TextReport.text(ofServices: [$0]) })
+        API.bindService, (binding.name, binding.target), as: { TextReport.text(ofServices: [$0]) })
     }
   }
 
@@ -118,13 +115,9 @@ struct Service: ParsableCommand {
 
     func run() throws {
       if try connection.daemon.ask(Listing.init).isBalanced(name) {
-        return try connection.show(
-          { client throws(ControlClientError) in try client.removeBalanced(name) },
-          as: { "\($0.service.name)\n" })
+        return try connection.show(API.removeBalancedService, name, as: { "\($0.service.name)\n" })
       }
-      try connection.show(
-        { client throws(ControlClientError) in try client.removeService(name) },
-        as: { "\($0.service.name)\n" })
+      try connection.show(API.removeService, name, as: { "\($0.service.name)\n" })
     }
   }
 
@@ -136,7 +129,7 @@ struct Service: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-      try connection.show(Listing.init, as: \.text)
+      try connection.show(connection.daemon.ask(Listing.init), as: \.text)
     }
   }
 }

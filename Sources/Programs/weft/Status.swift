@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import ReportText
 import Reports
 
 /// `weft status`.
@@ -85,47 +86,31 @@ struct Status: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws {
-    guard WeaveName.isUsed, !connection.json, topic != .macs else { return try show() }
+    switch topic {
+    case .macs: try connection.show(API.listMACs) { TextReport.text($0) }
+    case .peers: try show(API.listPeers, as: WeaveText.peers)
+    case .connections: try show(API.listConnections) { TextReport.text($0) }
+    case .targets: try show(API.listTargets, as: WeaveText.targets)
+    case .ipam: try show(API.allocation) { TextReport.text($0) }
+    case .dns: try show(API.names) { TextReport.text($0) }
+    case nil: try show(API.status) { TextReport.text($0) }
+    }
+  }
+
+  /// Prints the response; in Weave Net's format if the program is invoked as `weave`.
+  private func show<Output: Encodable>(
+    _ request: APIRequest<Void, Output>, as render: (Output) -> String
+  ) throws {
+    guard WeaveName.isUsed, !connection.json else {
+      return try connection.show(request, as: render)
+    }
     let text: String = try connection.daemon.ask { client throws(ControlClientError) in
-      try client.weaveStatus(topic?.rawValue)
+      try client.text(of: request)
     }
     guard topic == nil else { return print(text, terminator: "") }
     print("\n\(text)")
     if ProxyService.isRunning {
       print("        Service: proxy\n        Address: \(ProxyService.address)\n")
-    }
-  }
-
-  private func show() throws {
-    switch topic {
-    case .macs:
-      try connection.show(
-        { client throws(ControlClientError) in try client.macs() },
-        as: { TextReport.text($0) })
-    case .peers:
-      try connection.show(
-        { client throws(ControlClientError) in try client.peers() },
-        as: WeaveText.peers)
-    case .connections:
-      try connection.show(
-        { client throws(ControlClientError) in try client.connections() },
-        as: { TextReport.text($0) })
-    case .targets:
-      try connection.show(
-        { client throws(ControlClientError) in try client.targets() },
-        as: WeaveText.targets)
-    case .ipam:
-      try connection.show(
-        { client throws(ControlClientError) in try client.allocation() },
-        as: { TextReport.text($0) })
-    case .dns:
-      try connection.show(
-        { client throws(ControlClientError) in try client.names() },
-        as: { TextReport.text($0) })
-    case nil:
-      try connection.show(
-        { client throws(ControlClientError) in try client.status() },
-        as: { TextReport.text($0) })
     }
   }
 }

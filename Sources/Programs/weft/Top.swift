@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import ReportText
 import Reports
 
 /// `weft top`.
@@ -40,19 +41,20 @@ struct Top: ParsableCommand {
   }
 
   func run() throws {
-    var before = try daemon.ask { client throws(ControlClientError) in try client.status() }
+    var before = try daemon.call(API.status)
     var lookedAt = ContinuousClock.now
     let client = ControlClient(socketPath: daemon.client.socketPath, timeout: .seconds(3))
     let screen = Screen(isWanted: count == nil)
     for _ in 0..<(count ?? .max) {
       guard screen.wait(milliseconds: Int32(seconds * 1000)) else { return }
       do {
-        let status = try client.status()
+        let status = try client.call(API.status)
         let view = LiveView(
           from: before, to: status, seconds: lookedAt.duration(to: .now) / .seconds(1))
         (before, lookedAt) = (status, .now)
-        let connections = status.mesh == nil ? [] : try client.connections()
-        screen.show(view.lines(try client.attachments(), connections, height: screen.height))
+        let connections = status.mesh == nil ? [] : try client.call(API.listConnections)
+        screen.show(
+          view.lines(try client.call(API.listAttachments), connections, height: screen.height))
       } catch {
         screen.show(["weft: \(error)"])
       }

@@ -3,6 +3,7 @@
 import ArgumentParser
 import ControlClient
 import Inet
+import ReportText
 import Reports
 
 /// `weft trace`.
@@ -80,7 +81,7 @@ struct Trace: ParsableCommand {
 
   func run() throws {
     try connection.show(
-      { client throws(ControlClientError) in try client.trace(request) },
+      API.trace, request,
       as: { report in
         let hint: String =
           "--port takes what a container sends; trace the client for what it gets\n"

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ArgumentParser
+import Reports
+
 // The command-line tool: each command is one request to weftd and one answer printed.
 //
-// `Weft` lists the commands, each of which has a file. `ConnectionOptions`, `NamespaceOptions` and
+// `Weft` lists the commands. `ConnectionOptions`, `NamespaceOptions` and
 // `NameOptions` are what they share. `Failure` is the one place that turns errors into a sentence
 // and an exit code. `Docker/` has what Docker starts for each container, `Launch/` starts weftd,
 // `Netavark/` is the plugin for podman, and `Observing/` has flows and captures.
 //
 // It is started for a moment, so it is made of little: `TidyTests` knows of what.
-
-import ArgumentParser
-import Reports
 
 @main
 struct Weft: ParsableCommand {
@@ -87,4 +87,25 @@ struct Weft: ParsableCommand {
       exit(withError: code)
     }
   }
+}
+
+/// `weft version`.
+struct ShowVersion: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "version",
+    abstract: "Print the version of this program.",
+    discussion: "The daemon's own version is in 'weft status'.")
+
+  @Flag(help: "Print JSON instead of text.")
+  var json = false
+
+  func run() throws {
+    print(json ? try JSONForm.pretty(["version": Version.text]) : "weft \(Version.text)")
+  }
+}
+
+/// The name of Weave Net's script: called so, by a link, `status` and `ps` print its texts.
+enum WeaveName {
+  /// Whether this program was called by it.
+  static var isUsed: Bool { CommandLine.arguments.first?.split(separator: "/").last == "weave" }
 }

@@ -33,6 +33,11 @@ public struct IPv4Prefix: Hashable, Sendable, BitwiseCopyable {
 
   /// Whether `other` is in the subnet.
   public func contains(_ other: IPv4Address) -> Bool { other.bits & mask == network.bits }
+
+  /// Whether all addresses of another subnet are in this one.
+  public func covers(_ other: IPv4Prefix) -> Bool {
+    contains(other.network) && length <= other.length
+  }
 }
 
 extension IPv4Prefix: LosslessStringConvertible, Codable {

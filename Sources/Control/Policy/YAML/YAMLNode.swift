@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import APICore
 
 /// Where something stands in a file; both count from 1, and columns are characters.
 struct YAMLPlace: Comparable {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import APICore
 
 /// Makes the documents of a file of libyaml's events (`docs/decisions/020-yaml-reader.md`).
 ///

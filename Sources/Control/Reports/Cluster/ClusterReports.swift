@@ -110,35 +110,3 @@ package struct ClusterReport: Codable, Equatable, Sendable {
     }
   }
 }
-
-extension TextReport {
-  /// `weft service ls`: one line for each replica.
-  package static func text(ofBalanced reports: [BalancedServiceReport]) -> String {
-    let titles = ["NAME", "ADDRESS", "PORTS", "PUBLISHED", "BALANCE", "REPLICAS"]
-    var table = TextTable(columns: titles.map { ($0, .left) })
-    for report in reports {
-      let service = report.service
-      let published = service.publish.map(\.rawValue).joined(separator: ",")
-      let replicas = report.replicas.map {
-        "\($0.address)\($0.weight == 1 ? "" : "@\($0.weight)") \($0.state.rawValue)"
-      }
-      table.append([
-        service.name, service.prefix?.address.description ?? "",
-        service.ports.map(\.rawValue).joined(separator: ","),
-        published.isEmpty ? "-" : "\(published) \(service.mode.rawValue)",
-        service.balance.rawValue, replicas.first ?? "none",
-      ])
-      for replica in replicas.dropFirst() { table.append(["", "", "", "", "", replica]) }
-    }
-    return lines(table.lines())
-  }
-
-  /// The lines of `weft status`.
-  static func cluster(_ report: ClusterReport?) -> [(String, String)] {
-    guard let report else { return [] }
-    return [
-      ("Policies", "\(report.policies), restricting \(report.restricted) of the containers here"),
-      ("Services", "\(report.services) on all hosts"),
-    ] + (report.kubernetes.map { [("Pods", "\($0.pods) on all nodes")] } ?? [])
-  }
-}

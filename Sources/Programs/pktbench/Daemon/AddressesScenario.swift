@@ -56,7 +56,7 @@ enum AddressesScenario: Scenario {
         let theirs = { Sample(value: try time(seconds: plan.seconds) { _ in try write() }.median) }
         let net: () throws -> Sample = {
           let idle: Spread = try time(seconds: plan.seconds) { _ in
-            _ = try ours.api.allocate(nil, for: "held1")
+            _ = try ours.api.call(API.allocate, "held1")
           }
           let whole: Double = try allocation(at: ours.api, seconds: plan.seconds)
           return Sample(value: max(1, whole - idle.median))
@@ -71,14 +71,14 @@ enum AddressesScenario: Scenario {
 
   private static func daemon(holding count: Int, in run: ScenarioRun) throws -> RoomDaemon {
     let first: RoomDaemon = try LoneDaemon.start(in: run)
-    let lowest: UInt32 = try first.api.allocate(nil, for: "held0").first?.address.bits ?? 0
+    let lowest: UInt32 = try first.api.call(API.allocate, "held0").first?.address.bits ?? 0
     let daemon: RoomDaemon = try first.restarted(
       adding: "\(lowest) + n, 12, 'held' || n", to: "held_address (address, prefix_length, holder)",
       for: 1..<count)
     for _ in 0..<warmingWrites / 2 {
       try run.check()
-      _ = try daemon.api.allocate(nil, for: "warm")
-      try daemon.api.release("warm")
+      _ = try daemon.api.call(API.allocate, "warm")
+      try daemon.api.call(API.release, "warm")
     }
     return daemon
   }
@@ -111,8 +111,8 @@ enum AddressesScenario: Scenario {
   }
 
   private static func allocation(at api: ControlClient, seconds: Double) throws -> Double {
-    let times: Spread = try time(seconds: seconds) { _ = try api.allocate(nil, for: "new\($0)") }
-    for number in 0..<times.count { try api.release("new\(number)") }
+    let times: Spread = try time(seconds: seconds) { _ = try api.call(API.allocate, "new\($0)") }
+    for number in 0..<times.count { try api.call(API.release, "new\(number)") }
     return times.median
   }
 
@@ -125,7 +125,7 @@ enum AddressesScenario: Scenario {
     let callers: [Errand<[IPv4Prefix]>] = (0..<callerCount).map { caller in
       Errand(in: daemon.host, core: nil) {
         var given: [IPv4Prefix] = []
-        _ = try time(seconds: seconds) { given += try api.allocate(nil, for: "c\(caller)-\($0)") }
+        _ = try time(seconds: seconds) { given += try api.call(API.allocate, "c\(caller)-\($0)") }
         return given
       }
     }
@@ -134,12 +134,12 @@ enum AddressesScenario: Scenario {
       frames: given.joined().count, seconds: Double(Stopwatch.now - start) / 1e9)
     let leavers: [Errand<Void>] = given.enumerated().map { caller, own in
       Errand(in: daemon.host, core: nil) {
-        for number in own.indices { try api.release("c\(caller)-\(number)") }
+        for number in own.indices { try api.call(API.release, "c\(caller)-\(number)") }
       }
     }
     for leaver in leavers { try leaver.wait() }
     let (different, held): (Int, Int) = (
-      Set(given.joined()).count, try api.allocation().activeCount
+      Set(given.joined()).count, try api.call(API.allocation).activeCount
     )
     guard different == sample.frames, held == count else {
       throw ScenarioError(

@@ -70,7 +70,8 @@ private final class CrowdedHost {
     try daemon.awaitPeer()
     let far: Room = hosts.sides[1].container
     try hosts.sides[1].host.run("ip link delete port0")
-    let target: [IPv4Prefix] = try other.api.attach(AttachRequest(netns: far.path)).addresses
+    let target: [IPv4Prefix] = try other.api.call(API.attach, AttachRequest(netns: far.path))
+      .addresses
     run.report("crowd: attaching \(2 * count) containers")
     let subnets: [AddressArgument] = [
       .defaultSubnet, .subnet(IPv4Prefix(IPv4Address(bits: 0x0A2C_0000), clamping: 16)),
@@ -79,7 +80,7 @@ private final class CrowdedHost {
       try run.check()
       let room: Room = try Room("container")
       let request: AttachRequest = AttachRequest(netns: room.path, addresses: subnets, names: [])
-      return (room, try daemon.api.attach(request).addresses.map(\.address))
+      return (room, try daemon.api.call(API.attach, request).addresses.map(\.address))
     }
     exposed = Set(
       try daemon.command(["expose"]).split(whereSeparator: \.isWhitespace)
@@ -87,7 +88,7 @@ private final class CrowdedHost {
     rules = try daemon.host.output(of: ["nft", "list", "ruleset"])
     for index in stride(from: 0, to: all.count, by: 2) {
       try run.check()
-      _ = try daemon.api.detach(DetachRequest(netns: all[index].room.path))
+      _ = try daemon.api.call(API.detach, DetachRequest(netns: all[index].room.path))
     }
     staying = stride(from: 1, to: all.count, by: 2).map { all[$0] }
     let course: ByteStream.Course = .init(
@@ -128,7 +129,7 @@ private final class CrowdedHost {
   func checkWhatIsLeft() throws {
     _ = try daemon.balancedStatus()
     let wanted: Set<IPv4Address> = Set(staying.flatMap(\.addresses))
-    let attached: [AttachmentReport] = try daemon.api.attachments()
+    let attached: [AttachmentReport] = try daemon.api.call(API.listAttachments)
     let links: String = try daemon.host.output(of: ["ip", "link"])
     var checks: [(what: String, holds: Bool)] = [
       ("attachments", Set(attached.flatMap(\.addresses).map(\.address)) == wanted),

@@ -135,7 +135,7 @@ final class ServedNetwork {
     let sample: Sample = try stream(to: nil)
     // The count is up to a second old.
     try daemon.process.wait(until: "tracks the stream", or: .failed, seconds: 10, in: run) {
-      try daemon.api.status().filter?.entries ?? 0 > 0
+      try daemon.api.call(API.status).filter?.entries ?? 0 > 0
     }
     try daemon.command(["policy", "rm", "all"])
     return sample

@@ -91,11 +91,11 @@ struct Sender {
         run: .random(in: 1..<1 << 24), flows: UInt32(order.flows), rate: order.rate ?? 0,
         count: max(1, min(order.count ?? .max, paced ?? .max)),
         nanoseconds: limit.map { UInt64($0 * 1e9) } ?? .max, backlog: order.catchesUp ? 0 : 256))
-    let before: [DropReport]? = try? port.daemon?.status().drops
+    let before: [DropReport]? = try? port.daemon?.call(API.status).drops
     if target.answers { try begin() }
     try pour(showsProgress: showsProgress)
     var account: RunAccount = try end()
-    if let before, let after = try? port.daemon?.status().drops {
+    if let before, let after = try? port.daemon?.call(API.status).drops {
       let drops: [(String, UInt64)] = zip(before, after).filter { $1.frames > $0.frames }
         .map { ($1.reason, $1.frames - $0.frames) }
       account.daemonDrops = drops.isEmpty ? nil : Dictionary(drops) { first, _ in first }

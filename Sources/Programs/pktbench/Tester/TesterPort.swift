@@ -202,9 +202,9 @@ struct TesterPort {
       addresses: options.address.flatMap(IPv4Prefix.init).map { [.address($0)] }
         ?? [], mac: mac, names: [], isolated: false)
     request.memif = MemifName.usual
-    run.atEnd { _ = try? client.detach(DetachRequest(netns: room.path)) }
+    run.atEnd { _ = try? client.call(API.detach, DetachRequest(netns: room.path)) }
     let report: AttachmentReport
-    do { report = try client.attach(request) } catch {
+    do { report = try client.call(API.attach, request) } catch {
       throw ScenarioError(.unavailable, "--attach: \(error)")
     }
     let own: NetworkNamespace = try NetworkNamespace.own()

@@ -110,7 +110,7 @@ enum ContainerRuntime {
   ) throws -> AttachmentReport {
     let end = ContinuousClock.now + patience
     while !client.isServed(), ContinuousClock.now < end { usleep(100_000) }
-    return try client.attach(docker: request)
+    return try client.call(API.attachDocker, request)
   }
 
   private static func fail(_ sentence: String, code: Int32 = 1) -> Never {

@@ -96,7 +96,7 @@ struct Environment: ParsableCommand {
 
   private func installed(_ before: JSONValue) throws -> JSONValue {
     var after = before
-    let status = try daemon.ask { client throws(ControlClientError) in try client.status() }
+    let status = try daemon.call(API.status)
     let server =
       status.names?.port == 53 ? status.names?.resolver.map { JSONValue.text("\($0)") } : nil
     if let server {
@@ -110,7 +110,7 @@ struct Environment: ParsableCommand {
     after["default-runtime"] = .text(Self.name)
     try check(after, beside: status)
     guard let server else { return after }
-    _ = try daemon.ask { client throws(ControlClientError) in try client.expose(ExposeRequest()) }
+    _ = try daemon.call(API.expose, ExposeRequest())
     try write(.object(["dns": server]), to: receipt)
     return after
   }

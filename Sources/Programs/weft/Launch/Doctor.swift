@@ -78,10 +78,10 @@ struct Doctor: ParsableCommand {
       return [HostFinding(.daemon, .note, text, advice: "run: weft launch")]
     }
     let status: StatusReport
-    do { status = try client.status() } catch {
+    do { status = try client.call(API.status) } catch {
       return [HostFinding(.daemon, .problem, "\(error)")]
     }
-    let paths: [HostFinding] = ((try? client.connections()) ?? []).compactMap {
+    let paths: [HostFinding] = ((try? client.call(API.listConnections)) ?? []).compactMap {
       Self.finding(of: $0, overlayMTU: Int(status.overlayMTU))
     }
     return [HostFinding(.daemon, .ok, "weftd \(status.version) runs")]

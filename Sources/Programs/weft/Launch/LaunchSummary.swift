@@ -24,7 +24,7 @@ struct LaunchSummary {
   /// Asks weftd, and prints it.
   func show() throws {
     let status: StatusReport
-    do { status = try service.client.status() } catch { throw Failure.exit(error) }
+    do { status = try service.client.call(API.status) } catch { throw Failure.exit(error) }
     let way = status.underlay.interface.map { "on \($0)" } ?? "through the kernel's sockets"
     print("Weft \(status.version) runs \(way), \(isSealed ? "encrypted" : "not encrypted").")
     print("Its log: \(service.logPlace)")
@@ -46,7 +46,7 @@ struct LaunchSummary {
   private func showConnections() {
     var connections: [ConnectionReport] = []
     _ = DaemonService.wait(seconds: 3) {
-      connections = (try? service.client.connections()) ?? []
+      connections = (try? service.client.call(API.listConnections)) ?? []
       return connections.contains { $0.state == .established }
         || (!connections.isEmpty && connections.allSatisfy { !$0.problem.isEmpty })
     }

@@ -120,14 +120,14 @@ struct WeaveMove {
   /// What takes a running daemon, and is no reason to go back.
   private func finish(_ client: ControlClient) {
     for prefix in remains.exposed {
-      do { _ = try client.expose(ExposeRequest(addresses: [.address(prefix)])) } catch {
+      do { _ = try client.call(API.expose, ExposeRequest(addresses: [.address(prefix)])) } catch {
         StandardError.write("weft: \(error); run 'weft expose \(prefix)' later")
       }
     }
     // Not every namespace is called as a host may be, and not every host keeps names.
     for pair in remains.containers.map(\.pair) where pair.netns.hasPrefix("/run/netns/") {
-      _ = try? client.addNames(
-        NameRequest(container: String(pair.netns.trimmingPrefix("/run/netns/"))))
+      _ = try? client.call(
+        API.addNames, NameRequest(container: String(pair.netns.trimmingPrefix("/run/netns/"))))
     }
   }
 

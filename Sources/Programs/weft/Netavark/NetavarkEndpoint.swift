@@ -66,7 +66,7 @@ struct NetavarkEndpoint {
   func setUp() throws -> JSONValue {
     _ = DaemonService.wait(seconds: Self.patienceSeconds) { client.isServed() }
     var request: AttachRequest = request
-    let names: NamesReport? = network.hasNames ? try client.status().names : nil
+    let names: NamesReport? = network.hasNames ? try client.call(API.status).names : nil
     request.names = names?.names(among: words, ofContainer: identifier) ?? []
     try checkFixed()
     let isRouted: Bool = network.hasDefaultRoute && request.gateway == nil
@@ -75,13 +75,13 @@ struct NetavarkEndpoint {
     let report: AttachmentReport
     do {
       request.addresses = try network.subnets.flatMap(addresses)
-      report = try client.attach(request)
+      report = try client.call(API.attach, request)
     } catch {
       // What was taken from a range; an interface that is there has its addresses by now.
-      let isThere = try client.attachments().contains {
+      let isThere = try client.call(API.listAttachments).contains {
         $0.netns == request.netns && $0.interface == request.interface
       }
-      if !isThere { try? client.release(holder) }
+      if !isThere { try? client.call(API.release, holder) }
       throw error
     }
     let server: IPv4Address? = names.flatMap { $0.server(behind: report.interface) ?? host }
@@ -90,7 +90,7 @@ struct NetavarkEndpoint {
 
   private func checkFixed() throws {
     for address in fixedIPv6 {
-      let prefix: ClusterPrefix? = try client.allocation().ipv6Prefix
+      let prefix: ClusterPrefix? = try client.call(API.allocation).ipv6Prefix
       guard prefix?.embedded(in: address) == nil else { continue }
       throw RequestError(
         "\(address) is not on this network",
@@ -108,14 +108,14 @@ struct NetavarkEndpoint {
   private func exposeHost() throws -> IPv4Address? {
     guard let subnet = network.subnets.first else { return try expose([]) }
     let whole = AddressArgument.subnet(subnet.prefix)
-    let held: IPv4Prefix? = try client.hostAttachments().flatMap(\.addresses).first {
+    let held: IPv4Prefix? = try client.call(API.listHostAttachments).flatMap(\.addresses).first {
       whole.means($0, defaultSubnet: nil)
     }
     return try held?.address ?? expose([any(of: subnet, for: HolderReport.host)])
   }
 
   private func expose(_ addresses: [AddressArgument]) throws -> IPv4Address? {
-    try client.expose(ExposeRequest(addresses: addresses)).addresses.first?.address
+    try client.call(API.expose, ExposeRequest(addresses: addresses)).addresses.first?.address
   }
 
   /// What the container is to have in a subnet.
@@ -128,7 +128,9 @@ struct NetavarkEndpoint {
   /// An address of a range is reserved first, as it has the prefix length of the whole subnet.
   private func any(of subnet: NetavarkNetwork.Subnet, for holder: String) throws -> AddressArgument
   {
-    guard let range = subnet.range, let found = try client.allocate(range, for: holder).first else {
+    guard let range = subnet.range,
+      let found = try client.call(API.allocateInSubnet, (holder, range)).first
+    else {
       return .subnet(subnet.prefix)
     }
     return .address(IPv4Prefix(found.address, clamping: subnet.prefix.length))
@@ -172,7 +174,7 @@ struct NetavarkEndpoint {
   /// Detaches a container, whatever else is wrong with the call; one that is not there is no error.
   static func tearDown(_ call: JSONValue, in netns: String) throws {
     let request = DetachRequest(netns: netns, interface: try interface(of: call))
-    do { _ = try NetavarkNetwork.client(of: call["network"]).detach(request) } catch {
+    do { _ = try NetavarkNetwork.client(of: call["network"]).call(API.detach, request) } catch {
       guard case .refused(status: 404, _) = error else { throw error }
     }
   }

@@ -83,12 +83,14 @@ struct NetavarkNetwork {
     try checkFeatures(of: given)
     let network = try NetavarkNetwork(given)
     _ = try AttachRequest(pid: 1, in: network).validated()
-    let allocation: AllocationReport = try network.client.allocation()
+    let allocation: AllocationReport = try network.client.call(API.allocation)
     try network.checkSubnets(within: allocation)
     try network.checkApart(from: otherSubnets(of: given["driver"]))
     var kept: JSONValue = given
     if network.subnets.isEmpty {
-      kept["subnets"] = .list([.object(["subnet": .text("\(try network.client.defaultSubnet())")])])
+      kept["subnets"] = .list([
+        .object(["subnet": .text("\(try network.client.call(API.defaultSubnet))")])
+      ])
     }
     if given["ipv6_enabled"] == .flag(true)
       || given["subnets"].elements.count > network.subnets.count
@@ -158,7 +160,7 @@ struct NetavarkNetwork {
 
   /// Throws if it would hold another network or lie within one, other than the default subnet.
   private func checkApart(from others: [IPv4Prefix]) throws {
-    let usual: IPv4Prefix? = others.isEmpty ? nil : try client.defaultSubnet()
+    let usual: IPv4Prefix? = others.isEmpty ? nil : try client.call(API.defaultSubnet)
     for own in subnets.map(\.prefix) where own != usual {
       guard let other = others.first(where: { $0 != usual && $0.covers(own) != own.covers($0) })
       else { continue }

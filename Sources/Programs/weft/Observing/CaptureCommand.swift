@@ -83,9 +83,7 @@ struct CaptureCommand: ParsableCommand {
       throw ValidationError("pcapng is not for a terminal: give -w FILE, or add | tcpdump -n -r -")
     }
     let interruption: Interruption = Interruption()
-    var report: CaptureReport = try daemon.ask { client throws(ControlClientError) in
-      try client.begin(request)
-    }
+    var report: CaptureReport = try daemon.call(API.startCapture, request)
     // Only now, so that a refusal leaves an earlier file alone.
     var output: CaptureOutput = CaptureOutput(file)
     if output.isOpen { StandardError.write("weft: capturing") }
@@ -94,11 +92,11 @@ struct CaptureCommand: ParsableCommand {
     while !report.ended {
       try daemon.ask { client throws(ControlClientError) in
         if !isStopped, interruption.hasCome || !output.isOpen || .now >= end {
-          (report, isStopped) = (try client.stop(report), true)
+          (report, isStopped) = (try client.call(API.stopCapture, report.id), true)
         }
-        let bytes: Data = try client.bytes(of: report)
+        let bytes: Data = try client.call(API.capturedFrames, report.id)
         output.write(bytes)
-        if bytes.isEmpty { report = try client.progress(of: report) }
+        if bytes.isEmpty { report = try client.call(API.capture, report.id) }
       }
     }
     if let problem = output.problem {

@@ -107,26 +107,21 @@ struct FlowsCommand: ParsableCommand {
 
   func run() throws {
     guard !stop else { return try stopRecording() }
-    let start: FlowPage = try daemon.ask { client throws(ControlClientError) in
-      try client.setRecordingFlows(true)
-    }
+    let start: FlowPage = try daemon.call(API.startRecording)
     if follow { return try follow(from: start) }
     if start.recordingSeconds == 0 {
       StandardError.write("weft: connections are recorded from now on; these are the first")
       sleep(2)
     }
-    let page: FlowPage = try daemon.ask { client throws(ControlClientError) in
-      try client.flows(parameters, asSummary: summary)
-    }
+    let page: FlowPage = try daemon.call(
+      summary ? API.summarizeFlows : API.listFlows, FormParameters(parameters))
     var text: FlowText = FlowText(isSummary: summary)
     try show(page.flows, &text)
     Self.warn(missing: page.lost + page.missed)
   }
 
   private func stopRecording() throws {
-    let page: FlowPage = try daemon.ask { client throws(ControlClientError) in
-      try client.setRecordingFlows(false)
-    }
+    let page: FlowPage = try daemon.call(API.stopRecording)
     guard page.recordingSeconds != nil else { return }
     StandardError.write(
       "weft: still recording, for [flows] in the file or a policy that only reports")
@@ -137,8 +132,9 @@ struct FlowsCommand: ParsableCommand {
     var left: Int = count ?? .max
     while left > 0 {
       let page: FlowPage = try daemon.ask { client throws(ControlClientError) in
-        _ = try client.setRecordingFlows(true)
-        return try client.flows(parameters + [("after", String(last.next))])
+        _ = try client.call(API.startRecording)
+        return try client.call(
+          API.listFlows, FormParameters(parameters + [("after", String(last.next))]))
       }
       Self.warn(missing: page.missed + page.lost - min(page.lost, last.lost))
       try show(Array(page.flows.prefix(left)), &text)

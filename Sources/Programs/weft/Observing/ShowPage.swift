@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
+import Flows
+import Reports
 
 /// `weft ui`.
 struct ShowPage: ParsableCommand {
@@ -26,7 +27,6 @@ struct ShowPage: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws {
-    try connection.show(
-      { client throws(ControlClientError) in try client.page() }, as: { "\($0["url"] ?? "")\n" })
+    try connection.show(API.livePage, as: { "\($0["url"] ?? "")\n" })
   }
 }

@@ -44,8 +44,9 @@ struct SuggestPolicy: ParsableCommand {
       keys: by, directions: ingressOnly ? [.ingress] : [.ingress, .egress])
     if files.isEmpty {
       let page: FlowPage = try daemon.ask { client throws(ControlClientError) in
-        _ = try client.setRecordingFlows(true)
-        return try client.flows([("count", String(FlowQuery.countMax))], asSummary: true)
+        _ = try client.call(API.startRecording)
+        return try client.call(
+          API.summarizeFlows, FormParameters([("count", String(FlowQuery.countMax))]))
       }
       FlowsCommand.warn(missing: page.lost + page.missed)
       for flow in page.flows { suggestion.add(flow) }

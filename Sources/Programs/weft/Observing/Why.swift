@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import ControlClient
 import Flows
 import Policy
+import Reports
 
 /// `weft why`.
 struct Why: ParsableCommand {
@@ -41,10 +41,8 @@ struct Why: ParsableCommand {
   func run() throws {
     let question: PolicyQuestion = PolicyQuestion(from: from, to: to, port: port)
     try Reading.check(question.numbers)
-    let diagnosis: Diagnosis = try connection.daemon.ask { client throws(ControlClientError) in
-      try client.diagnose(question)
-    }
-    try connection.show({ _ in diagnosis }, as: \.text)
+    let diagnosis: Diagnosis = try connection.daemon.call(API.diagnose, question)
+    try connection.show(diagnosis, as: \.text)
     if diagnosis.hasProblem { throw ExitCode(2) }
   }
 }

@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// The types that all topics of weftd's API share. Low modules import this module instead of
+// `Reports`, which re-exports it, so that a changed report does not rebuild them.
+//
+// `APIRequest` declares a request, with an `InputFormat` and an `OutputFormat`. `StrictRequest` is
+// a JSON body, and `RequestError` and `ErrorReport` describe failures. `JSONForm`, `JSONValue` and
+// `FormParameters` are the encodings. `Terminal` escapes text and `TextTable` aligns it.
+// `PortBinding` and `Bandwidth` are the parts of a request that `HostNetwork` applies directly.

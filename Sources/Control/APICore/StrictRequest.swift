@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+
+/// A request body whose fields are all known, so that a misspelt one is refused by name.
+package protocol StrictRequest: Codable, Sendable, Equatable {
+  /// Every JSON key of the request and what it accepts, in the order of the documentation.
+  static var fields: [(name: String, accepted: String)] { get }
+}
+
+extension StrictRequest {
+  /// The names of all fields, as a list for people.
+  package static var fieldNames: String {
+    fields.map(\.name).joined(separator: ", ")
+  }
+
+  /// What the field called `name` accepts; the list of fields if there is none of that name.
+  package static func accepted(_ name: String) -> String {
+    fields.first { $0.name == name }?.accepted ?? "only the fields \(fieldNames)"
+  }
+
+  /// Refuses a body with a key that no field has; the first in alphabetical order is named.
+  package static func refuseUnknownFields(_ decoder: any Decoder) throws {
+    let known = Set(fields.map(\.name))
+    let given = try decoder.container(keyedBy: AnyKey.self).allKeys.map(\.stringValue)
+    guard let unknown = given.filter({ !known.contains($0) }).min() else { return }
+    let name = String(unknown.prefix(64))
+    throw RequestError(
+      "there is no field '\(name)'", field: name, accepted: "only the fields \(fieldNames)")
+  }
+}
+
+extension KeyedDecodingContainer {
+  /// Decodes a number; one that does not fit is refused by the name of its field.
+  ///
+  /// Foundation's decoder reports such a number as if the whole body were broken.
+  package func decodeNumber<Number: FixedWidthInteger & Decodable, Request: StrictRequest>(
+    _ type: Number.Type, forKey key: Key, of request: Request.Type
+  ) throws -> Number? {
+    do {
+      return try decodeIfPresent(type, forKey: key)
+    } catch {
+      let name = key.stringValue
+      throw RequestError(
+        "the value of '\(name)' is not usable", field: name, accepted: request.accepted(name))
+    }
+  }
+}
+
+/// A JSON key of any name.
+private struct AnyKey: CodingKey {
+  let stringValue: String
+  var intValue: Int? { nil }
+
+  init(stringValue: String) {
+    self.stringValue = stringValue
+  }
+
+  init?(intValue: Int) {
+    nil
+  }
+}
+
+/// Turns a request's body into a value, or into a refusal that names the field and what is
+/// accepted.
+enum RequestDecoder {
+  /// Decodes strictly: unknown fields, wrong types and trailing text are refused.
+  static func decode<Request: StrictRequest>(
+    _ type: Request.Type, from body: Data
+  ) throws(RequestError) -> Request {
+    do {
+      return try JSONForm.decode(type, from: body)
+    } catch let error as RequestError {
+      throw error
+    } catch let error as DecodingError {
+      throw mistake(error, in: type)
+    } catch {
+      throw notAnObject(type)
+    }
+  }
+
+  private static func mistake<Request: StrictRequest>(
+    _ error: DecodingError, in type: Request.Type
+  ) -> RequestError {
+    switch error {
+    case .keyNotFound(let key, _):
+      let name = key.stringValue
+      return RequestError(
+        "the field '\(name)' is missing", field: name, accepted: type.accepted(name))
+    case .typeMismatch(_, let context), .valueNotFound(_, let context),
+      .dataCorrupted(let context):
+      guard let name = context.codingPath.first?.stringValue else { return notAnObject(type) }
+      let field = fieldName(context.codingPath)
+      return RequestError(
+        "the value of '\(field)' is not usable", field: field, accepted: type.accepted(name))
+    @unknown default:
+      return notAnObject(type)
+    }
+  }
+
+  private static func notAnObject<Request: StrictRequest>(_ type: Request.Type) -> RequestError {
+    RequestError(
+      "the body is not a JSON object", accepted: "a JSON object with the fields \(type.fieldNames)")
+  }
+
+  /// `addresses[1]` for a path of a key and an index.
+  private static func fieldName(_ path: [any CodingKey]) -> String {
+    path.reduce(into: "") { name, key in
+      if let index = key.intValue {
+        name += "[\(index)]"
+      } else {
+        name += name.isEmpty ? key.stringValue : ".\(key.stringValue)"
+      }
+    }
+  }
+}

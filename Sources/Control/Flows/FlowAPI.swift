@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+package import FoundationEssentials
+package import Policy
+
+extension API {
+  package static let listFlows = APIRequest<FormParameters, FlowPage>(
+    .get, "/flows", input: .flowQuery, output: .json, traits: [.cancellable],
+    summary: """
+      Returns `flows`, `next`, `lost`, `missed` and, while recording, `recording_seconds`. With \
+      `after` set to an earlier `next`, waits up to 1 s for the following records.
+      """)
+
+  package static let summarizeFlows = APIRequest<FormParameters, FlowPage>(
+    .get, "/flows/summary", input: .flowQuery, output: .json,
+    summary: "Returns the flows in groups, as `weft flows --summary` does.")
+
+  package static let startRecording = APIRequest<Void, FlowPage>(
+    .put, "/flows/recording", input: .empty, output: .json,
+    summary: "Records flows for an hour. Responds like `/flows`, without flows.")
+
+  package static let stopRecording = APIRequest<Void, FlowPage>(
+    .delete, "/flows/recording", input: .empty, output: .json,
+    summary: "Ends that recording early.")
+
+  package static let diagnose = APIRequest<PolicyQuestion, Diagnosis>(
+    .post, "/diagnosis", input: .json(), output: .json,
+    summary: "Explains what blocks a connection, as `weft why --json` does.")
+
+  package static let livePage = APIRequest<Void, [String: String]>(
+    .get, "/ui", input: .empty, output: .json,
+    summary: "Returns the `url` of the live page, including its token.")
+
+  package static let startCapture = APIRequest<CaptureRequest, CaptureReport>(
+    .post, "/captures", input: .json { try $0.check() }, output: .json,
+    summary: """
+      Starts a packet capture. `filter` has the lines of `tcpdump -ddd` as lists of four numbers. \
+      Returns `id`, `frames`, `lost` and `ended`.
+      """)
+
+  package static let capture = APIRequest<String, CaptureReport>(
+    .get, "/captures/{id}", input: .path, output: .json,
+    summary: "Returns a capture's progress.")
+
+  package static let stopCapture = APIRequest<String, CaptureReport>(
+    .delete, "/captures/{id}", input: .path, output: .json,
+    summary: "Stops a capture. Keep fetching its frames until it has `ended`.")
+
+  package static let capturedFrames = APIRequest<String, Data>(
+    .get, "/captures/{id}/frames", input: .path, output: .bytes("application/x-pcapng"),
+    summary: "Returns the next pcapng blocks, possibly none.")
+}
+
+extension InputFormat<FormParameters> {
+  /// The parameters that `FlowQuery` parses.
+  fileprivate static var flowQuery: Self {
+    Self(
+      parameters: FlowQuery.fields.map(\.name), encode: { RequestParts(query: $0.encoded) },
+      decode: { parts in
+        guard let parameters = FormParameters(encoded: parts.query) else {
+          throw RequestError("the parameters cannot be read", accepted: "the fields of a form")
+        }
+        return parameters
+      })
+  }
+}

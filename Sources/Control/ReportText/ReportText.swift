@@ -1,0 +1,6 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Renders reports as text, for `weft` and for the API's text responses.
+//
+// `TextReport` has Weft's own formats, `WeaveText` the formats of Weave Net, and `LiveView` the
+// screen of `weft top`.

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+package import Policy
+package import Reports
+
+extension TextReport {
+  /// `weft service ls`: one line for each service.
+  package static func text(ofServices reports: [ServiceReport]) -> String {
+    var table = TextTable(
+      columns: ["NAME", "DIRECTION", "PORT", "TARGET", "LEADS TO"].map { ($0, .left) })
+    for report in reports {
+      let service = report.service
+      let addresses = report.addresses.map(\.description).joined(separator: " ")
+      table.append([
+        service.name, service.direction.rawValue, "\(service.port)/\(service.transport.rawValue)",
+        service.target.rawValue, addresses.isEmpty ? "nobody has that name" : addresses,
+      ])
+    }
+    return lines(table.lines())
+  }
+
+  /// `weft service ls`: one line for each replica.
+  package static func text(ofBalanced reports: [BalancedServiceReport]) -> String {
+    let titles = ["NAME", "ADDRESS", "PORTS", "PUBLISHED", "BALANCE", "REPLICAS"]
+    var table = TextTable(columns: titles.map { ($0, .left) })
+    for report in reports {
+      let service = report.service
+      let published = service.publish.map(\.rawValue).joined(separator: ",")
+      let replicas = report.replicas.map {
+        "\($0.address)\($0.weight == 1 ? "" : "@\($0.weight)") \($0.state.rawValue)"
+      }
+      table.append([
+        service.name, service.prefix?.address.description ?? "",
+        service.ports.map(\.rawValue).joined(separator: ","),
+        published.isEmpty ? "-" : "\(published) \(service.mode.rawValue)",
+        service.balance.rawValue, replicas.first ?? "none",
+      ])
+      for replica in replicas.dropFirst() { table.append(["", "", "", "", "", replica]) }
+    }
+    return lines(table.lines())
+  }
+
+  /// The lines of `weft status`.
+  static func cluster(_ report: ClusterReport?) -> [(String, String)] {
+    guard let report else { return [] }
+    return [
+      ("Policies", "\(report.policies), restricting \(report.restricted) of the containers here"),
+      ("Services", "\(report.services) on all hosts"),
+    ] + (report.kubernetes.map { [("Pods", "\($0.pods) on all nodes")] } ?? [])
+  }
+
+  /// `weft policy ls`: one line for each policy.
+  package static func text(ofPolicies reports: [PolicyReport]) -> String {
+    let titles = ["NAME", "SOURCE", "SELECTS", "CONTAINERS", "INGRESS", "EGRESS"]
+    var table = TextTable(columns: titles.map { ($0, .left) })
+    for report in reports {
+      let policy = report.policy
+      let rules = NetworkPolicy.Direction.allCases.map { direction -> String in
+        guard policy.isolates(direction) else { return "-" }
+        let count = policy.rules(direction).count
+        return count == 0 ? "closed" : count == 1 ? "1 rule" : "\(count) rules"
+      }
+      let selector = policy.spec.podSelector?.description ?? "all"
+      table.append(
+        [policy.fullName, report.source.rawValue, selector, "\(report.subjects)"] + rules)
+    }
+    return lines(table.lines())
+  }
+
+  /// `weft policy test`: one line for each connection.
+  package static func text(ofAnswers answers: [PolicyAnswer]) -> String {
+    let titles = ["FROM", "TO", "RESULT", "AT THE CLIENT", "AT THE SERVER"]
+    var table = TextTable(columns: titles.map { ($0, .left) })
+    for one in answers {
+      let rules = [one.verdict.egress, one.verdict.ingress].map { $0.rule ?? "no policy" }
+      let result = one.verdict.admits ? "admitted" : "refused"
+      let from: String = one.fromIPv6?.description ?? "\(one.from)"
+      let to: String = one.toIPv6.map { "[\($0)]:\(one.to.port)" } ?? "\(one.to)"
+      let ends = [(from, one.fromPod), (to, one.toPod)].map { address, pod in
+        pod.map { "\(address) (\($0))" } ?? address
+      }
+      table.append(ends + [result] + rules)
+    }
+    return lines(table.lines())
+  }
+
+  /// `weft service ls`: one line for each endpoint of each port, in each family.
+  package static func text(ofKubernetes reports: [KubernetesServiceReport]) -> String {
+    let titles: [String] = ["SERVICE", "CLUSTER IP", "EXTERNAL", "PORT", "ENDPOINTS"]
+    var table: TextTable = TextTable(columns: titles.map { ($0, .left) })
+    for report in reports {
+      let service: ClusterService = report.kubernetes
+      var rows: [[String]] = []
+      if service.hasIPv4 {
+        let outer: [IPv4Address] = service.externalIPs + (service.restriction?.addresses ?? [])
+        rows += report.rows(at: "\(service.clusterIP)", outer.map(\.description), service.ports)
+      }
+      if let part: ClusterService.IPv6Part = service.ipv6 {
+        let outer: [IPv6Address] = part.externalIPs + part.restricted
+        rows += report.rows(at: "\(part.clusterIP)", outer.map(\.description), part.ports)
+      }
+      for (place, row) in rows.enumerated() { table.append([place == 0 ? service.name : ""] + row) }
+    }
+    return lines(table.lines())
+  }
+}
+
+extension KubernetesServiceReport {
+  /// The lines of one family, without the column of the name.
+  fileprivate func rows(
+    at clusterIP: String, _ external: [String], _ ports: [ClusterService.Port]
+  ) -> [[String]] {
+    var head: [String] = [clusterIP, external.isEmpty ? "-" : external.joined(separator: ",")]
+    var rows: [[String]] = ports.isEmpty ? [head + ["-", "none"]] : []
+    for port in ports {
+      let endpoints: [String] = port.endpoints.map { (one: ClusterService.Endpoint) -> String in
+        let place: String = one.ipv6 == nil ? "\(one.address)" : "[\(one.host)]:\(one.address.port)"
+        let words: [String?] = [place, pods[one.host], one.isReady ? nil : "terminating"]
+        return words.compactMap(\.self).joined(separator: " ")
+      }
+      let nodePort: String = port.nodePort.map { ":\($0)" } ?? ""
+      let number: String = "\(port.port)\(nodePort)/\(port.transport.rawValue)"
+      rows.append(head + [number, endpoints.first ?? "none"])
+      head = ["", ""]
+      for endpoint in endpoints.dropFirst() { rows.append(head + ["", endpoint]) }
+    }
+    return rows
+  }
+}

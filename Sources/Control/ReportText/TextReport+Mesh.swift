@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Reports
+
+/// The mesh for terminals.
+extension TextReport {
+  /// `weft status connections`: how each peer is reached, or why it is not.
+  package static func text(_ connections: [ConnectionReport]) -> String {
+    var table = TextTable(columns: [
+      ("", .left), ("ADDRESS", .left), ("STATE", .left), ("OVERLAY", .left), ("ENCRYPTED", .left),
+      ("KEY AGE", .right), ("MTU", .right), ("PEER", .left), ("REMARK", .left),
+    ])
+    for connection in connections {
+      let arrow =
+        switch connection.direction {
+        case .inbound: "<-"
+        case .outbound: "->"
+        case nil: ""
+        }
+      table.append([
+        arrow, connection.address ?? "-", connection.state.rawValue, connection.overlay ?? "-",
+        encryption(connection),
+        connection.security.map { duration(UInt64(clamping: $0.keyAgeSeconds)) } ?? "-",
+        connection.mtu.map { "\($0)" } ?? "-", connection.peer.map(label) ?? "-",
+        remark(connection),
+      ])
+      if let refusals = refusals(connection.security) {
+        table.append(Array(repeating: "", count: table.columnCount - 1) + [refusals])
+      }
+    }
+    return lines(table.lines())
+  }
+
+  /// The suite; of frames that do not pass yet, whether they will be encrypted.
+  private static func encryption(_ connection: ConnectionReport) -> String {
+    connection.security?.suite ?? connection.encrypted.map { $0 ? "yes" : "no" } ?? "-"
+  }
+
+  /// Packets that were refused; nil if none were.
+  private static func refusals(_ security: SecurityReport?) -> String? {
+    guard let refused = security?.refused, refused.total > 0 else { return nil }
+    return "refused \(refused.notAuthentic) not authentic, \(refused.replayed) replayed"
+  }
+
+  private static func label(_ peer: PeerReference) -> String { "\(peer.name)(\(peer.nickname))" }
+
+  private static func remark(_ connection: ConnectionReport) -> String {
+    var parts: [String] = []
+    if let via = connection.via { parts.append("via \(label(via))") }
+    if !connection.problem.isEmpty { parts.append(connection.problem) }
+    if !connection.overlayReason.isEmpty { parts.append(connection.overlayReason) }
+    if connection.underlay == "kernel" { parts.append("carried by the kernel") }
+    if !connection.underlayReason.isEmpty {
+      let way = connection.underlay == "segments" ? "the workers" : "the kernel's sockets"
+      parts.append("by \(way): \(connection.underlayReason)")
+    }
+    if let seconds = connection.retrySeconds { parts.append("retry in \(duration(seconds))") }
+    return parts.joined(separator: "; ")
+  }
+
+  /// The mesh's lines in `weft status`.
+  static func mesh(_ mesh: MeshSummaryReport?) -> [(String, String)] {
+    guard let mesh else { return [] }
+    let counts = mesh.connections.sorted { $0.key < $1.key }.map { "\($0.value) \($0.key)" }
+    return [
+      (
+        "Mesh",
+        "\(label(mesh.peer)), TCP and UDP port \(mesh.port), "
+          + (mesh.encrypted ? "encrypted" : "not encrypted")
+      ),
+      (
+        "Peers",
+        "\(mesh.peers), connections: " + (counts.isEmpty ? "none" : counts.joined(separator: ", "))
+      ), ("", ""),
+    ]
+  }
+}
+
+/// Addresses for terminals.
+extension TextReport {
+  /// `weft status ipam`: what Weave prints, and below it what is wrong and who waits.
+  package static func text(_ allocation: AllocationReport) -> String {
+    var table = TextTable([.right, .left], separator: " ")
+    if allocation.phase != .ready { table.append(["Status:", WeaveText.phase(allocation)]) }
+    for problem in allocation.problems { table.append(["Problem:", problem]) }
+    for waiting in allocation.waiting { table.append(["Waiting:", text(waiting)]) }
+    let (shares, rest) = (WeaveText.shares(allocation), lines(table.lines()))
+    return shares + (shares.isEmpty || rest.isEmpty ? "" : "\n") + rest
+  }
+
+  /// Addresses without their prefix length, on one line; nothing if there are none.
+  package static func line(of addresses: [IPv4Prefix]) -> String {
+    addresses.isEmpty
+      ? "" : addresses.map(\.address.description).joined(separator: " ") + "\n"
+  }
+
+  private static func text(_ waiting: AllocationReport.Waiting) -> String {
+    "\(ContainerNamespace.label(waiting.holder)) for \(waiting.isClaim ? "" : "any of ")"
+      + "\(waiting.wanted), \(duration(waiting.seconds)): \(waiting.reason)"
+  }
+
+  /// The lines about addresses in `weft status`, without the problems that stand there anyway.
+  static func allocation(
+    _ allocation: AllocationReport?, besides problems: [String]
+  ) -> [(String, String)] {
+    guard let allocation else { return [] }
+    let isWhole = allocation.defaultSubnet == allocation.range
+    return [
+      (
+        "IPAM",
+        "\(allocation.range), \(WeaveText.phase(allocation))"
+          + (isWhole ? "" : ", default subnet \(allocation.defaultSubnet)")
+          + (allocation.ipv6Prefix.map { ", IPv6 in \($0)" } ?? "")
+      ),
+      (
+        "",
+        "\(allocation.activeCount) in use and \(allocation.freeCount) free here, "
+          + "\(allocation.unreachableCount) unreachable, \(allocation.waiting.count) waiting"
+      ),
+    ] + allocation.problems.filter { !problems.contains($0) }.map { ("Problem", $0) } + [("", "")]
+  }
+}
+
+/// Names for terminals.
+extension TextReport {
+  /// `weft status dns`: the names as Weave prints them, and below them what is wrong.
+  package static func text(_ names: NamesReport) -> String {
+    var table = TextTable([.right, .left], separator: " ")
+    if !names.isComplete { table.append(["Status:", "waits for the names of other hosts"]) }
+    for problem in names.problems { table.append(["Problem:", problem]) }
+    let (entries, rest) = (WeaveText.names(names), lines(table.lines()))
+    return entries + (entries.isEmpty || rest.isEmpty ? "" : "\n") + rest
+  }
+
+  /// `weft dns-args`: what `docker run` needs to have a container ask us; nothing if nobody answers
+  /// at an address that containers reach.
+  package static func resolverArguments(_ names: NamesReport) -> String {
+    (names.addresses.first { $0.isContainersServer } ?? names.resolver).map {
+      "--dns=\($0) --dns-search=\(names.domain)"
+    } ?? ""
+  }
+
+  /// The lines about names in `weft status`.
+  static func names(_ names: NamesReport?) -> [(String, String)] {
+    guard let names else { return [] }
+    let servers = names.allServers.joined(separator: ", ")
+    let places: [IPv4Address] = [names.resolver].compactMap(\.self) + names.addresses
+    return [
+      ("Names", "\(names.count) in \(names.domain), \(names.ownCount) of them here"),
+      (
+        "",
+        places.isEmpty
+          ? "answered nowhere; `weft expose` gives this host an address that containers ask"
+          : "answered at \(places.map(\.description).joined(separator: ", "))"
+            + (servers.isEmpty ? "" : ", others asked of \(servers)")
+      ), ("", ""),
+    ]
+  }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+extension API {
+  package static let listServices = APIRequest<Void, [ServiceReport]>(
+    .get, "/services", input: .empty, output: .json,
+    summary: "Lists this host's exports and imports.")
+
+  package static let addService = APIRequest<ServiceRequest, ServiceReport>(
+    .post, "/services", input: .json { try $0.check() }, output: .json, traits: [.cancellable],
+    summary: """
+      Adds an `export` or `import` of a `tcp` or `udp` port, with a target like `db:5432`. Returns \
+      the service.
+      """)
+
+  package static let bindService = APIRequest<(name: String, target: ServiceTarget), ServiceReport>(
+    .put, "/services/{name}",
+    input: InputFormat(
+      fields: BindRequest.fields.map(\.name),
+      encode: { try RequestParts(path: [$0.name], json: BindRequest(target: $0.target)) },
+      decode: { ($0.path[0], try $0.json(BindRequest.self).target) }),
+    output: .json,
+    summary: "Sends new connections to another target. Returns the service.")
+
+  package static let removeService = APIRequest<String, ServiceReport>(
+    .delete, "/services/{name}", input: .path, output: .json,
+    summary: "Removes an export or import, and returns it.")
+
+  package static let label = APIRequest<LabelRequest, [String: String]>(
+    .post, "/labels", input: .json(), output: .json,
+    summary: "Sets a container's `labels` and deletes the keys in `remove`. Returns all labels.")
+
+  package static let addBalancedService = APIRequest<BalancedService, BalancedServiceReport>(
+    .post, "/cluster/services", input: .json { try $0.validate() }, output: .json,
+    traits: [.cancellable],
+    summary: """
+      Creates a cluster-wide service, and returns it. `ports`, `replicas` and `publish` are lists \
+      of the values that the command's options take.
+      """)
+
+  package static let replaceBalancedService = APIRequest<BalancedService, BalancedServiceReport>(
+    .put, "/cluster/services", input: .json { try $0.validate() }, output: .json,
+    traits: [.cancellable],
+    summary: "Replaces a cluster-wide service, and returns it.")
+
+  package static let listBalancedServices = APIRequest<Void, [BalancedServiceReport]>(
+    .get, "/cluster/services", input: .empty, output: .json,
+    summary: "Lists the cluster-wide services with their replicas.")
+
+  package static let balancedService = APIRequest<String, BalancedServiceReport>(
+    .get, "/cluster/services/{name}", input: .path, output: .json,
+    summary: "Returns one cluster-wide service.")
+
+  package static let removeBalancedService = APIRequest<String, BalancedServiceReport>(
+    .delete, "/cluster/services/{name}", input: .path, output: .json,
+    summary: "Removes a cluster-wide service, and returns it.")
+}

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+extension API {
+  package static let listConnections = APIRequest<Void, [ConnectionReport]>(
+    .get, "/status/connections", input: .empty, output: .json, traits: [.weave, .readOnly],
+    summary: "Lists this host's connections to peers.")
+
+  package static let listPeers = APIRequest<Void, [MeshPeerReport]>(
+    .get, "/status/peers", input: .empty, output: .json, traits: [.weave, .readOnly],
+    summary: "Lists all peers with their connections.")
+
+  package static let listTargets = APIRequest<Void, [String]>(
+    .get, "/status/targets", input: .empty, output: .json, traits: [.weave, .readOnly],
+    summary: "Lists the addresses that this host dials.")
+
+  package static let connect = APIRequest<ConnectRequest, Void>(
+    .post, "/connect",
+    input: InputFormat.empty.form(
+      ["peer", "replace"],
+      encode: { (request: ConnectRequest) in
+        let replace: [(String, String)] = request.isReplacing ? [("replace", "true")] : []
+        return RequestParts(form: request.targets.map { ("peer", $0) } + replace)
+      },
+      decode: { _, form in
+        let request = ConnectRequest(
+          targets: form.values(of: "peer"), isReplacing: form.values(of: "replace").last == "true")
+        try request.check()
+        return request
+      }),
+    output: .status(200), traits: [.weave],
+    summary: "Adds peers to dial; with `replace=true` they replace the current ones.")
+
+  package static let forget = APIRequest<ForgetRequest, Void>(
+    .post, "/forget",
+    input: InputFormat.empty.form(
+      ["peer"], encode: { RequestParts(form: $0.targets.map { ("peer", $0) }) },
+      decode: { _, form in
+        let request = ForgetRequest(targets: form.values(of: "peer"))
+        try request.check()
+        return request
+      }),
+    output: .status(200), traits: [.weave],
+    summary: "Stops dialing peers. Established connections stay.")
+}
+
+/// The parameters of `POST /connect`: be connected to these peers.
+package struct ConnectRequest: Sendable, Equatable {
+  /// The peers, as typed.
+  package var targets: [String]
+  /// Whether they take the place of those before.
+  package var isReplacing: Bool
+
+  /// A request as the user gave it; nothing is checked yet.
+  package init(targets: [String], isReplacing: Bool = false) {
+    self.targets = targets
+    self.isReplacing = isReplacing
+  }
+
+  /// Refuses what can never succeed; only a replacement may name nobody.
+  package func check() throws(RequestError) {
+    try PeerList.check(targets, mayBeEmpty: isReplacing)
+  }
+}
+
+/// The parameters of `POST /forget`: dial these peers no more.
+package struct ForgetRequest: Sendable, Equatable {
+  /// The peers, as they were typed for `ConnectRequest`.
+  package var targets: [String]
+
+  /// A request as the user gave it; nothing is checked yet.
+  package init(targets: [String]) {
+    self.targets = targets
+  }
+
+  /// Refuses what can never succeed.
+  package func check() throws(RequestError) {
+    try PeerList.check(targets, mayBeEmpty: false)
+  }
+}
+
+/// What a list of peers must be.
+private enum PeerList {
+  static func check(_ targets: [String], mayBeEmpty: Bool) throws(RequestError) {
+    guard mayBeEmpty || !targets.isEmpty else {
+      throw RequestError("no peer is named", field: "peer", accepted: PeerTarget.accepted)
+    }
+    for target in targets where PeerTarget(target) == nil {
+      // The words are those that Weave's users know.
+      throw RequestError(
+        "invalid peer name \(quoted(target)), should be host[:port]", field: "peer",
+        accepted: PeerTarget.accepted)
+    }
+  }
+
+  private static func quoted(_ text: String) -> String {
+    let shown = text.unicodeScalars.prefix(64).map { $0.escaped(asASCII: true) }.joined()
+    return "\"\(shown)\(text.unicodeScalars.count > 64 ? "…" : "")\""
+  }
+}
