@@ -242,12 +242,6 @@ let lowerLayers: [Target] = [
     ], settings: quick + noAccessChecks),
 ]
 
-let partsOfControlPlane: [Target.Dependency] = [
-  "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "NameServer", "Reports", "Routing",
-  "Policy", "PolicyRules", "Sealing", "Store", "Telemetry", "Transport", "Watching", "Wire",
-  logging,
-]
-
 let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
   module(
@@ -265,13 +259,49 @@ let upperLayers: [Target] = [
   module("Flows", ["APICore", "Inet", "Policy", "Reports"]),
   module("PolicyRules", ["APICore", "Inet", "Policy", "Routing"]),
   module("Store", ["CSQLite", "Inet"], settings: quick),
-  module("ControlPlane", partsOfControlPlane),
+  module(
+    "ControlTypes",
+    [
+      "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "Reports", "Routing", "Sealing",
+      "Store", "Watching",
+    ]),
+  module(
+    "ControlEvents",
+    [
+      "ControlTypes", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh", "Policy", "Reports",
+      "Routing", "Store", "Transport", logging,
+    ]),
+  module(
+    "HostControl",
+    [
+      "ControlEvents", "ControlTypes", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh",
+      "Reports", "Routing", "Store", "Wire", logging,
+    ]),
+  module(
+    "MeshControl",
+    [
+      "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh",
+      "NameServer", "Reports", "Routing", "Sealing", "Store", "Transport", "Wire", logging,
+    ]),
+  module(
+    "ClusterControl",
+    [
+      "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh", "Policy",
+      "PolicyRules", "Reports", "Routing", "Store", "Transport", logging,
+    ]),
+  module(
+    "ControlPlane",
+    [
+      "ClusterControl", "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostControl",
+      "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl", "NameServer", "Policy", "Reports",
+      "Routing", "Store", "Transport", "Watching", "Wire", logging,
+    ]),
 
   // Layer 5: both ends of the API, and composition.
   module(
     "FastPath",
     [
-      "CPrograms", "CTraffic", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Reports",
+      "CPrograms", "CTraffic", "ControlTypes", "Forwarding", "HostNetwork", "Inet", "Reports",
       "Routing", "Sealing", "Tables", "Watching", "Wire",
     ]),
   module(
@@ -376,15 +406,15 @@ let upperTests: [Target] = [
   .target(
     name: "ControlPlaneTestSupport",
     dependencies: [
-      "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing", "Watching",
+      "ControlTypes", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing", "Watching",
     ],
     path: "Tests/ControlPlaneTestSupport", swiftSettings: common + unoptimised),
   tests(
     "SimulationTests",
     [
-      "CLinux", "ControlPlane", "ControlPlaneTestSupport", "DNS", "Dataplane",
-      "DataplaneTestSupport",
-      "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "MeshTestSupport", "Policy", "Reports",
+      "CLinux", "ClusterControl", "ControlEvents", "ControlPlane", "ControlPlaneTestSupport",
+      "ControlTypes", "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding", "HostControl",
+      "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl", "MeshTestSupport", "Policy", "Reports",
       "Routing", "Sealing", "Store", "Tables", "Telemetry", "Transport", logging,
     ], settings: quick),
   tests(
@@ -395,8 +425,9 @@ let upperTests: [Target] = [
   tests(
     "ControlPlaneTests",
     [
-      "ControlPlane", "ControlPlaneTestSupport", "Forwarding", "HostNetwork", "IPAM", "Inet",
-      "Mesh", "Policy", "ReportText", "Reports", "Routing", "Store", "Transport", logging,
+      "ClusterControl", "ControlEvents", "ControlPlane", "ControlPlaneTestSupport", "ControlTypes",
+      "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl", "Policy",
+      "ReportText", "Reports", "Routing", "Store", "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(
@@ -408,9 +439,10 @@ let upperTests: [Target] = [
   tests(
     "FastPathTests",
     [
-      "CLinux", "CPrograms", "CTraffic", "ControlPlane", "ControlPlaneTestSupport",
-      "DataplaneTestSupport", "FastPath", "Forwarding", "HostNetwork", "Inet", "Mesh", "Reports",
-      "Routing", "Watching", "Wire", logging,
+      "CLinux", "CPrograms", "CTraffic", "ClusterControl", "ControlEvents", "ControlPlane",
+      "ControlPlaneTestSupport", "ControlTypes", "DataplaneTestSupport", "FastPath", "Forwarding",
+      "HostControl", "HostNetwork", "Inet", "Mesh", "MeshControl", "Reports", "Routing", "Watching",
+      "Wire", logging,
     ]),
   tests(
     "ObservingTests",
@@ -446,9 +478,9 @@ let upperTests: [Target] = [
 let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
-    "CLinux", "ControlPlane", "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding", "Gob",
-    "HostNetwork", "Inet", "Mesh", "Node", "Policy", "Reports", "Routing", "Sealing", "TestSupport",
-    "Wire",
+    "CLinux", "ClusterControl", "ControlPlane", "ControlTypes", "DNS", "Dataplane",
+    "DataplaneTestSupport", "Forwarding", "Gob", "HostNetwork", "Inet", "Mesh", "Node", "Policy",
+    "Reports", "Routing", "Sealing", "TestSupport", "Wire",
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common + usual)
 

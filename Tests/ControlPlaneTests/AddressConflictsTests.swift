@@ -4,6 +4,7 @@ import Inet
 import Testing
 
 @testable import ControlPlane
+@testable import HostControl
 
 /// How long somebody else with a container's address is remembered.
 @Suite struct AddressConflictsTests {

@@ -8,7 +8,10 @@ import Reports
 import Store
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
 
 /// Addresses of one host that divides the range with nobody.
 @Suite struct AddressesTests {
@@ -17,17 +20,17 @@ import Testing
   private let clock = PlayedClock()
   private let path = "/run/netns/c1"
 
-  private func options(start: RingStart = .consensus(peerCount: 1)) throws -> ControlPlane.Options {
-    var mesh = ControlPlane.MeshOptions(nickname: "h")
+  private func options(start: RingStart = .consensus(peerCount: 1)) throws -> ControlPlaneOptions {
+    var mesh = MeshOptions(nickname: "h")
     mesh.name = PeerName(bits: 0x0200_0000_000A)
-    var options = ControlPlane.Options.plain
+    var options = ControlPlaneOptions.plain
     options.mesh = mesh
     let range = try #require(IPv4Prefix("10.32.0.0/12"))
     options.allocation = .init(settings: .init(range: range, start: start))
     return options
   }
 
-  private func dispatcher(_ options: ControlPlane.Options) throws -> Dispatcher {
+  private func dispatcher(_ options: ControlPlaneOptions) throws -> Dispatcher {
     try Dispatcher(options, Surroundings(engine: Engine(), clock: clock))
   }
 
@@ -43,13 +46,14 @@ import Testing
   }
 
   /// Lets the disk write what there is; returns answers to requests.
-  private func settle(_ dispatcher: inout Dispatcher) -> [UInt64: String] {
+  private func settle(_ dispatcher: Dispatcher) -> [UInt64: String] {
     var answers: [UInt64: String] = [:]
     var effects = dispatcher.takeEffects()
     while !effects.isEmpty {
       for effect in effects {
         switch effect {
-        case .save(_, isAwaited: true): dispatcher.pass(.saved(problem: nil))
+        case .save(_, isAwaited: true):
+          dispatcher.run { dispatcher.addresses?.saveFinished(problem: nil, at: clock.now, &$0) }
         case .grant(let number, .success(let grant)): answers[number] = "\(grant.address)"
         case .grant(let number, .failure(let error)): answers[number] = "\(error)"
         default: break
@@ -61,97 +65,98 @@ import Testing
   }
 
   private func obtain(
-    _ wish: AddressArgument = .defaultSubnet, for holder: String, _ dispatcher: inout Dispatcher
+    _ wish: AddressArgument = .defaultSubnet, for holder: String, _ dispatcher: Dispatcher
   ) throws -> String? {
     let number = try dispatcher.numberForAddress()
-    try dispatcher.order(number, wish, for: holder)
-    return settle(&dispatcher)[number]
+    try dispatcher.withAddresses { $0.order(number, wish, for: holder, at: $1, &$2) }
+    return settle(dispatcher)[number]
   }
 
   @Test func addressOfAServiceIsKeptByWhoeverMightGiveItOut() throws {
-    var dispatcher = try dispatcher(try options())
-    #expect(try obtain(for: "one", &dispatcher) == "10.32.0.1/12")
+    let dispatcher = try dispatcher(try options())
+    #expect(try obtain(for: "one", dispatcher) == "10.32.0.1/12")
     dispatcher.pass(.serviceAddresses(["web": try #require(IPv4Prefix("10.32.0.2/12"))]))
-    #expect(try obtain(for: "two", &dispatcher) == "10.32.0.3/12")
+    #expect(try obtain(for: "two", dispatcher) == "10.32.0.3/12")
     dispatcher.pass(.serviceAddresses([:]))
-    #expect(try obtain(for: "three", &dispatcher) == "10.32.0.2/12")
+    #expect(try obtain(for: "three", dispatcher) == "10.32.0.2/12")
   }
 
   @Test func nobodySeesAnAddressBeforeItIsWrittenDown() throws {
-    var dispatcher = try dispatcher(try options())
+    let dispatcher = try dispatcher(try options())
     let number = try dispatcher.numberForAddress()
-    try dispatcher.order(number, .defaultSubnet, for: path)
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
     for effect in dispatcher.takeEffects() {
       if case .grant = effect { Issue.record("it is not durable") }
     }
-    dispatcher.pass(.saved(problem: nil))
-    #expect(settle(&dispatcher)[number] == "10.32.0.1/12")
+    dispatcher.run { dispatcher.addresses?.saveFinished(problem: nil, at: clock.now, &$0) }
+    #expect(settle(dispatcher)[number] == "10.32.0.1/12")
   }
 
   @Test func nobodyHearsOfAVersionBeforeItIsWrittenDown() throws {
-    var dispatcher = try dispatcher(try options())
-    for holder in ["one", "other"] { _ = try obtain(for: holder, &dispatcher) }
-    func says(upon event: Event) -> Bool {
+    let dispatcher = try dispatcher(try options())
+    for holder in ["one", "other"] { _ = try obtain(for: holder, dispatcher) }
+    let now = MeshInstant(nanoseconds: 1)
+    func says(upon input: (Addresses, inout Outbox) -> Void) throws -> Bool {
       var outbox = Outbox()
-      dispatcher.addresses?.hear(event, at: MeshInstant(nanoseconds: 1), &outbox)
-      while let told = outbox.next() { if case .say = told { return true } }
+      input(try #require(dispatcher.addresses), &outbox)
+      while let told = outbox.next() { if case .peers(.say) = told { return true } }
       return false
     }
-    #expect(!says(upon: .stateWanted(Addresses.channel, by: .everybody)))
-    #expect(says(upon: .saved(problem: nil)))
+    #expect(try !says { $0.hear(.stateWanted(Addresses.channel, by: .everybody), at: now, &$1) })
+    #expect(try says { $0.saveFinished(problem: nil, at: now, &$1) })
   }
 
   @Test func containerThatEndedKeepsItsAddressForAWhile() throws {
-    var dispatcher = try dispatcher(try options())
-    #expect(try obtain(for: path, &dispatcher) == "10.32.0.1/12")
+    let dispatcher = try dispatcher(try options())
+    #expect(try obtain(for: path, dispatcher) == "10.32.0.1/12")
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     dispatcher.pass(.detached(try report("10.32.0.1/12"), isWanted: false))
-    #expect(try obtain(for: "other", &dispatcher) == "10.32.0.2/12")
-    #expect(try obtain(for: path, &dispatcher) == "10.32.0.1/12", "it has come back")
+    #expect(try obtain(for: "other", dispatcher) == "10.32.0.2/12")
+    #expect(try obtain(for: path, dispatcher) == "10.32.0.1/12", "it has come back")
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     dispatcher.pass(.detached(try report("10.32.0.1/12"), isWanted: false))
     clock.advance(by: .seconds(31))
     dispatcher.pass(.second)
-    #expect(try obtain(for: "third", &dispatcher) == "10.32.0.1/12")
+    #expect(try obtain(for: "third", dispatcher) == "10.32.0.1/12")
   }
 
   @Test func detachFreesAtOnce() throws {
-    var dispatcher = try dispatcher(try options())
-    _ = try obtain(for: path, &dispatcher)
+    let dispatcher = try dispatcher(try options())
+    _ = try obtain(for: path, dispatcher)
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     dispatcher.pass(.detached(try report("10.32.0.1/12"), isWanted: true))
-    #expect(try obtain(for: "other", &dispatcher) == "10.32.0.1/12")
+    #expect(try obtain(for: "other", dispatcher) == "10.32.0.1/12")
   }
 
   @Test func typedAddressesAreClaimedOnceTheRangeIsDivided() throws {
-    var dispatcher = try dispatcher(try options())
+    let dispatcher = try dispatcher(try options())
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     #expect(dispatcher.allocationReport()?.phase == .idle, "typing one divides nothing")
-    #expect(try obtain(for: "other", &dispatcher) == "10.32.0.2/12")
+    #expect(try obtain(for: "other", dispatcher) == "10.32.0.2/12")
     #expect(dispatcher.addresses?.addresses(of: path).map(\.description) == ["10.32.0.1/12"])
     dispatcher.pass(.attached(try report()))
     #expect(dispatcher.addresses?.addresses(of: path) == [], "somebody took it off")
   }
 
   @Test func typedAddressOfAContainerThatHasGoneIsTheNextOnes() throws {
-    var dispatcher = try dispatcher(try options())
-    _ = try obtain(for: "anybody", &dispatcher)
+    let dispatcher = try dispatcher(try options())
+    _ = try obtain(for: "anybody", dispatcher)
     dispatcher.pass(.attached(try report("10.32.0.5/12")))
     dispatcher.pass(.detached(try report("10.32.0.5/12"), isWanted: false))
     let typed = try #require(IPv4Prefix("10.32.0.5/12"))
-    #expect(try obtain(.address(typed), for: "/proc/7/ns/net", &dispatcher) == "10.32.0.5/12")
+    #expect(try obtain(.address(typed), for: "/proc/7/ns/net", dispatcher) == "10.32.0.5/12")
   }
 
   @Test func whatTheHostItselfWasGivenIsGivenToNobodyElse() throws {
-    var dispatcher = try dispatcher(try options())
+    let dispatcher = try dispatcher(try options())
     dispatcher.pass(.hostAddresses([try #require(IPv4Prefix("10.32.0.1/12"))]))
-    #expect(try obtain(for: path, &dispatcher) == "10.32.0.2/12")
+    #expect(try obtain(for: path, dispatcher) == "10.32.0.2/12")
   }
 
   @Test func claimThatWaitsEndsWithItsContainer() throws {
-    var dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
+    let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
     let number = try dispatcher.numberForAddress()
-    try dispatcher.order(number, .defaultSubnet, for: "somebody")
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: "somebody", at: $1, &$2) }
     dispatcher.pass(.attached(try report("10.32.0.5/12")))
     #expect(dispatcher.allocationReport()?.waiting.count == 2)
     dispatcher.pass(.detached(try report("10.32.0.5/12"), isWanted: true))
@@ -177,34 +182,34 @@ import Testing
   }
 
   @Test func requestThatIsGivenUpLeavesNothing() throws {
-    var dispatcher = try dispatcher(try options())
+    let dispatcher = try dispatcher(try options())
     let number = try dispatcher.numberForAddress()
-    try dispatcher.order(number, .defaultSubnet, for: path)
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
     _ = dispatcher.cancel(number)
-    #expect(settle(&dispatcher)[number] == nil)
+    #expect(settle(dispatcher)[number] == nil)
     #expect(dispatcher.addresses?.holders == [])
   }
 
   @Test func whoWaitsIsToldWhatFor() throws {
-    var dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
+    let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
     let number = try dispatcher.numberForAddress()
-    try dispatcher.order(number, .defaultSubnet, for: path)
-    #expect(settle(&dispatcher).isEmpty)
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
+    #expect(settle(dispatcher).isEmpty)
     #expect(dispatcher.allocationReport()?.waiting.map(\.holder) == [path])
     #expect(dispatcher.cancel(number).contains("1 of 2"))
   }
 
   @Test func withoutAMeshTheMessageSaysWhatToAdd() throws {
-    var dispatcher = try dispatcher(.plain)
+    let dispatcher = try dispatcher(.plain)
     let error = #expect(throws: ControlPlaneError.self) { try dispatcher.numberForAddress() }
     #expect(error?.description.contains("[mesh]") == true)
   }
 
   @Test func savedRowsAreReadForEver() throws {
     // As version 1 of the store has them; what is released is never changed.
-    var dispatcher = try dispatcher(try options())
+    let dispatcher = try dispatcher(try options())
     let number = try dispatcher.numberForAddress()
-    try dispatcher.order(number, .defaultSubnet, for: path)
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
     var rows: [String: String] = [:]
     for effect in dispatcher.takeEffects() {
       guard case .save(let changes, _) = effect else { continue }

@@ -11,7 +11,11 @@ import Routing
 import Store
 import TestSupport
 
+@testable import MeshControl
+@testable import ClusterControl
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// The parts of one host for what holds on all, with what they have told.
 final class ClusterHost {
@@ -19,7 +23,7 @@ final class ClusterHost {
 
   let name: PeerName
   let clock: PlayedClock = PlayedClock()
-  var parts: ClusterParts
+  let parts: ClusterParts
   var disk: StoredState
   var said: [[UInt8]] = []
   var filters: [[PortIndex: PortFilter]] = []
@@ -35,43 +39,54 @@ final class ClusterHost {
   ) throws {
     name = PeerName(bits: number)
     self.disk = disk
-    var options = ControlPlane.Options.plain
-    options.mesh = ControlPlane.MeshOptions(nickname: "h")
+    var options = ControlPlaneOptions.plain
+    options.mesh = MeshOptions(nickname: "h")
     options.mesh?.name = name
-    options.names = ControlPlane.NameOptions()
+    options.names = NameOptions()
     options.ipv6Prefix = prefix
+    let saved = try ControlPlane.Saved(disk, from: "disk")
     parts = ClusterParts(
-      options, saved: try ControlPlane.Saved(disk, from: "disk"),
+      options, saved: saved.cluster, names: saved.names.names,
       Surroundings(engine: Engine(), clock: clock, log: log))
     pass(.hostStation(MACAddress(bits: 0xFF)), .overlayAddresses([read("10.32.9.\(number)")]))
     for number in finding { arrive(number) }
     pass(.configured(options))
   }
 
-  func pass(_ events: Event...) {
-    var outbox = Outbox()
-    for event in events { outbox.tell(event) }
-    drain(&outbox)
+  func pass(_ events: Event...) { run { for event in events { $0.tell(event) } } }
+
+  func send(_ messages: Message...) { run { for message in messages { $0.send(message) } } }
+
+  func finishFirstCheck(hasPassed: Bool) {
+    run { parts.checks.checkFinished(probes[0], hasPassed: hasPassed, &$0) }
   }
 
-  private func drain(_ outbox: inout Outbox) {
-    while let event = outbox.next() {
-      switch event {
-      case .say(_, let payload, _): said.append(payload)
-      case .note(let all): for case .record(let key, let json) in all { disk.records[key] = json }
-      case .filters(let all): filters.append(all)
-      case .frontends(let all): frontends.append(all)
-      case .entrances(let all): entrances = all
-      case .check(let key, _): probes.append(key)
-      case .refuse: refusalCount += 1
-      default: parts.hear(event, at: clock.now, &outbox)
+  private func run(_ body: (inout Outbox) throws -> Void) rethrows {
+    var outbox = Outbox()
+    try body(&outbox)
+    while let message = outbox.next() {
+      switch message {
+      case .peers(.say(_, let payload, _)): said.append(payload)
+      case .peers(.refuse): refusalCount += 1
+      case .effect(.save(let all, isAwaited: false)):
+        for case .record(let key, let json) in all { disk.records[key] = json }
+      case .effect(.check(let key, _)): probes.append(key)
+      case .tables(.frontends(let all)): frontends.append(all)
+      case .firewall(.entrances(let all)): entrances = all
+      case .event(.filters(let all)): filters.append(all)
+      case .event(let event): parts.hear(event, at: clock.now, &outbox)
+      case .restrictions(let request): parts.restrictions.handle(request, &outbox)
+      case .directory(let request): parts.directory.handle(request, at: clock.now, &outbox)
+      case .clusterViewChanged: parts.applyView(at: clock.now, &outbox)
+      case .localAddresses(let addresses): parts.balancer.setLocalAddresses(addresses, &outbox)
+      default: break
       }
     }
   }
 
   /// A container whose port and addresses end in a number.
   func arrive(_ number: UInt16, labels: [String: String]? = nil, pod: String? = nil) {
-    let occupant = Isolation.Occupant(
+    let occupant = PortOccupant(
       mac: MACAddress(bits: UInt64(number)), addresses: [read("10.32.0.\(number)/12")],
       isIsolated: nil)
     pass(.occupant(PortIndex(number), occupant))
@@ -79,9 +94,7 @@ final class ClusterHost {
   }
 
   func write(_ kind: Document.Kind, _ name: String, _ body: String) throws {
-    var outbox = Outbox()
-    try parts.directory.write(kind, [name: body], &outbox)
-    drain(&outbox)
+    try run { try parts.directory.write(kind, [name: body], &$0) }
   }
 
   func wait(_ seconds: Int = 1) {

@@ -7,6 +7,7 @@ import Routing
 import TestSupport
 import Testing
 
+@testable import ClusterControl
 @testable import ControlPlane
 
 struct ClusterServicePlanTests {

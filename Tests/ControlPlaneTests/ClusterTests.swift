@@ -11,7 +11,11 @@ import Store
 import TestSupport
 import Testing
 
+@testable import ClusterControl
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
 
 /// Policies, labels and services among hosts; the bodies are as version 1 stores them.
 @Suite struct ClusterTests {
@@ -106,10 +110,10 @@ import Testing
   @Test func replicaIsCheckedByItsHostAndLeftOutAfterFailuresInARow() throws {
     let (a, b) = try pair(#","check":"tcp""#)
     #expect(a.probes == ["web 10.32.0.3"] && b.probes == ["web 10.32.0.4"])
-    a.pass(.checked(a.probes[0], hasPassed: true))
+    a.finishFirstCheck(hasPassed: true)
     #expect(a.replicas == [3])
     for (hasPassed, count) in [(true, 2), (false, 2), (true, 2), (false, 2), (false, 1)] {
-      b.pass(.checked(b.probes[0], hasPassed: hasPassed))
+      b.finishFirstCheck(hasPassed: hasPassed)
       b.meet(a)
       #expect(a.replicas?.count == count)
     }
@@ -120,12 +124,13 @@ import Testing
 
   @Test func podThatIsHeldGetsItsRulesBackFromKubernetes() throws {
     let host = try ClusterHost(1, finding: [2])
-    host.pass(.introduced(PortIndex(2), Badge()), .held([PortIndex(2): [.ingress]]))
+    host.send(
+      .event(.introduced(PortIndex(2), Badge())), .directory(.held([PortIndex(2): [.ingress]])))
     #expect(host.rules(2) == ["own host", "rules not known"])
     var state = ClusterState()
     state.pods = [Workload(names: ["db"], labels: ["app": "db"], addresses: [read("10.32.0.2")])]
     state.policies = try PolicyFile.read(policy.utf8, name: "test")
-    host.pass(.kubernetes(state))
+    host.send(.directory(.kubernetes(state)))
     #expect(host.rules(2).last == "ingress isolated by default/db")
     #expect(host.parts.directory.badge(at: PortIndex(2)).pod == "default/db")
   }
@@ -135,7 +140,7 @@ import Testing
     var state = ClusterState()
     state.policies = try PolicyFile.read(policy.utf8, name: "test")
     state.pods = [Workload(names: ["old"], addresses: [read("10.32.0.2")])]
-    host.pass(.kubernetes(state))
+    host.send(.directory(.kubernetes(state)))
     host.arrive(2, labels: [:], pod: "default/new")
     host.arrive(3, labels: [:], pod: "other/new")
     #expect(host.rules(2).last == "labels not yet known" && host.rules(3).isEmpty)
@@ -143,12 +148,12 @@ import Testing
     let endpoints = ["10.32.0.2:81", "192.0.2.1:81"].map { ClusterService.Endpoint(read($0)) }
     let port = ClusterService.Port(transport: .tcp, port: 80, nodePort: 99, endpoints: endpoints)
     state.services = [ClusterService(name: "a/b", clusterIP: read("10.96.0.1"), ports: [port])]
-    host.pass(.kubernetes(state))
+    host.send(.directory(.kubernetes(state)))
     #expect(host.rules(2).last == "ingress isolated by default/db")
     #expect(host.frontends.last?[0].replicas.map(\.mac.bits) == [2, 0xFF])
     #expect(host.entrances.isEmpty)
     state.replacesProxy = true
-    host.pass(.kubernetes(state))
+    host.send(.directory(.kubernetes(state)))
     #expect(host.entrances.map(\.key.port) == [80, 99])
   }
 
@@ -157,7 +162,7 @@ import Testing
     let own = #"{"metadata":{"name":"own"},"spec":{"ingress":[{"from":[{"podSelector":{}}]}]}}"#
     try outside.write(.policy, "default/own", own)
     outside.arrive(2, labels: [:], pod: "podman/podman")
-    node.pass(.kubernetes(ClusterState()))
+    node.send(.directory(.kubernetes(ClusterState())))
     node.arrive(3, labels: [:])
     node.arrive(4, labels: [:], pod: "other/job")
     node.meet(outside)
@@ -166,12 +171,13 @@ import Testing
   }
 
   @Test func hostWithoutNamesSaysThatAPolicyNeedsThem() throws {
-    var (view, outbox, policies) = (ClusterView(), Outbox(), Policies(.plain))
+    var (view, outbox) = (ClusterView(), Outbox())
+    let policies = Policies(.plain)
     let now = PlayedClock().now
     for (selector, count) in [("", 0), ("matchNames: [db]", 1)] {
       view.policies = try PolicyFile.read(
         "{metadata: {name: p}, spec: {podSelector: {\(selector)}}}".utf8, name: "test")
-      policies.hear(.cluster(view, []), at: now, &outbox)
+      policies.apply(view, at: now, &outbox)
       #expect(policies.problems(at: now).count == count)
     }
   }

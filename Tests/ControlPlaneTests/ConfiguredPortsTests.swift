@@ -7,6 +7,7 @@ import Reports
 import Testing
 
 @testable import ControlPlane
+@testable import ControlTypes
 
 @Suite struct ConfiguredPortsTests {
   private let index = PortIndex(2)

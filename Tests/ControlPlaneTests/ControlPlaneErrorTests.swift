@@ -4,6 +4,7 @@ import Forwarding
 import Testing
 
 @testable import ControlPlane
+@testable import ControlTypes
 
 @Suite struct ControlPlaneErrorSuite {
   @Test(arguments: [

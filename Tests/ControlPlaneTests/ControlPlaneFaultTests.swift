@@ -9,7 +9,9 @@ import Routing
 import Synchronization
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// Which ports are made bad, when, and who hears of it.
 @Suite struct ControlPlaneFaultTests {
@@ -18,13 +20,13 @@ import Testing
   private let settings = FaultSettings(seed: 7, loss: 100_000)
 
   private func dispatcher() throws -> Dispatcher {
-    var options = ControlPlane.Options.plain
+    var options = ControlPlaneOptions.plain
     options.underlay = "wan"
     return try Dispatcher(options, Surroundings(engine: engine, log: log))
   }
 
   @Test func onlyThePortThatIsNamedIsMadeBad() throws {
-    var dispatcher = try dispatcher()
+    let dispatcher = try dispatcher()
     dispatcher.pass(.faults([PortFault(interface: "weft0", settings: settings)]))
     #expect(engine.faults == [PortIndex(0): settings])
     dispatcher.pass(.faults([PortFault(interface: "wan", settings: settings)]))
@@ -34,7 +36,7 @@ import Testing
   }
 
   @Test func whatIsOnIsWarnedOfAndWhatStaysIsNotSetAgain() throws {
-    var dispatcher = try dispatcher()
+    let dispatcher = try dispatcher()
     let faults = [PortFault(interface: "wan", settings: settings)]
     dispatcher.pass(.faults(faults))
     dispatcher.pass(.faults(faults))
@@ -46,14 +48,14 @@ import Testing
   }
 
   @Test func ratesOfZeroAreNoFaults() throws {
-    var dispatcher = try dispatcher()
+    let dispatcher = try dispatcher()
     dispatcher.pass(.faults([PortFault(interface: "wan", settings: FaultSettings(seed: 7))]))
     #expect(engine.callCount == 0 && log.lines.isEmpty)
   }
 
   @Test func refusalIsLogged() throws {
     engine.refuse()
-    var dispatcher = try dispatcher()
+    let dispatcher = try dispatcher()
     dispatcher.pass(.faults([PortFault(interface: "wan", settings: settings)]))
     #expect(log.lines == ["error faults wan worker 0 does not answer"])
     #expect(engine.faults == [:])

@@ -6,7 +6,10 @@ import Inet
 import TestSupport
 import Testing
 
+@testable import ClusterControl
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
 
 /// The digests of the directory and of names, and what is told where two of them differ.
 @Suite struct DigestOwnerTests {

@@ -7,6 +7,8 @@ import Store
 import Synchronization
 import Testing
 
+@testable import ControlEvents
+@testable import ClusterControl
 @testable import ControlPlane
 
 /// Removals, versions and the log of what all hosts know.

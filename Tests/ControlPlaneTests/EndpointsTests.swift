@@ -8,11 +8,14 @@ import Reports
 import TestSupport
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
 
 /// What becomes of endpoints when the file names others.
 @Suite struct EndpointsTests {
-  private typealias Endpoint = ControlPlane.Options.Endpoint
+  private typealias Endpoint = ControlPlaneOptions.Endpoint
 
   private struct Engine: IdleEngine {}
 
@@ -35,9 +38,9 @@ import Testing
   ) throws -> (
     before: [EndpointRoute.Name: EndpointIndex], after: [EndpointRoute.Name: EndpointIndex]
   ) {
-    var options = ControlPlane.Options.plain
+    var options = ControlPlaneOptions.plain
     options.endpoints = first
-    var dispatcher = try Dispatcher(options, Surroundings(engine: Engine(), host: Host()))
+    let dispatcher = try Dispatcher(options, Surroundings(engine: Engine(), host: Host()))
     dispatcher.pass(.configured(options))
     let before = Dictionary(dispatcher.tables.names.endpoints.map { ($0.value, $0.key) }) { $1 }
     options.endpoints = second

@@ -4,6 +4,7 @@ import Mesh
 import Testing
 
 @testable import ControlPlane
+@testable import MeshControl
 
 @Suite struct KeyWaitTests {
   private static func at(_ seconds: Int) -> MeshInstant {

@@ -12,7 +12,10 @@ import Store
 import TestSupport
 import Testing
 
+@testable import ControlEvents
+@testable import ClusterControl
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// What weft-kube sends after the first state.
 @Suite struct KubernetesChangeTests {
@@ -63,7 +66,7 @@ import Testing
     let (host, other) = (try ClusterHost(1), try ClusterHost(2))
     var state = ClusterState()
     state.replacesProxy = seed % 2 == 0
-    for node in [host, other] { node.pass(.kubernetes(state)) }
+    for node in [host, other] { node.send(.directory(.kubernetes(state))) }
     host.arrive(2, labels: [:], pod: "x/p2")
     host.arrive(3, labels: [:], pod: "y/p3")
     var sizes: Set<Int> = []
@@ -90,7 +93,7 @@ import Testing
         if !isGone { other.arrive(port, labels: [:], pod: "\(["x", "y"][pod % 2])/p\(pod)") }
         other.meet(host)
       }
-      host.pass(.kubernetesChanged(change, length: 1))
+      host.send(.directory(.kubernetesChanged(change, length: 1)))
       let fresh = try ClusterHost(1, disk: host.disk, finding: [2, 3])
       try #require(host.filters.last ?? [:] == fresh.filters.last ?? [:])
       try #require(Set(host.frontends.last ?? []) == Set(fresh.frontends.last ?? []))
@@ -107,7 +110,7 @@ import Testing
     state.policies = [try policy("p", in: "x", from: block)]
     for (index, host) in hosts.enumerated() {
       state.node = ClusterState.Node(addresses: [read("192.0.2.\(index + 1)")])
-      host.pass(.kubernetes(state))
+      host.send(.directory(.kubernetes(state)))
     }
     hosts[0].arrive(2, labels: [:], pod: "x/db")
     for host in hosts.dropFirst() { host.meet(hosts[0]) }
@@ -117,7 +120,7 @@ import Testing
     #expect(verdicts.map(\.admits) == [true, false, true])
     state.policies = [try policy("p", in: "x", from: "{ipBlock: {cidr: 203.0.113.0/24}}")]
     state.node = ClusterState.Node(addresses: [read("192.0.2.1")])
-    hosts[0].pass(.kubernetes(state))
+    hosts[0].send(.directory(.kubernetes(state)))
     func admits(_ from: String, _ to: String, _ port: String) throws -> Bool {
       try hosts[0].parts.answers(to: PolicyQuestion(from: from, to: to, port: port))[0].verdict
         .admits
@@ -142,7 +145,7 @@ import Testing
     for (index, host) in hosts.enumerated() {
       state.node = ClusterState.Node(addresses: [read("192.0.2.\(index + 1)")])
       state.node?.ipv6Addresses = [try #require(IPv6Address("2001:db8::\(index + 1)"))]
-      host.pass(.kubernetes(state))
+      host.send(.directory(.kubernetes(state)))
     }
     hosts[0].arrive(2, labels: [:], pod: "x/db")
     for host in hosts.dropFirst() { host.meet(hosts[0]) }
@@ -168,11 +171,11 @@ import Testing
 
   @Test func changeOfAnEndpointWritesOneRecord() throws {
     let host = try ClusterHost(1)
-    host.pass(.kubernetes(try shop()))
+    host.send(.directory(.kubernetes(try shop())))
     let before = host.disk.records
     var change = ClusterChange()
     change.services = ["x/s1": service(1, [2, 3])]
-    host.pass(.kubernetesChanged(change, length: 1))
+    host.send(.directory(.kubernetesChanged(change, length: 1)))
     let changed = host.disk.records.filter { before[$0.key] != $0.value }.keys
     #expect(changed.map { "\($0.kind) \($0.name)" } == ["kubernetes service x/s1"])
   }
@@ -180,7 +183,7 @@ import Testing
   @Test func storeOfAnEarlierVersionIsReadAlsoAfterADowngrade() throws {
     let key = RecordKey(kind: "kubernetes", name: "state")
     let first = try ClusterHost(1)
-    first.pass(.kubernetes(try shop()))
+    first.send(.directory(.kubernetes(try shop())))
     let head = try JSONForm.decode(ClusterState.self, from: Data(first.disk.records[key]!.utf8))
     #expect(head.pods.isEmpty && head.policies == [NetworkPolicy(closing: .ingress, in: "x")])
     var disk = first.disk
@@ -195,8 +198,9 @@ import Testing
     }
     let upgraded = try ClusterHost(1, disk: disk)
     #expect(names(upgraded) == ["x/old"] && upgraded.parts.policies.count == 0)
-    upgraded.pass(
-      .kubernetes(try JSONForm.decode(ClusterState.self, from: Data(disk.records[key]!.utf8))))
+    upgraded.send(
+      .directory(
+        .kubernetes(try JSONForm.decode(ClusterState.self, from: Data(disk.records[key]!.utf8)))))
     #expect(names(try ClusterHost(1, disk: upgraded.disk)) == ["x/old"])
   }
 
@@ -205,9 +209,9 @@ import Testing
     var (state, change) = (try shop(), ClusterChange())
     state.revision = 7
     change.namespaces = ["y": [:]]
-    host.pass(.kubernetes(state), .kubernetesChanged(change, length: 100))
+    host.send(.directory(.kubernetes(state)), .directory(.kubernetesChanged(change, length: 100)))
     #expect(host.parts.directory.kubernetesRevision == 8)
-    host.pass(.kubernetesChanged(change, length: ClusterState.lengthMax))
+    host.send(.directory(.kubernetesChanged(change, length: ClusterState.lengthMax)))
     #expect(host.parts.directory.kubernetesRevision == nil)
     change.services = ["x/s2": service(1, [])]
     #expect(throws: RequestError.self) { try change.check() }
@@ -218,17 +222,17 @@ import Testing
     var state = try shop()
     for revision in [nil, 5 as UInt64] {
       state.revision = revision
-      host.pass(.kubernetes(state))
+      host.send(.directory(.kubernetes(state)))
       host.wait(61)
       #expect(host.parts.directory.problems.count == (revision == nil ? 0 : 1))
     }
-    host.pass(.kubernetesChanged(ClusterChange(), length: 1))
+    host.send(.directory(.kubernetesChanged(ClusterChange(), length: 1)))
     #expect(host.parts.directory.problems.isEmpty)
   }
 
   @Test func podsAndServicesAreKnownByTheirNames() throws {
     let host = try ClusterHost(1)
-    host.pass(.kubernetes(try shop()))
+    host.send(.directory(.kubernetes(try shop())))
     host.arrive(2, labels: [:], pod: "x/db")
     #expect(host.parts.directory.pod(at: PortIndex(2)) == "x/db")
     for name in ["x/s1", "svc/x/s1", "10.96.0.1"] {

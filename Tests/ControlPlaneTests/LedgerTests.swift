@@ -7,6 +7,7 @@ import Store
 import Testing
 
 @testable import ControlPlane
+@testable import MeshControl
 
 @Suite struct LedgerTests {
   private let change = StoreChange.released(IPv4Address(bits: 1))

@@ -9,7 +9,10 @@ import Store
 import TestSupport
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
 
 /// The names of one host's containers.
 @Suite struct NamesTests {
@@ -21,12 +24,12 @@ import Testing
   private func dispatcher(
     targets: [String] = [], saved: [StoredName] = []
   ) throws -> Dispatcher {
-    var mesh = ControlPlane.MeshOptions(nickname: "h")
+    var mesh = MeshOptions(nickname: "h")
     mesh.name = PeerName(bits: 0x0200_0000_000A)
     mesh.targets = targets
-    var options = ControlPlane.Options.plain
+    var options = ControlPlaneOptions.plain
     options.mesh = mesh
-    options.names = ControlPlane.NameOptions()
+    options.names = NameOptions()
     var state = StoredState()
     state.names = saved
     return try Dispatcher(
@@ -48,7 +51,7 @@ import Testing
   }
 
   /// What is to be written down since the last call.
-  private func notes(_ dispatcher: inout Dispatcher) -> [StoreChange] {
+  private func notes(_ dispatcher: Dispatcher) -> [StoreChange] {
     dispatcher.takeEffects().flatMap { effect in
       if case .save(let changes, isAwaited: false) = effect { changes } else { [StoreChange]() }
     }
@@ -59,14 +62,14 @@ import Testing
   }
 
   @Test func containerHasTheNameOfItsNamespaceAsLongAsItIsThere() throws {
-    var dispatcher = try dispatcher()
+    let dispatcher = try dispatcher()
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     try dispatcher.giveNames(nil, to: try report("10.32.0.1/12"))
     #expect(lookUp("c1", dispatcher) == ["10.32.0.1"])
     #expect(lookUp("C1.weave.local", dispatcher) == ["10.32.0.1"])
     #expect(lookUp("10.32.0.1", dispatcher) == ["c1.weave.local."])
     let stored = name("c1.weave.local.", "/run/netns/c1", "10.32.0.1")
-    #expect(notes(&dispatcher) == [.named(stored)])
+    #expect(notes(dispatcher) == [.named(stored)])
     dispatcher.pass(.attached(try report("10.32.0.1/12", "10.40.0.1/24")))
     var second = try report("10.32.0.1/12", "10.40.0.1/24")
     second.granted = [read("10.40.0.1/24")]
@@ -76,11 +79,11 @@ import Testing
     #expect(lookUp("c1", dispatcher) == ["10.40.0.1"])
     dispatcher.pass(.detached(try report("10.40.0.1/24"), isWanted: false))
     #expect(lookUp("c1", dispatcher) == [])
-    #expect(notes(&dispatcher).count == 3)
+    #expect(notes(dispatcher).count == 3)
   }
 
   @Test func whoSaysNamesHasThoseAndNoOthers() throws {
-    var dispatcher = try dispatcher()
+    let dispatcher = try dispatcher()
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     try dispatcher.giveNames(["db", "a.b.weave.local"], to: try report("10.32.0.1/12"))
     #expect(lookUp("db", dispatcher) == ["10.32.0.1"] && lookUp("c1", dispatcher) == [])
@@ -99,18 +102,18 @@ import Testing
       name("c9.weave.local.", "/run/netns/c9", "10.32.0.9")
     )
     let machine = name("printer.weave.local.", "weave:extern", "192.0.2.7")
-    var dispatcher = try dispatcher(saved: [here, gone, machine])
+    let dispatcher = try dispatcher(saved: [here, gone, machine])
     #expect(lookUp("c9", dispatcher) == ["10.32.0.9"], "nobody has been looked for yet")
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     dispatcher.pass(.configured(.plain))
     #expect(lookUp("c9", dispatcher) == [])
     #expect(lookUp("db", dispatcher) == ["10.32.0.1"])
     #expect(lookUp("printer", dispatcher) == ["192.0.2.7"])
-    #expect(notes(&dispatcher) == [.unnamed(gone)])
+    #expect(notes(dispatcher) == [.unnamed(gone)])
   }
 
   @Test func requestsNameContainersByTheirNamespaceToo() throws {
-    var dispatcher = try dispatcher()
+    let dispatcher = try dispatcher()
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     let added = try dispatcher.addNames(NameRequest(hostname: "web", container: "c1"))
     #expect(added.map(\.container) == ["/run/netns/c1"])
@@ -128,7 +131,7 @@ import Testing
   @Test func peersTellOfTheirContainersUntilTheyAreForgotten() throws {
     var other = NameRegistry(name: peer, random: SeededGenerator(seed: 1))
     try other.add("c7.weave.local", read("10.32.0.7"), for: "c7")
-    var dispatcher = try dispatcher(targets: ["host-b"])
+    let dispatcher = try dispatcher(targets: ["host-b"])
     #expect(dispatcher.namesReport(withRemoved: false)?.isComplete == false)
     dispatcher.pass(.peersFound([peer]))
     let now = Int64(dispatcher.surroundings.wallClock())
@@ -149,13 +152,13 @@ import Testing
   @Test func wrongClockIsReportedWhileItIsHeardAndChangesNoDigest() throws {
     var other = NameRegistry(name: peer, random: SeededGenerator(seed: 1))
     try other.add("c7.weave.local", read("10.32.0.7"), for: "c7")
-    var dispatcher = try dispatcher(targets: ["host-b"])
+    let dispatcher = try dispatcher(targets: ["host-b"])
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     let channel = GossipChannel("nameserver")
     func digest() -> GossipDigest? {
       var outbox = Outbox()
       dispatcher.names?.hear(.digestWanted(channel), at: MeshInstant(nanoseconds: 0), &outbox)
-      guard case .digest(_, let digest)? = outbox.next() else { return nil }
+      guard case .peers(.digest(_, let digest))? = outbox.next() else { return nil }
       return digest
     }
     let before = try #require(digest())
@@ -172,14 +175,28 @@ import Testing
   }
 
   @Test func balancingIsWrittenDownAndHolds() throws {
-    var dispatcher = try dispatcher()
+    let dispatcher = try dispatcher()
     let address: IPv4Address = read("10.32.0.1")
     try dispatcher.balance(
       BalanceRequest(hostname: "web", balancing: .weighted, weights: [address: 3]))
-    let changes = notes(&dispatcher)
+    let changes = notes(dispatcher)
     #expect(changes.count == 2)
     var state = StoredState()
     for case .rule(let rule) in changes { state.rules.append(rule) }
     #expect(state.rules.map(\.value) == [2, 3])
+  }
+}
+
+extension Dispatcher {
+  fileprivate func removeNames(_ request: NameRequest) throws -> Int {
+    try run { try requireNames().remove(request, &$0) }
+  }
+
+  fileprivate func balance(_ request: BalanceRequest) throws {
+    try run { try requireNames().balance(request, &$0) }
+  }
+
+  fileprivate func namesReport(withRemoved: Bool) -> NamesReport? {
+    names?.report(withRemoved: withRemoved, origin: reference(to:))
   }
 }

@@ -4,16 +4,19 @@ import ControlPlaneTestSupport
 import Reports
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
 
 @Suite struct OverlayMTUTests {
   private struct Engine: IdleEngine {}
 
   @Test(arguments: [(-10, 0), (0, 0), (1450, 1450)])
   func statusIsGivenWhateverIsLeft(mtu: Int, reported: UInt32) throws {
-    var options = ControlPlane.Options.plain
+    var options = ControlPlaneOptions.plain
     options.overlayMTU = mtu
-    var dispatcher = try Dispatcher(options, Surroundings(engine: Engine()))
+    let dispatcher = try Dispatcher(options, Surroundings(engine: Engine()))
     _ = try dispatcher.underlay.find()
     #expect(dispatcher.statusReport(startedAt: PlayedClock().now).overlayMTU == reported)
   }

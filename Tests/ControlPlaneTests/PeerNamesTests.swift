@@ -5,7 +5,9 @@ import Inet
 import Mesh
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import MeshControl
 
 /// Peers that are named by DNS, and have another address one day.
 @Suite struct PeerNamesTests {
@@ -90,20 +92,23 @@ import Testing
   @Test func meshFollowsANameToItsNewAddress() throws {
     let clock = PlayedClock()
     let transport = RecordingTransport()
-    var dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine(), clock: clock))
+    let dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine(), clock: clock))
     try dispatcher.startMesh(with: transport)
-    try dispatcher.connect(["host-b"], isReplacing: false)
+    dispatcher.run {
+      dispatcher.peers?.connect(
+        ["host-b"], isReplacing: false, at: dispatcher.surroundings.clock(), &$0)
+    }
     #expect(dispatcher.lookUps() == ["host-b"])
-    dispatcher.pass(.nameAnswered("host-b", [address(1).address]))
+    dispatcher.send(.peers(.nameAnswered("host-b", [address(1).address])))
     let first = try #require(transport.dials.first)
     #expect(first.remote == address(1))
-    dispatcher.pass(.mesh(.dialFailed(first.link, reason: "nobody is there")))
+    dispatcher.send(.peers(.mesh(.dialFailed(first.link, reason: "nobody is there"))))
     // Nobody names the peer again: the next dial, some seconds later, finds out.
     for _ in 0..<100 where transport.dials.count == 1 {
       clock.advance(by: .seconds(1))
       dispatcher.pass(.due)
       for name in dispatcher.lookUps() {
-        dispatcher.pass(.nameAnswered(name, [address(2).address]))
+        dispatcher.send(.peers(.nameAnswered(name, [address(2).address])))
       }
     }
     #expect(transport.dials.map(\.remote) == [address(1), address(2)])
@@ -113,12 +118,15 @@ import Testing
   @Test func dialDoesNotWaitForeverForTheResolver() throws {
     let clock = PlayedClock()
     let transport = RecordingTransport()
-    var dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine(), clock: clock))
+    let dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine(), clock: clock))
     try dispatcher.startMesh(with: transport)
-    try dispatcher.connect(["host-b"], isReplacing: false)
-    dispatcher.pass(.nameAnswered("host-b", [address(1).address]))
+    dispatcher.run {
+      dispatcher.peers?.connect(
+        ["host-b"], isReplacing: false, at: dispatcher.surroundings.clock(), &$0)
+    }
+    dispatcher.send(.peers(.nameAnswered("host-b", [address(1).address])))
     let first = try #require(transport.dials.first)
-    dispatcher.pass(.mesh(.dialFailed(first.link, reason: "nobody is there")))
+    dispatcher.send(.peers(.mesh(.dialFailed(first.link, reason: "nobody is there"))))
     _ = dispatcher.lookUps()
     for _ in 0..<100 where transport.dials.count == 1 {
       clock.advance(by: .seconds(1))

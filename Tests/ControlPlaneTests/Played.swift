@@ -10,7 +10,9 @@ import Routing
 import Synchronization
 import TestSupport
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// A clock that goes as tests like.
 final class PlayedClock: Sendable {
@@ -25,10 +27,10 @@ final class PlayedClock: Sendable {
   }
 }
 
-extension ControlPlane.Options {
+extension ControlPlaneOptions {
   /// A host with neither underlay nor mesh.
-  static var plain: ControlPlane.Options {
-    ControlPlane.Options(
+  static var plain: ControlPlaneOptions {
+    ControlPlaneOptions(
       hostName: "h", underlay: nil, vxlanPort: 4789, overlayMTU: nil, endpoints: [],
       keepsAttachments: false)
   }
@@ -55,8 +57,8 @@ extension Surroundings {
 
 extension Dispatcher {
   /// All parts, on a host without a kernel.
-  init(
-    _ options: ControlPlane.Options, saved: ControlPlane.Saved = ControlPlane.Saved(),
+  convenience init(
+    _ options: ControlPlaneOptions, saved: ControlPlane.Saved = ControlPlane.Saved(),
     _ surroundings: Surroundings
   ) throws {
     self.init(

@@ -9,6 +9,7 @@ import Routing
 import Synchronization
 
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// Opens the underlay's port, or refuses to.
 final class PortEngine: IdleEngine {

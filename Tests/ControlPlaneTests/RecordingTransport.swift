@@ -7,7 +7,10 @@ import TestSupport
 import Transport
 import Store
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
 
 /// A network that nothing comes through; it notes who was dialled.
 final class RecordingTransport: MeshTransport {
@@ -27,11 +30,11 @@ final class RecordingTransport: MeshTransport {
 
 extension Dispatcher {
   /// Begins a mesh that was not configured.
-  mutating func startMesh(
+  func startMesh(
     with transport: RecordingTransport, targets: [String] = []
   ) throws(ControlPlaneError) {
     let name = PeerName(bits: 0x0200_0000_000A)
-    var mesh = ControlPlane.MeshOptions(nickname: "h")
+    var mesh = MeshOptions(nickname: "h")
     mesh.name = name
     mesh.targets = targets
     try openMesh(mesh, name: name, random: SeededGenerator(seed: 1)) { _ in transport }
@@ -39,7 +42,7 @@ extension Dispatcher {
   }
 
   /// The names that are to be looked up since the last call.
-  mutating func lookUps() -> [String] {
+  func lookUps() -> [String] {
     takeEffects().flatMap { effect in
       if case .lookUp(let names) = effect { names } else { [String]() }
     }

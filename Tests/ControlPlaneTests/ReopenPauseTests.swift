@@ -3,6 +3,7 @@
 import Testing
 
 @testable import ControlPlane
+@testable import HostControl
 
 @Suite struct ReopenPauseTests {
   /// The seconds of each pause, if each try fails the moment it is made.

@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import ControlPlane
+@testable import MeshControl
 
 @Suite struct RestartingNeighboursTests {
   private static let peer = PeerName(bits: 0x0200_0000_000B)

@@ -9,11 +9,12 @@ import Synchronization
 import Testing
 
 @testable import ControlPlane
+@testable import ControlTypes
 
 @Suite struct StopTests {
   @Test func whatCannotBeTakenDownIsLogged() async throws {
     let log = Log()
-    var options = ControlPlane.Options.plain
+    var options = ControlPlaneOptions.plain
     options.underlay = "absent0"
     let control = try ControlPlane(
       options: options, host: EmptyHost(), engine: StubbornEngine(), model: try smallModel(),

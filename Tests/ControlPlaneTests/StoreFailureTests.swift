@@ -7,20 +7,23 @@ import Routing
 import TestSupport
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
 
 @Suite struct StoreFailureTests {
   /// Else they would take the containers of other subnets for machines outside, and hear them.
   @Test func isolatedContainersKeepTheRangeWhenTheStoreFails() {
     let range: IPv4Prefix = read("10.32.0.0/12")
-    var options = ControlPlane.Options.plain
-    options.allocation = ControlPlane.AllocationOptions(
+    var options = ControlPlaneOptions.plain
+    options.allocation = AllocationOptions(
       settings: .init(range: range, start: .consensus(peerCount: 1)))
     options.allocation?.obstacle = "the store cannot be written"
-    var (isolation, outbox) = (Isolation(options), Outbox())
-    isolation.hear(.isolationDue, at: MeshInstant(nanoseconds: 0), &outbox)
+    var outbox = Outbox()
+    Isolation(options).updateRules(&outbox)
     var subnets: [IPv4Prefix] = []
-    if case .isolation(let rules)? = outbox.next() { subnets = rules.subnets }
+    if case .event(.isolation(let rules))? = outbox.next() { subnets = rules.subnets }
     #expect(subnets == [range])
   }
 }

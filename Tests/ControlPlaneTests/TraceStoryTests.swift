@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// Records told with names.
 struct TraceStoryTests {

@@ -4,6 +4,7 @@ import Inet
 import TestSupport
 import Testing
 
+@testable import ClusterControl
 @testable import ControlPlane
 
 /// Frames in a few words, whatever their bytes are.

@@ -3,6 +3,8 @@
 import Testing
 
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
 
 @Suite struct UnderlayChoiceTests {
   private func obstacle(

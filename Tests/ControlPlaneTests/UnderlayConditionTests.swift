@@ -6,6 +6,7 @@ import Inet
 import Testing
 
 @testable import ControlPlane
+@testable import HostControl
 
 @Suite struct UnderlayConditionTests {
   private let inUse = UnderlayCondition(

@@ -10,7 +10,10 @@ import Routing
 import TestSupport
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
 
 /// What the underlay does with a real interface, and a data plane that opens ports or refuses.
 @Suite(.enabled(if: geteuid() == 0, "making network namespaces needs root"))
@@ -123,8 +126,8 @@ struct UnderlayUseTests {
   }
 
   /// Another host with VXLAN.
-  private var endpoint: ControlPlane.Options.Endpoint {
-    ControlPlane.Options.Endpoint(
+  private var endpoint: ControlPlaneOptions.Endpoint {
+    ControlPlaneOptions.Endpoint(
       address: UnderlayAddress(bits: 0xC000_0202), network: VirtualNetwork(bits: 1), port: 4789)
   }
 
@@ -367,13 +370,13 @@ private struct Host {
   /// What a configuration says.
   func options(
     underlay: String?, mode: UnderlayMode = .automatic, mesh: UInt16? = nil,
-    _ change: (inout ControlPlane.Options) -> Void = { _ in }
-  ) -> ControlPlane.Options {
-    var options = ControlPlane.Options(
+    _ change: (inout ControlPlaneOptions) -> Void = { _ in }
+  ) -> ControlPlaneOptions {
+    var options = ControlPlaneOptions(
       hostName: "h", underlay: underlay, underlayMode: mode, vxlanPort: 4789, overlayMTU: nil,
       endpoints: [], keepsAttachments: false)
     options.mesh = mesh.map { port in
-      var mesh = ControlPlane.MeshOptions(nickname: "h")
+      var mesh = MeshOptions(nickname: "h")
       mesh.port = port
       return mesh
     }
@@ -384,7 +387,7 @@ private struct Host {
   /// The underlay of a lab plane whose host this is.
   func underlay(
     _ engine: PortEngine, _ name: String?, mode: UnderlayMode = .automatic, mesh: UInt16? = nil,
-    _ change: (inout ControlPlane.Options) -> Void = { _ in }
+    _ change: (inout ControlPlaneOptions) -> Void = { _ in }
   ) throws -> UnderlayLab {
     let make: @Sendable () throws(HostNetworkError) -> KernelHost = {
       () throws(HostNetworkError) in try KernelHost()
@@ -398,12 +401,12 @@ private struct Host {
 
 /// The underlay by itself, with all that it has to say.
 private struct UnderlayLab {
-  private(set) var underlay: Underlay
+  let underlay: Underlay
   private let surroundings: Surroundings
   /// Whether it said that hosts may be reached that were not.
   private(set) var isReachable = false
 
-  init(_ options: ControlPlane.Options, _ surroundings: Surroundings) {
+  init(_ options: ControlPlaneOptions, _ surroundings: Surroundings) {
     underlay = Underlay(options, surroundings)
     self.surroundings = surroundings
   }
@@ -420,7 +423,7 @@ private struct UnderlayLab {
   /// A second passes.
   mutating func follow() { pass(.second) }
 
-  mutating func reload(_ options: ControlPlane.Options) { pass(.configured(options)) }
+  mutating func reload(_ options: ControlPlaneOptions) { pass(.configured(options)) }
 
   private mutating func pass(_ event: Event) {
     var outbox = Outbox()
@@ -430,8 +433,9 @@ private struct UnderlayLab {
 
   private mutating func pass(_ outbox: inout Outbox) {
     repeat {
-      while let event = outbox.next() {
-        if case .reachable = event { isReachable = true }
+      while let message = outbox.next() {
+        if case .peers(.reachable) = message { isReachable = true }
+        guard case .event(let event) = message else { continue }
         underlay.hear(event, at: surroundings.clock(), &outbox)
       }
     } while outbox.published()

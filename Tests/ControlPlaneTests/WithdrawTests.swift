@@ -7,6 +7,7 @@ import Synchronization
 import Reports
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
 
 /// A container's port that goes, while the container still sends.
@@ -32,14 +33,14 @@ import Testing
     let engine = BusyEngine()
     let station = MACAddress(bits: 0x0200_0000_0001)
     let port = PortIndex(2)
-    var dispatcher = try Dispatcher(.plain, Surroundings(engine: engine))
+    let dispatcher = try Dispatcher(.plain, Surroundings(engine: engine))
     dispatcher.pass(.portOpened(port, receivesFloods: true))
     engine.see(station, behind: port)
     dispatcher.pass(.workersReported)
     #expect(dispatcher.macReports().map(\.mac) == [station])
     var outbox = Outbox()
-    outbox.tell(.portLeft(port))
-    outbox.tellOncePublished(.portClosing(port))
+    outbox.send(.tables(.portLeft(port)))
+    outbox.sendOncePublished(.event(.portClosing(port)))
     engine.see(station, behind: port)
     dispatcher.pass(&outbox)
     // Another container gets the port.

@@ -9,7 +9,9 @@ import Routing
 import TestSupport
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
 @testable import FastPath
 
 extension LoadedPrograms {
@@ -28,7 +30,7 @@ extension LoadedPrograms {
         var routes = Site.endpoints
         routes[0].path?.destinationMAC = hopMAC(9)
         routes[1].path = nil
-        bench.tell(.endpoints(routes))
+        bench.send(.tables(.endpoints(routes)))
         let fate = try bench.fate(of: Site.datagram(from: 0, to: 5), at: port(4))
         guard case .carried(let frame, .underlay) = fate else { throw Surprise(fate: fate) }
         #expect(Array(frame[..<6]) == octets(hopMAC(9).bits, 6))

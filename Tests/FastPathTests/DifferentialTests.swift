@@ -10,7 +10,9 @@ import Testing
 import Watching
 import Wire
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
 @testable import FastPath
 
 extension LoadedPrograms {
@@ -170,7 +172,7 @@ extension LoadedPrograms {
         for host in [1, 5] {
           paths.gateways[Site.stations[host].mac] = [Site.stations[host].address]
         }
-        bench.tell(.returnPaths(paths))
+        bench.send(.tables(.returnPaths(paths)))
         // The second host takes the flow over from the first.
         for host in [1, 5] {
           var builder = Site.builder(from: host, to: 0)
@@ -278,7 +280,9 @@ private struct Comparison {
   mutating func follow(
     _ isolation: IsolationRules, _ filters: [PortIndex: PortFilter], _ frontends: [Frontend]
   ) {
-    bench.tell(.isolation(isolation), .filters(filters), .frontends(frontends), .second)
+    bench.send(
+      .event(.isolation(isolation)), .event(.filters(filters)), .tables(.frontends(frontends)),
+      .event(.second))
     (isolated, filtered) = (Set(isolation.ports.keys), Set(filters.keys))
   }
 

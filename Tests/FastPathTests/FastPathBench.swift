@@ -14,7 +14,10 @@ import Synchronization
 import Testing
 import Wire
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
 @testable import FastPath
 
 /// Tests with the tc programs in the kernel; they need root, and fail without it.
@@ -60,9 +63,10 @@ final class FastPathBench {
       let bench = try make(prefix)
       try bench.plug(.underlay, frameLengthMax: isOverIPv6 ? 1584 : 1564)
       for (port, length) in Site.ports { try bench.plug(port, frameLengthMax: length) }
-      bench.tell(
-        .configured(Site.options), .endpoints(Site.endpoints(isOverIPv6: isOverIPv6)),
-        .picture(Site.mesh(isOverIPv6: isOverIPv6)))
+      bench.send(
+        .event(.configured(Site.options)),
+        .tables(.endpoints(Site.endpoints(isOverIPv6: isOverIPv6))),
+        .tables(.picture(Site.mesh(isOverIPv6: isOverIPv6))))
       for station in Site.stations { bench.learn(station.mac, at: station.place) }
       bench.tell(.second)
       try test(bench)
@@ -133,12 +137,18 @@ final class FastPathBench {
       frameLengthMax: link.mtu + 14, overlayAddresses: port == .underlay ? Site.addresses : [])
   }
 
-  /// The tables hear events, and publish.
-  func tell(_ events: Event...) {
+  /// Delivers messages to the tables, and publishes.
+  func send(_ messages: Message...) {
     var outbox = Outbox()
-    for event in events { tables.hear(event, at: MeshInstant(nanoseconds: 0), &outbox) }
+    let now = MeshInstant(nanoseconds: 0)
+    for message in messages {
+      if case .event(let event) = message { tables.hear(event, at: now, &outbox) }
+      if case .tables(let request) = message { tables.handle(request, at: now, &outbox) }
+    }
     tables.publish()
   }
+
+  func tell(_ event: Event) { send(.event(event)) }
 
   /// The tables hear of a station as they do from a worker.
   func learn(_ mac: MACAddress, at place: Site.Place) {

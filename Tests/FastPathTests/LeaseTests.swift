@@ -7,7 +7,9 @@ import Forwarding
 import Inet
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
 @testable import FastPath
 
 extension LoadedPrograms {

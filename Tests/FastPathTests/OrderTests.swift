@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import ControlPlane
+@testable import ControlTypes
 @testable import FastPath
 
 extension LoadedPrograms {

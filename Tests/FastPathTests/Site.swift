@@ -6,7 +6,9 @@ import Inet
 import Routing
 import TestSupport
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// The host of these tests: four containers, two VXLAN endpoints and three peers of the mesh.
 enum Site {
@@ -48,8 +50,8 @@ enum Site {
     isOverIPv6 ? UnderlayAddress(standingFor: address) : UnderlayAddress(address)
   }
 
-  static var options: ControlPlane.Options {
-    ControlPlane.Options(
+  static var options: ControlPlaneOptions {
+    ControlPlaneOptions(
       hostName: "h", underlay: nil, vxlanPort: 4789, overlayMTU: nil, endpoints: [],
       keepsAttachments: false)
   }

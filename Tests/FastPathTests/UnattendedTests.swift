@@ -9,7 +9,11 @@ import Routing
 import TestSupport
 import Testing
 
+@testable import ClusterControl
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
 @testable import FastPath
 
 extension LoadedPrograms {
@@ -96,7 +100,7 @@ extension LoadedPrograms {
       try FastPathBench.run { bench throws in
         var mesh = Site.mesh
         mesh.peers[0].outlivesDaemon = true
-        bench.tell(.picture(mesh))
+        bench.send(.tables(.picture(mesh)))
         func heartbeat(_ signal: RestartSignal) -> [UInt8] {
           [UInt8](repeating: 0, count: 14) + Self.bytes(signal.rawValue, 8) + [0, 64]
             + [UInt8](repeating: 0, count: 40)

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
 import DNS
 import Foundation
 import Inet

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
 import DNS
 import Inet
 @testable import Mesh

@@ -32,7 +32,8 @@ enum LayerRules {
       (
         4, .control,
         [
-          "ControlPlane", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
+          "ControlPlane", "ControlTypes", "ControlEvents", "HostControl", "MeshControl",
+          "ClusterControl", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
           "PolicyRules", "Flows", "APICore", "ReportText",
         ]
       ),

@@ -3,7 +3,17 @@
 import Testing
 
 @Suite struct PartRuleTests {
-  private let controlPlane = Repository.swift.filter { $0.module == "ControlPlane" }
+  private static let modules = ["HostControl", "MeshControl", "ClusterControl"]
+  private let controlPlane = Repository.swift.filter {
+    (modules + ["ControlPlane"]).contains($0.module ?? "")
+  }
+
+  @Test func modulesOfPartsDoNotImportEachOther() {
+    for file in controlPlane where file.module != "ControlPlane" {
+      let others = LayerRules.imports(of: file).map(\.1).filter(Self.modules.contains)
+      #expect(others.isEmpty, "\(file.path): move what both need to ControlEvents")
+    }
+  }
 
   @Test func partsKeepTheirStateAndDoNotKnowEachOther() {
     let parts = controlPlane.flatMap(PartRules.parts)
@@ -13,7 +23,7 @@ import Testing
 
   @Test func openStateAndOtherPartsAreFound() {
     let text = """
-      struct Names: Part {
+      final class Names: Part {
         private let a: Int
         private(set) var b = 0
         var c: [Int] = []

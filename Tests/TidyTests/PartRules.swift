@@ -2,7 +2,7 @@
 
 import Foundation
 
-/// Parts of the control plane are values with private state that do not know each other.
+/// Parts of the control plane are objects with private state that do not know each other.
 enum PartRules {
   /// A type, and what is stored in it.
   struct Holder: Equatable {
@@ -20,8 +20,8 @@ enum PartRules {
   /// The parts that a file declares.
   static func parts(in file: RepositoryFile) -> [String] {
     file.lines.compactMap { line in
-      guard let colon = line.range(of: ": Part"), line.hasPrefix("struct ") else { return nil }
-      return String(line[..<colon.lowerBound].dropFirst("struct ".count))
+      guard let colon = line.range(of: ": Part"), line.contains("class ") else { return nil }
+      return line[..<colon.lowerBound].split(separator: " ").last.map(String.init)
     }
   }
 
@@ -80,7 +80,7 @@ enum PartRules {
       + others.map {
         Finding(
           path: file.path, line: $0.0,
-          advice: "\($0.1) is another part; hear and tell events instead")
+          advice: "\($0.1) is another part; send a request or an event instead")
       }
   }
 }

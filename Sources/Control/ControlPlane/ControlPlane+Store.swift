@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ClusterControl
+internal import ControlEvents
 internal import Dispatch
 internal import Logging
-internal import Store
+internal import MeshControl
+package import Store
 
 /// The store, and what the control plane has found of it.
 struct Keeping {
@@ -12,7 +15,7 @@ struct Keeping {
   var waiters: Set<UInt64> = []
   /// What was logged last.
   fileprivate var failure: StoreError?
-  /// What `Event.policiesUnsaved` said last.
+  /// What `RestrictionsRequest.policiesUnsaved` said last.
   fileprivate var lacksPolicies: Bool = false
   /// Whether something was to be kept without a writer.
   fileprivate var hasDropped: Bool = false
@@ -72,6 +75,18 @@ extension ControlPlane {
     throw .notSaved(error.description)
   }
 
+  /// Like `keep`, for a single call into a part.
+  func commit<Value: Sendable>(
+    _ body: (inout Outbox) throws(ControlPlaneError) -> Value
+  ) async throws(ControlPlaneError) -> Value {
+    try await keep { () throws(ControlPlaneError) in try dispatcher.run(body) }
+  }
+
+  /// Makes a change durable for somebody who keeps records beside the control plane.
+  package func keep(record: StoreChange) async throws(ControlPlaneError) {
+    try await commit { $0.save([record]) }
+  }
+
   /// Does all that is to be done, except for writing what nobody waits for, which it returns.
   private func takeChanges() -> [StoreChange] {
     var changes: [StoreChange] = []
@@ -91,17 +106,21 @@ extension ControlPlane {
         // On this thread, if nothing else is on the queue: somebody waits, and waking another one
         // takes a fifth of the time that the disk takes.
         if isAwaited, let self {
-          self.executor.queue.sync { self.assumeIsolated { $0.pass(.saved(problem: nil)) } }
+          self.executor.queue.sync { self.assumeIsolated { $0.saveFinished(problem: nil) } }
         }
       // It may be told before `save` returns, and so on the actor's queue.
       case .failure(let error):
         if case .invalid = error { logger.error("not saved", metadata: ["problem": "\(error)"]) }
         self?.enqueue {
-          if isAwaited { $0.pass(.saved(problem: error.description)) }
+          if isAwaited { $0.saveFinished(problem: error.description) }
           $0.lookAtStore()
         }
       }
     }
+  }
+
+  private func saveFinished(problem: String?) {
+    notify { $0.addresses?.saveFinished(problem: problem, at: surroundings.clock(), &$1) }
   }
 
   /// There is no writer for these changes; without a mesh nothing is promised to last.
@@ -142,6 +161,6 @@ extension ControlPlane {
   private func note(lacksPolicies: Bool) {
     guard lacksPolicies != keeping.lacksPolicies else { return }
     keeping.lacksPolicies = lacksPolicies
-    pass(.policiesUnsaved(lacksPolicies))
+    send(.restrictions(.policiesUnsaved(lacksPolicies)))
   }
 }

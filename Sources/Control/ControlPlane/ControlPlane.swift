@@ -1,32 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Reports
+internal import ClusterControl
+internal import ControlEvents
+@_exported import ControlTypes
 internal import Dispatch
 internal import Forwarding
+internal import HostControl
 package import HostNetwork
 package import Inet
 package import Logging
 package import Mesh
+internal import MeshControl
 internal import NameServer
+internal import Reports
 package import Routing
 package import Store
 package import Transport
 
 // Decides where frames go, and is the one place that does.
 //
-// `ControlPlane` is an actor on an executor of its own: requests from the API, hints from the
-// workers, the kernel's news and the mesh's messages arrive there one after the other. Each becomes
-// an `Event`, which the parts of the control plane hear in one fixed order (`Dispatcher`). Each
-// part is a value with private state in a folder of its own: `Underlay/`, `Containers/`, `Peers/`,
-// `Isolation/`, `Addresses/`, `Names/`, `Cluster/`, `Firewall/`, and `Tables/`, which alone writes
-// the model. The host's network is asked through `Host`, the data plane through `ForwardingEngine`;
-// who makes the control plane hands both in. What the API says about all of it is in the module
-// `Reports`.
+// `ControlPlane` is an actor with its own executor. It serialises API requests, hints from workers,
+// netlink notifications and mesh messages, and passes them through `Dispatcher` to the parts in
+// `HostControl`, `MeshControl` and `ClusterControl`. `Requests/` has the methods for the API.
 
 /// The control plane of one host.
 package actor ControlPlane {
+  package typealias Options = ControlPlaneOptions
+  package typealias MeshOptions = ControlTypes.MeshOptions
+  package typealias AllocationOptions = ControlTypes.AllocationOptions
+  package typealias NameOptions = ControlTypes.NameOptions
+
   nonisolated let executor: SerialQueueExecutor
-  var dispatcher: Dispatcher
+  let dispatcher: Dispatcher
   let surroundings: Surroundings
   var keeping: Keeping
   private let beginning: Beginning
@@ -66,14 +71,14 @@ package actor ControlPlane {
   var startedAt: MeshInstant { beginning.time }
 
   /// Stations the forwarding tables hold at most.
-  package static let stationCountMax = Tables.stationCountMax
+  package static let stationCountMax: Int = Tables.stationCountMax
 
   /// A control plane that has touched nothing yet; `start()` does.
   ///
   /// It begins with what was `saved`, and keeps in `store` what has to be there after a crash; it
   /// needs one if it gives out addresses. `wallClock` tells the seconds since 1970.
   package init(
-    options: Options, host: any Host, engine: any ForwardingEngine,
+    options: ControlPlaneOptions, host: any Host, engine: any ForwardingEngine,
     model: consuming ForwardingModel, store: StoreWriter? = nil,
     saved: Saved = Saved(), packetFilter: (any PacketFilter)? = nil, logger: Logger,
     random: any RandomNumberGenerator & Sendable, openTransport: @escaping TransportOpening,
@@ -106,7 +111,7 @@ package actor ControlPlane {
       {
         address throws in
         try self.beginning.openTransport(address) { [weak self] input in
-          self?.enqueue { $0.pass(.mesh(input)) }
+          self?.enqueue { $0.send(.peers(.mesh(input))) }
         }
       }
     } catch {
@@ -137,7 +142,7 @@ package actor ControlPlane {
     do throws(NameServerError) {
       dispatcher.names?.begin(
         try NameServer(server, table: table) { [weak self] note in
-          self?.enqueue { $0.pass(.nameServer(note)) }
+          self?.enqueue { $0.notify { $0.names?.serverReported(note, &$1) } }
         }, after: inherited)
     } catch {
       dispatcher.names?.noteFailure(error)
@@ -229,7 +234,7 @@ package actor ControlPlane {
   }
 
   /// Takes over what can be changed while frames pass (`Dispatcher.reload`).
-  package func reload(_ wanted: Options) async {
+  package func reload(_ wanted: ControlPlaneOptions) async {
     guard !isStopping else { return }
     dispatcher.reload(wanted)
     settle()
@@ -276,7 +281,7 @@ package actor ControlPlane {
 
   private func takeIPsecNews() {
     monitors.drainIPsec()
-    pass(.ipsecChanged)
+    send(.underlay(.ipsecChanged))
   }
 
   private func takeHostNews() {
@@ -296,13 +301,23 @@ package actor ControlPlane {
     retryStore()
   }
 
-  /// Has the parts hear an event, unless all is over.
-  func pass(_ event: Event) {
-    switch event {
-    case .mesh, .due, .workersReported: guard !isStopping || isRetired else { return }
+  func pass(_ event: Event) { send(.event(event)) }
+
+  /// Delivers a message unless the daemon is stopping. A retired daemon still serves the mesh.
+  func send(_ message: Message) {
+    switch message {
+    case .peers(.mesh), .event(.due), .event(.workersReported):
+      guard !isStopping || isRetired else { return }
     default: guard !isStopping else { return }
     }
-    dispatcher.pass(event)
+    dispatcher.send(message)
+    settle()
+  }
+
+  /// Calls into a part unless the daemon is stopping.
+  func notify(_ body: (Dispatcher, inout Outbox) -> Void) {
+    guard !isStopping else { return }
+    dispatcher.run { body(dispatcher, &$0) }
     settle()
   }
 
@@ -312,7 +327,7 @@ package actor ControlPlane {
     listening.timer?.set(dispatcher.deadline, now: surroundings.clock())
   }
 
-  func run(_ effect: Dispatcher.Effect) {
+  func run(_ effect: Effect) {
     switch effect {
     case .lookUp(let names): lookUp(names)
     case .hearRouters(let ports): hearRouters(ports)
@@ -324,14 +339,16 @@ package actor ControlPlane {
       }
     case .check(let key, let probe):
       probe.run { [weak self] hasPassed in
-        self?.enqueue { $0.pass(.checked(key, hasPassed: hasPassed)) }
+        self?.enqueue {
+          $0.notify { $0.cluster.checks.checkFinished(key, hasPassed: hasPassed, &$1) }
+        }
       }
     case .answerChecks(let answers):
       guard !isStopping else { return }
       listening.health =
         listening.health ?? HealthServer(hasIPv6: dispatcher.options.ipv6Prefix != nil)
       listening.health?.serve(answers) { [weak self] taken in
-        self?.enqueue { $0.pass(.healthPortsTaken(taken)) }
+        self?.enqueue { $0.dispatcher.cluster.health.setTakenPorts(taken) }
       }
     case .expose(let subnet): Task { await expose(forServicesIn: subnet) }
     case .grant(let number, let result):
@@ -350,7 +367,7 @@ package actor ControlPlane {
     for name in names {
       DispatchQueue.global().async { [weak self] in
         let addresses = PeerTarget(name).map { host.addresses(ofName: $0.host) } ?? []
-        self?.enqueue { $0.pass(.nameAnswered(name, addresses)) }
+        self?.enqueue { $0.send(.peers(.nameAnswered(name, addresses))) }
       }
     }
   }
@@ -363,7 +380,7 @@ package actor ControlPlane {
       listening.watcher = try PathMTUWatcher(ports: ports) { [weak self] complaint in
         let input = MeshInput.datagramTooLong(
           destination: complaint.destination, pathMTU: complaint.pathMTU)
-        self?.enqueue { $0.pass(.mesh(input)) }
+        self?.enqueue { $0.send(.peers(.mesh(input))) }
       }
     } catch {
       surroundings.logger.warning("routers are not heard", metadata: ["problem": "\(error)"])

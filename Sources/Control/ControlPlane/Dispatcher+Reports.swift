@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Reports
+internal import ClusterControl
+internal import ControlEvents
 internal import Forwarding
+internal import HostControl
 internal import HostNetwork
-internal import Inet
-internal import Mesh
+package import Inet
+package import Mesh
+internal import MeshControl
+package import Reports
 internal import Routing
 
 // What people see, put together from what each part says of itself.
@@ -88,6 +92,11 @@ extension Dispatcher {
     guard mode == .segments else { return report }
     tables.noteKernelWays(in: &report, obstacle: surroundings.engine.kernelTable?.obstacle)
     return report
+  }
+
+  /// A peer with its nickname, if that is known.
+  func reference(to peer: PeerName) -> PeerReference {
+    PeerReference(name: peer, nickname: peers?.nickname(of: peer) ?? "")
   }
 
   /// The names of what records of a trace know by number.
@@ -216,5 +225,86 @@ extension FrameAccount {
   /// The account of no worker.
   fileprivate static var none: FrameAccount {
     FrameAccount(values: Array(repeating: 0, count: WorkerCounter.blockCount))
+  }
+}
+
+// What the engine tells, in the words of reports.
+
+extension KernelDropReport {
+  init(_ drops: KernelDrops) {
+    self.init(
+      rxDropped: drops.receiveDropped, rxRingFull: drops.receiveRingFull,
+      fillRingEmpty: drops.fillRingEmpty, rxInvalid: drops.receiveInvalid,
+      txInvalid: drops.transmitInvalid, missed: drops.missed, txDropped: drops.transmitDropped)
+  }
+}
+
+extension BudgetReport {
+  init(_ budget: MemoryBudget) {
+    let (frames, kernel, process) = (budget.frames, budget.kernel, budget.process)
+    self.init(
+      frames: Frames(
+        perWorker: UInt64(frames.perWorker), fillRings: UInt64(frames.onFillRings),
+        batch: UInt64(frames.inBatch), left: UInt64(frames.left)),
+      kernel: Kernel(
+        queues: UInt64(kernel.queueCount), bytes: UInt64(kernel.bytes),
+        bytesPerQueue: UInt64(kernel.bytesPerQueue), bytesPerPort: UInt64(kernel.bytesOfNextPort),
+        limit: UInt64(kernel.limit), portsLeft: UInt64(kernel.portsLeft)),
+      process: Process(
+        chunks: UInt64(process.chunkBytes), rings: UInt64(process.ringBytes),
+        counters: UInt64(process.counterBytes), tables: UInt64(process.tableBytes),
+        handOver: UInt64(process.handOverBytes), snapshots: UInt64(process.snapshotBytes)))
+  }
+}
+
+/// How busy each worker was between the last two looks, a second apart.
+struct WorkerLoads {
+  private struct Load {
+    var busyTicks: UInt64 = 0
+    var ticks: UInt64 = 0
+    var percent = 0.0
+  }
+
+  private var loads: [Load] = []
+
+  /// Looks at all workers.
+  mutating func measure(_ workers: [WorkerStatus]) {
+    if loads.count != workers.count { loads = workers.map { _ in Load() } }
+    for (index, worker) in workers.enumerated() {
+      let busy = worker.counters[WorkerCounter.busyTicks.rawValue]
+      let passed = worker.ticks &- loads[index].ticks
+      if loads[index].ticks != 0, passed > 0 {
+        loads[index].percent = Double(busy &- loads[index].busyTicks) * 100 / Double(passed)
+      }
+      loads[index].busyTicks = busy
+      loads[index].ticks = worker.ticks
+    }
+  }
+
+  /// A worker's busy share of its time; 0 if it was not looked at yet.
+  func percent(of worker: Int) -> Double { worker < loads.count ? loads[worker].percent : 0 }
+}
+
+// Requests for what people see.
+extension ControlPlane {
+  /// Everything there is to know at once.
+  package func statusReport() -> StatusReport {
+    var report = dispatcher.statusReport(startedAt: startedAt)
+    report.problems += ports.problems + keeping.problems
+    return report
+  }
+
+  /// Every attachment, by host interface in order of attaching.
+  package func attachmentReports() -> [AttachmentReport] { dispatcher.attachmentReports() }
+
+  /// Where every known station is.
+  package func macReports() -> [MACReport] { dispatcher.macReports() }
+
+  /// What people see of the mesh; nil if there is none.
+  package func meshReport() -> MeshReport? { dispatcher.meshReport() }
+
+  /// How frames of each peer are encrypted with whom encrypted ones are exchanged.
+  package func securityReports() -> [PeerName: SecurityReport] {
+    dispatcher.peers?.securityReports(at: surroundings.clock()) ?? [:]
   }
 }

@@ -1,91 +1,62 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ClusterControl
+internal import ControlEvents
 internal import Forwarding
+internal import HostControl
 internal import HostNetwork
 internal import IPAM
 internal import Inet
 internal import Logging
 internal import Mesh
+internal import MeshControl
 internal import Routing
 internal import Store
 internal import Transport
 
-/// Has the parts of the control plane hear every event, one after the other in one fixed order, and
-/// publishes once what came of it.
+/// Owns the parts, delivers their messages in order, and publishes one snapshot when none is left.
 ///
-/// What a part tells is the next event for all of them, ahead of everything else. It knows nothing
-/// of queues, threads and real clocks, so that whole hosts can run in a played world.
-struct Dispatcher: ~Copyable {
-  /// What whoever runs this is to do beside it, as it may take long.
-  enum Effect {
-    /// Ask the resolver for these names; the answers are `Event.nameAnswered`.
-    case lookUp([String])
-    /// Hear what routers say of packets from these UDP ports.
-    case hearRouters(Set<UInt16>)
-    /// Make these changes durable, all or none; what comes of it is `Event.saved` if that
-    /// `isAwaited`.
-    case save([StoreChange], isAwaited: Bool)
-    /// Tell who asked for an address, by the request's number.
-    case grant(UInt64, Result<Addresses.Grant, ControlPlaneError>)
-    /// Have the packet filter hold these rules; what comes of it is `Event.enforced`.
-    case enforce(FirewallRules)
-    /// Check a replica; what comes of it is `Event.checked`.
-    case check(String, HealthProbe)
-    /// Answer health checks; what comes of it is `Event.healthPortsTaken`.
-    case answerChecks([UInt16: HealthAnswer])
-    /// Give the host an address in a subnet.
-    case expose(IPv4Prefix)
-  }
-
-  /// What belongs to no part.
-  private struct Own {
-    var options: ControlPlane.Options
-    let surroundings: Surroundings
-    var loads: WorkerLoads = WorkerLoads()
-    var effects: [Effect] = []
-    /// Whether a successor has the host, and only the mesh's sessions are kept alive.
-    var isRetired: Bool = false
-  }
-
-  private var own: Own
-
-  /// What parts work with.
-  var surroundings: Surroundings { own.surroundings }
+/// The dispatcher uses no threads or real clocks, so that tests can simulate whole hosts.
+final class Dispatcher {
+  let surroundings: Surroundings
   /// What the configuration said at the start.
-  var options: ControlPlane.Options { own.options }
+  private(set) var options: ControlPlaneOptions
   /// How busy the workers were in the last second.
-  var loads: WorkerLoads { own.loads }
+  private(set) var loads = WorkerLoads()
+  private var effects: [Effect] = []
+  /// Whether a successor has the host, and only the mesh's sessions are kept alive.
+  private var isRetired: Bool = false
 
   // The parts, in the order in which they hear of things. Tables come last: they publish.
-  var underlay: Underlay
-  var hostPort: HostPort
-  var containers: Containers
-  /// The two that keep containers apart.
-  private var fences: (vlans: VLANs, isolation: Isolation)
-  var vlans: VLANs { fences.vlans }
-  var isolation: Isolation { fences.isolation }
-  var endpoints: Endpoints
+  let underlay: Underlay
+  let hostPort: HostPort
+  let containers: Containers
+  let vlans: VLANs
+  let isolation: Isolation
+  let endpoints: Endpoints
   /// Nil without a mesh in the configuration.
-  var peers: Peers?
+  private(set) var peers: Peers?
   /// Nil if this host gives out no addresses.
-  var addresses: Addresses?
+  private(set) var addresses: Addresses?
   /// Nil if containers have no names.
-  var names: Names?
-  var cluster: ClusterParts
+  private(set) var names: Names?
+  let cluster: ClusterParts
   /// Nil if the packet filter is left alone.
-  var firewall: Firewall?
-  var tables: Tables
+  private(set) var firewall: Firewall?
+  let tables: Tables
 
   /// Parts that have touched nothing yet; `start` does.
   init(
-    _ options: ControlPlane.Options, model: consuming ForwardingModel, saved: ControlPlane.Saved,
+    _ options: ControlPlaneOptions, model: consuming ForwardingModel, saved: ControlPlane.Saved,
     random: any RandomNumberGenerator & Sendable, _ surroundings: Surroundings
   ) {
-    own = Own(options: options, surroundings: surroundings)
+    self.options = options
+    self.surroundings = surroundings
     underlay = Underlay(options, surroundings)
     hostPort = HostPort(options, random: random, surroundings)
     containers = Containers(options, random: random, surroundings)
-    fences = (VLANs(surroundings), Isolation(options))
+    vlans = VLANs(surroundings)
+    isolation = Isolation(options)
     endpoints = Endpoints(surroundings)
     if let allocation = options.allocation, allocation.obstacle == nil, let mesh = options.mesh,
       let name = mesh.name
@@ -103,23 +74,23 @@ struct Dispatcher: ~Copyable {
         defaultSubnet: options.allocation?.settings.defaultSubnet, saved: saved.names,
         random: random, surroundings)
     }
-    cluster = ClusterParts(options, saved: saved, surroundings)
+    cluster = ClusterParts(options, saved: saved.cluster, names: saved.names.names, surroundings)
     if options.hasFirewall {
       firewall = Firewall(saved: saved.firewall, options, surroundings)
     }
     tables = Tables(model, surroundings)
   }
 
-  private mutating func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
-    guard !own.isRetired else {
+  private func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    guard !isRetired else {
       peers?.hear(event, at: now, &outbox)
       return tables.hear(event, at: now, &outbox)
     }
     underlay.hear(event, at: now, &outbox)
     hostPort.hear(event, at: now, &outbox)
     containers.hear(event, at: now, &outbox)
-    fences.vlans.hear(event, at: now, &outbox)
-    fences.isolation.hear(event, at: now, &outbox)
+    vlans.hear(event, at: now, &outbox)
+    isolation.hear(event, at: now, &outbox)
     endpoints.hear(event, at: now, &outbox)
     peers?.hear(event, at: now, &outbox)
     addresses?.hear(event, at: now, &outbox)
@@ -127,6 +98,29 @@ struct Dispatcher: ~Copyable {
     cluster.hear(event, at: now, &outbox)
     firewall?.hear(event, at: now, &outbox)
     tables.hear(event, at: now, &outbox)
+  }
+
+  private func deliver(_ message: Message, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch message {
+    case .event(let event): hear(event, at: now, &outbox)
+    case .effect(let effect): effects.append(effect)
+    case .peers(let request): peers?.handle(request, at: now, &outbox)
+    case .tables(let request): tables.handle(request, at: now, &outbox)
+    case _ where isRetired: break
+    case .underlay(let request): underlay.handle(request, &outbox)
+    case .hostPort(let request): hostPort.handle(request, &outbox)
+    case .containers(let request): containers.handle(request, at: now, &outbox)
+    case .onVLAN(let port, let member): vlans.add(member, at: port, &outbox)
+    case .isolationDue: isolation.updateRules(&outbox)
+    case .names(let request): names?.handle(request, &outbox)
+    case .restrictions(let request): cluster.restrictions.handle(request, &outbox)
+    case .directory(let request): cluster.directory.handle(request, at: now, &outbox)
+    case .clusterViewChanged: cluster.applyView(at: now, &outbox)
+    case .onlyWayOut(let port, let isOnlyWay):
+      cluster.sources.setOnlyWayOut(isOnlyWay, at: port, &outbox)
+    case .localAddresses(let addresses): cluster.balancer.setLocalAddresses(addresses, &outbox)
+    case .firewall(let request): firewall?.handle(request, &outbox)
+    }
   }
 
   /// The channels of gossip that parts own.
@@ -139,48 +133,42 @@ struct Dispatcher: ~Copyable {
 
   /// When the parts want to hear `Event.due`; nil: not by themselves.
   var deadline: MeshInstant? {
-    guard !own.isRetired else { return peers?.deadline }
+    guard !isRetired else { return peers?.deadline }
     return [peers?.deadline, addresses?.deadline, names?.deadline, cluster.directory.deadline]
       .compactMap(\.self).min()
   }
 
-  /// Brings an event, and all that follows from it, to an end.
-  mutating func pass(_ event: Event) {
+  /// Broadcasts an event, and delivers all messages that result from it.
+  func pass(_ event: Event) { send(.event(event)) }
+
+  func send(_ message: Message) { run { $0.send(message) } }
+
+  /// Calls into parts and then delivers the messages that they sent, even if `body` throws.
+  func run<Value, Failure: Error>(
+    _ body: (inout Outbox) throws(Failure) -> Value
+  ) throws(Failure) -> Value {
     var outbox = Outbox()
-    outbox.tell(event)
-    pass(&outbox)
+    defer { pass(&outbox) }
+    return try body(&outbox)
   }
 
   /// Brings what a part had to say to an end.
-  mutating func pass(_ outbox: inout Outbox) {
+  func pass(_ outbox: inout Outbox) {
     let now = surroundings.clock()
     repeat {
-      while let event = outbox.next() {
-        switch event {
-        case .lookUp(let names): own.effects.append(.lookUp(names))
-        case .udpPorts(let ports): own.effects.append(.hearRouters(ports))
-        case .save(let changes): own.effects.append(.save(changes, isAwaited: true))
-        case .note(let changes): own.effects.append(.save(changes, isAwaited: false))
-        case .granted(let number, let result): own.effects.append(.grant(number, result))
-        case .enforce(let rules): own.effects.append(.enforce(rules))
-        case .check(let key, let probe): own.effects.append(.check(key, probe))
-        case .healthAnswers(let answers): own.effects.append(.answerChecks(answers))
-        case .exposureWanted(let subnet): own.effects.append(.expose(subnet))
-        default: hear(event, at: now, &outbox)
-        }
-      }
+      while let message = outbox.next() { deliver(message, at: now, &outbox) }
       tables.publish()
     } while outbox.published()
   }
 
   /// What is to be done since the last call.
-  mutating func takeEffects() -> [Effect] {
-    defer { own.effects = [] }
-    return own.isRetired ? [] : own.effects
+  func takeEffects() -> [Effect] {
+    defer { effects = [] }
+    return isRetired ? [] : effects
   }
 
   /// Notes how busy the workers were since the last call.
-  mutating func measureLoads() { own.loads.measure(surroundings.engine.workers()) }
+  func measureLoads() { loads.measure(surroundings.engine.workers()) }
 
   // MARK: Start and stop
 
@@ -189,7 +177,7 @@ struct Dispatcher: ~Copyable {
   ///
   /// What of the underlay is not there yet, as at boot, is waited for. `targets` are whom the mesh
   /// was to be connected with when weftd stopped. A `predecessor` carries frames meanwhile.
-  mutating func start(
+  func start(
     after targets: StoredTargets, beside predecessor: (any RetiredDaemon)? = nil,
     random: any RandomNumberGenerator & Sendable,
     openTransport: (UnderlaySocketAddress) throws -> any MeshTransport
@@ -210,7 +198,7 @@ struct Dispatcher: ~Copyable {
       try openMesh(mesh, name: name, random: random, openTransport)
     }
     if let table = surroundings.engine.kernelTable, table.inheritance != nil {
-      pass(.stationsInherited(table.inheritedStations))
+      send(.tables(.stationsInherited(table.inheritedStations)))
       table.takeOver()
     }
     // Peers would take a second session of our name for that of another host.
@@ -221,8 +209,8 @@ struct Dispatcher: ~Copyable {
   }
 
   /// Opens the mesh's sockets, and dials nobody yet.
-  mutating func openMesh(
-    _ mesh: ControlPlane.MeshOptions, name: PeerName,
+  func openMesh(
+    _ mesh: MeshOptions, name: PeerName,
     random: any RandomNumberGenerator & Sendable,
     _ openTransport: (UnderlaySocketAddress) throws -> any MeshTransport
   ) throws(ControlPlaneError) {
@@ -243,24 +231,20 @@ struct Dispatcher: ~Copyable {
       metadata: [
         "name": "\(name)", "port": "\(mesh.port)", "encrypted": "\(mesh.password != nil)",
       ])
-    var outbox = Outbox()
-    peers?.inherit(&outbox)
-    pass(&outbox)
+    run { peers?.inherit(&$0) }
   }
 
   /// Dials whom the mesh is to be connected with.
-  mutating func joinMesh(after targets: StoredTargets) {
-    var outbox = Outbox()
-    peers?.begin(after: targets, at: own.surroundings.clock(), &outbox)
-    pass(&outbox)
+  func joinMesh(after targets: StoredTargets) {
+    run { peers?.begin(after: targets, at: surroundings.clock(), &$0) }
   }
 
   /// Takes over what can be changed while frames pass: endpoints, the mesh's peers, passwords and
   /// age of keys, the MTU of containers attached from now on, what a stop does with attachments.
   ///
   /// Endpoints that stay as they are lose no frame; all changes are in one snapshot.
-  mutating func reload(_ wanted: ControlPlane.Options) {
-    own.options.keepsAttachments = wanted.keepsAttachments
+  func reload(_ wanted: ControlPlaneOptions) {
+    options.keepsAttachments = wanted.keepsAttachments
     var outbox = Outbox()
     outbox.tell(.faults(wanted.faults))
     outbox.tell(.configured(wanted))
@@ -270,8 +254,8 @@ struct Dispatcher: ~Copyable {
   /// Leaves to a successor all that no two daemons can have at once.
   ///
   /// Workers, sessions and the server of names go on, by what holds now.
-  mutating func retire() {
-    own.isRetired = true
+  func retire() {
+    isRetired = true
     peers?.retire()
     surroundings.engine.kernelTable?.retire()
     containers.closeExclusivePorts()
@@ -279,17 +263,17 @@ struct Dispatcher: ~Copyable {
     where surroundings.engine.status(of: port) != nil {
       surroundings.closePort(port)
     }
-    fences.vlans.end()
+    vlans.end()
   }
 
   /// Closes the mesh's sessions.
-  mutating func leaveMesh() {
+  func leaveMesh() {
     peers?.end()
     peers = nil
   }
 
   /// Ends what `retire` has left running, and changes nothing of the host.
-  mutating func vanish() {
+  func vanish() {
     names?.end()
     leaveMesh()
     _ = surroundings.engine.stop(keepsPrograms: true)
@@ -297,14 +281,14 @@ struct Dispatcher: ~Copyable {
   }
 
   /// Takes everything down, in the opposite order; each step is done whatever happens to others.
-  mutating func stop(keepsAttachments: Bool, keepsHostPair: Bool) {
+  func stop(keepsAttachments: Bool, keepsHostPair: Bool) {
     peers?.sayGoodbye()
     names?.end()
     leaveMesh()
     var left: [(what: String, problem: String)] = []
     if !keepsAttachments { left += containers.removeAll() }
     left += surroundings.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }
-    fences.vlans.end()
+    vlans.end()
     do { try underlay.end() } catch { left.append(("neighbours", "\(error)")) }
     if !keepsHostPair {
       do { try hostPort.remove() } catch { left.append(("weft0", "\(error)")) }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ControlPlane
+package import ControlTypes
 import Dispatch
 package import Forwarding
 import HostNetwork
 package import Inet
 package import Sealing
 import Synchronization
-import Watching
+package import Watching
 
 // Has the kernel carry frames between stations that the engine has found (docs/dataplane.md).
 //
@@ -30,7 +30,7 @@ package final class FastPath: ForwardingEngine {
     /// Whether they do for now, as somebody traces them.
     var isTraced: Bool = false
     /// How long the table holds after it was last renewed.
-    var leaseSeconds: Int = ControlPlane.Options.usualLeaseSeconds
+    var leaseSeconds: Int = ControlPlaneOptions.usualLeaseSeconds
     /// Until when it holds, in nanoseconds of the kernel's clock.
     var end: UInt64 = 0
     /// Shows the programs that this process runs; nil if they are to take that for granted.
@@ -244,5 +244,36 @@ extension FastPath {
 
   package func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
     try engine.addUDPPort(udpPort, port: port)
+  }
+}
+
+// Flows and captures of what the kernel carries (`bpf/watch.h`).
+extension FastPath {
+  package func watch(_ watch: Watch) throws(EngineFailure) {
+    // First, so that whatever fails nobody records what is no longer wanted.
+    let isTaken: Bool = watched.withLock { before in
+      defer { before = watch }
+      let hasTerms: Bool = watch.capture?.storeTerms(in: programs.captureTerms) ?? 0 == 0
+      // Each change waits until no program runs with the map before.
+      if watch.flows !== before.flows {
+        programs.flowTable[0] = Self.entry(watch.flows?.descriptor)
+      }
+      if watch.capture !== before.capture {
+        programs.captureRing[0] = Self.entry(watch.capture?.descriptor)
+      }
+      return hasTerms && (watch.flows == nil || programs.flowTable[0] != nil)
+        && (watch.capture == nil || programs.captureRing[0] != nil)
+    }
+    try engine.watch(watch)
+    guard isTaken else {
+      throw EngineFailure(
+        "the kernel takes no maps for flows or a capture; datapath = \"af_packet\" needs none")
+    }
+  }
+
+  package var captureLostCount: UInt64 { programs.captureLosses[0] ?? 0 }
+
+  private static func entry(_ descriptor: Int32?) -> UInt32? {
+    descriptor.flatMap { UInt32(exactly: $0) }
   }
 }

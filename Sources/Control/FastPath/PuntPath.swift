@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ControlPlane
+package import ControlTypes
 package import Forwarding
 import HostNetwork
 

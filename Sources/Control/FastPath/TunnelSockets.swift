@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlPlane
+import ControlTypes
 import Forwarding
 import HostNetwork
 import Inet

@@ -6,6 +6,7 @@ import Policy
 import Reports
 import Routing
 
+@testable import ClusterControl
 @testable import ControlPlane
 
 extension FuzzTarget {

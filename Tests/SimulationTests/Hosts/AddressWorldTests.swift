@@ -8,6 +8,8 @@ import TestSupport
 import Testing
 
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
 
 /// Whole hosts give out a small range while everything goes wrong.
 ///
@@ -89,7 +91,9 @@ private final class AddressStory {
       guard let other = given.updateValue(owner, forKey: address) else { return }
       world.fail("\(address) is given to \(owner), and \(other) has it")
     }
-    try? daemon.dispatcher.order(number, .defaultSubnet, for: owner.holder)
+    try? daemon.dispatcher.withAddresses {
+      $0.order(number, .defaultSubnet, for: owner.holder, at: $1, &$2)
+    }
     world.settle(machine)
   }
 

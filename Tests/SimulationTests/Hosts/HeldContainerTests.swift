@@ -5,7 +5,11 @@ import Mesh
 import Policy
 import Testing
 
+@testable import ClusterControl
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
 
 /// A container whose ingress is held closed since its host lost its store, and whose egress a
 /// policy restricts only after that.
@@ -17,9 +21,9 @@ import Testing
 
   init() throws {
     machine = world.add { options in
-      options.mesh = ControlPlane.MeshOptions(nickname: options.hostName)
+      options.mesh = MeshOptions(nickname: options.hostName)
       options.mesh?.name = PeerName(bits: 1)
-      options.names = ControlPlane.NameOptions()
+      options.names = NameOptions()
     }
     world.start(machine)
     for (number, app) in ["a", "b"].enumerated() {

@@ -6,7 +6,11 @@ import Mesh
 import Sealing
 import TestSupport
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
+@testable import MeshControl
 
 /// What happens in a world, as its seed has it: hosts join a mesh; containers come, move and leave;
 /// hosts die and come back; and all the time containers talk.
@@ -23,14 +27,14 @@ extension HostWorld {
   func join(_ count: Int, password: String? = nil, isAllocating: Bool = false) {
     for number in 0..<count {
       add { options in
-        var mesh = ControlPlane.MeshOptions(nickname: options.hostName)
+        var mesh = MeshOptions(nickname: options.hostName)
         mesh.name = PeerName(bits: 0x0200_0000_0001 + UInt64(number))
         let others = (1...Self.deadMax + 1).map { (number + $0) % count }
         mesh.targets = Set(others).subtracting([number]).sorted().map { "\(Self.address($0))" }
         mesh.password = password.map { Password(Array($0.utf8)) }
         options.mesh = mesh
         if isAllocating { options.allocation = Self.allocation(hosts: count) }
-        options.names = ControlPlane.NameOptions()
+        options.names = NameOptions()
       }
     }
     for machine in machines { after(milliseconds(below: 2000)) { $0.start(machine) } }

@@ -5,14 +5,18 @@ import Inet
 import Reports
 import TestSupport
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
+@testable import MeshControl
 
 /// Hosts give out addresses: none twice at the same time.
 extension HostWorld {
   /// A range in which containers are not many, so that hosts have to ask each other.
-  static func allocation(hosts: Int) -> ControlPlane.AllocationOptions? {
+  static func allocation(hosts: Int) -> AllocationOptions? {
     IPv4Prefix("10.32.0.0/25").map {
-      ControlPlane.AllocationOptions(
+      AllocationOptions(
         settings: .init(range: $0, start: .consensus(peerCount: hosts)))
     }
   }
@@ -23,7 +27,9 @@ extension HostWorld {
     do {
       let number = try daemon.dispatcher.numberForAddress()
       daemon.orders[number] = container
-      try daemon.dispatcher.order(number, .defaultSubnet, for: PlayedHost.path(of: container))
+      try daemon.dispatcher.withAddresses {
+        $0.order(number, .defaultSubnet, for: PlayedHost.path(of: container), at: $1, &$2)
+      }
     } catch {
       fail("container \(container) cannot ask host \(machine.number) for an address: \(error)")
     }
@@ -31,12 +37,16 @@ extension HostWorld {
   }
 
   /// Does what a control plane wants done beside it.
-  func run(_ effect: Dispatcher.Effect, on machine: Machine, of daemon: Daemon) {
+  func run(_ effect: Effect, on machine: Machine, of daemon: Daemon) {
     switch effect {
     case .lookUp, .hearRouters, .enforce, .check, .answerChecks, .expose: break
     case .save(let changes, let isAwaited):
       save(changes, areLasting: !isAwaited, on: machine, of: daemon) { [unowned self] problem in
-        if isAwaited { tell(.saved(problem: problem), to: machine) }
+        guard isAwaited else { return }
+        try? machine.daemon?.dispatcher.withAddresses {
+          $0.saveFinished(problem: problem, at: $1, &$2)
+        }
+        settle(machine)
       }
     case .grant(let number, .success(let grant)):
       daemon.callers.removeValue(forKey: number)?(grant.address.address)
@@ -51,6 +61,15 @@ extension HostWorld {
       }
       attach(container, with: grant.address, isAllocated: true, to: machine, of: daemon)
     case .grant(let number, .failure(let error)): fail("request \(number) has no address: \(error)")
+    }
+  }
+}
+
+extension Dispatcher {
+  /// Returns the number of addresses taken over.
+  func takeOver(_ peer: String) throws -> UInt64 {
+    try withAddresses { (addresses, now, outbox) throws(ControlPlaneError) in
+      try addresses.takeOver(peer, at: now, &outbox).count
     }
   }
 }

@@ -6,7 +6,10 @@ import Inet
 import Reports
 import TestSupport
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
 
 /// The network between the hosts.
 struct Wire {

@@ -7,7 +7,9 @@ import Mesh
 import Routing
 import TestSupport
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// Whole hosts in a played network, in a time of its own: everything follows from the seed.
 ///
@@ -32,9 +34,9 @@ final class HostWorld {
     /// What its disk keeps, whatever happens to the daemon.
     var disk = PlayedDisk()
     /// What the daemon is started with.
-    var options: ControlPlane.Options
+    var options: ControlPlaneOptions
 
-    init(_ number: Int, _ network: PlayedHost, _ options: ControlPlane.Options) {
+    init(_ number: Int, _ network: PlayedHost, _ options: ControlPlaneOptions) {
       self.number = number
       self.network = network
       self.options = options
@@ -47,7 +49,7 @@ final class HostWorld {
   /// Control plane, tables and workers of a host.
   final class Daemon {
     let engine: PlayedEngine
-    var dispatcher: Dispatcher
+    let dispatcher: Dispatcher
     /// When its parts are told that a deadline is reached.
     var deadlineAt: MeshInstant?
     var isBreathDue = false
@@ -61,7 +63,7 @@ final class HostWorld {
     /// Counts what its control plane has heard or done.
     var turnCount = 0
 
-    init(_ engine: PlayedEngine, _ dispatcher: consuming Dispatcher) {
+    init(_ engine: PlayedEngine, _ dispatcher: Dispatcher) {
       self.engine = engine
       self.dispatcher = dispatcher
     }
@@ -141,9 +143,9 @@ final class HostWorld {
 
   /// Adds a host, on which nothing runs yet.
   @discardableResult
-  func add(_ configure: (inout ControlPlane.Options) -> Void) -> Machine {
+  func add(_ configure: (inout ControlPlaneOptions) -> Void) -> Machine {
     let number = machines.count
-    var options = ControlPlane.Options(
+    var options = ControlPlaneOptions(
       hostName: "host\(number)", underlay: PlayedHost.underlayName, vxlanPort: 4789,
       overlayMTU: nil, endpoints: [], keepsAttachments: false)
     configure(&options)
@@ -234,9 +236,11 @@ final class HostWorld {
   // MARK: Events
 
   /// Has a host's control plane hear something.
-  func tell(_ event: Event, to machine: Machine) {
+  func tell(_ event: Event, to machine: Machine) { send(.event(event), to: machine) }
+
+  func send(_ message: Message, to machine: Machine) {
     guard let daemon = machine.daemon else { return }
-    daemon.dispatcher.pass(event)
+    daemon.dispatcher.send(message)
     settle(machine)
   }
 

@@ -6,7 +6,10 @@ import Mesh
 import Store
 import TestSupport
 
+@testable import ControlEvents
+@testable import ClusterControl
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// What a host has on its disk.
 struct PlayedDisk {
@@ -29,7 +32,7 @@ struct PlayedDisk {
   var opens: Bool { condition != .unreachable }
 
   /// What a daemon finds there when it starts, as `Daemon.openStore` of weftd has it.
-  func open(for options: inout ControlPlane.Options) throws -> ControlPlane.Saved {
+  func open(for options: inout ControlPlaneOptions) throws -> ControlPlane.Saved {
     var state = state
     state.held = Array(held.values)
     state.names = names.sorted { ($0.hostname, $0.container) < ($1.hostname, $1.container) }
@@ -66,7 +69,7 @@ struct PlayedDisk {
 struct PlayedWriter {
   var isOpen = true
   fileprivate var backlog = StoreBacklog()
-  /// What `Event.policiesUnsaved` said last.
+  /// What `RestrictionsRequest.policiesUnsaved` said last.
   fileprivate var lacksPolicies = false
   fileprivate var secondsToRetry = 0
   fileprivate var pendingCount = 0
@@ -124,7 +127,7 @@ extension HostWorld {
     let lacksPolicies = daemon.writer.backlog.hasRecord(where: \.isOfPolicies)
     guard machine.daemon === daemon, lacksPolicies != daemon.writer.lacksPolicies else { return }
     daemon.writer.lacksPolicies = lacksPolicies
-    tell(.policiesUnsaved(lacksPolicies), to: machine)
+    send(.restrictions(.policiesUnsaved(lacksPolicies)), to: machine)
   }
 
   /// Follows a request as `ControlPlane.keep` does: it is `acknowledged` once all is on the disk.

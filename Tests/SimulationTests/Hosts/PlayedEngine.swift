@@ -9,6 +9,7 @@ import Sealing
 import Tables
 
 @testable import ControlPlane
+@testable import ControlTypes
 
 /// The data plane of a played host: real workers without threads, whose ports are over memory.
 ///

@@ -4,6 +4,7 @@ import Inet
 import Mesh
 import Transport
 
+@testable import ControlEvents
 @testable import ControlPlane
 
 /// One end of a TCP connection between two daemons.
@@ -89,7 +90,8 @@ extension HostWorld {
   private func failDial(_ end: DaemonEnd, _ reason: String, after delay: Duration) {
     after(delay) { world in
       guard world.sessions.dialling.remove(end) != nil, world.isAlive(end) else { return }
-      world.tell(.mesh(.dialFailed(end.session, reason: reason)), to: world.machines[end.machine])
+      world.send(
+        .peers(.mesh(.dialFailed(end.session, reason: reason))), to: world.machines[end.machine])
     }
   }
 
@@ -102,7 +104,7 @@ extension HostWorld {
       guard world.isAlive(end), world.sessions.others[end] != nil else { return }
       if case .closed = input { world.forget(end) }
       world.mix(end.machine)
-      world.tell(.mesh(input), to: world.machines[end.machine])
+      world.send(.peers(.mesh(input)), to: world.machines[end.machine])
     }
   }
 
@@ -137,8 +139,8 @@ extension HostWorld {
       forget(end)
       after(milliseconds(below: 5000)) { world in
         guard world.isAlive(end) else { return }
-        world.tell(
-          .mesh(.closed(end.session, reason: "timed out")), to: world.machines[end.machine])
+        world.send(
+          .peers(.mesh(.closed(end.session, reason: "timed out"))), to: world.machines[end.machine])
       }
     }
   }

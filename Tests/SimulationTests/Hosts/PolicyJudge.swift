@@ -6,6 +6,7 @@ import Policy
 import Reports
 import TestSupport
 
+@testable import ClusterControl
 @testable import ControlPlane
 
 /// A policy of a world, simple enough to be judged without the compiler of policies.

@@ -7,6 +7,8 @@ import Policy
 import Reports
 
 @testable import ControlPlane
+@testable import HostControl
+@testable import MeshControl
 
 /// What has to be true once all trouble is over.
 extension TroubleStory {
@@ -86,7 +88,9 @@ extension TroubleStory {
       daemon.callers[number] = { [world] address in
         if !used.insert(address).inserted { world.fail("\(address) is given twice") }
       }
-      try? daemon.dispatcher.order(number, .defaultSubnet, for: "h\(number)")
+      try? daemon.dispatcher.withAddresses {
+        $0.order(number, .defaultSubnet, for: "h\(number)", at: $1, &$2)
+      }
       world.settle(machine)
       wait(
         "host \(machine.number) gets none of \(freeCount) free addresses:"

@@ -7,7 +7,12 @@ import Policy
 import Reports
 import TestSupport
 
+@testable import ClusterControl
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
+@testable import MeshControl
 
 /// Disks fail, clocks jump, hosts are cut off, stay away or burn, and all the while users change
 /// policies, services and labels.
@@ -36,14 +41,14 @@ final class TroubleStory {
     let start = [RingStart.consensus(peerCount: count), .seed([names[0]]), .seed(names)][chance(3)]
     for number in 0..<count {
       world.add { options in
-        var mesh = ControlPlane.MeshOptions(nickname: options.hostName)
+        var mesh = MeshOptions(nickname: options.hostName)
         mesh.name = names[number]
         mesh.targets = (0..<count).filter { $0 != number }.map { "\(HostWorld.address($0))" }
         options.mesh = mesh
         options.allocation = IPv4Prefix("10.32.0.0/27").map {
-          ControlPlane.AllocationOptions(settings: .init(range: $0, start: start))
+          AllocationOptions(settings: .init(range: $0, start: start))
         }
-        options.names = ControlPlane.NameOptions()
+        options.names = NameOptions()
       }
     }
     for machine in world.machines {
@@ -196,7 +201,9 @@ final class TroubleStory {
         try daemon.dispatcher.create(service, at: prefix)
       }
     }
-    try? daemon.dispatcher.order(order, .defaultSubnet, for: HolderReport.service(name))
+    try? daemon.dispatcher.withAddresses {
+      $0.order(order, .defaultSubnet, for: HolderReport.service(name), at: $1, &$2)
+    }
     world.settle(machine)
   }
 
@@ -228,8 +235,8 @@ final class TroubleStory {
 
   func remove(_ names: [PeerName], on machine: Machine) {
     for name in names {
-      guard let report = try? machine.daemon?.dispatcher.takeOver("\(name)") else { continue }
-      world.log.note("host \(machine.number) takes \(report.count) addresses over from \(name)")
+      guard let count = try? machine.daemon?.dispatcher.takeOver("\(name)") else { continue }
+      world.log.note("host \(machine.number) takes \(count) addresses over from \(name)")
     }
     world.settle(machine)
   }
@@ -246,7 +253,7 @@ final class TroubleStory {
   func reconnect() {
     world.log.note("the sides join")
     for machine in world.machines { machine.side = 0 }
-    for machine in world.living { world.tell(.reachable, to: machine) }
+    for machine in world.living { world.send(.peers(.reachable), to: machine) }
   }
 
   private func containers(on machine: Machine) -> [Int] {

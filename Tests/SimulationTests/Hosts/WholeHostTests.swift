@@ -3,7 +3,10 @@
 import Inet
 import Testing
 
+@testable import ControlEvents
 @testable import ControlPlane
+@testable import ControlTypes
+@testable import HostControl
 
 /// Control planes, tables and workers of several hosts, with nothing between them but frames.
 @Suite struct WholeHostTests {
@@ -14,7 +17,7 @@ import Testing
       world.add { options in
         guard areConfigured else { return }
         options.endpoints = [
-          ControlPlane.Options.Endpoint(
+          ControlPlaneOptions.Endpoint(
             address: .init(HostWorld.address(other)), network: VirtualNetwork(bits: 42), port: 4789)
         ]
       }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ControlEvents
 internal import Forwarding
 internal import Inet
 internal import Logging

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ClusterControl
 internal import Forwarding
 internal import Inet
 internal import Reports

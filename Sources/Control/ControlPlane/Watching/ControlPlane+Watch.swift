@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ClusterControl
+internal import ControlEvents
 internal import Forwarding
+internal import HostControl
 internal import Inet
 internal import Mesh
+internal import MeshControl
 package import Watching
 
 // What whoever records flows and captures frames needs of the control plane.
@@ -28,14 +32,14 @@ extension ControlPlane {
 
   /// What things are called now; hosts tell of their containers for as long as somebody asks.
   package func legend() -> Legend {
-    pass(.membersWanted)
+    send(.directory(.membersWanted))
     let view: ClusterView = dispatcher.cluster.directory.currentView
     let located: [EndpointIndex: PeerName] = dispatcher.tables.names.peers
     var nicknames: [PeerName: String] = [:]
     for peer in view.homes.map(\.peer) + located.values {
       nicknames[peer] = dispatcher.peers?.nickname(of: peer)
     }
-    let options: Options = dispatcher.options
+    let options: ControlPlaneOptions = dispatcher.options
     return Legend(
       view: view, names: dispatcher.traceNames, namePort: options.names?.port, peers: located,
       nicknames: nicknames, hostName: options.mesh?.nickname ?? options.hostName)

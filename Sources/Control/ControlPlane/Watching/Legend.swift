@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ClusterControl
 package import Forwarding
 package import Inet
 package import Policy

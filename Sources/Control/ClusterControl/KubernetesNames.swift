@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Policy
+
+/// What people call the addresses of a cluster: pods and Services, as `namespace/name`.
+package struct KubernetesNames: Sendable {
+  private let inhabitants: Catalog<IPv4Address, ClusterView.Inhabitant>
+  private let objects: KubernetesObjects?
+  private let prefix: ClusterPrefix?
+
+  package init(_ view: ClusterView = ClusterView()) {
+    (inhabitants, objects, prefix) = (view.inhabitants, view.kubernetes, view.prefix)
+  }
+
+  /// The pod at an address; nil outside of Kubernetes.
+  package func pod(at address: IPv4Address) -> String? {
+    // A host knows sooner than the API server who has an address.
+    objects.flatMap { inhabitants[address]?.member.pod ?? $0.pod(at: address)?.fullName }
+  }
+
+  /// The pod at an address, or `Service` and the name of the one whose cluster IP it is.
+  package func title(of address: IPv4Address) -> String? {
+    pod(at: address) ?? objects?.serviceName(at: address).map { "Service \($0)" }
+  }
+
+  /// All Services, by name.
+  package var services: [KubernetesServiceReport] {
+    (objects?.services.sorted ?? []).map { service in
+      var pods: [String: String] = [:]
+      for endpoint in service.ports.flatMap(\.endpoints) {
+        pods[endpoint.host] = pod(at: endpoint.address.address)
+      }
+      for address in service.ipv6?.ports.flatMap(\.endpoints).compactMap(\.ipv6) ?? [] {
+        pods["\(address)"] = prefix?.embedded(in: address).flatMap { pod(at: $0) }
+      }
+      return KubernetesServiceReport(service, pods: pods)
+    }
+  }
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Policy
+
+/// What a node knows of its Kubernetes: a `ClusterState`, kept so that a change costs little.
+package struct KubernetesObjects: Equatable, Sendable {
+  /// By `namespace/name`.
+  private(set) var pods: Catalog<String, Workload> = Catalog()
+  /// The labels of each namespace.
+  private(set) var namespaces: Catalog<String, [String: String]> = Catalog()
+  /// By `namespace/name`.
+  package private(set) var policies: Catalog<String, NetworkPolicy> = Catalog()
+  /// By `namespace/name`.
+  package private(set) var services: Catalog<String, ClusterService> = Catalog()
+  /// Whether Weft does the work of kube-proxy.
+  private(set) var replacesProxy: Bool = false
+  /// Nil if weft-kube does not say.
+  private(set) var node: ClusterState.Node?
+
+  private var podNames: Catalog<IPv4Address, String> = Catalog()
+  /// By cluster IP.
+  private var serviceNames: Catalog<IPv4Address, String> = Catalog()
+
+  /// An empty cluster.
+  init() {}
+
+  /// The objects of a state.
+  init(_ state: ClusterState) { replace(by: state) }
+
+  /// Becomes a state; what is the same in it stays shared with earlier copies.
+  mutating func replace(by state: ClusterState) {
+    var change: ClusterChange = ClusterChange()
+    change.pods = Self.replacing(pods, by: state.pods.map { ($0.fullName, $0) })
+    change.namespaces = Self.replacing(namespaces, by: state.namespaces.map { ($0, $1) })
+    change.policies = Self.replacing(policies, by: state.policies.map { ($0.fullName, $0) })
+    change.services = Self.replacing(services, by: state.services.map { ($0.name, $0) })
+    apply(change)
+    (replacesProxy, node) = (state.replacesProxy, state.node)
+  }
+
+  /// Takes in a change.
+  mutating func apply(_ change: ClusterChange) {
+    Self.apply(change.pods, to: &pods, indexedIn: &podNames) { $0.addresses }
+    Self.apply(change.services, to: &services, indexedIn: &serviceNames) {
+      $0.hasIPv4 ? [$0.clusterIP] : []
+    }
+    for (name, labels) in change.namespaces { namespaces[name] = labels }
+    for (name, policy) in change.policies { policies[name] = policy }
+    node = change.node ?? node
+  }
+
+  /// The same with the Services of an earlier copy, to find out whether anything else differs.
+  func withServices(of other: KubernetesObjects) -> KubernetesObjects {
+    var copy: KubernetesObjects = self
+    (copy.services, copy.serviceNames) = (other.services, other.serviceNames)
+    return copy
+  }
+
+  /// The pod whose status shows an address.
+  package func pod(at address: IPv4Address) -> Workload? { podNames[address].flatMap { pods[$0] } }
+
+  /// Whether the status of a pod shows an address.
+  func hasPod(at address: IPv4Address) -> Bool { podNames[address] != nil }
+
+  /// The addresses that have gone to another pod, or to none, since an earlier copy.
+  func podAddresses(changedSince old: KubernetesObjects) -> [IPv4Address] {
+    podNames.changes(since: old.podNames)
+  }
+
+  /// The name of the Service that has a cluster IP.
+  package func serviceName(at address: IPv4Address) -> String? { serviceNames[address] }
+
+  private static func replacing<Value>(
+    _ old: Catalog<String, Value>, by new: [(String, Value)]
+  ) -> [String: Value?] {
+    var changes: [String: Value?] = [:]
+    for key in Set(old.keys).subtracting(new.map(\.0)) { changes.updateValue(nil, forKey: key) }
+    for (key, value) in new where old[key] != value { changes[key] = value }
+    return changes
+  }
+
+  private static func apply<Value>(
+    _ changes: [String: Value?], to catalog: inout Catalog<String, Value>,
+    indexedIn names: inout Catalog<IPv4Address, String>, by addresses: (Value) -> [IPv4Address]
+  ) {
+    for (name, value) in changes {
+      let new: [IPv4Address] = value.map(addresses) ?? []
+      // An address may have gone to another object in the same change.
+      for address in catalog[name].map(addresses) ?? []
+      where names[address] == name && !new.contains(address) {
+        names[address] = nil
+      }
+      for address in new { names[address] = name }
+      catalog[name] = value
+    }
+  }
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlEvents
+internal import ControlTypes
+internal import HostNetwork
+internal import Inet
+package import Mesh
+internal import Policy
+internal import Reports
+internal import Transport
+
+/// What a node without kube-proxy tells load balancers that ask whether to send it connections.
+///
+/// Ports and answers are those of kube-proxy.
+package final class NodeHealth: Part {
+  /// Where they ask for Services with `externalTrafficPolicy: Cluster`.
+  private static let nodePort: UInt16 = 10256
+
+  /// A Service with `healthCheckNodePort`, and its ready endpoints on this node.
+  private struct Check: Equatable {
+    let name: String
+    let count: Int
+  }
+
+  /// Nil unless this node does the work of kube-proxy.
+  private var checks: [UInt16: Check]?
+  private var isLeaving: Bool = false
+  /// Whether the packet filter has its rules, as far as is known.
+  private var isWorking: Bool = true
+  private var told: [UInt16: HealthAnswer] = [:]
+  /// Ports that a program has; they are tried again each second.
+  private var taken: [UInt16] = []
+
+  package func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch event {
+    case .enforced(let findings) where isWorking != (findings.failure == nil): isWorking.toggle()
+    case .second where !taken.isEmpty: return outbox.perform(.answerChecks(told))
+    default: return
+    }
+    updateAnswers(&outbox)
+  }
+
+  func apply(_ view: ClusterView, _ outbox: inout Outbox) {
+    let found: [UInt16: Check]? = Self.checks(in: view)
+    let isLeaving: Bool = view.kubernetes?.node?.isLeaving == true
+    guard found != checks || isLeaving != self.isLeaving else { return }
+    (checks, self.isLeaving) = (found, isLeaving)
+    updateAnswers(&outbox)
+  }
+
+  private func updateAnswers(_ outbox: inout Outbox) {
+    let answers: [UInt16: HealthAnswer] = answers
+    if answers != told { outbox.perform(.answerChecks(answers)) }
+    told = answers
+  }
+
+  /// Records the ports of `Effect.answerChecks` that could not be bound.
+  package func setTakenPorts(_ ports: [UInt16]) { taken = ports }
+
+  private static func checks(in view: ClusterView) -> [UInt16: Check]? {
+    guard let state = view.kubernetes, state.replacesProxy else { return nil }
+    var checks: [UInt16: Check] = [:]
+    for service in state.services {
+      guard let port = service.healthPort else { continue }
+      checks[port] = Check(name: service.name, count: service.readyCount { $0.isLocal })
+    }
+    return checks
+  }
+
+  private var answers: [UInt16: HealthAnswer] {
+    guard let checks else { return [:] }
+    var all: [UInt16: HealthAnswer] = checks.mapValues { check in
+      let parts: [String] = (check.name.split(separator: "/") + ["", ""]).map {
+        Document.body(String($0))
+      }
+      return HealthAnswer(
+        isHealthy: isWorking && check.count > 0, weight: check.count,
+        body: #"{"service": {"namespace": \#(parts[0]), "name": \#(parts[1])},"#
+          + #" "localEndpoints": \#(check.count), "serviceProxyHealthy": \#(isWorking)}"#)
+    }
+    all[Self.nodePort] = HealthAnswer(
+      isHealthy: isWorking && !isLeaving, isAlive: isWorking,
+      body: #"{"healthy": \#(isWorking), "nodeEligible": \#(!isLeaving)}"#)
+    return all
+  }
+
+  /// What is wrong, and what to do.
+  package var problems: [String] {
+    let ports: String? = taken.map(\.description).abridged
+    return [ports].compactMap(\.self).map {
+      "health checks of load balancers are not answered, as programs have their ports: \($0);"
+        + " `ss -lntp` shows which, and kube-proxy is to be stopped"
+    }
+  }
+}

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+internal import Forwarding
+package import Inet
+package import Policy
+package import PolicyRules
+internal import Reports
+internal import Routing
+
+/// What the policies of one view mean for containers: the compiler's rules, and Weft's own.
+package struct PolicyEvaluator {
+  private let view: ClusterView
+  private let namePort: UInt16?
+  private let policies: [NetworkPolicy]
+  /// Has what was compiled so far, and what there was no room for.
+  var compiler: PolicyCompiler
+
+  /// `namePort` is where hosts answer queries for names; without the view's `census` it makes one.
+  package init(_ view: ClusterView, namePort: UInt16?, census: Census? = nil) {
+    self.view = view
+    self.namePort = namePort
+    policies = view.policies + Array(view.kubernetes?.policies ?? Catalog())
+    var population: Population = Population()
+    if census == nil { population.follow(view) }
+    compiler = PolicyCompiler(policies: policies, census: census ?? population.census)
+    compiler.prefix = view.prefix
+    for home in view.homes where home.isReachable {
+      // Those of a node that has just gone may be a pod's by now.
+      let own: [IPv4Address] = home.roster.addresses.filter { view.inhabitants[$0] == nil }
+      for address in home.roster.nodeAddresses ?? [] { compiler.nodes[address, default: []] += own }
+      for address in home.roster.nodeIPv6Addresses ?? [] {
+        compiler.ipv6Nodes[address, default: []] += own
+      }
+    }
+  }
+
+  /// The filter of a container whose host has the addresses `host`.
+  ///
+  /// It is closed in those of the directions `held` in which no policy restricts it.
+  mutating func filter(
+    of member: Member, host: [IPv4Address], held: Set<FilterDirection> = []
+  ) -> PortFilter {
+    let peers = host.sorted().map { $0...$0 }
+    var filter =
+      view.workload(of: member).map { compiler.filter(of: $0, host: host) }
+      ?? Self.closed(possibleDirections(of: member), as: "labels not yet known", but: peers)
+    let fallback = Self.closed(held, as: "rules not known", but: peers)
+    let outdated: Set<FilterDirection> = view.isOutdated ? held : []
+    if filter.ingress.isEmpty || outdated.contains(.ingress) { filter.ingress = fallback.ingress }
+    if filter.egress.isEmpty || outdated.contains(.egress) { filter.egress = fallback.egress }
+    // Pods ask other pods, and Kubernetes has no such exception.
+    if let namePort, !filter.egress.isEmpty, view.kubernetes == nil {
+      let ports = [PortTransport.udp, .tcp].map {
+        FilterRule.Ports(transport: $0.number, range: namePort...namePort)
+      }
+      let resolver: IPv4Prefix = NamesReport.resolverAddresses
+      let servers = (peers + [resolver.network...resolver.broadcast]).sorted {
+        $0.lowerBound < $1.lowerBound
+      }
+      let rule = FilterRule("names at own host", admits: true, peers: servers, ports: ports)
+      filter.egress.prepend(rule)
+    }
+    return filter
+  }
+
+  /// The filters of this host's containers, without those that are empty.
+  mutating func filters() -> [PortIndex: PortFilter] {
+    var filters: [PortIndex: PortFilter] = [:]
+    // In order, so that the same policies are omitted each time.
+    var left = view.ports.sorted { $0.key.number < $1.key.number }[...]
+    var stale: [(key: PortIndex, value: Member)] = []
+    var done: [(key: PortIndex, value: Member)] = []
+    while let one = left.popFirst() ?? stale.popLast() {
+      let count: Int = compiler.omitted.count
+      let filter = filter(of: one.value, host: view.own.addresses, held: view.held[one.key] ?? [])
+      if filter != PortFilter() { filters[one.key] = filter }
+      done.append(one)
+      guard compiler.omitted.count > count else { continue }
+      // They may have the rules of a policy that is omitted now.
+      stale += done
+      (filters, done) = ([:], [])
+    }
+    return filters
+  }
+
+  /// The directions in which policies restrict a container; none while it is not known who it is.
+  mutating func restrictedDirections(of member: Member) -> Set<FilterDirection> {
+    view.workload(of: member).map { compiler.filter(of: $0).directions } ?? []
+  }
+
+  /// The directions in which some policy may turn out to be about a container.
+  private func possibleDirections(of member: Member) -> Set<FilterDirection> {
+    let possible = policies.filter { member.pod?.hasPrefix("\($0.namespace)/") ?? true }
+    var directions: Set<FilterDirection> = []
+    if possible.contains(where: { $0.isolates(.ingress) }) { directions.insert(.ingress) }
+    if possible.contains(where: { $0.isolates(.egress) }) { directions.insert(.egress) }
+    return directions
+  }
+
+  /// Refuses all in some directions by a rule with a name, except what the own host opens.
+  private static func closed(
+    _ directions: Set<FilterDirection>, as name: String, but host: [ClosedRange<IPv4Address>]
+  ) -> PortFilter {
+    let refusal = FilterRule(name, admits: false)
+    let own = host.isEmpty ? [] : [FilterRule(PolicyCompiler.hostRule, admits: true, peers: host)]
+    return PortFilter(
+      ingress: directions.contains(.ingress) ? own + [refusal] : [],
+      egress: directions.contains(.egress) ? [refusal] : [])
+  }
+
+  /// What somebody means in a field of a question.
+  func addresses(of text: String, field: String) throws(RequestError) -> [IPv4Address] {
+    if let address = IPv4Address(text) { return [address] }
+    if let other: IPv6Address = IPv6Address(text) {
+      guard let prefix: ClusterPrefix = compiler.prefix else {
+        throw RequestError(
+          "containers have no addresses of IPv6", field: field,
+          accepted: PolicyQuestion.accepted(field))
+      }
+      return [prefix.embedded(in: other) ?? IPv4Address(bits: 0)]
+    }
+    let name = view.short(text)
+    let found = view.workloads.filter { $0.names.contains(name) || $0.fullName == name }
+    guard !found.isEmpty else {
+      throw RequestError(
+        "nobody is called '\(TextTable.printable(String(text.prefix(128))))'", field: field,
+        accepted: PolicyQuestion.accepted(field))
+    }
+    return found.flatMap(\.addresses).sorted()
+  }
+
+  /// What the filters at both ends say to a connection; `typed` are addresses of IPv6 that were
+  /// asked about, and make it one of that family.
+  package mutating func answer(
+    from client: IPv4Address, to server: SocketAddress, transport: UInt8,
+    typed: (client: IPv6Address?, server: IPv6Address?) = (nil, nil)
+  ) -> PolicyAnswer {
+    let ends = [client, server.address].map { address -> PortFilter in
+      guard client != server.address else { return PortFilter() }
+      if let held = view.held.first(where: {
+        view.ports[$0.key]?.addresses.contains(address) == true
+      }), let member = view.ports[held.key] {
+        return filter(of: member, host: view.own.addresses, held: held.value)
+      }
+      if let one = view.inhabitants[address], !view.isForeignPod(one) {
+        return filter(of: one.member, host: one.home.addresses)
+      }
+      return view.kubernetes?.pod(at: address).map { compiler.filter(of: $0) } ?? PortFilter()
+    }
+    let port = server.port
+    // What a node sends into the overlay comes from its address there.
+    let seen: IPv4Address = compiler.nodes[client]?.first ?? client
+    let verdict = PolicyVerdict(
+      egress: .init(by: ends[0].egress, peer: server.address, transport: transport, port: port),
+      ingress: .init(by: ends[1].ingress, peer: seen, transport: transport, port: port))
+    var answer: PolicyAnswer = PolicyAnswer(from: client, to: server, verdict: verdict)
+    if let prefix: ClusterPrefix = compiler.prefix, typed.client != nil || typed.server != nil {
+      let from: IPv6Address = typed.client ?? prefix.address(of: client)
+      let to: IPv6Address =
+        (server.address.bits == 0 ? typed.server : nil) ?? prefix.address(of: server.address)
+      let source: IPv6Address =
+        compiler.ipv6Nodes[from]?.first.map { prefix.address(of: $0) } ?? from
+      let other: PolicyVerdict = PolicyVerdict(
+        egress: .init(by: ends[0].egress, peer: to, in: prefix, transport: transport, port: port),
+        ingress: .init(
+          by: ends[1].ingress, peer: source, in: prefix, transport: transport, port: port))
+      answer = PolicyAnswer(from: client, to: server, verdict: other)
+      (answer.fromIPv6, answer.toIPv6) = (from, to)
+    }
+    let names: KubernetesNames = KubernetesNames(view)
+    (answer.fromPod, answer.toPod) = (names.pod(at: client), names.pod(at: server.address))
+    return answer
+  }
+}

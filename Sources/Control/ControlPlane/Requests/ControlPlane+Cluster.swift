@@ -1,0 +1,281 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ClusterControl
+internal import ControlEvents
+internal import Forwarding
+internal import HostControl
+internal import HostNetwork
+internal import Inet
+internal import Logging
+internal import Mesh
+internal import MeshControl
+package import Policy
+package import Reports
+internal import Store
+
+// Policies, labels and the services of all hosts. What is done holds here and is on the disk when
+// the answer comes; other hosts have it a moment later.
+extension ControlPlane {
+  /// Has hosts tell of their containers if they do not, so that a first policy refuses nobody for
+  /// being unknown; routers of Weave Net never answer.
+  func wakeDirectory() async throws(ControlPlaneError) {
+    if isStopping { throw .stopping }
+    guard dispatcher.options.mesh != nil else { throw .noMesh }
+    guard !dispatcher.cluster.directory.isAwake else { return }
+    notify { $0.cluster.directory.wake(.everybody, &$1) }
+    for _ in 0..<50 where !dispatcher.cluster.directory.hasHeardAll {
+      try? await Task.sleep(for: .milliseconds(20))
+    }
+    try change { dispatcher.send(.directory(.directoryDue)) }
+  }
+
+  // MARK: Policies
+
+  /// All policies.
+  package func policyReports() -> [PolicyReport] { dispatcher.cluster.policies.reports }
+
+  /// Has policies hold, all or none, in the place of those with their names.
+  ///
+  /// If they are `reportOnly` they refuse nothing, and leave those in force alone.
+  package func apply(
+    _ policies: [NetworkPolicy], reportOnly: Bool = false
+  ) async throws(ControlPlaneError) -> [PolicyReport] {
+    try await wakeDirectory()
+    do { try dispatcher.cluster.policies.checkRoom(for: policies) } catch { throw .request(error) }
+    let bodies = Dictionary(policies.map { ($0.fullName, Document.body($0)) }) { $1 }
+    let names: Set<String> = Set(bodies.keys)
+    try await keep { () throws(ControlPlaneError) in
+      try dispatcher.write(reportOnly ? .reportOnly : .policy, bodies)
+      // They have served their purpose.
+      let tried: [PolicyReport] = dispatcher.cluster.policies.reports(
+        of: .reportOnly, called: names)
+      guard !reportOnly, !tried.isEmpty else { return }
+      try dispatcher.write(.reportOnly, Dictionary(tried.map { ($0.policy.fullName, "") }) { $1 })
+    }
+    await awaitPacketFilter()
+    return dispatcher.cluster.policies.reports(of: reportOnly ? .reportOnly : .weft, called: names)
+  }
+
+  /// Removes a policy, by `namespace/name`; returns what it was.
+  ///
+  /// Of two with that name it is the one in force, unless the other is asked for by `reportOnly`.
+  package func removePolicy(
+    _ name: String, reportOnly: Bool = false
+  ) async throws(ControlPlaneError) -> PolicyReport {
+    let sources: [PolicyReport.Source] = reportOnly ? [.reportOnly] : [.weft, .reportOnly]
+    let all = sources.flatMap { dispatcher.cluster.policies.reports(of: $0, called: [name]) }
+    guard let found = all.first else { throw .noPolicy(name) }
+    try await keep { () throws(ControlPlaneError) in
+      try dispatcher.write(found.source == .weft ? .policy : .reportOnly, [name: ""])
+    }
+    return found
+  }
+
+  /// What would become of a connection.
+  package func test(_ question: PolicyQuestion) async throws(ControlPlaneError) -> [PolicyAnswer] {
+    try await wakeDirectory()
+    return try dispatcher.cluster.answers(to: question)
+  }
+
+  // MARK: Kubernetes
+
+  /// Replaces what is known of Kubernetes.
+  package func set(_ state: ClusterState) async throws(ControlPlaneError) {
+    try await keep { dispatcher.send(.directory(.kubernetes(state))) }
+  }
+
+  /// Changes it, by a request of `length` bytes; false if that is about another revision.
+  package func apply(_ change: ClusterChange, length: Int) async throws(ControlPlaneError) -> Bool {
+    guard dispatcher.cluster.directory.kubernetesRevision == change.revision else { return false }
+    try await keep { dispatcher.send(.directory(.kubernetesChanged(change, length: length))) }
+    return true
+  }
+
+  /// Its Services, by name; they are put together beside the queue, as they may be many.
+  package nonisolated func kubernetesServices() async -> [KubernetesServiceReport] {
+    await kubernetesNames().services
+  }
+
+  private func kubernetesNames() -> KubernetesNames { dispatcher.cluster.directory.kubernetesNames }
+
+  /// Returns when a new pod sees its clients from outside, after 10 s at most: until then they
+  /// would pass for its node.
+  func awaitPacketFilter(for report: AttachmentReport) async {
+    for _ in 0..<2000 {
+      let isPending = report.addresses.contains {
+        dispatcher.firewall?.isPending(pod: $0.address) == true
+      }
+      guard isPending, !isStopping, (try? await Task.sleep(for: .milliseconds(5))) != nil
+      else { return }
+    }
+  }
+
+  // MARK: Labels
+
+  /// Changes the labels of a container; returns all that it has.
+  package func label(_ request: LabelRequest) async throws(ControlPlaneError) -> [String: String] {
+    if request.labels.isEmpty, request.remove.isEmpty { return try dispatcher.label(request) }
+    return try await keep { () throws(ControlPlaneError) in try dispatcher.label(request) }
+  }
+
+  /// Says which labels the container of Docker has that some paths lead to.
+  package func introduce(_ namespaces: [String], labels: [String: String]) {
+    guard !isStopping else { return }
+    for port in dispatcher.containers.ports(inNamespaces: namespaces) {
+      dispatcher.pass(.introduced(port, Badge(labels: labels)))
+    }
+    settle()
+  }
+
+  // MARK: Services
+
+  /// All services of the cluster, by name.
+  package func balancedServices() -> [BalancedServiceReport] { dispatcher.cluster.balancer.reports }
+
+  /// One of them.
+  package func balancedService(_ name: String) throws(ControlPlaneError) -> BalancedServiceReport {
+    try dispatcher.cluster.balancer.service(called: name)
+  }
+
+  /// Makes a service, or replaces the one of its name; the same one may be made again.
+  package func set(
+    _ service: BalancedService, isNew: Bool
+  ) async throws(ControlPlaneError) -> BalancedServiceReport {
+    try await wakeDirectory()
+    try dispatcher.check(service)
+    for one in service.publish { try checkNoProgramHas(port: one.port, isUDP: one.isUDP) }
+    if isNew, (try? balancedService(service.name)) == nil {
+      try await create(service)
+    } else {
+      try change { () throws(ControlPlaneError) in
+        try dispatcher.replace(service, mayDiffer: !isNew)
+      }
+    }
+    await awaitPacketFilter()
+    try await keep {}
+    return try balancedService(service.name)
+  }
+
+  private func create(_ service: BalancedService) async throws(ControlPlaneError) {
+    let wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
+    do { wanted = try AddressList.sorted([service.address]) } catch { throw .request(error) }
+    try await use(
+      wanted.addresses, wanted.subnets, for: HolderReport.service(service.name),
+      patience: .seconds(AttachRequest.usualWaitSeconds)
+    ) { (addresses, _) throws(ControlPlaneError) in
+      defer { self.settle() }
+      try self.dispatcher.create(service, at: addresses[0])
+    }
+  }
+
+  /// Removes a service; returns what it was.
+  package func removeBalanced(
+    _ name: String
+  ) async throws(ControlPlaneError) -> BalancedServiceReport {
+    let report = try balancedService(name)
+    try change { () throws(ControlPlaneError) in try dispatcher.write(.service, [name: ""]) }
+    await awaitPacketFilter()
+    try await keep {}
+    return report
+  }
+
+  /// Gives the host an address that a service needs; the status says so until it has one.
+  func expose(forServicesIn subnet: IPv4Prefix) async {
+    do { _ = try await giveHost(ExposeRequest(addresses: [.subnet(subnet)])) } catch {
+      surroundings.logger.warning("not exposed", metadata: ["problem": "\(error)"])
+    }
+  }
+}
+
+// Requests about policies, labels and the services of all hosts.
+extension Dispatcher {
+  /// What is wrong with them.
+  var clusterProblems: [String] {
+    cluster.problems(at: surroundings.clock(), hasFirewall: firewall != nil)
+  }
+
+  /// Gives documents new bodies on all hosts (`ClusterDirectory.write`).
+  func write(
+    _ kind: Document.Kind, _ bodies: [String: String]
+  ) throws(ControlPlaneError) {
+    try run { outbox throws(ControlPlaneError) in try cluster.directory.write(kind, bodies, &outbox)
+    }
+  }
+
+  /// Says who a container is that was just attached; those of Docker wait for its word.
+  func introduce(_ report: AttachmentReport, as request: AttachRequest) {
+    guard !report.isDockers else { return }
+    // All its interfaces have the same labels, or a further one would be a way around policies.
+    let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
+    let badge: Badge = cluster.directory.badge(for: request, at: ports)
+    for port in ports { pass(.introduced(port, badge)) }
+  }
+
+  /// Changes the labels of a container, at each of its interfaces; returns all that it has.
+  func label(_ request: LabelRequest) throws(ControlPlaneError) -> [String: String] {
+    let ports = try containers.ports(called: request.container, among: cluster.directory.members)
+    guard !request.labels.isEmpty || !request.remove.isEmpty else {
+      return cluster.directory.labels(at: ports)
+    }
+    let isDockers: Bool = ports.contains { containers.report(of: $0)?.isDockers == true }
+    var outbox = Outbox()
+    let labels = try cluster.directory.label(request, at: ports, isDockers: isDockers, &outbox)
+    pass(&outbox)
+    return labels
+  }
+
+  /// Throws if a service is in the way of another one, of the cluster or of this host.
+  func check(_ service: BalancedService) throws(ControlPlaneError) {
+    try cluster.balancer.check(service)
+    try firewall?.checkRoom(for: service)
+  }
+
+  /// Makes a service with the address that was found for it.
+  func create(_ service: BalancedService, at prefix: IPv4Prefix) throws(ControlPlaneError) {
+    var made: BalancedService = service
+    made.address = .address(prefix)
+    // Somebody may have been quicker while the address was waited for.
+    if (try? cluster.balancer.service(called: made.name)) != nil {
+      return try replace(made, mayDiffer: false)
+    }
+    try checkUnused(prefix.address)
+    try check(made)
+    try write(.service, [made.name: Document.body(made)])
+  }
+
+  /// Puts a service in the place of the one of its name (`Balancer.replacement`).
+  func replace(_ service: BalancedService, mayDiffer: Bool) throws(ControlPlaneError) {
+    let next: BalancedService = try cluster.balancer.replacement(service, mayDiffer: mayDiffer)
+    try write(.service, [next.name: Document.body(next)])
+  }
+
+  /// Throws if this host has an address, or anybody answers for it.
+  private func checkUnused(_ address: IPv4Address) throws(ControlPlaneError) {
+    let own = hostPort.addresses.contains(address) ? hostPort.mac : nil
+    if let mac = containers.all.holder(of: address)?.interface.record.mac ?? own {
+      throw .addressTaken(
+        AddressClaim(address: address, mac: mac),
+        "\(address) is in use on this host; give another address")
+    }
+    try checkAnswers(to: ask([address]), except: nil)
+  }
+}
+
+extension Containers {
+  /// The ports on the overlay of the one container that has this namespace, address or name.
+  fileprivate func ports(
+    called text: String, among members: [PortIndex: Member]
+  ) throws(ControlPlaneError) -> [PortIndex] {
+    let found = members.compactMap { port, member -> String? in
+      guard let path = namespacePath(of: port) else { return nil }
+      let words = [path, ContainerNamespace.label(path)] + member.addresses.map(\.description)
+      return words.contains(text) || member.names.contains(text.lowercased()) ? path : nil
+    }
+    guard let path = found.first else { throw .notAttached(String(text.prefix(128))) }
+    guard Set(found).count == 1 else {
+      throw .request(
+        RequestError("several are called \(text)", field: "container", accepted: "an address"))
+    }
+    return ports.filter { namespacePath(of: $0) == path && all[$0]?.vlan == nil }
+  }
+}

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+package import ControlTypes
+package import Forwarding
+package import HostNetwork
+package import Inet
+package import Reports
+
+/// Attachments by port: who has what, and whether more would get into conflict with it.
+extension [PortIndex: Attachment] {
+  /// The lowest port nobody uses.
+  var freePort: PortIndex? {
+    PortIndex.containers.lazy.map { PortIndex($0) }.first { self[$0] == nil }
+  }
+
+  /// A container's port; nil if it has no such interface.
+  package func port(in namespace: UInt64, interface: String?, on vlan: VLAN? = nil) -> PortIndex? {
+    values.first { $0.matches(namespace, meantBy: interface) && $0.vlan == vlan }?.port
+  }
+
+  /// Ports of containers that a new interface, or new addresses, could get into conflict with: they
+  /// may be on their way out without our having heard of it.
+  package func ports(
+    concernedBy request: AttachRequest.Validated, in namespace: UInt64
+  ) -> [PortIndex] {
+    values.filter { attachment in
+      attachment.matches(namespace, request.interface)
+        || request.addresses.contains { attachment.has($0.address, on: request.vlan) }
+        || attachment.interface.record.mac == request.mac
+    }.map(\.port)
+  }
+
+  /// Throws if a container of this host has one of the addresses, or the interface's hardware
+  /// address.
+  package func check(
+    _ request: AttachRequest.Validated, in namespace: UInt64
+  ) throws(ControlPlaneError) {
+    let others = values.filter {
+      $0.vlan == request.vlan && !$0.matches(namespace, meantBy: request.interface)
+    }
+    for address in request.addresses.map(\.address) {
+      if let holder = others.first(where: { $0.has(address, on: request.vlan) }) {
+        throw .alreadyAttached(
+          "\(address) is in use: \(holder.place) has it; give another address, or detach that one")
+      }
+    }
+    guard let mac = request.mac else { return }
+    if let twin = others.first(where: { $0.interface.record.mac == mac }) {
+      throw .alreadyAttached(
+        "the MAC address \(mac) is in use: \(twin.place) has it; give another one, or none")
+    }
+  }
+
+  /// Throws if an address was found for a container that another one of this host has, or the host
+  /// itself: then another address will do.
+  package func check(
+    allocated: [IPv4Prefix], for request: AttachRequest.Validated, in namespace: UInt64,
+    host: (addresses: [IPv4Address], mac: MACAddress?)
+  ) throws(ControlPlaneError) {
+    for address in allocated.map(\.address) {
+      let holder = values.first {
+        $0.has(address) && !$0.matches(namespace, meantBy: request.interface)
+      }
+      let own = host.addresses.contains(address) ? host.mac : nil
+      guard let mac = holder?.interface.record.mac ?? own else { continue }
+      throw .addressTaken(
+        AddressClaim(address: address, mac: mac),
+        "\(address) is in use: \(holder?.place ?? "weft0 of this host") has it")
+    }
+  }
+
+  /// Throws if a request is for the interface at a port, and wants it to be what it is not.
+  package func check(
+    _ request: AttachRequest.Validated, fits port: PortIndex, isIsolated: Bool
+  ) throws(ControlPlaneError) {
+    guard let known = self[port] else { return }
+    if known.interface.record.isConfigured != request.isConfigured {
+      if !request.isConfigured { try checkChangeable(port) }
+      throw .alreadyAttached("\(known.place) was attached by a request; detach it first")
+    }
+    if let wanted = request.isIsolated, wanted != known.interface.record.isIsolated,
+      wanted != isIsolated
+    {
+      throw .alreadyAttached("the container is attached with another isolation; detach it first")
+    }
+    guard request.bandwidth == nil else {
+      throw .alreadyAttached("\(known.place) is attached, and gets no limits now; detach it first")
+    }
+    guard let memif = request.memif else { return }
+    let mac = known.interface.record.mac
+    guard memif == known.memif, request.mac ?? mac == mac else {
+      throw .alreadyAttached(
+        "\(known.place) is attached, but not with this socket and MAC address; detach it first, or"
+          + " give another interface")
+    }
+  }
+
+  /// Throws if the configuration file says what a port is to be.
+  package func checkChangeable(_ port: PortIndex) throws(ControlPlaneError) {
+    guard let known = self[port], known.interface.record.isConfigured else { return }
+    throw .alreadyAttached(
+      "\(known.place) is a [[port]] of the configuration; change it there, and reload weftd")
+  }
+
+  /// Throws if a container has one of the addresses already.
+  package func check(_ addresses: [IPv4Prefix], areNewAt port: PortIndex) throws(ControlPlaneError)
+  {
+    guard let record = self[port]?.interface.record,
+      let twice = addresses.first(where: record.addresses.contains)
+    else { return }
+    throw .alreadyAttached(
+      "\(twice) is on \(record.containerInterface) of \(record.namespacePath) already;"
+        + " detach it first")
+  }
+
+  /// What a request is to take at each port of a namespace, where none means all; throws if it is
+  /// about no port, or about one of the file.
+  package func addresses(
+    meantBy request: DetachRequest, in inode: UInt64?, at namespace: ContainerNamespace,
+    defaultSubnet: IPv4Prefix?
+  ) throws(ControlPlaneError) -> [(port: PortIndex, addresses: [IPv4Prefix])] {
+    let found = ports(in: inode, path: namespace.networkNamespacePath).compactMap { self[$0] }
+      .filter {
+        (request.interface == nil || request.interface == $0.interface.record.containerInterface)
+          && (request.memif == nil || request.memif == $0.memif)
+      }
+    guard !found.isEmpty else { throw .notAttached("\(namespace)") }
+    for attachment in found { try checkChangeable(attachment.port) }
+    return found.compactMap { attachment in
+      let meant =
+        request.addresses
+        + attachment.interface.record.addresses.filter { held in
+          request.subnets.contains { $0.means(held, defaultSubnet: defaultSubnet) }
+        }
+      return meant.isEmpty && !request.subnets.isEmpty ? nil : (attachment.port, meant)
+    }
+  }
+
+  /// The attachments in a namespace, in the order of attaching; `inode` is nil if it is gone.
+  private func ports(in inode: UInt64?, path: String) -> [PortIndex] {
+    values.filter { attachment in
+      inode.map { attachment.matches($0) } ?? (attachment.interface.record.namespacePath == path)
+    }.map(\.port).sorted { $0.number < $1.number }
+  }
+
+  /// Those that news of the host's network are about.
+  package func ports(concernedBy event: NetworkEvent) -> [PortIndex] {
+    let changed: InterfaceIndex
+    switch event {
+    case .linkRemoved(let index, _): changed = index
+    case .linkChanged(let link): changed = link.index
+    case .overflow: return Array(keys)
+    case .addressChanged, .neighbourChanged, .routeChanged, .ipv6Changed: return []
+    }
+    return values.filter { $0.interface.hostEndIndex == changed }.map(\.port)
+  }
+
+  package func ports(concernedBy event: ContainerEvent) -> [PortIndex] {
+    if case .rerouted = event { return [] }
+    guard case .changed(let index, let namespace) = event else { return Array(keys) }
+    let peer = ContainerInterface.Peer(index: index, namespace: namespace)
+    return values.filter { $0.interface.peer == peer || $0.interface.record.isAwaited }
+      .map(\.port)
+  }
+
+  /// Those whose routes may have changed; an interface that goes down loses them without a word.
+  package func ports(reroutedBy event: ContainerEvent) -> [PortIndex] {
+    guard case .rerouted(let namespace) = event else { return ports(concernedBy: event) }
+    return values.filter { $0.interface.peer?.namespace == namespace }.map(\.port)
+  }
+
+  package func holder(of address: IPv4Address) -> Attachment? {
+    values.first { $0.has(address) }
+  }
+}

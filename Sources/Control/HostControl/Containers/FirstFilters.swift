@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+internal import Forwarding
+internal import HostNetwork
+internal import Logging
+
+/// Finds the connections that run in a container when it gets its first rules.
+///
+/// Nothing was tracked until then, and a frame in the middle of a connection does not tell who
+/// opened it.
+struct FirstFilters {
+  /// False in the first second: a predecessor's table has the connections of its containers, and
+  /// asking hundreds of them would hold up the start.
+  var isAsking: Bool = false
+  private var filtered: Set<PortIndex> = []
+
+  /// These ports have rules from now on.
+  mutating func follow(
+    _ ports: Set<PortIndex>, _ attachments: [PortIndex: Attachment], _ surroundings: Surroundings,
+    _ outbox: inout Outbox
+  ) {
+    defer { filtered = ports }
+    guard isAsking else { return }
+    for port in ports.subtracting(filtered).sorted(by: { $0.number < $1.number }) {
+      guard let attachment = attachments[port] else { continue }
+      do {
+        let found = try surroundings.host.runningConnections(of: attachment.interface)
+        if !found.isEmpty { outbox.send(.tables(.running(port, found))) }
+      } catch {
+        let problem: String = "\(error); whoever sends next counts as having opened them"
+        surroundings.logger.warning(
+          "container's connections not read",
+          metadata: attachment.metadata.merging(["problem": "\(problem)"]) { $1 })
+      }
+    }
+  }
+}

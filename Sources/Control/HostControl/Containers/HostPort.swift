@@ -1,0 +1,281 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlEvents
+package import ControlTypes
+internal import Forwarding
+package import HostNetwork
+package import Inet
+internal import Logging
+package import Mesh
+package import Reports
+
+/// The host's own interface on the overlay, weft0, and the port behind it.
+///
+/// Owns the port `host`. As weft0 is on the segment of all containers, it is also where others are
+/// asked for their addresses, and heard.
+package final class HostPort: Part {
+  /// A question for addresses that are about to be used.
+  package struct Question {
+    /// The addresses.
+    let addresses: [IPv4Address]
+    /// Until when answers are waited for.
+    let until: MeshInstant
+  }
+
+  /// How long an answer may take; an attachment is made meanwhile.
+  private static let patience = Duration.milliseconds(50)
+
+  private let surroundings: Surroundings
+  private var random: any RandomNumberGenerator & Sendable
+  private var faults: PortFaults
+  private var overlayMTU = 0
+  private var pair: HostPair?
+  private var problem: String?
+  /// Addresses that the host was given and gets again whenever weft0 is made anew.
+  private var exposed: [IPv4Prefix] = []
+  /// The addresses of weft0 that others know of.
+  private var toldAddresses: [IPv4Address] = []
+  /// Hears who has which address; nil while weft0 is missing.
+  private var listener: (any AddressListener)?
+
+  package init(
+    _ options: ControlPlaneOptions, random: any RandomNumberGenerator & Sendable,
+    _ surroundings: Surroundings
+  ) {
+    self.surroundings = surroundings
+    self.random = random
+    faults = PortFaults(options.faults, surroundings)
+  }
+
+  /// Opens the port, on a pair that is made if it is not there.
+  package func open(overlayMTU: Int, _ outbox: inout Outbox) throws(ControlPlaneError) {
+    self.overlayMTU = overlayMTU
+    try open(&outbox)
+  }
+
+  /// Deletes the pair.
+  package func remove() throws(HostNetworkError) {
+    if pair != nil { try surroundings.host.removeHostPair() }
+    pair = nil
+  }
+
+  package func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    switch event {
+    case .underlay(let facts): overlayMTU = facts.overlayMTU
+    case .faults(let wanted):
+      faults.set(wanted)
+      applyFaults()
+    case .portOpened(.host, _): applyFaults()
+    case .hostChanged(let events):
+      if events.contains(where: isConcern) { follow(&outbox) }
+      tellAddresses(&outbox)
+    case .portClosing(.host):
+      surroundings.closePort(.host)
+      follow(&outbox)
+    case .second:
+      follow(&outbox)
+      listen()
+      let claims = listener?.claims(waitingFor: 0) ?? []
+      if !claims.isEmpty { outbox.send(.containers(.claims(claims))) }
+    default: break
+    }
+  }
+
+  package func handle(_ request: HostPortRequest, _ outbox: inout Outbox) {
+    switch request {
+    case .exposed(let prefixes):
+      exposeAgain(prefixes)
+      outbox.tell(.hostAddresses(exposed))
+      tellAddresses(&outbox)
+    case .askFor(let addresses): for address in addresses { try? listener?.ask(address) }
+    }
+  }
+
+  private func isConcern(_ event: NetworkEvent) -> Bool {
+    let ends = pair.map { [$0.host.index, $0.switchEnd.index] } ?? []
+    return switch event {
+    case .linkRemoved(let index, _): ends.contains(index)
+    case .linkChanged(let link): ends.contains(link.index)
+    case .overflow: true
+    case .addressChanged, .neighbourChanged, .routeChanged, .ipv6Changed: false
+    }
+  }
+
+  /// Compares the port with what is there now, and does what is missing.
+  private func follow(_ outbox: inout Outbox) {
+    let found = pair.flatMap { (try? surroundings.host.link(at: $0.switchEnd.index)) ?? nil }
+    let status = surroundings.engine.status(of: .host)
+    if let found, let status, found.program?.identifier ?? 0 == status.programIdentifier { return }
+    guard status == nil else {
+      surroundings.logger.warning(
+        "weft0 interrupted", metadata: ["reason": "its pair or its program is gone"])
+      outbox.send(.tables(.portLeft(.host)))
+      return outbox.sendOncePublished(.event(.portClosing(.host)))
+    }
+    do {
+      try open(&outbox)
+      surroundings.logger.notice(
+        "weft0 is served again; addresses that Weft did not give it may have to be added anew")
+    } catch {
+      let problem = "the host's own interface weft0: \(error.description)"
+      if problem != self.problem {
+        surroundings.logger.error("weft0", metadata: ["problem": "\(error)"])
+      }
+      self.problem = problem
+    }
+  }
+
+  private func open(_ outbox: inout Outbox) throws(ControlPlaneError) {
+    let found: HostPair
+    let sender: TestFrameSender?
+    do {
+      var options = HostPair.Options(queueCount: surroundings.engine.workerCount, mtu: overlayMTU)
+      options.keepsOffloads = surroundings.engine.kernelTable != nil
+      found = try surroundings.host.makeHostPair(options)
+      pair = found
+      // A pair that was there may carry frames of the host already.
+      sender = found.wasReused ? nil : try surroundings.host.testFrameSender(of: found)
+    } catch {
+      throw .host(error)
+    }
+    try surroundings.openPort(
+      .host, on: found.switchEnd,
+      choosingModeBy: sender.map {
+        .tested($0, cookie: UInt64.random(in: .min ... .max, using: &random))
+      } ?? .present, isRetry: problem != nil)
+    problem = nil
+    outbox.tell(.portOpened(.host, receivesFloods: true))
+    outbox.tell(.hostStation(mac))
+    outbox.sendOncePublished(.hostPort(.exposed(exposed)))
+  }
+
+  private func applyFaults() {
+    faults.apply(to: .host, configuredAs: PortFault.host, interface: interfaceName)
+  }
+
+  // MARK: Addresses
+
+  /// Gives the host addresses, for as long as weftd serves it.
+  package func expose(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
+    guard let end = pair?.host else { throw .host(.interfaceMissing(name: "weft0")) }
+    for prefix in prefixes where !addresses.contains(prefix.address) {
+      do { try surroundings.host.give(prefix, to: end) } catch { throw .host(error) }
+      surroundings.logger.info("exposed", metadata: ["address": "\(prefix)"])
+    }
+    exposed += prefixes.filter { !exposed.contains($0) }
+  }
+
+  /// Takes addresses from the host, all that it was given if none is named; returns which.
+  package func hide(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) -> [IPv4Prefix] {
+    let hidden =
+      prefixes.isEmpty
+      ? exposed : exposed.filter { one in prefixes.contains { $0.address == one.address } }
+    guard !hidden.isEmpty || prefixes.isEmpty else {
+      throw .request(
+        RequestError(
+          "\(prefixes[0].address) was not given to this host by `weft expose`",
+          accepted: "one of those that were, or none for all"))
+    }
+    for prefix in hidden {
+      if let end = pair?.host {
+        do { try surroundings.host.take(prefix, from: end) } catch { throw .host(error) }
+      }
+      exposed.removeAll { $0 == prefix }
+    }
+    return hidden
+  }
+
+  /// The host as if it were a container; nil while weft0 is missing.
+  package var attachment: AttachmentReport? {
+    guard let pair, let mac = pair.host.mac else { return nil }
+    var report: AttachmentReport = AttachmentReport(
+      hostInterface: pair.switchEnd.name, interface: pair.host.name, netns: AttachmentReport.host,
+      mac: mac, addresses: exposed, state: .attached)
+    report.mirror(in: surroundings.prefix)
+    return report
+  }
+
+  /// Gives the host again what it had.
+  private func exposeAgain(_ prefixes: [IPv4Prefix]) {
+    do throws(ControlPlaneError) { try expose(prefixes) } catch {
+      surroundings.logger.error("not exposed", metadata: ["problem": "\(error)"])
+    }
+  }
+
+  /// Tells others if the host has other addresses than they know.
+  private func tellAddresses(_ outbox: inout Outbox) {
+    let addresses = addresses
+    guard addresses != toldAddresses else { return }
+    toldAddresses = addresses
+    outbox.tell(.overlayAddresses(addresses))
+  }
+
+  private func listen() {
+    guard let end = pair?.host, listener?.interface != end.index else { return }
+    do throws(HostNetworkError) {
+      listener = try surroundings.host.listenToAddresses(on: end)
+    } catch {
+      listener = nil
+      surroundings.logger.debug("ARP is not heard", metadata: ["problem": "\(error)"])
+    }
+  }
+
+  /// Asks everybody on the overlay for addresses; there is nothing to wait for if nobody `isThere`.
+  package func ask(_ addresses: [IPv4Address], isAnybodyThere: Bool) -> Question {
+    listen()
+    // What was said before is no answer.
+    _ = listener?.claims(waitingFor: 0)
+    for address in addresses { try? listener?.ask(address) }
+    let patience = listener != nil && isAnybodyThere ? HostPort.patience : .zero
+    return Question(
+      addresses: addresses, until: surroundings.clock().advanced(by: patience))
+  }
+
+  /// Who other than `mac` has answered by now, or does in what is left of the time.
+  package func answer(to question: Question, except mac: MACAddress?) -> AddressClaim? {
+    guard let listener else { return nil }
+    // The first question, or its answer, may have been lost.
+    for address in question.addresses { try? listener.ask(address) }
+    var left = Duration.zero
+    repeat {
+      left = max(.zero, surroundings.clock().duration(to: question.until))
+      let claims = listener.claims(waitingFor: Int32(left / .milliseconds(1)))
+      let answer = claims.first { question.addresses.contains($0.address) && $0.mac != mac }
+      if let answer { return answer }
+    } while left > .zero
+    return nil
+  }
+}
+
+// MARK: - Reports
+
+extension HostPort {
+  /// Why the port is not open; nil if it is.
+  package var report: String? { problem }
+
+  /// Why containers get no addresses of IPv6 although there is a prefix; nil if they do.
+  package var ipv6Problem: String? {
+    guard surroundings.prefix != nil, 1..<ClusterPrefix.mtuMin ~= overlayMTU else { return nil }
+    return
+      "containers get no IPv6, which needs an MTU of \(ClusterPrefix.mtuMin), and the overlay has"
+      + " \(overlayMTU); raise overlay.mtu, or take ipam.ipv6_prefix away"
+  }
+
+  /// The name of the host's end, or nothing while there is none.
+  package var interfaceName: String { pair?.host.name ?? "" }
+
+  /// Whether the pair was there before this process.
+  package var wasReused: Bool { pair?.wasReused == true }
+
+  /// What it was given.
+  package var exposedAddresses: [IPv4Prefix] { exposed }
+
+  /// The hardware address of the host's end; nil while there is none.
+  package var mac: MACAddress? { pair?.host.mac }
+
+  /// The host's own addresses on the overlay.
+  package var addresses: [IPv4Address] {
+    guard let index = pair?.host.index else { return [] }
+    return (try? surroundings.host.addresses(of: index).map(\.address)) ?? []
+  }
+}

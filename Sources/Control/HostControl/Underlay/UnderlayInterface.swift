@@ -1,0 +1,528 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+internal import ControlTypes
+package import Forwarding
+internal import HostNetwork
+internal import Inet
+internal import Logging
+internal import Mesh
+package import Reports
+
+/// The interface to the other hosts and the port on it, which is used where it can carry a program.
+///
+/// What others do to the interface is followed by comparing: what is there with what is in use.
+struct UnderlayInterface {
+  private let surroundings: Surroundings
+  private var settings: UnderlaySettings
+  /// The interface that the port is open on; nil while it is open on none.
+  private(set) var link: Link?
+  private var addresses = Addresses() {
+    didSet {
+      let families: Set<AddressFamily> = Set(addresses.prefixes.map(\.address.family))
+      mtu.onlyFamily = families.count == 1 ? families.first : nil
+    }
+  }
+  private var refusal = Refusal()
+  private var pause = ReopenPause()
+  private var mtu = OverlayMTU()
+  /// The UDP ports that outer packets for us come to.
+  private var ports: [UInt16] = []
+  /// Why the kernel's sockets get all of them although the port is open; nil if they do not.
+  private var receptionObstacle: String?
+  /// The ESP packets that are for us.
+  private var sealedPackets: Set<SecurityAssociation> = []
+  /// Whether the port's program knows them.
+  private(set) var areSealedPacketsKnown = true
+  /// The interface itself, if the kernel does not see the underlay.
+  private var tap: Tap?
+
+  /// The interface's own addresses.
+  private struct Addresses {
+    var prefixes: [UnderlayPrefix] = []
+    /// Whether there was none since the start, as at boot.
+    var areAwaited = false
+    /// Whether the interface was up and had a carrier and an address when it was last looked at.
+    var wereUsable = false
+    /// Why packets to them are not handed over; nil if they are.
+    var trouble: String?
+  }
+
+  /// Why the port is not open.
+  private struct Refusal {
+    /// Why the kernel's sockets do its work; nil if they do not.
+    var socketReason: String?
+    /// What is wrong; nil if nothing is.
+    var trouble: String?
+  }
+
+  init(_ settings: UnderlaySettings, ports: [UInt16], _ surroundings: Surroundings) {
+    self.settings = settings
+    self.ports = ports
+    self.surroundings = surroundings
+  }
+
+  // MARK: Start
+
+  /// Finds the interface; the MTU of containers follows from it.
+  mutating func find() throws(ControlPlaneError) -> Link? {
+    let found: Link?
+    do {
+      try makeTap()
+      found = try settings.interface.flatMap { (name) throws(HostNetworkError) in
+        try surroundings.host.link(named: name)
+      }
+      if let found { addresses.prefixes = try surroundings.host.underlayAddresses(of: found.index) }
+    } catch {
+      throw .host(error)
+    }
+    addresses.areAwaited = settings.interface != nil && addresses.prefixes.isEmpty
+    addresses.wereUsable = isUsable(found)
+    mtu.settle(over: found, settings, surroundings.engine)
+    return found
+  }
+
+  /// Begins to use it, or to wait until it is there and up.
+  mutating func begin(
+    on found: Link?, at now: MeshInstant, _ outbox: inout Outbox
+  ) throws(ControlPlaneError) {
+    if let name = settings.interface, found == nil { return noteMissing(name) }
+    // What is down may come up, but what cannot go through AF_XDP never will.
+    let isUnfit = found.flatMap { UnderlayChoice.obstacle(toXDPOn: $0) } != nil
+    guard found?.isUp != false || settings.mode == .xdp && isUnfit else { return }
+    try open(found, at: now, &outbox)
+  }
+
+  /// Makes the interface that stands for the underlay, in the place of one that is gone.
+  private mutating func makeTap() throws(HostNetworkError) {
+    guard let tapped = settings.tapped, let name = settings.interface else { return }
+    tap = nil
+    tap = try surroundings.host.makeTap(
+      Tap.Options(name: name, address: tapped.address, mac: tapped.firstMAC, mtu: tapped.mtu))
+  }
+
+  /// Removes what stands for an underlay that is closed.
+  mutating func end() {
+    guard tap.take() != nil else { return }
+    surroundings.removeSocket(settings.tapped?.socket)
+  }
+
+  /// Takes over what a reload can change.
+  mutating func adopt(_ settings: UnderlaySettings) {
+    if (settings.overlayMTU, settings.namesIPv6) != (
+      self.settings.overlayMTU, self.settings.namesIPv6
+    ) {
+      mtu.ask()
+    }
+    self.settings = settings
+    guard link != nil || refusal.socketReason != nil else { return }
+    mtu.settleIfDue(over: configuredLink, settings, surroundings.engine)
+  }
+
+  // MARK: Following it
+
+  /// Compares the interface in use with what is there now, and does what is missing.
+  mutating func follow(at now: MeshInstant, _ outbox: inout Outbox) {
+    guard let name = settings.interface else { return }
+    let found: Link?
+    do { found = try surroundings.host.link(named: name) } catch {
+      surroundings.logger.warning("underlay", metadata: ["problem": "\(error)"])
+      return
+    }
+    if let interruption = conditionInUse?.interruption(by: found.map(conditionWithQueues)) {
+      return close(because: interruption, at: now, &outbox)
+    }
+    if settings.tapped != nil, found == nil || tap == nil {
+      // The kernel tells of the new one, which is used then.
+      do { try makeTap() } catch { note(trouble: error.description) }
+      return
+    }
+    use(found, named: name, at: now, &outbox)
+    noteArrival(of: found, &outbox)
+  }
+
+  /// Uses what has the interface's name now.
+  private mutating func use(
+    _ found: Link?, named name: String, at now: MeshInstant, _ outbox: inout Outbox
+  ) {
+    pause.note(index: found?.index.rawValue, isUp: found?.isUp ?? false)
+    guard let found else { return noteMissing(name) }
+    if link != nil {
+      link = found
+    } else if found.isUp {
+      reopen(found, at: now, &outbox)
+    } else {
+      // Some drivers give zero-copy only to an interface that is up.
+      refusal.trouble = nil
+    }
+    readAddresses(of: found)
+  }
+
+  private mutating func reopen(_ found: Link, at now: MeshInstant, _ outbox: inout Outbox) {
+    guard pause.isOver(at: now.seconds) else { return notePause(of: found) }
+    do {
+      try open(found, at: now, &outbox)
+    } catch {
+      note(trouble: error.description)
+    }
+  }
+
+  /// Begins to use an interface, nil if none is configured: by a program if it can carry one and
+  /// the configuration allows it, else through the kernel's sockets.
+  private mutating func open(
+    _ found: Link?, at now: MeshInstant, _ outbox: inout Outbox
+  ) throws(ControlPlaneError) {
+    let obstacle: String? = UnderlayChoice.obstacle(
+      mode: settings.mode, interface: found.map(\.facts),
+      hasFastPath: surroundings.engine.kernelTable != nil)
+    if let obstacle {
+      guard settings.mode != .xdp else { throw .underlayUnfit(obstacle) }
+      return useSockets(because: obstacle, over: found)
+    }
+    guard let found else { return }
+    do throws(ControlPlaneError) {
+      try openPort(on: found, at: now, &outbox)
+    } catch {
+      guard settings.mode == .automatic else { throw error }
+      useSockets(
+        because: "AF_XDP cannot be used on \(found.name): \(error.description)", over: found)
+    }
+  }
+
+  private mutating func openPort(
+    on found: Link, at now: MeshInstant, _ outbox: inout Outbox
+  ) throws(ControlPlaneError) {
+    let queues: QueueCounts
+    let socket: MemifSocket?
+    do throws(HostNetworkError) {
+      queues = try surroundings.host.queues(of: found)
+      socket = try (settings.tapped?.socket).map { (path) throws(HostNetworkError) in
+        try surroundings.host.listen(at: path, in: nil)
+      }
+    } catch {
+      throw .host(error)
+    }
+    defer { withExtendedLifetime(socket) {} }
+    var request = PortRequest(
+      port: .underlay, kind: .underlay, interface: found.name,
+      interfaceIndex: UInt32(found.index.rawValue), queues: queues,
+      recount: surroundings.recount(found), frameLengthMax: found.mtu + 14,
+      overlayAddresses: overlayAddresses,
+      securityAssociations: sealedPackets, isRetry: pause.isRetry,
+      needsNative: settings.mode != .xdp && found.facts.needsNative)
+    if let socket { request.driver = .memif(listener: socket.descriptor) }
+    if case .dpdk(let device)? = settings.tapped?.port {
+      var port: DPDKPort = DPDKPort(device, wantsTSO: false)
+      port.mac = settings.tapped?.mac
+      request.driver = .dpdk(port)
+    }
+    if settings.tapped != nil { (request.interfaceIndex, request.tap) = (0, tap?.descriptor) }
+    do {
+      try surroundings.engine.openPort(request)
+    } catch {
+      if error.mayFollowAttach { pause.begin(at: now.seconds) }
+      throw .engine(error)
+    }
+    link = try withOwnMAC(found)
+    refusal = Refusal()
+    mtu.settleIfDue(over: found, settings, surroundings.engine)
+    pause.noteOpening(of: found.index.rawValue, at: now.seconds)
+    outbox.tell(.portOpened(.underlay, receivesFloods: false))
+    let status = surroundings.engine.status(of: .underlay)
+    surroundings.logger.info(
+      "underlay",
+      metadata: [
+        "interface": "\(found.name)", "mode": "\(status?.mode.rawValue ?? "")",
+        "reason": "\(status?.reason ?? "")", "mtu": "\(found.mtu)", "overlay_mtu": "\(mtu.value)",
+      ])
+  }
+
+  /// Gives the tap the hardware address of the NIC that it stands for, as switches and clouds may
+  /// take no other; the port is closed if that fails.
+  private func withOwnMAC(_ found: Link) throws(ControlPlaneError) -> Link {
+    guard let tap, let mac = surroundings.engine.status(of: .underlay)?.mac, mac != found.mac else {
+      return found
+    }
+    do throws(HostNetworkError) {
+      try tap.setMAC(mac)
+      return try surroundings.host.link(at: found.index) ?? found
+    } catch {
+      surroundings.closePort(.underlay)
+      throw .host(error)
+    }
+  }
+
+  /// Has the kernel's sockets do what the port would.
+  private mutating func useSockets(because reason: String, over found: Link?) {
+    refusal.trouble = nil
+    mtu.settleIfDue(over: found, settings, surroundings.engine)
+    guard refusal.socketReason != reason else { return }
+    refusal.socketReason = reason
+    surroundings.logger.info(
+      "underlay",
+      metadata: [
+        "interface": "\(found?.name ?? "")", "mode": "socket", "reason": "\(reason)",
+        "mtu": "\(found?.mtu ?? 0)", "overlay_mtu": "\(mtu.value)",
+      ])
+  }
+
+  private mutating func close(
+    because reason: String, at now: MeshInstant, _ outbox: inout Outbox
+  ) {
+    surroundings.logger.warning("underlay interrupted", metadata: ["reason": "\(reason)"])
+    pause.noteInterruption(at: now.seconds)
+    link = nil
+    addresses.trouble = nil
+    outbox.send(.tables(.portLeft(.underlay)))
+    outbox.sendOncePublished(.event(.portClosing(.underlay)))
+  }
+
+  /// Says why an interface is left alone, unless that was said when it could not be opened.
+  private mutating func notePause(of found: Link) {
+    guard refusal.socketReason == nil, refusal.trouble == nil else { return }
+    let reason = "AF_XDP was interrupted on \(found.name) each time right after it was begun"
+    guard settings.mode == .automatic else { return note(trouble: reason) }
+    useSockets(because: reason, over: found)
+  }
+
+  private mutating func noteMissing(_ name: String) {
+    note(
+      trouble:
+        "interface \(name) is \(addresses.areAwaited ? "not there yet" : "gone"); waiting for it")
+  }
+
+  private mutating func note(trouble: String) {
+    refusal.socketReason = nil
+    guard trouble != refusal.trouble else { return }
+    refusal.trouble = trouble
+    addresses.prefixes = []
+    surroundings.logger.error("underlay", metadata: ["problem": "\(trouble)"])
+  }
+
+  /// Does what is due when the interface comes, or comes back: peers are dialled at once.
+  ///
+  /// With its first address the MTU of containers is settled anew: who gives it one late, as at
+  /// boot, may have changed its MTU as well.
+  private mutating func noteArrival(of found: Link?, _ outbox: inout Outbox) {
+    let wasUsable = addresses.wereUsable
+    addresses.wereUsable = isUsable(found)
+    if addresses.wereUsable, !wasUsable { outbox.send(.peers(.reachable)) }
+    guard addresses.areAwaited, let found, !addresses.prefixes.isEmpty else { return }
+    addresses.areAwaited = false
+    mtu.settle(over: found, settings, surroundings.engine)
+    surroundings.logger.notice(
+      "underlay has its address", metadata: ["interface": "\(found.name)", "mtu": "\(found.mtu)"])
+  }
+
+  private func isUsable(_ found: Link?) -> Bool {
+    found.map { $0.isUp && $0.hasCarrier && !addresses.prefixes.isEmpty } == true && !lacksLink
+  }
+
+  /// Whether the kernel does not see it, and nobody is at its other end.
+  private var lacksLink: Bool {
+    settings.tapped != nil && surroundings.engine.status(of: .underlay)?.isLinkUp == false
+  }
+
+  // MARK: What comes in
+
+  /// Outer packets for us come to these UDP ports from now on.
+  mutating func setPorts(_ ports: [UInt16]) {
+    self.ports = ports
+    tellAddresses()
+  }
+
+  /// For a reason, the port leaves them to the kernel's sockets from now on; with nil it takes
+  /// them.
+  mutating func setReceptionObstacle(_ reason: String?) {
+    let isNews = (reason == nil) != (receptionObstacle == nil)
+    receptionObstacle = reason
+    if isNews { tellAddresses() }
+  }
+
+  /// Its own addresses.
+  var ownAddresses: [UnderlayAddress] { addresses.prefixes.map(\.address) }
+
+  /// The family in which other hosts can be dialled, if not in both.
+  var onlyFamily: AddressFamily? {
+    settings.socketAddress.isAny ? mtu.onlyFamily : settings.socketAddress.family
+  }
+
+  /// Where the port takes outer packets.
+  private var overlayAddresses: [UnderlaySocketAddress] {
+    receptionObstacle == nil ? settings.overlayAddresses(addresses.prefixes, ports: ports) : []
+  }
+
+  /// These ESP packets are for us from now on.
+  mutating func setSealedPackets(_ associations: Set<SecurityAssociation>) {
+    sealedPackets = associations
+    tellSealedPackets()
+  }
+
+  private mutating func readAddresses(of found: Link) {
+    // It may be gone by now, which the next event tells.
+    guard let prefixes = try? surroundings.host.underlayAddresses(of: found.index) else { return }
+    guard prefixes != addresses.prefixes || addresses.trouble != nil else { return }
+    addresses.prefixes = prefixes
+    tellAddresses()
+  }
+
+  /// Has the port's program hand over what is for us now.
+  private mutating func tellAddresses() {
+    let before = addresses.trouble
+    addresses.trouble = nil
+    guard link != nil else { return }
+    do throws(EngineFailure) {
+      try surroundings.engine.setOverlayAddresses(overlayAddresses, port: .underlay)
+      let text = addresses.prefixes.map(\.description).joined(separator: " ")
+      surroundings.logger.info("underlay addresses", metadata: ["addresses": "\(text)"])
+    } catch {
+      addresses.trouble = error.description
+      if before != addresses.trouble {
+        surroundings.logger.error("underlay addresses", metadata: ["problem": "\(error)"])
+      }
+    }
+  }
+
+  /// Has the port's program hand over the ESP packets that there are keys for.
+  mutating func tellSealedPackets() {
+    let wereKnown = areSealedPacketsKnown
+    // Whoever opens the port tells them at once.
+    areSealedPacketsKnown = true
+    guard link != nil else { return }
+    do throws(EngineFailure) {
+      try surroundings.engine.setSecurityAssociations(sealedPackets, port: .underlay)
+    } catch {
+      areSealedPacketsKnown = false
+      if wereKnown {
+        surroundings.logger.error(
+          "sealed packets are not taken", metadata: ["problem": "\(error)"])
+      }
+    }
+  }
+}
+
+// MARK: - Reports
+
+extension UnderlayInterface {
+  /// What containers get that are attached now, in bytes.
+  var overlayMTU: Int { mtu.value }
+
+  /// Times that it could not be used for a while.
+  var interruptionCount: UInt64 { pause.interruptionCount }
+
+  /// What it carries, in bytes; nil if none is configured or it is missing.
+  var outerMTU: Int? {
+    // Before Linux 6.6 AF_XDP takes less than a large MTU allows.
+    let lengthMax = surroundings.engine.underlayFrameLengthMax - UnderlayCondition.headerLength
+    return link.map { min($0.mtu, lengthMax) } ?? configuredLink?.mtu
+  }
+
+  /// Why nothing is sent directly while the port is closed.
+  var directRefusal: String {
+    settings.interface.map { "the underlay \($0) is not in use" }
+      ?? "there is no underlay interface"
+  }
+
+  /// The interface the configuration names as it is now; nil if it names none or there is none.
+  private var configuredLink: Link? {
+    settings.interface.flatMap { (try? surroundings.host.link(named: $0)) ?? nil }
+  }
+
+  /// Why nothing goes through AF_XDP now, so that other hosts are reached through the kernel's
+  /// sockets if at all; nil if the port is open.
+  var refusalReason: String? {
+    guard link == nil else { return nil }
+    return refusal.socketReason ?? refusal.trouble
+      ?? "\(settings.interface ?? "the interface") is down"
+  }
+
+  /// How it is now, and what is wrong, a sentence each, for containers with up to `longestMTU`.
+  func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [String]) {
+    let found = configuredLink
+    let status = surroundings.engine.status(of: .underlay)
+    let isServed = status != nil || refusal.socketReason != nil
+    let state: UnderlayReport.State =
+      if let found {
+        if !found.isUp || !found.hasCarrier || lacksLink {
+          .down
+        } else {
+          isServed ? .up : .closed
+        }
+      } else {
+        settings.interface == nil ? .up : .missing
+      }
+    let direct: UnderlayReport.Method =
+      settings.tapped != nil
+      ? settings.mode == .dpdk ? .dpdk : .memif : status?.mode == .segments ? .segments : .xdp
+    var report = UnderlayReport(
+      interface: settings.interface, method: refusal.socketReason == nil ? direct : .socket,
+      methodReason: refusal.socketReason ?? "", mode: status.map { ProgramMode($0.mode) },
+      reason: status.map { receptionObstacle ?? $0.reason } ?? "",
+      zeroCopy: status?.zeroCopy ?? false,
+      mtu: UInt32(clamping: found?.mtu ?? 0), addresses: addresses.prefixes.compactMap(\.ipv4),
+      vxlanPort: settings.vxlanPort, state: state)
+    let ipv6: [UnderlayPrefix] = addresses.prefixes.filter(\.address.isIPv6)
+    if !ipv6.isEmpty { report.ipv6Addresses = ipv6 }
+    return (report, problems(found, longestMTU: longestMTU))
+  }
+
+  private func problems(_ found: Link?, longestMTU: Int) -> [String] {
+    let present = found.map {
+      var condition = condition($0)
+      condition.owner = owner(of: $0)
+      return condition.problems(
+        addresses: addresses.prefixes, overlayMTU: max(mtu.value, longestMTU),
+        isSealed: settings.isSealed, isIPv6: mtu.isForIPv6(settings))
+    }
+    let own = [refusal.trouble, addresses.trouble, settings.listenProblem(surroundings.host)]
+    let link: String? = lacksLink ? settings.tapped?.linkProblem : nil
+    return (own + [link]).compactMap(\.self) + (present ?? [])
+  }
+
+  /// Who has the addresses and the traffic of an interface; nil if that is itself.
+  private func owner(of link: Link) -> UnderlayChoice.Owner? {
+    guard let index = link.masterIndex,
+      let master = (try? surroundings.host.link(at: index)) ?? nil
+    else { return nil }
+    return UnderlayChoice.Owner(kind: master.kind, name: master.name)
+  }
+
+  private var conditionInUse: UnderlayCondition? {
+    link.map {
+      var condition = condition($0)
+      // A client's or a NIC's queues are not the tap's.
+      guard settings.tapped == nil else { return condition }
+      let status = surroundings.engine.status(of: .underlay)
+      condition.program = status.flatMap { $0.programIdentifier > 0 ? $0.programIdentifier : nil }
+      condition.queues = status?.queues
+      return condition
+    }
+  }
+
+  private func conditionWithQueues(_ link: Link) -> UnderlayCondition {
+    var condition = condition(link)
+    // If it is gone by now, the next event tells.
+    condition.queues = try? surroundings.host.queues(of: link)
+    return condition
+  }
+
+  private func condition(_ link: Link) -> UnderlayCondition {
+    UnderlayCondition(
+      name: link.name, index: link.index.rawValue, mtu: link.mtu,
+      program: link.program?.identifier, isUp: link.isUp, hasCarrier: link.hasCarrier)
+  }
+}
+
+extension ProgramMode {
+  package init(_ mode: PortMode) {
+    self =
+      switch mode {
+      case .native: .native
+      case .generic: .generic
+      case .sockets: .sockets
+      case .segments: .segments
+      case .memif: .memif
+      case .dpdk: .dpdk
+      }
+  }
+}

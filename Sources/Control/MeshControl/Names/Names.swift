@@ -1,0 +1,605 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlEvents
+package import ControlTypes
+package import DNS
+package import Inet
+internal import Logging
+package import Mesh
+package import NameServer
+package import Reports
+internal import Store
+
+/// Keeps the names of containers, here and on other hosts, and hands them to the server that
+/// answers queries.
+///
+/// `NameRegistry` (module DNS) agrees with other hosts; this part brings it what happens. The
+/// server answers from the table that it was given last, and never waits for this part.
+package final class Names: Part {
+  package static let channels = NameChannel.allCases.map { GossipChannel($0.rawValue) }
+
+  private let surroundings: Surroundings
+  private let options: NameOptions
+  private var registry: NameRegistry
+  private var digests: NameDigests = NameDigests()
+  /// Nil until it was started, and in a played world.
+  private var server: NameServer?
+  private var condition = ServerCondition()
+  private var exchange: FirstExchange
+  private var bearers = Bearers()
+  private var askers: Askers
+  /// What `askers` said last.
+  private var clients: NameClients = NameClients()
+  private var places: ResolverPlaces
+  private var common: Set<CommonName> = []
+  /// Peers whose names are not taken, as their clocks differ too much, with the reason.
+  private var strangeClocks: StrangeClocks = StrangeClocks()
+  /// The host's own addresses on the overlay.
+  private var overlayAddresses: [IPv4Address] = []
+
+  /// Begins with what was saved, for a host of this name.
+  ///
+  /// A host that `hasNeighbours` to hear from does not say of a name that it does not exist before
+  /// it has heard one, for a few seconds.
+  package init(
+    _ options: NameOptions, name: PeerName, hasNeighbours: Bool,
+    defaultSubnet: IPv4Prefix?, saved: SavedNames, random: any RandomNumberGenerator & Sendable,
+    _ surroundings: Surroundings
+  ) {
+    self.surroundings = surroundings
+    self.options = options
+    askers = Askers(
+      options, defaultSubnet: defaultSubnet, saved: saved.resolvers, host: surroundings.host)
+    places = ResolverPlaces(surroundings)
+    registry = NameRegistry(
+      name: name, zone: options.zone,
+      saved: saved.names.map {
+        NameEntry(
+          hostname: $0.hostname, container: $0.container, origin: name, address: $0.address)
+      }, isForgetful: !saved.isKnown, random: random)
+    let now = surroundings.clock().time
+    exchange = FirstExchange(at: now, hasNeighbours: hasNeighbours)
+    registry.isComplete = exchange.isOver(at: now)
+    for rule in saved.rules.sorted(by: { $0.since < $1.since }) { restore(rule) }
+    common = Set(saved.common.values)
+    for name in common {
+      try? registry.setCommon(true, name.hostname, at: name.address, wallClock: wallClock)
+    }
+  }
+
+  private func restore(_ rule: StoredRule) {
+    do throws(NameError) {
+      if let address = rule.address {
+        try registry.setWeight(
+          rule.value, of: rule.hostname, at: address, wallClock: rule.since)
+      } else {
+        try registry.setBalancing(
+          Balancing(number: UInt64(rule.value)), of: rule.hostname, wallClock: rule.since)
+      }
+    } catch {
+      surroundings.logger.error("a rule is lost", metadata: ["problem": "\(error)"])
+    }
+  }
+
+  /// Seconds since 1970.
+  private var wallClock: Int64 { Int64(surroundings.wallClock()) }
+
+  /// What the server is to answer with when it starts.
+  package var table: NameTable { registry.table }
+
+  /// Whether the names of other hosts were heard, or are waited for no longer.
+  package var isComplete: Bool { registry.isComplete }
+
+  /// Waits for the names of other hosts from now on: taking containers over may have taken long.
+  package func awaitNeighbours() {
+    guard !registry.isComplete else { return }
+    exchange = FirstExchange(at: surroundings.clock().time, hasNeighbours: true)
+  }
+
+  /// The server runs; it is this part's from now on.
+  package func begin(_ server: NameServer, after inherited: NameSockets? = nil) {
+    self.server = server
+    // Queries may wait at inherited sockets, and each is to be answered as its sender's.
+    publish()
+    places.begin(server, after: inherited)
+    places.follow()
+    listen()
+  }
+
+  /// Leaves the sockets to a successor; queries that other servers were asked are still answered.
+  package func yield() -> NameSockets? {
+    guard let server else { return nil }
+    var sockets: NameSockets = places.yield()
+    (sockets.ofHost, sockets.ofResolver) = server.yield()
+    return sockets
+  }
+
+  /// Hands the server the names, and who hears which.
+  private func publish() {
+    guard let server else { return }
+    let changed: NameClients? = askers.takeClients()
+    clients = changed ?? clients
+    var table: NameTable = registry.table
+    table.clients = clients
+    server.publish(table)
+    // Only now, or a newcomer would be answered as somebody else.
+    if changed != nil { places.serve(askers.addresses) }
+  }
+
+  /// The server cannot be started.
+  package func noteFailure(_ error: NameServerError) {
+    condition.noteFailure(error.description)
+    surroundings.logger.error("names are not answered", metadata: ["problem": "\(error)"])
+  }
+
+  /// Ends the server.
+  package func end() {
+    places.end()
+    server?.stop()
+    server = nil
+  }
+
+  // MARK: Events
+
+  package var deadline: MeshInstant? {
+    registry.isComplete
+      ? nil : MeshInstant(nanoseconds: UInt64(clamping: exchange.deadline.nanoseconds))
+  }
+
+  package func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+    askers.hear(event, &outbox)
+    switch event {
+    case .second, .hostStation: return places.follow()
+    case .containersChanged: return publish()
+    case .heard(let message):
+      guard let channel = NameChannel(message.channel) else { return }
+      hear(message, on: channel, at: now, &outbox)
+    case .stateWanted(let wanted, let audience):
+      guard let channel = NameChannel(wanted) else { return }
+      for payload in digests.state(of: channel, in: registry, for: audience, wallClock: wallClock) {
+        outbox.send(.peers(.say(wanted, payload, to: audience)))
+      }
+      return
+    case .digestWanted(let wanted):
+      guard let channel = NameChannel(wanted) else { return }
+      let digest: GossipDigest = digests.digest(of: channel, in: registry, wallClock: wallClock)
+      return outbox.send(.peers(.digest(wanted, digest)))
+    case .peersFound(let peers): registry.peersFound(peers)
+    case .peersForgotten(let peers):
+      registry.peersForgotten(peers)
+      digests.forget(peers)
+      for peer in peers { strangeClocks.forget(peer) }
+    case .attached(let report):
+      follow(container(of: report), report.addresses, behind: report.hostInterface)
+    case .detached(let report, _): forget(report)
+    case .hostAddresses(let prefixes):
+      askers.exposed = prefixes
+      follow(HolderReport.host, prefixes, behind: "weft0")
+    case .overlayAddresses(let addresses):
+      overlayAddresses = addresses
+      places.follow()
+      listen()
+    case .serviceAddresses(let all): registry.setOverrides(all.mapValues(\.address))
+    case .configured: removeThoseGone()
+    case .minute:
+      registry.sweep(wallClock: wallClock)
+      strangeClocks.age()
+      removeThoseOfTheHost()
+    case .due: registry.isComplete = registry.isComplete || exchange.isOver(at: now.time)
+    default: return
+    }
+    settle(&outbox)
+  }
+
+  package func handle(_ request: NamesRequest, _ outbox: inout Outbox) {
+    switch request {
+    case .inNamespace(let number, let name): askers.setNamespace(number, behind: name)
+    case .namesWanted(let names):
+      let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }
+      outbox.send(.firewall(.namesKnown(Dictionary(uniqueKeysWithValues: known))))
+    }
+  }
+
+  package func serverReported(_ note: NameServerNote, _ outbox: inout Outbox) {
+    condition.note(note, surroundings.logger)
+    settle(&outbox)
+  }
+
+  private func hear(
+    _ message: GossipMessage, on channel: NameChannel, at now: MeshInstant,
+    _ outbox: inout Outbox
+  ) {
+    do throws(NameError) {
+      let onward = try registry.hear(
+        message.payload, on: channel, by: message.way == .broadcast ? .broadcast : .gossip,
+        wallClock: wallClock)
+      for payload in onward where message.way != .unicast {
+        outbox.send(.peers(.say(message.channel, payload, to: message.onward)))
+      }
+    } catch {
+      guard case .clock = error else {
+        return outbox.send(.peers(.refuse(message, problem: error.description)))
+      }
+      // Frames still pass: that is worth more than names.
+      if strangeClocks.note(error, of: message.neighbour) {
+        surroundings.logger.warning("names are not taken", metadata: ["problem": "\(error)"])
+      }
+      return
+    }
+    if channel == .names { strangeClocks.forget(message.neighbour) }
+    if channel == .names { exchange.hear(at: now.time) }
+  }
+
+  /// Tells everybody what this host has changed, has it written down, and publishes it.
+  private func settle(_ outbox: inout Outbox) {
+    let news = registry.takeNews(wallClock: wallClock)
+    var sayings: [NameSaying] = news.sayings
+    for name in news.entries.lazy.filter({ !$0.isLive }).map(CommonName.init)
+    where common.contains(name) {
+      guard !registry.entries(of: name.hostname).contains(where: { CommonName($0) == name }) else {
+        continue
+      }
+      try? setCommon(false, name, &outbox)
+    }
+    if !news.entries.isEmpty { sayings += registry.takeSayings(wallClock: wallClock) }
+    for saying in sayings {
+      outbox.send(
+        .peers(.say(GossipChannel(saying.channel.rawValue), saying.payload, to: .everybody)))
+    }
+    if !news.entries.isEmpty {
+      outbox.save(news.entries.map { StoreChange($0) })
+      outbox.send(.directory(.named(news.entries)))
+    }
+    publish()
+  }
+
+  private func setCommon(
+    _ isCommon: Bool, _ name: CommonName, _ outbox: inout Outbox
+  ) throws(NameError) {
+    guard common.contains(name) != isCommon else { return }
+    try registry.setCommon(isCommon, name.hostname, at: name.address, wallClock: wallClock)
+    if isCommon { common.insert(name) } else { common.remove(name) }
+    outbox.save([StoreChange(.commonName, name.key, isCommon ? name : nil)])
+  }
+
+  /// Takes the names of addresses that somebody has no more.
+  private func follow(
+    _ container: String, _ prefixes: [IPv4Prefix], behind interface: String
+  ) {
+    for address in bearers.note(container, prefixes.map(\.address), behind: interface) {
+      registry.remove(container: container, address: address, wallClock: wallClock)
+    }
+  }
+
+  /// Takes the names of a container that has ended; another one may be in its place already.
+  private func forget(_ report: AttachmentReport) {
+    if let container = bearers.noteEnd(behind: report.hostInterface) {
+      let gone: [IPv4Address?] =
+        bearers.isPresent(container) ? report.addresses.map(\.address) : [nil]
+      for address in gone {
+        registry.remove(container: container, address: address, wallClock: wallClock)
+      }
+    }
+    // Docker's have the identifiers that Docker gave them.
+    guard report.isDockers else { return }
+    for prefix in report.addresses where !bearers.hasAddress(prefix.address) {
+      registry.remove(address: prefix.address, wallClock: wallClock)
+    }
+  }
+
+  /// Takes the host's own names of addresses that it did not get again.
+  private func removeThoseOfTheHost() {
+    for address in registry.addresses(ofContainer: HolderReport.host)
+    where !overlayAddresses.contains(address) {
+      registry.remove(container: HolderReport.host, address: address, wallClock: wallClock)
+    }
+  }
+
+  /// Takes the names of containers that ended while weftd did not run.
+  private func removeThoseGone() {
+    for container in registry.containers {
+      let isGone =
+        Bearers.isAttachment(container)
+        ? !bearers.isPresent(container)
+        : DockerName.isIdentifier(container)
+          && !registry.addresses(ofContainer: container).contains(where: bearers.hasAddress)
+      if isGone { registry.remove(container: container, wallClock: wallClock) }
+    }
+    moveIntoDomain()
+  }
+
+  /// Gives names of another domain, which the configuration had before, the one of now.
+  private func moveIntoDomain() {
+    let domain = options.zone.domain
+    for container in registry.containers {
+      for hostname in registry.hostnames(of: container)
+      where DomainName(hostname)?.isWithin(domain) == false {
+        let addresses = registry.entries(of: hostname).filter { $0.container == container }
+        let label = hostname.prefix { $0 != "." }
+        for entry in addresses {
+          _ = try? registry.add("\(label).\(domain)", entry.address, for: container)
+        }
+        registry.remove(container: container, hostname: hostname, wallClock: wallClock)
+      }
+    }
+  }
+
+  private func listen() {
+    let more: [IPv4Address] =
+      overlayAddresses + (places.isOnHost ? [NamesReport.resolverAddress] : [])
+    let wanted = isEverywhere ? [Names.anyAddress] : options.addresses.union(more)
+    condition.expect(wanted)
+    server?.listen(at: wanted)
+  }
+
+  private static let anyAddress = IPv4Address(bits: 0)
+
+  /// Whether the configuration has queries answered at all addresses.
+  private var isEverywhere: Bool { options.addresses.contains(Names.anyAddress) }
+
+  // MARK: Requests
+
+  /// Names as somebody typed them, with the domain; throws for the first that cannot be one.
+  package func hostnames(_ typed: [String]) throws(ControlPlaneError) -> [String] {
+    try typed.map { (text) throws(ControlPlaneError) in
+      let domain = options.zone.domain
+      do throws(NameError) { _ = try registry.fullName(text) } catch { throw .name(error) }
+      guard let name = DomainName(text) else { throw .name(.hostname(text)) }
+      if name.labels.count == 1, !text.hasSuffix(".") { return "\(text).\(domain)" }
+      guard name.isWithin(domain), name != domain else {
+        throw .request(
+          RequestError(
+            "'\(text)' is not within \(domain)", field: "hostname",
+            accepted: "a name like c1, or c1.\(domain)"))
+      }
+      return text.hasSuffix(".") ? text : "\(text)."
+    }
+  }
+
+  /// The identifier of a container that somebody typed; nil stands for machines that are none.
+  package func container(called text: String?) -> String {
+    text.map(bearers.container(called:)) ?? NameEntry.outsideContainer
+  }
+
+  /// By what the names of an attachment are kept.
+  ///
+  /// An interface may have been renamed before weftd was restarted: then it is known by where it is
+  /// and what it has.
+  package func container(of report: AttachmentReport) -> String {
+    let usual = bearers.identifier(of: report)
+    let addresses = Set(report.addresses.map(\.address))
+    guard !bearers.isPresent(usual), registry.hostnames(of: usual).isEmpty else { return usual }
+    return registry.containers.first { container in
+      (container == report.netns || container.hasPrefix(report.netns + " "))
+        && !registry.addresses(ofContainer: container).isDisjoint(with: addresses)
+    } ?? usual
+  }
+
+  /// The addresses that a container has now.
+  package func addresses(of container: String) -> [IPv4Address] { bearers.addresses(of: container) }
+
+  /// The names that a container has now.
+  package func hostnames(of container: String) -> [String] { registry.hostnames(of: container) }
+
+  /// Notes what a runtime has chosen for a container's interface.
+  package func choose(_ options: ResolverOptions, for mac: MACAddress, _ outbox: inout Outbox) {
+    askers.choose(options, for: mac, &outbox)
+    publish()
+  }
+
+  /// Notes what Docker says of the container behind some host interfaces.
+  package func note(_ verdict: ResolverOptions, behind interfaces: [String]) {
+    for interface in interfaces { askers.note(verdict, behind: interface) }
+    publish()
+  }
+
+  /// Notes the servers in Docker's settings, and whether containers on its bridges ask us.
+  package func noteDocker(servers: [IPv4Address], isAskedOnHost: Bool, _ outbox: inout Outbox) {
+    askers.dockerServers = servers
+    publish()
+    guard isAskedOnHost != places.isOnHost else { return }
+    places.setOnHost(isAskedOnHost)
+    listen()
+    outbox.send(.firewall(.bridgesResolver(isAskedOnHost ? NamesReport.resolverAddress : nil)))
+  }
+
+  /// Gives a container a name for each of some addresses; returns what it has of that.
+  ///
+  /// If it `isCommon`, all networks hear the short name.
+  package func add(
+    _ hostname: String, _ addresses: [IPv4Address], for container: String, isCommon: Bool,
+    _ outbox: inout Outbox
+  ) throws(ControlPlaneError) -> [NameEntry] {
+    defer { settle(&outbox) }
+    // Docker tells of a container a moment after its start, and it may have ended by then.
+    guard !DockerName.isIdentifier(container) || addresses.allSatisfy(bearers.hasAddress) else {
+      throw .notAttached(String(container.prefix(12)))
+    }
+    do throws(NameError) {
+      for address in addresses { try registry.add(hostname, address, for: container) }
+      // The entries of these two say so themselves.
+      if isCommon, container != NameEntry.outsideContainer, container != HolderReport.host {
+        for entry in registry.entries(of: hostname) where addresses.contains(entry.address) {
+          try setCommon(true, CommonName(entry), &outbox)
+        }
+      }
+    } catch {
+      throw .name(error)
+    }
+    return registry.entries(of: hostname).filter {
+      $0.container == container && addresses.contains($0.address) && $0.origin == registry.name
+    }
+  }
+
+  /// Takes names from this host that fit all that is given; returns their number.
+  package func remove(
+    _ hostname: String?, _ address: IPv4Address?, of container: String?, _ outbox: inout Outbox
+  ) -> Int {
+    defer { settle(&outbox) }
+    return registry.remove(
+      container: container, hostname: hostname, address: address, wallClock: wallClock)
+  }
+
+  /// Chooses how a name is balanced, or how much its addresses count; nil and 1 as usual.
+  package func balance(
+    _ hostname: String, _ balancing: Balancing?, _ weights: [IPv4Address: UInt16],
+    _ outbox: inout Outbox
+  ) throws(ControlPlaneError) {
+    defer { settle(&outbox) }
+    let since = wallClock
+    var changes: [StoreChange] = []
+    do throws(NameError) {
+      if let balancing {
+        try registry.setBalancing(balancing, of: hostname, wallClock: since)
+        changes.append(
+          .rule(
+            StoredRule(
+              hostname: hostname, address: nil, value: balancing.number, since: since)))
+      }
+      for (address, weight) in weights.sorted(by: { $0.key.bits < $1.key.bits }) {
+        try registry.setWeight(weight, of: hostname, at: address, wallClock: since)
+        changes.append(
+          .rule(
+            StoredRule(hostname: hostname, address: address, value: weight, since: since)))
+      }
+    } catch {
+      throw .name(error)
+    }
+    outbox.save(changes)
+  }
+}
+
+// MARK: - Reports
+
+extension Names {
+  /// All entries, those of removed names included.
+  var entries: [NameEntry] { registry.entries }
+
+  /// The addresses of a name, or the name of an address; empty if there is none.
+  package func lookUp(_ text: String) -> [String] {
+    if let address = IPv4Address(text) {
+      return registry.table.name(of: address).map { ["\($0)"] } ?? []
+    }
+    return addresses(ofName: text).map(\.description)
+  }
+
+  private func addresses(ofName text: String) -> [IPv4Address] {
+    guard let name = (try? hostnames([text]))?.first.flatMap({ DomainName($0) }) else { return [] }
+    return registry.table.addresses(of: name) ?? []
+  }
+
+  /// What people see, without the names themselves.
+  package var report: NamesReport {
+    var report = NamesReport(
+      domain: "\(options.zone.domain)", isComplete: registry.isComplete,
+      timeToLive: options.zone.timeToLive, port: options.port)
+    report.resolver = places.servedAddress
+    report.addresses = condition.addresses.filter { $0 != NamesReport.resolverAddress }
+    if condition.addresses == [Names.anyAddress], !overlayAddresses.isEmpty {
+      report.addresses = overlayAddresses
+    }
+    report.servers = condition.servers.compactMap(\.ipv4)
+    let others = condition.servers.filter { $0.ipv4 == nil }.map(\.description)
+    report.ipv6Servers = others.isEmpty ? nil : others
+    report.count = registry.liveCount
+    report.ownCount = registry.ownCount
+    report.queries = server.map { QueryReport($0.counts) } ?? QueryReport()
+    report.problems =
+      places.problems + condition.problems + strangeClocks.problems
+    for share in server?.usedUpShares ?? [] {
+      let name = registry.table.name(of: share.client)?.description
+      report.problems.append(share.sentence(name: name))
+    }
+    return report
+  }
+}
+
+extension NameChannel {
+  fileprivate init?(_ channel: GossipChannel) { self.init(rawValue: channel.name) }
+}
+
+// MARK: - Requests
+
+extension Names {
+  /// Gives a container that was just attached names for the addresses that it was given: those that
+  /// were asked for, else those that it has, else that of its network namespace.
+  ///
+  /// With `isReplacing` those that it has count for nothing, and go.
+  package func give(
+    _ typed: [String]?, to report: AttachmentReport, isReplacing: Bool, _ outbox: inout Outbox
+  ) throws(ControlPlaneError) {
+    let container = self.container(of: report)
+    let before = self.hostnames(of: container)
+    var hostnames = isReplacing ? [] : before
+    if let typed {
+      hostnames = try self.hostnames(typed)
+    } else if hostnames.isEmpty {
+      let label = ContainerNamespace.label(report.netns)
+      // A path, the number of a process or a name with dots is nobody's host name.
+      let isName = label.utf8.allSatisfy { !"/. \\".utf8.contains($0) }
+      hostnames = isName ? (try? self.hostnames([label])) ?? [] : []
+    }
+    for hostname in before where isReplacing && !hostnames.contains(hostname) {
+      _ = self.remove(hostname, nil, of: container, &outbox)
+    }
+    let addresses = (report.granted ?? report.addresses).map(\.address)
+    for hostname in hostnames {
+      _ = try self.add(hostname, addresses, for: container, isCommon: false, &outbox)
+    }
+  }
+
+  /// Gives a container, or a machine that is none, a name for some addresses.
+  package func add(
+    _ request: NameRequest, isCommon: Bool, _ outbox: inout Outbox
+  ) throws(ControlPlaneError) -> [NameEntry] {
+    let container = self.container(called: request.container)
+    let typed = request.hostname ?? request.container.map(ContainerNamespace.label) ?? ""
+    let hostname = try self.hostnames([typed])[0]
+    let addresses =
+      request.addresses.isEmpty ? self.addresses(of: container) : request.addresses
+    guard !addresses.isEmpty else {
+      throw request.container.map { .notAttached($0) }
+        ?? .request(RequestError("the name is for nobody", accepted: "addresses or a container"))
+    }
+    return try self.add(hostname, addresses, for: container, isCommon: isCommon, &outbox)
+  }
+
+  /// Takes names from this host that fit all that a request says; returns their number.
+  package func remove(
+    _ request: NameRequest, _ outbox: inout Outbox
+  ) throws(ControlPlaneError) -> Int {
+    let hostname = try request.hostname.map { (text) throws(ControlPlaneError) in
+      try self.hostnames([text])[0]
+    }
+    let container = request.container.map { self.container(called: $0) }
+    let addresses = request.addresses.isEmpty ? [nil] : request.addresses.map(Optional.some)
+    return addresses.reduce(0) { $0 + self.remove(hostname, $1, of: container, &outbox) }
+  }
+
+  /// Chooses how a name is balanced on all hosts.
+  package func balance(
+    _ request: BalanceRequest, _ outbox: inout Outbox
+  ) throws(ControlPlaneError) {
+    let hostname = try self.hostnames([request.hostname])[0]
+    try self.balance(
+      hostname, request.balancing.flatMap { Balancing(rawValue: $0.rawValue) },
+      request.weights, &outbox)
+  }
+
+  /// All names, and if `withRemoved` those that were removed lately.
+  package func report(withRemoved: Bool, origin: (PeerName) -> PeerReference) -> NamesReport {
+    var report: NamesReport = self.report
+    report.entries = entries.filter { withRemoved || $0.isLive }
+      .map { NameReport($0, origin: origin($0.origin)) }
+    return report
+  }
+}
+
+extension NameReport {
+  /// What people see of an entry.
+  package init(_ entry: NameEntry, origin: PeerReference) {
+    self.init(
+      hostname: entry.hostname, address: entry.address, container: entry.container,
+      origin: origin, version: entry.version, removedAt: entry.tombstone)
+  }
+}
