@@ -102,7 +102,7 @@ let usual: [SwiftSetting] = haste > 0 ? unoptimised : []
 
 /// The folders of `Sources`, one for each plane, with the modules that are not the control plane's.
 let folders: [String: [String]] = [
-  "Programs": ["Node", "pktbench", "weft", "weft-cni", "weft-kube", "weftd"],
+  "Programs": ["Laboratory", "Node", "pktbench", "weft", "weft-cni", "weft-kube", "weftd"],
   "Data": ["Dataplane", "XDP"],
   "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
 ]
@@ -240,6 +240,9 @@ let lowerLayers: [Target] = [
       "CDPDK", "CIntrinsics", "CLinux", "CMemif", "CWatch", "CXDP", "Forwarding", "Inet",
       "Sealing", "Tables", "Telemetry", "Watching", "Wire", "XDP",
     ], settings: quick + noAccessChecks),
+
+  // Hosts in network namespaces, for pktbench and the tests.
+  module("Laboratory", ["CLinux"]),
 ]
 
 let upperLayers: [Target] = [
@@ -348,9 +351,8 @@ let upperLayers: [Target] = [
     "pktbench",
     [
       "CLaboratory", "CLinux", "CProbe", "CSQLite", "CXDP", "ControlClient", "Dataplane",
-      "Forwarding",
-      "HostNetwork", "Inet", "Node", "Reports", "Routing", "Sealing", "Tables", "Telemetry", "Wire",
-      "XDP", arguments,
+      "Forwarding", "HostNetwork", "Inet", "Laboratory", "Node", "Reports", "Routing", "Sealing",
+      "Tables", "Telemetry", "Wire", "XDP", arguments,
     ]),
 ]
 
@@ -391,7 +393,8 @@ let lowerTests: [Target] = [
   tests(
     "XDPTests",
     [
-      "CPrograms", "CXDP", "Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Wire", "XDP",
+      "CPrograms", "CXDP", "Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Laboratory",
+      "Wire", "XDP",
     ]),
   tests("RoutingTests", ["Forwarding", "Inet", "Routing", "Tables", "Wire"]),
   tests(
@@ -419,9 +422,9 @@ let upperTests: [Target] = [
     ], settings: quick),
   tests(
     "TransportTests",
-    ["HostNetwork", "Inet", "Mesh", "Transport", "Wire", logging, nioCore, nioPosix]),
-  tests("NameServerTests", ["CLinux", "DNS", "Inet", "NameServer"]),
-  tests("HostNetworkTests", ["CLinux", "Forwarding", "HostNetwork", "Inet"]),
+    ["HostNetwork", "Inet", "Laboratory", "Mesh", "Transport", "Wire", logging, nioCore, nioPosix]),
+  tests("NameServerTests", ["CLinux", "DNS", "Inet", "Laboratory", "NameServer"]),
+  tests("HostNetworkTests", ["CLinux", "Forwarding", "HostNetwork", "Inet", "Laboratory"]),
   tests(
     "ControlPlaneTests",
     [
@@ -470,7 +473,7 @@ let upperTests: [Target] = [
     swiftSettings: common + unoptimised + [.unsafeFlags(smallIndex)]),
   tests("TidyTests", [], settings: quick),
   tests(
-    "IntegrationTests", ["ControlAPI", "Inet", "Mesh", "Sealing"],
+    "IntegrationTests", ["ControlAPI", "Inet", "Laboratory", "Mesh", "Sealing"],
     resources: [.copy("esp_peer.py"), .copy("vlan_host.py"), .copy("vhost_guest.py")]),
 ]
 

@@ -3,6 +3,7 @@
 import Foundation
 import HostNetwork
 import Inet
+import Laboratory
 import Testing
 
 /// Everything that needs root and namespaces; one test at a time, since some of them count what
@@ -11,9 +12,10 @@ import Testing
 
 /// A network namespace that a test made.
 struct TestNamespace: Sendable {
-  let name: String
+  let host: LabHost
 
-  var path: String { "/run/netns/\(name)" }
+  var name: String { host.name }
+  var path: String { host.path }
 
   /// Runs the module under test as if the namespace were the host.
   func run<Value: Sendable>(
@@ -24,15 +26,11 @@ struct TestNamespace: Sendable {
 
   /// Runs `ip` in the namespace.
   @discardableResult
-  func ip(_ arguments: String) throws -> String {
-    try shell("ip -n \(name) \(arguments)")
-  }
+  func ip(_ arguments: String) throws -> String { try host.ip(arguments) }
 
   /// Runs a program in the namespace.
   @discardableResult
-  func execute(_ command: String) throws -> String {
-    try shell("ip netns exec \(name) \(command)")
-  }
+  func execute(_ command: String) throws -> String { try host.execute(command) }
 
   /// Asks `ip -j`.
   func ask<Value: Decodable>(_ arguments: String, as: Value.Type = Value.self) throws -> Value {
@@ -93,51 +91,20 @@ struct JudgedNeighbour: Decodable {
 
 /// Lends namespaces with names nobody else has, and removes them whatever happens.
 func withNamespaces(_ count: Int = 2, _ body: ([TestNamespace]) throws -> Void) throws {
-  var namespaces: [TestNamespace] = []
-  defer { for namespace in namespaces { _ = try? shell("ip netns del \(namespace.name)") } }
-  for _ in 0..<count {
-    let name = "hn-\(String(UInt32.random(in: 0 ... .max), radix: 16))"
-    try shell("ip netns add \(name)")
-    namespaces.append(TestNamespace(name: name))
-    try namespaces[namespaces.count - 1].ip("link set lo up")
-  }
-  try body(namespaces)
+  try LabHost.withHosts(count) { try body($0.map(TestNamespace.init)) }
 }
 
 /// Two hosts on one cable: `h0` with 10.77.0.1/24 and `p0` with 10.77.0.2/24.
 func withHosts(_ body: (TestNamespace, TestNamespace) throws -> Void) throws {
   try withNamespaces { namespaces in
-    let (host, peer) = (namespaces[0], namespaces[1])
-    try host.ip("link add name h0 type veth peer name p0 netns \(peer.name)")
-    try host.ip("addr add 10.77.0.1/24 dev h0")
-    try peer.ip("addr add 10.77.0.2/24 dev p0")
-    try host.ip("link set dev h0 up")
-    try peer.ip("link set dev p0 up")
-    try body(host, peer)
+    try namespaces[0].host.connect(
+      "h0", "10.77.0.1/24", to: namespaces[1].host, "p0", "10.77.0.2/24")
+    try body(namespaces[0], namespaces[1])
   }
 }
 
-struct CommandFailure: Error, CustomStringConvertible {
-  let description: String
-}
-
-/// Runs a command to its end and gives its output.
 @discardableResult
-func shell(_ command: String) throws -> String {
-  let process = Process()
-  process.executableURL = URL(fileURLWithPath: "/bin/sh")
-  process.arguments = ["-c", "exec 2>&1; exec \(command)"]
-  let pipe = Pipe()
-  process.standardInput = FileHandle.nullDevice
-  process.standardOutput = pipe
-  try process.run()
-  let output = String(decoding: pipe.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
-  process.waitUntilExit()
-  guard process.terminationStatus == 0 else {
-    throw CommandFailure(description: "\(command): \(output)")
-  }
-  return output
-}
+func shell(_ command: String) throws -> String { try Command.shell(command) }
 
 /// Looks again every 10 ms until there is something, for at most five seconds.
 func eventually<Value>(_ look: () throws -> Value?) throws -> Value? {

@@ -3,6 +3,7 @@
 import DNS
 import Foundation
 import Inet
+import Laboratory
 import NameServer
 import Synchronization
 import Testing

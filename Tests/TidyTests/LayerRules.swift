@@ -41,7 +41,7 @@ enum LayerRules {
         5, .control,
         ["ControlAPI", "ControlClient", "DockerPlugin", "DockerProxy", "FastPath", "Observing"]
       ),
-      (5, .shared, ["Node"]),
+      (5, .shared, ["Node", "Laboratory"]),
       (6, .shared, ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]),
     ]
     var places: [String: Place] = [:]

@@ -4,7 +4,7 @@ enum SafetyRules {
   /// Modules that may hold unsafe code, in files named for it.
   static let unsafeModules: Set = [
     "XDP", "weft-cni", "Dataplane", "Tables", "Telemetry", "Forwarding", "Sealing", "HostNetwork",
-    "NameServer", "Transport", "FastPath", "Watching", "Observing",
+    "NameServer", "Transport", "FastPath", "Watching", "Observing", "Laboratory",
     "ControlClient", "DockerProxy", "Policy", "Store", "weft", "weft-kube", "pktbench",
   ]
 

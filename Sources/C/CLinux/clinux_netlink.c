@@ -15,6 +15,7 @@
 #include <net/ethernet.h>
 #include <net/if.h>
 #include <sched.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -256,6 +257,10 @@ int clinux_enter_network_namespace(int descriptor) {
 }
 
 int clinux_leave_for_new_network_namespace(void) { return unshare(CLONE_NEWNET) < 0 ? -errno : 0; }
+
+void clinux_spawn_close_from(void* actions, int first) {
+  posix_spawn_file_actions_addclosefrom_np(actions, first);
+}
 
 int clinux_mount_own_sysfs(void) {
   if (unshare(CLONE_NEWNS) < 0 || mount("", "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0 ||

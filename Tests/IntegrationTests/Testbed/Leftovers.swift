@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Laboratory
 import Synchronization
 
 /// What the tests made outside of themselves and what goes away with them, also when they are
@@ -75,10 +76,7 @@ enum Leftovers {
     for process in rest.processes { kill(-process, SIGKILL) }
     for namespace in rest.namespaces {
       TestNamespace.removeSettings(of: namespace)
-      let command = try? ChildProcess(
-        ["ip", "netns", "del", namespace], environment: ProcessInfo.processInfo.environment,
-        output: "/dev/null", errors: "/dev/null")
-      while let command, command.exitCode() == nil { Thread.sleep(forTimeInterval: 0.002) }
+      LabHost(name: namespace).delete()
     }
     if let scratch = rest.scratch { try? FileManager.default.removeItem(at: scratch) }
   }

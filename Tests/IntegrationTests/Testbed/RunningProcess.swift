@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Laboratory
 import Synchronization
 
 /// A program that runs beside the test; it is killed, by its id, no later than this value ends.
@@ -24,9 +25,16 @@ final class RunningProcess {
     let folder = try Leftovers.scratch()
     outputFile = folder.appendingPathComponent("\(number).output")
     errorFile = folder.appendingPathComponent("\(number).errors")
+    let files = try [outputFile, errorFile].map { file in
+      let flags = O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC
+      let descriptor = unsafe open(file.path, flags, 0o644)
+      guard descriptor >= 0 else { throw TestbedError("open \(file.path): errno \(errno)") }
+      return descriptor
+    }
+    defer { for file in files { close(file) } }
     process = try ChildProcess(
-      words, environment: Self.environment.merging(environment) { $1 }, output: outputFile.path,
-      errors: errorFile.path)
+      words, environment: Self.environment.merging(environment) { $1 },
+      descriptors: [nil] + files)
     Leftovers.add(process: process.id)
   }
 

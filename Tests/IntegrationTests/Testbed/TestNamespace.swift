@@ -1,24 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Laboratory
 import Synchronization
 
 /// A network namespace with a name of its own, deleted no later than this value ends.
 final class TestNamespace {
   private static let count = Atomic<Int>(0)
 
-  /// Its name, as `ip netns` knows it.
-  let name: String
-  /// The file that stands for it.
-  var path: String { "/run/netns/\(name)" }
+  let host: LabHost
+  var name: String { host.name }
+  var path: String { host.path }
 
   /// Makes a namespace whose name ends in `suffix`.
   init(_ suffix: String) throws {
     let number = Self.count.add(1, ordering: .relaxed).newValue
-    name = "weft-\(getpid())-\(number)-\(suffix)"
+    host = LabHost(name: "weft-\(getpid())-\(number)-\(suffix)")
     Leftovers.add(namespace: name)
-    try IntegrationTests.run("ip netns add \(name)")
-    try ip("link set lo up")
+    try host.create()
   }
 
   deinit { delete() }
@@ -26,7 +25,8 @@ final class TestNamespace {
   /// Deletes it, if it is still there.
   func delete() {
     Self.removeSettings(of: name)
-    if (try? attempt(["ip", "netns", "del", name])) != nil { Leftovers.forget(namespace: name) }
+    host.delete()
+    Leftovers.forget(namespace: name)
   }
 
   /// Removes files that only programs in a namespace see, such as its resolv.conf.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Laboratory
 import Testing
 
 /// Two hosts and the wire between them.
@@ -87,12 +88,9 @@ final class Testbed {
     _ left: (TestNamespace, TestHost.Place), _ right: (TestNamespace, TestHost.Place),
     finishesFrames: Bool = true
   ) throws {
-    try left.0.ip("link add eth0 mtu 1500 type veth peer name eth0 mtu 1500 netns \(right.0.name)")
-    for (namespace, place) in [left, right] {
-      try namespace.ip("address add \(place.address)/24 dev eth0")
-      try namespace.ip("link set eth0 up")
-      if finishesFrames { try namespace.finishFrames(of: "eth0") }
-    }
+    try left.0.host.connect(
+      "eth0", "\(left.1.address)/24", to: right.0.host, "eth0", "\(right.1.address)/24")
+    for end in [left.0, right.0] where finishesFrames { try end.finishFrames(of: "eth0") }
   }
 
   private func attach(_ count: Int) throws {

@@ -4,6 +4,7 @@ import CPrograms
 import CXDP
 import Forwarding
 import Glibc
+import Laboratory
 import Testing
 import XDP
 
@@ -134,7 +135,9 @@ private func attachForeign(_ interfaceIndex: UInt32, _ mode: cxdp_mode) throws -
   private func attachAndHandOver(_ index: UInt32) throws -> pid_t {
     let attachment = try XDPProgram(.underlay).attach(
       interfaceIndex: index, requested: .native, lifetime: .withProcess)
-    return try spawn("sleep 60", inheriting: attachment.linkDescriptor)
+    let descriptors: [Int32?] = [nil, nil, nil, attachment.linkDescriptor]
+    defer { extendLifetime(attachment) }
+    return try ChildProcess(["sleep", "60"], descriptors: descriptors).id
   }
 
   @Test func droppedLinkDetaches() async throws {

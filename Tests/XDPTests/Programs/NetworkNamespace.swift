@@ -2,6 +2,7 @@
 
 import Foundation
 import Glibc
+import Laboratory
 import Testing
 
 /// Whether this process may load programs and make namespaces.
@@ -28,10 +29,7 @@ func inNewNamespace<Value: Sendable>(
   _ body: @Sendable () throws -> Value
 ) async throws -> Value {
   try await onOwnThread {
-    // CLONE_NEWNET; glibc declares unshare for those only who ask for its extensions.
-    let unshare = unsafe unsafeBitCast(
-      try function("unshare"), to: (@convention(c) (CInt) -> CInt).self)
-    guard unshare(0x4000_0000) == 0 else { throw TestFailure.errno("unshare") }
+    try enterNewNetworkNamespace()
     for scope in ["all", "default"] {
       try write("1", to: "/proc/sys/net/ipv6/conf/\(scope)/disable_ipv6")
     }
@@ -86,30 +84,7 @@ private final class ThreadExecutor: TaskExecutor, @unchecked Sendable {
 }
 
 /// Runs a program in the namespace of the calling thread, and throws unless it ends with 0.
-func run(_ command: String) throws {
-  let process = try spawn(command)
-  var status: CInt = 0
-  guard unsafe waitpid(process, &status, 0) == process, status == 0 else {
-    throw TestFailure("'\(command)' ended with status \(status)")
-  }
-}
-
-/// Starts a program in the namespace of the calling thread.
-///
-/// `inheriting` becomes its descriptor 100.
-func spawn(_ command: String, inheriting descriptor: CInt? = nil) throws -> pid_t {
-  var actions = unsafe posix_spawn_file_actions_t()
-  unsafe posix_spawn_file_actions_init(&actions)
-  defer { unsafe posix_spawn_file_actions_destroy(&actions) }
-  if let descriptor { unsafe posix_spawn_file_actions_adddup2(&actions, descriptor, 100) }
-  var arguments = unsafe command.split(separator: " ").map { unsafe strdup(String($0)) } + [nil]
-  defer { unsafe arguments.forEach { unsafe free($0) } }
-  guard let path = unsafe arguments[0] else { throw TestFailure("no command") }
-  var process: pid_t = 0
-  let result = unsafe posix_spawnp(&process, path, &actions, nil, &arguments, environ)
-  guard result == 0 else { throw TestFailure("starting '\(command)' failed with errno \(result)") }
-  return process
-}
+func run(_ command: String) throws { try Command.shell(command) }
 
 /// Makes the veth pair `left` and `right` with one queue between them, and brings both ends up.
 func makePair() throws {

@@ -66,13 +66,6 @@ int64_t claboratory_trickle(int sender, int receiver);
 /// of the longest frame with IPv4 that is not TCP, as a tunnel's are, or 0.
 int64_t claboratory_longest_packet(int interface_index, bool is_outgoing, uint64_t until);
 
-/// Starts a program from `count` words that each end with a zero, in a process group of its own and
-/// with no descriptors but these; gives its process.
-int claboratory_spawn(const char* words, uint32_t count, int input, int output);
-
-/// Waits until a child has ended; gives its status, or 128 and its signal.
-int claboratory_await(int process, bool reaps);
-
 /// Is the load program for ports in shared memory, with our own memif client, until standard input
 /// ends; `load.c` has its commands. A failure ends the process with a sentence.
 void claboratory_serve_load(void);

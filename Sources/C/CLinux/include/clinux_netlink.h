@@ -134,6 +134,9 @@ int clinux_enter_network_namespace(int descriptor);
 /// Moves the calling thread into a new network namespace.
 int clinux_leave_for_new_network_namespace(void);
 
+/// Calls `posix_spawn_file_actions_addclosefrom_np`, a GNU extension that Swift does not import.
+void clinux_spawn_close_from(void* actions, int first);
+
 /// Shows the calling thread, and no other, /sys as of its network namespace.
 int clinux_mount_own_sysfs(void);
 

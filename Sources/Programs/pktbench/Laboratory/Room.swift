@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CLinux
+import Foundation
 import HostNetwork
+import Laboratory
 
 /// A network namespace of the laboratory, which nobody else knows.
 ///
@@ -72,5 +74,35 @@ final class Room: Sendable {
       if case .system(let system) = error { return -system.errno }
       return -1
     }
+  }
+}
+
+extension Room {
+  /// By what other programs can name it.
+  var path: String {
+    "/proc/\(ProcessInfo.processInfo.processIdentifier)/fd/\(namespace.rawDescriptor)"
+  }
+
+  /// Runs a program inside, and gives what it has printed; throws that if it fails.
+  ///
+  /// The program ends with this process, however that ends.
+  @discardableResult
+  func output(of command: [String]) throws -> String {
+    do {
+      return try Command.run(
+        ["nsenter", "--net=\(path)", "setpriv", "--pdeathsig", "KILL"] + command)
+    } catch {
+      let text: String = error.output
+      switch error.exitCode {
+      case nil: throw ScenarioError(.unavailable, error.description)
+      case 127: throw ScenarioError(.unavailable, "\(command[0]) is missing; install it")
+      default: throw ScenarioError(.failed, "\(command.joined(separator: " ")): \(text)")
+      }
+    }
+  }
+
+  /// Runs commands inside, whose words have blanks between them and none within.
+  func run(_ lines: String...) throws {
+    for line in lines { try output(of: line.split(separator: " ").map { String($0) }) }
   }
 }

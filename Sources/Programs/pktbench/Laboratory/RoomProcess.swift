@@ -3,6 +3,7 @@
 import Foundation
 import Glibc
 import HostNetwork
+import Laboratory
 import Synchronization
 
 /// Somebody else's program, running in a room, with its input and output in our hands.
@@ -14,6 +15,8 @@ final class RoomProcess: Sendable {
   /// What it is called in messages.
   let name: String
   private let process: ChildProcess
+  private let toChild = Pipe()
+  private let fromChild = Pipe()
   private let text = Mutex("")
   private let ended = DispatchSemaphore(value: 0)
 
@@ -22,10 +25,13 @@ final class RoomProcess: Sendable {
     self.name = name
     // Writing to a program that has ended must be an error, not our end.
     Glibc.signal(SIGPIPE, SIG_IGN)
+    let ends: [FileHandle] = [toChild.fileHandleForReading, fromChild.fileHandleForWriting]
+    defer { for end in ends { try? end.close() } }
     process = try Self.start(
       ["nsenter", "--net=\(room.path)", "unshare", "--mount", "sh", "-c", Self.preparation, name]
-        + command, holding: room, signalling: ended)
-    process.output.readabilityHandler = { [weak self] handle in
+        + command, descriptors: [ends[0], ends[1], ends[1]].map(\.fileDescriptor), holding: room,
+      signalling: ended)
+    fromChild.fileHandleForReading.readabilityHandler = { [weak self] handle in
       let data = handle.availableData
       guard !data.isEmpty else { return handle.readabilityHandler = nil }
       self?.text.withLock { $0 += String(decoding: data, as: UTF8.self) }
@@ -39,12 +45,14 @@ final class RoomProcess: Sendable {
     """
 
   private static func start(
-    _ command: [String], holding room: Room, signalling ended: DispatchSemaphore
+    _ command: [String], descriptors: [Int32], holding room: Room,
+    signalling ended: DispatchSemaphore
   ) throws(ScenarioError) -> ChildProcess {
     let outcome: Mutex<Result<ChildProcess, ScenarioError>> = Mutex(.failure(Interruption.error))
     let started: DispatchSemaphore = DispatchSemaphore(value: 0)
     Thread.detachNewThread {
-      let result = Result { () throws(ScenarioError) in try ChildProcess(command) }
+      let result = Result { try ChildProcess(command, descriptors: descriptors) }
+        .mapError { ScenarioError(.unavailable, "\($0)") }
       outcome.withLock { $0 = result }
       started.signal()
       _ = try? result.get().wait()
@@ -92,7 +100,7 @@ final class RoomProcess: Sendable {
   }
 
   /// The number of its process, which is its own, as everything in front of it gives way to it.
-  var identifier: Int32 { process.identifier }
+  var identifier: Int32 { process.id }
 
   /// Whether it has not ended.
   var isRunning: Bool { process.isRunning }
@@ -100,7 +108,7 @@ final class RoomProcess: Sendable {
   /// Writes a line to its input.
   func say(_ line: String) throws(ScenarioError) {
     do {
-      try process.input.write(contentsOf: Data((line + "\n").utf8))
+      try toChild.fileHandleForWriting.write(contentsOf: Data((line + "\n").utf8))
     } catch {
       throw ScenarioError(.unavailable, "\(name) takes no commands any more: \(error)")
     }
