@@ -3,6 +3,7 @@
 import FoundationEssentials
 package import Logging
 import Reports
+import Synchronization
 
 /// Writes one line for each event to standard error: time, level, event, then key=value.
 package struct LineLogHandler: LogHandler {
@@ -50,5 +51,19 @@ package struct LineLogHandler: LogHandler {
   static func plain(_ text: String) -> String {
     let scalars = text.unicodeScalars.map { $0 == "\n" || $0 == "\t" ? " " : $0 }
     return Terminal.line(String(String.UnicodeScalarView(scalars)))
+  }
+}
+
+/// The least important level that is still written, by every logger that shares it.
+package final class LogThreshold: Sendable {
+  private let shared: Mutex<Logger.Level>
+
+  /// Begins at a level.
+  package init(_ level: Logger.Level) { shared = Mutex(level) }
+
+  /// The level, as of now.
+  package var level: Logger.Level {
+    get { shared.withLock { $0 } }
+    set { shared.withLock { $0 = newValue } }
   }
 }

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CLinux
+import Foundation
 import HostNetwork
+import Synchronization
 
 /// Where the measuring thread runs.
 enum PinnedThread {
@@ -16,5 +19,35 @@ enum PinnedThread {
     defer { machine.restrict(to: machine.cores) }
     run.report("\(name): on core \(core)")
     return try body()
+  }
+}
+
+/// Work on one core of a room, beside what else is done, with an outcome to be waited for.
+final class Errand<Value: Sendable>: Sendable {
+  private let outcome = Mutex<Result<Value, any Error>?>(nil)
+  private let isDone = DispatchSemaphore(value: 0)
+
+  /// Begins at once, on any core if none is named; `body` ends by itself.
+  init(in room: Room, core: Int?, _ body: @escaping @Sendable () throws -> Value) {
+    Thread.detachNewThread { [self] in
+      let result = Result {
+        try room.visit {
+          if let core { _ = clinux_pin_thread(UInt32(core)) }
+          return try body()
+        }
+      }
+      outcome.withLock { $0 = result }
+      isDone.signal()
+    }
+  }
+
+  /// Waits for its end; may be called again.
+  func wait() throws -> Value {
+    isDone.wait()
+    isDone.signal()
+    guard let result = outcome.withLock({ $0 }) else {
+      throw ScenarioError(.failed, "an errand in a network namespace came to no end")
+    }
+    return try result.get()
   }
 }
