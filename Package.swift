@@ -261,43 +261,46 @@ let upperLayers: [Target] = [
   module("Policy", ["APICore", "CYAML", "Inet"]),
   module("Flows", ["APICore", "Inet", "Policy", "Reports"]),
   module("PolicyRules", ["APICore", "Inet", "Policy", "Routing"]),
+  module("TOML"),
+  module("Config", ["DNS", "Forwarding", "Inet", "Reports", "Sealing", "TOML", logging]),
+  module("Tuning", ["HostNetwork", "Reports"]),
   module("Store", ["CSQLite", "Inet"], settings: quick),
   module(
     "ControlTypes",
     [
-      "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "Reports", "Routing", "Sealing",
-      "Store", "Watching",
+      "Config", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "Reports", "Routing",
+      "Sealing", "Store", "Watching",
     ]),
   module(
     "ControlEvents",
     [
-      "ControlTypes", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh", "Policy", "Reports",
-      "Routing", "Store", "Transport", logging,
+      "Config", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh", "Policy",
+      "Reports", "Routing", "Store", "Transport", logging,
     ]),
   module(
     "HostControl",
     [
-      "ControlEvents", "ControlTypes", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh",
-      "Reports", "Routing", "Store", "Wire", logging,
+      "Config", "ControlEvents", "ControlTypes", "Forwarding", "HostNetwork", "IPAM", "Inet",
+      "Mesh", "Reports", "Routing", "Store", "Wire", logging,
     ]),
   module(
     "MeshControl",
     [
-      "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh",
-      "NameServer", "Reports", "Routing", "Sealing", "Store", "Transport", "Wire", logging,
+      "Config", "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet",
+      "Mesh", "NameServer", "Reports", "Routing", "Sealing", "Store", "Transport", "Wire", logging,
     ]),
   module(
     "ClusterControl",
     [
-      "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh", "Policy",
-      "PolicyRules", "Reports", "Routing", "Store", "Transport", logging,
+      "Config", "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh",
+      "Policy", "PolicyRules", "Reports", "Routing", "Store", "Transport", logging,
     ]),
   module(
     "ControlPlane",
     [
-      "ClusterControl", "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostControl",
-      "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl", "NameServer", "Policy", "Reports",
-      "Routing", "Store", "Transport", "Watching", "Wire", logging,
+      "ClusterControl", "Config", "ControlEvents", "ControlTypes", "DNS", "Forwarding",
+      "HostControl", "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl", "NameServer", "Policy",
+      "Reports", "Routing", "Store", "Transport", "Watching", "Wire", logging,
     ]),
 
   // Layer 5: both ends of the API, and composition.
@@ -310,8 +313,8 @@ let upperLayers: [Target] = [
   module(
     "Observing",
     [
-      "CPage", "ControlPlane", "Flows", "Forwarding", "Inet", "Mesh", "Policy", "Reports", "Tables",
-      "Watching", lifecycle, logging,
+      "CPage", "Config", "ControlPlane", "Flows", "Forwarding", "Inet", "Mesh", "Policy", "Reports",
+      "Tables", "Watching", lifecycle, logging,
     ]),
   module("ControlClient", ["APICore"]),
   module(
@@ -328,18 +331,18 @@ let upperLayers: [Target] = [
   module(
     "Node",
     [
-      "CLinux", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin", "FastPath",
-      "Flows", "Forwarding", "HostNetwork", "Observing", "Policy",
-      "IPAM", "Inet", "Mesh", "Reports", "Routing", "Sealing", "Store", "Telemetry", "Transport",
-      "XDP",
-      lifecycle, logging, signals,
+      "CLinux", "Config", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin",
+      "FastPath", "Flows", "Forwarding", "HostNetwork", "Observing", "Policy", "IPAM", "Inet",
+      "Mesh", "Reports", "Routing", "Sealing", "Store", "TOML", "Telemetry", "Transport", "Tuning",
+      "XDP", lifecycle, logging, signals,
     ]),
 
   // Layer 6: programs.
   .target(
     name: "CLaboratory", dependencies: ["CDPDK", "CPrograms", "CXDP"],
     path: "Sources/C/CLaboratory"),
-  program("weftd", ["CCommit", "HostNetwork", "Node", "Reports", arguments, logging]),
+  program(
+    "weftd", ["CCommit", "Config", "HostNetwork", "Node", "Reports", "TOML", arguments, logging]),
   program(
     "weft",
     [
@@ -351,8 +354,8 @@ let upperLayers: [Target] = [
     "pktbench",
     [
       "CLaboratory", "CLinux", "CProbe", "CSQLite", "CXDP", "ControlClient", "Dataplane",
-      "Forwarding", "HostNetwork", "Inet", "Laboratory", "Node", "Reports", "Routing", "Sealing",
-      "Tables", "Telemetry", "Wire", "XDP", arguments,
+      "Forwarding", "HostNetwork", "Inet", "Laboratory", "Reports", "Routing", "Sealing", "TOML",
+      "Tables", "Telemetry", "Tuning", "Wire", "XDP", arguments,
     ]),
 ]
 
@@ -409,16 +412,18 @@ let upperTests: [Target] = [
   .target(
     name: "ControlPlaneTestSupport",
     dependencies: [
-      "ControlTypes", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing", "Watching",
+      "Config", "ControlTypes", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing",
+      "Watching",
     ],
     path: "Tests/ControlPlaneTestSupport", swiftSettings: common + unoptimised),
   tests(
     "SimulationTests",
     [
-      "CLinux", "ClusterControl", "ControlEvents", "ControlPlane", "ControlPlaneTestSupport",
-      "ControlTypes", "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding", "HostControl",
-      "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl", "MeshTestSupport", "Policy", "Reports",
-      "Routing", "Sealing", "Store", "Tables", "Telemetry", "Transport", logging,
+      "CLinux", "ClusterControl", "Config", "ControlEvents", "ControlPlane",
+      "ControlPlaneTestSupport", "ControlTypes", "DNS", "Dataplane", "DataplaneTestSupport",
+      "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl",
+      "MeshTestSupport", "Policy", "Reports", "Routing", "Sealing", "Store", "Tables", "Telemetry",
+      "Transport", logging,
     ], settings: quick),
   tests(
     "TransportTests",
@@ -428,9 +433,10 @@ let upperTests: [Target] = [
   tests(
     "ControlPlaneTests",
     [
-      "ClusterControl", "ControlEvents", "ControlPlane", "ControlPlaneTestSupport", "ControlTypes",
-      "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl", "Policy",
-      "ReportText", "Reports", "Routing", "Store", "Transport", logging,
+      "ClusterControl", "Config", "ControlEvents", "ControlPlane", "ControlPlaneTestSupport",
+      "ControlTypes", "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet", "Laboratory",
+      "Mesh", "MeshControl", "Policy", "ReportText", "Reports", "Routing", "Store", "Transport",
+      logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(
@@ -442,10 +448,10 @@ let upperTests: [Target] = [
   tests(
     "FastPathTests",
     [
-      "CLinux", "CPrograms", "CTraffic", "ClusterControl", "ControlEvents", "ControlPlane",
-      "ControlPlaneTestSupport", "ControlTypes", "DataplaneTestSupport", "FastPath", "Forwarding",
-      "HostControl", "HostNetwork", "Inet", "Mesh", "MeshControl", "Reports", "Routing", "Watching",
-      "Wire", logging,
+      "CLinux", "CPrograms", "CTraffic", "ClusterControl", "Config", "ControlEvents",
+      "ControlPlane", "ControlPlaneTestSupport", "ControlTypes", "DataplaneTestSupport", "FastPath",
+      "Forwarding", "HostControl", "HostNetwork", "Inet", "Laboratory", "Mesh", "MeshControl",
+      "Reports", "Routing", "Watching", "Wire", logging,
     ]),
   tests(
     "ObservingTests",
@@ -456,16 +462,19 @@ let upperTests: [Target] = [
   tests(
     "ControlAPITests",
     [
-      "ControlAPI", "ControlClient", "ControlPlane", "Forwarding", "Inet", "Mesh", "Node",
+      "Config", "ControlAPI", "ControlClient", "ControlPlane", "Forwarding", "Inet", "Mesh", "Node",
       "ReportText", "Reports", "Sealing", "weft", lifecycle, logging, nioCore,
     ]),
   tests(
     "NodeTests",
-    ["ControlPlane", "Forwarding", "HostNetwork", "Inet", "Node", "Reports", "Sealing", logging]),
+    [
+      "Config", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Node", "Reports", "Sealing",
+      "TOML", "Tuning", logging,
+    ]),
   tests(
     "PktbenchTests",
     [
-      "CLaboratory", "Dataplane", "Forwarding", "HostNetwork", "Inet", "Node", "Sealing",
+      "CLaboratory", "Dataplane", "Forwarding", "HostNetwork", "Inet", "Sealing", "TOML",
       "pktbench", arguments,
     ]),
   .testTarget(
@@ -481,20 +490,11 @@ let upperTests: [Target] = [
 let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
-    "CLinux", "ClusterControl", "ControlPlane", "ControlTypes", "DNS", "Dataplane",
-    "DataplaneTestSupport", "Forwarding", "Gob", "HostNetwork", "Inet", "Mesh", "Node", "Policy",
-    "Reports", "Routing", "Sealing", "TestSupport", "Wire",
+    "CLinux", "ClusterControl", "Config", "ControlPlane", "ControlTypes", "DNS", "Dataplane",
+    "DataplaneTestSupport", "Forwarding", "Gob", "HostNetwork", "Inet", "Mesh", "Policy", "Reports",
+    "Routing", "Sealing", "TOML", "TestSupport", "Wire",
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common + usual)
-
-/// Of `Node` the fuzzer needs only the configuration, which does without a server of HTTP.
-let configuration = Target.target(
-  name: "Node",
-  dependencies: [
-    "ControlPlane", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Reports", "Sealing",
-    logging,
-  ],
-  path: "Sources/Programs/Node/Configuration", swiftSettings: common + usual)
 
 /// It has no `main`, so it links only with `--sanitize fuzzer`.
 let fuzzer = Target.executableTarget(
@@ -538,7 +538,7 @@ let chosen = whole.filter {
 let targets =
   switch part {
   case .whole: needed(by: chosen, of: whole)
-  case .fuzzing: needed(by: [fuzzer, configuration], of: modules)
+  case .fuzzing: needed(by: [fuzzer], of: modules)
   case .unsafe, .threads: needed(by: lowerTests.filter { $0.sources != [] }, of: modules)
   }
 

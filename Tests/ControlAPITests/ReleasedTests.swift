@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlane
 import Foundation
 import Mesh
-import Node
 import Reports
 import Testing
 

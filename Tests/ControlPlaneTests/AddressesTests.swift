@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlaneTestSupport
 import IPAM
 import Inet
@@ -21,7 +22,7 @@ import Testing
   private let path = "/run/netns/c1"
 
   private func options(start: RingStart = .consensus(peerCount: 1)) throws -> ControlPlaneOptions {
-    var mesh = MeshOptions(nickname: "h")
+    var mesh = Configuration.Mesh(nickname: "h")
     mesh.name = PeerName(bits: 0x0200_0000_000A)
     var options = ControlPlaneOptions.plain
     options.mesh = mesh

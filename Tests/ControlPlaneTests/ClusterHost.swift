@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlaneTestSupport
 import Forwarding
 import HostNetwork
@@ -11,11 +12,11 @@ import Routing
 import Store
 import TestSupport
 
-@testable import MeshControl
 @testable import ClusterControl
 @testable import ControlEvents
 @testable import ControlPlane
 @testable import ControlTypes
+@testable import MeshControl
 
 /// The parts of one host for what holds on all, with what they have told.
 final class ClusterHost {
@@ -40,10 +41,10 @@ final class ClusterHost {
     name = PeerName(bits: number)
     self.disk = disk
     var options = ControlPlaneOptions.plain
-    options.mesh = MeshOptions(nickname: "h")
+    options.mesh = Configuration.Mesh(nickname: "h")
     options.mesh?.name = name
     options.names = NameOptions()
-    options.ipv6Prefix = prefix
+    options.config.ipam.ipv6 = prefix.map { .prefix($0) }
     let saved = try ControlPlane.Saved(disk, from: "disk")
     parts = ClusterParts(
       options, saved: saved.cluster, names: saved.names.names,

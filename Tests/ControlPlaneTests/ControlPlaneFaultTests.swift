@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlaneTestSupport
 import Forwarding
 import Inet
@@ -21,7 +22,7 @@ import Testing
 
   private func dispatcher() throws -> Dispatcher {
     var options = ControlPlaneOptions.plain
-    options.underlay = "wan"
+    options.config.underlay.interface = "wan"
     return try Dispatcher(options, Surroundings(engine: engine, log: log))
   }
 

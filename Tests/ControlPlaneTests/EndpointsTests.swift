@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlaneTestSupport
 import Forwarding
 import HostNetwork
@@ -15,7 +16,7 @@ import Testing
 
 /// What becomes of endpoints when the file names others.
 @Suite struct EndpointsTests {
-  private typealias Endpoint = ControlPlaneOptions.Endpoint
+  private typealias Endpoint = Configuration.VTEP
 
   private struct Engine: IdleEngine {}
 
@@ -39,11 +40,11 @@ import Testing
     before: [EndpointRoute.Name: EndpointIndex], after: [EndpointRoute.Name: EndpointIndex]
   ) {
     var options = ControlPlaneOptions.plain
-    options.endpoints = first
+    options.config.vteps = first
     let dispatcher = try Dispatcher(options, Surroundings(engine: Engine(), host: Host()))
     dispatcher.pass(.configured(options))
     let before = Dictionary(dispatcher.tables.names.endpoints.map { ($0.value, $0.key) }) { $1 }
-    options.endpoints = second
+    options.config.vteps = second
     dispatcher.reload(options)
     let reports = dispatcher.statusReport(startedAt: PlayedClock().now).endpoints
     #expect(reports.map(\.address) == second.map(\.address), "in the file's order")

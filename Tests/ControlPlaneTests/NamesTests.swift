@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlaneTestSupport
 import DNS
 import Inet
@@ -24,9 +25,9 @@ import Testing
   private func dispatcher(
     targets: [String] = [], saved: [StoredName] = []
   ) throws -> Dispatcher {
-    var mesh = MeshOptions(nickname: "h")
+    var mesh = Configuration.Mesh(nickname: "h")
     mesh.name = PeerName(bits: 0x0200_0000_000A)
-    mesh.targets = targets
+    mesh.setPeers(targets)
     var options = ControlPlaneOptions.plain
     options.mesh = mesh
     options.names = NameOptions()

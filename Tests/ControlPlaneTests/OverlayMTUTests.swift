@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlaneTestSupport
 import Reports
 import Testing
@@ -15,7 +16,7 @@ import Testing
   @Test(arguments: [(-10, 0), (0, 0), (1450, 1450)])
   func statusIsGivenWhateverIsLeft(mtu: Int, reported: UInt32) throws {
     var options = ControlPlaneOptions.plain
-    options.overlayMTU = mtu
+    options.config.overlay.mtu = mtu
     let dispatcher = try Dispatcher(options, Surroundings(engine: Engine()))
     _ = try dispatcher.underlay.find()
     #expect(dispatcher.statusReport(startedAt: PlayedClock().now).overlayMTU == reported)

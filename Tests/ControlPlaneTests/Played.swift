@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlaneTestSupport
 import Forwarding
 import HostNetwork
@@ -30,9 +31,7 @@ final class PlayedClock: Sendable {
 extension ControlPlaneOptions {
   /// A host with neither underlay nor mesh.
   static var plain: ControlPlaneOptions {
-    ControlPlaneOptions(
-      hostName: "h", underlay: nil, vxlanPort: 4789, overlayMTU: nil, endpoints: [],
-      keepsAttachments: false)
+    ControlPlaneOptions(Configuration(), hostName: "h")
   }
 }
 

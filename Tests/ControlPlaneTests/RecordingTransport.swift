@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
+import ControlPlaneTestSupport
 import Inet
 import Mesh
+import Store
 import Synchronization
 import TestSupport
 import Transport
-import Store
 
 @testable import ControlEvents
 @testable import ControlPlane
@@ -34,9 +36,9 @@ extension Dispatcher {
     with transport: RecordingTransport, targets: [String] = []
   ) throws(ControlPlaneError) {
     let name = PeerName(bits: 0x0200_0000_000A)
-    var mesh = MeshOptions(nickname: "h")
+    var mesh = Configuration.Mesh(nickname: "h")
     mesh.name = name
-    mesh.targets = targets
+    mesh.setPeers(targets)
     try openMesh(mesh, name: name, random: SeededGenerator(seed: 1)) { _ in transport }
     joinMesh(after: StoredTargets(configured: [], wanted: []))
   }

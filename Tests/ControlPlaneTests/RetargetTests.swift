@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlaneTestSupport
 import Mesh
 import Testing
@@ -14,8 +15,8 @@ import Testing
   private struct Engine: IdleEngine {}
 
   private func options(_ targets: [String]) -> ControlPlaneOptions {
-    var mesh = MeshOptions(nickname: "h")
-    mesh.targets = targets
+    var mesh = Configuration.Mesh(nickname: "h")
+    mesh.setPeers(targets)
     var options = ControlPlaneOptions.plain
     options.mesh = mesh
     return options

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import ControlPlaneTestSupport
 import Forwarding
 import Inet
@@ -15,7 +16,7 @@ import Testing
   @Test func whatCannotBeTakenDownIsLogged() async throws {
     let log = Log()
     var options = ControlPlaneOptions.plain
-    options.underlay = "absent0"
+    options.config.underlay.interface = "absent0"
     let control = try ControlPlane(
       options: options, host: EmptyHost(), engine: StubbornEngine(), model: try smallModel(),
       logger: Logger(label: "test") { _ in log }, random: SystemRandomNumberGenerator(),

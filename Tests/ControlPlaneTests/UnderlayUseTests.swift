@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
+import ControlPlaneTestSupport
 import Forwarding
 import Foundation
 import HostNetwork
 import Inet
+import Laboratory
 import Logging
 import Reports
 import Routing
@@ -25,7 +28,7 @@ struct UnderlayUseTests {
     try await withHost { host in
       let engine = PortEngine()
       var lab = try host.underlay(engine, "eth0", mesh: 6783) {
-        if hasEndpoint { $0.endpoints = [endpoint] }
+        if hasEndpoint { $0.config.vteps = [endpoint] }
       }
       try lab.begin()
       let ports = engine.opened?.overlayAddresses.map(\.port).sorted()
@@ -40,7 +43,7 @@ struct UnderlayUseTests {
   func pairIsUsedInNativeModeUnlessAFXDPIsAMust(mode: UnderlayMode) async throws {
     try await withHost { host in
       let engine = PortEngine()
-      var lab = try host.underlay(engine, "eth0") { $0.underlayMode = mode }
+      var lab = try host.underlay(engine, "eth0") { $0.config.underlay.mode = mode }
       try lab.begin()
       #expect(engine.opened?.needsNative == (mode == .automatic))
     }
@@ -54,7 +57,7 @@ struct UnderlayUseTests {
       try lab.begin()
       #expect(lab.underlay.overlayMTU == 3452)
       #expect(lab.underlay.facts.outerMTU == 3506, "the mesh tests no length that cannot leave")
-      lab.reload(host.options(underlay: "eth0") { $0.overlayMTU = 3800 })
+      lab.reload(host.options(underlay: "eth0") { $0.config.overlay.mtu = 3800 })
       #expect(lab.underlay.overlayMTU == 3800)
     }
   }
@@ -64,7 +67,7 @@ struct UnderlayUseTests {
       try host.ip("addr add 192.0.2.9/26 dev eth0")
       let engine = PortEngine()
       var lab = try host.underlay(engine, "eth0", mesh: 6783) {
-        $0.endpoints = [endpoint]
+        $0.config.vteps = [endpoint]
         $0.mesh?.listenAddress = UnderlayAddress(bits: 0xC000_0209)
       }
       try lab.begin()
@@ -81,7 +84,7 @@ struct UnderlayUseTests {
       try lab.begin()
       #expect(engine.opened?.overlayAddresses == [] && engine.udpPorts == [])
       for _ in 0..<2 {
-        lab.reload(host.options(underlay: "eth0") { $0.endpoints = [endpoint] })
+        lab.reload(host.options(underlay: "eth0") { $0.config.vteps = [endpoint] })
         #expect(engine.told?.map(\.port) == [4789] && engine.udpPorts == [4789])
         lab.reload(host.options(underlay: "eth0"))
         #expect(engine.told == [] && engine.udpPorts == [])
@@ -96,7 +99,7 @@ struct UnderlayUseTests {
       try lab.begin()
       engine.refuseUDP([4789])
       lab.reload(
-        host.options(underlay: "eth0", mesh: 6783) { $0.endpoints = [endpoint] })
+        host.options(underlay: "eth0", mesh: 6783) { $0.config.vteps = [endpoint] })
       #expect(engine.udpPorts == [6784, 6783])
       lab.follow()
       #expect(lab.underlay.socketPorts == [6784, 6783])
@@ -117,17 +120,17 @@ struct UnderlayUseTests {
       let problems = lab.report.problems
       #expect(lab.underlay.overlayMTU == 1450)
       #expect(problems.contains { $0.contains("which have 1450") }, "\(problems)")
-      lab.reload(host.options(underlay: "eth0") { $0.overlayMTU = 1350 })
+      lab.reload(host.options(underlay: "eth0") { $0.config.overlay.mtu = 1350 })
       #expect(lab.underlay.overlayMTU == 1350)
       #expect(lab.report.problems == [])
-      lab.reload(host.options(underlay: "eth0") { $0.overlayMTU = nil })
+      lab.reload(host.options(underlay: "eth0") { $0.config.overlay.mtu = nil })
       #expect(lab.underlay.overlayMTU == 1350)
     }
   }
 
   /// Another host with VXLAN.
-  private var endpoint: ControlPlaneOptions.Endpoint {
-    ControlPlaneOptions.Endpoint(
+  private var endpoint: Configuration.VTEP {
+    Configuration.VTEP(
       address: UnderlayAddress(bits: 0xC000_0202), network: VirtualNetwork(bits: 1), port: 4789)
   }
 
@@ -340,9 +343,8 @@ struct UnderlayUseTests {
 /// Lends a network namespace with a veth `eth0`, a bridge `br0` and a loopback interface.
 private func withHost(_ body: (Host) async throws -> Void) async throws {
   let host = Host(name: "cp-\(String(UInt32.random(in: 0 ... .max), radix: 16))")
-  try shell("ip netns add \(host.name)")
-  defer { _ = try? shell("ip netns del \(host.name)") }
-  try host.ip("link set lo up")
+  defer { host.lab.delete() }
+  try host.lab.create()
   try host.addInterface()
   try host.ip("link add br0 type bridge")
   try host.ip("link set br0 up")
@@ -352,11 +354,12 @@ private func withHost(_ body: (Host) async throws -> Void) async throws {
 
 private struct Host {
   let name: String
+  var lab: LabHost { LabHost(name: name) }
 
-  func ip(_ arguments: String) throws { try shell("ip -n \(name) \(arguments)") }
+  func ip(_ arguments: String) throws { try lab.ip(arguments) }
 
   func setQueues(receive: Int, transmit: Int) throws {
-    try shell("ip netns exec \(name) ethtool -L eth0 rx \(receive) tx \(transmit)")
+    try lab.execute("ethtool -L eth0 rx \(receive) tx \(transmit)")
   }
 
   func addInterface(queues: Int = 1) throws {
@@ -372,11 +375,11 @@ private struct Host {
     underlay: String?, mode: UnderlayMode = .automatic, mesh: UInt16? = nil,
     _ change: (inout ControlPlaneOptions) -> Void = { _ in }
   ) -> ControlPlaneOptions {
-    var options = ControlPlaneOptions(
-      hostName: "h", underlay: underlay, underlayMode: mode, vxlanPort: 4789, overlayMTU: nil,
-      endpoints: [], keepsAttachments: false)
+    var options = ControlPlaneOptions(Configuration(), hostName: "h")
+    options.config.underlay.interface = underlay
+    options.config.underlay.mode = mode
     options.mesh = mesh.map { port in
-      var mesh = MeshOptions(nickname: "h")
+      var mesh = Configuration.Mesh(nickname: "h")
       mesh.port = port
       return mesh
     }
@@ -392,7 +395,7 @@ private struct Host {
     let make: @Sendable () throws(HostNetworkError) -> KernelHost = {
       () throws(HostNetworkError) in try KernelHost()
     }
-    let host = try NetworkNamespace(path: "/run/netns/\(self.name)").run(make)
+    let host = try NetworkNamespace(path: lab.path).run(make)
     return UnderlayLab(
       options(underlay: name, mode: mode, mesh: mesh, change),
       Surroundings(engine: engine, host: host))
@@ -440,14 +443,4 @@ private struct UnderlayLab {
       }
     } while outbox.published()
   }
-}
-
-private func shell(_ command: String) throws {
-  let process = Process()
-  process.executableURL = URL(fileURLWithPath: "/bin/sh")
-  process.arguments = ["-c", command]
-  process.standardInput = FileHandle.nullDevice
-  try process.run()
-  process.waitUntilExit()
-  try #require(process.terminationStatus == 0, "\(command)")
 }

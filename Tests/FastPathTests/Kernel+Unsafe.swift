@@ -4,6 +4,7 @@ import CLinux
 import CTraffic
 import Glibc
 import HostNetwork
+import Laboratory
 
 // System calls of these tests. Sound: no pointer outlives the call that it is made for, and each
 // length is that of its buffer.
@@ -19,8 +20,7 @@ func inOwnNamespace(_ body: () throws -> Void) throws {
   let home = unsafe open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC)
   guard home >= 0 else { throw Refusal(call: "open", number: errno) }
   defer { close(home) }
-  let result = clinux_leave_for_new_network_namespace()
-  guard result == 0 else { throw Refusal(call: "unshare", number: -result) }
+  try enterNewNetworkNamespace()
   defer {
     let result = clinux_enter_network_namespace(home)
     precondition(result == 0, "the thread returns to its namespace")

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CPrograms
+import Config
 import DataplaneTestSupport
 import Dispatch
 import Forwarding
@@ -35,7 +36,7 @@ extension LoadedPrograms {
     @Test func leaseIsAsLongAsTheConfigurationSays() throws {
       try FastPathBench.run { bench in
         var options = Site.options
-        options.leaseSeconds = 5000
+        options.config.attachments.leaseSeconds = 5000
         let before = DispatchTime.now().uptimeNanoseconds
         bench.tell(.configured(options))
         let begin = try #require(bench.programs.lease[0]).end - 5_000_000_000_000

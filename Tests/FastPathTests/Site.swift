@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import DataplaneTestSupport
 import Forwarding
 import Inet
@@ -51,9 +52,7 @@ enum Site {
   }
 
   static var options: ControlPlaneOptions {
-    ControlPlaneOptions(
-      hostName: "h", underlay: nil, vxlanPort: 4789, overlayMTU: nil, endpoints: [],
-      keepsAttachments: false)
+    ControlPlaneOptions(Configuration(), hostName: "h")
   }
 
   /// The path to the second one is narrow.

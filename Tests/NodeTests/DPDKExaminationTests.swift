@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import Foundation
 import Inet
-@testable import Node
 import Reports
 import Testing
+import Tuning
+
+@testable import Node
 
 /// A folder that imitates a host's sysfs, procfs and packages: no real NIC is behind it.
 ///

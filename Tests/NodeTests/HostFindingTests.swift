@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-@testable import HostNetwork
+import Config
 import Inet
-@testable import Node
 import Reports
 import TestSupport
 import Testing
+
+@testable import HostNetwork
+@testable import Node
 
 /// What `weft doctor` makes of hosts that tests cannot have; `Tests/Clients/launch` has real ones.
 @Suite struct HostFindingTests {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import Logging
 import Synchronization
+import TOML
 import Testing
 
 @testable import Node

@@ -4,7 +4,7 @@ import Foundation
 import Reports
 import Testing
 
-@testable import Node
+@testable import Tuning
 
 /// On folders that imitate sysfs and procfs.
 @Suite struct TuningExaminationTests {

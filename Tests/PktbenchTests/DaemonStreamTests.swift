@@ -2,8 +2,8 @@
 
 import ArgumentParser
 import Foundation
-import Node
 import Synchronization
+import TOML
 import Testing
 
 @testable import pktbench

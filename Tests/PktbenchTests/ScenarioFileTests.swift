@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
-import Node
+import TOML
 import TestSupport
 import Testing
 

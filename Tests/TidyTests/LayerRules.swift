@@ -29,6 +29,7 @@ enum LayerRules {
       (2, .data, ["XDP"]),
       (3, .control, ["Routing"]),
       (3, .data, ["Dataplane"]),
+      (4, .control, ["Config", "TOML", "Tuning"]),
       (
         4, .control,
         [

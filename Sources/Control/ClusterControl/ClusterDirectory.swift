@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 package import ControlTypes
 internal import DNS
@@ -67,7 +68,7 @@ package final class ClusterDirectory: Part {
   ) {
     self.surroundings = surroundings
     name = options.mesh?.name ?? .unknown
-    keepsSource = options.keepsSource
+    keepsSource = options.config.firewall.keepsSource
     residents = Residents(badges: saved.badges, names: names)
     attendance = Attendance(at: surroundings.clock())
     documents = Documents(Array(saved.documents.values), clock: saved.clock)

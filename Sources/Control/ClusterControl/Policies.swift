@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import ControlEvents
 internal import ControlTypes
 internal import Forwarding
@@ -34,7 +35,7 @@ package final class Policies: Part {
   private let limits: RuleLimits
 
   init(_ options: ControlPlaneOptions, limits: RuleLimits = RuleLimits()) {
-    (namePort, prefix) = (options.names?.port, options.ipv6Prefix)
+    (namePort, prefix) = (options.names?.config.port, options.ipv6Prefix)
     self.limits = limits
   }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Config
 package import ControlTypes
 package import Forwarding
 package import HostNetwork

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ClusterControl
+internal import Config
 internal import ControlEvents
-@_exported import ControlTypes
 internal import Dispatch
 internal import Forwarding
 internal import HostControl
@@ -16,7 +16,7 @@ internal import Reports
 package import Routing
 package import Store
 package import Transport
-
+@_exported import ControlTypes
 // Decides where frames go, and is the one place that does.
 //
 // `ControlPlane` is an actor with its own executor. It serialises API requests, hints from workers,
@@ -26,7 +26,6 @@ package import Transport
 /// The control plane of one host.
 package actor ControlPlane {
   package typealias Options = ControlPlaneOptions
-  package typealias MeshOptions = ControlTypes.MeshOptions
   package typealias AllocationOptions = ControlTypes.AllocationOptions
   package typealias NameOptions = ControlTypes.NameOptions
 
@@ -122,7 +121,7 @@ package actor ControlPlane {
     watch()
     if predecessor == nil { answerNames() }
     settle()
-    ports.adopt(dispatcher.options.ports, host: dispatcher.options.identity)
+    ports.adopt(dispatcher.options.config.ports, host: dispatcher.options.identity)
     await followPorts(mayWait: false)
     guard let predecessor, dispatcher.names != nil else { return }
     // It knows the names of other hosts, which take us a moment to hear.
@@ -136,8 +135,8 @@ package actor ControlPlane {
     guard let options = dispatcher.options.names, let table = dispatcher.names?.table else {
       return
     }
-    var server = NameServer.Options(resolverFile: options.resolverFile)
-    server.port = options.port
+    var server = NameServer.Options(resolverFile: options.config.resolverFile)
+    server.port = options.config.port
     server.inheritedSockets = inherited?.ofHost ?? []
     do throws(NameServerError) {
       dispatcher.names?.begin(
@@ -152,7 +151,7 @@ package actor ControlPlane {
   /// Takes everything down, in the opposite order; containers as the configuration says, unless a
   /// successor `isWaiting` for them.
   package func stop(forSuccessor isWaiting: Bool = false) async {
-    let keepsAttachments = dispatcher.options.keepsAttachments || isWaiting
+    let keepsAttachments = dispatcher.options.config.attachments.onStop == .keep || isWaiting
     await end(
       keepsAttachments: keepsAttachments,
       keepsHostPair: keepsAttachments
@@ -238,7 +237,7 @@ package actor ControlPlane {
     guard !isStopping else { return }
     dispatcher.reload(wanted)
     settle()
-    ports.adopt(wanted.ports, host: dispatcher.options.identity)
+    ports.adopt(wanted.config.ports, host: dispatcher.options.identity)
     await followPorts(mayWait: false)
   }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ClusterControl
+internal import Config
 internal import ControlEvents
 internal import Forwarding
 internal import HostControl
@@ -210,20 +211,22 @@ final class Dispatcher {
 
   /// Opens the mesh's sockets, and dials nobody yet.
   func openMesh(
-    _ mesh: MeshOptions, name: PeerName,
+    _ mesh: Configuration.Mesh, name: PeerName,
     random: any RandomNumberGenerator & Sendable,
     _ openTransport: (UnderlaySocketAddress) throws -> any MeshTransport
   ) throws(ControlPlaneError) {
     let transport: any MeshTransport
     do {
-      transport = try openTransport(UnderlaySocketAddress(mesh.listenAddress, port: mesh.port))
+      transport = try openTransport(UnderlaySocketAddress(mesh.bindAddress, port: mesh.port))
     } catch {
       throw .mesh("\(error)")
     }
     let isCarried: Bool = options.isKernelCarrying && surroundings.engine.kernelTable != nil
     peers = Peers(
-      mesh, name: name, vxlanPort: options.vxlanPort, copiesDSCP: options.copiesDSCP,
-      facts: underlay.facts, leaseSeconds: isCarried ? options.leaseSeconds : nil,
+      mesh, name: name, vxlanPort: options.config.underlay.vxlanPort,
+      copiesDSCP: options.config.underlay.copiesDSCP,
+      facts: underlay.facts,
+      leaseSeconds: isCarried ? options.config.attachments.leaseSeconds : nil,
       channels: channels, transport: transport,
       random: random, surroundings)
     surroundings.logger.info(
@@ -244,9 +247,9 @@ final class Dispatcher {
   ///
   /// Endpoints that stay as they are lose no frame; all changes are in one snapshot.
   func reload(_ wanted: ControlPlaneOptions) {
-    options.keepsAttachments = wanted.keepsAttachments
+    options.config.adopt(wanted.config)
     var outbox = Outbox()
-    outbox.tell(.faults(wanted.faults))
+    outbox.tell(.faults(wanted.config.faults))
     outbox.tell(.configured(wanted))
     pass(&outbox)
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Config
 package import HostNetwork
 package import Inet
 package import Reports
@@ -63,34 +64,6 @@ package enum UnderlayChoice {
 }
 
 extension UnderlayChoice {
-  /// Who has the addresses and the traffic of an interface that is one of its ports.
-  package struct Owner: Equatable, Sendable {
-    /// What it is and is called, like `the bridge br0`.
-    package let text: String
-    /// Which interface is to be named instead; nil if the kernel does not tell.
-    package let interface: String?
-
-    /// Nil for what leaves both to its ports, such as a VRF.
-    package init?(kind: String?, name: String) {
-      switch kind {
-      case "bridge", "bond", "team":
-        text = "the \(kind ?? "") \(name)"
-        interface = name
-      case "openvswitch":
-        text = "a bridge of Open vSwitch"
-        interface = nil
-      default: return nil
-      }
-    }
-
-    /// What is wrong with a configuration that names a port of it.
-    package func problem(of port: String) -> String {
-      "\(port) is a port of \(text), which has its address and its traffic; give"
-        + " \(interface ?? "the interface with the address") under [underlay] interface, and"
-        + " restart weftd"
-    }
-  }
-
   /// Why an interface cannot go through AF_XDP, whoever asks for it; nil if that can be tried.
   package static func obstacle(toXDPOn link: Link) -> String? {
     obstacle(mode: .xdp, interface: link.facts)
@@ -103,23 +76,6 @@ extension Link {
     UnderlayChoice.Interface(
       name: name, kind: kind, isEthernet: isEthernet, isLoopback: isLoopback)
   }
-}
-
-/// How the interface to the other hosts may be used.
-package enum UnderlayMode: String, CaseIterable, Sendable {
-  /// By a program on the interface where it can carry one, else through the kernel's sockets.
-  case automatic
-  /// Through AF_XDP, or weftd does not start.
-  case xdp
-  /// Through the kernel's sockets; the interface gets no program.
-  case socket
-  /// Through memory that a client shares with us; the interface is a tap of ours.
-  case memif
-  /// Through a device of DPDK; the interface is a tap of ours.
-  case dpdk
-
-  /// Whether the kernel does not see the underlay, and a tap stands for it.
-  package var isTapped: Bool { self == .memif || self == .dpdk }
 }
 
 /// An underlay that the kernel does not see, and its tap.
@@ -141,12 +97,11 @@ package struct TappedUnderlay: Equatable, Sendable {
   /// The longest outer packet, in bytes.
   package let mtu: Int
 
-  /// Describes an underlay.
-  package init(_ port: Port, address: UnderlayPrefix, mac: MACAddress?, mtu: Int) {
-    self.port = port
-    self.address = address
-    self.mac = mac
-    self.mtu = mtu
+  /// Returns nil unless the mode is `memif` or `dpdk`.
+  package init?(_ underlay: Configuration.Underlay) {
+    let port: Port? = underlay.dpdk.map { .dpdk($0) } ?? underlay.memif.map { .memif($0) }
+    guard let port, let address = underlay.address else { return nil }
+    (self.port, self.address, mac, mtu) = (port, address, underlay.mac, underlay.mtu)
   }
 
   /// What the tap is made with; a NIC's address is known only when that is open.

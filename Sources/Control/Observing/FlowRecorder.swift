@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Config
 import ControlPlane
 package import Flows
 import Inet
@@ -12,19 +13,6 @@ import Watching
 /// Records this host's connections for as long as the configuration, a policy that only reports, or
 /// somebody who has asked wants that.
 package actor FlowRecorder: Service {
-  /// What the configuration says.
-  package struct Options: Equatable, Sendable {
-    /// Whether flows are recorded although nobody has asked.
-    package var isEnabled: Bool
-    /// Where they are written; with one they are recorded, too.
-    package var file: FlowFile?
-
-    /// Pairs them.
-    package init(isEnabled: Bool, file: FlowFile?) {
-      (self.isEnabled, self.file) = (isEnabled, file)
-    }
-  }
-
   private struct Recording {
     let table: FlowTable
     let began: UInt64
@@ -39,7 +27,7 @@ package actor FlowRecorder: Service {
   private let clock: ObservingClock
   private let seed: @Sendable () -> UInt64
   private let logger: Logger
-  private var options: Options
+  private var options: Configuration.Flows
   private var recording: Recording?
   /// Whether a recording is being begun or ended.
   private var isChanging: Bool = false
@@ -58,7 +46,7 @@ package actor FlowRecorder: Service {
 
   /// One that does nothing until it runs.
   package init(
-    _ options: Options, watch: WatchSwitch, clock: ObservingClock, logger: Logger,
+    _ options: Configuration.Flows, watch: WatchSwitch, clock: ObservingClock, logger: Logger,
     seed: @escaping @Sendable () -> UInt64
   ) {
     self.options = options
@@ -81,8 +69,8 @@ package actor FlowRecorder: Service {
   }
 
   /// Takes over what a reload has read.
-  package func configure(_ options: Options) {
-    if options.file != self.options.file { fileFailure = nil }
+  package func configure(_ options: Configuration.Flows) {
+    if options.flowFile != self.options.flowFile { fileFailure = nil }
     if self.options.file == nil, let recording {
       written = (recording.journal.next, recording.table.lostCount)
     }
@@ -188,7 +176,7 @@ package actor FlowRecorder: Service {
   /// Writes until the file has all records; sweeps go on meanwhile.
   private func write() async {
     defer { isWriting = false }
-    while let file = options.file, let lost = recording?.table.lostCount,
+    while let file = options.flowFile, let lost = recording?.table.lostCount,
       let page = recording?.journal.records(from: written.next, FlowQuery(count: 4096))
     {
       let lostCount: UInt64 = page.missed + (lost - min(lost, written.lost))
@@ -257,5 +245,13 @@ package actor FlowRecorder: Service {
     else { return page }
     (page.flows, page.missed) = (summary.reports(query, offset: clock.offset), summary.missedCount)
     return page
+  }
+}
+
+extension Configuration.Flows {
+  fileprivate var flowFile: FlowFile? {
+    self.file.map {
+      FlowFile(path: $0, lengthMax: self.fileMebibytes << 20, keptCount: self.keptFileCount)
+    }
   }
 }

@@ -1,7 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Config
+internal import ControlPlane
 internal import FoundationEssentials
 package import HostNetwork
+internal import Inet
+internal import TOML
+internal import Tuning
 
 /// A configuration file, and the cores that it may name.
 package struct ConfigurationFile: Sendable {
@@ -39,5 +44,31 @@ package struct ConfigurationFile: Sendable {
     } catch {
       throw DaemonError(.configuration, "\(error)")
     }
+  }
+}
+
+extension MachineFacts {
+  /// What was found on this machine.
+  init(_ machine: Machine) {
+    self.init(
+      cores: Set(machine.cores), interfaces: machine.links.map(\.name),
+      addresses: machine.addresses,
+      udpReceivers: machine.udpReceivers.map { SocketAddress($0.address, port: $0.port) })
+    let masters = Dictionary(machine.links.map { ($0.index, $0) }) { first, _ in first }
+    routes = machine.routes
+    underlayAddresses = machine.underlayAddresses
+    for link in machine.links {
+      for name in link.otherNames { otherNames[name] = link.name }
+      obstacles[link.name] = UnderlayChoice.obstacle(toXDPOn: link)
+      let master = link.masterIndex.flatMap { masters[$0] }
+      owners[link.name] = master.flatMap { InterfaceOwner(kind: $0.kind, name: $0.name) }
+    }
+  }
+}
+
+extension Configuration.Underlay {
+  /// The interface's queue count; nil if the interface is missing or the mode excludes AF_XDP.
+  func queueCount(on machine: Machine) -> Int? {
+    self.mode == .socket || self.mode.isTapped ? nil : self.interface.flatMap(machine.queueCount)
   }
 }

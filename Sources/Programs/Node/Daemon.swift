@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Config
 internal import ControlAPI
 internal import ControlPlane
 internal import Dataplane
@@ -17,6 +18,7 @@ internal import Reports
 internal import Routing
 internal import ServiceLifecycle
 internal import Store
+internal import Transport
 internal import UnixSignals
 
 /// A running weftd.
@@ -36,7 +38,7 @@ package struct Daemon: Sendable {
   private let file: ConfigurationFile
   private let cores: [Int]
   private let coresLeft: [Int]
-  private let facts: MachineFacts
+  private let routes: [IPv4Prefix]
   private let logger: Logger
   private let threshold: LogThreshold
 
@@ -47,7 +49,7 @@ package struct Daemon: Sendable {
   /// Without a list in the file it is all cores but the first, at least one. Where the underlay may
   /// go through AF_XDP it is no more than it has queues: a worker without a queue has others carry
   /// its frames, which costs a copy. UDP sockets are as many as there are workers, of which there
-  /// are `workersOfSocketsMax` at most.
+  /// are `socketWorkerCountMax` at most.
   ///
   /// `file` is read again at each SIGHUP; `threshold` is the one that `logger` writes by.
   package init(
@@ -58,7 +60,7 @@ package struct Daemon: Sendable {
     self.file = file
     self.logger = logger
     self.threshold = threshold
-    facts = MachineFacts(machine)
+    routes = machine.routes
     let underlay = configuration.underlay
     let queueCount = underlay.queueCount(on: machine)
     let cores =
@@ -71,7 +73,7 @@ package struct Daemon: Sendable {
   /// AF_XDP and is there.
   static func usualCores(of cores: [Int], queueCount: Int?) -> [Int] {
     let others = cores.count > 1 ? cores.dropFirst() : cores[...]
-    let countMax = max(queueCount ?? ConfigurationSettings.workersOfSocketsMax, 1)
+    let countMax = max(queueCount ?? WorkersSchema.socketWorkerCountMax, 1)
     return Array(others.prefix(min(countMax, Engine.workerCountMax)))
   }
 
@@ -199,7 +201,7 @@ package struct Daemon: Sendable {
       },
       apply: {
         await service.control.reload(controlOptions($0))
-        await service.recorder.configure($0.flowOptions)
+        await service.recorder.configure($0.flows)
       })
   }
 
@@ -285,7 +287,7 @@ package struct Daemon: Sendable {
         options: options, host: try KernelHost(ipv6: options.ipv6Prefix), engine: engine,
         model: model,
         store: kept.writer, saved: kept.contents,
-        packetFilter: configuration.hasFirewall ? KernelPacketFilter() : nil, logger: logger,
+        packetFilter: configuration.firewall.isEnabled ? KernelPacketFilter() : nil, logger: logger,
         random: SystemRandomNumberGenerator(),
         openTransport: Daemon.transport(
           logger, connectionCountMax: configuration.mesh.connectionCountMax)
@@ -353,31 +355,10 @@ package struct Daemon: Sendable {
       cores: cores, idle: configuration.workers.idle, frameCount: configuration.workers.frames)
     options.underlayMode = configuration.underlay.xdp
     options.stationMode = configuration.attachments.xdp
-    options.dpdk = configuration.dpdk
+    options.dpdk.usesHugePages = configuration.dpdk.usesHugePages
+    options.dpdk.memoryMebibytes = configuration.dpdk.memoryMebibytes
+    options.dpdk.allowsZeroCopy = configuration.dpdk.allowsZeroCopy
     options.dpdk.deviceNames = configuration.dpdkDevices.map(\.name)
-    return options
-  }
-
-  private func controlOptions(_ configuration: Configuration) -> ControlPlane.Options {
-    var options = ControlPlane.Options(
-      hostName: Machine.hostName, underlay: configuration.underlay.interface,
-      underlayMode: configuration.underlay.mode, vxlanPort: configuration.underlay.vxlanPort,
-      overlayMTU: configuration.overlay.mtu,
-      endpoints: configuration.vteps.map {
-        ControlPlane.Options.Endpoint(address: $0.address, network: $0.vni, port: $0.port)
-      },
-      faults: configuration.faults,
-      keepsAttachments: configuration.attachments.onStop == .keep,
-      mesh: Daemon.meshOptions(of: configuration),
-      allocation: configuration.allocationOptions(on: facts), names: configuration.nameOptions)
-    options.isKernelCarrying = configuration.datapath == .automatic
-    options.keepsSource = configuration.keepsSource
-    options.leaseSeconds = configuration.attachments.leaseSeconds
-    options.copiesDSCP = configuration.underlay.copiesDSCP
-    options.isolation = configuration.isolation
-    options.ipv6Prefix = configuration.ipv6Prefix
-    options.tappedUnderlay = configuration.underlay.tapped
-    options.ports = configuration.ports
     return options
   }
 }
@@ -421,3 +402,54 @@ private final class ClaimHolder {
 }
 
 extension Engine: PuntPathEngine {}
+
+extension Daemon {
+  /// The control plane's options, with a derived peer name if the file has none.
+  private func controlOptions(_ configuration: Configuration) -> ControlPlane.Options {
+    var options = ControlPlane.Options(
+      configuration, hostName: Machine.hostName, routes: routes)
+    if let mesh = options.mesh, mesh.name == nil {
+      var random = SystemRandomNumberGenerator()
+      options.mesh?.name = MachineName.derive(bridge: Daemon.bridgeAddress, random: &random)
+    }
+    return options
+  }
+
+  /// What this machine is at present, which would be called `name`.
+  static func identity(called name: PeerName) -> MachineIdentity {
+    var links: [HostNetwork.Link] = []
+    if var netlink = try? NetlinkSocket() { links = (try? netlink.links()) ?? [] }
+    return MachineIdentity(
+      name: name, board: MachineName.board(), cards: HostAddress.cards(among: links, without: ""))
+  }
+
+  /// The address of Weave Net's bridge, if the host has one.
+  private static var bridgeAddress: MACAddress? {
+    guard var netlink = try? NetlinkSocket(), let bridge = try? netlink.link(named: "weave")
+    else { return nil }
+    return bridge.mac
+  }
+
+  /// Links beside connections: sessions that nobody presented himself in yet.
+  private static let strangerRoom = 64
+
+  /// Opens the sockets of the mesh.
+  ///
+  /// It has room for as many links as the mesh has connections, in both directions.
+  static func transport(
+    _ logger: Logger, connectionCountMax: Int
+  )
+    -> @Sendable (
+      UnderlaySocketAddress, @escaping @Sendable (MeshInput) -> Void
+    ) throws -> any MeshTransport
+  {
+    { address, receive in
+      var options = TransportOptions()
+      options.listen = address
+      let wanted = (connectionCountMax > 0 ? connectionCountMax : 4096) + strangerRoom
+      options.acceptedSessionsMax = max(options.acceptedSessionsMax, wanted)
+      options.dialedSessionsMax = max(options.dialedSessionsMax, wanted)
+      return try SocketTransport(options: options, logger: logger, receive: receive)
+    }
+  }
+}

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import Logging
 internal import ServiceLifecycle
+internal import TOML
 internal import UnixSignals
 
 /// Reads the configuration and the mesh's passwords again at each SIGHUP and has the daemon take
@@ -55,5 +57,12 @@ struct Reloader: Service {
 
   private func list(_ keys: [String]) -> String {
     keys.isEmpty ? "nothing" : keys.joined(separator: ",")
+  }
+}
+
+extension [ConfigurationIssue] {
+  /// Writes a warning for each.
+  func log(to logger: Logger) {
+    for issue in self { logger.warning("configuration", metadata: ["problem": "\(issue)"]) }
   }
 }

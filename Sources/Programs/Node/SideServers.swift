@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import ControlAPI
 internal import ControlPlane
 internal import DockerPlugin
@@ -26,7 +27,7 @@ struct SideServers {
       UInt64(max(0, Date().timeIntervalSince1970) * 1e9)
     }
     let recorder: FlowRecorder = FlowRecorder(
-      configuration.flowOptions, watch: watch, clock: clock, logger: logger
+      configuration.flows, watch: watch, clock: clock, logger: logger
     ) { UInt64.random(in: .min ... .max) }
     var service = ControlPlaneService(
       control: control, recorder: recorder,
@@ -34,9 +35,11 @@ struct SideServers {
       fastPathObstacle: found.fastPathObstacle)
     service.hostProblems = found.hostProblems
     var random: SystemRandomNumberGenerator = SystemRandomNumberGenerator()
-    service.pageAccess = configuration.page.map { PageAccess(at: $0, random: &random) }
+    service.pageAccess = configuration.ui.ifPresent.map {
+      PageAccess(at: $0.address, random: &random)
+    }
     var servers: [(key: String, run: SideServer.Run)] = []
-    if let docker = configuration.docker {
+    if let docker = configuration.docker.ifPresent {
       let folder = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }
         .joined()
       var driver = DockerDriver(service, records: found.records, logger: logger) {
@@ -45,9 +48,9 @@ struct SideServers {
       let name = docker.plugin.split(separator: "/").last?.dropLast(".sock".count) ?? ""
       let watch = DockerWatch(
         service, driver, called: String(name), records: found.records, engineSocket: docker.engine,
-        settings: docker.settings, folder: folder, logger: logger)
+        settings: docker.settingsFile, folder: folder, logger: logger)
       driver.watch = watch
-      service.docker = (watch, docker.settings)
+      service.docker = (watch, docker.settingsFile)
       servers.append(
         ("docker.engine", { _ in await cancelWhenGracefulShutdown { await watch.run() } }))
       let sockets: [(String, String, DockerDriver.Scope)] = [
@@ -66,7 +69,7 @@ struct SideServers {
     }
     for case (let key, let address?, let isReadOnly) in [
       ("api.address", configuration.api.address, false),
-      ("metrics.address", configuration.metrics, true),
+      ("metrics.address", configuration.metrics.ifPresent?.address, true),
     ] {
       var server = PortServer(service, at: address, isReadOnly: isReadOnly, logger: logger)
       server.crowding = service.crowding
@@ -80,17 +83,6 @@ struct SideServers {
     self.service = service
     all = servers.map { SideServer(key: $0, outages: service.outages, logger: logger, serve: $1) }
     all.append(recorder)
-  }
-}
-
-extension Configuration {
-  /// What `[flows]` says, for the recorder.
-  var flowOptions: FlowRecorder.Options {
-    FlowRecorder.Options(
-      isEnabled: flows.isEnabled,
-      file: flows.file.map {
-        FlowFile(path: $0, lengthMax: flows.fileMebibytes << 20, keptCount: flows.keptFileCount)
-      })
   }
 }
 

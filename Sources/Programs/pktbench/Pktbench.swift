@@ -16,7 +16,7 @@
 // Replay/ measures nothing: it runs capture files through the switch.
 
 import ArgumentParser
-import Node
+import Reports
 
 /// `pktbench`: what Weft's data plane does beside others, measured.
 @main
@@ -49,7 +49,7 @@ struct Pktbench: ParsableCommand {
 
       \(ExitStatus.help)
       """,
-    version: Daemon.version,
+    version: Version.text,
     subcommands: [
       AllCommand.self, DoctorCommand.self, CompareCommand.self, ReportCommand.self,
       SendCommand.self, SinkCommand.self, ReflectCommand.self,

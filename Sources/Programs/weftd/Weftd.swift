@@ -2,12 +2,14 @@
 
 import ArgumentParser
 import CCommit
+import Config
 import Dispatch
 import HostNetwork
 import Logging
 import Node
 import Reports
 import Synchronization
+import TOML
 
 // The daemon's command line: read it, read the file, run, and exit with a status that says why.
 // Everything that happens in between is `Daemon`'s, in module Node.
@@ -25,10 +27,9 @@ struct Weftd: ParsableCommand {
       network goes on, the kernel carries what it did for attachments.lease_seconds, and the next
       start takes everything over.
 
-      SIGHUP has it read the file again, and the files with passwords. Endpoints, faults, peers,
-      passwords and mesh.rekey_seconds, log_level, overlay.mtu and attachments.on_stop change
-      without a frame lost on the way; the log names keys that need a restart. If there are
-      mistakes, they are logged and everything stays as it was.
+      SIGHUP reloads the file and the password files. Keys that docs/configuration.md marks "reload"
+      change without packet loss; the log names changed keys that need a restart. If the file has
+      errors, they are logged and nothing changes.
 
       It leaves no core dumps, so that no secret gets into one.
 

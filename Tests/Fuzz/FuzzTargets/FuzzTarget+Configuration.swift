@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlTypes
 import Inet
 import Reports
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 extension FuzzTarget {
   static func toml(_ bytes: [UInt8]) throws {
@@ -69,7 +69,7 @@ extension FuzzTarget {
     }
     for endpoint in configuration.vteps {
       try hold(endpoint.address.isUnicast && endpoint.port > 0, "endpoint")
-      try hold(endpoint.vni.bits < 1 << 24, "network")
+      try hold(endpoint.network.bits < 1 << 24, "network")
     }
   }
 

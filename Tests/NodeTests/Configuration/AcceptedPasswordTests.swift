@@ -6,7 +6,8 @@ import Inet
 import Sealing
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 /// Passwords that others may have for a time, and the change from one to another.
 @Suite struct AcceptedPasswordTests {

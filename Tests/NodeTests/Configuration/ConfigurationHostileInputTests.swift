@@ -3,7 +3,8 @@
 import Foundation
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 /// Whatever a file holds, reading it ends in a configuration or in errors.
 @Suite struct ConfigurationHostileInputTests {

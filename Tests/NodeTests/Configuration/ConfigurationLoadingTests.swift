@@ -3,7 +3,8 @@
 import Foundation
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 @Suite struct ConfigurationLoadingTests {
   @Test func syntaxErrorHasItsLineAndColumnAndStandsAlone() {

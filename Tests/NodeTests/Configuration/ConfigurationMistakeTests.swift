@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 @Suite struct ConfigurationMistakeTests {
   @Test func everyKeyHasItsListOfWrongValues() {

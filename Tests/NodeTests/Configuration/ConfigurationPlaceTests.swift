@@ -4,23 +4,29 @@ import Forwarding
 import Inet
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 @Suite struct ConfigurationPlaceTests {
-  @Test func everyKeyHasItsPlace() {
-    let expected = ConfigurationTable.all.flatMap { table in
+  /// What a reload reports: each key, and each repeated section as a whole.
+  private let places: [(name: String, takesEffect: ConfigurationKey.Effect)] =
+    ConfigurationTable.all.flatMap { table in
       table.isRepeated
-        ? [Place(name: table.name, effects: Set(table.keys.map(\.takesEffect)))]
-        : (table.isSwitch ? [Place(name: table.name, effects: [.restart])] : [])
-          + table.keys.map { Place(name: $0.dottedName, effects: [$0.takesEffect]) }
+        ? [(table.name, .reload)] : table.keys.map { ($0.dottedName, $0.takesEffect) }
     }
-    let places = ConfigurationPlace.all.map { Place(name: $0.name, effects: [$0.takesEffect]) }
-    #expect(places == expected)
+
+  /// Values are stored by name, so two declarations with one name would share a value.
+  @Test func everyKeyHasItsPlace() {
+    let names = ConfigurationTable.all.flatMap { [$0.name] + $0.keys.map(\.dottedName) }
+    #expect(Set(names).count == names.count)
   }
 
-  private struct Place: Equatable {
-    let name: String
-    let effects: Set<ConfigurationKey.Effect>
+  @Test(arguments: [["docker"], ["metrics", "metrics.address"], ["ui", "ui.address"]])
+  func anEmptySectionThatEnablesAFeatureWaitsForARestart(_ names: [String]) throws {
+    var running = Configuration()
+    let file = try Configuration.parse(text: "[\(names[0])]", file: "x.toml")
+    #expect(running.adopt(file) == ConfigurationChanges(waiting: names))
+    #expect(running != file)
   }
 
   @Test(arguments: changedFiles)
@@ -31,7 +37,7 @@ import Testing
     #expect(file != before)
     var running = before
     let changes = running.adopt(file)
-    let place = try #require(ConfigurationPlace.all.first { $0.name == name })
+    let place = try #require(places.first { $0.name == name })
     if place.takesEffect == .reload {
       #expect(changes == ConfigurationChanges(taken: [name]))
       #expect(running == file)
@@ -52,8 +58,7 @@ import Testing
   }
 
   @Test func changedFilesChangeEveryPlace() {
-    let sections = ConfigurationTable.all.filter(\.isSwitch).map(\.name)
-    let names = Set(ConfigurationPlace.all.map(\.name)).subtracting(sections)
+    let names = Set(places.map(\.name))
     // The tests of ports and of DPDK change the others.
     #expect(Set(changedFiles.map(\.0) + memifKeys + dpdkKeys + ["port"]) == names)
   }

@@ -3,7 +3,8 @@
 import Foundation
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 @Suite struct ConfigurationReferenceTests {
   @Test func configurationPageIsTheGeneratedOne() throws {
@@ -21,11 +22,10 @@ import Testing
   }
 
   @Test func referenceNamesEveryKeyWithWhatItAccepts() {
+    let text = ConfigurationReference.markdown
     for key in ConfigurationTable.all.flatMap(\.keys) {
-      for text in [ConfigurationReference.text, ConfigurationReference.markdown] {
-        #expect(text.contains(key.name) && text.contains(key.accepted))
-        #expect(text.contains(key.meaning) && text.contains(key.fallback ?? "required"))
-      }
+      #expect(text.contains(key.name) && text.contains(key.accepted))
+      #expect(text.contains(key.meaning) && text.contains(key.fallback ?? "required"))
     }
   }
 

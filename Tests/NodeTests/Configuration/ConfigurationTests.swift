@@ -10,19 +10,32 @@ import Sealing
 import TestSupport
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 @Suite struct ConfigurationTests {
   @Test func nothingIsRequired() throws {
     let configuration = try Configuration.parse(text: "", file: "x.toml")
     #expect(configuration.logLevel == .info)
-    #expect(
-      configuration.underlay
-        == .init(interface: nil, mode: .automatic, vxlanPort: 4789, xdp: .automatic))
-    #expect(configuration.workers == .init(cores: nil, idle: .adaptive, frames: 16384))
-    #expect(configuration.overlay == .init(mtu: nil))
-    #expect(configuration.api == .init(socket: "/run/weft/weft.sock"))
-    #expect(configuration.attachments == .init(onStop: .remove, xdp: .automatic))
+    #expect(configuration.underlay.interface == nil)
+    #expect(configuration.underlay.mode == .automatic)
+    #expect(configuration.underlay.vxlanPort == 4789)
+    #expect(configuration.underlay.xdp == .automatic)
+    #expect(configuration.underlay.copiesDSCP == false)
+    #expect(configuration.underlay.memif == nil)
+    #expect(configuration.underlay.dpdk == nil)
+    #expect(configuration.underlay.address == nil)
+    #expect(configuration.underlay.mac == nil)
+    #expect(configuration.underlay.mtu == 1500)
+    #expect(configuration.workers.cores == nil)
+    #expect(configuration.workers.idle == .adaptive)
+    #expect(configuration.workers.frames == 16384)
+    #expect(configuration.overlay.mtu == nil)
+    #expect(configuration.api.socket == "/run/weft/weft.sock")
+    #expect(configuration.api.address == nil)
+    #expect(configuration.attachments.onStop == .remove)
+    #expect(configuration.attachments.xdp == .automatic)
+    #expect(configuration.attachments.leaseSeconds == 300)
     #expect(!configuration.hasMesh && configuration.meshOptions(hostName: "h") == nil)
     #expect(configuration.vteps.isEmpty)
     #expect(configuration.faults.isEmpty)
@@ -31,40 +44,56 @@ import Testing
   @Test func everyKeyReachesItsPlace() throws {
     let configuration = try Configuration.parse(text: completeFile, file: "x.toml")
     #expect(configuration.logLevel == .trace)
-    #expect(
-      configuration.underlay
-        == .init(interface: "wan", mode: .socket, vxlanPort: 8472, xdp: .generic, copiesDSCP: true))
-    #expect(configuration.workers == .init(cores: [3, 1], idle: .spin, frames: 4096))
-    #expect(configuration.overlay == .init(mtu: 1376))
-    #expect(
-      configuration.api
-        == .init(socket: "/run/other.sock", address: SocketAddress("127.0.0.1:6790")))
-    #expect(configuration.attachments == .init(onStop: .keep, leaseSeconds: 90, xdp: .native))
+    #expect(configuration.underlay.interface == "wan")
+    #expect(configuration.underlay.mode == .socket)
+    #expect(configuration.underlay.vxlanPort == 8472)
+    #expect(configuration.underlay.xdp == .generic)
+    #expect(configuration.underlay.copiesDSCP == true)
+    #expect(configuration.underlay.memif == nil)
+    #expect(configuration.underlay.dpdk == nil)
+    #expect(configuration.underlay.address == nil)
+    #expect(configuration.underlay.mac == nil)
+    #expect(configuration.underlay.mtu == 1500)
+    #expect(configuration.workers.cores == [3, 1])
+    #expect(configuration.workers.idle == .spin)
+    #expect(configuration.workers.frames == 4096)
+    #expect(configuration.overlay.mtu == 1376)
+    #expect(configuration.api.socket == "/run/other.sock")
+    #expect(configuration.api.address == SocketAddress("127.0.0.1:6790"))
+    #expect(configuration.attachments.onStop == .keep)
+    #expect(configuration.attachments.leaseSeconds == 90)
+    #expect(configuration.attachments.xdp == .native)
     #expect(configuration.hasMesh)
+    #expect(configuration.mesh.name == PeerName(bits: 0x0200_0000_000A))
+    #expect(configuration.mesh.nickname == "left")
+    #expect(configuration.mesh.port == 6780)
+    #expect(configuration.mesh.listenAddress == UnderlayAddress(bits: 0xC000_0201))
+    #expect(configuration.mesh.peers == ["host-b", "192.0.2.3:6784"].compactMap { PeerTarget($0) })
+    #expect(configuration.mesh.passwordFile == "/etc/weft/password")
+    #expect(configuration.mesh.acceptedPasswordFiles == ["/etc/weft/new", "/etc/weft/old"])
+    #expect(configuration.mesh.cipher == .chacha20poly1305)
+    #expect(configuration.mesh.rekeySeconds == 600)
+    #expect(configuration.mesh.hasDiscovery == false)
+    #expect(configuration.mesh.connectionCountMax == 50)
     #expect(
-      configuration.mesh
-        == .init(
-          name: PeerName(bits: 0x0200_0000_000A), nickname: "left", port: 6780,
-          listenAddress: UnderlayAddress(bits: 0xC000_0201),
-          peers: ["host-b", "192.0.2.3:6784"].compactMap { PeerTarget($0) },
-          passwordFile: "/etc/weft/password",
-          acceptedPasswordFiles: ["/etc/weft/new", "/etc/weft/old"], cipher: .chacha20poly1305,
-          rekeySeconds: 600, hasDiscovery: false, connectionCountMax: 50,
-          trustedSubnets: ["10.0.0.0/8", "192.0.2.0/24"].compactMap { UnderlayPrefix($0) },
-          password: nil))
-    #expect(
-      configuration.addresses
-        == .init(
-          range: IPv4Prefix("10.40.0.0/13").map { .network($0) },
-          defaultSubnet: IPv4Prefix("10.40.1.0/24"), hostCount: 5,
-          seed: [PeerName(bits: 0x0200_0000_000B)], isObserver: true, takeoverHours: 48,
-          ipv6: ClusterPrefix("fd00:7::/96").map { .prefix($0) }))
+      configuration.mesh.trustedSubnets
+        == ["10.0.0.0/8", "192.0.2.0/24"].compactMap { UnderlayPrefix($0) })
+    #expect(configuration.mesh.password == nil)
+    #expect(configuration.ipam.range == IPv4Prefix("10.40.0.0/13").map { .network($0) })
+    #expect(configuration.ipam.defaultSubnet == IPv4Prefix("10.40.1.0/24"))
+    #expect(configuration.ipam.hostCount == 5)
+    #expect(configuration.ipam.seed == [PeerName(bits: 0x0200_0000_000B)])
+    #expect(configuration.ipam.isObserver == true)
+    #expect(configuration.ipam.takeoverHours == 48)
+    #expect(configuration.ipam.ipv6 == ClusterPrefix("fd00:7::/96").map { .prefix($0) })
     #expect(configuration.storePath == "/var/lib/other.db")
     #expect(
       configuration.vteps == [
         .init(
-          address: UnderlayAddress(bits: 0xC000_0202), vni: VirtualNetwork(bits: 42), port: 4789),
-        .init(address: UnderlayAddress(bits: 0xC000_0203), vni: VirtualNetwork(bits: 43), port: 99),
+          address: UnderlayAddress(bits: 0xC000_0202), network: VirtualNetwork(bits: 42), port: 4789
+        ),
+        .init(
+          address: UnderlayAddress(bits: 0xC000_0203), network: VirtualNetwork(bits: 43), port: 99),
       ])
     #expect(
       configuration.faults == [
@@ -176,7 +205,9 @@ import Testing
   @Test func theFileForPerformanceLeavesACoreAndNeverSleeps() throws {
     let path = repository.appending(path: "configs/performance.toml").path
     let fast = try Configuration.load(path: path)
-    #expect(fast.workers == .init(cores: [1, 2, 3], idle: .spin, frames: 32768))
+    #expect(fast.workers.cores == [1, 2, 3])
+    #expect(fast.workers.idle == .spin)
+    #expect(fast.workers.frames == 32768)
     #expect(fast.underlay.xdp == .native && fast.underlay.mode == .xdp)
     try fast.validate(against: MachineFacts(cores: [0, 1, 2, 3], interfaces: ["eth0"]))
   }
@@ -193,7 +224,7 @@ import Testing
     let other = try Configuration.load(path: "\(folder)/two-hosts-b.toml")
     #expect(one.vteps.map(\.address.description) == ["192.0.2.2"])
     #expect(other.vteps.map(\.address.description) == ["192.0.2.1"])
-    #expect(one.vteps.map(\.vni) == other.vteps.map(\.vni))
+    #expect(one.vteps.map(\.network) == other.vteps.map(\.network))
     #expect(one.api.socket == "/run/weft-a/weft.sock")
     #expect(other.api.socket == "/run/weft-b/weft.sock")
     #expect(one.workers.cores == [0] && other.workers.cores == [1])
@@ -336,5 +367,12 @@ func mistakes(in text: String, against machine: MachineFacts? = nil) -> [String]
     return []
   } catch {
     return error.issues.map(\.description)
+  }
+}
+
+extension Configuration {
+  /// `[mesh]` as the control plane receives it.
+  func meshOptions(hostName: String) -> Mesh? {
+    ControlPlane.Options(self, hostName: hostName).mesh
   }
 }

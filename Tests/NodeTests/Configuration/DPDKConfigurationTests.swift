@@ -4,7 +4,8 @@ import Forwarding
 import Reports
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 /// The keys that only DPDK has, but for that of `[[port]]`.
 let dpdkKeys = ["underlay.dpdk", "dpdk.huge_pages", "dpdk.memory", "dpdk.zero_copy"]
@@ -43,7 +44,9 @@ let fileWithDPDK = """
     #expect(try DPDKDevice("net_vhost0,iface=/a,client=1").listeningPath == nil)
     #expect(read.underlay.interface == "dpdk0" && read.datapath == .automatic)
     #expect(read.dpdk.usesHugePages == true && read.dpdk.memoryMebibytes == 512)
-    #expect(try !read.dpdk.allowsZeroCopy && parse("").dpdk == DPDKOptions())
+    let usual = try parse("").dpdk
+    #expect(!read.dpdk.allowsZeroCopy && usual.allowsZeroCopy)
+    #expect(usual.usesHugePages == nil && usual.memoryMebibytes == nil)
   }
 
   @Test func allButPortsWaitForARestart() throws {

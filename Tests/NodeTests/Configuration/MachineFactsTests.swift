@@ -6,7 +6,8 @@ import HostNetwork
 import Inet
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 @Suite struct MachineFactsTests {
   private let machine = MachineFacts(
@@ -97,14 +98,14 @@ import Testing
     var machine = MachineFacts(
       cores: [0], interfaces: ["wan", "br0"], addresses: ["br0": [IPv4Address(bits: 0xC000_0201)]])
     for kind in ["bridge", "bond"] {
-      machine.owners["wan"] = UnderlayChoice.Owner(kind: kind, name: "br0")
+      machine.owners["wan"] = InterfaceOwner(kind: kind, name: "br0")
       #expect(
         mistakes(in: interface, against: machine) == [
           "x.toml:2: underlay.interface: \"wan\" is a port of the \(kind) br0, which has its "
             + "address and its traffic; accepted: \"br0\""
         ])
     }
-    machine.owners["wan"] = UnderlayChoice.Owner(kind: "vrf", name: "blue")
+    machine.owners["wan"] = InterfaceOwner(kind: "vrf", name: "blue")
     #expect(mistakes(in: interface, against: machine) == [])
   }
 
@@ -148,7 +149,7 @@ import Testing
         "eth0": [try #require(IPv4Address("198.51.100.1"))],
         "lo": [try #require(IPv4Address("127.0.0.1"))],
       ],
-      udpReceivers: [UDPReceiver(address: try #require(IPv4Address(address)), port: port)])
+      udpReceivers: [SocketAddress(try #require(IPv4Address(address)), port: port)])
   }
 
   @Test(arguments: ["0.0.0.0", "192.0.2.1"])

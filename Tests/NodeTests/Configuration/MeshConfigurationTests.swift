@@ -8,7 +8,8 @@ import Reports
 import Sealing
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 /// `[mesh]`; where its secrets come from is `MeshPasswordTests`'.
 @Suite struct MeshConfigurationTests {
@@ -23,7 +24,7 @@ import Testing
     #expect(options.listenAddress == .any && options.targets.isEmpty)
     #expect(options.password == nil && options.hasDiscovery)
     #expect(options.connectionCountMax == 500 && options.trustedSubnets.isEmpty)
-    #expect(options.acceptedPasswords.isEmpty && options.ciphers == nil)
+    #expect(options.acceptedPasswords.isEmpty && options.cipher == nil)
     #expect(options.rekeySeconds == 3600)
   }
 
@@ -34,7 +35,7 @@ import Testing
     #expect(options.port == 6780 && options.listenAddress.description == "192.0.2.1")
     #expect(options.targets == ["host-b", "192.0.2.3:6784"])
     #expect(!options.hasDiscovery && options.connectionCountMax == 50)
-    #expect(options.ciphers == [.chacha20poly1305] && options.rekeySeconds == 600)
+    #expect(options.cipher == .chacha20poly1305 && options.rekeySeconds == 600)
     #expect(options.trustedSubnets.map(\.description) == ["10.0.0.0/8", "192.0.2.0/24"])
   }
 
@@ -73,7 +74,7 @@ import Testing
   func aPortThatSomebodyHasIsRefused(taken: String, listen: String, isRefused: Bool) throws {
     var machine = machine
     let address = try #require(IPv4Address(taken))
-    machine.udpReceivers = [UDPReceiver(address: address, port: 6783)]
+    machine.udpReceivers = [SocketAddress(address, port: 6783)]
     let text = bare + "[mesh]\nlisten = \"\(listen)\"\n"
     let told =
       "x.toml:3: mesh.port: UDP port 6783 is in use: something on this host receives at \(taken); "

@@ -7,7 +7,8 @@ import Inet
 import Sealing
 import Testing
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 /// Where the secrets of `[mesh]` come from, and what becomes of other ones.
 @Suite struct MeshPasswordTests {

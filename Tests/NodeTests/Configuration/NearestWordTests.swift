@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Node
+@testable import TOML
 
 @Suite struct NearestWordTests {
   @Test(arguments: [

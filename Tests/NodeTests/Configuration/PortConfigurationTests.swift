@@ -4,8 +4,9 @@ import Inet
 import Reports
 import Testing
 
+@testable import Config
 @testable import ControlPlane
-@testable import Node
+@testable import TOML
 
 /// The keys of `[underlay]` that only the mode memif takes.
 let memifKeys = ["underlay.memif", "underlay.address", "underlay.mac", "underlay.mtu"]
@@ -63,8 +64,8 @@ let fileWithPorts = """
     let machine = MachineFacts(cores: [0], interfaces: ["lo"])
     #expect(mistakes(in: text + "[mesh]\nlisten = \"192.0.2.1\"\n", against: machine) == [])
     let underlay = try parse(text).underlay
-    #expect(underlay.interface == "memif0" && underlay.tapped?.mtu == 1500)
-    #expect(underlay.tapped?.firstMAC.description == "02:00:c0:00:02:01")
+    #expect(underlay.interface == "memif0" && TappedUnderlay(underlay)?.mtu == 1500)
+    #expect(TappedUnderlay(underlay)?.firstMAC.description == "02:00:c0:00:02:01")
   }
 
   @Test(arguments: [

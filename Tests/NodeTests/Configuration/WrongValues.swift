@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-@testable import Node
+@testable import Config
+@testable import TOML
 
 /// A value that a key must refuse, and what the message has to show of it.
 struct WrongValue {

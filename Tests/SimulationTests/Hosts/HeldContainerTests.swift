@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
+import ControlPlaneTestSupport
 import Inet
 import Mesh
 import Policy
@@ -21,7 +23,7 @@ import Testing
 
   init() throws {
     machine = world.add { options in
-      options.mesh = MeshOptions(nickname: options.hostName)
+      options.mesh = Configuration.Mesh(nickname: options.hostName)
       options.mesh?.name = PeerName(bits: 1)
       options.names = NameOptions()
     }

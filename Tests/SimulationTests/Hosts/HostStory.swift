@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
+import ControlPlaneTestSupport
 import Forwarding
 import Inet
 import Mesh
@@ -27,10 +29,10 @@ extension HostWorld {
   func join(_ count: Int, password: String? = nil, isAllocating: Bool = false) {
     for number in 0..<count {
       add { options in
-        var mesh = MeshOptions(nickname: options.hostName)
+        var mesh = Configuration.Mesh(nickname: options.hostName)
         mesh.name = PeerName(bits: 0x0200_0000_0001 + UInt64(number))
         let others = (1...Self.deadMax + 1).map { (number + $0) % count }
-        mesh.targets = Set(others).subtracting([number]).sorted().map { "\(Self.address($0))" }
+        mesh.setPeers(Set(others).subtracting([number]).sorted().map { "\(Self.address($0))" })
         mesh.password = password.map { Password(Array($0.utf8)) }
         options.mesh = mesh
         if isAllocating { options.allocation = Self.allocation(hosts: count) }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import Forwarding
 import Inet
 import Logging
@@ -145,9 +146,8 @@ final class HostWorld {
   @discardableResult
   func add(_ configure: (inout ControlPlaneOptions) -> Void) -> Machine {
     let number = machines.count
-    var options = ControlPlaneOptions(
-      hostName: "host\(number)", underlay: PlayedHost.underlayName, vxlanPort: 4789,
-      overlayMTU: nil, endpoints: [], keepsAttachments: false)
+    var options = ControlPlaneOptions(Configuration(), hostName: "host\(number)")
+    options.config.underlay.interface = PlayedHost.underlayName
     configure(&options)
     let machine = Machine(number, network(number), options)
     machines.append(machine)

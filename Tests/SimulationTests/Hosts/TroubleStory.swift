@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
+import ControlPlaneTestSupport
 import IPAM
 import Inet
 import Mesh
@@ -41,9 +43,9 @@ final class TroubleStory {
     let start = [RingStart.consensus(peerCount: count), .seed([names[0]]), .seed(names)][chance(3)]
     for number in 0..<count {
       world.add { options in
-        var mesh = MeshOptions(nickname: options.hostName)
+        var mesh = Configuration.Mesh(nickname: options.hostName)
         mesh.name = names[number]
-        mesh.targets = (0..<count).filter { $0 != number }.map { "\(HostWorld.address($0))" }
+        mesh.setPeers((0..<count).filter { $0 != number }.map { "\(HostWorld.address($0))" })
         options.mesh = mesh
         options.allocation = IPv4Prefix("10.32.0.0/27").map {
           AllocationOptions(settings: .init(range: $0, start: start))

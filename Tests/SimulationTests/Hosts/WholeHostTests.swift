@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Config
 import Inet
 import Testing
 
@@ -16,8 +17,8 @@ import Testing
     for other in [1, 0] {
       world.add { options in
         guard areConfigured else { return }
-        options.endpoints = [
-          ControlPlaneOptions.Endpoint(
+        options.config.vteps = [
+          Configuration.VTEP(
             address: .init(HostWorld.address(other)), network: VirtualNetwork(bits: 42), port: 4789)
         ]
       }

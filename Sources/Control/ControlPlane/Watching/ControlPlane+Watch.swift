@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ClusterControl
+internal import Config
 internal import ControlEvents
 internal import Forwarding
 internal import HostControl
@@ -41,7 +42,8 @@ extension ControlPlane {
     }
     let options: ControlPlaneOptions = dispatcher.options
     return Legend(
-      view: view, names: dispatcher.traceNames, namePort: options.names?.port, peers: located,
+      view: view, names: dispatcher.traceNames, namePort: options.names?.config.port,
+      peers: located,
       nicknames: nicknames, hostName: options.mesh?.nickname ?? options.hostName)
   }
 

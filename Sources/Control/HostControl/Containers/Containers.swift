@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 package import ControlTypes
 package import Forwarding
@@ -46,10 +47,10 @@ package final class Containers: Part {
     _ surroundings: Surroundings
   ) {
     self.surroundings = surroundings
-    devices = options.ports.compactMap(\.dpdk)
+    devices = options.config.ports.compactMap(\.dpdk)
     resolver = options.names.map { _ in NamesReport.resolverAddresses }
     maker = ContainerMaker(random: random, surroundings)
-    faults = PortFaults(options.faults, surroundings)
+    faults = PortFaults(options.config.faults, surroundings)
   }
 
   // MARK: Events

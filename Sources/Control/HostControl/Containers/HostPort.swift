@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 package import ControlTypes
 internal import Forwarding
@@ -44,7 +45,7 @@ package final class HostPort: Part {
   ) {
     self.surroundings = surroundings
     self.random = random
-    faults = PortFaults(options.faults, surroundings)
+    faults = PortFaults(options.config.faults, surroundings)
   }
 
   /// Opens the port, on a pair that is made if it is not there.

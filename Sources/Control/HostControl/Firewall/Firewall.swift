@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 package import ControlTypes
 package import Forwarding
@@ -65,9 +66,9 @@ package final class Firewall: Part {
 
   package init(saved: SavedFirewall, _ options: ControlPlaneOptions, _ surroundings: Surroundings) {
     nameServer = options.names.map {
-      FirewallRules.NameServer(port: $0.port, addresses: $0.addresses)
+      FirewallRules.NameServer(port: $0.config.port, addresses: Set($0.config.addresses))
     }
-    (keepsSource, prefix) = (options.keepsSource, options.ipv6Prefix)
+    (keepsSource, prefix) = (options.config.firewall.keepsSource, options.ipv6Prefix)
     logger = surroundings.logger
     wanted = saved
     published = PublishedPorts(saved: saved.published)

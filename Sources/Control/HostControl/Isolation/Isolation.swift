@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 package import ControlTypes
 package import Forwarding
@@ -16,7 +17,7 @@ package final class Isolation: Part {
   /// in one.
   private static let subnetCountMax: Int = 1024
 
-  private var options: IsolationOptions
+  private var options: Configuration.Isolation
   /// What hosts give out; nil if the range may be somebody else's network.
   private let range: IPv4Prefix?
   private let prefix: ClusterPrefix?
@@ -26,7 +27,7 @@ package final class Isolation: Part {
   private var isDue: Bool = false
 
   package init(_ options: ControlPlaneOptions) {
-    (self.options, prefix) = (options.isolation, options.ipv6Prefix)
+    (self.options, prefix) = (options.config.isolation, options.ipv6Prefix)
     range = options.allocation.flatMap { $0.isRangeInDoubt ? nil : $0.settings.range }
   }
 
@@ -34,7 +35,7 @@ package final class Isolation: Part {
     switch event {
     case .occupant(let port, let occupant) where occupants[port] != occupant:
       occupants[port] = occupant
-    case .configured(let wanted): options = wanted.isolation
+    case .configured(let wanted): options = wanted.config.isolation
     default: return
     }
     if !isDue { outbox.send(.isolationDue) }

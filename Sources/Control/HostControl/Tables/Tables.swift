@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 internal import ControlTypes
 package import Forwarding
@@ -89,9 +90,9 @@ package final class Tables: Part {
       model.setFilters(filters)
     case .configured(let options):
       isHeld = false
-      kernel?.vxlanPort = options.vxlanPort
+      kernel?.vxlanPort = options.config.underlay.vxlanPort
       surroundings.engine.kernelTable?.setCarrying(options.isKernelCarrying)
-      surroundings.engine.kernelTable?.setLease(seconds: options.leaseSeconds)
+      surroundings.engine.kernelTable?.setLease(seconds: options.config.attachments.leaseSeconds)
     case .second:
       surroundings.engine.kernelTable?.renew()
       learnOccupants(Array(occupants.keys), at: now)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 package import ControlTypes
 package import Forwarding
@@ -32,7 +33,7 @@ package final class Underlay: Part {
     interface = UnderlayInterface(settings, ports: toldPorts, surroundings)
     sockets = UDPSockets(at: settings.socketAddress, surroundings)
     ways = NextHops(surroundings)
-    faults = PortFaults(options.faults, surroundings)
+    faults = PortFaults(options.config.faults, surroundings)
   }
 
   /// Finds the interface; the MTU of containers follows from it.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import ControlEvents
 internal import ControlTypes
 internal import Forwarding
@@ -20,7 +21,7 @@ struct UnderlayCondition: Equatable {
   var isUp = true
   var hasCarrier = true
   /// Who has the addresses and the traffic, if it is a port of something.
-  var owner: UnderlayChoice.Owner?
+  var owner: InterfaceOwner?
 
   /// Why a port that was opened on this interface has to be closed, seeing what is there `now`; nil
   /// if it can stay.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import ControlEvents
 internal import ControlTypes
 package import Forwarding
@@ -480,11 +481,11 @@ extension UnderlayInterface {
   }
 
   /// Who has the addresses and the traffic of an interface; nil if that is itself.
-  private func owner(of link: Link) -> UnderlayChoice.Owner? {
+  private func owner(of link: Link) -> InterfaceOwner? {
     guard let index = link.masterIndex,
       let master = (try? surroundings.host.link(at: index)) ?? nil
     else { return nil }
-    return UnderlayChoice.Owner(kind: master.kind, name: master.name)
+    return InterfaceOwner(kind: master.kind, name: master.name)
   }
 
   private var conditionInUse: UnderlayCondition? {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import ControlEvents
 internal import ControlTypes
 internal import HostNetwork
@@ -27,23 +28,23 @@ struct UnderlaySettings {
   private var endpointPorts: Set<UInt16>
 
   init(_ options: ControlPlaneOptions) {
-    interface = options.underlay
-    mode = options.underlayMode
-    tapped = options.tappedUnderlay
+    interface = options.config.underlay.interface
+    mode = options.config.underlay.mode
+    tapped = TappedUnderlay(options.config.underlay)
     isSealed = options.mesh?.password != nil
-    vxlanPort = options.vxlanPort
+    vxlanPort = options.config.underlay.vxlanPort
     meshPort = options.mesh?.port
-    listenAddress = options.mesh?.listenAddress ?? UnderlayAddress.any
-    overlayMTU = options.overlayMTU
+    listenAddress = options.mesh?.bindAddress ?? UnderlayAddress.any
+    overlayMTU = options.config.overlay.mtu
     namesIPv6 = options.namesIPv6
-    endpointPorts = Set(options.endpoints.map(\.port))
+    endpointPorts = Set(options.config.vteps.map(\.port))
   }
 
   /// Takes over what a reload can change.
   mutating func adopt(_ options: ControlPlaneOptions) {
-    overlayMTU = options.overlayMTU
+    overlayMTU = options.config.overlay.mtu
     namesIPv6 = options.namesIPv6
-    endpointPorts = Set(options.endpoints.map(\.port))
+    endpointPorts = Set(options.config.vteps.map(\.port))
   }
 
   /// The address that sockets are bound to; 0.0.0.0: all.
@@ -91,7 +92,7 @@ extension ControlPlaneOptions {
     let peers: [UnderlayAddress] = (mesh?.targets ?? []).compactMap {
       PeerTarget($0).flatMap { UnderlayAddress($0.host) }
     }
-    return (peers + endpoints.map(\.address) + [mesh?.listenAddress ?? .any]).contains {
+    return (peers + config.vteps.map(\.address) + [mesh?.bindAddress ?? .any]).contains {
       $0.isIPv6 && !$0.isAny
     }
   }

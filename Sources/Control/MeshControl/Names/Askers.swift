@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import ControlEvents
 internal import ControlTypes
 internal import DNS
@@ -126,7 +127,7 @@ struct Askers {
     guard hasChanged else { return nil }
     hasChanged = false
     var clients = NameClients()
-    let own = options.addresses.union([NamesReport.resolverAddress])
+    let own = Set(options.config.addresses).union([NamesReport.resolverAddress])
     clients.overlay =
       options.zone.ranges + exposed + own.map { IPv4Prefix($0, clamping: 32) }
       + [IPv4Prefix(IPv4Address(bits: 0x7F00_0000), clamping: 8)]
@@ -179,7 +180,7 @@ struct Askers {
   private func foreign(_ servers: [IPv4Address]) -> [IPv4Address] {
     servers.filter { server in
       server.isContainersServer && !NamesReport.resolverAddresses.contains(server)
-        && !options.addresses.contains(server) && !exposed.contains { $0.address == server }
+        && !options.config.addresses.contains(server) && !exposed.contains { $0.address == server }
     }
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 package import ControlTypes
 package import DNS
@@ -327,7 +328,7 @@ package final class Names: Part {
   private func listen() {
     let more: [IPv4Address] =
       overlayAddresses + (places.isOnHost ? [NamesReport.resolverAddress] : [])
-    let wanted = isEverywhere ? [Names.anyAddress] : options.addresses.union(more)
+    let wanted = isEverywhere ? [Names.anyAddress] : Set(options.config.addresses).union(more)
     condition.expect(wanted)
     server?.listen(at: wanted)
   }
@@ -335,7 +336,7 @@ package final class Names: Part {
   private static let anyAddress = IPv4Address(bits: 0)
 
   /// Whether the configuration has queries answered at all addresses.
-  private var isEverywhere: Bool { options.addresses.contains(Names.anyAddress) }
+  private var isEverywhere: Bool { options.config.addresses.contains(Names.anyAddress) }
 
   // MARK: Requests
 
@@ -492,7 +493,7 @@ extension Names {
   package var report: NamesReport {
     var report = NamesReport(
       domain: "\(options.zone.domain)", isComplete: registry.isComplete,
-      timeToLive: options.zone.timeToLive, port: options.port)
+      timeToLive: options.zone.timeToLive, port: options.config.port)
     report.resolver = places.servedAddress
     report.addresses = condition.addresses.filter { $0 != NamesReport.resolverAddress }
     if condition.addresses == [Names.anyAddress], !overlayAddresses.isEmpty {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 internal import ControlTypes
 internal import HostNetwork
@@ -13,7 +14,7 @@ internal import Wire
 /// The hosts with VXLAN that the configuration names, in its order, and how each is reached.
 package final class Endpoints: Part {
   private struct Endpoint {
-    var options: ControlPlaneOptions.Endpoint
+    var options: Configuration.VTEP
     var way: OuterWay
   }
 
@@ -26,9 +27,9 @@ package final class Endpoints: Part {
   package func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
     switch event {
     case .configured(let options):
-      follow(options.endpoints, &outbox)
-      guard options.copiesDSCP != copiesDSCP else { break }
-      copiesDSCP = options.copiesDSCP
+      follow(options.config.vteps, &outbox)
+      guard options.config.underlay.copiesDSCP != copiesDSCP else { break }
+      copiesDSCP = options.config.underlay.copiesDSCP
       tellRoutes(&outbox)
     case .ways(let ways): follow(ways, &outbox)
     default: break
@@ -36,7 +37,7 @@ package final class Endpoints: Part {
   }
 
   private func follow(
-    _ wanted: [ControlPlaneOptions.Endpoint], _ outbox: inout Outbox
+    _ wanted: [Configuration.VTEP], _ outbox: inout Outbox
   ) {
     guard wanted != endpoints.map(\.options) else { return }
     let before = Dictionary(endpoints.map { ($0.options.name, $0.way) }) { first, _ in first }
@@ -115,7 +116,7 @@ extension Endpoints {
   }
 }
 
-extension ControlPlaneOptions.Endpoint {
+extension Configuration.VTEP {
   fileprivate var name: EndpointRoute.Name {
     EndpointRoute.Name(address: address, network: network)
   }

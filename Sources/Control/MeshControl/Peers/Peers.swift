@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Config
 package import ControlEvents
-package import ControlTypes
+internal import ControlTypes
 internal import Forwarding
 package import Inet
 internal import Logging
@@ -21,7 +22,7 @@ package final class Peers: Part {
   private let transport: any MeshTransport
   /// The UDP port of configured endpoints.
   private let vxlanPort: UInt16
-  private var options: MeshOptions
+  private var options: Configuration.Mesh
   private var machine: MeshMachine
   private var targets: PeerTargets
   private var keys: LinkKeys
@@ -45,7 +46,7 @@ package final class Peers: Part {
   /// A mesh with nobody in it but the neighbours of a predecessor; `leaseSeconds` is nil if the
   /// kernel carries nothing.
   package init(
-    _ options: MeshOptions, name: PeerName, vxlanPort: UInt16, copiesDSCP: Bool,
+    _ options: Configuration.Mesh, name: PeerName, vxlanPort: UInt16, copiesDSCP: Bool,
     facts: UnderlayFacts, leaseSeconds: Int? = nil,
     channels: Set<GossipChannel>, transport: any MeshTransport,
     random: any RandomNumberGenerator & Sendable,
@@ -152,9 +153,9 @@ package final class Peers: Part {
     case .second: lookAgain(at: now, &outbox)
     case .configured(let wanted):
       adopt(wanted.mesh, at: now, &outbox)
-      restarting.patience = .seconds(wanted.leaseSeconds)
-      guard wanted.copiesDSCP != copiesDSCP else { break }
-      copiesDSCP = wanted.copiesDSCP
+      restarting.patience = .seconds(wanted.config.attachments.leaseSeconds)
+      guard wanted.config.underlay.copiesDSCP != copiesDSCP else { break }
+      copiesDSCP = wanted.config.underlay.copiesDSCP
       tellPicture(&outbox)
     case .underlay(let facts): follow(facts, at: now, &outbox)
     case .ways(let all):
@@ -226,14 +227,11 @@ package final class Peers: Part {
   /// Peers that were named since stay, unless the file names others than before. Whether there is a
   /// password is as at the start; the age of keys is that of connections made from now on.
   private func adopt(
-    _ wanted: MeshOptions?, at now: MeshInstant, _ outbox: inout Outbox
+    _ wanted: Configuration.Mesh?, at now: MeshInstant, _ outbox: inout Outbox
   ) {
     guard let wanted else { return }
     let before = options
-    options.targets = wanted.targets
-    options.password = wanted.password
-    options.acceptedPasswords = wanted.acceptedPasswords
-    options.rekeySeconds = wanted.rekeySeconds
+    options.reload(from: wanted)
     if wanted.targets != before.targets {
       connect(wanted.targets, isReplacing: true, at: now, &outbox)
     }
@@ -561,7 +559,7 @@ extension OverlaySpecial {
   }
 }
 
-extension MeshOptions {
+extension Configuration.Mesh {
   /// Our password and those that others may have; nil: nothing is encrypted.
   ///
   /// We prove ours to the byte, as Weave's routers know it, but peers are not refused for what
@@ -575,22 +573,22 @@ extension MeshOptions {
     name: PeerName, uid: UInt64, facts: UnderlayFacts, channels: Set<GossipChannel>,
     hasSegments: Bool = false
   ) -> MeshMachine.Options {
-    var machine = MeshMachine.Options(name: name, uid: uid, nickname: nickname)
-    machine.port = port
+    var machine = MeshMachine.Options(name: name, uid: uid, nickname: self.nickname)
+    machine.port = self.port
     machine.channels = channels
     machine.digestedChannels = channels
     machine.hasSegments = hasSegments
     machine.passwords = passwords
-    if let ciphers { machine.suites = ciphers }
-    machine.rekeyInterval = .seconds(rekeySeconds)
-    machine.hasDiscovery = hasDiscovery
-    machine.connectionCountMax = connectionCountMax
-    machine.trustedSubnets = trustedSubnets
+    if let cipher = self.cipher { machine.suites = [cipher] }
+    machine.rekeyInterval = .seconds(self.rekeySeconds)
+    machine.hasDiscovery = self.hasDiscovery
+    machine.connectionCountMax = self.connectionCountMax
+    machine.trustedSubnets = self.trustedSubnets
     if let mtu = facts.outerMTU { machine.underlayMTU = mtu }
     machine.overlayMTU = facts.overlayMTU
     machine.onlyFamily = facts.onlyFamily
     machine.acceptsIPv6 =
-      listensOnIPv6 || targets.contains { PeerTarget($0).flatMap { IPv6Address($0.host) } != nil }
+      self.listenAddress.isIPv6 || self.peers.contains { IPv6Address($0.host) != nil }
     return machine
   }
 }

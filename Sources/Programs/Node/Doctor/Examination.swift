@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import ControlPlane
 internal import FastPath
 internal import Forwarding
@@ -8,6 +9,8 @@ internal import Glibc
 internal import HostNetwork
 internal import Inet
 internal import Reports
+internal import TOML
+internal import Tuning
 internal import XDP
 
 /// weftd's part of `weft doctor`: `HostFacts`, and what a daemon that runs has shown already.
@@ -46,7 +49,7 @@ package struct Examination {
         pollers: cores, on: machine, interface: isOnXDP ? facts.interface?.name : nil)
       found += configuration.dpdkDevices.isEmpty ? tuning.findings : tuning.findingsBesidePlacement
     }
-    tryFeatures(needsFilter: configuration.hasFirewall)
+    tryFeatures(needsFilter: configuration.firewall.isEnabled)
     if configuration.datapath != .engine { tryFastPath() }
     guard !HostClaim.isTaken else { return add(.ports, .ok, "weftd has them") }
     if let link = machine.links.first(where: { $0.isNamed(underlay.interface) }),
@@ -71,7 +74,7 @@ package struct Examination {
       let file: ConfigurationFile = ConfigurationFile(path: path, machine: machine)
       let configuration: Configuration = try file.read(isServed: true, waits: false)
       for remark in configuration.remarks { add(.configuration, .note, remark.description) }
-      if let obstacle = configuration.allocationOptions(on: MachineFacts(machine))?.obstacle {
+      if let obstacle = AllocationOptions(configuration, routes: machine.routes)?.obstacle {
         add(.configuration, .problem, obstacle)
       }
       if found.isEmpty { add(.configuration, .ok, path) }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import ControlPlane
 internal import Forwarding
 internal import HostNetwork
@@ -68,9 +69,10 @@ extension HostFacts {
     cipherProblem = CipherSuite.libraryProblem
     try? lookAtNetwork()
     filter = try? Ruleset.read()
-    if !configuration.hasFirewall, let filter, let names = configuration.nameOptions {
+    if !configuration.firewall.isEnabled, let filter, let names = NameOptions(configuration) {
       obstaclesToNames = OtherFirewalls.obstacles(
-        to: FirewallRules.NameServer(port: names.port, addresses: names.addresses), in: filter)
+        to: FirewallRules.NameServer(
+          port: names.config.port, addresses: Set(names.config.addresses)), in: filter)
     }
     isReversePathStrict =
       ["all", interface?.name ?? "default"].compactMap {
@@ -132,7 +134,9 @@ extension HostFacts {
 }
 
 extension Configuration.Mesh {
-  fileprivate var listensOnIPv6Alone: Bool { listenAddress.isIPv6 && !listenAddress.isAny }
+  fileprivate var listensOnIPv6Alone: Bool {
+    self.listenAddress.isIPv6 && !self.listenAddress.isAny
+  }
 }
 
 extension HostFacts.Port {

@@ -5,6 +5,7 @@ internal import HostNetwork
 internal import IPAM
 internal import Inet
 internal import Reports
+internal import Tuning
 
 // Finds what a stopped Weave Net has left, and changes nothing.
 extension WeaveRemains {
@@ -66,17 +67,17 @@ extension WeaveRemains {
   }
 
   private func isRouterRunning(on machine: Machine) -> Bool {
-    let own: String? = Processes.destination(of: "/proc/self/ns/net")
+    let own: String? = SystemFiles().destination(of: "/proc/self/ns/net")
     return machine.udpReceivers.contains { Int($0.port) == port }
       || Processes.all.contains {
-        Processes.destination(of: NetworkNamespace.path(ofProcess: $0)) == own
+        SystemFiles().destination(of: NetworkNamespace.path(ofProcess: $0)) == own
           && Processes.name(of: $0) == "weaver"
       }
   }
 
   /// The most lasting path of each namespace, by our number for it.
   private func namespaces(_ netlink: inout NetlinkSocket) -> [Int32: String] {
-    let named: [String] = Processes.entries(of: "/run/netns").map { "/run/netns/\($0)" }
+    let named: [String] = SystemFiles().entries(of: "/run/netns").map { "/run/netns/\($0)" }
     var paths: [Int32: String] = [:]
     for path in known.map(\.namespace) + named
       + Processes.all.map(NetworkNamespace.path(ofProcess:))

@@ -2,8 +2,9 @@
 
 import ArgumentParser
 import HostNetwork
-import Node
 import Reports
+import TOML
+import Tuning
 
 /// `pktbench doctor`: what limits the figures of this machine.
 struct DoctorCommand: ParsableCommand {

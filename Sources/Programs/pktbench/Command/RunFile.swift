@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import Node
+import TOML
 
 /// `pktbench run FILE`: runs what a scenario file says.
 struct RunFile: ParsableCommand {

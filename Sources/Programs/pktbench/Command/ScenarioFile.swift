@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Node
+import TOML
 
 /// A scenario and its plan, from a TOML file.
 struct ScenarioFile {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Node
+import TOML
 
 /// What somebody asked of a scenario, on the command line or in a file; nil where nothing was said.
 struct ScenarioWishes: Equatable, Sendable {

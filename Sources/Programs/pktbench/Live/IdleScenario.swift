@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Node
+import TOML
 
 /// What an idle worker costs, and what an idle daemon does.
 enum IdleScenario: Scenario {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
-import Node
+import Reports
 
 /// The machine that figures come from, and what else it did meanwhile.
 struct MachineReport: Codable, Equatable, Sendable {
@@ -79,7 +79,7 @@ struct MachineWatch {
       loadAverage: .init(
         before: load, after: LoadAverage(read("/proc/loadavg")).oneMinute),
       steal: times.flatMap { earlier in now?.since(earlier).stolenShare } ?? 0,
-      seconds: (ContinuousClock.now - started) / .seconds(1), weft: Daemon.version)
+      seconds: (ContinuousClock.now - started) / .seconds(1), weft: Version.text)
   }
 
   private static func times(_ read: (String) -> String) -> ProcessorTimes? {

@@ -2,7 +2,7 @@
 
 import HostNetwork
 import Inet
-import Node
+import TOML
 
 /// What the host would lose with one of its interfaces, in the calling thread's network namespace.
 struct InterfaceSurvey {

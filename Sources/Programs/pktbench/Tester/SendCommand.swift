@@ -3,7 +3,6 @@
 import ArgumentParser
 import CLaboratory
 import Inet
-import Node
 
 /// `pktbench send`: load on a real port, accounted for with the tester at the other end.
 struct SendCommand: ParsableCommand {

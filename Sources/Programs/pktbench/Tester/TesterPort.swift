@@ -7,8 +7,8 @@ import ControlClient
 import Foundation
 import HostNetwork
 import Inet
-import Node
 import Reports
+import TOML
 
 /// Which port `send`, `sink` and `reflect` take, and who they are on it.
 struct TesterPortOptions: ParsableArguments {

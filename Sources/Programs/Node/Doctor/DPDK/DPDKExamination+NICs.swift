@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Reports
+internal import Tuning
 
 extension DPDKExamination {
   /// Drivers of the kernel that keep their NIC while DPDK uses it.

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import Forwarding
 internal import Reports
+internal import Tuning
 
 extension DPDKExamination {
   private static let nodes: String = "/sys/devices/system/node"

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Config
 internal import Dataplane
 package import HostNetwork
 internal import Inet
 internal import Reports
+internal import Tuning
 
 /// What a host lacks for the devices of DPDK that a file names, for `weft doctor` and
 /// `weftd --check`.
@@ -103,7 +105,7 @@ extension DPDKExamination {
   /// The notes, as lines of `weftd --check`; throws them with the problems if there are any.
   package func remarks() throws(DaemonError) -> [String] {
     let found: [HostFinding] = findings.filter { $0.level != .ok }
-    let lines: [String] = found.map { "\(configuration.origin.file): dpdk: \($0.sentence)" }
+    let lines: [String] = found.map { "\(configuration.file): dpdk: \($0.sentence)" }
     guard found.contains(where: { $0.level == .problem }) else { return lines }
     throw DaemonError(.configuration, lines.joined(separator: "\n"))
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Inet
+internal import Tuning
 
 /// Tells whether the host depends on an interface, and would miss it if DPDK took it.
 struct InterfaceUse {

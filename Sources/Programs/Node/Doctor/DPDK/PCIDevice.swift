@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Tuning
+
 /// A function on the PCI bus, as sysfs shows it.
 struct PCIDevice {
   static let bus: String = "/sys/bus/pci/devices"

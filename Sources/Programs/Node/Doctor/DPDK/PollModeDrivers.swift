@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Tuning
+
 /// DPDK's drivers (PMDs): which a device needs, and which of Debian's packages are installed.
 struct PollModeDrivers {
   /// DPDK's driver for the NICs of each of the kernel's.

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+package import Reports
+import Sealing
+package import TOML
+
+/// The sections of a configuration file, in the order of the reference.
+package final class ConfigurationSchema: Sendable {
+  let general = GeneralSchema()
+  package let underlay = UnderlaySchema()
+  package let dpdk = DPDKSchema()
+  package let workers = WorkersSchema()
+  package let overlay = OverlaySchema()
+  package let api = APISchema()
+  package let attachments = AttachmentsSchema()
+  package let store = StoreSchema()
+  package let mesh = MeshSchema()
+  package let ipam = IPAMSchema()
+  package let dns = DNSSchema()
+  package let docker = DockerSchema()
+  package let firewall = FirewallSchema()
+  package let isolation = IsolationSchema()
+  package let metrics = MetricsSchema()
+  package let flows = FlowsSchema()
+  package let ui = UISchema()
+  let vtep = VTEPSchema()
+  let port = PortSchema()
+  let fault = FaultSchema()
+
+  package static let shared = ConfigurationSchema()
+
+  static let sections: [(header: SectionHeader, settings: [any AnySetting])] =
+    Mirror(reflecting: shared).children.compactMap { $0.value as? any SectionSchema }
+    .map { ($0.header, $0.settings) }
+}
+
+/// weftd's configuration, with a property for each section and each top-level key.
+@dynamicMemberLookup
+package struct Configuration: Sendable {
+  package typealias Underlay = ConfigurationSection<UnderlaySchema>
+  package typealias Mesh = ConfigurationSection<MeshSchema>
+  package typealias DNS = ConfigurationSection<DNSSchema>
+  package typealias Isolation = ConfigurationSection<IsolationSchema>
+  package typealias Flows = ConfigurationSection<FlowsSchema>
+
+  package static let fileLengthMax: Int = TOMLFile.lengthMax
+
+  /// The name of the file, for messages.
+  package let file: String
+  package var vteps: [VTEP] = []
+  /// The `[[port]]` sections; each request passes `validated()`.
+  package var ports: [AttachRequest] = []
+  package var faults: [PortFault] = []
+  /// Warnings that do not prevent a start.
+  package var remarks: [ConfigurationIssue] = []
+  /// The first line that names each endpoint address.
+  var vtepLines: [UnderlayAddress: Int] = [:]
+  private var sections: [String: SectionStorage] = [:]
+
+  /// The configuration of an empty file.
+  package init(file: String = "") { self.file = file }
+
+  package subscript<Schema>(
+    dynamicMember section: KeyPath<ConfigurationSchema, Schema>
+  ) -> ConfigurationSection<Schema> {
+    get {
+      let schema: Schema = ConfigurationSchema.shared[keyPath: section]
+      return ConfigurationSection(schema: schema, storage: self[section: schema.header.name])
+    }
+    set { self[section: newValue.schema.header.name] = newValue.storage }
+  }
+
+  package subscript<Value>(dynamicMember key: KeyPath<GeneralSchema, Setting<Value>>) -> Value {
+    get { self.general[dynamicMember: key] }
+    set { self.general[dynamicMember: key] = newValue }
+  }
+
+  subscript(section name: String) -> SectionStorage {
+    get { sections[name] ?? SectionStorage() }
+    set { sections[name] = newValue }
+  }
+}
+
+extension Configuration: Equatable {
+  /// Compares the values, but not their lines or the secrets that were loaded.
+  package static func == (left: Configuration, right: Configuration) -> Bool {
+    guard left.vteps == right.vteps, left.ports == right.ports, left.faults == right.faults else {
+      return false
+    }
+    return ConfigurationSchema.sections.allSatisfy { header, settings in
+      let (one, other) = (left[section: header.name], right[section: header.name])
+      return (header.kind != .featureSwitch || one.isPresent == other.isPresent)
+        && settings.allSatisfy { $0.isEqual(one, other) }
+    }
+  }
+}
+
+// MARK: - Loading
+
+extension Configuration {
+  /// Reads and checks a file; with `machine`, also whether it can work here.
+  ///
+  /// With `machine` the secrets of the mesh are read as well, from the files that the configuration
+  /// names or else our own from `environment`. Throws every mistake at once, in the order of the
+  /// lines. What the machine may still get is a mistake, too, unless whoever asks `waits` for it.
+  package static func load(
+    path: String, against machine: MachineFacts? = nil, environment: [String: String] = [:],
+    waits: Bool = false
+  ) throws(ConfigurationErrors) -> Configuration {
+    var (configuration, issues) = try read(
+      text: try TOMLFile.text(path), file: path, against: machine)
+    if machine != nil {
+      configuration.mesh.ifPresent?.readPasswords(from: environment, into: &issues)
+    }
+    if let errors = issues.errors(waits: waits) { throw errors }
+    configuration.remarks = issues.remarks
+    return configuration
+  }
+
+  /// Checks a file's text; `file` is its name for messages.
+  ///
+  /// Throws every mistake at once, in the order of the lines. Only the first syntax error is
+  /// told, as what follows it cannot be trusted.
+  package static func parse(
+    text: String, file: String, against machine: MachineFacts? = nil
+  ) throws(ConfigurationErrors) -> Configuration {
+    let (configuration, issues) = try read(text: text, file: file, against: machine)
+    if let errors = issues.errors() { throw errors }
+    return configuration
+  }
+
+  private static func read(
+    text: String, file: String, against machine: MachineFacts?
+  ) throws(ConfigurationErrors) -> (Configuration, ConfigurationIssues) {
+    let root = try TOMLFile.members(of: text, file: file)
+    var reader = ConfigurationReader(file: file, root: root)
+    let configuration = reader.read()
+    if let machine { configuration.check(against: machine, into: &reader.issues) }
+    return (configuration, reader.issues)
+  }
+}
+
+// MARK: - Reloading
+
+/// The keys and sections that differ between a running configuration and a reloaded file.
+package struct ConfigurationChanges: Equatable, Sendable {
+  /// Applied by the reload.
+  package var taken: [String] = []
+  /// Not applied before a restart.
+  package var waiting: [String] = []
+
+  /// Replaces a list of repeated sections, unless only the order differs.
+  fileprivate mutating func replace<Element: Hashable>(
+    _ running: inout [Element], with file: [Element], of schema: some SectionSchema
+  ) {
+    guard Set(running) != Set(file) else { return }
+    running = file
+    taken.append(schema.header.name)
+  }
+}
+
+extension Configuration {
+  /// Applies the values of `file` that need no restart.
+  @discardableResult
+  package mutating func adopt(_ file: Configuration) -> ConfigurationChanges {
+    var changes = ConfigurationChanges()
+    for (header, settings) in ConfigurationSchema.sections where header.kind != .repeated {
+      let (old, new) = (self[section: header.name], file[section: header.name])
+      let isSwitched: Bool = header.kind == .featureSwitch && old.isPresent != new.isPresent
+      if isSwitched { changes.waiting.append(header.name) }
+      let isComparable: Bool =
+        header.feature.map { self[section: $0].isPresent == file[section: $0].isPresent } ?? true
+      for setting in settings where isComparable || setting.ignoresFeature {
+        let name: String = setting.name
+        let hasSameSecrets: Bool = old.secrets[name, default: []] == new.secrets[name, default: []]
+        if !isSwitched, hasSameSecrets, setting.isEqual(old, new) { continue }
+        if setting.reload.applies(from: self, to: file) {
+          self[section: header.name].copy(name, from: new)
+          changes.taken.append(header.path(of: name))
+        } else {
+          changes.waiting.append(header.path(of: name))
+        }
+      }
+    }
+    let schema: ConfigurationSchema = .shared
+    changes.replace(&vteps, with: file.vteps, of: schema.vtep)
+    changes.replace(&ports, with: file.ports, of: schema.port)
+    changes.replace(&faults, with: file.faults, of: schema.fault)
+    return changes
+  }
+}

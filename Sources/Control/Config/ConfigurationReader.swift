@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import TOML
+
+/// Turns a parsed file into a `Configuration` and collects every error.
+///
+/// An invalid value reads as its default, so that the rest of the file can still be checked. The
+/// result may be used only if there are no errors.
+struct ConfigurationReader {
+  var issues: ConfigurationIssues
+  private let file: String
+  private let root: [String: TOMLNode]
+
+  init(file: String, root: [String: TOMLNode]) {
+    issues = ConfigurationIssues(file: file)
+    self.file = file
+    self.root = root
+  }
+
+  mutating func read() -> Configuration {
+    var result = Configuration(file: file)
+    reportUnknownKeys(of: section(""), in: "")
+    for (header, settings) in ConfigurationSchema.sections where header.kind != .repeated {
+      result[section: header.name] = parse(settings, of: header, in: section(header.name))
+    }
+    result.underlay.resolveMode(into: &issues)
+    result.resolveDatapath()
+    result.mesh.ifPresent?.check(beside: result.underlay, into: &issues)
+    result.ipam.check(into: &issues)
+    let schema: ConfigurationSchema = .shared
+    result.addVTEPs(repeated(schema.vtep).map(\.section), into: &issues)
+    result.addFaults(repeated(schema.fault).map(\.section), into: &issues)
+    result.addPorts(repeated(schema.port).filter(\.isValid).map(\.section), into: &issues)
+    return result
+  }
+
+  private mutating func repeated<Schema>(
+    _ schema: Schema
+  ) -> [(section: ConfigurationSection<Schema>, isValid: Bool)] {
+    let settings: [any AnySetting] = schema.settings
+    return sections(schema.header.name).map { section in
+      let count: Int = issues.found.count
+      let storage: SectionStorage = parse(settings, of: schema.header, in: section)
+      return (ConfigurationSection(schema: schema, storage: storage), issues.found.count == count)
+    }
+  }
+
+  private mutating func parse(
+    _ settings: [any AnySetting], of header: SectionHeader, in section: SectionStorage
+  ) -> SectionStorage {
+    var result: SectionStorage = section
+    for setting in settings {
+      let node: TOMLNode? = section.nodes[setting.name]
+      guard node != nil || setting.defaultText == nil else { continue }
+      let reading: ConfigurationReading<any Sendable> =
+        node.map(setting.parse) ?? .bad("is missing")
+      result.values[setting.name] = reading.value
+      for complaint in reading.complaints {
+        issues.add(
+          line: complaint.line ?? node?.line ?? section.line, key: header.path(of: setting.name),
+          complaint.message, accepted: setting.accepted)
+      }
+    }
+    return result
+  }
+
+  /// A section that may stand once; empty if it is absent.
+  private mutating func section(_ name: String) -> SectionStorage {
+    if name.isEmpty { return SectionStorage(nodes: root) }
+    guard let node = root[name] else { return SectionStorage() }
+    switch node.content {
+    case .table(let members):
+      let section = SectionStorage(isPresent: true, line: node.line, nodes: members)
+      reportUnknownKeys(of: section, in: name)
+      return section
+    case .array(let elements) where elements.contains(where: \.isTable):
+      issues.add(
+        line: node.line, key: name, "may stand only once", accepted: "one [\(name)] section")
+    default:
+      issues.add(
+        line: node.line, key: name, "\(node.kind), not a section",
+        accepted: "a [\(name)] section")
+    }
+    return SectionStorage(isPresent: true, line: node.line)
+  }
+
+  /// The sections of a name that may stand any number of times.
+  private mutating func sections(_ name: String) -> [SectionStorage] {
+    guard let node = root[name] else { return [] }
+    let accepted = "[[\(name)]] sections"
+    switch node.content {
+    case .array(let elements):
+      return elements.compactMap { element in
+        guard case .table(let members) = element.content else {
+          issues.add(
+            line: element.line, key: name, "\(element.kind), not a section", accepted: accepted)
+          return nil
+        }
+        let section = SectionStorage(isPresent: true, line: element.line, nodes: members)
+        reportUnknownKeys(of: section, in: name)
+        return section
+      }
+    case .table:
+      issues.add(
+        line: node.line, key: name, "needs two brackets on each side", accepted: accepted)
+    default:
+      issues.add(
+        line: node.line, key: name, "\(node.kind), not a section", accepted: accepted)
+    }
+    return []
+  }
+
+  private mutating func reportUnknownKeys(of section: SectionStorage, in name: String) {
+    let tables = ConfigurationTable.all
+    var known = tables.first { $0.name == name }?.keys.map(\.name) ?? []
+    if name.isEmpty { known += tables.map(\.name).filter { !$0.isEmpty } }
+    // A dictionary has no order of its own, and a message must not change from run to run.
+    for (key, node) in section.nodes.sorted(by: { $0.key < $1.key })
+    where !known.contains(key) {
+      let hint = suggestion(for: key, among: known).map { "; did you mean \($0)?" } ?? ""
+      let prefix = name.isEmpty ? "" : "\(name)."
+      issues.add(
+        line: node.line, key: prefix + Quoted.key(key), "is not a known key\(hint)",
+        accepted: listed(known, "and"))
+    }
+  }
+
+  /// The nearest key of the same section, or else the same key of another one.
+  private func suggestion(for key: String, among known: [String]) -> String? {
+    if let nearest = nearestWord(to: key, among: known) { return nearest }
+    let everywhere = ConfigurationTable.all.flatMap(\.keys)
+    guard let name = nearestWord(to: key, among: everywhere.map(\.name)) else { return nil }
+    return everywhere.first { $0.name == name }?.dottedName
+  }
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The documentation of one key, derived from its `Setting`.
+package struct ConfigurationKey: Equatable, Sendable {
+  /// How a changed value reaches a running weftd.
+  package enum Effect: String, Sendable {
+    case reload
+    case restart
+  }
+
+  /// The section; empty for the top of the file.
+  package let table: String
+  package let name: String
+  package let type: String
+  /// The default, as a value or in words; nil for a required key.
+  package let fallback: String?
+  package let accepted: String
+  package let takesEffect: Effect
+  package let meaning: String
+
+  package var dottedName: String { table.isEmpty ? name : "\(table).\(name)" }
+}
+
+/// The documentation of one section, derived from its `SectionSchema`.
+package struct ConfigurationTable: Equatable, Sendable {
+  package let name: String
+  package let isRepeated: Bool
+  /// Whether the presence of the section enables a feature.
+  package let isSwitch: Bool
+  package let meaning: String
+  package let keys: [ConfigurationKey]
+
+  package var header: String { isRepeated ? "[[\(name)]]" : "[\(name)]" }
+
+  package static let all: [Self] = ConfigurationSchema.sections.map { header, settings in
+    let isRepeated: Bool = header.kind == .repeated
+    return ConfigurationTable(
+      name: header.name, isRepeated: isRepeated, isSwitch: header.kind == .featureSwitch,
+      meaning: header.help,
+      keys: settings.map {
+        ConfigurationKey(
+          table: header.name, name: $0.name, type: $0.typeName, fallback: $0.defaultText,
+          accepted: $0.accepted,
+          takesEffect: isRepeated || $0.reload.isPossible ? .reload : .restart, meaning: $0.help)
+      })
+  }
+}
+
+/// Generates the reference of all keys.
+package enum ConfigurationReference {
+  /// The page `docs/configuration.md`.
+  package static var markdown: String {
+    introduction + ConfigurationTable.all.map(markdown(of:)).joined(separator: "\n")
+  }
+
+  private static func markdown(of table: ConfigurationTable) -> String {
+    let title = table.name.isEmpty ? "The top of the file" : "`\(table.header)`"
+    let rows = table.keys.map { key in
+      let fallback = key.fallback.map { key.hasWordyFallback ? $0 : "`\($0)`" }
+      return "| `\(key.name)` | \(key.type) | \(fallback ?? "required") | \(key.accepted) "
+        + "| \(key.takesEffect.rawValue) | \(key.meaning) |\n"
+    }
+    return """
+      ## \(title)
+
+      \(table.meaning)
+
+      | key | type | default | accepted | changed by | meaning |
+      | --- | --- | --- | --- | --- | --- |
+      \(rows.joined())
+      """
+  }
+
+  private static let introduction = """
+    # Configuration
+
+    `weftd --config FILE` reads one TOML file. `weftd --check FILE` reports all errors in the file
+    and exits. `configs/` has examples.
+
+    Parsing is strict: an unknown key, a quoted number or a value with a unit is an error. All
+    errors are reported at once, each with its line and the accepted values:
+
+        two-hosts-a.toml:12: workers.cores: core 7 does not exist; accepted: 0 to 1
+
+    Parsing stops at the first syntax error. The file must be UTF-8 and at most 1 MiB. An absent
+    key has its default. `[mesh]`, `[docker]`, `[metrics]` and `[ui]` enable a feature even when
+    empty; other empty sections can be omitted.
+
+    On SIGHUP, `weftd` rereads the file and the password files. Keys marked "reload" take effect
+    without packet loss. Keys marked "restart" keep their values, and the log names the ones that
+    changed. If the new file has an error, nothing changes.
+
+    This page is generated from `Sources/Control/Config/Sections`. To update it, run
+    `WEFT_UPDATE_DOCS=1 swift test --filter ConfigurationReferenceTests`.
+
+
+    """
+}
+
+extension ConfigurationKey {
+  /// Whether the default is a description and not a value one could write.
+  fileprivate var hasWordyFallback: Bool {
+    guard let fallback else { return false }
+    return !fallback.hasPrefix("\"") && Int(fallback) == nil && Bool(fallback) == nil
+  }
+}

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Sealing
+import TOML
+
+/// Where the secret of the mesh comes from: never from the command line, which everybody can read.
+enum MeshPassword {
+  /// Bytes of the longest one.
+  static let lengthMax = 1024
+  /// Where the environment may have it; the first that is not empty counts.
+  static let variables = ["WEFT_PASSWORD", "WEAVE_PASSWORD"]
+
+  /// The secret in `file` if one is named, else the one in `environment`; no value and no
+  /// complaint if there is none.
+  ///
+  /// One line break at the end of a file does not belong to it. What a file has is in the secret
+  /// alone; what the environment has stays in this process's memory besides.
+  static func read(
+    file: String?, environment: [String: String]
+  ) -> ConfigurationReading<Password> {
+    if let file { return read(file) }
+    let text = variable(of: environment).flatMap { environment[$0] }
+    return ConfigurationReading(value: text.map { Password(Array($0.utf8)) })
+  }
+
+  /// The variable that the environment has it in; nil if it has none.
+  static func variable(of environment: [String: String]) -> String? {
+    variables.first { environment[$0]?.isEmpty == false }
+  }
+
+  /// What is to be known of a password that nobody sees.
+  static func remarks(on password: Password) -> [String] {
+    let found = password.invisibles
+    var remarks: [String] = []
+    let around = [
+      found.contains(.byteOrderMark) ? "begins with a byte order mark" : nil,
+      found.contains(.lineBreak) ? "ends in a line break" : nil,
+    ].compactMap(\.self)
+    if !around.isEmpty {
+      remarks.append(
+        "\(listed(around, "and")); Weft's hosts take it for the same without, but routers of Weave"
+          + " Net do not: they need the same bytes")
+    }
+    if found.contains(.blank) {
+      remarks.append("begins or ends with a blank, which belongs to it on every host")
+    }
+    if found.contains(.other) {
+      remarks.append("has characters that nobody sees, which belong to it on every host")
+    }
+    return remarks
+  }
+
+  private static func read(_ path: String) -> ConfigurationReading<Password> {
+    let name = Quoted.text(path)
+    do {
+      // Attributes are those of a link itself, and mounted secrets are often links.
+      let target = URL(filePath: path).resolvingSymlinksInPath().path
+      let attributes = try FileManager.default.attributesOfItem(atPath: target)
+      if let problem = problem(attributes, path) { return .bad("\(name) \(problem)") }
+      return .good(try Password(file: target, lengthMax: lengthMax))
+    } catch let error as CocoaError where error.code == .fileReadNoSuchFile {
+      return .bad("\(name) does not exist")
+    } catch let error as CocoaError where error.code == .fileReadNoPermission {
+      return .bad("\(name) may not be read by this user")
+    } catch let problem as Password.FileProblem {
+      return .bad("\(name) \(text(problem))")
+    } catch {
+      return .bad("\(name) cannot be read")
+    }
+  }
+
+  private static func text(_ problem: Password.FileProblem) -> String {
+    switch problem {
+    case .missing: "does not exist"
+    case .forbidden: "may not be read by this user"
+    case .unreadable: "cannot be read"
+    case .length(0): "is empty"
+    case .length(let length): "is \(length) bytes long"
+    }
+  }
+
+  private static func problem(_ attributes: [FileAttributeKey: Any], _ path: String) -> String? {
+    switch attributes[.type] as? FileAttributeType {
+    case .typeRegular?: break
+    case .typeDirectory?: return "is a folder"
+    default: return "is not a regular file"
+    }
+    guard let mode = attributes.number(.posixPermissions), let length = attributes.number(.size)
+    else { return "cannot be examined" }
+    if mode & 0o077 != 0 {
+      let octal = String(mode & 0o7777, radix: 8)
+      return "may be read by others than its owner, its mode is \(octal); run"
+        + " `chmod 600 \(Quoted.plain(path))`"
+    }
+    // Files of the kernel have no length, and some of them make a reader wait.
+    if length == 0 { return "is empty" }
+    return length > lengthMax + 2 ? "is \(length) bytes long" : nil
+  }
+}
+
+extension Configuration.Mesh {
+  mutating func readPasswords(
+    from environment: [String: String], into issues: inout ConfigurationIssues
+  ) {
+    let reading = MeshPassword.read(file: self.passwordFile, environment: environment)
+    password = reading.value
+    for complaint in reading.complaints { issues.add(self, \.passwordFile, complaint.message) }
+    let source: String =
+      self.passwordFile.map(Quoted.text) ?? MeshPassword.variable(of: environment) ?? ""
+    for message in password.map(MeshPassword.remarks) ?? [] {
+      // A password from the environment has no line.
+      issues.add(
+        line: line(of: \.passwordFile), key: schema.header.path(of: schema.passwordFile.name),
+        "the password in \(source) \(message)", accepted: "", weight: .remark)
+    }
+    readAcceptedPasswords(into: &issues)
+    if !self.acceptedPasswordFiles.isEmpty, password == nil, reading.complaints.isEmpty {
+      issues.add(
+        self, \.acceptedPasswordFiles, "there is no password of our own, and nothing is encrypted",
+        accepted: "this key beside password_file, or neither")
+    }
+  }
+
+  private mutating func readAcceptedPasswords(into issues: inout ConfigurationIssues) {
+    var known: [(name: String, password: Password)] = password.map { [("our own", $0)] } ?? []
+    for path in self.acceptedPasswordFiles where path != self.passwordFile {
+      let source: String = Quoted.text(path)
+      var reading = MeshPassword.read(file: path, environment: [:])
+      if let same = known.first(where: { $0.password == reading.value }) {
+        reading = .bad("\(source) has the same password as \(same.name)")
+      }
+      for complaint in reading.complaints {
+        issues.add(self, \.acceptedPasswordFiles, element: .text(path), complaint.message)
+      }
+      guard let password = reading.value else { continue }
+      for message in MeshPassword.remarks(on: password) {
+        issues.add(
+          self, \.acceptedPasswordFiles, element: .text(path),
+          "the password in \(source) \(message)", accepted: "", weight: .remark)
+      }
+      known.append((source, password))
+      acceptedPasswords.append(password)
+    }
+  }
+}

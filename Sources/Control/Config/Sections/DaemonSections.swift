@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Logging
+
+package final class GeneralSchema: SectionSchema {
+  package let header = SectionHeader(
+    "",
+    help: "Keys before the first section.")
+
+  package let logLevel: Setting<Logger.Level> = Setting(
+    "log_level", .choice(), default: .info, reload: .always,
+    help: "The lowest severity that is logged.")
+
+  package let datapath: Setting<Configuration.Datapath> = Setting(
+    "datapath", .choice(aliases: [("af_xdp", .engine), ("af_packet", .segments)]),
+    default: .automatic, reload: .unless { $0.datapath == .engine || $1.datapath == .engine },
+    help: """
+      How frames are forwarded. `automatic`: by the kernel fast path, and the rest by the workers. \
+      `af_packet` (or `segments`): by the workers, through packet sockets with GSO. `af_xdp` (or \
+      `engine`): by the workers, through AF_XDP; this is the default if another key requests XDP. \
+      Changing from or to `af_xdp` needs a restart.
+      """)
+}
+
+package final class APISchema: SectionSchema {
+  package let header = SectionHeader(
+    "api",
+    help: "The HTTP API that `weft` uses.")
+
+  package let socket: Setting<String> = Setting(
+    "socket", .socketPath, default: "/run/weft/weft.sock",
+    help: "The Unix socket of the API.")
+
+  package let address: Setting<SocketAddress?> = Setting(
+    "address",
+    .text("an address of loopback with a port like \"127.0.0.1:6784\"") { text in
+      let reading: ConfigurationReading<SocketAddress> = parseListenAddress(text)
+      guard let address = reading.value?.address, address.bits >> 24 != 127 else { return reading }
+      return .bad("is not on loopback")
+    }, unset: "none",
+    help: """
+      A TCP address that also serves the whole API, for Weave Net clients. Every local user can \
+      then do everything that `weft` can.
+      """)
+}
+
+package final class StoreSchema: SectionSchema {
+  package let header = SectionHeader(
+    "store",
+    help: "Persistent state.")
+
+  package let path: Setting<String?> = Setting(
+    "path", .filePath,
+    unset: "/var/lib/weft/weft.db; with another `api.socket`, that path ending in .db and with "
+      + "/run replaced by /var/lib",
+    help: """
+      The database for state that must survive a crash, such as address allocations. Each daemon \
+      needs its own file, on persistent storage.
+      """)
+}
+
+package final class MetricsSchema: SectionSchema {
+  package let header = SectionHeader(
+    "metrics", .featureSwitch,
+    help: "This section, even if empty, serves metrics and status over TCP.")
+
+  package let address: Setting<SocketAddress> = Setting(
+    "address", .listenAddress(examplePort: 6782), default: loopback(port: 6782),
+    help: "The listen address. Every client can see container names and addresses.")
+}
+
+package final class FlowsSchema: SectionSchema {
+  package let header = SectionHeader(
+    "flows",
+    help: "Recording of this host's connections, as shown by `weft flows`.")
+
+  package let isEnabled: Setting<Bool> = Setting(
+    "enabled", .flag, default: false, reload: .always,
+    help: """
+      Records flows continuously. Otherwise flows are recorded for an hour after `weft flows`, and \
+      while a policy is in report-only mode.
+      """)
+
+  package let file: Setting<String?> = Setting(
+    "file", .filePath, unset: "none", reload: .always,
+    help: """
+      A file that receives one JSON line per record; implies continuous recording. Under systemd \
+      the file must be in /var/log/weft.
+      """)
+
+  package let fileMebibytes: Setting<Int> = Setting(
+    "file_mib", .integer(1...65_536, unit: "MiB"), default: 64, reload: .always,
+    help: "The size at which the file is rotated to FILE.1, and FILE.1 to FILE.2.")
+
+  package let keptFileCount: Setting<Int> = Setting(
+    "files_kept", .integer(1...100), default: 3, reload: .always,
+    help: "The number of rotated files to keep.")
+}
+
+package final class UISchema: SectionSchema {
+  package let header = SectionHeader(
+    "ui", .featureSwitch,
+    help: "This section, even if empty, enables the live web page; `weft ui` prints its URL.")
+
+  package let address: Setting<SocketAddress> = Setting(
+    "address", .listenAddress(examplePort: 6785), default: loopback(port: 6785),
+    help: """
+      The listen address, for unencrypted HTTP. Clients with the token can see container names and \
+      connections.
+      """)
+}
+
+extension Configuration {
+  /// The file in which this daemon keeps what must survive a crash.
+  package var storePath: String {
+    if let path = self.store.path { return path }
+    let socket: String = self.api.socket
+    let path = socket.hasSuffix(".sock") ? String(socket.dropLast(5)) : socket
+    for folder in ["/run/", "/var/run/"] where path.hasPrefix(folder) {
+      return "/var/lib/\(path.dropFirst(folder.count)).db"
+    }
+    return "\(path).db"
+  }
+}
+
+extension ValueType<SocketAddress> {
+  fileprivate static func listenAddress(examplePort port: UInt16) -> Self {
+    .text(
+      "an address of this host with a port like \"192.0.2.1:\(port)\", or \"0.0.0.0:\(port)\"",
+      parse: parseListenAddress)
+  }
+}
+
+private func parseListenAddress(_ text: String) -> ConfigurationReading<SocketAddress> {
+  guard let parsed = SocketAddress(text), parsed.port > 0, parsed.address.bits >> 24 < 224 else {
+    return .bad("is not an address with a port")
+  }
+  return .good(parsed)
+}
+
+private func loopback(port: UInt16) -> SocketAddress {
+  SocketAddress(IPv4Address(bits: 0x7F00_0001), port: port)
+}

@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Forwarding
+package import Inet
+package import Reports
+import TOML
+
+package final class UnderlaySchema: SectionSchema {
+  package let header = SectionHeader(
+    "underlay",
+    help: "The network that carries encapsulated frames between hosts.")
+
+  package let interface: Setting<String?> = Setting(
+    "interface", .interfaceName("the name of an interface, its own or an altname, 1 to 127 bytes"),
+    unset: "none",
+    help: """
+      The interface that leads to the other hosts. Hosts behind other interfaces, and all hosts if \
+      the key is unset, are reached through UDP sockets. In the modes `memif` and `dpdk` this is \
+      the tap device that weftd creates, memif0 or dpdk0 by default.
+      """)
+
+  package let mode: Setting<UnderlayMode> = Setting(
+    "mode", .choice(), default: .automatic,
+    help: """
+      How outer packets are sent and received. `automatic`: as `datapath` selects if the interface \
+      supports that, otherwise through UDP sockets. `xdp`: through AF_XDP, or weftd does not \
+      start. `socket`: through UDP sockets, with no BPF program on the interface. `memif`: through \
+      memory shared with a client. `dpdk`: through a DPDK device.
+      """)
+
+  package let vxlanPort: Setting<UInt16> = Setting(
+    "vxlan_port", .integer(1...65535), default: 4789,
+    help: "The UDP port that receives VXLAN from `[[vtep]]` endpoints.")
+
+  package let xdp: Setting<XDPMode> = Setting(
+    "xdp", .choice(), default: .automatic,
+    help: """
+      Where the XDP program runs: in the driver (`native`) or in the network stack (`generic`, \
+      slower); `automatic` prefers the driver. A veth interface uses native mode or UDP sockets, \
+      unless `mode` is `xdp`.
+      """)
+
+  package let copiesDSCP: Setting<Bool> = Setting(
+    "copy_dscp", .flag, default: false, reload: .always,
+    help: """
+      Copies the inner packet's DSCP to the outer header of VXLAN and ESP packets, so that the \
+      underlay applies the containers' QoS marks.
+      """)
+
+  package let memif: Setting<String?> = Setting(
+    "memif", .memifSocket(MemifName.acceptedPath, hasNamespace: false), unset: "none",
+    help: "The socket that the underlay's memif client connects to. Required in mode `memif`.")
+
+  package let dpdk: Setting<DPDKDevice?> = Setting(
+    "dpdk", .device, unset: "none",
+    help: "The NIC or virtual device, for Weft's exclusive use. Required in mode `dpdk`.")
+
+  package let address: Setting<UnderlayPrefix?> = Setting(
+    "address",
+    .text("an address with its prefix length like \"192.0.2.1/24\" or \"2001:db8::1/64\"") { text in
+      guard let prefix = UnderlayPrefix(text) else {
+        return .bad("is not an address with a length")
+      }
+      let isHost: Bool =
+        prefix.ipv4.map { (try? AddressList.sorted([.address($0)])) != nil }
+        ?? prefix.address.isUnicast
+      return isHost ? .good(prefix) : .bad("is not the address of a host")
+    }, unset: "none",
+    help: "The tap device's IP address. Required in the modes `memif` and `dpdk`.")
+
+  package let mac: Setting<MACAddress?> = Setting(
+    "mac", .unicastMAC, unset: "the NIC's address, else 02:00 and the four bytes of `address`",
+    help: "The tap device's MAC address, in the modes `memif` and `dpdk`.")
+
+  package let mtu: Setting<Int> = Setting(
+    "mtu", .integer(576...65521, unit: "bytes"), default: 1500, shownAs: "1500 in these modes",
+    help: "The tap device's MTU, in the modes `memif` and `dpdk`.")
+}
+
+package final class DPDKSchema: SectionSchema {
+  package let header = SectionHeader(
+    "dpdk",
+    help: "DPDK start-up options, used if the underlay or a port names a DPDK device.")
+
+  package let usesHugePages: Setting<Bool?> = Setting(
+    "huge_pages", .flag, unset: "true if a NIC is named and enough huge pages are free",
+    help: "Allocates DPDK's own memory from huge pages. Required for a NIC without an IOMMU.")
+
+  package let memoryMebibytes: Setting<Int?> = Setting(
+    "memory", .integer(16...65536, unit: "MiB"), unset: "what the devices need",
+    help: """
+      The memory that DPDK reserves at start for rings and frame descriptors. Only huge-page \
+      memory can grow later.
+      """)
+
+  package let allowsZeroCopy: Setting<Bool> = Setting(
+    "zero_copy", .flag, default: true,
+    help: """
+      Lets NICs read and write the workers' frame buffers directly where possible. Disable this \
+      for a driver that fails with zero copy.
+      """)
+}
+
+package final class WorkersSchema: SectionSchema {
+  package let header = SectionHeader(
+    "workers",
+    help: "The threads that forward frames.")
+
+  /// The default limit for an underlay on UDP sockets: each worker adds a queue to every port.
+  package static let socketWorkerCountMax: Int = 4
+
+  package let cores: Setting<[Int]?> = Setting(
+    "cores", .distinctNumbers("core", in: 0...1023, countMax: SnapshotMemory.workerCountMax),
+    unset: "all cores but the first, at least one and at most \(SnapshotMemory.workerCountMax); "
+      + "limited to the queue count of `underlay.interface` if the underlay may use AF_XDP, "
+      + "else to \(WorkersSchema.socketWorkerCountMax)",
+    help: "The CPU cores for forwarding. One worker thread is pinned to each core.")
+
+  package let idle: Setting<IdleMode> = Setting(
+    "idle", .choice(), default: .adaptive,
+    help: """
+      Whether an idle worker sleeps (`adaptive`) or busy-polls for the lowest latency (`spin`).
+      """)
+
+  package let frames: Setting<Int> = Setting(
+    "frames", .powerOfTwo(1024...1_048_576), default: 16384,
+    help: "The number of 4 KiB frame buffers per worker.")
+}
+
+/// How the interface to the other hosts may be used.
+package enum UnderlayMode: String, CaseIterable, Sendable {
+  /// By a program on the interface where it can carry one, else through the kernel's sockets.
+  case automatic
+  /// Through AF_XDP, or weftd does not start.
+  case xdp
+  /// Through the kernel's sockets; the interface gets no program.
+  case socket
+  /// Through memory that a client shares with us; the interface is a tap of ours.
+  case memif
+  /// Through a device of DPDK; the interface is a tap of ours.
+  case dpdk
+
+  /// Whether the kernel does not see the underlay, and a tap stands for it.
+  package var isTapped: Bool { self == .memif || self == .dpdk }
+}
+
+extension Configuration {
+  /// Who carries frames.
+  package enum Datapath: String, CaseIterable, Sendable {
+    /// The workers carry all of them, by AF_XDP.
+    case engine
+    /// The workers carry all of them, with GSO packets.
+    case segments
+    /// The kernel carries those that need nothing of the workers, where it can.
+    case automatic
+  }
+
+  /// The DPDK devices of the underlay and the ports, in that order.
+  package var dpdkDevices: [DPDKDevice] {
+    ([self.underlay.dpdk] + ports.map(\.dpdk)).compactMap(\.self)
+  }
+
+  /// Selects AF_XDP if `datapath` is absent and another key requests XDP.
+  mutating func resolveDatapath() {
+    let modes: [XDPMode] = [self.underlay.xdp, self.attachments.xdp]
+    let asksForXDP: Bool = self.underlay.mode == .xdp || modes.contains { $0 != .automatic }
+    if asksForXDP, self.general.line(of: \.datapath) == nil { self.datapath = .engine }
+  }
+}
+
+extension Configuration.Underlay {
+  /// Checks the keys that depend on the mode, and gives a tap device its default name.
+  mutating func resolveMode(into issues: inout ConfigurationIssues) {
+    let mode: UnderlayMode = self.mode
+    if mode == .xdp, line(of: \.interface) == nil {
+      issues.add(
+        self, \.mode, "\"xdp\" needs an interface, and none is named",
+        accepted: "\"xdp\" with an interface, or another mode")
+    }
+    restrict(\.memif, to: [.memif], isRequired: true, into: &issues)
+    restrict(\.dpdk, to: [.dpdk], isRequired: true, into: &issues)
+    restrict(\.address, to: [.memif, .dpdk], isRequired: true, into: &issues)
+    restrict(\.mac, to: [.memif, .dpdk], isRequired: false, into: &issues)
+    restrict(\.mtu, to: [.memif, .dpdk], isRequired: false, into: &issues)
+    guard mode.isTapped else { return }
+    if line(of: \.interface) == nil { self.interface = "\(mode.rawValue)0" }
+    if let name = self.interface, name.utf8.count > 15 {
+      issues.add(
+        self, \.interface, "\(Quoted.text(name)) is too long for a tap",
+        accepted: "a name of 1 to 15 bytes")
+    }
+  }
+
+  private func restrict<Value>(
+    _ key: KeyPath<UnderlaySchema, Setting<Value>>, to modes: [UnderlayMode], isRequired: Bool,
+    into issues: inout ConfigurationIssues
+  ) {
+    let mode: UnderlayMode = self.mode
+    if line(of: key) != nil, isValid(key), !modes.contains(mode) {
+      let names: String = modes.map { "\"\($0.rawValue)\"" }.joined(separator: " or ")
+      issues.add(
+        self, key, "is not for the mode \"\(mode.rawValue)\"",
+        accepted: "mode = \(names), or no such key")
+    } else if line(of: key) == nil, isRequired, modes.contains(mode) {
+      let setting: Setting<Value> = schema[keyPath: key]
+      issues.add(
+        line: line(of: \.mode), key: schema.header.path(of: setting.name),
+        "is missing, and the mode \"\(mode.rawValue)\" needs it", accepted: setting.accepted)
+    }
+  }
+}

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Reports
+package import Sealing
+import TOML
+
+package final class MeshSchema: SectionSchema {
+  package let header = SectionHeader(
+    "mesh", .featureSwitch, feature: "mesh",
+    help: """
+      This section, even if empty, makes the host a peer in a mesh that uses the Weave Net \
+      protocol.
+      """)
+
+  package let name: Setting<PeerName?> = Setting(
+    "name",
+    .text("six octets like \"02:00:00:00:00:0a\", not all zero") { text in
+      guard let name = PeerName(text) else { return .bad("is not a peer's name") }
+      return name == .unknown ? .bad("stands for a peer that is not known") : .good(name)
+    }, unset: "derived from the host",
+    help: "This host's peer name, which must be unique in the mesh and stable across restarts.")
+
+  package let nickname: Setting<String> = Setting(
+    "nickname",
+    .text("text of 1 to 64 bytes without control characters") { text in
+      if text.isEmpty { return .bad("is empty") }
+      if text.utf8.count > 64 { return .bad("is \(text.utf8.count) bytes long") }
+      let isPlain = text.unicodeScalars.allSatisfy { $0.properties.generalCategory != .control }
+      return isPlain ? .good(text) : .bad("holds a control character")
+    }, default: "", shownAs: "the host's name",
+    help: "The name shown for this host in the status of every peer.")
+
+  package let port: Setting<UInt16> = Setting(
+    "port", .integer(1...65534), default: 6783,
+    help: """
+      The TCP and UDP port to listen on, and the default port of `peers`. VXLAN from peers arrives \
+      on the next higher UDP port.
+      """)
+
+  package let listenAddress: Setting<UnderlayAddress> = Setting(
+    "listen",
+    .ipAddress("an address of this host like \"192.0.2.1\" or \"2001:db8::1\", or \"0.0.0.0\"") {
+      $0.isAny || $0.isUnicast || $0.isLoopback ? nil : "\($0) is not the address of one host"
+    }, default: .any,
+    help: """
+      The address to listen on; 0.0.0.0 means all. A host with IPv4 and no password accepts IPv6 \
+      peers only with "::", or if the file has another IPv6 address.
+      """)
+
+  package let peers: Setting<[PeerTarget]> = Setting(
+    "peers",
+    .list(
+      "a list of hosts' names or addresses, each with its port if that is another "
+        + "than ours, like [\"host-b\", \"192.0.2.2:6783\", \"[2001:db8::2]:6783\"]"
+    ) { .parsed(PeerTarget($0), or: "is not a peer's host or host:port") },
+    default: [], reload: .always,
+    help: """
+      The peers to connect to; further peers are discovered through them. Failed connections are \
+      retried indefinitely.
+      """)
+
+  package let passwordFile: Setting<String?> = Setting(
+    "password_file",
+    .text(
+      "the absolute path of a file of 1 to \(MeshPassword.lengthMax) bytes that only its "
+        + "owner may read"
+    ) { parsePath($0) },
+    unset: "the environment, or no encryption", reload: .unless(togglesEncryption),
+    help: """
+      The file with the password that all peers share, read at start and on each reload. A \
+      password encrypts traffic between peers and excludes hosts without it. If the key is unset, \
+      WEFT_PASSWORD or WEAVE_PASSWORD is used. Turning encryption on or off needs a restart.
+      """)
+
+  package let acceptedPasswordFiles: Setting<[String]> = Setting(
+    "accepted_password_files",
+    .list(
+      "a list of at most 3 absolute paths of files like "
+        + "password_file, with passwords that are not our own", atMost: 3
+    ) { parsePath($0) }, default: [], reload: .unless(togglesEncryption),
+    help: """
+      Files with additional passwords to accept from peers while the password is changed host by \
+      host. Read together with `password_file`.
+      """)
+
+  package let cipher: Setting<CipherSuite?> = Setting(
+    "cipher",
+    .choice(
+      of: [("auto", nil)]
+        + [CipherSuite.aes256gcm, .chacha20poly1305, .secretbox].map { ($0.name, $0) }),
+    default: nil,
+    help: """
+      The cipher for sleeve datagrams between Weft hosts. `auto` picks the best one for this CPU \
+      that both ends support; with a named cipher, Weft hosts that lack it are rejected. Weave Net \
+      routers always use secretbox.
+      """)
+
+  package let rekeySeconds: Setting<Int> = Setting(
+    "rekey_seconds", .integer(1...86_400, unit: "seconds"), default: 3600, reload: .always,
+    help: "The lifetime of a frame encryption key between Weft hosts. Rekeying loses no frames.")
+
+  package let hasDiscovery: Setting<Bool> = Setting(
+    "discovery", .flag, default: true,
+    help: "Also connects to peers that are learned from other peers.")
+
+  package let connectionCountMax: Setting<Int> = Setting(
+    "connection_limit", .integer(0...4096), default: 500,
+    help: "The maximum number of peer connections; 0 means no limit.")
+
+  package let trustedSubnets: Setting<[UnderlayPrefix]> = Setting(
+    "trusted_subnets",
+    .list("a list of networks like [\"10.0.0.0/8\", \"2001:db8::/32\"]") { text in
+      guard let prefix = UnderlayPrefix(text) else {
+        return .bad("is not a network with its prefix length")
+      }
+      guard prefix.address == prefix.network else {
+        return .bad(
+          "has bits set behind its prefix; the network is \(prefix.network)/\(prefix.length)")
+      }
+      return .good(prefix)
+    }, default: [],
+    help: """
+      Networks in which frames between peers are not encrypted. Both peers must list the network.
+      """)
+}
+
+private func togglesEncryption(_ running: Configuration, _ file: Configuration) -> Bool {
+  (running.mesh.password == nil) != (file.mesh.password == nil)
+}
+
+extension Configuration {
+  package var hasMesh: Bool { self.mesh.ifPresent != nil }
+
+  /// The UDP ports that weftd listens on.
+  package var udpPorts: Set<UInt16> {
+    let ofMesh: [UInt16] = hasMesh ? [self.mesh.port, self.mesh.framePort] : []
+    return Set(ofMesh + (vteps.isEmpty ? [] : [self.underlay.vxlanPort]))
+  }
+}
+
+extension Configuration.Mesh {
+  /// The UDP port that receives VXLAN from peers.
+  package var framePort: UInt16 { self.port &+ 1 }
+
+  /// `listenAddress`, with the wildcards of both address families mapped to `.any`.
+  package var bindAddress: UnderlayAddress { self.listenAddress.isAny ? .any : self.listenAddress }
+
+  /// `peers` in the text form that the API and the store use.
+  package var targets: [String] { self.peers.map(\.description) }
+
+  /// The loaded password; nil if the mesh is not encrypted.
+  package var password: Password? {
+    get { storage.secrets[schema.passwordFile.name]?.first }
+    set { storage.secrets[schema.passwordFile.name] = newValue.map { [$0] } }
+  }
+
+  /// The passwords loaded from `acceptedPasswordFiles`.
+  package var acceptedPasswords: [Password] {
+    get { storage.secrets[schema.acceptedPasswordFiles.name] ?? [] }
+    set { storage.secrets[schema.acceptedPasswordFiles.name] = newValue }
+  }
+
+  func check(beside underlay: Configuration.Underlay, into issues: inout ConfigurationIssues) {
+    if let own = self.passwordFile, self.acceptedPasswordFiles.contains(own) {
+      issues.add(
+        self, \.acceptedPasswordFiles, element: .text(own),
+        "\(Quoted.text(own)) is mesh.password_file already")
+    }
+    let vxlan: UInt16 = underlay.vxlanPort
+    if isValid(\.port), underlay.isValid(\.vxlanPort), [self.port, framePort].contains(vxlan) {
+      issues.add(
+        self, \.port, "\(vxlan) is the port of underlay.vxlan_port already",
+        accepted: "a port that is another, and the one above it as well")
+    }
+  }
+}

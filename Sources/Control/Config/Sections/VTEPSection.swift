@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+import TOML
+
+package final class VTEPSchema: SectionSchema {
+  package let header = SectionHeader(
+    "vtep", .repeated,
+    help: "A static VXLAN endpoint (RFC 7348) to exchange frames with; one section each.")
+
+  package let address: Setting<UnderlayAddress?> = Setting(
+    required: "address",
+    .ipAddress("an address of one host like \"192.0.2.1\" or \"2001:db8::1\"") {
+      $0.isUnicast ? nil : "\($0) is not the address of one other host"
+    },
+    help: "The endpoint's underlay address.")
+
+  package let vni: Setting<UInt32?> = Setting(
+    required: "vni", .integer(1...16_777_215),
+    help: "The VXLAN network identifier, the same at both ends.")
+
+  package let port: Setting<UInt16> = Setting(
+    "port", .integer(1...65535), default: 4789,
+    help: "The UDP port that the endpoint listens on.")
+}
+
+extension Configuration {
+  /// A static VXLAN tunnel endpoint.
+  package struct VTEP: Hashable, Sendable {
+    package var address: UnderlayAddress
+    package var network: VirtualNetwork
+    package var port: UInt16
+
+    package init(address: UnderlayAddress, network: VirtualNetwork, port: UInt16) {
+      self.address = address
+      self.network = network
+      self.port = port
+    }
+  }
+
+  mutating func addVTEPs(
+    _ sections: [ConfigurationSection<VTEPSchema>], into issues: inout ConfigurationIssues
+  ) {
+    var firstLines: [UnderlayAddress: [UInt32: Int]] = [:]
+    for section in sections {
+      guard let address = section.address else { continue }
+      if vtepLines[address] == nil { vtepLines[address] = section.line(of: \.address) }
+      guard let vni = section.vni, section.isValid(\.port) else { continue }
+      if let first = firstLines[address]?[vni] {
+        issues.add(
+          line: section.storage.line, key: "vtep",
+          "\(address) with vni \(vni) is already there, in line \(first)",
+          accepted: "each pair of address and vni once")
+      } else {
+        firstLines[address, default: [:]][vni] = section.storage.line
+      }
+      vteps.append(VTEP(address: address, network: VirtualNetwork(bits: vni), port: section.port))
+    }
+  }
+}
