@@ -2,7 +2,7 @@
 #
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
-.PHONY: help build test check demo bench soak chaos install uninstall deb rpm tarball image
+.PHONY: help build quick test check demo bench soak chaos install uninstall deb rpm tarball image
 .PHONY: manifests plugin clean
 
 help: ## list the targets
@@ -10,6 +10,9 @@ help: ## list the targets
 
 build: ## install what is missing, build the programs
 	@.ci/run install build
+
+quick: ## linters, house rules and unit tests for what has changed
+	@.ci/run lint tidy changed
 
 test: ## linters and tests; the last line counts them
 	@.ci/run install format bpf compile test clients bench $(MORE_STEPS)
@@ -61,4 +64,4 @@ plugin: ## the managed plugin for Docker's swarm, in .build/docker-plugin
 	@packaging/docker-plugin .build/docker-plugin
 
 clean: ## remove everything that was built
-	rm -rf .build .build-arm64 .build-asan .build-fuzz .build-package .build-stamps .build-tsan
+	rm -rf .build .build-*

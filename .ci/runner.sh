@@ -13,6 +13,9 @@ machine=
 # Swift's crash reporter can hold the output open for ever after a crash; errors are shown anyway.
 export SWIFT_BACKTRACE=${SWIFT_BACKTRACE:-enable=no}
 
+# shellcheck source=.ci/compiler.sh
+source .ci/compiler.sh
+
 # --- What steps are made of ----------------------------------------------------------------------
 
 is_debian_12() { grep -qsx VERSION_CODENAME=bookworm /etc/os-release; }
@@ -56,8 +59,8 @@ build_sanitize() {
 
 # Tests for one sanitizer: those that it has something to say about.
 build_sanitized() {
-  with_part "$1" swift build --build-tests --sanitize "$1" --scratch-path ".build-${1:0:1}san" \
-    -debug-info-format "${WEFT_SYMBOLS:-none}"
+  with_part "$1" run_swift build --build-tests --sanitize "$1" \
+    --scratch-path ".build-${1:0:1}san" -debug-info-format "${WEFT_SYMBOLS:-none}"
 }
 
 # Runs a command for the part of the package that a sanitizer watches.
@@ -70,7 +73,7 @@ with_part() {
 
 # The address sanitizer watches as well. `--sanitize` alone would take only one of the two.
 build_fuzz() {
-  WEFT_PART=fuzzing swift build -c release --product Fuzzer --scratch-path .build-fuzz \
+  WEFT_PART=fuzzing run_swift build -c release --product Fuzzer --scratch-path .build-fuzz \
     --sanitize fuzzer -Xswiftc -sanitize=fuzzer,address -Xcc -fsanitize=address \
     -Xswiftc -use-ld=lld -Xswiftc -assert-config -Xswiftc Debug
 }
@@ -130,6 +133,25 @@ files() {
   fi
 }
 
+# Runs the linters on the files that standard input names, with a NUL after each.
+lint() {
+  local file line swift=() c=() shell=()
+  while IFS= read -r -d '' file; do
+    case $file in
+      Tests/Fuzz/Corpora/*) ;;
+      *.swift) swift+=("$file") ;;
+      *.[ch]) c+=("$file") ;;
+      *) if read -r line <"$file" && [[ $line == '#!'*sh ]]; then shell+=("$file"); fi ;;
+    esac
+  done
+  if ((${#swift[@]} > 0)); then swift format lint --strict --parallel "${swift[@]}"; fi
+  if ((${#c[@]} > 0)); then clang-format --dry-run -Werror "${c[@]}"; fi
+  if ((${#shell[@]} > 0)); then
+    printf '%s\0' "${shell[@]}" |
+      xargs -0 -n 8 -P "$(nproc)" shellcheck --external-sources --check-sourced
+  fi
+}
+
 joined() {
   local IFS='|'
   echo "$*"
@@ -147,7 +169,7 @@ swift_test() {
 built_tests() {
   local name=$1
   shift
-  NO_COLOR=1 counted "$name" .build/release/weftPackageTests.xctest \
+  NO_COLOR=1 counted "$name" "${bundle:-.build/release}/weftPackageTests.xctest" \
     --testing-library swift-testing --xunit-output "$scratch/$name-swift-testing.xml" "$@"
 }
 
@@ -249,10 +271,31 @@ processor_time() {
   echo $(((fields[13] + fields[14]) / $(getconf CLK_TCK)))
 }
 
+# Identifies the working tree, uncommitted files included, and the variables that change the tests.
+fingerprint() {
+  {
+    files | sort -z | xargs -0 sha1sum
+    env | grep '^WEFT_' | grep -v '^WEFT_CHECKPOINTS=' | sort || true
+  } | sha1sum | cut -d ' ' -f 1
+}
+
+# Whether an earlier whole run passed this step on the same tree. A checkpoint holds the step's test
+# counts. The steps that prepare the machine and the build always run.
+has_passed() {
+  [[ -n ${WEFT_CHECKPOINTS-} && -e $WEFT_CHECKPOINTS/$1 && ! $1 =~ ^(install|compile)$ ]]
+}
+
 run_step() {
-  local step=$1 started=$SECONDS before status=0
+  local step=$1 started=$SECONDS before counted_before status=0
   before=$(processor_time)
+  if has_passed "$step"; then
+    echo "== $step: passed earlier on this tree"
+    cat "$WEFT_CHECKPOINTS/$step" >>"$scratch/counts"
+    return
+  fi
   echo "== $step"
+  touch "$scratch/counts"
+  counted_before=$(wc -l <"$scratch/counts")
   if [[ -n $beside && " ${later_steps[*]} " == *" $step "* ]]; then
     wait "$beside" || true
     beside=
@@ -268,6 +311,9 @@ run_step() {
   if ((status == 0)); then
     echo "== $step: done in $((SECONDS - started)) s," \
       "with $(($(processor_time) - before)) s of processor time"
+    if [[ ${WEFT_CHECKPOINTS-} == */"$(fingerprint)" ]]; then
+      tail -n "+$((counted_before + 1))" "$scratch/counts" >"$WEFT_CHECKPOINTS/$step"
+    fi
   else
     echo "== $step: failed after $((SECONDS - started)) s" >&2
   fi
@@ -304,13 +350,15 @@ run_steps() {
       help >&2
       return 2
     fi
-    if [[ $step =~ ^(test|clients|sanitize|hostile|bench)$ ]]; then has_tests=yes; fi
+    if [[ $step =~ ^(tidy|changed|test|clients|sanitize|hostile|bench)$ ]]; then has_tests=yes; fi
   done
   local status=0
   for step in "$@"; do
     # Not before all packages are there.
     if [[ $step == compile && -z $beside ]]; then build_beside "$@"; fi
-    if [[ $step == clients && " $* " == *" compile "*" clients "*" vm "* ]]; then start_machine; fi
+    if [[ $step == clients && " $* " == *" compile "*" clients "*" vm "* ]]; then
+      has_passed vm || start_machine
+    fi
     run_step "$step" || { status=$?; break; }
   done
   end_group "$beside"
@@ -336,6 +384,11 @@ run_everything() {
   local status=0 counts tree
   tree=$(clean_tree)
   rm -f "$totals"
+  if [[ -z ${CI-} ]]; then
+    WEFT_CHECKPOINTS=$root/.build/checkpoints/$(fingerprint)
+    export WEFT_CHECKPOINTS
+    mkdir -p "$WEFT_CHECKPOINTS"
+  fi
   # Make itself may be among what is missing.
   run_step install || status=$?
   # In one run with the tests, beside which the sanitizers' builds are made.
@@ -345,6 +398,7 @@ run_everything() {
   if [[ -e $totals ]]; then echo "all $(<"$totals")" >"$scratch/counts"; fi
   if ((status == 0)); then guarded make --no-print-directory demo || status=$?; fi
   counts=$(sum "$status")
+  if ((status == 0)); then rm -rf .build/checkpoints; fi
   if ((status == 0)) && [[ -n $tree && $(clean_tree) == "$tree" ]]; then
     echo "$tree" >.build/passed
   fi
