@@ -150,7 +150,7 @@ add_to_wire() {
 
 # make_host NUMBER LINE...: the same with a weftd, whose file /run/NUMBER.toml begins with these.
 make_host() {
-  add_to_wire "$1"
+  [[ -e /run/netns/$1 ]] || add_to_wire "$1"
   printf '%s\n' "${@:2}" '[underlay]' 'interface = "eth0"' '[store]' "path = '/run/$1.db'" \
     '[api]' "socket = '/run/$1.sock'" 'address = "127.0.0.1:6784"' '[metrics]' >"/run/$1.toml"
   ip netns exec "$1" weftd --config "/run/$1.toml" 2>"/run/$1.log" &
