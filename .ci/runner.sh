@@ -115,21 +115,15 @@ sanitized() {
     --scratch-path ".build-${sanitizer:0:1}san" --skip '\.MachineCodeTests' "$@"
 }
 
-# Files of the repository that match, or all, with a NUL after each. Another user's checkout is
-# read as well.
+# The files of the repository, with a NUL after each. Works in another user's checkout, too.
 files() {
   if git -c safe.directory='*' rev-parse --git-dir >/dev/null 2>&1; then
-    git -c safe.directory='*' ls-files -z --cached --others --exclude-standard -- "$@" |
+    git -c safe.directory='*' ls-files -z --cached --others --exclude-standard |
       while IFS= read -r -d '' file; do
         if [[ -f $file ]]; then printf '%s\0' "$file"; fi
       done
-  elif (($# == 0)); then
-    find . -path './.build*' -prune -o -type f -print0
   else
-    local pattern
-    for pattern in "$@"; do
-      find . -path './.build*' -prune -o -type f -name "$pattern" -print0
-    done
+    find . -path './.build*' -prune -o -type f -printf '%P\0'
   fi
 }
 
