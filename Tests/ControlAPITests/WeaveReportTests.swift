@@ -91,7 +91,7 @@ import Testing
         """
         {
             "Ready": true,
-            "Version": "0.1.0",
+            "Version": "\(Version.text)",
             "VersionCheck": {
                 "Enabled": false,
                 "Success": false,

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 2716543804
+# 'make manifests' renders this from charts/weft. Checksum of both: 336502540
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -97,7 +97,7 @@ spec:
       tolerations: [{"operator":"Exists"}]
       initContainers:
         - name: prepare
-          image: weft:0.1.0
+          image: weft:0.4.0
           imagePullPolicy: Never
           command: [weft-kube, prepare]
           envFrom:
@@ -123,7 +123,7 @@ spec:
       containers:
         # The Service weft-metrics names its port: here that would keep a second pod off the node.
         - name: weftd
-          image: weft:0.1.0
+          image: weft:0.4.0
           imagePullPolicy: Never
           command: [weftd, --config, /etc/weft/weft.toml, --rolling]
           env:
@@ -152,7 +152,7 @@ spec:
             - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
             - {name: probes, mountPath: /run/probes}
         - name: weft-kube
-          image: weft:0.1.0
+          image: weft:0.4.0
           imagePullPolicy: Never
           command: [weft-kube, follow]
           envFrom:

@@ -11,7 +11,12 @@
 
 import FoundationEssentials
 import Glibc
+import Reports
 
+if CommandLine.arguments.dropFirst() == ["--version"] {
+  print("weft-cni \(Version.text)")
+  exit(0)
+}
 let environment = RuntimeEnvironment.read()
 if environment["CNI_COMMAND"] == "VERSION" {
   // Asked for more often than all else together, and so answered before anything is read.
