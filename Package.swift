@@ -153,13 +153,6 @@ func tests(
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioHTTP1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
-let httpTypes = Target.Dependency.product(name: "HTTPTypes", package: "swift-http-types")
-let hummingbirdCore = Target.Dependency.product(
-  name: "HummingbirdCore", package: "hummingbird")
-let lifecycle = Target.Dependency.product(
-  name: "ServiceLifecycle", package: "swift-service-lifecycle")
-let signals = Target.Dependency.product(
-  name: "UnixSignals", package: "swift-service-lifecycle")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(
   name: "ArgumentParser", package: "swift-argument-parser")
@@ -168,11 +161,6 @@ let libraries: [Package.Dependency] = [
   .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
   .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
   .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
-  .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
-  // Only its core, and without its traits, which bring another library for configurations.
-  .package(
-    url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.0", traits: []),
-  .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
 ]
 
 let programs: [String] = ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]
@@ -314,15 +302,14 @@ let upperLayers: [Target] = [
     "Observing",
     [
       "CPage", "Config", "ControlPlane", "Flows", "Forwarding", "Inet", "Mesh", "Policy", "Reports",
-      "Tables", "Watching", lifecycle, logging,
+      "Tables", "Watching", logging,
     ]),
   module("ControlClient", ["APICore"]),
   module(
     "ControlAPI",
     [
       "ControlClient", "ControlPlane", "Flows", "HostNetwork", "IPAM", "Inet", "Mesh", "Policy",
-      "ReportText", "Reports", httpTypes,
-      hummingbirdCore, lifecycle, logging, nioCore, nioHTTP1, nioPosix,
+      "ReportText", "Reports", logging, nioCore, nioHTTP1, nioPosix,
     ]),
   module("DockerProxy", ["CRelay", "ControlClient", "Inet", "Reports"], settings: quick),
   module(
@@ -334,7 +321,7 @@ let upperLayers: [Target] = [
       "CLinux", "Config", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin",
       "FastPath", "Flows", "Forwarding", "HostNetwork", "Observing", "Policy", "IPAM", "Inet",
       "Mesh", "Reports", "Routing", "Sealing", "Store", "TOML", "Telemetry", "Transport", "Tuning",
-      "XDP", lifecycle, logging, signals,
+      "XDP", logging,
     ]),
 
   // Layer 6: programs.
@@ -463,7 +450,7 @@ let upperTests: [Target] = [
     "ControlAPITests",
     [
       "Config", "ControlAPI", "ControlClient", "ControlPlane", "Forwarding", "Inet", "Mesh", "Node",
-      "ReportText", "Reports", "Sealing", "weft", lifecycle, logging, nioCore,
+      "ReportText", "Reports", "Sealing", "weft", logging, nioCore,
     ]),
   tests(
     "NodeTests",

@@ -270,7 +270,7 @@ import Testing
       symbols.range(of: Data("\(name.utf8.count)\(name)".utf8)) != nil
     }
     #expect(hasModule("ControlClient") && hasModule("Reports"))
-    for module in ["ControlPlane", "ControlAPI", "HummingbirdCore", "NIOCore", "Logging"] {
+    for module in ["ControlPlane", "ControlAPI", "NIOHTTP1", "NIOCore", "Logging"] {
       #expect(!hasModule(module), "\(module) is a part of weft")
     }
   }

@@ -4,7 +4,6 @@ import ControlClient
 import Foundation
 import Logging
 import NIOCore
-import ServiceLifecycle
 
 @testable import ControlAPI
 
@@ -12,7 +11,7 @@ import ServiceLifecycle
 struct RunningServer: Sendable {
   /// The socket's path.
   let path: String
-  private let group: ServiceGroup
+  private let task: Task<Void, any Error>
 
   /// Asks the server as programs do, with a short timeout, so that a hanging server fails the test
   /// and not the machine.
@@ -25,7 +24,7 @@ struct RunningServer: Sendable {
 
   /// Begins a graceful stop, as a signal would.
   func stop() async {
-    await group.triggerGracefulShutdown()
+    task.cancel()
   }
 
   /// Runs a server at `path`, calls `body` once clients can connect, and stops it in the end.
@@ -33,31 +32,30 @@ struct RunningServer: Sendable {
   static func run<Value: Sendable>(
     _ service: FakeControlService = FakeControlService(), at path: String,
     logger: Logger = .silent, idleTimeout: TimeAmount = .seconds(10),
-    crowding: Crowding = Crowding(),
+    crowding: Crowding = Crowding(), shutdown: ShutdownDeadline = ShutdownDeadline(),
     _ body: @Sendable @escaping (RunningServer) async throws -> Value
   ) async throws -> Value {
     let (running, announce) = AsyncStream<Void>.makeStream()
     var server = ControlServer(service, socketPath: path, logger: logger) { announce.yield() }
     server.idleTimeout = idleTimeout
     server.crowding = crowding
-    let group = ServiceGroup(
-      configuration: .init(
-        services: [.init(service: server, successTerminationBehavior: .ignore)], logger: .silent))
+    server.shutdown = shutdown
+    let task = Task { [server] in try await server.run() }
     return try await withThrowingTaskGroup(of: Value?.self) { tasks in
       tasks.addTask {
         defer { announce.finish() }
-        try await group.run()
+        try await task.value
         return nil
       }
       for await _ in running { break }
       tasks.addTask {
         let outcome: Result<Value, any Error>
         do {
-          outcome = .success(try await body(RunningServer(path: path, group: group)))
+          outcome = .success(try await body(RunningServer(path: path, task: task)))
         } catch {
           outcome = .failure(error)
         }
-        await group.triggerGracefulShutdown()
+        task.cancel()
         return try outcome.get()
       }
       var value: Value?

@@ -25,15 +25,12 @@ final class ClientShares: Sendable {
     /// At a port.
     case address(String)
 
-    /// Who is at the other end.
-    static func of(_ channel: any Channel) -> EventLoopFuture<Client> {
-      if let address = channel.remoteAddress?.ipAddress {
-        return channel.eventLoop.makeSucceededFuture(.address(address))
-      }
+    /// Who is at the other end; call on the channel's event loop.
+    static func of(_ channel: any Channel) -> Client {
+      if let address = channel.remoteAddress?.ipAddress { return .address(address) }
       // The process is the first member of `struct ucred`, and the kernel gives what fits.
       let option = ChannelOptions.socketOption(NIOBSDSocket.Option(rawValue: SO_PEERCRED))
-      let number: EventLoopFuture<SocketOptionValue> = channel.getOption(option)
-      return number.recover { _ in 0 }.map { Client.process(Int32(clamping: $0)) }
+      return .process(Int32(clamping: (try? channel.syncOptions?.getOption(option)) ?? 0))
     }
 
     fileprivate var name: String {
@@ -48,16 +45,6 @@ final class ClientShares: Sendable {
     }
   }
 
-  /// What happens on a connection.
-  enum Step {
-    /// A request has come whole.
-    case requested
-    /// An answer is ready.
-    case answered
-    /// The kernel has taken it.
-    case written
-  }
-
   /// What a connection has.
   struct Place: Sendable {
     fileprivate let shares: ClientShares
@@ -65,7 +52,7 @@ final class ClientShares: Sendable {
     /// Whether its requests are to be refused, as its client's share is at work.
     let isBeyondShare: Bool
 
-    func note(_ step: Step) { if !isBeyondShare { shares.note(step, of: number) } }
+    func setBusy(_ isBusy: Bool) { if !isBeyondShare { shares.setBusy(isBusy, of: number) } }
   }
 
   private struct Connection {
@@ -73,11 +60,7 @@ final class ClientShares: Sendable {
     let client: Client
     /// `State.clock` at its last step.
     var lastUse: UInt64
-    /// Requests without an answer; below 0 if one was answered before it was whole.
-    var openCount: Int = 0
-    var isWriting: Bool = false
-
-    var isIdle: Bool { openCount <= 0 || isWriting }
+    var isIdle: Bool = true
   }
 
   private struct State {
@@ -119,7 +102,8 @@ final class ClientShares: Sendable {
   var isCrowd: Bool { state.withLock { $0.connections.count > Self.keptMax } }
 
   /// Gives a new connection its place until it is closed, and closes another if there is no room.
-  func admit(_ channel: any Channel, of client: Client) -> Place {
+  func admit(_ channel: any Channel) -> Place {
+    let client = Client.of(channel)
     let (place, evicted): (Place, Connection?) = state.withLock { state in
       var evicted: Connection?
       if state.counts[client, default: 0] >= Self.shareMax {
@@ -143,15 +127,10 @@ final class ClientShares: Sendable {
     return place
   }
 
-  private func note(_ step: Step, of number: UInt64) {
+  private func setBusy(_ isBusy: Bool, of number: UInt64) {
     state.withLock { state in
       guard var connection = state.connections[number] else { return }
-      switch step {
-      case .requested: connection.openCount += 1
-      case .answered:
-        (connection.openCount, connection.isWriting) = (connection.openCount - 1, true)
-      case .written: connection.isWriting = false
-      }
+      connection.isIdle = !isBusy
       state.clock += 1
       connection.lastUse = state.clock
       state.connections[number] = connection

@@ -111,7 +111,7 @@ package protocol ControlService: Sendable {
 }
 
 /// The cluster-wide services, for the metrics and the live page.
-package protocol ClusterControl: Sendable {
+package protocol ServiceReporting: Sendable {
   func balancedServices() async -> [BalancedServiceReport]
   func kubernetesServices() async -> [KubernetesServiceReport]
 }

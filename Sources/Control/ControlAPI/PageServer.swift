@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HTTPTypes
-import HummingbirdCore
+import FoundationEssentials
 package import Inet
 package import Logging
 import NIOCore
-import ServiceLifecycle
+import NIOHTTP1
+import Reports
 
 /// Where the live page is, and what opens it.
 package struct PageAccess: Sendable {
@@ -42,16 +42,17 @@ package struct PageServer: Sendable {
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:;"
     + " base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-  private let service: any ControlService & ClusterControl & FlowControl
+  private let service: any ControlService & ServiceReporting & FlowControl
   private let access: PageAccess
   private let files: [String: (type: String, text: String)]
   private let logger: Logger
   /// Where it says who has used up a share of the connections.
   package var crowding: Crowding = Crowding()
+  package var shutdown = ShutdownDeadline()
 
   /// A server that is not yet running; `files` are by their paths.
   package init(
-    _ service: some ControlService & ClusterControl & FlowControl, _ access: PageAccess,
+    _ service: some ControlService & ServiceReporting & FlowControl, _ access: PageAccess,
     files: [String: (type: String, text: String)], logger: Logger
   ) {
     self.service = service
@@ -60,46 +61,40 @@ package struct PageServer: Sendable {
     self.logger = logger
   }
 
-  /// Serves until the service group stops it; throws if it cannot listen.
+  /// Serves until the task is cancelled; throws if it cannot listen.
   package func run(onRunning: @escaping @Sendable () -> Void) async throws {
     let address: Inet.SocketAddress = access.address
-    try await ControlServer.server(
-      at: .hostname("\(address.address)", port: Int(address.port)), idleTimeout: .seconds(10),
-      logger: logger, shares: ClientShares(at: "\(address)", crowding, logger),
-      { request in
-        var response: Response = try await response(to: request)
-        response.headers[.contentSecurityPolicy] = Self.policy
-        response.headers[.xContentTypeOptions] = "nosniff"
-        response.headers[.cacheControl] = "no-store"
-        return response
-      }, onRunning: { _ in onRunning() }
-    ).run()
+    let server = HTTPServer(
+      shares: ClientShares(at: "\(address)", crowding, logger), shutdown: shutdown, logger: logger,
+      route: { request in
+        var handler: RequestHandler = handler(for: request)
+        handler.headers.add(name: "Content-Security-Policy", value: Self.policy)
+        handler.headers.add(name: "X-Content-Type-Options", value: "nosniff")
+        handler.headers.add(name: "Cache-Control", value: "no-store")
+        return handler
+      })
+    try await server.run(
+      at: .init(ipAddress: "\(address.address)", port: Int(address.port)), onListening: onRunning)
   }
 
-  private func response(to request: Request) async throws -> Response {
+  private func handler(for request: HTTPRequestHead) -> RequestHandler {
     // Any site can have a name of its own lead here (DNS rebinding), but not an address.
-    let host: String = (request.head.authority ?? "").prefix { $0 != ":" }.lowercased()
-    guard host == "localhost" || IPv4Address(host) != nil else {
-      return ControlRoutes.text("ask for this host by its address, or as localhost\n", .forbidden)
+    guard let host = request.host, host == "localhost" || IPv4Address(host) != nil else {
+      return .text("ask for this host by its address, or as localhost\n", status: 403)
     }
-    guard request.method == .get else {
-      var refusal: Response = ControlRoutes.text("the page is only read\n", .methodNotAllowed)
-      refusal.headers[.allow] = "GET"
-      return refusal
+    guard request.method == .GET else {
+      return .text("the page is only read\n", status: 405, headers: ["Allow": "GET"])
     }
-    if let file = files[request.uri.path] {
-      return Response(
-        status: .ok, headers: [.contentType: "\(file.type); charset=utf-8"],
-        body: .init(byteBuffer: ByteBuffer(string: file.text)))
+    if let file = files[request.path] {
+      return RequestHandler { _ in
+        APIResponse(contentType: "\(file.type); charset=utf-8", body: Data(file.text.utf8))
+      }
     }
-    guard request.uri.path == "/state" else {
-      return ControlRoutes.text("there is no such path\n", .notFound)
+    guard request.path == "/state" else { return .text("there is no such path\n", status: 404) }
+    guard access.admits(request.header("Authorization")) else {
+      return .text(
+        "`weft ui` prints the token\n", status: 401, headers: ["WWW-Authenticate": "Bearer"])
     }
-    guard access.admits(request.headers[.authorization]) else {
-      var refusal: Response = ControlRoutes.text("`weft ui` prints the token\n", .unauthorized)
-      refusal.headers[.wwwAuthenticate] = "Bearer"
-      return refusal
-    }
-    return try await ControlRoutes.answer(PageState(of: service))
+    return RequestHandler { _ in try await .json(PageState(of: service)) }
   }
 }

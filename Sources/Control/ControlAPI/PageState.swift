@@ -35,7 +35,7 @@ struct PageState: Encodable {
   let services: [BalancedServiceReport]
   let flows: FlowPage
 
-  init(of service: any ControlService & ClusterControl & FlowControl) async {
+  init(of service: any ControlService & ServiceReporting & FlowControl) async {
     await service.askForSilentLinks()
     // Answers that take longer show the next time.
     try? await Task.sleep(for: .milliseconds(100))

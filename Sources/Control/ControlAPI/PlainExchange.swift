@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import FoundationEssentials
-import HTTPTypes
-import HummingbirdCore
-import NIOCore
+import Reports
 
 /// A request as somebody sees it who has no need of HTTP.
 package struct PlainRequest: Sendable {
@@ -33,28 +31,15 @@ package struct PlainAnswer: Sendable {
   }
 }
 
-extension PlainAnswer {
-  var response: Response {
-    Response(
-      status: .init(code: status), headers: [.contentType: "application/json"],
-      body: .init(byteBuffer: ByteBuffer(bytes: body)))
-  }
-}
-
-/// Reads a request whole, and has it answered.
-struct PlainResponder: Sendable {
-  /// Bytes of the longest body: Docker lists each published port.
-  private static let bodyLengthMax = 16 << 20
-
-  let answer: @Sendable (PlainRequest) async -> PlainAnswer
-
-  func response(to request: Request) async throws -> Response {
-    let body: ByteBuffer
-    do { body = try await request.body.collect(upTo: Self.bodyLengthMax) } catch {
-      guard error is NIOTooManyBytesError else { throw error }
-      return PlainAnswer(413, Data()).response
+extension RequestHandler {
+  /// Accepts bodies of up to 16 MiB, because Docker lists each published port.
+  static func plain(
+    path: String, _ answer: @escaping @Sendable (PlainRequest) async -> PlainAnswer
+  ) -> Self {
+    Self(bodyLengthMax: 16 << 20) { body in
+      guard let body else { return APIResponse(status: 413, contentType: "application/json") }
+      let plain: PlainAnswer = await answer(PlainRequest(path: path, body: Array(body)))
+      return APIResponse(status: plain.status, contentType: "application/json", body: plain.body)
     }
-    let plain = PlainRequest(path: request.uri.path, body: Array(body.readableBytesView))
-    return await answer(plain).response
   }
 }

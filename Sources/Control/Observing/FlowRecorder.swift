@@ -6,13 +6,12 @@ package import Flows
 import Inet
 package import Logging
 import Reports
-import ServiceLifecycle
 import Tables
 import Watching
 
 /// Records this host's connections for as long as the configuration, a policy that only reports, or
 /// somebody who has asked wants that.
-package actor FlowRecorder: Service {
+package actor FlowRecorder {
   private struct Recording {
     let table: FlowTable
     let began: UInt64
@@ -77,20 +76,24 @@ package actor FlowRecorder: Service {
     self.options = options
   }
 
-  /// Sweeps until the daemon stops; then all flows end.
+  /// Sweeps until the task is cancelled; then all flows end.
   package func run() async {
-    while !Task.isShuttingDownGracefully, !Task.isCancelled {
-      if await isWanted() {
-        try? await begin()
-        await sweep()
-      } else {
-        failure = nil
-        await end()
-      }
-      let pause: Duration = recording == nil ? .seconds(1) : Self.sweepPause
-      try? await cancelWhenGracefulShutdown { try await Task.sleep(for: pause) }
+    // Separate tasks keep cancellation from cutting short the waits for workers and for the file.
+    while !Task.isCancelled {
+      await Task { await step() }.value
+      try? await Task.sleep(for: recording == nil ? .seconds(1) : Self.sweepPause)
     }
-    await end()
+    await Task { await end() }.value
+  }
+
+  private func step() async {
+    if await isWanted() {
+      try? await begin()
+      await sweep()
+    } else {
+      failure = nil
+      await end()
+    }
   }
 
   private func isWanted() async -> Bool {

@@ -221,7 +221,7 @@ struct ControlPlaneService: DockerService {
   }
 }
 
-extension ControlPlaneService: ClusterControl, FlowControl {
+extension ControlPlaneService: ServiceReporting, FlowControl {
   func balancedServices() async -> [BalancedServiceReport] { await control.balancedServices() }
 
   func kubernetesServices() async -> [KubernetesServiceReport] {

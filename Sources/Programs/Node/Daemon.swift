@@ -16,10 +16,8 @@ internal import Mesh
 internal import Observing
 internal import Reports
 internal import Routing
-internal import ServiceLifecycle
 internal import Store
 internal import Transport
-internal import UnixSignals
 
 /// A running weftd.
 package struct Daemon: Sendable {
@@ -128,19 +126,18 @@ package struct Daemon: Sendable {
       readiness?.make()
     }
     server.crowding = side.service.crowding
-    var group = ServiceGroupConfiguration(
-      services: [server, reloader(side.service), hostProblems] + side.all,
-      gracefulShutdownSignals: [.sigterm, .sigint],
-      logger: quiet)
-    group.maximumGracefulShutdownDuration = .seconds(12)
+    server.shutdown = side.shutdown
+    var runner = ServiceRunner(
+      services: [server.run, reloader(side.service).run] + side.all,
+      shutdown: side.shutdown)
     var watch: SuccessorWatch?
     do {
       try server.prepare()
       watch = watchForSuccessor()
-      group.services += [watch].compactMap(\.self).map {
-        .init(service: $0, successTerminationBehavior: .gracefullyShutdownGroup)
-      }
-      try await ServiceGroup(configuration: group).run()
+      if let watch { runner.services.append(watch.run) }
+      let survey = Task { await hostProblems.run() }
+      defer { survey.cancel() }
+      try await runner.run()
     } catch {
       _ = watch?.end()
       if predecessor == nil {
@@ -213,13 +210,6 @@ package struct Daemon: Sendable {
   }
 
   private var coreList: String { cores.map { "\($0)" }.joined(separator: ",") }
-
-  /// The service group's own chatter is not an event for the operator.
-  private var quiet: Logger {
-    var quiet = logger
-    quiet.logLevel = max(logger.logLevel, .error)
-    return quiet
-  }
 
   /// What the start finds for others than the control plane.
   struct Findings {

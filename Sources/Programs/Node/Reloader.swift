@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Config
+internal import Glibc
 internal import Logging
-internal import ServiceLifecycle
 internal import TOML
-internal import UnixSignals
 
 /// Reads the configuration and the mesh's passwords again at each SIGHUP and has the daemon take
 /// over what it can.
 ///
 /// A file with a mistake changes nothing. What needs a restart is named each time, as long as the
 /// file and the running daemon differ.
-struct Reloader: Service {
+struct Reloader: Sendable {
   /// What the daemon runs with at the beginning.
   let configuration: Configuration
   let logger: Logger
@@ -21,10 +20,10 @@ struct Reloader: Service {
   /// Hands reloadable values on to whom they concern.
   let apply: @Sendable (Configuration) async -> Void
 
-  func run() async throws {
-    let hangups = await UnixSignalsSequence(trapping: .sighup)
+  func run() async {
+    let hangups = await SignalStream(SIGHUP)
     var running = configuration
-    for await _ in hangups.cancelOnGracefulShutdown() { await reload(&running) }
+    for await _ in hangups.events { await reload(&running) }
   }
 
   /// Reads the file once.
@@ -46,7 +45,8 @@ struct Reloader: Service {
     let changes = running.adopt(file)
     // Whichever of the two levels writes more counts for what is said about the change.
     threshold.level = min(levelBefore, running.logLevel)
-    await apply(running)
+    // In a separate task, so that a shutdown does not leave the change half applied.
+    await Task { [running] in await apply(running) }.value
     logger.notice("reloaded", metadata: ["changed": "\(list(changes.taken))"])
     if !changes.waiting.isEmpty {
       logger.warning(

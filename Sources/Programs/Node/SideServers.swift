@@ -8,7 +8,6 @@ internal import FoundationEssentials
 internal import Inet
 internal import Logging
 internal import Observing
-internal import ServiceLifecycle
 internal import Synchronization
 
 /// What the daemon serves beside the API's socket: Docker, ports of TCP, and flows.
@@ -16,7 +15,8 @@ struct SideServers {
   /// The daemon for whoever asks it.
   let service: ControlPlaneService
   /// What is to run for as long as the daemon does.
-  private(set) var all: [any Service] = []
+  private(set) var all: [ServiceRunner.Service] = []
+  let shutdown = ShutdownDeadline()
 
   init(
     _ configuration: Configuration, _ control: ControlPlane, _ found: Daemon.Findings,
@@ -52,16 +52,17 @@ struct SideServers {
       driver.watch = watch
       service.docker = (watch, docker.settingsFile)
       servers.append(
-        ("docker.engine", { _ in await cancelWhenGracefulShutdown { await watch.run() } }))
+        ("docker.engine", { _ in await watch.run() }))
       let sockets: [(String, String, DockerDriver.Scope)] = [
         ("docker.plugin", docker.plugin, .local), ("api.socket", "\(folder)/swarm.sock", .global),
       ]
       for (key, path, scope) in sockets {
-        let run: SideServer.Run = { [crowding = service.crowding, driver] onRunning in
+        let run: SideServer.Run = { [crowding = service.crowding, driver, shutdown] onRunning in
           var server = ControlServer(socketPath: path, logger: logger, onRunning: onRunning) {
             await driver.answer($0, in: scope)
           }
           server.crowding = crowding
+          server.shutdown = shutdown
           try await server.run()
         }
         servers.append((key, run))
@@ -73,21 +74,25 @@ struct SideServers {
     ] {
       var server = PortServer(service, at: address, isReadOnly: isReadOnly, logger: logger)
       server.crowding = service.crowding
+      server.shutdown = shutdown
       servers.append((key, { [server] in try await server.run(onRunning: $0) }))
     }
     if let access = service.pageAccess {
       var server: PageServer = PageServer(service, access, files: PageFiles.all, logger: logger)
       server.crowding = service.crowding
+      server.shutdown = shutdown
       servers.append(("ui.address", { [server] in try await server.run(onRunning: $0) }))
     }
     self.service = service
-    all = servers.map { SideServer(key: $0, outages: service.outages, logger: logger, serve: $1) }
-    all.append(recorder)
+    all = servers.map {
+      SideServer(key: $0, outages: service.outages, logger: logger, serve: $1).run
+    }
+    all.append { await recorder.run() }
   }
 }
 
 /// A server that is tried again while it cannot serve, which is no reason for the daemon to end.
-private struct SideServer: Service {
+private struct SideServer: Sendable {
   /// Serves until it is stopped, and says when clients can connect.
   typealias Run = @Sendable (_ onRunning: @escaping @Sendable () -> Void) async throws -> Void
 
@@ -98,14 +103,14 @@ private struct SideServer: Service {
   let serve: Run
 
   func run() async {
-    while !Task.isShuttingDownGracefully, !Task.isCancelled {
+    while !Task.isCancelled {
       do { try await serve { outages.note(nil, of: key) } } catch {
         let problem = "nothing is served at \(key): \(error); end who has it, or give another one"
         if outages.note(problem, of: key) {
           logger.error("not served", metadata: ["problem": "\(problem)"])
         }
       }
-      try? await cancelWhenGracefulShutdown { try await Task.sleep(for: .seconds(2)) }
+      try? await Task.sleep(for: .seconds(2))
     }
   }
 }

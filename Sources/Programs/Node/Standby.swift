@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import Glibc
 internal import HostNetwork
 internal import Logging
-internal import UnixSignals
 
 /// What is left of a weftd of a DaemonSet after it was replaced.
 ///
@@ -16,19 +16,19 @@ struct Standby {
   private static let pause: Duration = .milliseconds(200)
 
   private let logger: Logger
-  private let signals: UnixSignalsSequence
+  private let signals: SignalStream
 
   /// Keeps the signals that come from now on.
   init(logger: Logger) async {
     self.logger = logger
-    signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
+    signals = await SignalStream(SIGTERM, SIGINT)
   }
 
   /// Returns at a signal, or once nobody serves the host.
   func wait() async -> Daemon.Ending {
     let ending: Daemon.Ending = await withTaskGroup(of: Daemon.Ending.self) { [signals] group in
       group.addTask {
-        for await _ in signals { break }
+        for await _ in signals.events { break }
         return .done
       }
       group.addTask {

@@ -5,11 +5,10 @@ internal import Dispatch
 internal import FoundationEssentials
 internal import Glibc
 internal import HostNetwork
-internal import ServiceLifecycle
 internal import Synchronization
 
 /// Waits for a weftd that is ready to take this one's place, and ends when one has come.
-final class SuccessorWatch: Service {
+final class SuccessorWatch: Sendable {
   private let path: String
   private let listener: MessageSocket
   private let found: Mutex<Successor?> = Mutex(nil)
@@ -21,9 +20,9 @@ final class SuccessorWatch: Service {
   }
 
   func run() async {
-    await withTaskCancellationOrGracefulShutdownHandler {
+    await withTaskCancellationHandler {
       await blocking { self.wait() }
-    } onCancelOrGracefulShutdown: {
+    } onCancel: {
       self.listener.shutDown()
     }
   }

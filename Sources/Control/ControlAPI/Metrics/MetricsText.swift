@@ -283,7 +283,7 @@ extension APIRoute where Service: ControlService {
       }
       let text: String = MetricsText.text(
         status, connections, gossip: mesh?.counts,
-        services: await (service as? any ClusterControl)?.kubernetesServices() ?? [],
+        services: await (service as? any ServiceReporting)?.kubernetesServices() ?? [],
         flows: await (service as? any FlowControl)?.flowCounts())
       return Data(text.utf8)
     }

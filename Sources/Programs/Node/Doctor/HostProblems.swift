@@ -2,10 +2,9 @@
 
 internal import Logging
 internal import Reports
-internal import ServiceLifecycle
 
 /// The problems of the host that the daemon finds at its start, for as long as they last.
-actor HostProblems: Service {
+actor HostProblems {
   private let logger: Logger
   private let clock: @Sendable () -> ContinuousClock.Instant
   private let look: @Sendable () -> [HostFinding]
@@ -34,10 +33,7 @@ actor HostProblems: Service {
 
   /// Looks even if nobody asks; not at once, as containers are waiting for their frames.
   func run() async {
-    try? await cancelWhenGracefulShutdown {
-      try await Task.sleep(for: .seconds(1))
-      _ = await self.current()
-    }
-    try? await gracefulShutdown()
+    guard (try? await Task.sleep(for: .seconds(1))) != nil else { return }
+    _ = current()
   }
 }

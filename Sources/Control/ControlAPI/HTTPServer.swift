@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Logging
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import Synchronization
+
+/// An HTTP/1.1 server whose listener and connections share one event loop.
+struct HTTPServer: Sendable {
+  let shares: ClientShares
+  let shutdown: ShutdownDeadline
+  let logger: Logger
+  /// How long a client may take to send the next part of a request, or to read a response.
+  var idleTimeout: TimeAmount = .seconds(10)
+  var now: @Sendable () -> Date = { Date() }
+  /// Runs on the event loop, and must not block.
+  let route: @Sendable (HTTPRequestHead) -> RequestHandler
+
+  /// Serves until the task is cancelled, then waits for the requests in progress.
+  func run(at address: SocketAddress, onListening: () async throws -> Void) async throws {
+    let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
+    let drained: EventLoopPromise<Void> = loop.makePromise()
+    // A promise has to be completed even if binding fails.
+    defer { drained.succeed() }
+    let channel: any Channel = try await ServerBootstrap(group: loop)
+      .serverChannelOption(.backlog, value: 256)
+      .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+      .serverChannelOption(.maxMessagesPerRead, value: 1)
+      .childChannelOption(.allowRemoteHalfClosure, value: true)
+      .serverChannelInitializer { channel in
+        loop.makeCompletedFuture {
+          try channel.pipeline.syncOperations.addHandlers(
+            AcceptBackoffHandler(), HTTPListener(server: self, drained: drained))
+        }
+      }
+      .bind(to: address).get()
+    do { try await onListening() } catch {
+      try? await channel.close()
+      throw error
+    }
+    try await withTaskCancellationHandler {
+      try await drained.futureResult.get()
+    } onCancel: {
+      channel.close(promise: nil)
+    }
+  }
+}
+
+/// When stopping servers abort their requests; shared, so that their delays do not add up.
+package final class ShutdownDeadline: Sendable {
+  private let started: Mutex<NIODeadline?> = Mutex(nil)
+  private let gracePeriod: Duration
+
+  package init(gracePeriod: Duration = .seconds(12)) { self.gracePeriod = gracePeriod }
+
+  package func start() { started.withLock { $0 = .now() } }
+
+  fileprivate var value: NIODeadline {
+    started.withLock { $0 ?? .now() } + TimeAmount(gracePeriod)
+  }
+}
+
+/// Accepts up to `ClientShares.countMax` connections, and drains them when the socket closes.
+private final class HTTPListener: ChannelDuplexHandler {
+  typealias InboundIn = any Channel
+  typealias OutboundIn = Never
+
+  private static let headerLengthMax: Int = 16 * 1024
+  private static let headerCountMax: Int = 100
+  /// The decoder buffers whatever follows a request with `Upgrade`.
+  private static let unparsedLengthMax: Int = 128 * 1024
+
+  private let server: HTTPServer
+  private let drained: EventLoopPromise<Void>
+  /// Includes closed connections whose request is still being handled.
+  private var connections: [ObjectIdentifier: HTTPConnection] = [:]
+  private var openCount: Int = 0
+  private var abortTimer: Scheduled<Void>?
+
+  init(server: HTTPServer, drained: EventLoopPromise<Void>) {
+    self.server = server
+    self.drained = drained
+  }
+
+  func read(context: ChannelHandlerContext) {
+    if openCount < ClientShares.countMax { context.read() }
+  }
+
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    let (listener, channel): (any Channel, any Channel) = (context.channel, unwrapInboundIn(data))
+    let connection = HTTPConnection(channel, server: server)
+    connections[ObjectIdentifier(connection)] = connection
+    openCount += 1
+    channel.closeFuture.assumeIsolated().whenComplete { [self] _ in
+      openCount -= 1
+      if listener.isActive { listener.read() }
+      connection.whenHandlerReturns { [self] in
+        connections[ObjectIdentifier(connection)] = nil
+        finishIfDrained()
+      }
+    }
+    var limits = NIOHTTPDecoderLimitConfiguration()
+    limits.maxHeaderListSize = Self.headerLengthMax
+    limits.maxHeaderFieldSize = Self.headerLengthMax
+    limits.maxHeaderFieldCount = Self.headerCountMax
+    let decoder = ByteToMessageHandler(
+      HTTPRequestDecoder(limitConfiguration: limits), maximumBufferSize: Self.unparsedLengthMax)
+    do {
+      try channel.pipeline.syncOperations.addHandlers(HTTPResponseEncoder(), decoder, connection)
+      context.fireChannelRead(data)
+    } catch {
+      channel.close(promise: nil)
+    }
+  }
+
+  func errorCaught(context: ChannelHandlerContext, error: any Error) {
+    server.logger.error("cannot accept an HTTP connection", metadata: ["problem": "\(error)"])
+  }
+
+  func channelInactive(context: ChannelHandlerContext) {
+    abortTimer = context.eventLoop.assumeIsolated().scheduleTask(deadline: server.shutdown.value) {
+      for connection in self.connections.values { connection.abort() }
+    }
+    for connection in connections.values { connection.drain() }
+    finishIfDrained()
+    context.fireChannelInactive()
+  }
+
+  private func finishIfDrained() {
+    guard let abortTimer, connections.isEmpty else { return }
+    abortTimer.cancel()
+    drained.succeed()
+  }
+}
