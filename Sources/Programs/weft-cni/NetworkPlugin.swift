@@ -165,7 +165,8 @@ struct NetworkPlugin {
     guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let names = try? client.call(API.names)
     else { return nil }
     if report.memif == nil, let server = names.server(behind: report.interface) {
-      return .init(nameservers: ["\(server)"], search: [NamesReport.searchDomain])
+      return .init(
+        nameservers: ["\(server)"], domain: names.domain, search: [NamesReport.searchDomain])
     }
     guard home.isOurs, let gateway = home.gateway else { return nil }
     return .init(nameservers: ["\(gateway)"], domain: names.domain, search: [names.domain])
