@@ -183,7 +183,7 @@ let lowerLayers: [Target] = [
   shim("CSurvey"),
   shim("CTraffic", linking: ["bpf"]),
   shim("CCurl", linking: ["curl"]),
-  shim("CNetfilter", linking: ["nftables"]),
+  shim("CNetfilter"),
   shim("CIntrinsics"),
   shim("CMemif"),
   shim("CRelay"),
@@ -238,8 +238,8 @@ let upperLayers: [Target] = [
   module(
     "HostNetwork",
     [
-      "CHandover", "CLinux", "CNetfilter", "CSurvey", "Forwarding", "Inet", "Reports", "Wire",
-      logging,
+      "CHandover", "CLinux", "CNetfilter", "CSurvey", "Forwarding", "Inet", "Nftables", "Reports",
+      "Wire", logging,
     ]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
@@ -416,7 +416,9 @@ let upperTests: [Target] = [
     "TransportTests",
     ["HostNetwork", "Inet", "Laboratory", "Mesh", "Transport", "Wire", logging, nioCore, nioPosix]),
   tests("NameServerTests", ["CLinux", "DNS", "Inet", "Laboratory", "NameServer"]),
-  tests("HostNetworkTests", ["CLinux", "Forwarding", "HostNetwork", "Inet", "Laboratory"]),
+  tests(
+    "HostNetworkTests",
+    ["CLinux", "Forwarding", "HostNetwork", "Inet", "Laboratory", "Nftables", "Reports"]),
   tests(
     "ControlPlaneTests",
     [
@@ -455,8 +457,8 @@ let upperTests: [Target] = [
   tests(
     "NodeTests",
     [
-      "Config", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Node", "Reports", "Sealing",
-      "TOML", "Tuning", logging,
+      "Config", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Nftables", "Node", "Reports",
+      "Sealing", "TOML", "Tuning", logging,
     ]),
   tests(
     "PktbenchTests",

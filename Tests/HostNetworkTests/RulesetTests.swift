@@ -42,6 +42,29 @@ extension KernelTests {
       }
     }
 
+    @Test(arguments: [
+      ("tcp dport 2-3 accept", "xoo"), ("tcp dport != 2-3 accept", "oxx"),
+      ("tcp dport > 2 accept", "xxo"), ("tcp dport != { 1, 3-65535 } accept", "xox"),
+      ("tcp sport 9 tcp dport 2 accept", "xox"), ("udp dport 2 accept", "xxx"),
+      ("tcp dport vmap { 1 : drop, 2-3 : accept }", "xoo"), ("iif lo accept", "xxx"),
+      ("iif != lo counter log meta mark set 1 accept", "ooo"), ("iifname eth accept", "xxx"),
+      (#"iifname "eth*" accept"#, "ooo"), (#"iifname { "et*", lo } accept"#, "ooo"),
+      ("ct state established,related accept", "xxx"), ("ct state { new, untracked } accept", "ooo"),
+      ("ct status dnat accept", "xxx"), ("fib daddr type local accept", "ooo"),
+      ("ip saddr 127.0.0.0/8 accept", "xxx"), ("ip daddr 224.0.0.0/4 accept", "xxx"),
+      ("ip saddr 10.0.0.0/8 accept", "???"), ("ip protocol { icmp, udp } accept", "xxx"),
+      ("meta mark 1 accept", "???"), ("limit rate 1/second accept", "???"),
+      ("tcp dport . ip saddr { 1 . 192.0.2.1 } accept", "???"),
+      ("tcp dport vmap { 1 : drop, * : accept }", "???"),
+    ])
+    func expressionIsUnderstoodOrCountsAsUnknown(rule: String, expected: String) throws {
+      try withNamespaces(1) { namespaces in
+        let chain = "chain in { type filter hook input priority 0; policy drop; \(rule); }"
+        try namespaces[0].execute("nft 'table inet wall { \(chain); }'")
+        #expect(try states(of: [1, 2, 3], in: namespaces[0]) == expected)
+      }
+    }
+
     @Test func setsAndMapsOfNftablesAreLookedInto() throws {
       try withNamespaces(1) { namespaces in
         let host = namespaces[0]

@@ -2,6 +2,8 @@
 
 import Foundation
 import Inet
+import Nftables
+import Reports
 import Testing
 
 @testable import HostNetwork
@@ -38,19 +40,83 @@ extension KernelTests {
 
     private func apply(_ change: TableChange, in host: TestNamespace) throws {
       try host.run { () throws(HostNetworkError) in
-        for commands in change.transactions { try Netfilter.run(commands) }
+        var netlink = try NetlinkSocket(family: .netfilter)
+        for commands in change.transactions {
+          try netlink.commit(commands, to: FirewallRules.table(isIPv6: false))
+        }
       }
     }
 
     /// Its chains and sets, each as nft(8) lists it.
-    private func listing(_ host: TestNamespace) throws -> Set<[String]> {
-      let parts = try host.execute("nft list table ip weft").components(separatedBy: "\n\t}\n")
+    private func listing(_ host: TestNamespace, _ family: String = "ip") throws -> Set<[String]> {
+      let parts = try host.execute("nft list table \(family) weft").components(
+        separatedBy: "\n\t}\n")
       return Set(
         parts.map { part in
-          let words = part.replacing("table ip weft {", with: "")
+          let words = part.replacing("table \(family) weft {", with: "")
             .split { $0.isWhitespace || $0 == "," }.map(String.init)
           return words.first == "chain" ? words : words.sorted()
         })
+    }
+
+    /// Every kind of rule; those for pods differ with `hasServers`.
+    private static func everything(hasServers: Bool) -> FirewallRules {
+      var rules = rules(turn: 2, count: 14)
+      if !hasServers { rules.servers = nil }
+      rules.servers?.local = [address(2)]
+      rules.prefix = ClusterPrefix("fd00:1::/96")
+      rules.exposures.append(.init(IPv4Prefix(address(257), clamping: 24), masquerades: false))
+      rules.unrouted = [256, 512, 2048].map { IPv4Prefix(address($0), clamping: 24) }
+      rules.redirections = [true, false].map {
+        .init(port: 70, isUDP: $0, isForOverlay: $0, targets: [2, 7].map(address), targetPort: 71)
+      }
+      rules.publications = [
+        PortBinding(hostPort: 80, port: 80), PortBinding(hostPort: 81, port: 91, transport: .udp),
+        PortBinding(hostPort: 100, port: 200, count: 3, transport: .sctp),
+        PortBinding(hostAddress: IPv4Address("127.0.0.1"), hostPort: 82, port: 82, count: 2),
+        PortBinding(hostAddress: IPv4Address("192.0.2.1"), hostPort: 85, port: 86),
+      ].map { Publication($0, to: address(4), from: address(1), keepsSource: $0.port < 90) }
+      let choices: [Entrance.Choice] = [.roundRobin, .random, .connectionHash, .clientHash]
+      for (index, choice) in choices.enumerated() {
+        var one = Entrance(address(6000 + index), port: 443, isUDP: false)
+        one.targets = [.init(address(2), port: 1): 300, .init(address(3), port: 2): 2]
+        (one.choice, one.affinity) = (choice, .init(group: one.key, seconds: 600))
+        if choice == .random {
+          one.isOfKubernetes = true
+          one.ipv6 = [address(6001): IPv6Address(high: 0xfd02 << 48, low: 1)]
+          one.ipv6Sources = ["::/8", "2001:db8::/33", "ff00::/8"].compactMap { IPv6Prefix($0) }
+        }
+        rules.entrances.append(one)
+      }
+      return rules
+    }
+
+    /// The fixtures are the commands that release 0.3.0 passed to libnftables for the same rules.
+    @Test(arguments: ["ip", "ip6"], ["servers", "pods"])
+    func releasedTableIsReproducedAndTakenOver(family: String, variant: String) throws {
+      let isIPv6 = family == "ip6"
+      let rules = Self.everything(hasServers: variant == "servers").share(ofIPv6: isIPv6)
+      let fixture = URL(filePath: #filePath).deletingLastPathComponent()
+        .appending(path: "../Fixtures/nftables/\(family)-\(variant).nft")
+      try withNamespaces { made in
+        let (upgraded, fresh) = (made[0], made[1])
+        try upgraded.execute("nft -f \(fixture.path)")
+        let released = try listing(upgraded, family)
+        let set = try #require(rules.entrances.last?.clientSets.first)
+        let client = "element \(family) weft \(set) '{ \(isIPv6 ? "2001:db8::9" : "192.0.2.9") }'"
+        try upgraded.execute("nft add \(client)")
+        for host in made {
+          let findings = try host.run { () throws(HostNetworkError) in
+            var keeper = RuleKeeper(isIPv6: isIPv6)
+            return [keeper.enforce(rules), keeper.enforce(rules)]
+          }
+          #expect(findings == [FirewallFindings(), FirewallFindings()])
+        }
+        // This fails if the client has lost its affinity.
+        try upgraded.execute("nft delete \(client)")
+        #expect(try listing(fresh, family).symmetricDifference(released) == [])
+        #expect(try listing(upgraded, family).symmetricDifference(released) == [])
+      }
     }
 
     @Test func changedTableIsLikeOneThatIsWrittenAnew() throws {
@@ -83,7 +149,7 @@ extension KernelTests {
         var new = old
         new.entrances[2].targets[.init(Self.address(99), port: 80)] = 1
         let change = TableChange(from: old, to: new)
-        #expect(change.transactions.joined().split(separator: "\n").count < 12)
+        #expect(change.transactions.joined().count < 12)
         try apply(change, in: host)
         let found = try host.run { () throws(HostNetworkError) in try TableSurvey() }
         try apply(TableChange(from: found, to: new), in: host)

@@ -2,6 +2,7 @@
 
 import Config
 import Inet
+import Nftables
 import Reports
 import TestSupport
 import Testing
@@ -28,15 +29,12 @@ import Testing
 
   /// Rules of the chain `in`, and of the chain `more`.
   private func filter(
-    _ policy: String, _ rules: [String], more: [String] = []
+    _ policy: String, _ rules: [NFTRule], more: [NFTRule] = []
   ) throws -> Ruleset {
-    let table = #""family":"inet","table":"wall""#
-    var entries = [#"{"chain":{\#(table),"name":"in","hook":"input","policy":"\#(policy)"}}"#]
-    for (chain, rules) in [("in", rules), ("more", more)] {
-      entries += rules.map { #"{"rule":{\#(table),"chain":"\#(chain)","expr":[\#($0)]}}"# }
-    }
-    let listing = #"{"nftables":[\#(entries.joined(separator: ","))]}"#
-    return try Ruleset(extensions: { _ in [:] }, list: { _ in listing })
+    let base = NFTChain.Kind.filter(.input, priority: 0, dropsByDefault: policy == "drop")
+    let chains = NFTCommand.add([NFTChain("in", base, rules: rules), NFTChain("more", rules: more)])
+    let batch = try NFTBatch([.addTable] + chains, in: NFTTable(.inet, "wall"))
+    return try Ruleset(messages: NetlinkReply.parse(batch.bytes, call: "test"))
   }
 
   @Test func eachCheckHasAHostThatFailsIt() throws {
@@ -78,24 +76,20 @@ import Testing
   }
 
   @Test func portIsCalledClosedOnlyIfNoRuleCanOpenIt() throws {
-    func match(_ header: String, _ field: String, _ value: String) -> String {
-      let left = #"{"payload":{"protocol":"\#(header)","field":"\#(field)"}}"#
-      return #"{"match":{"op":"==","left":\#(left),"right":\#(value)}},"#
-    }
-    let (accept, drop) = (#"{"accept":null}"#, #"{"drop":null}"#)
-    let jump = #"{"jump":{"target":"more"}}"#
-    let ours = match("tcp", "dport", #"{"set":[22,{"range":[6000,7000]}]}"#)
-    let some = match("ip", "saddr", #""192.0.2.2""#)
+    let (accept, drop, jump) = (NFTRule(.accept), NFTRule(.drop), NFTRule(.jump("more")))
+    let (tcp, udp) = (NFTRule(.match(.transport, .tcp)), NFTRule(.match(.transport, .udp)))
+    let ours = tcp.then(.matchAny(.destinationPort, [.port(22), .ports(6000...7000)]))
+    let some = NFTRule(.ipVersion(.ip), .match(.source, .address(IPv4Address(bits: 0xC000_0202))))
     let cases: [(Ruleset, [Bool])] = try [
-      (filter("drop", [match("udp", "dport", "6783") + accept]), [true]),
-      (filter("drop", [some + ours + accept]), []),
-      (filter("drop", [some + accept]), [false]),
-      (filter("drop", [match("tcp", "dport", #""@open""#) + accept]), [false]),
-      (filter("drop", [jump], more: [ours + accept]), []),
-      (filter("drop", [jump], more: [#"{"return":null}"#, accept]), [true]),
-      (filter("drop", [jump, ours + accept], more: [some + #"{"return":null}"#, drop]), []),
-      (filter("accept", [ours + drop, accept]), [true]),
-      (filter("accept", [some + drop, "", "7"]), []),
+      (filter("drop", [udp.then(.match(.destinationPort, .port(6783)), .accept)]), [true]),
+      (filter("drop", [some.then(all: ours).then(.accept)]), []),
+      (filter("drop", [some.then(.accept)]), [false]),
+      (filter("drop", [tcp.then(.lookup([.destinationPort], in: "open"), .accept)]), [false]),
+      (filter("drop", [jump], more: [ours.then(.accept)]), []),
+      (filter("drop", [jump], more: [NFTRule(.return), accept]), [true]),
+      (filter("drop", [jump, ours.then(.accept)], more: [some.then(.return), drop]), []),
+      (filter("accept", [ours.then(.drop), accept]), [true]),
+      (filter("accept", [some.then(.drop), NFTRule(), NFTRule(.masquerade)]), []),
       (filter("accept", [jump], more: [jump, jump]), []),
     ]
     for (index, (filter, expected)) in cases.enumerated() {

@@ -2,7 +2,6 @@
 
 #include "CNetfilter.h"
 
-#include <errno.h>
 #include <malloc.h>
 #include <net/if.h>
 #include <netinet/in.h>
@@ -12,33 +11,8 @@
 #include <unistd.h>
 
 #include <linux/netfilter_ipv4/ip_tables.h>
-#include <linux/netlink.h>
-#include <nftables/libnftables.h>
 
-int cnetfilter_run(const char* commands, char** text) {
-  *text = NULL;
-  // The library ends the process if it gets no such socket.
-  int trial = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
-  if (trial < 0)
-    return -errno;
-  close(trial);
-  struct nft_ctx* context = nft_ctx_new(NFT_CTX_DEFAULT);
-  if (context == NULL)
-    return -ENOMEM;
-  int result = -ENOMEM;
-  if (nft_ctx_buffer_output(context) == 0 && nft_ctx_buffer_error(context) == 0) {
-    nft_ctx_output_set_flags(context, NFT_CTX_OUTPUT_JSON | NFT_CTX_OUTPUT_STATELESS);
-    result = nft_run_cmd_from_buffer(context, commands) == 0 ? 0 : -EINVAL;
-    const char* said =
-        result == 0 ? nft_ctx_get_output_buffer(context) : nft_ctx_get_error_buffer(context);
-    *text = said != NULL ? strdup(said) : NULL;
-  }
-  nft_ctx_free(context);
-  // Long commands take many MiB in small pieces, which would stay with the process.
-  if (strlen(commands) > 65536)
-    malloc_trim(0);
-  return result;
-}
+void cnetfilter_trim_memory(void) { malloc_trim(0); }
 
 void* cnetfilter_legacy_table(const char* name, uint32_t* length, int32_t* starts) {
   int descriptor = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);

@@ -18,6 +18,9 @@ extension ArraySlice<UInt8> {
 extension NetlinkAttribute {
   /// The value as a number in network order, as netfilter writes them.
   var bigEndian: UInt64 { payload.reduce(0) { $0 << 8 | UInt64($1) } }
+
+  /// The nested attributes; none if they are malformed.
+  var children: [NetlinkAttribute] { (try? nested(call: "")) ?? [] }
 }
 
 extension [NetlinkAttribute] {

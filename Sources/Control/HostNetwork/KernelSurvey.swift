@@ -28,9 +28,10 @@ package enum KernelSurvey {
     }.get()
   }
 
-  /// What `nft --json list` prints of something.
-  package static func filterListing(of subject: String) throws(HostNetworkError) -> String {
-    try Netfilter.run("list \(subject)")
+  /// Throws unless the kernel has nftables.
+  package static func tryNftables() throws(HostNetworkError) {
+    var netlink = try NetlinkSocket(family: .netfilter)
+    _ = try netlink.nftablesGeneration()
   }
 
   /// The words of each line of a file of the kernel, up to 32 MiB; none if it cannot be read.

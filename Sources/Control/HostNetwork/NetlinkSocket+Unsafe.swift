@@ -120,6 +120,31 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
     throw .tableKeepsChanging(call: call)
   }
 
+  /// Sends several messages as one datagram; returns the first reply and discards the others.
+  mutating func exchange(batch: [UInt8], call: String) throws(HostNetworkError) -> NetlinkReply {
+    // The datagram must fit the send buffer. A user namespace may not exceed net.core.wmem_max.
+    var length = Int32(clamping: max(batch.count, Self.bufferLength))
+    if unsafe setsockopt(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, &length, 4) != 0 {
+      _ = unsafe setsockopt(descriptor, SOL_SOCKET, SO_SNDBUF, &length, 4)
+    }
+    try send(batch[...], call: call)
+    var first: Datagram?
+    var pending = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+    repeat {
+      do {
+        let datagram: Datagram? = try receive(call: call)
+        first = first ?? datagram
+      } catch {
+        // Many errors overflow the receive buffer, which keeps the earliest.
+        guard case .repliesLost = error else { throw error }
+      }
+    } while unsafe poll(&pending, 1, 0) > 0
+    guard let first, let reply = try NetlinkReply.parse(first.bytes, call: call).first else {
+      throw .noReply(call: call)
+    }
+    return reply
+  }
+
   /// Has a listening socket hear of every namespace that has a number in this one.
   borrowing func listenEverywhere() throws(HostNetworkError) {
     let number = descriptor

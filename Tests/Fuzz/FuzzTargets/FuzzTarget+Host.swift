@@ -54,6 +54,28 @@ extension FuzzTarget {
     }
   }
 
+  static func nftables(_ bytes: [UInt8]) throws {
+    func obstacles(_ bytes: [UInt8]) -> [Ruleset.Obstacle]? {
+      guard let ruleset = try? Ruleset(messages: NetlinkReply.parse(bytes, call: "fuzz")) else {
+        return nil
+      }
+      return [FirstPacket.Direction.input, .forward, .output].flatMap {
+        ruleset.obstacles(to: FirstPacket($0, by: "eth0", isUDP: false, port: 6783))
+      }
+    }
+    guard let found = obstacles(bytes), let messages = PlainNetlink.messages(bytes) else { return }
+    // A newer kernel adds an attribute to each message, behind netfilter's header.
+    var extended: [UInt8] = []
+    for message in messages {
+      var payload = message.payload
+      if payload.count >= 4 { payload.insert(contentsOf: [8, 0, 0xff, 0x0f, 1, 2, 3, 4], at: 4) }
+      let header = UInt128(16 + payload.count) | UInt128(message.type) << 32
+      extended += (0..<16).map { UInt8(truncatingIfNeeded: header >> (8 * $0)) }
+      extended += payload + repeatElement(0, count: -payload.count & 3)
+    }
+    try hold(obstacles(extended) == found, "unknown attributes are ignored")
+  }
+
   static func attachment(_ bytes: [UInt8]) throws {
     let text = String(decoding: bytes, as: UTF8.self)
     if let record = try? AttachmentRecord(decoding: text) {

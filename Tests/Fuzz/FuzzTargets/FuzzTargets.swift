@@ -49,6 +49,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case configuration
   /// Messages from the kernel.
   case netlink
+  /// Dumps of other programs' nftables rules.
+  case nftables
   /// The record of an attachment in an interface's alias.
   case attachment
   /// A session of the mesh.
@@ -84,6 +86,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .toml: try FuzzTarget.toml(bytes)
     case .configuration: try FuzzTarget.configuration(bytes)
     case .netlink: try FuzzTarget.netlink(bytes)
+    case .nftables: try FuzzTarget.nftables(bytes)
     case .attachment: try FuzzTarget.attachment(bytes)
     case .link: try FuzzTarget.link(bytes)
     case .gob: try FuzzTarget.gob(bytes)

@@ -1,17 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The host's packet filter: commands for libnftables, and a look into the tables of legacy
-// iptables, for which there is no library that is kept.
+// Reads the tables of legacy iptables, for which there is no maintained library.
 
 #pragma once
 
 #include <stdint.h>
 
-/// Runs commands of nft(8) as one transaction in the calling thread's network namespace.
-///
-/// Returns 0 and in `text` what they list, as JSON; or a negative errno and in `text` the library's
-/// message, which may be NULL. The caller frees `text`.
-int cnetfilter_run(const char* commands, char** text);
+/// Returns freed heap memory to the kernel; Swift does not import `malloc_trim`.
+void cnetfilter_trim_memory(void);
 
 /// The rules of a table of legacy iptables, as the kernel lays them out; the caller frees them.
 ///

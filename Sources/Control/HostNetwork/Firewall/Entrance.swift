@@ -1,22 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
+internal import Nftables
 
 /// Where the host itself, and machines outside, enter a service of the cluster.
 package struct Entrance: Equatable, Sendable {
-  /// How a new connection finds its target; the words are those of nft(8).
-  package enum Choice: String, Sendable {
+  /// How a new connection finds its target.
+  package enum Choice: Sendable {
     /// In turn.
-    case roundRobin = "numgen inc"
+    case roundRobin
     /// By chance.
-    case random = "numgen random"
+    case random
     /// By the client's address and port.
-    case connectionHash = "jhash ip saddr . th sport"
+    case connectionHash
     /// By the client's address.
-    case clientHash = "jhash ip saddr"
+    case clientHash
   }
 
-  /// A protocol with ports, in the word of nft(8).
+  /// A protocol with ports.
   package enum Transport: String, Sendable {
     /// RFC 9293.
     case tcp
@@ -24,6 +25,8 @@ package struct Entrance: Equatable, Sendable {
     case udp
     /// RFC 9260.
     case sctp
+
+    var value: NFTValue { self == .tcp ? .tcp : self == .udp ? .udp : .sctp }
   }
 
   /// What clients ask for; no two entrances have the same.
@@ -98,14 +101,16 @@ package struct Entrance: Equatable, Sendable {
   }
 }
 
-// MARK: - In the words of nft(8)
+// MARK: - nftables rules
 
 extension Entrance.Key {
   /// That of its chain.
   var name: String { "\(transport.rawValue)_\(address?.description ?? "host")_\(port)" }
 
   /// As an element of a set.
-  var element: String { "\(address.map { "\($0) . " } ?? "")\(transport.rawValue) . \(port)" }
+  var values: [NFTValue] {
+    (address.map { [.address($0)] } ?? []) + [transport.value, .port(port)]
+  }
 }
 
 // An entrance is a chain, which a connection finds by one look into a map, and elements of sets. So
@@ -122,16 +127,12 @@ extension Entrance {
     /// Those of them with `localTargets`.
     case local
 
-    func name(hasAddress: Bool) -> String { "\(rawValue)_\(hasAddress ? "addresses" : "ports")" }
+    var sets: [NFTSet] { [set(hasAddress: true), set(hasAddress: false)] }
 
-    /// What follows `add` for both sets.
-    var declarations: [String] {
-      [true, false].map { hasAddress in
-        let type: String = (hasAddress ? "ipv4_addr . " : "") + "inet_proto . inet_service"
-        let (kind, value) = self == .entrance ? ("map", " : verdict") : ("set", "")
-        return "\(kind) \(FirewallRules.table) \(name(hasAddress: hasAddress))"
-          + " { type \(type)\(value); }"
-      }
+    func set(hasAddress: Bool) -> NFTSet {
+      NFTSet(
+        "\(rawValue)_\(hasAddress ? "addresses" : "ports")", key: hasAddress ? .socket : .port,
+        kind: self == .entrance ? .verdictMap : .plain)
     }
   }
 
@@ -154,21 +155,16 @@ extension Entrance {
     return Set((Array(targets.keys) + Array((localTargets ?? [:]).keys)).compactMap(clients))
   }
 
-  var chain: FirewallChain {
-    var rules: [String] = []
-    let subnets: [String] =
-      sources.map { "\($0.network)/\($0.length)" }
-      + ipv6Sources.map { "\($0.network)/\($0.length)" }
-    if !subnets.isEmpty {
-      rules.append("ip saddr != \(FirewallRules.set(subnets)) drop")
-    }
+  var chain: NFTChain {
+    var rules: [NFTRule] = []
+    let subnets: [NFTValue] = sources.map(NFTValue.prefix) + ipv6Sources.map(NFTValue.prefix6)
+    if !subnets.isEmpty { rules.append(NFTRule(.matchAny(.source, subnets, negated: true), .drop)) }
     if let localTargets, !targets.isEmpty {
-      rules += (translations(to: localTargets) + ["drop"]).map {
-        "\(FirewallRules.fromOutside) \($0)"
-      }
+      rules += (translations(to: localTargets) + [NFTRule(.drop)]).map(
+        NFTRule.fromOutside.then(all:))
     }
-    rules += targets.isEmpty && isSilent ? ["drop"] : translations(to: targets)
-    return FirewallChain(key.name, rules: rules)
+    rules += targets.isEmpty && isSilent ? [NFTRule(.drop)] : translations(to: targets)
+    return NFTChain(key.name, rules: rules)
   }
 
   private func clients(of target: SocketAddress) -> String? {
@@ -176,99 +172,119 @@ extension Entrance {
   }
 
   /// Each rule takes its share of what those before it have left.
-  private func translations(to targets: [SocketAddress: UInt16]) -> [String] {
+  private func translations(to targets: [SocketAddress: UInt16]) -> [NFTRule] {
     var rest: Int = targets.values.reduce(0) { $0 + Int($1) }
     let ordered = targets.sorted { ($0.key.address, $0.key.port) < ($1.key.address, $1.key.port) }
-    var (kept, chosen, plain): ([String], [String], [String]) = ([], [], [])
+    let start = NFTRule(.match(.transport, key.transport.value))
+    var (kept, chosen, plain): ([NFTRule], [NFTRule], [NFTRule]) = ([], [], [])
     for (target, weight) in ordered {
-      let seed = choice == .roundRobin || choice == .random ? "" : " seed \(target.address.bits)"
-      let share = rest == weight ? "" : "\(choice.rawValue) mod \(rest)\(seed) < \(weight) "
+      let draw: NFTField = selector(modulus: UInt32(clamping: rest), seed: target.address.bits)
+      let share: NFTStatement? = rest == weight ? nil : .below(draw, UInt32(weight))
+      let dnat: NFTStatement = .dnat(
+        .value(.address(target.address)), port: .value(.port(target.port)))
       rest -= Int(weight)
-      plain.append("\(share)dnat to \(target)")
+      plain.append(start.then(share, dnat))
       guard let affinity, let set = clients(of: target) else { continue }
-      let note: String = "update @\(set) { ip saddr timeout \(affinity.seconds)s }"
-      kept.append("ip saddr @\(set) \(note) dnat to \(target)")
-      chosen.append("\(share)\(note) dnat to \(target)")
+      let update: NFTStatement = .update(set: set, .source, seconds: affinity.seconds)
+      kept.append(start.then(.lookup([.source], in: set), update, dnat))
+      chosen.append(start.then(share, update, dnat))
     }
     // A rule whose set is full does not match, so the plain ones come in any case.
-    return (kept + chosen + plain).map { "meta l4proto \(key.transport.rawValue) \($0)" }
+    return kept + chosen + plain
   }
+
+  private func selector(modulus: UInt32, seed: UInt32) -> NFTField {
+    switch choice {
+    case .roundRobin: .counter(modulus: modulus)
+    case .random: .random(modulus: modulus)
+    case .connectionHash: .hash([.source, .sourcePort], modulus: modulus, seed: seed)
+    case .clientHash: .hash([.source], modulus: modulus, seed: seed)
+    }
+  }
+}
+
+extension [NFTField] {
+  fileprivate static let port: Self = [.transport, .destinationPort]
+  fileprivate static let socket: Self = [.destination, .transport, .destinationPort]
+  fileprivate static let originalPort: Self = [.transport, .originalPort]
+  fileprivate static let originalSocket: Self = [.originalDestination, .transport, .originalPort]
 }
 
 // The rules that all entrances have in common.
 extension [Entrance] {
-  private static let port: String = "meta l4proto . th dport"
-  private static let socket: String = "ip daddr . \(port)"
-  private static let hostPort: String = "ip daddr != 127.0.0.0/8 fib daddr type local \(port)"
-  private static let translated: String = "ct status dnat meta l4proto { tcp, udp, sctp }"
-  private static let askedPort: String = "meta l4proto . ct original proto-dst"
-  private static let askedSocket: String = "ct original ip daddr . \(askedPort)"
+  private static let translated = NFTRule(.wasDNATed, .matchAny(.transport, [.tcp, .udp, .sctp]))
 
   /// The rules that lead into their chains.
-  var jumps: [String] {
-    isEmpty
-      ? [] : ["\(Self.socket) vmap @entrance_addresses", "\(Self.hostPort) vmap @entrance_ports"]
+  var jumps: [NFTRule] {
+    guard !isEmpty else { return [] }
+    return [
+      NFTRule(.verdictMap(.socket, "entrance_addresses")),
+      NFTRule.toHost.then(.verdictMap(.port, "entrance_ports")),
+    ]
   }
 
   /// Whether some are kube-proxy's.
   var replaceProxy: Bool { contains(where: \.isOfKubernetes) }
 
   /// The rules that refuse a connection to an address without a target.
-  var refusals: [String] { Self.refusing(isEmpty ? [] : ["\(Self.socket) @closed_addresses"]) }
+  var refusals: [NFTRule] {
+    isEmpty ? [] : Self.refusing(NFTRule(.lookup(.socket, in: "closed_addresses")))
+  }
 
   /// The same for what would reach a program of the host.
-  var inputRefusals: [String] {
-    ["ct status dnat accept"] + refusals + Self.refusing(["\(Self.hostPort) @closed_ports"])
+  var inputRefusals: [NFTRule] {
+    let toClosedPort: NFTRule = .toHost.then(.lookup(.port, in: "closed_ports"))
+    return [NFTRule(.wasDNATed, .accept)] + refusals + Self.refusing(toClosedPort)
   }
 
   /// By a reset, as errors of ICMP are limited in rate.
-  private static func refusing(_ matches: [String]) -> [String] {
-    matches.flatMap {
-      ["ct state new \($0) meta l4proto tcp reject with tcp reset", "ct state new \($0) reject"]
-    }
+  private static func refusing(_ match: NFTRule) -> [NFTRule] {
+    let start = NFTRule(.state([.new])).then(all: match)
+    return [start.then(.match(.transport, .tcp), .resetTCP), start.then(.reject)]
   }
 
   /// What matches the connections that have entered one of Kubernetes.
-  private var proxied: [String] {
+  private var proxied: [NFTRule] {
     guard replaceProxy else { return [] }
     return [
-      "\(Self.translated) \(Self.askedSocket) @proxied_addresses",
-      "\(Self.translated) \(Self.askedPort) @proxied_ports",
+      Self.translated.then(.lookup(.originalSocket, in: "proxied_addresses")),
+      Self.translated.then(.lookup(.originalPort, in: "proxied_ports")),
     ]
   }
 
   /// What matches the connections that have entered.
-  var entered: [String] {
-    let targets: [String] = filter { !$0.isOfKubernetes }.flatMap { one in
-      one.targets.keys.map { "\($0.address) . \(one.key.transport.rawValue) . \($0.port)" }
+  var entered: [NFTRule] {
+    let targets: [Entrance.Key] = filter { !$0.isOfKubernetes }.flatMap { one in
+      one.targets.keys.map { Entrance.Key($0.address, port: $0.port, one.key.transport) }
     }
-    return proxied + Self.match("ct status dnat \(Self.socket)", Set(targets).sorted())
+    guard !targets.isEmpty else { return proxied }
+    return proxied + [NFTRule(.wasDNATed, .matchTuples(.socket, Set(targets.map(\.values))))]
   }
 
   /// What matches those of them that go to one of `addresses`, among connections that do.
   ///
   /// It goes by what the client asked for, too, as kube-proxy may lead to the same target.
-  func entered(towards addresses: Set<IPv4Address>) -> [String] {
+  func entered(towards addresses: Set<IPv4Address>) -> [NFTRule] {
     proxied
-      + filter { !$0.isOfKubernetes }.flatMap { one in
+      + filter { !$0.isOfKubernetes }.compactMap { one in
         let targets = Set(one.targets.keys.map(\.address)).intersection(addresses).sorted()
-        let asked: String =
-          "ct status dnat meta l4proto \(one.key.transport.rawValue) ct original proto-dst"
-          + " \(one.key.port)" + (one.key.address.map { " ct original ip daddr \($0)" } ?? "")
-        return Self.match("\(asked) ip daddr", targets.map(\.description))
+        guard !targets.isEmpty else { return nil }
+        return NFTRule(
+          .wasDNATed, .match(.transport, one.key.transport.value),
+          .match(.originalPort, .port(one.key.port)),
+          one.key.address.map { .match(.originalDestination, .address($0)) }, .to(targets))
       }
   }
 
   /// The rules that leave connections from outside to local targets their sources.
-  var exemptions: [String] {
+  var exemptions: [NFTRule] {
     guard replaceProxy else { return [] }
+    let start: NFTRule = .fromOutside.then(all: Self.translated)
     return [
-      "\(Self.askedSocket) @local_addresses",
-      "\(Self.askedSocket) != @proxied_addresses \(Self.askedPort) @local_ports",
-    ].map { "\(FirewallRules.fromOutside) \(Self.translated) \($0) return" }
-  }
-
-  private static func match(_ start: String, _ elements: [String]) -> [String] {
-    elements.isEmpty ? [] : ["\(start) \(FirewallRules.set(elements))"]
+      start.then(.lookup(.originalSocket, in: "local_addresses"), .return),
+      start.then(
+        .lookup(.originalSocket, in: "proxied_addresses", negated: true),
+        .lookup(.originalPort, in: "local_ports"), .return),
+    ]
   }
 }

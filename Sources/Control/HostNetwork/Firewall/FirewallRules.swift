@@ -2,6 +2,7 @@
 
 internal import Forwarding
 package import Inet
+internal import Nftables
 
 /// What the host's packet filter is to do for the overlay.
 package struct FirewallRules: Equatable, Sendable {
@@ -118,19 +119,37 @@ package struct FirewallRules: Equatable, Sendable {
   private static let usualBridges: [String] = ["docker0", "docker_gwbridge"]
 }
 
-// MARK: - In the words of nft(8)
+// MARK: - nftables rules
+
+extension NFTValue {
+  static let localhost: Self = .address(IPv4Address(bits: 0x7f00_0001))
+  static let loopback: Self = .prefix(IPv4Prefix(IPv4Address(bits: 0x7f00_0000), clamping: 8))
+  static let multicast: Self = .prefix(IPv4Prefix(IPv4Address(bits: 0xe000_0000), clamping: 4))
+}
+
+extension NFTStatement {
+  static let fromOverlay: Self = .match(.inputInterface, .name(FirewallRules.interface))
+  static let toOverlay: Self = .match(.outputInterface, .name(FirewallRules.interface))
+
+  static func to(_ addresses: [IPv4Address]) -> Self {
+    .matchAny(.destination, addresses.map(NFTValue.address))
+  }
+}
+
+extension NFTRule {
+  /// Matches packets that come neither from the overlay nor from the host itself.
+  static let fromOutside = NFTRule(
+    .match(.inputInterface, not: .name(FirewallRules.interface)), .match(.sourceType, not: .local))
+  /// Matches packets to any address of the host but the loopback's.
+  static let toHost = NFTRule(
+    .match(.destination, not: .loopback), .match(.destinationType, .local))
+}
 
 extension FirewallRules {
   /// The host's interface on the overlay.
   static let interface: String = "weft0"
-  /// Our table, with its family.
-  static let table: String = "ip weft"
 
-  /// What comes neither from the overlay nor from the host itself.
-  static let fromOutside: String = "iifname != \"\(interface)\" fib saddr type != local"
-
-  private static let entering: String = "oifname \"\(interface)\""
-  private static let leaving: String = "iifname \"\(interface)\""
+  static func table(isIPv6: Bool) -> NFTTable { NFTTable(isIPv6 ? .ip6 : .ip, "weft") }
 
   /// A set of addresses.
   struct AddressSet {
@@ -139,10 +158,10 @@ extension FirewallRules {
     /// Whether each is paired with itself, by which a rule can compare source and destination.
     var isOfPairs: Bool = false
 
-    var type: String { isOfPairs ? "ipv4_addr . ipv4_addr" : "ipv4_addr" }
+    var declaration: NFTSet { NFTSet(name, key: isOfPairs ? [.source, .destination] : [.source]) }
 
-    func element(_ address: IPv4Address) -> String {
-      isOfPairs ? "\(address) . \(address)" : "\(address)"
+    func element(_ address: IPv4Address) -> NFTElement {
+      NFTElement(Array(repeating: .address(address), count: isOfPairs ? 2 : 1))
     }
   }
 
@@ -156,33 +175,35 @@ extension FirewallRules {
   }
 
   /// The chains beside those of entrances.
-  var chains: [FirewallChain] {
-    let arriving: [String] = publications.compactMap(\.arriving) + destinations(from: Self.leaving)
-    let own: [String] = publications.map(\.own) + destinations(from: "")
-    let loopback: [String] = publications.compactMap(\.fromLoopback)
-    let all: [FirewallChain] = [
-      FirewallChain("arriving", hook: "nat hook prerouting priority -101", rules: arriving),
-      FirewallChain("own", hook: "nat hook output priority -101", rules: own),
-      FirewallChain("sources", hook: "nat hook postrouting priority 99", rules: sources),
-      FirewallChain("forwarded", hook: "filter hook forward priority 0", rules: forwarded),
-      FirewallChain("refused", hook: "filter hook output priority 0", rules: entrances.refusals),
-      FirewallChain(
-        "refused_input", hook: "filter hook input priority 0",
+  var chains: [NFTChain] {
+    let arriving: [NFTRule] = publications.compactMap(\.arriving) + destinations(from: .fromOverlay)
+    let own: [NFTRule] = publications.map(\.own) + destinations(from: nil)
+    let loopback: [NFTRule] = publications.compactMap(\.fromLoopback)
+    let all: [NFTChain] = [
+      NFTChain("arriving", .nat(.prerouting, priority: -101), rules: arriving),
+      NFTChain("own", .nat(.output, priority: -101), rules: own),
+      NFTChain("sources", .nat(.postrouting, priority: 99), rules: sources),
+      NFTChain("forwarded", .filter(.forward, priority: 0), rules: forwarded),
+      NFTChain("refused", .filter(.output, priority: 0), rules: entrances.refusals),
+      NFTChain(
+        "refused_input", .filter(.input, priority: 0),
         rules: entrances.replaceProxy ? entrances.inputRefusals : []),
       // Who followed one would pass the translation by. The kernel's setting is one for all
       // interfaces together.
-      FirewallChain(
-        "redirects", hook: "filter hook output priority 0",
-        rules: ["\(Self.entering) icmp type redirect drop"]),
+      NFTChain(
+        "redirects", .filter(.output, priority: 0),
+        rules: [
+          NFTRule(.toOverlay, .match(.transport, .icmp), .match(.icmpType, .icmpRedirect), .drop)
+        ]),
       // Before conntrack and behind NAT; `Publication` says why.
-      FirewallChain("from_loopback", hook: "filter hook output priority -300", rules: loopback),
-      FirewallChain(
-        "to_loopback", hook: "filter hook input priority 200",
+      NFTChain("from_loopback", .filter(.output, priority: -300), rules: loopback),
+      NFTChain(
+        "to_loopback", .filter(.input, priority: 200),
         rules: loopback.isEmpty ? [] : [Publication.toLoopback]),
-      FirewallChain("to_pods", rules: toPods),
-      FirewallChain("to_servers", rules: toServers),
+      NFTChain("to_pods", rules: toPods),
+      NFTChain("to_servers", rules: toServers),
     ]
-    return all.filter { !$0.rules.isEmpty || $0.hook?.hasPrefix("nat") == true }
+    return all.filter { if case .nat = $0.kind { true } else { !$0.rules.isEmpty } }
   }
 
   /// Its rules and the elements of its sets.
@@ -196,109 +217,127 @@ extension FirewallRules {
   ///
   /// Without `servers`, what kube-proxy or portmap has translated they masquerade themselves if
   /// they need to, and what this table has translated goes on to its usual rules.
-  private var toPods: [String] {
+  private var toPods: [NFTRule] {
     guard !localPods.isEmpty else { return [] }
-    guard servers == nil else { return ["ct status dnat \(Self.keep)", "accept"] }
+    guard servers == nil else { return [NFTRule(.wasDNATed, Self.keep), NFTRule(.accept)] }
     let ours = entrances + redirections.map { $0.entrance(at: nil) }
-    return ours.entered(towards: Set(localPods)).map { "\($0) return" } + ["accept"]
+    return ours.entered(towards: Set(localPods)).map { $0.then(.return) } + [NFTRule(.accept)]
   }
 
   /// A translation that changes nothing, after which no later chain makes another one.
-  private static let keep: String = "snat to ip saddr"
-  private static let toServer: String =
-    "ct status dnat \(entering) ip daddr . ip daddr @servers ip saddr . ip daddr != @servers"
+  private static let keep: NFTStatement = .snat(.field(.source))
+  private static let toPod: NFTStatement = .lookup([.destination], in: "pods")
+  private static let toServer = NFTRule(
+    .wasDNATed, .toOverlay, .lookup([.destination, .destination], in: "servers"),
+    .lookup([.source, .destination], in: "servers", negated: true))
+
+  private func isUnrouted(_ field: NFTField, negated: Bool = false) -> NFTStatement {
+    .matchAny(field, unrouted.map(NFTValue.prefix), negated: negated)
+  }
 
   /// Marks packets of a connection for which its server's port is to keep a return path.
   ///
   /// Those who answer through this host by their default route need none. An isolated container of
   /// another host would not hear a client of another subnet.
-  private var toServers: [String] {
+  private var toServers: [NFTRule] {
     guard servers != nil else { return [] }
-    let mark: String = "ip dscp set \(FilterTables.returnCodepoint)"
-    let routed: [String] = ["ip daddr @pods"] + publications.filter(\.keepsSource).map(\.entered)
-    let heard: [String] =
-      ["ip daddr @local_servers"] + exposures.map { "ip saddr \($0.subnet) ip daddr \($0.subnet)" }
-    return routed.map { "\(Self.fromOutside) \($0) return" } + heard.map { "\($0) \(mark) return" }
-      + [unrouted.isEmpty ? mark : "ip saddr != \(Self.set(unrouted)) \(mark)"]
+    let mark: NFTStatement = .setDSCP(FilterTables.returnCodepoint)
+    var rules: [NFTRule] = [.fromOutside.then(Self.toPod, .return)] + publicationExemptions
+    rules.append(NFTRule(.lookup([.destination], in: "local_servers"), mark, .return))
+    rules += exposures.map {
+      NFTRule(.match(.source, $0.subnet), .match(.destination, $0.subnet), mark, .return)
+    }
+    return rules + [NFTRule(unrouted.isEmpty ? nil : isUnrouted(.source, negated: true), mark)]
+  }
+
+  private var publicationExemptions: [NFTRule] {
+    publications.filter(\.keepsSource).map { .fromOutside.then(all: $0.entered).then(.return) }
   }
 
   /// What comes before all masquerade.
-  private var keptSources: [String] {
-    let marked: String =
-      "\(Self.toServer) ip dscp \(FilterTables.returnCodepoint) fib saddr type != local"
-    let pods: String = "\(Self.entering) ip daddr @pods \(Self.fromOutside) jump to_pods"
-    return (servers == nil ? [] : ["\(marked) \(Self.keep)"]) + entrances.exemptions
-      + (localPods.isEmpty ? [] : [pods])
-      + publications.filter(\.keepsSource).map { "\(Self.fromOutside) \($0.entered) return" }
+  private var keptSources: [NFTRule] {
+    let marked: NFTRule = Self.toServer.then(
+      .match(.dscp, .number(UInt32(FilterTables.returnCodepoint))), .match(.sourceType, not: .local)
+    )
+    var rules: [NFTRule] = (servers == nil ? [] : [marked.then(Self.keep)]) + entrances.exemptions
+    if !localPods.isEmpty {
+      rules.append(NFTRule(.toOverlay, Self.toPod).then(all: .fromOutside).then(.jump("to_pods")))
+    }
+    return rules + publicationExemptions
   }
 
   /// Containers on Docker's bridges, as those of other networks are, reach services and no more.
   ///
   /// The overlay reaches their published ports only. That way bridges are named one by one, as
-  /// the host's uplink may be `br-ex`; libnftables 1.0.6 cannot list a set of patterns.
-  private var forwarded: [String] {
-    let usual = Self.usualBridges
-    let further = dockerBridges.filter { !usual.contains($0) }
-    let inwards = (usual + ["br-*"]).map { "iifname \"\($0)\" \(Self.entering) drop" }
-    let outwards = (usual + further).map { "\(Self.leaving) oifname \"\($0)\" drop" }
-    let among = "ip saddr \(Self.set(unrouted)) ip daddr \(Self.set(unrouted))"
-    let apart = unrouted.isEmpty ? [] : ["\(Self.leaving) \(Self.entering) \(among) drop"]
+  /// the host's uplink may be `br-ex`; nft 1.0.6 cannot list a set of patterns.
+  private var forwarded: [NFTRule] {
     // A flow of UDP may have been away, by another host. A DSCP of its own is worth more.
-    let marked: [String] = ["ct state new", "meta l4proto udp ip dscp 0 ct direction original"]
-    let marking = servers == nil ? [] : marked.map { "\($0) \(Self.toServer) jump to_servers" }
-    return marking + ["ct state established,related accept", "ct status dnat accept"] + inwards
-      + outwards + apart + entrances.refusals
+    let marked: [NFTRule] = [
+      NFTRule(.state([.new])),
+      NFTRule(.match(.transport, .udp), .match(.dscp, .number(0)), .match(.direction, .original)),
+    ]
+    var rules: [NFTRule] =
+      servers == nil ? [] : marked.map { $0.then(all: Self.toServer).then(.jump("to_servers")) }
+    rules += [NFTRule(.state([.established, .related]), .accept), NFTRule(.wasDNATed, .accept)]
+    for bridge in Self.usualBridges + ["br-*"] {
+      rules.append(NFTRule(.match(.inputInterface, .name(bridge)), .toOverlay, .drop))
+    }
+    for bridge in Self.usualBridges + dockerBridges.filter({ !Self.usualBridges.contains($0) }) {
+      rules.append(NFTRule(.fromOverlay, .match(.outputInterface, .name(bridge)), .drop))
+    }
+    if !unrouted.isEmpty {
+      rules.append(
+        NFTRule(.fromOverlay, .toOverlay, isUnrouted(.source), isUnrouted(.destination), .drop))
+    }
+    return rules + entrances.refusals
   }
 
-  private func destinations(from overlay: String) -> [String] {
-    let own = Self.set(exposures.map(\.prefix.address))
+  private func destinations(from overlay: NFTStatement?) -> [NFTRule] {
+    let toOwn = NFTRule(overlay, .to(exposures.map(\.prefix.address)))
     return redirections.filter { !$0.targets.isEmpty }.map { one in
-      let place =
-        one.isForOverlay
-        ? "\(overlay) ip daddr \(own)" : "ip daddr != 127.0.0.0/8 fib daddr type local"
-      let turns = one.targets.enumerated().map { "\($0) : \($1)" }.joined(separator: ", ")
-      return "\(place) \(one.transport) dport \(one.port) dnat to numgen inc mod"
-        + " \(one.targets.count) map { \(turns) } : \(one.targetPort)"
+      let turns: [NFTElement] = one.targets.enumerated().map {
+        NFTElement([.number(UInt32($0))], value: .address($1))
+      }
+      let target: NFTOperand = .map(.counter(modulus: UInt32(turns.count)), turns)
+      return (one.isForOverlay ? toOwn : NFTRule.toHost).then(
+        one.transport, .match(.destinationPort, .port(one.port)),
+        .dnat(target, port: .value(.port(one.targetPort))))
     } + entrances.jumps
   }
 
   /// Answers have to come back through this host, which alone can undo a translation.
-  private var sources: [String] {
-    let redirected =
-      redirections.filter { !$0.targets.isEmpty }.map { one in
-        "ct status dnat ip daddr \(Self.set(one.targets)) \(one.transport) dport \(one.targetPort)"
-      } + entrances.entered + publications.filter { !$0.keepsSource }.map(\.entered)
+  private var sources: [NFTRule] {
+    var redirected: [NFTRule] = redirections.filter { !$0.targets.isEmpty }.map {
+      NFTRule(
+        .wasDNATed, .to($0.targets), $0.transport, .match(.destinationPort, .port($0.targetPort)))
+    }
+    redirected += entrances.entered + publications.filter { !$0.keepsSource }.map(\.entered)
     // The narrowest first: a container knows the host only by an address of its own subnet, and
     // `masquerade` takes the first that fits.
     let ordered = exposures.sorted { $0.prefix.length > $1.prefix.length }
-    var rules = ["ip daddr 224.0.0.0/4 return"] + keptSources
+    var rules: [NFTRule] = [NFTRule(.match(.destination, .multicast), .return)] + keptSources
     for one in ordered {
-      let inwards = "\(Self.entering) ip daddr \(one.subnet)"
-      let strangers = one.masquerades ? ["ip saddr != \(one.subnet)"] : []
-      rules += ([Self.leaving] + redirected + strangers).map {
-        "\(inwards) \($0) snat to \(one.prefix.address)"
+      let inwards = NFTRule(.toOverlay, .match(.destination, one.subnet))
+      let strangers: [NFTRule] = one.masquerades ? [NFTRule(.match(.source, not: one.subnet))] : []
+      for match in [NFTRule(.fromOverlay)] + redirected + strangers {
+        rules.append(inwards.then(all: match).then(.snat(.value(.address(one.prefix.address)))))
       }
-      rules.append("\(inwards) return")
+      rules.append(inwards.then(.return))
     }
-    rules += (["\(Self.leaving) \(Self.entering)"] + redirected).map { "\($0) masquerade" }
+    rules += ([NFTRule(.fromOverlay, .toOverlay)] + redirected).map { $0.then(.masquerade) }
     return rules
       + ordered.map {
-        "\(Self.leaving) ip saddr \($0.subnet) \($0.masquerades ? "masquerade" : "return")"
+        NFTRule(.fromOverlay, .match(.source, $0.subnet), $0.masquerades ? .masquerade : .return)
       }
-  }
-
-  /// An anonymous set, or the elements of a named one.
-  static func set(_ addresses: [some CustomStringConvertible]) -> String {
-    "{ \(addresses.map(\.description).joined(separator: ", ")) }"
   }
 }
 
 extension FirewallRules.Exposure {
-  fileprivate var subnet: String { "\(prefix.network)/\(prefix.length)" }
+  fileprivate var subnet: NFTValue { .prefix(prefix) }
 }
 
 extension FirewallRules.Redirection {
-  fileprivate var transport: String { isUDP ? "udp" : "tcp" }
+  fileprivate var transport: NFTStatement { .match(.transport, isUDP ? .udp : .tcp) }
 
   fileprivate func entrance(at address: IPv4Address?) -> Entrance {
     var entrance = Entrance(address, port: port, isUDP: isUDP)

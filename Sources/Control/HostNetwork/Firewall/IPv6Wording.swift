@@ -1,18 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Inet
+internal import Nftables
 internal import Reports
 
-/// Says commands of nft(8) for the table `ip weft` in the words of the table `ip6 weft`.
+/// Translates the addresses of the table `ip weft` to those of the table `ip6 weft`.
 ///
 /// Both families are to have the same rules, so these are written once. An address becomes the one
 /// that it stands for.
 struct IPv6Wording {
-  private static let words: [Substring: String] = [
-    "ip": "ip6", "ipv4_addr": "ipv6_addr", "icmp": "icmpv6", "redirect": "nd-redirect",
-    "127.0.0.1": "::1", "127.0.0.0/8": "::1", "224.0.0.0/4": "ff00::/8",
-  ]
-
   private let prefix: ClusterPrefix
   /// What stands for addresses outside of the prefix.
   private let outside: [IPv4Address: IPv6Address]
@@ -25,26 +21,14 @@ struct IPv6Wording {
     self.outside = outside
   }
 
-  /// The address that one stands for.
-  func address(of one: IPv4Address) -> IPv6Address { outside[one] ?? prefix.address(of: one) }
-
-  /// The same commands for IPv6.
-  func translate(_ commands: String) -> String {
-    commands.split(separator: "\n").map { line in
-      line.split(separator: " ").map { word in
-        let hasSign: Bool = word.last == "," || word.last == ";"
-        return translate(word: word.dropLast(hasSign ? 1 : 0)) + word.suffix(hasSign ? 1 : 0)
-      }.joined(separator: " ")
-    }.joined(separator: "\n")
-  }
-
-  private func translate(word: Substring) -> String {
-    if let known: String = Self.words[word] { return known }
-    let text: String = String(word)
-    guard word.first?.isNumber == true else { return text }
-    if let one: IPv4Address = IPv4Address(text) { return "\(address(of: one))" }
-    if let one = SocketAddress(text) { return "[\(address(of: one.address))]:\(one.port)" }
-    return IPv4Prefix(text).map { "\(prefix.prefix(of: $0))" } ?? text
+  func translate(_ value: NFTValue) -> NFTValue {
+    switch value {
+    case .localhost, .loopback: .address6(.loopback)
+    case .multicast: .prefix6(IPv6Prefix(IPv6Address(high: 0xff << 56, low: 0), clamping: 8))
+    case .address(let address): .address6(outside[address] ?? prefix.address(of: address))
+    case .prefix(let subnet): .prefix6(prefix.prefix(of: subnet))
+    default: value
+    }
   }
 }
 

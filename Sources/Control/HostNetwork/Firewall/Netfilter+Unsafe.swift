@@ -2,43 +2,12 @@
 
 internal import CNetfilter
 internal import Glibc
-internal import Synchronization
 
 /// The kernel's packet filter, in the calling thread's network namespace.
 ///
 /// Sound: texts are handed over for the length of a call, and what comes back is copied, by the
 /// length that came with it, and then freed once.
 enum Netfilter {
-  /// The library has state beside its contexts, so it serves one thread at a time.
-  private static let turn: Mutex<Void> = Mutex(())
-
-  /// Runs commands of nft(8), all or none; returns what they list, in libnftables-json(5).
-  @discardableResult
-  static func run(_ commands: String) throws(HostNetworkError) -> String {
-    var pointer: UnsafeMutablePointer<CChar>?
-    let result = turn.withLock { _ in unsafe cnetfilter_run(commands, &pointer) }
-    defer { unsafe free(pointer) }
-    let text = unsafe pointer.map { unsafe String(cString: $0) } ?? ""
-    guard result < 0 else { return text }
-    throw .system(
-      SystemError(
-        call: "nftables", errno: -result, subject: "the host's packet filter",
-        detail: text.split(separator: "\n").first.map(String.init)))
-  }
-
-  /// A number that changes with each change of any table of nftables.
-  static func generation() throws(HostNetworkError) -> UInt64? {
-    let call = "NFT_MSG_GETGEN"
-    var netlink = try NetlinkSocket(family: .netfilter)
-    var number: UInt64?
-    try netlink.request(
-      NetlinkMessage(type: 0xa10, header: NetfilterHeader()), call: call, subject: "nftables"
-    ) { (reply) throws(HostNetworkError) in
-      number = try reply.attributes(after: NetfilterHeader.self, call: call)[type: 1]?.bigEndian
-    }
-    return number
-  }
-
   /// A table of legacy iptables that is loaded, and by hook where its chains begin.
   static func legacyTable(_ name: String) -> (rules: [UInt8], starts: [Int: Int])? {
     var length: UInt32 = 0

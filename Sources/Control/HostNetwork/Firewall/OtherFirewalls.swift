@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Inet
+internal import Nftables
 
 /// Chains of other owners that packets of containers have to pass.
 ///
@@ -10,7 +11,7 @@ internal import Inet
 package struct OtherFirewalls {
   /// A rule of ours, as it is written and as it is read.
   private struct Exception {
-    let text: String
+    let match: NFTRule
     let conditions: [ChainRule.Condition]
   }
 
@@ -32,8 +33,8 @@ package struct OtherFirewalls {
 
   // MARK: Rules of ours
 
-  /// The commands of nft(8) after which iptables has those that are wanted; none if it has.
-  func commands(for ruleset: Ruleset) -> [String] {
+  /// The commands after which iptables has those that are wanted; none if it has.
+  func commands(for ruleset: Ruleset) -> [NFTCommand] {
     guard
       let table = ruleset.tables.first(where: {
         $0.family == (isIPv6 ? "ip6" : "ip") && $0.name == "filter"
@@ -59,7 +60,7 @@ package struct OtherFirewalls {
   /// behind it.
   private static func commands(
     for wanted: [Exception], in chain: String, of table: Ruleset.Table
-  ) -> [String] {
+  ) -> [NFTCommand] {
     let present = table.chains[chain] ?? []
     let end = present.firstIndex { rule in
       // ufw logs as blocked whatever comes that far.
@@ -70,17 +71,19 @@ package struct OtherFirewalls {
     let ours = present.filter { $0.comment == comment }
     let reached = present.prefix(end ?? present.count).filter { $0.comment == comment }
     guard ours != reached || ours.map(\.conditions) != wanted.map(\.conditions) else { return [] }
-    let place = "rule \(table.family) filter \(chain)"
-    let adding = end.map { "insert \(place) handle \(present[$0].handle)" } ?? "add \(place)"
-    return ours.map { "delete \(place) handle \($0.handle)" }
-      + wanted.map { "\(adding) \($0.text) accept comment \"\(comment)\"" }
+    let next: UInt64? = end.map { present[$0].handle }
+    let deletions: [NFTCommand] = ours.map { .deleteRule(handle: $0.handle, chain: chain) }
+    return deletions
+      + wanted.map {
+        .addRule($0.match.then(.accept), chain: chain, before: next, comment: comment)
+      }
   }
 
   private var forwarding: [Exception] {
     guard !rules.isEmpty else { return [] }
     return [
-      Exception(text: "iifname \(Self.interface)", conditions: [.word(.input, [Self.interface])]),
-      Exception(text: "oifname \(Self.interface)", conditions: [.word(.output, [Self.interface])]),
+      Exception(match: NFTRule(.fromOverlay), conditions: [.word(.input, [Self.interface])]),
+      Exception(match: NFTRule(.toOverlay), conditions: [.word(.output, [Self.interface])]),
     ]
   }
 
@@ -91,7 +94,9 @@ package struct OtherFirewalls {
         return nil
       }
       return Exception(
-        text: "iifname \"\(input)\" ip daddr \(server.address) \(query.transport) dport \(port)",
+        match: NFTRule(
+          .match(.inputInterface, .name(input)), .match(.destination, .address(server.address)),
+          .match(.transport, query.isUDP ? .udp : .tcp), .match(.destinationPort, .port(port))),
         conditions: [
           .word(.input, [input]), .number(.destination, [server.numbers]),
           .word(.transport, [query.transport]), .number(.port, [UInt32(port)...UInt32(port)]),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
+internal import Nftables
 package import Reports
 
 /// Ports of the host that lead to one of its containers (destination NAT).
@@ -43,55 +44,61 @@ package struct Publication: Equatable, Sendable {
   }
 }
 
-// In the words of nft(8).
-//
 // The kernel routes nothing from 127.0.0.1 to another interface unless `route_localnet` is set,
 // which would open all that listens on the loopback, the API too, to containers whenever our table
 // is missing. So such a client gets the host's address before conntrack sees it, and its own back
 // once conntrack is done with the answer.
 extension Publication {
   private static let localhost: IPv4Address = IPv4Address(bits: 0x7f00_0001)
-  private static let loopback: String = "127.0.0.0/8"
 
   /// Translates what arrives from elsewhere; nil if that must not reach it.
-  var arriving: String? {
-    binding.isOnLoopback ? nil : "ip daddr != \(Self.loopback) \(translation)"
+  var arriving: NFTRule? {
+    binding.isOnLoopback ? nil : translation(if: .match(.destination, not: .loopback))
   }
 
   /// Translates what the host itself sends.
-  var own: String { "ip saddr != \(Self.loopback) \(translation)" }
+  var own: NFTRule { translation(if: .match(.source, not: .loopback)) }
 
   /// Gives a client on the loopback the host's address; nil if it is not published there.
-  var fromLoopback: String? {
+  var fromLoopback: NFTRule? {
     guard binding.hostAddress == nil || binding.isOnLoopback else { return nil }
-    let place: String = binding.hostAddress?.description ?? Self.loopback
-    return "ip saddr \(Self.localhost) ip daddr \(place) \(asking) ip saddr set \(host)"
+    let place: NFTValue = binding.hostAddress.map(NFTValue.address) ?? .loopback
+    return NFTRule(
+      .match(.source, .localhost), .match(.destination, place), transport,
+      .match(.destinationPort, range), .setSource(.address(host)))
   }
 
   /// Has the answers find such a client.
-  static let toLoopback: String =
-    "iifname \"\(FirewallRules.interface)\" ip saddr \(loopback) ct direction reply ct status dnat"
-    + " ip daddr set \(localhost)"
+  static let toLoopback = NFTRule(
+    .fromOverlay, .match(.source, .loopback), .match(.direction, .reply), .wasDNATed,
+    .setDestination(.localhost))
 
   /// What matches the connections that were translated.
-  var entered: String {
-    "ct status dnat ip daddr \(target) meta l4proto \(transport) ct original proto-dst \(range)"
+  var entered: NFTRule {
+    NFTRule(
+      .wasDNATed, .match(.destination, .address(target)), transport, .match(.originalPort, range))
   }
 
-  private var transport: String { binding.transport.rawValue }
-  private var asking: String { "\(transport) dport \(range)" }
-
-  private var range: String {
-    "\(binding.hostPort)" + (binding.count > 1 ? "-\(binding.hostPorts.upperBound - 1)" : "")
+  private var transport: NFTStatement {
+    .match(.transport, binding.transport == .tcp ? .tcp : binding.transport == .udp ? .udp : .sctp)
   }
 
-  private var translation: String {
-    let place: String = binding.hostAddress.map { "ip daddr \($0) " } ?? ""
-    let rule = "\(place)\(asking) fib daddr type local dnat to \(target)"
-    guard binding.hostPort != binding.port else { return rule }
-    guard binding.count > 1 else { return "\(rule):\(binding.port)" }
+  private var range: NFTValue {
+    let last = UInt16(clamping: binding.hostPorts.upperBound - 1)
+    return .ports(binding.hostPort...max(binding.hostPort, last))
+  }
+
+  private var targetPort: NFTOperand? {
+    guard binding.hostPort != binding.port else { return nil }
+    guard binding.count > 1 else { return .value(.port(binding.port)) }
     // nftables cannot add an offset to a port.
-    let pairs: String = ports.map { "\($0.host) : \($0.container)" }.joined(separator: ", ")
-    return "\(rule) : \(transport) dport map { \(pairs) }"
+    return .map(.destinationPort, ports.map { NFTElement([.port($0)], value: .port($1)) })
+  }
+
+  private func translation(if condition: NFTStatement) -> NFTRule {
+    NFTRule(
+      condition, binding.hostAddress.map { .match(.destination, .address($0)) }, transport,
+      .match(.destinationPort, range), .match(.destinationType, .local),
+      .dnat(.value(.address(target)), port: targetPort))
   }
 }

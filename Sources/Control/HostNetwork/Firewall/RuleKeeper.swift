@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CNetfilter
 internal import Inet
+internal import Nftables
 
 /// Compares the kernel's rules of one family with what is wanted, and remembers what spares the
 /// next look.
@@ -45,14 +47,17 @@ struct RuleKeeper {
           && Netfilter.isTaken(port: $0.key.port, isUDP: $0.key.transport == .udp, isIPv6: isIPv6)
       }
       if !taken.isEmpty { rules.entrances.removeAll(where: taken.contains) }
-      var generation = try Netfilter.generation()
+      var filter = try NetlinkSocket(family: .netfilter)
+      var generation = try filter.nftablesGeneration()
       if seen?.generation != generation {
         seen = nil
         findings.wasChanged = !verify()
       }
-      let count: UInt64 = try write(rules)
+      let count: UInt64 = try write(rules, &filter)
+      // A large change frees many MiB in small pieces, which the process would keep.
+      if count > 1 { cnetfilter_trim_memory() }
       // Our own transactions are no reason to read anything anew.
-      if count > 0, let start = generation, try Netfilter.generation() == start + count {
+      if count > 0, let start = generation, try filter.nftablesGeneration() == start + count {
         (generation, ownGenerations) = (start + count, start...start + count)
       }
       // A large table is read when it has come to rest.
@@ -62,7 +67,7 @@ struct RuleKeeper {
       // Any address that is in no network of the host's own leads to the default route.
       let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.faraway))?.interface
       findings.obstacles += try admit(
-        OtherFirewalls(rules, uplink: uplink, isIPv6: isIPv6), in: generation)
+        OtherFirewalls(rules, uplink: uplink, isIPv6: isIPv6), in: generation, &filter)
       findings.obstacles += taken.map {
         "port \($0.key.port) is not published here, as a program has it; `ss -lntup` shows which"
       }
@@ -94,7 +99,9 @@ struct RuleKeeper {
   }
 
   /// Returns the number of transactions.
-  private mutating func write(_ rules: FirewallRules) throws(HostNetworkError) -> UInt64 {
+  private mutating func write(
+    _ rules: FirewallRules, _ filter: inout NetlinkSocket
+  ) throws(HostNetworkError) -> UInt64 {
     let before: FirewallRules? = written?.rules
     guard before != rules else { return 0 }
     (written, isFollowed) = (nil, false)
@@ -102,9 +109,10 @@ struct RuleKeeper {
     // To remove the table takes no prefix.
     let prefix: ClusterPrefix = rules.prefix ?? ClusterPrefix(of: .unspecified)
     let wording = isIPv6 ? IPv6Wording(prefix, for: [before, rules].compactMap(\.self)) : nil
+    let table: NFTTable = FirewallRules.table(isIPv6: isIPv6)
     func run(_ change: TableChange) throws(HostNetworkError) {
       for commands in change.transactions {
-        try Netfilter.run(wording?.translate(commands) ?? commands)
+        try filter.commit(commands, to: table) { wording?.translate($0) ?? $0 }
         count += 1
       }
     }
@@ -156,13 +164,13 @@ struct RuleKeeper {
   ///
   /// `generation` is from before this, so a look that writes here is followed by a full one.
   private mutating func admit(
-    _ others: OtherFirewalls, in generation: UInt64?
+    _ others: OtherFirewalls, in generation: UInt64?, _ filter: inout NetlinkSocket
   ) throws(HostNetworkError) -> [String] {
     var ruleset: Ruleset
     if let seen { ruleset = seen.ruleset } else { ruleset = try Ruleset.nftables() }
     let commands = others.commands(for: ruleset)
     if !commands.isEmpty {
-      try Netfilter.run(commands.joined(separator: "\n"))
+      try filter.commit(commands, to: NFTTable(isIPv6 ? .ip6 : .ip, "filter"))
       ruleset = try Ruleset.nftables()
     }
     seen = generation.map { ($0, ruleset) }

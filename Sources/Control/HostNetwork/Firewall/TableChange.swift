@@ -1,46 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Inet
+internal import Nftables
 
-/// A chain of our table, in the words of nft(8).
-struct FirewallChain: Equatable {
-  let name: String
-  /// Its type, hook and priority; nil if only rules lead there.
-  let hook: String?
-  let rules: [String]
-
-  init(_ name: String, hook: String? = nil, rules: [String]) {
-    self.name = name
-    self.hook = hook
-    self.rules = rules
-  }
-}
-
-/// The commands of nft(8) that give our table other rules.
+/// The commands that give our table other rules.
 ///
-/// They name only what differs, so the clients that the kernel keeps for affinity stay. libnftables
-/// takes 5 KiB for each rule of a transaction; so many entrances are several, none of which leaves
-/// an entrance half changed.
+/// They name only what differs, so the clients that the kernel keeps for affinity stay. A
+/// transaction is one datagram; so many entrances are several transactions, none of which leaves an
+/// entrance half changed.
 struct TableChange {
   /// Commands from which on a transaction takes no further entrance.
   private static let commandCountMax: Int = 2000
-  private static let table: String = FirewallRules.table
 
   /// To be run in order.
-  private(set) var transactions: [String] = []
+  private(set) var transactions: [[NFTCommand]] = []
 
   /// The transaction that is being put together, in the order in which the kernel needs it.
-  private var declarations: [String] = []
-  private var rules: [String] = []
-  private var added: [String: [String]] = [:]
-  private var deleted: [String: [String]] = [:]
-  private var removals: [String] = []
+  private var declarations: [NFTCommand] = []
+  private var rules: [NFTCommand] = []
+  private var added: [NFTSet: [NFTElement]] = [:]
+  private var deleted: [NFTSet: [NFTElement]] = [:]
+  private var removals: [NFTCommand] = []
 
   /// Replaces the table in one transaction, whatever it is like and whether it is there or not.
   init(replacingBy new: FirewallRules) {
-    declarations = ["add table \(Self.table)", "delete table \(Self.table)"]
+    declarations = NFTCommand.removeTable
     if !new.isEmpty {
-      declarations.append("add table \(Self.table)")
+      declarations.append(.addTable)
       for entrance in new.entrances { write(entrance) }
       fill(with: new)
     }
@@ -49,7 +35,7 @@ struct TableChange {
 
   /// Replaces all of a table but its clients, which has the chains and sets of `found`.
   init(from found: TableSurvey, to new: FirewallRules) {
-    declarations = ["add table \(Self.table)"]
+    declarations = [.addTable]
     for entrance in new.entrances {
       write(entrance)
       commitIfLong()
@@ -57,12 +43,10 @@ struct TableChange {
     commit()
     let chains: Set<String> = found.chains.subtracting(new.entrances.map(\.key.name))
     let sets: Set<String> = found.sets.subtracting(new.entrances.flatMap(\.clientSets))
-    let maps: [String] = [true, false].map(Entrance.Role.entrance.name)
-    declarations =
-      chains.map { "flush chain \(Self.table) \($0)" }
-      + maps.filter(sets.contains).map { "flush map \(Self.table) \($0)" }
-      + sets.map { "delete set \(Self.table) \($0)" }
-      + chains.map { "delete chain \(Self.table) \($0)" }
+    let maps: [String] = Entrance.Role.entrance.sets.map(\.name)
+    declarations = chains.map(NFTCommand.flushChain)
+    declarations += maps.filter(sets.contains).map(NFTCommand.flushSet)
+    declarations += sets.map(NFTCommand.deleteSet) + chains.map(NFTCommand.deleteChain)
     fill(with: new)
     commit()
   }
@@ -71,10 +55,10 @@ struct TableChange {
   init(from old: FirewallRules, to new: FirewallRules) {
     for (before, after) in zip(old.addressSets, new.addressSets)
     where before.addresses != after.addresses {
-      deleted[after.name] = before.addresses.subtracting(after.addresses).map(after.element)
-      added[after.name] = after.addresses.subtracting(before.addresses).map(after.element)
+      deleted[after.declaration] = before.addresses.subtracting(after.addresses).map(after.element)
+      added[after.declaration] = after.addresses.subtracting(before.addresses).map(after.element)
     }
-    let (before, after): ([FirewallChain], [FirewallChain]) = (old.chains, new.chains)
+    let (before, after): ([NFTChain], [NFTChain]) = (old.chains, new.chains)
     for chain in after where !before.contains(chain) { write(chain) }
     for chain in before where !after.contains(where: { $0.name == chain.name }) {
       remove(chain.name)
@@ -101,15 +85,15 @@ struct TableChange {
       commitIfLong()
     }
     guard !sets.isEmpty else { return }
-    removals += sets.subtracting(new.flatMap(\.clientSets)).map { "delete set \(Self.table) \($0)" }
+    removals += sets.subtracting(new.flatMap(\.clientSets)).map(NFTCommand.deleteSet)
   }
 
   /// Adds all but the chains of entrances.
   private mutating func fill(with new: FirewallRules) {
-    declarations += Entrance.Role.allCases.flatMap(\.declarations).map { "add \($0)" }
+    declarations += Entrance.Role.allCases.flatMap(\.sets).map(NFTCommand.addSet)
     for set in new.addressSets {
-      declarations.append("add set \(Self.table) \(set.name) { type \(set.type); }")
-      added[set.name] = set.addresses.map(set.element)
+      declarations.append(.addSet(set.declaration))
+      added[set.declaration] = set.addresses.map(set.element)
     }
     for chain in new.chains { write(chain) }
     for entrance in new.entrances { move(entrance.key, from: [], to: entrance.roles) }
@@ -117,32 +101,32 @@ struct TableChange {
 
   private mutating func write(_ entrance: Entrance) {
     declarations += entrance.clientSets.sorted().map {
-      "add set \(Self.table) \($0) { type ipv4_addr; flags dynamic,timeout; }"
+      .addSet(NFTSet($0, key: [.source], kind: .dynamic))
     }
     write(entrance.chain)
   }
 
-  private mutating func write(_ chain: FirewallChain) {
-    let place: String = "\(Self.table) \(chain.name)"
-    declarations.append("add chain \(place)" + (chain.hook.map { " { type \($0); }" } ?? ""))
-    rules += ["flush chain \(place)"] + chain.rules.map { "add rule \(place) \($0)" }
+  private mutating func write(_ chain: NFTChain) {
+    declarations.append(.addChain(chain.name, chain.kind))
+    rules.append(.flushChain(chain.name))
+    rules += chain.rules.map { .addRule($0, chain: chain.name) }
   }
 
   private mutating func remove(_ chain: String) {
-    rules.append("flush chain \(Self.table) \(chain)")
-    removals.append("delete chain \(Self.table) \(chain)")
+    rules.append(.flushChain(chain))
+    removals.append(.deleteChain(chain))
   }
 
   private mutating func move(
     _ key: Entrance.Key, from old: Set<Entrance.Role>, to new: Set<Entrance.Role>
   ) {
     for role in old.symmetricDifference(new) {
-      let set: String = role.name(hasAddress: key.address != nil)
+      let set: NFTSet = role.set(hasAddress: key.address != nil)
       if new.contains(role) {
         added[set, default: []].append(
-          key.element + (role == .entrance ? " : jump \(key.name)" : ""))
+          NFTElement(key.values, verdict: role == .entrance ? .jump(key.name) : nil))
       } else {
-        deleted[set, default: []].append(key.element)
+        deleted[set, default: []].append(NFTElement(key.values))
       }
     }
   }
@@ -152,14 +136,13 @@ struct TableChange {
   }
 
   private mutating func commit() {
-    func elements(_ verb: String, _ sets: [String: [String]]) -> [String] {
-      sets.filter { !$1.isEmpty }.map {
-        "\(verb) element \(Self.table) \($0) \(FirewallRules.set($1))"
-      }
+    var all: [NFTCommand] = declarations + rules
+    for (set, elements) in deleted where !elements.isEmpty {
+      all.append(.deleteElements(set, elements))
     }
-    let all: [String] =
-      declarations + rules + elements("delete", deleted) + elements("add", added) + removals
-    if !all.isEmpty { transactions.append(all.joined(separator: "\n")) }
+    for (set, elements) in added where !elements.isEmpty { all.append(.addElements(set, elements)) }
+    all += removals
+    if !all.isEmpty { transactions.append(all) }
     (declarations, rules, added, deleted, removals) = ([], [], [:], [:], [])
   }
 }

@@ -2,7 +2,7 @@
 
 internal import Glibc
 
-/// A match of iptables (`-m NAME`), of which nftables lists no more than the name.
+/// A match of iptables (`-m NAME`).
 ///
 /// Its bytes are laid out as linux/netfilter/xt_NAME.h says, for legacy iptables too.
 struct XtablesMatch {
@@ -66,37 +66,6 @@ struct XtablesMatch {
     let fits = bytes.number(at: 9, size: 1) & 2 == bytes.number(at: 10, size: 1)
     return fits != (bytes.number(at: 11, size: 1) & 4 != 0) ? [] : [.word(.state, [])]
   }
-
-  /// What the matches in a table of iptables-nft ask, by the handles of their rules.
-  static func conditions(
-    in table: String
-  ) throws(HostNetworkError) -> [UInt64: [ChainRule.Condition]] {
-    // The numbers are those of linux/netfilter/nf_tables.h and nf_tables_compat.h.
-    let call = "NFT_MSG_GETRULE"
-    var netlink = try NetlinkSocket(family: .netfilter)
-    let isIPv6: Bool = table.hasPrefix("ip6 ")
-    var message = NetlinkMessage(type: 0xa07, header: NetfilterHeader(family: isIPv6 ? 10 : 2))
-    message.append(1, name: isIPv6 ? String(table.dropFirst(4)) : table)
-    var found: [UInt64: [ChainRule.Condition]] = [:]
-    _ = try netlink.dump(message, call: call) { (reply) throws(HostNetworkError) -> Bool? in
-      let rule = try reply.attributes(after: NetfilterHeader.self, call: call)
-      var all: [ChainRule.Condition] = []
-      for element in try rule[type: 4]?.nested(call: call) ?? [] {
-        let expression = try element.nested(call: call)
-        guard expression[type: 1]?.text == "match",
-          let parts = try expression[type: 2]?.nested(call: call), let info = parts[type: 3]
-        else { continue }
-        all +=
-          XtablesMatch(
-            name: parts[type: 1]?.text ?? "", revision: Int(parts[type: 2]?.bigEndian ?? 0),
-            bytes: info.payload
-          ).conditions
-      }
-      if let handle = rule[type: 3]?.bigEndian { found[handle] = all }
-      return nil
-    }
-    return found
-  }
 }
 
 extension ChainRule.Action {
@@ -109,7 +78,7 @@ extension ChainRule.Action {
 // Legacy iptables, as linux/netfilter_ipv4/ip_tables.h lays it out: one run of rules, in which
 // chains begin and jumps lead at offsets.
 extension Ruleset.Table {
-  private static let hooks: [String] = ["prerouting", "input", "forward", "output", "postrouting"]
+  static let hooks: [String] = ["prerouting", "input", "forward", "output", "postrouting"]
   /// Bytes of `ipt_entry`, and of what each match and target begins with.
   private static let headerLengths: (rule: Int, part: Int) = (112, 32)
 

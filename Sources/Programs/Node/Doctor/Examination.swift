@@ -106,7 +106,7 @@ package struct Examination {
       }
     }
     if needsFilter {
-      attempt("nftables", "CONFIG_NF_TABLES") { _ = try KernelSurvey.filterListing(of: "tables") }
+      attempt("nftables", "CONFIG_NF_TABLES") { try KernelSurvey.tryNftables() }
     }
     if !working.isEmpty { add(.kernel, .ok, working.joined(separator: ", ")) }
     if HostFacts.number("net/core/bpf_jit_enable") == 0 {

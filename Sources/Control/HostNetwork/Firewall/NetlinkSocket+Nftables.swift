@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import Nftables
+
+/// A request for all nftables objects of one kind.
+struct NftablesQuery {
+  /// The type of the replies (`NFT_MSG_NEW…`); the type of the request is one higher.
+  enum Kind: UInt16 {
+    case table = 0xa00
+    case chain = 0xa03
+    case rule = 0xa06
+    case set = 0xa09
+    case elements = 0xa0c
+  }
+
+  let kind: Kind
+  /// Nil for all tables.
+  var table: NFTTable?
+  var set: String?
+  /// The dump fails if its replies have more bytes.
+  var lengthMax: Int = .max
+
+  var call: String {
+    switch kind {
+    case .table: "NFT_MSG_GETTABLE"
+    case .chain: "NFT_MSG_GETCHAIN"
+    case .rule: "NFT_MSG_GETRULE"
+    case .set: "NFT_MSG_GETSET"
+    case .elements: "NFT_MSG_GETSETELEM"
+    }
+  }
+
+  /// Returns nil for an object that was not requested: the kernel filters only some dumps.
+  func object(in reply: NetlinkReply) throws(HostNetworkError) -> NftablesObject? {
+    guard reply.type == kind.rawValue, let family = reply.payload.first.flatMap(NFTFamily.init)
+    else { return nil }
+    let attributes = try reply.attributes(after: NetfilterHeader.self, call: call)
+    let owner = NFTTable(family, attributes[type: 1]?.text ?? "")
+    guard table == nil || table == owner, set == nil || set == attributes[type: 2]?.text else {
+      return nil
+    }
+    return NftablesObject(table: owner, attributes: attributes)
+  }
+}
+
+struct NftablesObject {
+  let table: NFTTable
+  let attributes: [NetlinkAttribute]
+
+  subscript(type type: Int) -> NetlinkAttribute? { attributes[type: type] }
+}
+
+// For sockets of the family `.netfilter`.
+extension NetlinkSocket {
+  /// Applies the commands atomically; `substitute` replaces their values.
+  mutating func commit(
+    _ commands: [NFTCommand], to table: NFTTable,
+    substitute: @escaping (NFTValue) -> NFTValue = { $0 }
+  ) throws(HostNetworkError) {
+    let call: String = "nftables"
+    var subject: String = "the table \(table.family.name) \(table.name)"
+    let batch: NFTBatch
+    do {
+      batch = try NFTBatch(commands, in: table, substitute: substitute)
+    } catch {
+      throw .system(SystemError(call: call, errno: EINVAL, subject: subject, detail: error.reason))
+    }
+    guard !batch.bytes.isEmpty else { return }
+    let reply: NetlinkReply = try exchange(batch: batch.bytes, call: call)
+    let index = Int(reply.sequence) - 1
+    if commands.indices.contains(index), let object = commands[index].object {
+      subject = "\(object) in \(subject)"
+    }
+    _ = try NetlinkAnswer(reply, call: call, subject: subject)
+  }
+
+  /// A number that increases with each transaction in the socket's namespace.
+  mutating func nftablesGeneration() throws(HostNetworkError) -> UInt64? {
+    let call: String = "NFT_MSG_GETGEN"
+    var number: UInt64?
+    try request(
+      NetlinkMessage(type: 0xa10, header: NetfilterHeader()), call: call, subject: "nftables"
+    ) { (reply) throws(HostNetworkError) in
+      number = try reply.attributes(after: NetfilterHeader.self, call: call)[type: 1]?.bigEndian
+    }
+    return number
+  }
+
+  /// After an error the socket may still be in the dump, and cannot start another.
+  mutating func dump<Value>(
+    _ query: NftablesQuery, parse: (NftablesObject) -> Value?
+  ) throws(HostNetworkError) -> [Value] {
+    let header = NetfilterHeader(family: query.table?.family.rawValue ?? 0)
+    var message = NetlinkMessage(type: Int(query.kind.rawValue) + 1, header: header)
+    if let table = query.table { message.append(1, name: table.name) }
+    if let set = query.set { message.append(2, name: set) }
+    var (attempt, length): (UInt32, Int) = (0, 0)
+    return try dump(message, call: query.call) { (reply) throws(HostNetworkError) in
+      if reply.sequence != attempt { (attempt, length) = (reply.sequence, 0) }
+      length += reply.payload.count
+      try checkRange("the length of a dump", length, 0...query.lengthMax)
+      return try query.object(in: reply).flatMap(parse)
+    }
+  }
+}
+
+extension NFTCommand {
+  fileprivate var object: String? {
+    switch self {
+    case .addTable, .deleteTable: nil
+    case .addChain(let name, _), .flushChain(let name), .deleteChain(let name): "the chain \(name)"
+    case .addRule(_, let chain, _, _), .deleteRule(_, let chain): "a rule of the chain \(chain)"
+    case .flushSet(let name), .deleteSet(let name): "the set \(name)"
+    case .addSet(let set), .addElements(let set, _), .deleteElements(let set, _):
+      "the set \(set.name)"
+    }
+  }
+}
