@@ -47,6 +47,12 @@ extension IdleHost {
   package func routes(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> ContainerRoutes { ContainerRoutes() }
+  package func secondaryAddresses(
+    inNamespace id: Int32, excluding overlay: [InterfaceIndex]
+  ) throws(HostNetworkError) -> [UnderlayAddress]? { nil }
+  package func netfilter(
+    of interface: ContainerInterface
+  ) throws(HostNetworkError) -> any ContainerNetfilter { throw absent }
   package func removeHostPair() throws(HostNetworkError) {}
   package func give(_ address: IPv4Prefix, to link: Link) throws(HostNetworkError) {}
   package func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError) {}

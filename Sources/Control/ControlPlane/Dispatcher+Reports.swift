@@ -56,6 +56,7 @@ extension Dispatcher {
     report.filter = tables.filterReport
     report.problems += tables.shareProblems
     report.cluster = cluster.report
+    report.problems += secondaryInterfaces.problems
     report.problems += clusterProblems
     report.tables = tables.report(of: workers, at: now)
     return report

@@ -44,6 +44,7 @@ final class Dispatcher {
   let cluster: ClusterParts
   /// Nil if the packet filter is left alone.
   private(set) var firewall: Firewall?
+  let secondaryInterfaces: SecondaryInterfaces
   let tables: Tables
 
   /// Parts that have touched nothing yet; `start` does.
@@ -79,6 +80,7 @@ final class Dispatcher {
     if options.hasFirewall {
       firewall = Firewall(saved: saved.firewall, options, surroundings)
     }
+    secondaryInterfaces = SecondaryInterfaces(surroundings)
     tables = Tables(model, surroundings)
   }
 
@@ -98,6 +100,7 @@ final class Dispatcher {
     names?.hear(event, at: now, &outbox)
     cluster.hear(event, at: now, &outbox)
     firewall?.hear(event, at: now, &outbox)
+    secondaryInterfaces.hear(event, at: now, &outbox)
     tables.hear(event, at: now, &outbox)
   }
 
@@ -160,6 +163,7 @@ final class Dispatcher {
       while let message = outbox.next() { deliver(message, at: now, &outbox) }
       tables.publish()
     } while outbox.published()
+    secondaryInterfaces.reconcile(containers.all)
   }
 
   /// What is to be done since the last call.
@@ -289,7 +293,10 @@ final class Dispatcher {
     names?.end()
     leaveMesh()
     var left: [(what: String, problem: String)] = []
-    if !keepsAttachments { left += containers.removeAll() }
+    if !keepsAttachments {
+      left += containers.removeAll()
+      secondaryInterfaces.removeAll()
+    }
     left += surroundings.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }
     vlans.end()
     do { try underlay.end() } catch { left.append(("neighbours", "\(error)")) }

@@ -109,6 +109,16 @@ package protocol Host: Sendable {
   ) throws(HostNetworkError) -> [RunningConnection]
   /// How a container reaches addresses outside of its subnets.
   func routes(of interface: ContainerInterface) throws(HostNetworkError) -> ContainerRoutes
+  /// The addresses, link-local ones included, at which a container is reachable off the overlay.
+  ///
+  /// Returns nil if the namespace has no interface besides loopback and those in `overlay`.
+  func secondaryAddresses(
+    inNamespace id: Int32, excluding overlay: [InterfaceIndex]
+  ) throws(HostNetworkError) -> [UnderlayAddress]?
+  /// Connects to nftables in a container's namespace.
+  func netfilter(
+    of interface: ContainerInterface
+  ) throws(HostNetworkError) -> any ContainerNetfilter
   /// Deletes a container's pair, if it is there.
   func delete(_ interface: ContainerInterface) throws(HostNetworkError)
 
@@ -404,6 +414,22 @@ package final class KernelHost: Host {
   package func routes(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> ContainerRoutes { try interface.routes() }
+
+  package func secondaryAddresses(
+    inNamespace id: Int32, excluding overlay: [InterfaceIndex]
+  ) throws(HostNetworkError) -> [UnderlayAddress]? {
+    try asking { (netlink) throws(HostNetworkError) in
+      try netlink.secondaryAddresses(inNamespace: id, excluding: overlay)
+    }
+  }
+
+  package func netfilter(
+    of interface: ContainerInterface
+  ) throws(HostNetworkError) -> any ContainerNetfilter {
+    try interface.ownNamespace().run { () throws(HostNetworkError) in
+      try KernelContainerNetfilter()
+    }
+  }
 
   package func delete(_ interface: ContainerInterface) throws(HostNetworkError) {
     try interface.detach()

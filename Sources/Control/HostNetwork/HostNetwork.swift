@@ -32,4 +32,5 @@
 // - `FirewallRules`, `Entrance`, `Publication`: our table of nftables. `PacketFilter` writes it by
 //   a `TableChange`, checks it by a `TableSurvey`, and has each `TrackedFlow` follow it.
 // - `FirstPacket`, `Ruleset`, `OtherFirewalls`: what the rules of others do.
+// - `ContainerFirewall`, `ContainerNetfilter`: the table for a container's secondary interfaces.
 // - `VLANReception`: what a NIC takes of a VLAN.

@@ -42,7 +42,7 @@ package struct PolicyCompiler: Sendable {
   package var nodes: [IPv4Address: [IPv4Address]] = [:]
   /// The same by their addresses of IPv6.
   package var ipv6Nodes: [IPv6Address: [IPv4Address]] = [:]
-  /// Nil if workloads have no addresses of IPv6; then blocks of that family admit nobody.
+  /// Nil if workloads have no addresses of IPv6; IPv6 blocks then match only off the overlay.
   package var prefix: ClusterPrefix?
   /// Groups of earlier filters; they stand in for equal ones, which makes comparing filters cheap.
   package var earlier: Set<RuleGroup> = []
@@ -205,8 +205,12 @@ package struct PolicyCompiler: Sendable {
     let name = "\(policy.fullName) \(direction)[\(index)]"
     let given = (direction == .ingress ? rule.from : rule.to) ?? []
     let blocks: [NetworkPolicy.Peer] = given.filter { $0.ipBlock != nil }
+    let ranges = blocks.compactMap(\.ipBlock).flatMap([ClosedRange<IPv6Address>].init(ipv6Block:))
     guard let prefix, !blocks.isEmpty else {
+      // A secondary interface can have IPv6 although the overlay has none.
+      let ipv6 = FilterRule(name, admits: true, peers: [], ipv6Peers: ranges, ports: rule.numbered)
       return compile(rule, called: name, with: given, of: policy, direction)
+        + (ranges.isEmpty ? [] : [ipv6])
     }
     // A selector chooses both addresses of a workload, and a block those of its own family.
     let selectors: [NetworkPolicy.Peer] = given.filter { $0.ipBlock == nil }
@@ -215,7 +219,6 @@ package struct PolicyCompiler: Sendable {
     list += compile(rule, called: name, with: blocks, of: policy, direction).map {
       FilterRule(name, admits: true, peers: $0.peers, ipv6Peers: [], ports: $0.ports)
     }
-    let ranges = blocks.compactMap(\.ipBlock).flatMap([ClosedRange<IPv6Address>].init(ipv6Block:))
     var peers: [ClosedRange<IPv6Address>] = ranges
     if direction == .ingress {
       let own: [IPv4Address] = ipv6Nodes.filter { node in ranges.contains { $0.contains(node.key) }

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// The packet filter for a container's secondary interfaces: all but loopback and the overlay's.
+package struct ContainerFirewall: Equatable, Sendable {
+  package struct AddressSet: Hashable, Sendable {
+    package var ipv4 = IntervalSet()
+    package var ipv6 = IntervalSet()
+
+    package init(_ addresses: [UnderlayAddress] = []) { insert(addresses) }
+
+    package var isEmpty: Bool { ipv4.ranges.isEmpty && ipv6.ranges.isEmpty }
+
+    package func contains(_ address: UnderlayAddress) -> Bool {
+      address.ipv4.map { ipv4.contains(UInt128($0.bits)) } ?? ipv6.contains(address.mapped.number)
+    }
+
+    package mutating func insert(_ addresses: [UnderlayAddress]) {
+      ipv4.insert(addresses.compactMap(\.ipv4).map { UInt128($0.bits) })
+      ipv6.insert(addresses.filter(\.isIPv6).map(\.mapped.number))
+    }
+
+    package mutating func remove(_ addresses: [UnderlayAddress]) {
+      ipv4.remove(addresses.compactMap(\.ipv4).map { UInt128($0.bits) })
+      ipv6.remove(addresses.filter(\.isIPv6).map(\.mapped.number))
+    }
+  }
+
+  package struct Rule: Equatable, Sendable {
+    package let allows: Bool
+    /// Remote addresses; nil matches any address.
+    package let peers: AddressSet?
+    /// Server ports by IP protocol number; nil matches any protocol.
+    package let ports: [UInt8: IntervalSet]?
+
+    package init(allows: Bool, peers: AddressSet? = nil, ports: [UInt8: IntervalSet]? = nil) {
+      (self.allows, self.peers, self.ports) = (allows, peers, ports)
+    }
+  }
+
+  /// Exempt, because the data plane filters them.
+  package var overlayInterfaces: [InterfaceIndex] = []
+  /// Packets from these addresses are dropped, replies included.
+  package var blockedSources = AddressSet()
+  /// Every list has to allow a connection. Within a list the first matching rule decides.
+  package var ingress: [[Rule]] = []
+  package var egress: [[Rule]] = []
+
+  package init() {}
+
+  package var isEmpty: Bool { blockedSources.isEmpty && ingress.isEmpty && egress.isEmpty }
+}
+
+/// An open nftables connection to a container's network namespace, which it keeps alive.
+///
+/// Closing one after a change waits for an RCU grace period. Connections that are released together
+/// share the wait.
+package protocol ContainerNetfilter: AnyObject {
+  /// A number that changes with every nftables transaction in the namespace.
+  func generation() throws(HostNetworkError) -> UInt64?
+  /// Replaces Weft's table atomically; an empty firewall removes the table.
+  func install(_ firewall: ContainerFirewall) throws(HostNetworkError)
+}

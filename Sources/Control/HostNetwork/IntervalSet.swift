@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A set of addresses or ports.
+///
+/// Unlike `RangeSet`, it can hold the largest value of its type, as `::/0` requires.
+package struct IntervalSet: Hashable, Sendable {
+  /// Ascending; no two ranges overlap or touch.
+  package private(set) var ranges: [ClosedRange<UInt128>] = []
+
+  package init(_ unsorted: [ClosedRange<UInt128>] = []) {
+    for range in unsorted.sorted(by: { $0.lowerBound < $1.lowerBound }) {
+      if let last = ranges.last, last.upperBound == .max || range.lowerBound <= last.upperBound + 1
+      {
+        ranges[ranges.count - 1] = last.lowerBound...max(last.upperBound, range.upperBound)
+      } else {
+        ranges.append(range)
+      }
+    }
+  }
+
+  package func contains(_ value: UInt128) -> Bool { index(of: value) != nil }
+
+  package mutating func insert(_ values: [UInt128]) {
+    if !values.isEmpty { self = IntervalSet(ranges + values.map { $0...$0 }) }
+  }
+
+  package mutating func remove(_ values: [UInt128]) {
+    for value in values {
+      guard let index = index(of: value) else { continue }
+      let range: ClosedRange<UInt128> = ranges.remove(at: index)
+      if value < range.upperBound { ranges.insert((value + 1)...range.upperBound, at: index) }
+      if value > range.lowerBound { ranges.insert(range.lowerBound...(value - 1), at: index) }
+    }
+  }
+
+  private func index(of value: UInt128) -> Int? {
+    var (low, high): (Int, Int) = (0, ranges.count)
+    while low < high {
+      let middle: Int = (low + high) / 2
+      if ranges[middle].upperBound < value { low = middle + 1 } else { high = middle }
+    }
+    return low < ranges.count && ranges[low].contains(value) ? low : nil
+  }
+}

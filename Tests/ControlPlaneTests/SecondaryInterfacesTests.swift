@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlaneTestSupport
+import Forwarding
+import Inet
+import Mesh
+import Routing
+import TestSupport
+import Testing
+
+@testable import ControlEvents
+@testable import ControlTypes
+@testable import HostControl
+@testable import HostNetwork
+
+@Suite struct SecondaryInterfacesTests {
+  private struct Engine: IdleEngine {}
+
+  private final class Container: ContainerNetfilter {
+    var addresses: [UnderlayAddress]?
+    var firewall = ContainerFirewall()
+    var transactions: UInt64 = 0
+    var error: HostNetworkError?
+
+    func generation() -> UInt64? { transactions }
+
+    func install(_ new: ContainerFirewall) throws(HostNetworkError) {
+      if let error { throw error }
+      (firewall, transactions) = (new, transactions + 1)
+    }
+
+    func accepts(from text: String) -> Bool {
+      let source: UnderlayAddress = read(text)
+      return !firewall.blockedSources.contains(source)
+        && firewall.ingress.allSatisfy { rules in
+          rules.first { $0.peers?.contains(source) ?? true }?.allows ?? true
+        }
+    }
+  }
+
+  private final class Machine: IdleHost, @unchecked Sendable {
+    let containers = (0..<8).map { _ in Container() }
+    var attachments: [PortIndex: HostControl.Attachment] = [:]
+    lazy var part = SecondaryInterfaces(Surroundings(engine: Engine(), host: self))
+
+    func addresses(of index: InterfaceIndex?) -> [IPv4Prefix] { [read("172.17.0.1/16")] }
+
+    func secondaryAddresses(
+      inNamespace id: Int32, excluding overlay: [InterfaceIndex]
+    ) -> [UnderlayAddress]? { containers[Int(id)].addresses }
+
+    func netfilter(of interface: ContainerInterface) -> any ContainerNetfilter {
+      containers[Int(interface.record.namespaceInode)]
+    }
+
+    func pass(_ event: Event) {
+      var outbox = Outbox()
+      part.hear(event, at: MeshInstant(nanoseconds: 1), &outbox)
+      part.reconcile(attachments)
+    }
+
+    /// Container `number` is at that port, and at 172.17.0.number and fe80::number on the bridge.
+    @discardableResult
+    func attach(_ number: UInt8, subnet: Int = 0, isBridged: Bool = true) throws -> Container {
+      // An RTM_NEWLINK message for interface 1, called "v".
+      let bytes: [UInt8] = [
+        40, 0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+        0, 0, 6, 0, 3, 0, 118, 0, 0, 0,
+      ]
+      var link = try #require(try Link(NetlinkReply.parse(bytes, call: "test")[0]))
+      (link.peerIndex, link.peerNamespace) = (InterfaceIndex(rawValue: 9), Int32(number))
+      let record = AttachmentRecord(
+        containerInterface: "ethwe", mac: MACAddress(bits: UInt64(number)),
+        addresses: [read("10.40.\(subnet).\(number)/24")], namespaceInode: UInt64(number),
+        namespacePath: "/run/netns/c\(number)")
+      let attachment = HostControl.Attachment(
+        ContainerInterface(hostEnd: link, record: record), at: PortIndex(UInt16(number)))
+      let container = containers[Int(number)]
+      if isBridged { container.addresses = [read("172.17.0.\(number)"), read("fe80::\(number)")] }
+      attachments[attachment.port] = attachment
+      pass(.attached(attachment.report))
+      return container
+    }
+
+    func detach(_ number: UInt16) throws {
+      let attachment = attachments.removeValue(forKey: PortIndex(number))
+      pass(.detached(try #require(attachment).report, isWanted: true))
+    }
+
+    /// Closes container 2 to all but one range of addresses.
+    func allow(_ first: String = "10.40.0.3", _ last: String = "10.40.0.3") {
+      let (low, high): (IPv4Address, IPv4Address) = (read(first), read(last))
+      let rules = [
+        FilterRule("some", admits: true, peers: [low...high]), FilterRule("rest", admits: false),
+      ]
+      pass(.filters([PortIndex(2): PortFilter(ingress: rules)]))
+    }
+  }
+
+  private let host = Machine()
+
+  init() { host.pass(.configured(.plain)) }
+
+  @Test func aBridgeAddressCountsAsItsContainersOverlayAddress() throws {
+    let (server, friend) = (try host.attach(2), try host.attach(3))
+    try host.attach(4)
+    host.allow()
+    #expect(friend.firewall.isEmpty)
+    #expect(server.firewall.overlayInterfaces == [InterfaceIndex(rawValue: 9)])
+    for source in ["172.17.0.1", "172.17.0.3", "fe80::3"] { #expect(server.accepts(from: source)) }
+    for source in ["172.17.0.4", "fe80::4", "172.17.0.9"] { #expect(!server.accepts(from: source)) }
+    try host.detach(3)
+    #expect(!server.accepts(from: "172.17.0.3"))
+    host.allow("11.0.0.0", "255.255.255.255")
+    #expect(server.accepts(from: "172.17.0.3") && server.accepts(from: "172.17.0.5"))
+    #expect(!server.accepts(from: "172.17.0.4"))
+  }
+
+  @Test func isolationBlocksOnlyContainersOfOtherSubnets() throws {
+    let (isolated, exempt) = (try host.attach(2), try host.attach(3))
+    let other = try host.attach(4, subnet: 1)
+    var rules = IsolationRules()
+    rules.ports[PortIndex(2)] = .init(mac: MACAddress(bits: 2), addresses: [read("10.40.0.2/24")])
+    host.pass(.isolation(rules))
+    other.addresses?.append(read("172.17.0.1"))
+    host.pass(.second)
+    let blocked: [UnderlayAddress] = [read("172.17.0.4"), read("fe80::4"), read("10.40.1.4")]
+    #expect(isolated.firewall.blockedSources == .init(blocked))
+    #expect(exempt.firewall.isEmpty)
+    try host.detach(4)
+    #expect(isolated.firewall.isEmpty)
+  }
+
+  @Test func theTableComesWithASecondInterfaceAndGoesOnDetach() throws {
+    let server = try host.attach(2, isBridged: false)
+    host.allow()
+    #expect(server.transactions == 0)
+    server.addresses = []
+    host.pass(.containersChanged([.changed(InterfaceIndex(rawValue: 5), namespace: 2)]))
+    host.pass(.second)
+    #expect(!server.firewall.isEmpty && server.transactions == 1)
+    try server.install(ContainerFirewall())
+    host.pass(.second)
+    #expect(!server.firewall.isEmpty, "a deleted table is restored")
+    try host.detach(2)
+    #expect(server.firewall.isEmpty)
+  }
+
+  @Test func aRestartKeepsTablesUntilPoliciesAreKnown() throws {
+    let restarted = Machine()
+    restarted.containers[2].firewall.ingress = [[.init(allows: false)]]
+    let server = try restarted.attach(2)
+    #expect(!server.firewall.isEmpty)
+    restarted.pass(.configured(.plain))
+    #expect(server.firewall.isEmpty)
+  }
+
+  @Test func aFailureIsAProblemUntilARetrySucceeds() throws {
+    host.containers[2].error = .noReply(call: "nftables")
+    let server = try host.attach(2)
+    host.pass(.second)
+    #expect(host.part.problems.isEmpty, "nothing restricts the container")
+    host.allow()
+    host.pass(.second)
+    #expect(host.part.problems.first?.contains("10.40.0.2: nftables") == true)
+    server.error = nil
+    host.pass(.second)
+    #expect(host.part.problems.isEmpty && !server.firewall.isEmpty)
+    host.part.removeAll()
+    #expect(server.firewall.isEmpty)
+  }
+}

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HostNetwork
+import Inet
+import Testing
+
+@Suite struct IntervalSetTests {
+  @Test func rangesMergeAndSplitAtBothEnds() {
+    var set = IntervalSet([7...UInt128.max, 0...2, 3...4, 9...9])
+    #expect(set.ranges == [0...4, 7...UInt128.max])
+    set.remove([0, 2, 5, .max])
+    set.insert([5, 6])
+    #expect(set.ranges == [1...1, 3...(UInt128.max - 1)])
+    #expect(set.contains(3) && !set.contains(2) && !set.contains(.max))
+  }
+}
+
+extension KernelTests {
+  @Suite struct ContainerFirewallTests {
+    /// Whether a datagram from port 5000 to `port` is delivered, and its reply.
+    private func exchange(
+      _ client: TestNamespace, _ server: TestNamespace, _ address: String, _ port: Int
+    ) throws -> Bool {
+      let script = """
+        import ctypes, os, socket
+        def bound(path, port):
+          assert ctypes.CDLL(None).setns(os.open(path, os.O_RDONLY), 0) == 0
+          one = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+          one.bind(("::", port)); one.settimeout(0.3)
+          return one
+        client, server = bound("\(client.path)", 5000), bound("\(server.path)", \(port))
+        try:
+          client.sendto(b"x", ("\(address)", \(port)))
+          server.sendto(*server.recvfrom(1)); client.recv(1); print("delivered")
+        except OSError: pass
+        """
+      return try shell("python3 -c '\(script)'").contains("delivered")
+    }
+
+    @Test(arguments: ["::ffff:10.77.0.", "fd00:5::"])
+    func theKernelEnforcesTheRules(network: String) throws {
+      try withHosts { host, container in
+        try host.ip("addr add fd00:5::1/64 dev h0 nodad")
+        try container.ip("addr add fd00:5::2/64 dev p0 nodad")
+        let wanted = AttachSpecification(
+          namespacePath: container.path, addresses: [try prefix("10.78.0.2/24")], mtu: 1400,
+          queueCount: 1, hostEnd: "weft-00000001")
+        let (kernel, attached) = try host.run { () throws(HostNetworkError) in
+          var generator = SeededGenerator(seed: 5)
+          return (try KernelHost(), try ContainerInterface.attach(wanted, using: &generator))
+        }
+        let peer = try #require(attached.peer)
+        let id = try #require(peer.namespace)
+        let bridged = InterfaceIndex(rawValue: try container.judgedLink("p0").ifindex)
+        let found = try kernel.secondaryAddresses(inNamespace: id, excluding: [peer.index])
+        #expect(found?.prefix(2).map(\.description) == ["10.77.0.2", "fd00:5::2"])
+        let none = try kernel.secondaryAddresses(inNamespace: id, excluding: [peer.index, bridged])
+        #expect(none == nil)
+
+        func inbound(_ port: Int) throws -> Bool {
+          try exchange(host, container, network + "2", port)
+        }
+        func outbound(_ port: Int) throws -> Bool {
+          try exchange(container, host, network + "1", port)
+        }
+        try #require(try eventually { try inbound(1) ? true : nil } != nil)
+        let netfilter = try kernel.netfilter(of: attached)
+        let remote = ContainerFirewall.AddressSet([try underlay(network + "1")])
+        var others = ContainerFirewall.AddressSet()
+        (others.ipv4, others.ipv6) = (
+          IntervalSet([0...0xFFFF_FFFF]), IntervalSet([0...UInt128.max])
+        )
+        others.remove([try underlay(network + "1")])
+        // More elements than one netlink message holds.
+        others.ipv4.remove((1...3000).map { UInt128($0) * 2 })
+        var firewall = ContainerFirewall()
+        firewall.ingress = [
+          [
+            .init(allows: true, peers: others),
+            .init(allows: true, peers: remote, ports: [17: IntervalSet([80...81, 60000...65535])]),
+            .init(allows: false),
+          ]
+        ]
+        let ports: [UInt8: IntervalSet] = [6: IntervalSet([0...65535]), 17: IntervalSet([53...53])]
+        firewall.egress = [[.init(allows: true, ports: ports), .init(allows: false)]]
+        let before = try netfilter.generation()
+        try netfilter.install(firewall)
+        #expect(try netfilter.generation() != before)
+        try host.ip("neigh flush dev h0")
+        #expect(try [81, 82, 65535].map(inbound) == [true, false, true])
+        #expect(try [53, 80].map(outbound) == [true, false])
+
+        firewall.blockedSources = remote
+        try netfilter.install(firewall)
+        #expect(try !inbound(81))
+        firewall.overlayInterfaces = [bridged]
+        try netfilter.install(firewall)
+        #expect(try inbound(82))
+        #expect(try container.execute("nft list ruleset").contains("60000-65535"))
+        for _ in 0..<2 { try netfilter.install(ContainerFirewall()) }
+        #expect(try container.execute("nft list ruleset").isEmpty)
+      }
+    }
+  }
+}
