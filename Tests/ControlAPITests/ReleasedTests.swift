@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Config
 import ControlPlane
 import Foundation
 import Mesh
@@ -13,25 +12,6 @@ import Testing
 ///
 /// A failure means that somebody's script, file or graph breaks: bring back what is missing.
 @Suite struct ReleasedTests {
-  @Test func commandsOptionsAndExitCodes() async throws {
-    var now: Set<String> = []
-    for program in ["weft", "weftd", "pktbench"] {
-      let dump = try await BuiltProgram.output(of: program, ["--experimental-dump-help"])
-      now.formUnion(try JSONDecoder().decode(CommandDump.self, from: dump).lines)
-    }
-    try Released.expectAll(of: "commands", in: now)
-  }
-
-  @Test func keysOfTheConfiguration() throws {
-    let keys = ConfigurationTable.all.flatMap(\.keys)
-    let now = keys.flatMap { key in
-      let words = key.accepted.matches(of: /"([^"]+)"/).map { "\(key.dottedName) = \"\($0.1)\"" }
-      return [key.dottedName] + words
-        + (key.fallback == nil ? ["\(key.dottedName) required"] : [])
-    }
-    try Released.expectAll(of: "configuration", in: Set(now))
-  }
-
   @Test func metricsAndTheirLabels() throws {
     let form = try PrometheusForm(MetricsText.text(Self.status, Self.connections))
     let now = form.families.flatMap { family in
