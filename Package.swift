@@ -178,16 +178,12 @@ let cipherLibraries: [String] = isForAMD64 ? ["IPSec_MB", "sodium"] : ["sodium"]
 let lowerLayers: [Target] = [
   // Layer 0: C shims and the embedded BPF objects.
   shim("CXDP", linking: ["xdp", "bpf"]),
-  shim("CLinux", linking: ["mnl"]),
+  shim("CLinux"),
+  shim("CMnl", linking: ["mnl"]),
   shim("CPrograms"),
-  shim("CSurvey"),
-  shim("CTraffic", linking: ["bpf"]),
   shim("CCurl", linking: ["curl"]),
   shim("CNetfilter"),
   shim("CIntrinsics"),
-  shim("CMemif"),
-  shim("CRelay"),
-  shim("CHandover"),
   shim("CDPDK"),
   shim("CCommit"),
   shim("CWatch"),
@@ -196,8 +192,6 @@ let lowerLayers: [Target] = [
   .systemLibrary(name: "CSQLite", path: "Sources/C/CSQLite"),
   .systemLibrary(name: "CYAML", path: "Sources/C/CYAML"),
   shim("CCiphers", linking: cipherLibraries),
-  // What pktbench compares tables and sealing with.
-  shim("CProbe", linking: ["sodium"]),
 
   // Layer 1: values, views and tables that both planes know.
   module("Inet", settings: quick),
@@ -225,8 +219,8 @@ let lowerLayers: [Target] = [
   module(
     "Dataplane",
     [
-      "CDPDK", "CIntrinsics", "CLinux", "CMemif", "CWatch", "CXDP", "Forwarding", "Inet",
-      "Sealing", "Tables", "Telemetry", "Watching", "Wire", "XDP",
+      "CDPDK", "CIntrinsics", "CLinux", "CWatch", "CXDP", "Forwarding", "Inet", "Sealing", "Tables",
+      "Telemetry", "Watching", "Wire", "XDP",
     ], settings: quick + noAccessChecks),
 
   // Hosts in network namespaces, for pktbench and the tests.
@@ -237,10 +231,7 @@ let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
   module(
     "HostNetwork",
-    [
-      "CHandover", "CLinux", "CNetfilter", "CSurvey", "Forwarding", "Inet", "Nftables", "Reports",
-      "Wire", logging,
-    ]),
+    ["CLinux", "CMnl", "CNetfilter", "Forwarding", "Inet", "Nftables", "Reports", "Wire", logging]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("APICore", ["Inet"]),
@@ -295,7 +286,7 @@ let upperLayers: [Target] = [
   module(
     "FastPath",
     [
-      "CPrograms", "CTraffic", "ControlTypes", "Forwarding", "HostNetwork", "Inet", "Reports",
+      "CPrograms", "CXDP", "ControlTypes", "Forwarding", "HostNetwork", "Inet", "Reports",
       "Routing", "Sealing", "Tables", "Watching", "Wire",
     ]),
   module(
@@ -311,7 +302,7 @@ let upperLayers: [Target] = [
       "ControlClient", "ControlPlane", "Flows", "HostNetwork", "IPAM", "Inet", "Mesh", "Policy",
       "ReportText", "Reports", logging, nioCore, nioHTTP1, nioPosix,
     ]),
-  module("DockerProxy", ["CRelay", "ControlClient", "Inet", "Reports"], settings: quick),
+  module("DockerProxy", ["CLinux", "ControlClient", "Inet", "Reports"], settings: quick),
   module(
     "DockerPlugin",
     ["ControlAPI", "ControlClient", "ControlPlane", "DockerProxy", "Inet", "Reports", logging]),
@@ -327,7 +318,7 @@ let upperLayers: [Target] = [
   // Layer 6: programs.
   .target(
     name: "CLaboratory", dependencies: ["CDPDK", "CPrograms", "CXDP"],
-    path: "Sources/C/CLaboratory"),
+    path: "Sources/C/CLaboratory", linkerSettings: [.linkedLibrary("sodium")]),
   program(
     "weftd", ["CCommit", "Config", "HostNetwork", "Node", "Reports", "TOML", arguments, logging]),
   program(
@@ -340,9 +331,9 @@ let upperLayers: [Target] = [
   program(
     "pktbench",
     [
-      "CLaboratory", "CLinux", "CProbe", "CSQLite", "CXDP", "ControlClient", "Dataplane",
-      "Forwarding", "HostNetwork", "Inet", "Laboratory", "Reports", "Routing", "Sealing", "TOML",
-      "Tables", "Telemetry", "Tuning", "Wire", "XDP", arguments,
+      "CLaboratory", "CLinux", "CSQLite", "CXDP", "ControlClient", "Dataplane", "Forwarding",
+      "HostNetwork", "Inet", "Laboratory", "Reports", "Routing", "Sealing", "TOML", "Tables",
+      "Telemetry", "Tuning", "Wire", "XDP", arguments,
     ]),
 ]
 
@@ -360,8 +351,7 @@ let testSupport: [Target] = [
   .target(
     name: "DataplaneTestSupport",
     dependencies: [
-      "CLinux", "CMemif", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables",
-      "Telemetry",
+      "CLinux", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry",
       "TestSupport", "Watching", "XDP",
     ],
     path: "Tests/DataplaneTestSupport", swiftSettings: common + quick),
@@ -437,7 +427,7 @@ let upperTests: [Target] = [
   tests(
     "FastPathTests",
     [
-      "CLinux", "CPrograms", "CTraffic", "ClusterControl", "Config", "ControlEvents",
+      "CLinux", "CPrograms", "CXDP", "ClusterControl", "Config", "ControlEvents",
       "ControlPlane", "ControlPlaneTestSupport", "ControlTypes", "DataplaneTestSupport", "FastPath",
       "Forwarding", "HostControl", "HostNetwork", "Inet", "Laboratory", "Mesh", "MeshControl",
       "Reports", "Routing", "Watching", "Wire", logging,

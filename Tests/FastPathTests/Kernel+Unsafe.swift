@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CLinux
-import CTraffic
+import CXDP
 import Glibc
 import HostNetwork
 import Laboratory

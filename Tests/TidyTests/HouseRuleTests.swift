@@ -57,7 +57,7 @@ import Testing
     #expect(Set(parts.map(\.module)) == LayerRules.partsOfClient)
     #expect(
       parts.allSatisfy {
-        LayerRules.partsOfClient.union(["CRelay", "CYAML"]).isSuperset(of: $0.dependencies)
+        LayerRules.partsOfClient.union(["CLinux", "CYAML"]).isSuperset(of: $0.dependencies)
       }
     )
   }

@@ -20,8 +20,8 @@ enum LayerRules {
         0, .shared,
         [
           "CXDP", "CSQLite", "CSodium", "CCiphers", "CLinux", "CPrograms", "CIntrinsics",
-          "CLaboratory", "CProbe", "CCurl", "CNetfilter", "CTraffic", "CSurvey", "CMemif", "CYAML",
-          "CDPDK", "CRelay", "CHandover", "CCommit", "CWatch", "CPage",
+          "CLaboratory", "CCurl", "CMnl", "CNetfilter", "CYAML", "CDPDK", "CCommit", "CWatch",
+          "CPage",
         ]
       ),
       (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing", "Watching"]),
@@ -117,7 +117,7 @@ enum LayerRules {
     "weft", "weft-cni",
   ]
   private static let librariesOfClient: Set = [
-    "ArgumentParser", "CRelay", "CYAML", "FoundationEssentials", "Glibc",
+    "ArgumentParser", "CLinux", "CYAML", "FoundationEssentials", "Glibc",
   ]
 
   static let clientStaysSmall: Rule = { file in

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import CRelay
+import CLinux
 import Glibc
 
 /// A socket or an end of a pipe that does not block; whoever has it closes it.

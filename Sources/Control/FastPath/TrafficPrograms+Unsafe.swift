@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CPrograms
-import CTraffic
+import CXDP
 import Forwarding
 import Glibc
 package import HostNetwork

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
-internal import CSurvey
 
 extension tcmsg: NetlinkHeader {}
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CSurvey
+internal import CLinux
 internal import Glibc
 
 /// Questions to the kernel that change nothing on the host.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CHandover
+internal import CLinux
 internal import Glibc
 
 /// A unix socket between two processes of root, for messages of text with descriptors.

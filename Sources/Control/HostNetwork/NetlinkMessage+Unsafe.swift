@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import CLinux
+internal import CMnl
 package import Inet
 
 /// A fixed structure that follows a netlink message's header: integers only, any bytes are valid.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
+internal import CMnl
 package import Inet
 
 /// One message of a datagram from the kernel.
@@ -24,10 +25,10 @@ package struct NetlinkReply: Sendable {
   ) throws(HostNetworkError) -> [NetlinkReply] {
     var replies: [NetlinkReply] = []
     var offset = 0
-    var found = clinux_netlink_message()
+    var found = cmnl_message()
     while offset < datagram.count {
       let isWhole = unsafe datagram.withUnsafeBytes { buffer in
-        unsafe clinux_netlink_message_at(buffer.baseAddress, buffer.count, offset, &found)
+        unsafe cmnl_message_at(buffer.baseAddress, buffer.count, offset, &found)
       }
       guard isWhole, let payload = cut(datagram[...], found.payload_offset, found.payload_length)
       else { throw .malformedReply(call: call, reason: "no whole message at byte \(offset)") }
@@ -75,10 +76,10 @@ package struct NetlinkAttribute: Sendable {
   ) throws(HostNetworkError) -> [NetlinkAttribute] {
     var attributes: [NetlinkAttribute] = []
     var offset = 0
-    var found = clinux_netlink_attribute()
+    var found = cmnl_attribute()
     while bytes.count - offset >= 4 {
       let isWhole = unsafe bytes.withUnsafeBytes { buffer in
-        unsafe clinux_netlink_attribute_at(buffer.baseAddress, buffer.count, offset, &found)
+        unsafe cmnl_attribute_at(buffer.baseAddress, buffer.count, offset, &found)
       }
       guard isWhole, let payload = cut(bytes, found.payload_offset, found.payload_length)
       else { throw .malformedReply(call: call, reason: "no whole attribute at byte \(offset)") }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
+internal import CMnl
 internal import Glibc
 
 /// A netlink socket to one family of the namespace it was opened in.

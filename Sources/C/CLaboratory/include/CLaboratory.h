@@ -7,6 +7,7 @@
 #pragma once
 
 #include "claboratory_tester.h"
+#include "cprobe.h"
 
 #include <stdbool.h>
 #include <stdint.h>

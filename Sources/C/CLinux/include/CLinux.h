@@ -5,9 +5,13 @@
 
 #pragma once
 
+#include "chandover.h"
 #include "clinux_datagrams.h"
 #include "clinux_frames.h"
 #include "clinux_mounts.h"
 #include "clinux_netlink.h"
 #include "clinux_segments.h"
 #include "clinux_threads.h"
+#include "cmemif.h"
+#include "crelay.h"
+#include "csurvey.h"

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What HostNetwork needs of the kernel and of libmnl and cannot call from Swift: macros, unions,
+// What HostNetwork needs of the kernel and cannot call from Swift: macros, unions,
 // calls hidden behind feature macros. Functions return 0 or more, or a negated errno.
 #pragma once
 
-#include <libmnl/libmnl.h>
 #include <linux/if_link.h>
 #include <linux/neighbour.h>
 #include <linux/net_namespace.h>
@@ -14,6 +13,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/socket.h>
 #include <sys/types.h>
 
 /// Interface flags that <net/if.h> lacks.
@@ -46,39 +46,12 @@ enum {
   CLINUX_FEATURE_NAME_LENGTH = 32,
 };
 
-/// One netlink message inside a datagram: its header's fields and where its payload lies.
-struct clinux_netlink_message {
-  uint16_t type;
-  uint16_t flags;
-  uint32_t sequence;
-  uint32_t port;
-  size_t payload_offset;
-  size_t payload_length;
-  size_t next_offset;
-};
-
-/// One attribute inside a payload; `type` has the nesting and byte order flags removed.
-struct clinux_netlink_attribute {
-  uint16_t type;
-  size_t payload_offset;
-  size_t payload_length;
-  size_t next_offset;
-};
-
 /// Numbers of queues a driver reports with ETHTOOL_GCHANNELS, in use now.
 struct clinux_channels {
   uint32_t receive;
   uint32_t transmit;
   uint32_t combined;
 };
-
-/// Finds the message at `offset`; false if no whole message is there.
-bool clinux_netlink_message_at(const void* bytes, size_t length, size_t offset,
-                               struct clinux_netlink_message* message);
-
-/// Finds the attribute at `offset`; false if no whole attribute is there.
-bool clinux_netlink_attribute_at(const void* bytes, size_t length, size_t offset,
-                                 struct clinux_netlink_attribute* attribute);
 
 /// Switches on extended acks, capped acks and strict checking, and sets the receive timeout and
 /// buffer (0 leaves either alone). Options an older kernel lacks are skipped.

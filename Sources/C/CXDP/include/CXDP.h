@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <xdp/xsk.h>
 
+#include "ctraffic.h"
 #include "cxdp_programs.h"
 #include "cxdp_sysfs.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import CProbe
+import CLaboratory
 import Foundation
 import Glibc
 

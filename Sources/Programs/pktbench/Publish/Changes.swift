@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CLinux
-import CProbe
+import CLaboratory
 import Forwarding
 import Foundation
 import Inet

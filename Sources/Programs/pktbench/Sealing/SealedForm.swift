@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import CProbe
+import CLaboratory
 import Sealing
 import Wire
 

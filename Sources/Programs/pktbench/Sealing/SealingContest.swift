@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import CProbe
+import CLaboratory
 import Sealing
 
 /// Ours and theirs, sealing and opening packets of one kind.

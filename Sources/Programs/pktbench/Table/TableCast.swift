@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import CProbe
+import CLaboratory
 import Inet
 
 /// Who is in the table, and whom somebody looks for: the same for ours and for the C probe.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CIntrinsics
-internal import CMemif
+internal import CLinux
 internal import Forwarding
 
 /// A worker's queue of a port of memif: one ring from the client, one to it, or both.

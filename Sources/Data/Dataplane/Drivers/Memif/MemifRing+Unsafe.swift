@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CIntrinsics
-internal import CMemif
+internal import CLinux
 
 /// One ring in a client's memory, which the client may change in any way at any time.
 ///

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#include "CProbe.h"
+#include "cprobe.h"
 
 #include <stdlib.h>
 #include <string.h>

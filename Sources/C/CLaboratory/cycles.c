@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#include "include/CProbe.h"
+#include "cprobe.h"
 
 uint64_t cprobe_spend_cycles(uint64_t count) {
   uint64_t sum = 0, step = 1;

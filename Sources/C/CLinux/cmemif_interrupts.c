@@ -5,7 +5,7 @@
 // io_submit(2) never waits, so that is what interrupts a client.
 
 #define _GNU_SOURCE
-#include "CMemif.h"
+#include "cmemif.h"
 
 #include <errno.h>
 #include <linux/aio_abi.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #define _GNU_SOURCE
-#include "CMemif.h"
+#include "cmemif.h"
 
 #include <errno.h>
 #include <string.h>

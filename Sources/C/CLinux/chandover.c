@@ -4,7 +4,7 @@
 #define _GNU_SOURCE
 #endif
 
-#include "CHandover.h"
+#include "chandover.h"
 
 #include <errno.h>
 #include <poll.h>

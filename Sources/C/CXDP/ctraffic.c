@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#include "CTraffic.h"
+#include "ctraffic.h"
 
 #include <errno.h>
 #include <linux/pkt_sched.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#include "CSurvey.h"
+#include "csurvey.h"
 
 #include <errno.h>
 #include <linux/bpf.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #define _GNU_SOURCE
-#include "CRelay.h"
+#include "crelay.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -4,7 +4,7 @@
 // punched into a sealed one. So a missing page is met in a handler of SIGBUS.
 
 #define _GNU_SOURCE
-#include "CMemif.h"
+#include "cmemif.h"
 
 #include <errno.h>
 #include <fcntl.h>
