@@ -19,7 +19,7 @@ let strict: [SwiftSetting] = [
 let stamps: [SwiftSetting] =
   Context.environment["WEFT_STAMPS"] == "1" ? [.define("WEFT_STAMPS")] : []
 
-/// `WEFT_PART` chooses what is built with a sanitizer; each part has a build folder of its own.
+/// `WEFT_PART` selects a part of the package, which has its own build directory.
 enum Part: String {
   /// Everything; without the variable.
   case whole
@@ -29,11 +29,13 @@ enum Part: String {
   case threads
   /// What the fuzzer runs.
   case fuzzing
+  /// The house rules, which need neither the product nor its libraries.
+  case tidy
 
   /// The files that a target of tests is made of; all where it is nil, none where it is empty.
   func sources(of tests: String) -> [String]? {
     switch self {
-    case .whole, .fuzzing: nil
+    case .whole, .fuzzing, .tidy: nil
     case .unsafe: Self.unsafeTests.contains(tests) ? nil : []
     case .threads: Self.threadTests[tests] ?? []
     }
@@ -76,19 +78,40 @@ let common: [SwiftSetting] =
     .unsafeFlags(wholeModules + smallIndex, .when(configuration: .debug)),
   ]
 
-/// For what is compiled for longer than it runs.
+/// For tests that take longer to compile than to run.
 let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])]
 
-/// With `WEFT_HASTY=1` only what is `quick` is optimised, and a change is built in a third of the
-/// time; with 2 nothing is.
-let haste: Int = Context.environment["WEFT_HASTY"].flatMap { Int($0) } ?? 0
+/// Modules that work for each frame or DNS query, or that measure such work.
+let optimisedForSpeed: Set<String> = [
+  "DNS", "Dataplane", "Forwarding", "Inet", "NameServer", "Routing", "Sealing", "Tables",
+  "Telemetry", "Watching", "Wire", "XDP", "pktbench",
+]
 
-/// For modules that tests keep busy for minutes unless they are optimised; their assertions stay.
+/// Modules that run at start, once for a command, or wait for the kernel.
+let notOptimised: Set<String> = [
+  "Config", "ControlAPI", "ControlClient", "DockerPlugin", "Flows", "Laboratory", "Node",
+  "ReportText", "Reports", "TOML", "Tuning", "weft", "weft-cni", "weftd",
+]
+
+/// The optimisation level in a release build. Relative to `-O`, `-Osize` compiles in three quarters
+/// of the time and `-Onone` in one quarter.
+func optimisation(of module: String) -> [SwiftSetting] {
+  let level: [String] =
+    if optimisedForSpeed.contains(module) {
+      []
+    } else if notOptimised.contains(module) {
+      ["-Onone", "-assert-config", "Release", "-no-emit-module-separately-wmo"]
+    } else {
+      ["-Osize"]
+    }
+  return [.unsafeFlags(level, .when(configuration: .release))]
+}
+
+/// For modules that tests keep busy for minutes: optimised in debug builds too, with assertions,
+/// unless `WEFT_HASTY` is set.
 let quick: [SwiftSetting] =
-  part == .threads
-  ? []
-  : haste > 1
-    ? unoptimised : [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+  part == .threads || Context.environment["WEFT_HASTY"] != nil
+  ? [] : [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
 /// For the hot path.
 ///
@@ -97,8 +120,6 @@ let quick: [SwiftSetting] =
 let noAccessChecks: [SwiftSetting] = [
   .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
 ]
-
-let usual: [SwiftSetting] = haste > 0 ? unoptimised : []
 
 /// The folders of `Sources`, one for each plane, with the modules that are not the control plane's.
 let folders: [String: [String]] = [
@@ -120,17 +141,19 @@ func shim(_ name: String, linking libraries: [String] = []) -> Target {
 /// Modules in the order of `docs/architecture.md`; a module imports only from layers below it, or
 /// from its own layer where the architecture allows it.
 func module(
-  _ name: String, _ dependencies: [Target.Dependency] = [], settings: [SwiftSetting] = usual
+  _ name: String, _ dependencies: [Target.Dependency] = [], settings: [SwiftSetting] = []
 ) -> Target {
   .target(
-    name: name, dependencies: dependencies, path: path(of: name), swiftSettings: common + settings)
+    name: name, dependencies: dependencies, path: path(of: name),
+    swiftSettings: common + optimisation(of: name) + settings)
 }
 
 func program(
   _ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []
 ) -> Target {
   .executableTarget(
-    name: name, dependencies: dependencies, path: path(of: name), swiftSettings: common + usual,
+    name: name, dependencies: dependencies, path: path(of: name),
+    swiftSettings: common + optimisation(of: name),
     linkerSettings: linking)
 }
 
@@ -385,6 +408,9 @@ let lowerTests: [Target] = [
     ]),
 ]
 
+let houseRules = Target.testTarget(
+  name: "TidyTests", swiftSettings: common + quick + [.unsafeFlags(smallIndex)])
+
 let upperTests: [Target] = [
   .target(
     name: "ControlPlaneTestSupport",
@@ -459,7 +485,7 @@ let upperTests: [Target] = [
   .testTarget(
     name: "FuzzTests", dependencies: ["FuzzTargets", "TestSupport"], path: "Tests/Fuzz/FuzzTests",
     swiftSettings: common + unoptimised + [.unsafeFlags(smallIndex)]),
-  tests("TidyTests", [], settings: quick),
+  houseRules,
   tests(
     "IntegrationTests", ["ControlAPI", "Inet", "Laboratory", "Mesh", "Sealing"],
     resources: [.copy("esp_peer.py"), .copy("vlan_host.py"), .copy("vhost_guest.py")]),
@@ -473,7 +499,7 @@ let fuzzTargets = Target.target(
     "DataplaneTestSupport", "Forwarding", "Gob", "HostNetwork", "Inet", "Mesh", "Policy", "Reports",
     "Routing", "Sealing", "TOML", "TestSupport", "Wire",
   ],
-  path: "Tests/Fuzz/FuzzTargets", swiftSettings: common + usual)
+  path: "Tests/Fuzz/FuzzTargets", swiftSettings: common)
 
 /// It has no `main`, so it links only with `--sanitize fuzzer`.
 let fuzzer = Target.executableTarget(
@@ -518,6 +544,7 @@ let targets =
   switch part {
   case .whole: needed(by: chosen, of: whole)
   case .fuzzing: needed(by: [fuzzer], of: modules)
+  case .tidy: [houseRules]
   case .unsafe, .threads: needed(by: lowerTests.filter { $0.sources != [] }, of: modules)
   }
 
