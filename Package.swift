@@ -495,7 +495,7 @@ let upperTests: [Target] = [
 let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
-    "CLinux", "ClusterControl", "Config", "ControlPlane", "ControlTypes", "DNS", "Dataplane",
+    "CLinux", "ClusterControl", "Config", "ControlTypes", "DNS", "Dataplane",
     "DataplaneTestSupport", "Forwarding", "Gob", "HostNetwork", "Inet", "Mesh", "Policy", "Reports",
     "Routing", "Sealing", "TOML", "TestSupport", "Wire",
   ],

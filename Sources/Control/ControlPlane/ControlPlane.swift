@@ -25,10 +25,6 @@ package import Transport
 
 /// The control plane of one host.
 package actor ControlPlane {
-  package typealias Options = ControlPlaneOptions
-  package typealias AllocationOptions = ControlTypes.AllocationOptions
-  package typealias NameOptions = ControlTypes.NameOptions
-
   nonisolated let executor: SerialQueueExecutor
   let dispatcher: Dispatcher
   let surroundings: Surroundings

@@ -302,7 +302,7 @@ package struct Daemon: Sendable {
   /// One that cannot be written is still read, so that policies hold as they did, and is written as
   /// soon as that can be. If it cannot be read no addresses are given out, and the options say why.
   private func openStore(
-    for options: inout ControlPlane.Options, _ records: inout DockerRecords
+    for options: inout ControlPlaneOptions, _ records: inout DockerRecords
   ) -> (writer: StoreWriter?, contents: ControlPlane.Saved) {
     guard options.mesh != nil else { return (nil, ControlPlane.Saved()) }
     let path = configuration.storePath
@@ -395,8 +395,8 @@ extension Engine: PuntPathEngine {}
 
 extension Daemon {
   /// The control plane's options, with a derived peer name if the file has none.
-  private func controlOptions(_ configuration: Configuration) -> ControlPlane.Options {
-    var options = ControlPlane.Options(
+  private func controlOptions(_ configuration: Configuration) -> ControlPlaneOptions {
+    var options = ControlPlaneOptions(
       configuration, hostName: Machine.hostName, routes: routes)
     if let mesh = options.mesh, mesh.name == nil {
       var random = SystemRandomNumberGenerator()

@@ -7,7 +7,6 @@ import Reports
 import Routing
 
 @testable import ClusterControl
-@testable import ControlPlane
 
 extension FuzzTarget {
   /// A file is refused in printable words, or means the same to weftd, which gets it as JSON.

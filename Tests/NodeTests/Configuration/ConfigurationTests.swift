@@ -373,6 +373,6 @@ func mistakes(in text: String, against machine: MachineFacts? = nil) -> [String]
 extension Configuration {
   /// `[mesh]` as the control plane receives it.
   func meshOptions(hostName: String) -> Mesh? {
-    ControlPlane.Options(self, hostName: hostName).mesh
+    ControlPlaneOptions(self, hostName: hostName).mesh
   }
 }
