@@ -254,7 +254,7 @@ let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
   module(
     "HostNetwork",
-    ["CLinux", "CMnl", "CNetfilter", "Forwarding", "Inet", "Nftables", "Reports", "Wire", logging]),
+    ["APICore", "CLinux", "CMnl", "CNetfilter", "Forwarding", "Inet", "Nftables", "Wire", logging]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("APICore", ["Inet"]),

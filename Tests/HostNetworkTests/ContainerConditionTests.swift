@@ -16,7 +16,7 @@ extension KernelTests {
           queueCount: 1, hostEnd: "weft-00000001")
         let attached = try namespaces[0].run { () throws(HostNetworkError) in
           var generator = SeededGenerator(seed: 5)
-          return try ContainerInterface.attach(wanted, using: &generator)
+          return try PreparedInterface(wanted, using: &generator).finish()
         }
         try test(namespaces[0], namespaces[1], namespaces[2], attached)
       }

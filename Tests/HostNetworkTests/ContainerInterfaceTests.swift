@@ -11,7 +11,7 @@ private func attach(
 ) throws -> ContainerInterface {
   try host.run { () throws(HostNetworkError) in
     var generator = SeededGenerator(seed: 7)
-    return try ContainerInterface.attach(specification, using: &generator)
+    return try PreparedInterface(specification, using: &generator).finish()
   }
 }
 
@@ -289,7 +289,7 @@ extension KernelTests {
         let round: @Sendable () throws(HostNetworkError) -> Void = {
           () throws(HostNetworkError) in
           var generator = SeededGenerator(seed: 9)
-          let attached = try ContainerInterface.attach(wanted, using: &generator)
+          let attached = try PreparedInterface(wanted, using: &generator).finish()
           try attached.announce()
           try attached.detach()
         }

@@ -14,7 +14,7 @@ extension KernelTests {
           namespacePath: path, addresses: [], mtu: 1400, queueCount: 1, hostEnd: "weft-00000001")
         let outcome = try host.run { () throws(HostNetworkError) in
           var generator = SeededGenerator(seed: 5)
-          let attached = try ContainerInterface.attach(wanted, using: &generator)
+          let attached = try PreparedInterface(wanted, using: &generator).finish()
           var monitor = try ContainerMonitor()
           let before = try monitor.drain()
           var netlink = try NetlinkSocket()

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Foundation
 import Inet
 import Nftables
-import Reports
 import Testing
 
 @testable import HostNetwork

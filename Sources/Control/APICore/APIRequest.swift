@@ -70,3 +70,9 @@ package struct RequestMetadata: Sendable {
     return "/" + segments.joined(separator: "/") + (parts.query.isEmpty ? "" : "?\(parts.query)")
   }
 }
+
+/// Values for fields that a request omits.
+package enum APIDefaults {
+  /// The name of the interface inside a container.
+  package static let interfaceName: String = "ethwe"
+}

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Inet
-package import Reports
 
 /// What a container's new interface is to be like.
 package struct AttachSpecification: Hashable, Sendable {
   /// The name of a container's interface if nobody asks for another one.
-  package static let usualInterfaceName: String = HolderReport.usualInterface
+  package static let usualInterfaceName: String = APIDefaults.interfaceName
 
   /// The container's network namespace, such as `/run/netns/NAME` or `/proc/PID/ns/net`.
   package var namespacePath: String
@@ -101,16 +101,6 @@ package struct ContainerInterface: Hashable, Sendable {
     hostEndIndex = hostEnd.index
     peer = hostEnd.peer
     self.record = record
-  }
-
-  /// Makes the pair and configures both ends; whatever fails, nothing is left behind.
-  ///
-  /// Both ends are up when this returns, and nothing of ours takes frames off the host's end: who
-  /// wants a port there first uses `PreparedInterface`.
-  package static func attach(
-    _ specification: AttachSpecification, using generator: inout some RandomNumberGenerator
-  ) throws(HostNetworkError) -> ContainerInterface {
-    try PreparedInterface(specification, using: &generator).finish()
   }
 
   /// Gives the container one more address; nothing happens if it has it already.

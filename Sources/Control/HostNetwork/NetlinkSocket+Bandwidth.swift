@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import CLinux
 internal import Glibc
-internal import Reports
 
 // Limits are queues at the container's own end of its pair: frames pass those of the host's end by,
 // in the kernel's fast path and by AF_XDP. Numbers are those of linux/pkt_sched.h, pkt_cls.h and

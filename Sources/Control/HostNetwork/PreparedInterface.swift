@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Inet
-internal import Reports
 
 /// A container's pair that is there and still down on both ends, so that nothing passes yet.
 ///

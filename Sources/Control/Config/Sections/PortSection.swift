@@ -204,7 +204,7 @@ extension Configuration {
       let place: String = memif.utf8.starts(with: "@".utf8) ? " of \(valid.namespace)" : ""
       claims.append("the socket \(memif)\(place)")
     }
-    let interface: String = valid.interface ?? HolderReport.usualInterface
+    let interface: String = valid.interface ?? APIDefaults.interfaceName
     return claims + ["\(interface) of \(valid.namespace)"]
   }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Inet
 internal import Nftables
-internal import Reports
 
 /// Translates the addresses of the table `ip weft` to those of the table `ip6 weft`.
 ///

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Inet
 internal import Nftables
-package import Reports
 
 /// Ports of the host that lead to one of its containers (destination NAT).
 package struct Publication: Equatable, Sendable {

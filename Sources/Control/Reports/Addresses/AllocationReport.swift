@@ -185,13 +185,10 @@ package struct HolderReport: Codable, Sendable, Equatable {
   /// `10.32.0.5`, so each request brings another one.
   package static let nameless = "_"
 
-  /// What a container's interface is called unless another name is asked for.
-  package static let usualInterface: String = "ethwe"
-
   /// The holder of an attachment's addresses: where its namespace is, with the interface's name
   /// unless that is the usual one, or Docker has chosen it.
   package static func attachment(netns: String, interface: String) -> String {
-    interface == usualInterface || DockerName.container(linkedBy: netns) != nil
+    interface == APIDefaults.interfaceName || DockerName.container(linkedBy: netns) != nil
       ? netns : "\(netns) \(interface)"
   }
 
