@@ -47,7 +47,7 @@ extension KernelTests {
           queueCount: 1, hostEnd: "weft-00000001")
         let (kernel, attached) = try host.run { () throws(HostNetworkError) in
           var generator = SeededGenerator(seed: 5)
-          return (try KernelHost(), try ContainerInterface.attach(wanted, using: &generator))
+          return (try KernelHost(), try PreparedInterface(wanted, using: &generator).finish())
         }
         let peer = try #require(attached.peer)
         let id = try #require(peer.namespace)
