@@ -48,13 +48,13 @@ extension Worker {
     _ bytes: [UInt8], _ header: clinux_offloads, from inbox: inout PacketInbox, at slot: UInt16
   ) -> Bool {
     batch.count = 0
-    let losses = ports.losses(of: slot)
+    let losses = io.ports.losses(of: slot)
     var buffer = [UInt8](repeating: 0xEE, count: LentBytes.headroom) + bytes
     return unsafe buffer.withUnsafeMutableBufferPointer { buffer in
       let lent = unsafe LentBytes(
         start: buffer.baseAddress.unsafelyUnwrapped + LentBytes.headroom, count: bytes.count)
-      let isDrawn = inbox.draw(lent, header, &batch, &memory, losses)
-      _ = serveApart(slot, snapshot: reader.refresh())
+      let isDrawn = inbox.draw(lent, header, &batch, &io.memory, losses)
+      _ = serve(slot, snapshot: reader.refresh())
       return isDrawn
     }
   }

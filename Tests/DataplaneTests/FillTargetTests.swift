@@ -77,13 +77,13 @@ struct FillTargetTests {
     try flood(bridge, breaths: 600)
     #expect(target(bridge) == 256)
     var taken: [UInt32] = []
-    while bridge.worker.framesFree > 2048, let chunk = bridge.worker.memory.take() {
+    while bridge.worker.framesFree > 2048, let chunk = bridge.worker.io.memory.take() {
       taken.append(chunk)
     }
     try drain(bridge)
     #expect(target(bridge) == 256)
     #expect(bridge.ends.ports.pendingCount == 0)
-    for chunk in taken { bridge.worker.memory.give(chunk) }
+    for chunk in taken { bridge.worker.io.memory.give(chunk) }
     #expect(bridge.knownChunkCount == 16_384)
   }
 
@@ -94,7 +94,7 @@ struct FillTargetTests {
     bridge.worker.breathe(times: 2)
     #expect(try chunks(bridge) == 1024)
     #expect(bridge.ends.ports.pendingCount == 0, "a ring that can be full is finished")
-    for _ in 0..<6 { bridge.ends.ports.age(memory: &bridge.worker.memory) }
+    for _ in 0..<6 { bridge.ends.ports.age(memory: &bridge.worker.io.memory) }
     for _ in 0..<1024 { try burst(bridge, of: 1) }
     #expect(try chunks(bridge) == first)
   }

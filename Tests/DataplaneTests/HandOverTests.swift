@@ -119,17 +119,17 @@ struct HandOverTests {
     try #require(unsafe pipe(&ends) == 0)
     defer { for end in ends { close(end) } }
     let pair = try WorkerPair(wakeEvent: ends[1])
-    let mayFall = pair.second.desk.fallAsleep()
+    let mayFall = pair.second.io.desk.fallAsleep()
     #expect(mayFall)
     #expect(pair.entrance.arrive(frame(from: 1, to: 2)))
     _ = pair.first.breathe()
     var count: UInt64 = 0
     #expect(unsafe read(ends[0], &count, 8) == 8 && count == 1)
-    let mayFallWithFrames = pair.second.desk.fallAsleep()
+    let mayFallWithFrames = pair.second.io.desk.fallAsleep()
     #expect(!mayFallWithFrames)
-    pair.second.desk.wakeUp()
+    pair.second.io.desk.wakeUp()
     _ = pair.second.breathe()
-    let mayFallAgain = pair.second.desk.fallAsleep()
+    let mayFallAgain = pair.second.io.desk.fallAsleep()
     #expect(mayFallAgain)
   }
 

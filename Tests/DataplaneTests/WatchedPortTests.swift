@@ -16,18 +16,18 @@ struct WatchedPortTests {
     // The worker looks by itself every 256 breaths, of which these are not as many.
     bench.breathe(times: 8)
     var now = PortTable.settleTicks
-    table.settle(at: now, memory: &bench.worker.memory)
+    table.settle(at: now, memory: &bench.worker.io.memory)
     #expect(table.watchedCount == 2 && !bench.isPolled(9))
     for round in 1...3 {
       try bench.arrive(at: 9)
       bench.breathe(times: 8)
       #expect(bench.isPolled(9) && bench.receivedCount == UInt64(round))
       bench.clear(9)
-      table.settle(at: now + 1, memory: &bench.worker.memory)
-      table.settle(at: now + PortTable.settleTicks - 1, memory: &bench.worker.memory)
+      table.settle(at: now + 1, memory: &bench.worker.io.memory)
+      table.settle(at: now + PortTable.settleTicks - 1, memory: &bench.worker.io.memory)
       #expect(table.watchedCount == (round == 1 ? 1 : 2), "it is too early")
       now += PortTable.settleTicks
-      table.settle(at: now, memory: &bench.worker.memory)
+      table.settle(at: now, memory: &bench.worker.io.memory)
       #expect(table.watchedCount == 2 && bench.isPolled(9), "another one goes in its place")
     }
   }
@@ -52,7 +52,7 @@ private final class WatchedPorts {
     for port in ports.map(\.memory) {
       ends.ports.fill(
         port.slot, with: port.queue(frameLengthMax: 1514, fillTarget: 8, counters: ends))
-      ends.ports.start(port.slot, memory: &worker.memory)
+      ends.ports.start(port.slot, memory: &worker.io.memory)
     }
   }
 

@@ -10,8 +10,9 @@ import Testing
     #expect(try compare(counts: "{'A.b': 102.9}", thresholds: "{'A.b': 100.0}") == "(1, 0)")
   }
 
-  @Test func countThatShrinksPasses() throws {
-    #expect(try compare(counts: "{'A.b': 50.0}", thresholds: "{'A.b': 100.0}") == "(1, 0)")
+  @Test func thresholdOverTenPercentAboveItsCountFails() throws {
+    #expect(try compare(counts: "{'A.b': 100.0}", thresholds: "{'A.b': 109.9}") == "(1, 0)")
+    #expect(try compare(counts: "{'A.b': 100.0}", thresholds: "{'A.b': 110.1}") == "(0, 1)")
   }
 
   @Test func benchmarkWithoutThresholdAndThresholdWithoutBenchmarkFail() throws {

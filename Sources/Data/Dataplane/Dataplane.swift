@@ -12,9 +12,8 @@
 // Drivers/ has a folder for each kind of port: a `WorkerQueue` that moves frames, and a
 // `PortDevice` that opens and closes. `QueueDriver` lists them. Offload/ is about GSO packets.
 //
-// Frames reach other hosts by VXLAN, which is the stages' own work, or otherwise: ESP/ is VXLAN in
-// packets of ESP, Sleeve/ datagrams with many frames, Sealing/ what both share. Lengths/ deals with
-// what does not fit its path, Heartbeats/ with what the ends of an overlay say to each other.
+// A stage owns its state and never sees the worker; `FrameIO` has what stages share. Output/ is the
+// last stage: floods, frames that are too long, sleeve datagrams and encryption.
 //
 // Faults/ makes a port bad on purpose. HandOver/ is how workers send through each other's queues.
 // `Observed` shows batches to Tracing/, which records a frame's way while a `TraceDesk` has an

@@ -71,4 +71,13 @@ extension Engine {
     guard let device = device(of: port) else { throw .noProgramForESP(port) }
     try device.setSecurityAssociations(associations)
   }
+
+  /// Makes a port bad, or good again with nil; in force on all its queues when this returns.
+  ///
+  /// A port that is not open is left alone. Frames that a queue keeps at that moment go on.
+  public func setFaults(
+    _ settings: FaultSettings?, port: PortIndex
+  ) throws(EngineFailure) {
+    try device(of: port)?.port.setFaults(settings)
+  }
 }

@@ -37,17 +37,17 @@ public struct Frame: BitwiseCopyable, Sendable, Equatable {
 
   /// Whether it is in more than one chunk.
   @inline(__always)
-  public var isChained: Bool { length > room }
+  public var isChained: Bool { length > Frame.roomToChunkEnd(from: address) }
 
-  /// The bytes from its start to its chunk's end.
+  /// Bytes from an address to the end of its chunk.
   @inline(__always)
-  private var room: UInt32 {
+  static func roomToChunkEnd(from address: UInt32) -> UInt32 {
     UInt32(UMEM.chunkLength) &- (address & UInt32(UMEM.chunkLength &- 1))
   }
 
   /// The bytes of its first piece.
   @inline(__always)
-  public var headLength: UInt32 { min(length, room) }
+  public var headLength: UInt32 { min(length, Frame.roomToChunkEnd(from: address)) }
 
   /// The chunks it is in.
   @inline(__always)
@@ -111,6 +111,23 @@ public struct Batch: ~Copyable {
   @inline(__always)
   var rows: Range<Int> { 0..<Int(min(UInt(bitPattern: count), UInt(Batch.capacity))) }
 
+  @inline(__always)
+  var isGSO: Bool { if case .some = offload { true } else { false } }
+
+  /// Removes the GSO state; the caller must then consume the packet in row 0.
+  @inline(__always)
+  mutating func takeOffload() -> Offload? {
+    defer { offload = nil }
+    return offload
+  }
+
+  /// Adds a frame; there is room.
+  @inline(__always)
+  mutating func append(_ frame: Frame) {
+    frames[count] = frame
+    count &+= 1
+  }
+
   /// Makes every frame one from `origin` that no stage has looked at.
   @inline(__always)
   public mutating func begin(from origin: Location) {
@@ -124,6 +141,8 @@ public struct Batch: ~Copyable {
 }
 
 /// The outer source address and UDP port of each row of a batch.
+///
+/// The getters are mutating, because the compiler otherwise copies both arrays for each read.
 struct Senders: ~Copyable {
   /// An address of IPv4, which so takes one store; beyond 32 bits, the row has one of IPv6.
   private var words = [64 of UInt64](repeating: 0)
@@ -131,7 +150,7 @@ struct Senders: ~Copyable {
   var ports = [64 of UInt16](repeating: 0)
 
   subscript(address row: Int) -> UnderlayAddress {
-    @inline(__always) get {
+    @inline(__always) mutating get {
       guard let bits = UInt32(exactly: words[row]) else { return UnderlayAddress(ipv6[row]) }
       return UnderlayAddress(IPv4Address(bits: bits))
     }
@@ -142,7 +161,7 @@ struct Senders: ~Copyable {
   }
 
   subscript(row: Int) -> UnderlaySocketAddress {
-    @inline(__always) get { UnderlaySocketAddress(self[address: row], port: ports[row]) }
+    @inline(__always) mutating get { UnderlaySocketAddress(self[address: row], port: ports[row]) }
     @inline(__always) set {
       self[address: row] = newValue.address
       ports[row] = newValue.port

@@ -3,6 +3,45 @@
 internal import Forwarding
 internal import Telemetry
 
+/// A point between two stages at which a batch can be looked at.
+enum PipelinePoint: BitwiseCopyable {
+  /// The frames are as they came from a slot, or out of its datagrams of sleeve.
+  case received(slot: UInt16)
+  /// They are what stations see.
+  case decapsulated
+  case parsed
+  case learned
+  /// Policies and services have seen what a station sent.
+  case filtered
+  /// Their receivers are about to be looked up.
+  case admitted
+  case lookedUp
+  /// Those of a VLAN know where they go.
+  case switchedOnVLAN
+  case encapsulated
+}
+
+/// Watches a batch go through the pipeline, and changes nothing of its way.
+///
+/// The pipeline is compiled once for each observer, so one that does nothing costs nothing.
+protocol PipelineObserver {
+  static func observe(_ point: PipelinePoint, in worker: inout Worker, _: ForwardingSnapshot)
+
+  /// Has the worker carry out all verdicts.
+  static func dispose(in worker: inout Worker, _: ForwardingSnapshot)
+}
+
+/// The usual observer.
+enum Unobserved: PipelineObserver {
+  @inline(always)
+  static func observe(_ point: PipelinePoint, in worker: inout Worker, _: ForwardingSnapshot) {}
+
+  @inline(always)
+  static func dispose(in worker: inout Worker, _ snapshot: ForwardingSnapshot) {
+    worker.disposeAll(snapshot: snapshot)
+  }
+}
+
 /// The observer that shows a batch to the worker's `Tracer` and `Watcher`, whichever is at work.
 ///
 /// A datagram of sleeve that opens, and what is for the control plane, get no record; the frames in
@@ -13,7 +52,7 @@ enum Observed: PipelineObserver {
     _ point: PipelinePoint, in worker: inout Worker, _ snapshot: ForwardingSnapshot
   ) {
     if worker.tracer.isArmed { worker.trace(point, snapshot: snapshot) }
-    if worker.watcher.isOn { worker.watch(point, snapshot: snapshot) }
+    if worker.io.watcher.isOn { worker.watch(point, snapshot: snapshot) }
   }
 
   @inline(__always)
@@ -24,18 +63,19 @@ enum Observed: PipelineObserver {
 
 extension Worker {
   /// Brings `isObserved` up to date.
-  mutating func noteObservers() { isObserved = tracer.isArmed || watcher.isOn }
+  mutating func noteObservers() { isObserved = tracer.isArmed || io.watcher.isOn }
 
   @inline(never)
   fileprivate mutating func trace(_ point: PipelinePoint, snapshot: ForwardingSnapshot) {
     switch point {
     case .received(let slot):
       tracer.begin(
-        batch, port: ports.port(of: slot), isUnderlay: ports.isUnderlay(slot), memory: memory)
-    case .decapsulated: tracer.noteOpen(batch, memory: memory)
+        batch, port: io.ports.port(of: slot), isUnderlay: io.ports.isUnderlay(slot),
+        memory: io.memory)
+    case .decapsulated: tracer.noteOpen(batch, memory: io.memory)
     case .parsed: tracer.noteDrops(batch, in: .parse)
     case .learned: tracer.noteDrops(batch, in: .learn)
-    case .filtered: tracer.noteReplicas(batch, memory: memory)
+    case .filtered: tracer.noteReplicas(batch, memory: io.memory)
     case .admitted: tracer.noteStations(batch, snapshot: snapshot)
     case .lookedUp: tracer.noteLookUp(batch)
     case .switchedOnVLAN: tracer.noteVLAN(batch)
@@ -46,48 +86,39 @@ extension Worker {
   @inline(never)
   fileprivate mutating func watch(_ point: PipelinePoint, snapshot: ForwardingSnapshot) {
     switch point {
-    case .received(let slot): watcher.begin(batch, at: ports.port(of: slot))
-    case .decapsulated: watcher.noteOpen(batch, memory: memory)
-    case .filtered: watcher.noteTranslations(batch, memory: memory)
+    case .received(let slot):
+      if io.watcher.isCapturing, let offload = batch.offload {
+        _ = io.memory.fetchData(of: batch.frames[0], offload)
+      }
+      io.watcher.begin(batch, at: io.ports.port(of: slot), segments: batch.offload?.segments)
+    case .decapsulated: io.watcher.noteOpen(batch, memory: io.memory)
+    case .filtered: io.watcher.noteTranslations(batch, memory: io.memory)
     case .lookedUp, .switchedOnVLAN:
-      watcher.noteReceivers(batch, memory: memory, snapshot: snapshot)
-    case .encapsulated: watcher.noteVerdicts(batch)
+      io.watcher.noteReceivers(batch, memory: io.memory, snapshot: snapshot)
+    case .encapsulated: io.watcher.noteVerdicts(batch)
     case .parsed, .learned, .admitted: break
     }
-  }
-
-  /// Carries the batch's one GSO packet to its end, in one piece as if nobody watched.
-  @inline(never)
-  mutating func carryWatched(
-    _ packet: Frame, _ offload: Offload, of slot: UInt16, snapshot: ForwardingSnapshot
-  ) {
-    if watcher.isCapturing { _ = memory.fetchData(of: packet, offload) }
-    watcher.begin(batch, at: ports.port(of: slot), segments: offload.segments)
-    decide(
-      ports.vlanRole(of: slot), isFromUnderlay: ports.isUnderlay(slot), Observed.self,
-      snapshot: snapshot)
-    watcher.noteVerdicts(batch)
-    let before: TraceTally = tally()
-    dispose(packet, offload, snapshot: snapshot)
-    if watcher.capturedRows != 0 { watcher.noteEnd(0, from: before, to: tally()) }
-    watcher.end()
   }
 
   /// Frames with a record end one by one, so that what the counters show of each is its own.
   @inline(never)
   fileprivate mutating func disposeObserved(snapshot: ForwardingSnapshot) {
-    let capturedRows: UInt64 = watcher.isCapturing ? watcher.capturedRows : 0
-    if tracer.isArmed || capturedRows != 0 {
+    let capturedRows: UInt64 = io.watcher.isCapturing ? io.watcher.capturedRows : 0
+    if batch.isGSO, capturedRows != 0 {
+      let before: TraceTally = tally()
+      disposeGSO(snapshot: snapshot)
+      io.watcher.noteEnd(0, from: before, to: tally())
+    } else if tracer.isArmed || capturedRows != 0 {
       for row in batch.rows {
         disposeObserved(row, isCaptured: capturedRows & (1 << UInt64(row)) != 0, snapshot: snapshot)
       }
-      flush(snapshot: snapshot)
+      output.flush(&io, snapshot: snapshot)
       tracer.end()
       noteObservers()
     } else {
       disposeAll(snapshot: snapshot)
     }
-    watcher.end()
+    io.watcher.end()
   }
 
   private mutating func disposeObserved(
@@ -99,7 +130,7 @@ extension Worker {
     let isForStations: Bool = batch.verdicts[row].isFrame
     dispose(row, snapshot: snapshot)
     let after: TraceTally = tally()
-    if isCaptured { watcher.noteEnd(row, from: before, to: after) }
+    if isCaptured { io.watcher.noteEnd(row, from: before, to: after) }
     guard isTraced else { return }
     if isForStations {
       tracer.noteEnd(row, from: before, to: after)
@@ -108,6 +139,8 @@ extension Worker {
     }
   }
 
-  /// Mutating, as `entry(of:snapshot:)` is.
-  private mutating func tally() -> TraceTally { TraceTally(counters, heldCount: packer.heldCount) }
+  /// Mutating, so that the compiler does not copy the worker.
+  private mutating func tally() -> TraceTally {
+    TraceTally(io.counters, heldCount: output.heldCount)
+  }
 }

@@ -25,9 +25,9 @@ public struct PortQueue: ~Copyable {
   /// Something was received since the last `settle`.
   var wasBusy: Bool = false
   /// What is received goes through the slot's `FaultInjector`.
-  var hasFaults: Bool = false { didSet { isServedApart = hasFaults || isAlwaysApart } }
-  /// Its batches need more than the stages; all others pay one branch for that.
-  private(set) var isServedApart: Bool
+  var hasFaults: Bool = false { didSet { isIntercepted = hasFaults || hostRole != .none } }
+  /// Whether a tap or a fault injector sees its frames before the stages do.
+  private(set) var isIntercepted: Bool
   let vlanRole: VLANRole
   let kind: PortKind
   /// The port this is a queue of.
@@ -41,7 +41,6 @@ public struct PortQueue: ~Copyable {
   // Cold.
   let capabilities: QueueCapabilities
   let hostRole: HostRole
-  private let isAlwaysApart: Bool
 
   /// A queue of a port, for one slot of a worker.
   init(
@@ -54,8 +53,7 @@ public struct PortQueue: ~Copyable {
     self.kind = kind
     self.vlanRole = vlanRole
     self.hostRole = hostRole
-    isAlwaysApart = capabilities.takesGSO || capabilities.bringsGSO || hostRole != .none
-    isServedApart = isAlwaysApart
+    isIntercepted = hostRole != .none
     frameLengthMax = UInt32(capabilities.frameLengthMax)
     runLimit = min(frameLengthMax, Frame.surelyWholeLengthMax) + 1
     losses = LossCounter(worker: ends.counters, port: ends.portCounters(slot: slot))

@@ -274,7 +274,7 @@ extension PortTable {
   func frameLengthMax(of slot: UInt16) -> UInt32 { unsafe queues[Int(slot)].frameLengthMax }
 
   @inline(__always)
-  func isServedApart(_ slot: UInt16) -> Bool { unsafe queues[Int(slot)].isServedApart }
+  func isIntercepted(_ slot: UInt16) -> Bool { unsafe queues[Int(slot)].isIntercepted }
 
   @inline(__always)
   func vlanRole(of slot: UInt16) -> VLANRole { unsafe queues[Int(slot)].vlanRole }

@@ -1,62 +1,56 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Forwarding
-
-/// A point between two stages at which a batch can be looked at.
-enum PipelinePoint: BitwiseCopyable {
-  /// The frames are as they came from a slot, or out of its datagrams of sleeve.
-  case received(slot: UInt16)
-  /// They are what stations see.
-  case decapsulated
-  case parsed
-  case learned
-  /// Policies and services have seen what a station sent.
-  case filtered
-  /// Their receivers are about to be looked up.
-  case admitted
-  case lookedUp
-  /// Those of a VLAN know where they go.
-  case switchedOnVLAN
-  case encapsulated
-}
-
-/// Watches a batch go through the pipeline, and changes nothing of its way.
-///
-/// The pipeline is compiled once for each observer, so one that does nothing costs nothing.
-protocol PipelineObserver {
-  static func observe(_ point: PipelinePoint, in worker: inout Worker, _: ForwardingSnapshot)
-
-  /// Has the worker carry out all verdicts.
-  static func dispose(in worker: inout Worker, _: ForwardingSnapshot)
-}
-
-/// The usual observer.
-enum Unobserved: PipelineObserver {
-  @inline(always)
-  static func observe(_ point: PipelinePoint, in worker: inout Worker, _: ForwardingSnapshot) {}
-
-  @inline(always)
-  static func dispose(in worker: inout Worker, _ snapshot: ForwardingSnapshot) {
-    worker.disposeAll(snapshot: snapshot)
-  }
-}
+internal import Telemetry
 
 /// The stages in their order; this is the only list of them.
 extension Worker {
-  /// Carries the batch through the stages to its frames' ends, and then those that were in its
-  /// datagrams of sleeve.
-  @inline(always)
-  mutating func carry(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+  /// Counts and consumes the batch just received from a slot: up to 64 frames, or one GSO packet.
+  /// Returns the number of frames, counting each segment.
+  @inline(__always)
+  mutating func serve(_ slot: UInt16, snapshot: ForwardingSnapshot) -> Int {
+    let isIntercepted: Bool = io.ports.isIntercepted(slot)
+    guard batch.count > 0 || (isIntercepted && io.ports.pollFaults(slot)) else { return 0 }
+    var count: Int = batch.count
+    if batch.isGSO { count = countSegments(slot) }
+    io.counters.begin()
+    io.counters.add(count, .received)
+    if isIntercepted {
+      intercept(slot, snapshot: snapshot)
+    } else {
+      carry(slot, snapshot: snapshot)
+    }
+    io.counters.end()
+    return count
+  }
+
+  /// Corrects the port's counters, which have the GSO packet as one frame; returns its segments.
+  @inline(never)
+  private mutating func countSegments(_ slot: UInt16) -> Int {
+    guard let offload = batch.offload else { return batch.count }
+    if offload.dataLength >= 1 << 15 { streamBreath = breathNumber }
+    let (all, counted): (Transfer, UInt64) = (offload.segments, UInt64(batch.frames[0].length))
+    io.ports.noteReceived(Transfer(count: all.count &- 1, bytes: all.bytes &- counted), at: slot)
+    return all.count
+  }
+
+  /// Runs all stages over the batch, and then over the frames in its sleeve datagrams.
+  @inline(never)
+  private mutating func carry(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     if isObserved {
       carryObserved(slot, snapshot: snapshot)
     } else {
       carry(slot, Unobserved.self, snapshot: snapshot)
     }
-    if datagrams.count > 0 { unpackAll(slot, snapshot: snapshot) }
+    unpackAll(slot, snapshot: snapshot)
   }
 
   @inline(never)
   private mutating func carryObserved(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+    // A trace records single frames.
+    if tracer.isArmed, let offload = batch.takeOffload() {
+      return carrySegments(offload, slot, snapshot: snapshot)
+    }
     carry(slot, Observed.self, snapshot: snapshot)
   }
 
@@ -64,45 +58,39 @@ extension Worker {
   private mutating func carry<Observer: PipelineObserver>(
     _ slot: UInt16, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {
+    let isFromUnderlay: Bool = io.ports.isUnderlay(slot)
+    if isFromUnderlay, batch.isGSO { return openJoined(slot, snapshot: snapshot) }
     observer.observe(.received(slot: slot), in: &self, snapshot)
-    batch.begin(from: Location(ports.port(of: slot)))
-    let isFromUnderlay = ports.isUnderlay(slot)
+    batch.begin(from: Location(io.ports.port(of: slot)))
     if isFromUnderlay {
-      DecapStage.process(&batch, memory: memory, snapshot: snapshot)
-      if batch.sealedCount > 0 { decryptAll(snapshot: snapshot) }
-      if batch.markedRows != 0 { DecapStage.passMarks(&batch, memory: &memory) }
+      DecapStage.process(&batch, memory: io.memory, snapshot: snapshot)
+      if batch.sealedCount > 0 { decrypt.process(&batch, &io, snapshot: snapshot) }
+      if batch.markedRows != 0 { DecapStage.passMarks(&batch, memory: &io.memory) }
     }
-    decide(ports.vlanRole(of: slot), isFromUnderlay: isFromUnderlay, observer, snapshot: snapshot)
+    decide(
+      io.ports.vlanRole(of: slot), isFromUnderlay: isFromUnderlay, observer, snapshot: snapshot)
     deliver(isFromUnderlay: isFromUnderlay, observer, snapshot: snapshot)
-  }
-
-  /// Carries frames on that were taken out of datagrams of sleeve.
-  @inline(always)
-  mutating func carryUnpacked<Observer: PipelineObserver>(
-    _ slot: UInt16, _ observer: Observer.Type, snapshot: ForwardingSnapshot
-  ) {
-    observer.observe(.received(slot: slot), in: &self, snapshot)
-    decide(.outside, isFromUnderlay: true, observer, snapshot: snapshot)
-    deliver(isFromUnderlay: true, observer, snapshot: snapshot)
   }
 
   /// Gives every frame, which is what stations see, its receiver or its reason to be dropped.
   @inline(always)
-  mutating func decide<Observer: PipelineObserver>(
+  private mutating func decide<Observer: PipelineObserver>(
     _ role: VLANRole, isFromUnderlay: Bool, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {
     observer.observe(.decapsulated, in: &self, snapshot)
     batch.isOneConversation =
       batch.count > ParseStage.shortBatchMax
-      && ParseStage.processConversation(&batch, memory: memory, snapshot: snapshot)
-    if !batch.isOneConversation { ParseStage.process(&batch, memory: memory, snapshot: snapshot) }
+      && ParseStage.processConversation(&batch, memory: io.memory, snapshot: snapshot)
+    if !batch.isOneConversation {
+      ParseStage.process(&batch, memory: io.memory, snapshot: snapshot)
+    }
     guard case .outside = role else {
       observer.observe(.parsed, in: &self, snapshot)
-      VLANStage.process(&batch, role, memory: memory, snapshot: snapshot)
+      VLANStage.process(&batch, role, memory: io.memory, snapshot: snapshot)
       return observer.observe(.switchedOnVLAN, in: &self, snapshot)
     }
     if snapshot.hasGuards, !isFromUnderlay {
-      IsolateStage.admit(&batch, memory: memory, snapshot: snapshot)
+      IsolateStage.admit(&batch, memory: io.memory, snapshot: snapshot)
     }
     observer.observe(.parsed, in: &self, snapshot)
     if batch.isOneConversation {
@@ -112,7 +100,7 @@ extension Worker {
     }
     observer.observe(.learned, in: &self, snapshot)
     if snapshot.hasFilter, !isFromUnderlay {
-      filterEgress(snapshot: snapshot)
+      filter.filterEgress(&batch, &io, snapshot: snapshot)
       observer.observe(.filtered, in: &self, snapshot)
     }
     observer.observe(.admitted, in: &self, snapshot)
@@ -121,20 +109,172 @@ extension Worker {
     } else {
       LookUpStage.process(&batch, snapshot: snapshot)
     }
-    if snapshot.hasGuards { IsolateStage.confine(&batch, memory: memory, snapshot: snapshot) }
-    if snapshot.hasFilter { filterIngress(snapshot: snapshot) }
+    if snapshot.hasGuards { IsolateStage.confine(&batch, memory: io.memory, snapshot: snapshot) }
+    if snapshot.hasFilter { filter.filterIngress(&batch, &io, snapshot: snapshot) }
     observer.observe(.lookedUp, in: &self, snapshot)
   }
 
   /// Makes decided frames fit for where they go, and ends each of them.
   @inline(always)
-  mutating func deliver<Observer: PipelineObserver>(
+  private mutating func deliver<Observer: PipelineObserver>(
     isFromUnderlay: Bool, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {
-    if isFromUnderlay { mendArrivals() }
-    EncapsulateStage.process(&batch, memory: &memory, snapshot: snapshot)
-    if batch.relayCount > 0 { RelayStage.process(&batch, memory: &memory, snapshot: snapshot) }
+    // The segments of a GSO packet get their checksums and outer headers as they leave.
+    if !batch.isGSO {
+      if isFromUnderlay { finish.process(&batch, &io, breathNumber: breathNumber) }
+      EncapsulateStage.process(&batch, memory: &io.memory, snapshot: snapshot)
+      if batch.relayCount > 0 { RelayStage.process(&batch, memory: &io.memory, snapshot: snapshot) }
+    }
     observer.observe(.encapsulated, in: &self, snapshot)
     observer.dispose(in: &self, snapshot)
+  }
+
+  // MARK: Disposal
+
+  /// Carries out all verdicts, with one call for consecutive frames that take the same path.
+  @inline(__always)
+  mutating func disposeAll(snapshot: ForwardingSnapshot) {
+    guard !batch.isGSO else { return disposeGSO(snapshot: snapshot) }
+    let end: Int = batch.rows.upperBound
+    var row: Int = 0
+    while row < end {
+      let sentCount: Int = output.sendRun(from: row, of: &batch, &io, snapshot: snapshot)
+      if sentCount == 0 { dispose(row, snapshot: snapshot) }
+      row &+= sentCount == 0 ? 1 : sentCount
+    }
+    output.flush(&io, snapshot: snapshot)
+  }
+
+  /// Passes one frame to the stage that consumes it.
+  @inline(__always)
+  mutating func dispose(_ row: Int, snapshot: ForwardingSnapshot) {
+    guard batch.verdicts[row].isFrame else { return disposeOther(row, snapshot: snapshot) }
+    output.send(row, of: &batch, &io, snapshot: snapshot)
+  }
+
+  @inline(never)
+  private mutating func disposeOther(_ row: Int, snapshot: ForwardingSnapshot) {
+    if batch.verdicts[row] == .punt {
+      heartbeats.puntHeartbeat(row, &batch, &io, snapshot: snapshot)
+    } else {
+      unpack.append(
+        OpenedDatagram(
+          records: batch.frames[row], link: batch.links[row], sender: batch.senders[row]))
+    }
+  }
+
+  /// Sends the GSO packet whole or straight through the cipher. Where neither is possible, its
+  /// segments become frames with the packet's verdict.
+  @inline(never)
+  mutating func disposeGSO(snapshot: ForwardingSnapshot) {
+    guard let offload = batch.takeOffload(),
+      !output.send(offload, of: &batch, &io, snapshot: snapshot)
+    else { return }
+    let (packet, verdict): (Frame, Verdict) = (batch.frames[0], batch.verdicts[0])
+    let (ingress, receiver): (Ingress, UInt64) = (Ingress(0, of: &batch), batch.destinationKeys[0])
+    for first in stride(from: 0, to: offload.segmentCount, by: Batch.capacity) {
+      batch.cut(packet, offload, from: first, isSummed: true, &io)
+      for row in batch.rows {
+        (batch.verdicts[row], batch.origins[row]) = (verdict, ingress.origin.bits)
+        (batch.destinationKeys[row], batch.networks[row]) = (receiver, ingress.network)
+      }
+      deliver(isFromUnderlay: false, Unobserved.self, snapshot: snapshot)
+    }
+    io.memory.give(packet)
+  }
+
+  // MARK: Packets that contain several batches
+
+  /// Decrypts a GRO packet from the underlay, and forwards the GSO packets and frames in it.
+  @inline(never)
+  private mutating func openJoined(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+    guard let offload = batch.takeOffload() else { return }
+    let packet: Frame = batch.frames[0]
+    guard var joined = GROPacket(packet, offload, &io, snapshot: snapshot) else {
+      return carrySegments(offload, slot, snapshot: snapshot)
+    }
+    while joined.openNext(&decrypt) {
+      while let segments = joined.nextSegments(&decrypt, &unpack, &io) {
+        unpackAll(slot, snapshot: snapshot)
+        joined.fill(&batch, with: segments, &io, snapshot: snapshot)
+        carryUnpacked(slot, snapshot: snapshot)
+      }
+      unpackAll(slot, snapshot: snapshot)
+    }
+    io.memory.give(packet)
+  }
+
+  @inline(__always)
+  private mutating func unpackAll(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+    while unpack.count > 0 {
+      unpack.fill(&batch, &heartbeats, &io, snapshot: snapshot)
+      carryUnpacked(slot, snapshot: snapshot)
+    }
+  }
+
+  /// Runs the stages after decryption over a batch that came out of sleeve datagrams.
+  @inline(never)
+  private mutating func carryUnpacked(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+    guard batch.count > 0 else { return }
+    if isObserved {
+      Observed.observe(.received(slot: slot), in: &self, snapshot)
+      decide(.outside, isFromUnderlay: true, Observed.self, snapshot: snapshot)
+      deliver(isFromUnderlay: true, Observed.self, snapshot: snapshot)
+    } else {
+      decide(.outside, isFromUnderlay: true, Unobserved.self, snapshot: snapshot)
+      deliver(isFromUnderlay: true, Unobserved.self, snapshot: snapshot)
+    }
+  }
+
+  /// Segments the GSO packet in row 0 before the first stage.
+  @inline(never)
+  private mutating func carrySegments(
+    _ offload: Offload, _ slot: UInt16, snapshot: ForwardingSnapshot
+  ) {
+    let packet: Frame = batch.frames[0]
+    for first in stride(from: 0, to: offload.segmentCount, by: Batch.capacity) {
+      batch.cut(packet, offload, from: first, isSummed: !io.ports.isUnderlay(slot), &io)
+      intercept(slot, snapshot: snapshot)
+    }
+    io.memory.give(packet)
+  }
+
+  // MARK: Taps and injected faults
+
+  /// Applies the slot's tap and fault injector, if any, and carries the remaining frames.
+  @inline(never)
+  private mutating func intercept(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+    if let offload = batch.takeOffload() { return carrySegments(offload, slot, snapshot: snapshot) }
+    switch io.ports.hostRole(of: slot) {
+    case .none: break
+    case .tapped: TapStage.process(&batch, &io, snapshot: snapshot)
+    case .tap:
+      for row in batch.rows { io.send(batch.frames[row], to: io.ports.port(of: slot)) }
+      return
+    }
+    guard io.ports.hasFaults(slot) else {
+      if batch.count > 0 { carry(slot, snapshot: snapshot) }
+      return
+    }
+    guard batch.count > 0 || io.ports.pollFaults(slot) else { return }
+    let heldBefore: Int = io.ports.heldCount(of: slot)
+    io.ports.takeForFaults(slot, &batch)
+    while io.ports.fillFromFaults(slot, &batch, memory: &io.memory, counters: io.counters) {
+      carry(slot, snapshot: snapshot)
+    }
+    addHeld(io.ports.heldCount(of: slot) &- heldBefore)
+    io.ports.retireFaults(slot)
+  }
+
+  /// A queue is about to be left: what its injector keeps is lost.
+  mutating func discardHeld(_ slot: UInt16) {
+    io.counters.begin()
+    addHeld(-io.ports.discardHeld(slot, memory: &io.memory, counters: io.counters))
+    io.counters.end()
+  }
+
+  private mutating func addHeld(_ difference: Int) {
+    heldCount &+= difference
+    io.counters.set(UInt64(heldCount), at: WorkerCounter.held.rawValue)
   }
 }

@@ -57,19 +57,19 @@ final class WorkerThread: @unchecked Sendable {
 
   /// The loop: breathe, and between breaths spin, pause or sleep as the policy says.
   private static func run(_ box: Box) {
-    box.worker.memory.prefault()
+    box.worker.io.memory.prefault()
     var started = cintrinsics_ticks()
     while !box.worker.isStopping {
       let drawn = box.worker.breathe()
       let ended = cintrinsics_ticks()
       if drawn > 0 {
-        box.worker.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
+        box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
       }
       started = ended
       switch box.policy.step(after: drawn, isStream: box.worker.carriesStream) {
       case .again: break
       case .pause(let count): for _ in 0..<count { cintrinsics_pause() }
-      case .sleep where box.worker.ports.restlessCount > 0: break
+      case .sleep where box.worker.io.ports.restlessCount > 0: break
       case .sleep:
         sleep(box)
         started = cintrinsics_ticks()
@@ -82,8 +82,8 @@ final class WorkerThread: @unchecked Sendable {
   ///
   /// Offline meanwhile, so that the snapshot's pages are not held back.
   private static func sleep(_ box: Box) {
-    let count = unsafe box.worker.ports.fill(box.waiting, first: box.commandEvent)
-    box.worker.counters.add(1, to: WorkerCounter.sleeps.rawValue)
+    let count = unsafe box.worker.io.ports.fill(box.waiting, first: box.commandEvent)
+    box.worker.io.counters.add(1, to: WorkerCounter.sleeps.rawValue)
     box.worker.reader.goOffline()
     let mayFall = box.worker.fallAsleep()
     let ready = mayFall ? unsafe poll(box.waiting.baseAddress, nfds_t(count), 1000) : 0

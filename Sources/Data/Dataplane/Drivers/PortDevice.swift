@@ -64,8 +64,6 @@ struct QueueCapabilities: BitwiseCopyable, Sendable {
   var sends: Bool = true
   /// Whether it takes a GSO packet in one piece.
   var takesGSO: Bool = false
-  /// Whether GSO packets may come by it.
-  var bringsGSO: Bool = false
   /// Whether nothing tells of its frames, so that its worker must not sleep.
   var needsPolling: Bool = false
   /// Whether the NIC reads and writes the worker's chunks in place.

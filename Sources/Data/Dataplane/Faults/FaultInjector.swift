@@ -150,15 +150,6 @@ struct FaultInjector: BitwiseCopyable {
   }
 }
 
-extension Batch {
-  /// Adds a frame; there is room.
-  @inline(__always)
-  mutating func append(_ frame: Frame) {
-    frames[count] = frame
-    count &+= 1
-  }
-}
-
 /// Random numbers for faults: one word of state, the same numbers for the same seed everywhere.
 ///
 /// SplitMix64: a counter with an odd step, whose bits are mixed by two multiplications.

@@ -58,6 +58,16 @@ extension PortTable {
     if unsafe injectors[Int(slot)].isDone { unsafe queues[Int(slot)].hasFaults = false }
   }
 
+  /// For a slot that received nothing: returns whether its injector holds frames, and retires an
+  /// injector that has finished.
+  @inline(never)
+  func pollFaults(_ slot: UInt16) -> Bool {
+    guard hasFaults(slot) else { return false }
+    if heldCount(of: slot) > 0 { return true }
+    retireFaults(slot)
+    return false
+  }
+
   /// Gives up what the slot's injector keeps; returns how many frames that were.
   func discardHeld(_ slot: UInt16, memory: inout FrameMemory, counters: CounterBlock) -> Int {
     guard unsafe queues[Int(slot)].hasFaults else { return 0 }

@@ -6,8 +6,8 @@
 /// So may it `headroom` bytes before the message, at negative offsets.
 ///
 /// Proof of safety: whoever makes one lends these bytes for so long. It is kept nowhere but in the
-/// `Offload` of the batch, which is carried to its end before the next one is drawn. Every access
-/// is checked against the bounds.
+/// `Offload` of the batch and in locals, and the batch is carried to its end before the next one is
+/// drawn. Every access is checked against the bounds.
 @safe
 struct LentBytes: BitwiseCopyable {
   /// Bytes before the message.

@@ -210,6 +210,168 @@ public enum DecapStage {
     case .innerTooShort: .innerTooShort
     }
   }
+
+  /// Goes on with the inner frame of a packet from the mesh: into this host, or past it.
+  ///
+  /// One that came in ESP was opened with a key of the neighbour's by now.
+  @inline(never)
+  static func enterFromMesh(
+    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ snapshot: ForwardingSnapshot
+  ) {
+    let isSealed = batch.verdicts[row] == .decrypt
+    var verdict = judge(opened, isSealed: isSealed, &batch.origins[row], snapshot)
+    if verdict == .drop(.endpointUnknown), !isSealed {
+      verdict = judgeStranger(opened, &batch, row, memory, snapshot)
+    }
+    batch.verdicts[row] = verdict
+    guard verdict.isAlive else { return }
+    batch.networks[row] = opened.network
+    // Of a heartbeat it is asked for.
+    batch.senders[address: row] = opened.source
+    batch.frames[row].address &+= opened.innerOffset
+    batch.frames[row].length = opened.innerLength
+    if verdict != .undecided { batch.relayCount &+= 1 }
+  }
+
+  /// Undecided if the frame is for us, a relay if it is for another peer; `origin` becomes the peer
+  /// whose frame it is.
+  @inline(__always)
+  private static func judge(
+    _ opened: Envelope, isSealed: Bool, _ origin: inout UInt32, _ snapshot: ForwardingSnapshot
+  ) -> Verdict {
+    let neighbour = snapshot.neighbour(at: opened.source)
+    guard neighbour != PagedTableReader.missing else { return .drop(.endpointUnknown) }
+    guard neighbour == 0 || isSealed else { return .drop(.notSealed) }
+    let own = snapshot.shortID
+    let (source, destination) = (opened.network.source, opened.network.destination)
+    guard own != source.number else { return .drop(.meshLoop) }
+    guard own != PeerEntry.nobody, let sender = snapshot.peer(source) else {
+      return .drop(.peerUnknown)
+    }
+    origin = Location(peer: EndpointIndex(sender.endpoint)).bits
+    guard own != destination.number else { return .undecided }
+    // It went out already to whom it is for, and is on no way that leads anywhere.
+    guard source != destination else { return .drop(.meshLoop) }
+    guard let receiver = snapshot.peer(destination) else { return .drop(.peerUnknown) }
+    return relay(to: EndpointIndex(receiver.endpoint), opened, snapshot)
+  }
+
+  /// Undecided if a packet from no neighbour's address may be a neighbour's heartbeat all the same,
+  /// from an address that we do not know yet: one to us, over a link that takes what is in clear.
+  @inline(never)
+  private static func judgeStranger(
+    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ snapshot: ForwardingSnapshot
+  ) -> Verdict {
+    let frame = batch.frames[row]
+    let inner = Frame(
+      address: frame.address &+ opened.innerOffset,
+      length: opened.innerLength)
+    guard SleeveSpecialFrame.isSpecial(memory.bytes(of: inner)),
+      snapshot.shortID != PeerEntry.nobody,
+      opened.network.destination.number == snapshot.shortID,
+      let sender = snapshot.peer(opened.network.source),
+      let link = snapshot.linkByVXLAN(to: EndpointIndex(sender.endpoint)), link.record.takesClear
+    else { return .drop(.endpointUnknown) }
+    batch.origins[row] = Location(peer: EndpointIndex(sender.endpoint)).bits
+    return .undecided
+  }
+
+  /// A relay, unless the next hop is where the packet came from: while peers do not agree on the
+  /// routes, two of them would toss it back and forth.
+  @inline(__always)
+  private static func relay(
+    to peer: EndpointIndex, _ opened: Envelope, _ snapshot: ForwardingSnapshot
+  ) -> Verdict {
+    let endpoints = snapshot.endpoints
+    guard Int(peer.number) < endpoints.count else { return .drop(.nextHopUnresolved) }
+    let record = endpoints[Int(peer.number)]
+    guard record.isResolved else { return .drop(.nextHopUnresolved) }
+    guard record.destination == opened.source else { return .relay(peer) }
+    // Two neighbours may share an address, but no port of it.
+    let isElsewhere =
+      record.overlay == .vxlan && record.template.destinationPort != opened.destinationPort
+    return isElsewhere ? .relay(peer) : .drop(.meshLoop)
+  }
+
+  /// Goes on with a packet of ESP that has nothing wrong and no options, in however many pieces;
+  /// false if it may be anything else.
+  @inline(__always)
+  static func enterPlainSecurity(
+    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory
+  ) -> Bool {
+    let frame = batch.frames[row]
+    guard frame.length >= UInt32(LeadingWords.length),
+      let opened = ESPOpened(memory.leadingWords(of: frame), frameLength: Int(frame.length))
+    else { return false }
+    enter(opened, &batch, row)
+    return true
+  }
+
+  /// Goes on with what is whole, but no UDP: with a packet of ESP, or not at all.
+  static func enter(_ opening: ESPOpening, _ batch: inout Batch, _ row: Int) {
+    switch opening {
+    case .opened(let opened): enter(opened, &batch, row)
+    case .tooShort: batch.verdicts[row] = .drop(.outerMalformed)
+    case .other: batch.verdicts[row] = .drop(.outerNotUDP)
+    }
+  }
+
+  /// The frame is the packet from its SPI on from here on.
+  private static func enter(_ opened: ESPOpened, _ batch: inout Batch, _ row: Int) {
+    guard hasPieces(batch.frames[row], from: opened.offset, length: opened.length) else {
+      batch.verdicts[row] = .drop(.outerMalformed)
+      return
+    }
+    batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.offset)
+    batch.frames[row].length = UInt32(truncatingIfNeeded: opened.length)
+    batch.senders[address: row] = opened.source
+    batch.associations[row] = SecurityAssociation(
+      address: opened.destination, identifier: opened.identifier)
+    batch.verdicts[row] = .decrypt
+    batch.sealedCount &+= 1
+  }
+
+  /// Goes on with a datagram of sleeve, if that is what came: the frame is its payload from here
+  /// on.
+  static func enterSleeve(
+    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
+  ) -> Bool {
+    overlays.sleevePort != 0
+      && enterSleeve(datagram(batch.frames[row], in: memory), &batch, row, overlays)
+  }
+
+  /// The same with the row's datagram, if it has one.
+  @inline(__always)
+  static func enterSleeve(
+    _ opened: UDPOpened?, _ batch: inout Batch, _ row: Int, _ overlays: OverlayView
+  ) -> Bool {
+    let frame = batch.frames[row]
+    guard overlays.sleevePort != 0, let opened, opened.destinationPort == overlays.sleevePort
+    else { return false }
+    guard hasPieces(frame, from: opened.payloadOffset, length: opened.payloadLength) else {
+      batch.verdicts[row] = .drop(.outerMalformed)
+      return true
+    }
+    batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.payloadOffset)
+    batch.frames[row].length = UInt32(truncatingIfNeeded: opened.payloadLength)
+    batch.senders[row] = opened.source
+    batch.verdicts[row] = .unpack
+    batch.sealedCount &+= 1
+    return true
+  }
+
+  /// A whole UDP datagram; of a chain the headers have no options.
+  @inline(__always)
+  private static func datagram(_ frame: Frame, in memory: borrowing FrameMemory) -> UDPOpened? {
+    if frame.length >= UInt32(LeadingWords.length),
+      let opened = UDPOpened(memory.leadingWords(of: frame), frameLength: Int(frame.length))
+    {
+      return opened
+    }
+    return frame.isChained ? nil : UDPOpened(memory.bytes(of: frame))
+  }
 }
 
 /// What is needed of a `VXLANOpened`, in four registers.

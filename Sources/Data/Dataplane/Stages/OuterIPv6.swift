@@ -73,25 +73,3 @@ extension FrameMemory {
     UInt64(IPProtocol.udp) &+ UInt64(packet.length) &- UInt64(IPv6Ends.headerLength)
   }
 }
-
-extension Worker {
-  /// Whether datagrams that go this way need their checksum of us: packet sockets leave it to the
-  /// NIC, and UDP sockets to the kernel.
-  @inline(__always)
-  mutating func needsChecksum(_ hop: SleeveHop) -> Bool {
-    guard hop.template.isIPv6 else { return false }
-    let slot: UInt16 = ports.slot(for: hop.port)
-    guard slot < PortTable.capacity else { return true }
-    switch ports.driver(of: slot) {
-    case .afPacket, .udp: return false
-    default: return true
-    }
-  }
-
-  /// Sends a datagram of sleeve whose payload is final.
-  @inline(__always)
-  mutating func send(_ datagram: Frame, by hop: SleeveHop) {
-    if needsChecksum(hop) { memory.finishOuterChecksum(of: datagram) }
-    send(datagram, to: hop.port)
-  }
-}

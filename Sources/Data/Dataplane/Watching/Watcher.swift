@@ -164,7 +164,7 @@ struct Watcher: ~Copyable {
     if let drop { record.note(drop) }
   }
 
-  /// Captures a flood where `Worker.flood` will send it; under a filter that is `filterFlooded`'s.
+  /// Captures a flood where `OutputStage` will send it; under a filter that is `filterFlooded`'s.
   private func captureFlood(
     _ frame: Frame, _ verdict: Verdict, from origin: Location, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot

@@ -104,7 +104,7 @@ final class DPDKDevice: PortDevice {
       guard let memory = handle.makeQueue(number, isUnderlay: isUnderlay, takesGSO: takesGSO)
       else { throw EngineFailure("the port is closed") }
       let capabilities = QueueCapabilities(
-        sends: number < sendingCount, takesGSO: takesGSO, bringsGSO: isVhost, needsPolling: true,
+        sends: number < sendingCount, takesGSO: takesGSO, needsPolling: true,
         isZeroCopy: handle.facts.is_zero_copy, keepsChunks: true)
       try port.add(DPDKQueueOwner(memory, number: number, of: handle, capabilities))
     }

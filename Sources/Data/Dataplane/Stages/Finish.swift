@@ -14,51 +14,68 @@ internal import Wire
 /// first that comes after a breath without frames, which on a quiet host is nearly every one, and
 /// on a busy host at some thousand others a second. Once one was found all are looked at, until
 /// none came for long.
-extension Worker {
-  /// Looks at what came over the overlay; to be called when look-up is done.
+struct FinishStage {
+  /// Batches of which all checksums are looked at, as one was unfinished lately.
+  private var unfinishedPatience: UInt32 = 0
+  /// Whether a breath found nothing since a checksum was looked at.
+  var isRested: Bool = true
+
+  /// Finishes checksums and clamps the MSS of frames from the overlay; runs after look-up.
   @inline(__always)
-  mutating func finishArrivals() {
-    guard isRested || unfinishedPatience > 0 || breathNumber & Worker.checksumMask == 0 else {
-      return
+  mutating func process(_ batch: inout Batch, _ io: inout FrameIO, breathNumber: UInt32) {
+    if isRested || unfinishedPatience > 0 || breathNumber & Self.checksumMask == 0 {
+      lookAtChecksums(&batch, &io)
     }
-    lookAtChecksums()
+    for row in batch.rows
+    where batch.verdicts[row].isForPort && io.memory.mayBeSYN(batch.frames[row]) {
+      clampArrival(
+        batch.frames[row], to: Location(bits: batch.verdicts[row].bits).port, &batch, &io)
+    }
   }
 
   /// Breaths of a busy worker from one look at a checksum to the next, less one.
   private static var checksumMask: UInt32 { 7 }
 
   @inline(never)
-  private mutating func lookAtChecksums() {
+  private mutating func lookAtChecksums(_ batch: inout Batch, _ io: inout FrameIO) {
     isRested = false
-    if unfinishedPatience > 0 || memory.mayBeUnfinished(batch.frames[0]) { finishAll() }
+    if unfinishedPatience > 0 || io.memory.mayBeUnfinished(batch.frames[0]) {
+      finishAll(&batch, &io)
+    }
   }
 
   /// Batches without an unfinished checksum after which not all frames are looked at any more.
   private static var unfinishedPatienceMax: UInt32 { 1 << 20 }
 
   /// Finishes the checksums of all frames of the batch that need it, but for those that do not fit
-  /// their port: they may be cut into segments yet (`Lengths/Worker+TooLong.swift`).
-  private mutating func finishAll() {
+  /// their port: they may be cut into segments yet (`Output+TooLong.swift`).
+  private mutating func finishAll(_ batch: inout Batch, _ io: inout FrameIO) {
     unfinishedPatience = max(unfinishedPatience, 1) &- 1
     for row in batch.rows where batch.verdicts[row].isAlive && batch.verdicts[row].isFrame {
       let frame = batch.frames[row]
-      guard memory.mayBeUnfinished(frame), fits(frame, batch.verdicts[row]),
-        memory.finishChecksum(of: frame)
+      guard io.memory.mayBeUnfinished(frame), fits(frame, batch.verdicts[row], &io),
+        io.memory.finishChecksum(of: frame)
       else { continue }
-      unfinishedPatience = Worker.unfinishedPatienceMax
+      unfinishedPatience = Self.unfinishedPatienceMax
     }
   }
 
   /// Whether a frame is not too long for the port it goes to, if it goes to one.
-  private func fits(_ frame: Frame, _ verdict: Verdict) -> Bool {
+  private func fits(_ frame: Frame, _ verdict: Verdict, _ io: inout FrameIO) -> Bool {
     guard verdict.isForPort else { return true }
-    let slot = ports.slot(for: Location(bits: verdict.bits).port)
-    return slot >= PortTable.capacity || frame.length <= ports.frameLengthMax(of: slot)
+    let slot = io.ports.slot(for: Location(bits: verdict.bits).port)
+    return slot >= PortTable.capacity || frame.length <= io.ports.frameLengthMax(of: slot)
   }
 
-  /// Finishes the checksum of one frame, and if that was needed those of the batch's others.
-  mutating func finish(_ frame: Frame) {
-    if memory.finishChecksum(of: frame) { finishAll() }
+  @inline(never)
+  private mutating func clampArrival(
+    _ frame: Frame, to port: PortIndex, _ batch: inout Batch, _ io: inout FrameIO
+  ) {
+    // A checksum is changed by what changes in the packet, and has to be one before.
+    if io.memory.finishChecksum(of: frame) { finishAll(&batch, &io) }
+    let slot = io.ports.slot(for: port)
+    guard slot < PortTable.capacity else { return }
+    io.memory.clampSegmentSize(of: frame, to: io.ports.frameLengthMax(of: slot))
   }
 }
 
@@ -106,5 +123,30 @@ extension FrameMemory {
       skipped = 0
     } while left > 0 && advance(&piece)
     return sum
+  }
+}
+
+/// Has TCP ask for segments that fit, where a connection is opened over the overlay.
+///
+/// Between two ports of this host nothing is done: there both ends know what they carry.
+extension FrameMemory {
+  /// Whether a frame may open a TCP connection, told by its first 48 bytes.
+  @inline(__always)
+  func mayBeSYN(_ frame: Frame) -> Bool {
+    guard frame.length >= FrameMemory.segmentSizeFrameLengthMin else { return false }
+    return leadingWords(of: frame).mayBeSYN(word(of: frame, at: LeadingWords.length))
+  }
+
+  /// Ethernet, IPv4 and TCP with an option.
+  private static var segmentSizeFrameLengthMin: Int { 58 }
+
+  /// Lowers the segment size that a TCP SYN asks for to what fits `limit`, in bytes with the
+  /// Ethernet header; leaves every other frame alone.
+  @inline(never)
+  mutating func clampSegmentSize(of frame: Frame, to limit: UInt32) {
+    let length = bytes(of: frame).count
+    var head = mutableBytes(at: frame.address, length: length)
+    _ = Wire.clampSegmentSize(
+      of: &head, frameLength: Int(frame.length), mtu: Int(limit) &- InnerPacket.untaggedOffset)
   }
 }

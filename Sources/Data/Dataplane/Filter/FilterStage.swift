@@ -3,36 +3,41 @@
 internal import Forwarding
 internal import Inet
 internal import Tables
-internal import Telemetry
 internal import Wire
 
 /// What the filter stage has read of a frame of TCP or UDP while its entry is fetched.
-struct FilterRow: BitwiseCopyable {
+private struct FilterRow: BitwiseCopyable {
   var key: ConnectionKey = ConnectionKey(addresses: 0, ports: 0)
   var hash: UInt64 = 0
   /// The marks that it leaves; 0 if it needs more than a look at its entry.
   var marks: UInt64 = 0
 }
 
-// The filter stage (docs/filter.md). Most frames are of a connection that has its entry and is not
-// translated. Those are passed here; a `Conntrack` sees to all others.
-extension Worker {
+/// The filter stage (docs/filter.md). Most frames are of a connection that has its entry and is not
+/// translated. Those are passed here; a `Conntrack` sees to all others.
+struct FilterStage: ~Copyable {
+  private var filterRows = [64 of FilterRow](repeating: FilterRow())
+
   /// Filters a batch that a station has sent; runs before look up.
   @inline(never)
-  mutating func filterEgress(snapshot: ForwardingSnapshot) {
+  mutating func filterEgress(
+    _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
     let (tables, port) = (snapshot.filter, Location(bits: batch.origins[0]).port)
     guard tables.hasFrontends || tables.isFiltered(port) else { return }
     let (connections, stamp) = (tables.connections, tables.stamp(of: port))
-    readRows(.egress, connections)
+    readRows(.egress, connections, &batch, &io)
     for row in batch.rows where batch.verdicts[row].isByAddress {
       if isAdmitted(row, .egress, stamp: stamp, connections) { continue }
-      passEgress(row, at: port, snapshot: snapshot)
+      passEgress(row, at: port, &batch, &io, snapshot: snapshot)
     }
   }
 
   /// Filters the frames that go to one station each; runs after look up.
   @inline(never)
-  mutating func filterIngress(snapshot: ForwardingSnapshot) {
+  mutating func filterIngress(
+    _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
     let tables = snapshot.filter
     // Frames in a row mostly go to one port.
     var (last, stamp, isWatched, isRead): (Verdict, UInt64, Bool, Bool) = (.flood, 0, false, false)
@@ -43,62 +48,68 @@ extension Worker {
         // What goes back to its own port has been turned round there.
         isWatched =
           last.bits != batch.origins[row] && (tables.hasFrontends || tables.isFiltered(port))
-        if isWatched, !isRead { readRows(.ingress, tables.connections) }
+        if isWatched, !isRead { readRows(.ingress, tables.connections, &batch, &io) }
         isRead = isRead || isWatched
       }
       if !isWatched || isAdmitted(row, .ingress, stamp: stamp, tables.connections) { continue }
       let conntrack = Conntrack(tables: tables, port: port, direction: .ingress)
-      if let verdict = conntrack.pass(batch.frames[row], &memory) { batch.verdicts[row] = verdict }
+      if let verdict = conntrack.pass(batch.frames[row], &io.memory) {
+        batch.verdicts[row] = verdict
+      }
     }
   }
 
   /// Filters a flood's frame for one port; false if it is dropped.
   @inline(never)
-  mutating func filterFlooded(
-    _ frame: Frame, to port: PortIndex, snapshot: ForwardingSnapshot
+  static func filterFlooded(
+    _ frame: Frame, to port: PortIndex, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) -> Bool {
     let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .ingress)
-    let verdict: Verdict? = conntrack.pass(frame, &memory, isFlooded: true)
-    if isObserved {
-      watcher.noteDeparture(
-        of: frame, to: Location(port), drop: verdict?.reasonAndRule, memory: memory)
+    let verdict: Verdict? = conntrack.pass(frame, &io.memory, isFlooded: true)
+    if io.watcher.isOn {
+      io.watcher.noteDeparture(
+        of: frame, to: Location(port), drop: verdict?.reasonAndRule, memory: io.memory)
     }
     guard let reason = verdict?.dropReason else { return true }
-    drop(frame, reason)
+    io.drop(frame, reason)
     return false
   }
 
   /// Has an error that a worker made in the name of `speaker` quote what `listener` has sent.
-  mutating func translate(
-    error: Frame, from speaker: Location, to listener: Location, snapshot: ForwardingSnapshot
+  static func translate(
+    error: Frame, from speaker: Location, to listener: Location, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
   ) {
     if !speaker.isEndpoint {
       _ = Conntrack(tables: snapshot.filter, port: speaker.port, direction: .egress)
-        .translateError(error, &memory)
+        .translateError(error, &io.memory)
     }
     guard !listener.isEndpoint else { return }
     _ = Conntrack(tables: snapshot.filter, port: listener.port, direction: .ingress)
-      .translateError(error, &memory)
+      .translateError(error, &io.memory)
   }
 
   /// Reads the keys of the whole batch; the memory answers for one while the next is being read.
   @inline(__always)
-  private mutating func readRows(_ direction: FlowDirection, _ connections: ConnectionTable) {
+  private mutating func readRows(
+    _ direction: FlowDirection, _ connections: ConnectionTable, _ batch: inout Batch,
+    _ io: inout FrameIO
+  ) {
     let seed = connections.seed
     for row in batch.rows {
       let frame = batch.frames[row]
       filterRows[row].marks = 0
       guard frame.length >= 48, batch.verdicts[row].isAlive else { continue }
-      let head = UInt32(truncatingIfNeeded: memory.word(of: frame, at: 12))
+      let head = UInt32(truncatingIfNeeded: io.memory.word(of: frame, at: 12))
       guard head & 0xFF_FFFF == 0x45_0008,
         direction == .egress || head >> 26 != UInt32(FilterTables.returnCodepoint)
       else { continue }
       // The protocol, and what only fragments have.
-      let kind = memory.word(of: frame, at: 20) & 0xFF00_FF3F
-      let flags = kind == 6 << 24 ? UInt8(memory.word(of: frame, at: 40) >> 56) : 16
+      let kind = io.memory.word(of: frame, at: 20) & 0xFF00_FF3F
+      let flags = kind == 6 << 24 ? UInt8(io.memory.word(of: frame, at: 40) >> 56) : 16
       guard kind == 6 << 24 || kind == 17 << 24, flags & 2 == 0 else { continue }
-      var addresses = memory.word(of: frame, at: 26).byteSwapped
-      var ports = UInt32(truncatingIfNeeded: memory.word(of: frame, at: 34)).byteSwapped
+      var addresses = io.memory.word(of: frame, at: 26).byteSwapped
+      var ports = UInt32(truncatingIfNeeded: io.memory.word(of: frame, at: 34)).byteSwapped
       if direction == .ingress {
         addresses = addresses << 32 | addresses >> 32
         ports = ports << 16 | ports >> 16
@@ -125,15 +136,18 @@ extension Worker {
   }
 
   @inline(never)
-  private mutating func passEgress(_ row: Int, at port: PortIndex, snapshot: ForwardingSnapshot) {
+  private mutating func passEgress(
+    _ row: Int, at port: PortIndex, _ batch: inout Batch, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
     let frame = batch.frames[row]
     let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .egress)
-    if let verdict = conntrack.pass(frame, &memory) {
+    if let verdict = conntrack.pass(frame, &io.memory) {
       batch.verdicts[row] = verdict
-      if verdict == .drop(.noReplica) { tellUnreachable(frame, at: port) }
+      if verdict == .drop(.noReplica) { tellUnreachable(frame, at: port, &io) }
       return
     }
-    let receiver = SnapshotKey.station(memory.bytes(of: frame).loadMACAddress(at: 0))
+    let receiver = SnapshotKey.station(io.memory.bytes(of: frame).loadMACAddress(at: 0))
     // A service may have given it another one.
     if receiver != batch.destinationKeys[row] { batch.isOneConversation = false }
     batch.destinationKeys[row] = receiver
@@ -141,18 +155,20 @@ extension Worker {
   }
 
   /// So a client fails at once; one answer for each frame makes no more of them.
-  private mutating func tellUnreachable(_ frame: Frame, at port: PortIndex) {
+  private mutating func tellUnreachable(_ frame: Frame, at port: PortIndex, _ io: inout FrameIO) {
     var beginning = [128 of UInt8](repeating: 0)
     var bytes = beginning.mutableSpan
-    let length = memory.read(frame, from: 0, into: &bytes)
-    guard var answer = memory.takeChain(length: 128) else { return }
-    var target = memory.mutableBytes(at: answer.address, length: 128)
+    let length = io.memory.read(frame, from: 0, into: &bytes)
+    guard var answer = io.memory.takeChain(length: 128) else { return }
+    var target = io.memory.mutableBytes(at: answer.address, length: 128)
     let written = writePortUnreachable(
       to: beginning.span.extracting(first: length), frameLength: Int(frame.length), into: &target)
-    guard let written else { return memory.give(answer) }
+    guard let written else { return io.memory.give(answer) }
     answer.length = UInt32(truncatingIfNeeded: written)
-    counters.add(1, to: WorkerCounter.generated.rawValue)
-    if isObserved { watcher.noteDeparture(of: answer, to: Location(port), memory: memory) }
-    send(answer, to: port)
+    io.counters.add(1, .generated)
+    if io.watcher.isOn {
+      io.watcher.noteDeparture(of: answer, to: Location(port), memory: io.memory)
+    }
+    io.send(answer, to: port)
   }
 }

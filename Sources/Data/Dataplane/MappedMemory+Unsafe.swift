@@ -2,6 +2,7 @@
 
 internal import Glibc
 internal import Tables
+internal import Telemetry
 
 // Sound: the same addresses stay mapped, and zeroed, until the memory unmaps them. It is called
 // before anything is written there; if it fails, the memory is not used.
@@ -16,5 +17,16 @@ extension MappedMemory {
     }
     // A kernel that has none gives small ones.
     _ = unsafe madvise(base, length, MADV_HUGEPAGE)
+  }
+
+  /// A block of `count` counters, whose words begin with number `word` of this memory.
+  ///
+  /// Proof of safety: the block lies within the memory, which whoever has the block holds.
+  func counters(atWord word: Int, count: Int) -> CounterBlock {
+    precondition(
+      word >= 0 && (word + CounterBlock.wordCount(for: count)) * 8 <= length,
+      "words of the memory")
+    return unsafe CounterBlock(
+      words: base.assumingMemoryBound(to: UInt64.self) + word, count: count)
   }
 }

@@ -2,55 +2,39 @@
 
 internal import Forwarding
 internal import Inet
-internal import Telemetry
 internal import Wire
 
-/// Frames between an underlay and its tap; they pass no stage.
-extension Worker {
-  /// Sends the batch, which the host has sent into the tap, out of the underlay; returns how many
-  /// frames it had.
-  mutating func passFromHost(_ slot: UInt16) -> Int {
-    guard batch.count > 0 else { return 0 }
-    counters.begin()
-    counters.add(UInt64(batch.count), to: WorkerCounter.received.rawValue)
-    for row in batch.rows { send(batch.frames[row], to: ports.port(of: slot)) }
-    counters.end()
-    return batch.count
-  }
-
+/// Gives the host its own traffic from an underlay that the kernel does not see.
+enum TapStage {
   /// Takes what is not the overlay's out of the underlay's batch and gives it to the host, as
-  /// `bpf/underlay.bpf.c` does on an interface; returns how many frames that were.
-  mutating func passToHost(snapshot: ForwardingSnapshot) -> Int {
-    guard batch.count > 0, ports.tapSlot != PortTable.none,
-      case .tap(let tap) = ports.driver(of: ports.tapSlot)
-    else { return 0 }
+  /// `bpf/underlay.bpf.c` does on an interface.
+  static func process(_ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot) {
+    guard batch.count > 0, io.ports.tapSlot != PortTable.none,
+      case .tap(let tap) = io.ports.driver(of: io.ports.tapSlot)
+    else { return }
     // Packets in a row are mostly for one address, or of one association.
     var (known, kept): (UInt64, Int) = (.max, 0)
     for row in batch.rows {
       let frame = batch.frames[row]
-      let key = destination(of: frame)
+      let key = destination(of: frame, &io)
       if key == known || isOverlay(key, tap, snapshot) {
         known = key
         batch.frames[kept] = frame
         kept &+= 1
       } else {
-        passToHost(frame)
+        passToHost(frame, &io)
       }
     }
-    defer { batch.count = kept }
-    return batch.count &- kept
+    batch.count = kept
   }
 
   @inline(never)
-  private mutating func passToHost(_ frame: Frame) {
-    counters.begin()
-    counters.add(1, to: WorkerCounter.received.rawValue)
+  private static func passToHost(_ frame: Frame, _ io: inout FrameIO) {
     if frame.length < EthernetHeader.length {
-      drop(frame, .frameTooShort)
+      io.drop(frame, .frameTooShort)
     } else {
-      send(frame, through: ports.tapSlot)
+      io.send(frame, through: io.ports.tapSlot)
     }
-    counters.end()
   }
 
   /// Set in the `destination` of ESP, whose low half is the SPI.
@@ -59,20 +43,20 @@ extension Worker {
   /// For UDP a key of the `OverlayAddressTable`, for ESP its SPI; 0 for all else, and for what has
   /// options or is a fragment.
   @inline(__always)
-  private mutating func destination(of frame: Frame) -> UInt64 {
-    guard frame.length >= 42, memory.word(of: frame, at: 12) & 0xFF_FFFF == 0x45_0008 else {
-      return destination(overIPv6: frame)
+  private static func destination(of frame: Frame, _ io: inout FrameIO) -> UInt64 {
+    guard frame.length >= 42, io.memory.word(of: frame, at: 12) & 0xFF_FFFF == 0x45_0008 else {
+      return destination(overIPv6: frame, &io)
     }
     let (kind, ends) = (
-      memory.word(of: frame, at: 20) & 0xFF00_FF3F, memory.word(of: frame, at: 30)
+      io.memory.word(of: frame, at: 20) & 0xFF00_FF3F, io.memory.word(of: frame, at: 30)
     )
     if kind == 17 << 24 { return ends & 0xFFFF_0000_FFFF_FFFF }
     return kind == 50 << 24 ? Self.securityBit | ends.byteSwapped & 0xFFFF_FFFF : 0
   }
 
   @inline(never)
-  private mutating func destination(overIPv6 frame: Frame) -> UInt64 {
-    let head: Span<UInt8> = memory.bytes(of: frame)
+  private static func destination(overIPv6 frame: Frame, _ io: inout FrameIO) -> UInt64 {
+    let head: Span<UInt8> = io.memory.bytes(of: frame)
     guard head.count >= 62, let packet = IPv6Opened(head, frameLength: Int(frame.length)) else {
       return 0
     }
@@ -86,7 +70,7 @@ extension Worker {
   }
 
   @inline(never)
-  private mutating func isOverlay(
+  private static func isOverlay(
     _ key: UInt64, _ tap: QueueHandle<TapQueue>, _ snapshot: ForwardingSnapshot
   ) -> Bool {
     guard key & Self.securityBit != 0 else { return key != 0 && tap.queue.isOverlayAddress(key) }

@@ -4,7 +4,6 @@ internal import Forwarding
 internal import Inet
 internal import Sealing
 internal import Tables
-internal import Telemetry
 internal import Wire
 
 /// Sends a GSO packet by sealed sleeve, a datagram for each segment, with no copy but the cipher's.
@@ -14,63 +13,64 @@ internal import Wire
 /// that was sealed last:
 ///
 ///     … data that are sealed │ record's header 14 │ the segment's headers │ its data │ data …
-extension Worker {
-  /// Sends the packet of row 0, which is for an endpoint; false, with nothing done, unless its data
+extension EncryptStage {
+  /// Sends a packet to an endpoint; false, with nothing done, unless its data
   /// are lent and its segments go by sealed sleeve as they are.
   ///
   /// The packet stays the caller's.
   @inline(never)
   mutating func sealSegments(
-    of packet: Frame, _ offload: Offload, snapshot: ForwardingSnapshot
+    of packet: Frame, _ offload: Offload, to receiver: EndpointIndex, from source: PeerName,
+    _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) -> Bool {
-    let endpoint: Int = Int(Location(bits: batch.verdicts[0].bits).endpoint.number)
+    let endpoint: Int = Int(receiver.number)
     // Short segments share their datagrams.
     guard let lent = offload.lent, offload.segmentSize >= SegmentRun.sizeMin,
       endpoint < snapshot.endpoints.count
     else { return false }
     let record: EndpointRecord = snapshot.endpoints[endpoint]
-    let hop: SleeveHop = SleeveHop(record, isFragmentable: false)
+    let hop = SleeveHop(record, isFragmentable: false)
     guard record.isResolved, record.overlay == .sleeve,
       offload.frameLengthMax <= min(record.frameLengthMax, hop.frameLengthMax)
     else { return false }
-    let records: SegmentRecords = SegmentRecords(
-      packet: packet, offload: offload, lent: lent, source: entry(of: 0, snapshot: snapshot).name,
+    let records = SegmentRecords(
+      packet: packet, offload: offload, lent: lent, source: source,
       destination: record.finishesChecksums ? nil : PeerName(bits: record.name))
     guard var sealer = keys.sealer(for: offload.segmentCount, key: hop.sealing) else {
       return false
     }
     let buffer: LentBytes = lent.buffer
     for number in 0..<offload.segmentCount {
-      let range: Range<Int> = records.write(number, from: memory)
-      send(buffer.bytes(range), sealedBy: &sealer, hop, snapshot: snapshot)
+      let range: Range<Int> = records.write(number, from: io.memory)
+      sendRecord(buffer.bytes(range), sealedBy: &sealer, hop, &io, snapshot: snapshot)
     }
     return true
   }
 
   /// Seals a record into a datagram of its own, and sends that.
   @inline(__always)
-  private mutating func send(
+  private mutating func sendRecord(
     _ record: Span<UInt8>, sealedBy sealer: inout DatagramSealer, _ hop: SleeveHop,
-    snapshot: ForwardingSnapshot
+    _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     let length: Int = FrameKey.Layout.sleeveTextOffset &+ record.count
-    guard let frame = memory.takeChain(length: hop.outerLength &+ length) else {
-      return counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
+    guard let frame = io.memory.takeChain(length: hop.outerLength &+ length) else {
+      return io.counters.add(1, dropped: .noFrameForCopy)
     }
-    var header = memory.mutableBytes(at: frame.address, length: hop.outerLength)
+    var header = io.memory.mutableBytes(at: frame.address, length: hop.outerLength)
     hop.write(into: &header, payloadLength: length, sourcePort: snapshot.sleevePort)
     let isSealed: Bool
     if frame.isChained {
-      isSealed = packer.scratch.seal(record, by: &sealer, from: snapshot.name)
-      memory.write(packer.scratch, length: length, into: frame, at: hop.outerLength)
+      isSealed = io.scratch.seal(record, by: &sealer, from: snapshot.name)
+      io.memory.write(io.scratch, length: length, into: frame, at: hop.outerLength)
     } else {
-      var datagram = memory.mutableBytes(
+      var datagram = io.memory.mutableBytes(
         at: frame.address &+ UInt32(truncatingIfNeeded: hop.outerLength), length: length)
       SleeveFields(sender: snapshot.name).encode(into: &datagram)
       isSealed = sealer.seal(record, into: &datagram)
     }
-    guard isSealed else { return drop(frame, .keyMissing) }
-    send(frame, by: hop)
+    guard isSealed else { return io.drop(frame, .keyMissing) }
+    io.send(frame, by: hop)
   }
 }
 

@@ -4,7 +4,6 @@ internal import CIntrinsics
 internal import Forwarding
 internal import Inet
 internal import Tables
-internal import Telemetry
 internal import Wire
 internal import XDP
 
@@ -22,35 +21,41 @@ internal import XDP
 ///
 /// IPv6 can rely on 1280 bytes on every link (RFC 8200, section 5): where less fits, and where
 /// nobody can be told, it is treated like anything else.
-extension Worker {
+extension OutputStage {
   /// Deals with a frame that does not fit what carries it on in one piece: cuts the IPv4 packet in
   /// it into fragments, or tells its sender what fits, or drops it.
   ///
-  /// The frame is that of the batch's `row`, or a copy, without outer headers; `receiver` is where
+  /// The frame is one of the batch, or a copy, without outer headers; `receiver` is where
   /// it goes, `limit` what fits, in bytes with the Ethernet header.
   @inline(never)
   mutating func answerTooLong(
-    _ frame: Frame, row: Int, to receiver: Location, limit: Int, snapshot: ForwardingSnapshot
+    _ frame: Frame, _ ingress: Ingress, isFlood: Bool, to receiver: Location, limit: Int,
+    _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
-    let packet = InnerPacket(memory.bytes(of: frame), frameLength: Int(frame.length))
-    let origin = Location(bits: batch.origins[row])
+    let packet = InnerPacket(io.memory.bytes(of: frame), frameLength: Int(frame.length))
+    let origin: Location = ingress.origin
     let long = LongFrame(
       frame: frame, limit: limit,
       way: Way(receiver: receiver, entry: origin.isPeer ? origin.endpoint : nil),
-      isFlood: packet.isForGroup || batch.verdicts[row].isFlood)
+      isFlood: packet.isForGroup || isFlood)
     if packet.kind != .other, packet.offset &+ packet.length <= limit {
       var whole = frame
-      memory.truncate(&whole, to: packet.offset &+ packet.length)
-      return sendOn(whole, long.way, snapshot: snapshot)
+      io.memory.truncate(&whole, to: packet.offset &+ packet.length)
+      return sendOn(whole, long.way, &io, snapshot: snapshot)
     }
-    if sendSegments(of: long, snapshot: snapshot) { return }
-    if isForFragments(long, packet.kind, snapshot) {
-      let entry = entry(of: long.way, snapshot)
-      return packFragmentable(frame, for: receiver.endpoint, from: entry, snapshot: snapshot)
+    if sendSegments(of: long, &io, snapshot: snapshot) { return }
+    if let record = snapshot.record(of: receiver), Self.isForFragments(long, packet.kind, record) {
+      guard record.isResolved else { return io.drop(frame, .nextHopUnresolved) }
+      let hop = SleeveHop(record, isFragmentable: true)
+      guard frame.length <= hop.frameLengthMax else { return io.drop(frame, .tooLongForUnderlay) }
+      let (peer, entry): (PeerName, MeshEntry) = (
+        PeerName(bits: record.name), Self.entry(of: long.way, snapshot)
+      )
+      return sendAlone(frame, to: peer, by: hop, from: entry, &io, snapshot: snapshot)
     }
-    if packet.kind == .fragmentable { return sendFragments(of: long, snapshot: snapshot) }
-    if !long.isFlood { tellSender(of: long, at: origin, snapshot: snapshot) }
-    drop(frame, long.reason)
+    if packet.kind == .fragmentable { return sendFragments(of: long, &io, snapshot: snapshot) }
+    if !long.isFlood { tellSender(of: long, at: origin, &io, snapshot: snapshot) }
+    io.drop(frame, long.reason)
   }
 
   /// Where a frame goes, and where it entered the mesh: at a peer, or nil, at us.
@@ -78,18 +83,16 @@ extension Worker {
   // MARK: Datagrams that the underlay fragments
 
   /// Whether a frame goes in one datagram that the underlay may fragment.
-  private func isForFragments(
-    _ long: LongFrame, _ kind: InnerPacket.Kind, _ snapshot: ForwardingSnapshot
+  private static func isForFragments(
+    _ long: LongFrame, _ kind: InnerPacket.Kind, _ record: EndpointRecord
   ) -> Bool {
-    guard let record = record(of: long.way.receiver, snapshot), record.overlay == .sleeve,
-      record.mayFragment
-    else { return false }
+    guard record.overlay == .sleeve, record.mayFragment else { return false }
     switch kind {
     case .fragmentable:
-      return long.frame.length <= Worker.fragmentableLengthMax &- Int(record.template.extraLength)
+      return long.frame.length <= Self.fragmentableLengthMax &- Int(record.template.extraLength)
     case .other: return true
     case .ipv6:
-      return long.isFlood || long.limit < EthernetHeader.length + Worker.ipv6LinkMTUMin
+      return long.isFlood || long.limit < EthernetHeader.length + Self.ipv6LinkMTUMin
     case .unfragmentable: return false
     }
   }
@@ -101,49 +104,53 @@ extension Worker {
   // MARK: Fragments of IPv4
 
   /// Cuts a frame's packet; one piece counts as the frame itself and the others as copies of it.
-  private mutating func sendFragments(of long: LongFrame, snapshot: ForwardingSnapshot) {
+  private mutating func sendFragments(
+    of long: LongFrame, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
     let frame = long.frame
-    let identification = packer.identification()
+    let identification = identification()
     let plan = IPv4Fragmentation(
-      memory.bytes(of: frame), frameLength: Int(frame.length), mtu: long.pieceMTU,
+      io.memory.bytes(of: frame), frameLength: Int(frame.length), mtu: long.pieceMTU,
       identification: identification)
-    guard let plan else { return drop(frame, long.reason) }
+    guard let plan else { return io.drop(frame, long.reason) }
     // A packet lacking one piece is lost as a whole.
-    guard memory.freeCount >= plan.count else { return drop(frame, .noFrameForCopy) }
-    counters.add(UInt64(plan.count &- 1), to: WorkerCounter.copied.rawValue)
+    guard io.memory.freeCount >= plan.count else { return io.drop(frame, .noFrameForCopy) }
+    io.counters.add(plan.count &- 1, .copied)
     for piece in 0..<plan.count {
-      guard let fragment = memory.fragment(plan, piece, of: frame) else {
-        counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
+      guard let fragment = io.memory.fragment(plan, piece, of: frame) else {
+        io.counters.add(1, dropped: .noFrameForCopy)
         continue
       }
-      sendOn(fragment, long.way, snapshot: snapshot)
+      sendOn(fragment, long.way, &io, snapshot: snapshot)
     }
-    memory.give(frame)
+    io.memory.give(frame)
   }
 
   // MARK: Segments of TCP
 
   /// Cuts a frame that was left to a NIC, counted as fragments are; false, with
   /// nothing done, if it is none.
-  private mutating func sendSegments(of long: LongFrame, snapshot: ForwardingSnapshot) -> Bool {
+  private mutating func sendSegments(
+    of long: LongFrame, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) -> Bool {
     let frame = long.frame
     let offload = Offload(
-      unfinished: memory.bytes(of: frame), frameLength: Int(frame.length),
+      unfinished: io.memory.bytes(of: frame), frameLength: Int(frame.length),
       limit: min(long.limit, UMEM.frameLengthMax))
     guard let offload else { return false }
-    guard memory.freeCount >= offload.segmentCount else {
-      drop(frame, .noFrameForCopy)
+    guard io.memory.freeCount >= offload.segmentCount else {
+      io.drop(frame, .noFrameForCopy)
       return true
     }
-    counters.add(UInt64(offload.segmentCount &- 1), to: WorkerCounter.copied.rawValue)
+    io.counters.add(offload.segmentCount &- 1, .copied)
     for number in 0..<offload.segmentCount {
-      guard let segment = memory.segment(number, of: frame, offload) else {
-        counters.add(1, to: WorkerCounter.index(of: .noFrameForCopy))
+      guard let segment = io.memory.segment(number, of: frame, offload) else {
+        io.counters.add(1, dropped: .noFrameForCopy)
         continue
       }
-      sendOn(segment, long.way, snapshot: snapshot)
+      sendOn(segment, long.way, &io, snapshot: snapshot)
     }
-    memory.give(frame)
+    io.memory.give(frame)
     return true
   }
 
@@ -155,37 +162,39 @@ extension Worker {
   /// Over the mesh the answer enters where the frame would have left it: at the receiver's peer if
   /// we only relay, and otherwise at us.
   private mutating func tellSender(
-    of long: LongFrame, at origin: Location, snapshot: ForwardingSnapshot
+    of long: LongFrame, at origin: Location, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     guard answers.hasSome(at: cintrinsics_ticks()) else { return }
-    let room = lengthMax(to: origin, snapshot)
-    guard let answer = makeAnswer(to: long.frame, long.limit, room: room) else { return }
+    let room = Self.lengthMax(to: origin, &io, snapshot)
+    guard let answer = makeAnswer(to: long.frame, long.limit, room: room, &io) else { return }
     answers.take()
-    counters.add(1, to: WorkerCounter.generated.rawValue)
+    io.counters.add(1, .generated)
     let receiver = long.way.receiver
     if snapshot.hasFilter, !snapshot.isOnVLAN(origin) {
-      translate(error: answer, from: receiver, to: origin, snapshot: snapshot)
+      FilterStage.translate(error: answer, from: receiver, to: origin, &io, snapshot: snapshot)
     }
-    if isObserved { watcher.noteDeparture(of: answer, to: origin, memory: memory) }
+    if io.watcher.isOn { io.watcher.noteDeparture(of: answer, to: origin, memory: io.memory) }
     let isRelayed = origin.isPeer && receiver.isPeer
     let back = Way(receiver: origin, entry: isRelayed ? receiver.endpoint : nil)
-    sendOn(answer, back, snapshot: snapshot)
+    sendOn(answer, back, &io, snapshot: snapshot)
   }
 
-  private mutating func makeAnswer(to frame: Frame, _ limit: Int, room: Int) -> Frame? {
+  private mutating func makeAnswer(
+    to frame: Frame, _ limit: Int, room: Int, _ io: inout FrameIO
+  ) -> Frame? {
     // More than an answer quotes, so that it may be written where it will be.
     var beginning = [1298 of UInt8](repeating: 0)
     var bytes = beginning.mutableSpan
-    let length = memory.read(frame, from: 0, into: &bytes)
+    let length = io.memory.read(frame, from: 0, into: &bytes)
     let mtu = limit &- InnerPacket.untaggedOffset
     let room = min(room, tooBigAnswerLengthMax)
-    guard room > 0, var answer = memory.takeChain(length: room) else { return nil }
-    var target = memory.mutableBytes(at: answer.address, length: room)
+    guard room > 0, var answer = io.memory.takeChain(length: room) else { return nil }
+    var target = io.memory.mutableBytes(at: answer.address, length: room)
     let written = writeTooBigAnswer(
       to: beginning.span.extracting(first: length), frameLength: Int(frame.length), mtu: mtu,
       into: &target)
     guard let written else {
-      memory.give(answer)
+      io.memory.give(answer)
       return nil
     }
     answer.length = UInt32(truncatingIfNeeded: written)
@@ -195,50 +204,32 @@ extension Worker {
   // MARK: Onward
 
   /// Sends a frame, which fits, where it goes.
-  private mutating func sendOn(_ frame: Frame, _ way: Way, snapshot: ForwardingSnapshot) {
-    guard way.receiver.isEndpoint else { return send(frame, to: way.receiver.port) }
-    let endpoint = way.receiver.endpoint
-    let entry = entry(of: way, snapshot)
-    guard way.entry == nil || entry.shortID != nil || !isByVXLAN(way.receiver, snapshot) else {
-      return drop(frame, .peerUnknown)
-    }
-    var outer = frame
-    let verdict = EncapsulateStage.encapsulate(
-      &outer, for: endpoint, of: entry.shortID, memory: &memory, snapshot: snapshot)
-    if verdict.isForPort {
-      send(outer, to: Location(bits: verdict.bits).port)
-    } else if verdict.packEndpoint != nil {
-      pack(outer, for: endpoint, from: entry, snapshot: snapshot)
-    } else {
-      drop(outer, verdict.dropReason ?? .tooLongForUnderlay)
-    }
-  }
-
-  private func isByVXLAN(_ receiver: Location, _ snapshot: ForwardingSnapshot) -> Bool {
-    record(of: receiver, snapshot)?.overlay == .vxlan
-  }
-
-  /// How an endpoint is reached; nil of a port.
-  private func record(
-    of location: Location, _ snapshot: ForwardingSnapshot
-  ) -> EndpointRecord? {
-    let endpoints = snapshot.endpoints
-    guard location.isEndpoint, Int(location.endpoint.number) < endpoints.count else { return nil }
-    return endpoints[Int(location.endpoint.number)]
+  private mutating func sendOn(
+    _ frame: Frame, _ way: Way, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
+    guard way.receiver.isEndpoint else { return io.send(frame, to: way.receiver.port) }
+    let entry = Self.entry(of: way, snapshot)
+    guard
+      way.entry == nil || entry.shortID != nil
+        || snapshot.record(of: way.receiver)?.overlay != .vxlan
+    else { return io.drop(frame, .peerUnknown) }
+    send(frame, to: way.receiver.endpoint, from: entry, &io, snapshot: snapshot)
   }
 
   /// The longest frame that goes there in one piece, as far as this worker knows.
-  private func lengthMax(to location: Location, _ snapshot: ForwardingSnapshot) -> Int {
+  private static func lengthMax(
+    to location: Location, _ io: inout FrameIO, _ snapshot: ForwardingSnapshot
+  ) -> Int {
     guard !location.isEndpoint else {
-      return Int(record(of: location, snapshot)?.frameLengthMax ?? 0)
+      return Int(snapshot.record(of: location)?.frameLengthMax ?? 0)
     }
-    let slot = ports.slot(for: location.port)
-    return slot < PortTable.capacity ? Int(ports.frameLengthMax(of: slot)) : UMEM.frameLengthMax
+    let slot = io.ports.slot(for: location.port)
+    return slot < PortTable.capacity ? Int(io.ports.frameLengthMax(of: slot)) : UMEM.frameLengthMax
   }
 
   /// Where a frame entered the mesh.
-  private func entry(of way: Way, _ snapshot: ForwardingSnapshot) -> MeshEntry {
-    guard let peer = way.entry, let record = record(of: Location(peer), snapshot) else {
+  private static func entry(of way: Way, _ snapshot: ForwardingSnapshot) -> MeshEntry {
+    guard let peer = way.entry, let record = snapshot.record(of: Location(peer)) else {
       return .own(snapshot)
     }
     return MeshEntry(name: PeerName(bits: record.name), shortID: ShortID(record.shortID))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
+internal import Sealing
 internal import Wire
 
 /// Memory of a worker in which the longest datagram lies in one piece with its outer headers.
@@ -47,5 +48,47 @@ struct ScratchMemory: ~Copyable {
   mutating func clear(_ count: Int) {
     precondition(0...ScratchMemory.length ~= count, "bytes of the scratch memory")
     unsafe _ = memset(base, 0, count)
+  }
+
+  /// Replaces the first `count` bytes with a frame's bytes from `offset` on.
+  mutating func load(
+    _ count: Int, of frame: Frame, from offset: Int, in memory: borrowing FrameMemory
+  ) {
+    var bytes = mutableBytes(0..<count)
+    memory.read(frame, from: offset, into: &bytes)
+  }
+
+  /// Seals what lies in `range`; false if there is no key for it.
+  mutating func seal(
+    _ range: Range<Int>, _ key: UInt16, of keys: FrameKeys, isFragmentable: Bool = false
+  ) -> Bool {
+    var bytes = mutableBytes(range)
+    return keys.seal(&bytes, key: key, isFragmentable: isFragmentable) == .done
+  }
+
+  /// Opens a packet of the frame memory; if that is done it is open here as well.
+  mutating func open(
+    _ packet: Frame, in memory: inout FrameMemory, _ link: LinkKeys, of keys: FrameKeys
+  ) -> SealingBatch.Outcome {
+    var bytes = mutableBytes(0..<Int(packet.length))
+    memory.read(packet, from: 0, into: &bytes)
+    let outcome = keys.open(&bytes, key: link.opening, formerKey: link.formerOpening)
+    if outcome == .done { memory.scatter(bytes.span, into: packet, at: 0) }
+    return outcome
+  }
+}
+
+extension FrameMemory {
+  /// Copies a frame, which may be a chain, to `place` in the scratch memory.
+  func gather(_ frame: Frame, into scratch: inout ScratchMemory, at place: Int) {
+    var bytes = scratch.mutableBytes(place..<(place &+ Int(frame.length)))
+    read(frame, from: 0, into: &bytes)
+  }
+
+  /// Writes the first `length` bytes of the scratch memory into a frame that has room at `place`.
+  mutating func write(
+    _ scratch: borrowing ScratchMemory, length: Int, into frame: Frame, at place: Int = 0
+  ) {
+    scatter(scratch.bytes(length), into: frame, at: place)
   }
 }

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Telemetry
+internal import Wire
+
+/// The resources that a worker's stages share: frame memory, ports and counters.
+///
+/// `send` and `drop` consume a frame and count its outcome. Pass this value, batches and stages
+/// `inout` even to read them: the compiler may copy kilobytes for a borrowed argument.
+struct FrameIO: ~Copyable {
+  var memory: FrameMemory
+  let ports: PortTable
+  let counters: CounterBlock
+  /// Rings to and from the other workers.
+  var desk: HandOverDesk
+  /// Holds a chained packet contiguously; no stage keeps data here between calls.
+  var scratch = ScratchMemory()
+  /// Shared because stages create frames that are in no batch, and captures must include them.
+  var watcher: Watcher
+
+  @inline(__always)
+  mutating func drop(_ frame: Frame, _ reason: DropReason) {
+    counters.add(1, dropped: reason)
+    memory.give(frame)
+  }
+
+  /// Sends the frames from `first` on that go through the same port; returns how many were sent.
+  @inline(__always)
+  mutating func sendRun(of batch: inout Batch, from first: Int) -> Int {
+    let verdict = batch.verdicts[first]
+    guard verdict.isForPort else { return 0 }
+    let slot = ports.slot(for: Location(bits: verdict.bits).port)
+    guard slot < PortTable.capacity else { return 0 }
+    let count = ports.send(&batch, from: first, slot, memory: &memory)
+    counters.add(count, .sent)
+    return count
+  }
+
+  /// Sends a frame to a port; one that is too long for it is dropped.
+  @inline(__always)
+  mutating func send(_ frame: Frame, to port: PortIndex) {
+    let slot = ports.slot(for: port)
+    guard slot < PortTable.capacity else { return sendElsewhere(frame, to: port) }
+    send(frame, through: slot)
+  }
+
+  @inline(__always)
+  mutating func send(_ frame: Frame, through slot: UInt16) {
+    guard frame.length <= ports.frameLengthMax(of: slot) else {
+      return drop(frame, .tooLongForPort)
+    }
+    if let reason = ports.send(frame, slot, memory: &memory) { return drop(frame, reason) }
+    counters.add(1, .sent)
+  }
+
+  /// Whether datagrams that go this way need their checksum of us: packet sockets leave it to the
+  /// NIC, and UDP sockets to the kernel.
+  @inline(__always)
+  mutating func needsChecksum(_ hop: SleeveHop) -> Bool {
+    guard hop.template.isIPv6 else { return false }
+    let slot: UInt16 = ports.slot(for: hop.port)
+    guard slot < PortTable.capacity else { return true }
+    switch ports.driver(of: slot) {
+    case .afPacket, .udp: return false
+    default: return true
+    }
+  }
+
+  /// Sends a datagram of sleeve whose payload is final.
+  @inline(__always)
+  mutating func send(_ datagram: Frame, by hop: SleeveHop) {
+    if needsChecksum(hop) { memory.finishOuterChecksum(of: datagram) }
+    send(datagram, to: hop.port)
+  }
+
+  // MARK: Other workers
+
+  /// Sends a frame to a port that has no queue here.
+  @inline(never)
+  mutating func sendElsewhere(_ frame: Frame, to port: PortIndex) {
+    let carrier = ports.slot(for: port)
+    guard carrier != PortTable.none else { return drop(frame, .portGone) }
+    let worker = carrier & ~PortTable.carrierBit
+    guard worker != PortTable.noCarrier else { return drop(frame, .linkDown) }
+    guard desk.send(frame, to: Int(worker), port: port.number, from: memory) else {
+      return drop(frame, .handOverRingFull)
+    }
+    counters.add(1, .handedOver)
+    memory.give(frame)
+  }
+
+  /// Sends what other workers handed over, up to a batch from each; returns how many frames.
+  @inline(never)
+  mutating func takeOver() -> Int {
+    var count = 0
+    for place in 0..<desk.peerCount {
+      let before = count
+      counters.begin()
+      while count &- before < Batch.capacity, let handed = desk.next(at: place, into: &memory) {
+        counters.add(1, .takenOver)
+        sendHanded(handed)
+        count &+= 1
+      }
+      counters.end()
+      if count > before { desk.release(at: place) }
+    }
+    return count
+  }
+
+  private mutating func sendHanded(_ handed: HandedFrame) {
+    guard let frame = handed.frame else {
+      return counters.add(1, dropped: .noFrameForCopy)
+    }
+    let slot = ports.slot(for: PortIndex(handed.port))
+    // Nobody hands on: a port that left in between is gone.
+    guard slot < PortTable.capacity else { return drop(frame, .portGone) }
+    send(frame, through: slot)
+  }
+}
+
+/// For a worker's own block.
+extension CounterBlock {
+  @inline(__always)
+  func add(_ count: Int, _ counter: WorkerCounter) {
+    add(UInt64(truncatingIfNeeded: count), to: counter.rawValue)
+  }
+
+  @inline(__always)
+  func add(_ count: Int, dropped reason: DropReason) {
+    add(UInt64(truncatingIfNeeded: count), to: WorkerCounter.index(of: reason))
+  }
+}

@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Sealing
+internal import Tables
+internal import Wire
+
+/// A cursor over sealed datagrams of sleeve that the kernel has joined (GRO).
+///
+/// They are opened in the buffer that received them. Those in a row that each hold a segment of one
+/// flow, with an unfinished checksum, become one GSO packet whose data stay there: it passes the
+/// stages once, and no checksum is computed unless it has to be cut. The tag stands for that, and
+/// nothing of a record is read before it was verified. All other datagrams are copied into chunks
+/// once they are open, and go on as those do that come one by one.
+struct GROPacket {
+  private let offload: Offload
+  private let lent: LentData
+  private let link: EndpointIndex
+  private let keys: LinkKeys
+  private let sender: UnderlaySocketAddress
+  /// The numbers of the datagrams that were decrypted last, and the first unread one.
+  private var opened: Range<Int> = 0..<0
+  private var next: Int = 0
+
+  /// Consecutive segments of one flow.
+  struct Segments {
+    fileprivate let run: SegmentRun
+    fileprivate let offload: Offload
+    /// The offset of the first segment's Ethernet header in the buffer.
+    fileprivate let start: Int
+    fileprivate let source: PeerName
+  }
+
+  /// Returns nil unless all datagrams are encrypted sleeve of one link.
+  init?(_ packet: Frame, _ offload: Offload, _ io: inout FrameIO, snapshot: ForwardingSnapshot) {
+    guard let lent = offload.lent, let outer = io.memory.joinedDatagram(packet),
+      snapshot.sleevePort != 0, outer.destinationPort == snapshot.sleevePort,
+      let name = Self.sender(ofAll: lent, offload), let link = snapshot.link(to: name, by: .sleeve),
+      let record = snapshot.record(of: Location(link)), record.isReceiving,
+      record.opening != EndpointRecord.noKey
+    else { return nil }
+    (self.offload, self.lent, self.link) = (offload, lent, link)
+    (keys, sender) = (LinkKeys(record), outer.source)
+  }
+
+  /// The peer that all datagrams name; nil if they differ, or one is too short for a record.
+  private static func sender(ofAll lent: LentData, _ offload: Offload) -> PeerName? {
+    let buffer: LentBytes = lent.buffer
+    var name: PeerName?
+    for number in 0..<offload.segmentCount {
+      let datagram: Span<UInt8> = buffer.bytes(lent.range(of: number, offload))
+      guard datagram.count >= FrameKey.Layout.sleeveTextOffset &+ SleeveRecordHeader.length,
+        let sender = SleeveHeader(datagram)?.sender, sender == name ?? sender
+      else { return nil }
+      name = sender
+    }
+    return name
+  }
+
+  /// Decrypts the next datagrams; returns false if none is left.
+  mutating func openNext(_ decrypt: inout DecryptStage) -> Bool {
+    guard next < offload.segmentCount else { return false }
+    opened = next..<min(next &+ SealingBatch.capacity, offload.segmentCount)
+    decrypt.open(opened, of: offload, lent, keys)
+    return true
+  }
+
+  /// Finds the next two or more decrypted datagrams that form a GSO packet. The datagrams before
+  /// them are queued in `unpack`, which the caller must drain first to keep the order.
+  @inline(never)
+  mutating func nextSegments(
+    _ decrypt: inout DecryptStage, _ unpack: inout UnpackStage, _ io: inout FrameIO
+  ) -> Segments? {
+    let buffer: LentBytes = lent.buffer
+    while next < opened.upperBound {
+      if let reason = decrypt.failure(at: next &- opened.lowerBound) {
+        io.counters.add(1, dropped: reason)
+      } else if let segments = join(&decrypt) {
+        next &+= segments.run.count
+        return segments
+      } else if let copy = io.memory.takeChain(length: records(of: next).count) {
+        io.memory.scatter(buffer.bytes(records(of: next)), into: copy, at: 0)
+        unpack.append(OpenedDatagram(records: copy, link: link, sender: sender))
+      } else {
+        io.counters.add(1, dropped: .noFrameForCopy)
+      }
+      next &+= 1
+    }
+    return nil
+  }
+
+  /// Replaces the batch with one GSO packet; the batch is empty if too few chunks are free.
+  func fill(
+    _ batch: inout Batch, with segments: Segments, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
+    (batch.count, batch.relayCount) = (0, 0)
+    let (run, start): (SegmentRun, Int) = (segments.run, segments.start)
+    let (header, buffer): (Int, LentBytes) = (run.layout.headerLength, lent.buffer)
+    guard let packet = io.memory.takeChain(length: header &+ run.dataLength) else {
+      return io.counters.add(run.count, dropped: .noFrameForCopy)
+    }
+    // The stages read whole words, also behind the headers.
+    io.memory.scatter(buffer.bytes(start..<(start &+ header &+ 64)), into: packet, at: 0)
+    var head = io.memory.mutableBytes(at: packet.address, length: header)
+    run.join(&head)
+    let fields = SleeveRecordFields(
+      source: segments.source, destination: snapshot.name, frameLength: 0)
+    batch.append(packet, RecordFate(fields, from: snapshot.endpoints[Int(link.number)], snapshot))
+    batch.offload = segments.offload
+  }
+
+  /// Joins datagram `next`, which is authentic, with the datagrams that continue its flow.
+  @inline(__always)
+  private func join(_ decrypt: inout DecryptStage) -> Segments? {
+    let buffer: LentBytes = lent.buffer
+    // What the sender sends together is not cut where its GSO packets end.
+    guard let (first, source) = segment(in: next),
+      var run = SegmentRun(buffer.bytes(first), passesPush: true)
+    else { return nil }
+    for number in (next &+ 1)..<opened.upperBound {
+      guard case nil = decrypt.failure(at: number &- opened.lowerBound),
+        let (frame, peer) = segment(in: number), peer == source,
+        let longer = run.continued(by: buffer.bytes(frame), after: buffer.bytes(first))
+      else { break }
+      run = longer
+    }
+    let header: Int = run.layout.headerLength
+    guard run.count > 1,
+      var joined = Offload(
+        run.layout, segmentSize: run.size, packetLength: header &+ run.dataLength)
+    else { return nil }
+    joined.lent = LentData(buffer: buffer, start: first.lowerBound &+ header, stride: lent.stride)
+    return Segments(run: run, offload: joined, start: first.lowerBound, source: source)
+  }
+
+  @inline(__always)
+  private func records(of number: Int) -> Range<Int> {
+    let datagram: Range<Int> = lent.range(of: number, offload)
+    return (datagram.lowerBound &+ FrameKey.Layout.sleeveTextOffset)..<datagram.upperBound
+  }
+
+  /// Returns nil unless the datagram holds exactly one frame, with an unfinished checksum.
+  @inline(__always)
+  private func segment(in number: Int) -> (frame: Range<Int>, source: PeerName)? {
+    let (records, buffer): (Range<Int>, LentBytes) = (records(of: number), lent.buffer)
+    let frame: Range<Int> = (records.lowerBound &+ SleeveRecordHeader.length)..<records.upperBound
+    guard let fields = SleeveRecordFields(beginning: buffer.bytes(records)),
+      fields.destination == SleeveRecordFields.unfinishedDestination,
+      Int(fields.frameLength) == frame.count
+    else { return nil }
+    return (frame, fields.source)
+  }
+}
+
+extension FrameMemory {
+  /// The outer headers of datagrams that the kernel has joined.
+  fileprivate func joinedDatagram(_ packet: Frame) -> UDPOpened? {
+    let length: Int = Int(packet.length)
+    guard isIPv6(packet) else { return UDPOpened(leadingWords(of: packet), frameLength: length) }
+    let head: Span<UInt8> = bytes(of: packet)
+    return IPv6Opened(head, frameLength: length)?.datagram(head)
+  }
+}

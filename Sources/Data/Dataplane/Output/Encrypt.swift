@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Sealing
+internal import Tables
+internal import Wire
+
+/// Encrypts and sends ESP packets and sleeve datagrams, in order.
+///
+/// Packets in one chunk are queued with their headers, and `flush` encrypts them in place with one
+/// call. Chains are encrypted in scratch memory.
+struct EncryptStage: ~Copyable {
+  let keys: FrameKeys
+  private var sealing = SealingBatch()
+  /// The queued packets; only `frames` and `verdicts` are used.
+  private var packets = Batch()
+  /// One bit for each queued packet that needs a UDP checksum over IPv6 after encryption.
+  private var checksumRows: UInt64 = 0
+
+  init(keys: FrameKeys) { self.keys = keys }
+
+  @inline(__always)
+  var queuedCount: Int { packets.count }
+
+  /// Adds a packet, for which there must be room; what is sealed begins behind the first
+  /// `outerLength` bytes.
+  @inline(__always)
+  private mutating func append(
+    _ packet: Frame, sealedFrom outerLength: Int, key: UInt16, isFragmentable: Bool = false,
+    port: PortIndex
+  ) {
+    let outer = UInt32(truncatingIfNeeded: outerLength)
+    var sealed = SealingBatch.Packet(
+      offset: packet.address &+ outer, length: packet.length &- outer, key: key)
+    sealed.isFragmentable = isFragmentable
+    sealing.append(sealed)
+    let row = packets.count
+    packets.frames[row] = packet
+    packets.verdicts[row] = .forward(Location(port))
+    packets.count = row &+ 1
+  }
+
+  /// Encrypts and sends the queued packets. A packet whose key is gone is dropped.
+  @inline(never)
+  mutating func flush(_ io: inout FrameIO) {
+    guard packets.count > 0 else { return }
+    seal(in: &io.memory)
+    let end: Int = packets.rows.upperBound
+    var row: Int = 0
+    while row < end {
+      let sentCount: Int = io.sendRun(of: &packets, from: row)
+      if let reason = packets.verdicts[row].dropReason {
+        io.drop(packets.frames[row], reason)
+      } else if sentCount == 0 {
+        io.send(packets.frames[row], to: Location(bits: packets.verdicts[row].bits).port)
+      }
+      row &+= max(sentCount, 1)
+    }
+    sealing.removeAll()
+    packets.count = 0
+  }
+
+  private mutating func seal(in memory: inout FrameMemory) {
+    var bytes = memory.allBytes
+    keys.seal(&sealing, in: &bytes)
+    for row in packets.rows where sealing.outcome(of: row) != .done {
+      packets.verdicts[row] = .drop(.keyMissing)
+    }
+    while checksumRows != 0 {
+      memory.finishOuterChecksum(of: packets.frames[checksumRows.trailingZeroBitCount])
+      checksumRows &= checksumRows &- 1
+    }
+  }
+
+  // MARK: Sleeve
+
+  /// Queues the datagram `frame`, whose UDP payload is `payload`.
+  @inline(__always)
+  mutating func enqueue(_ payload: Frame, outer frame: Frame, _ hop: SleeveHop, _ io: inout FrameIO)
+  {
+    guard !frame.isChained else { return sendLong(payload, outer: frame, hop, &io) }
+    if packets.count == Batch.capacity { flush(&io) }
+    if io.needsChecksum(hop) { checksumRows |= 1 &<< UInt64(packets.count) }
+    append(
+      frame, sealedFrom: hop.outerLength, key: hop.sealing, isFragmentable: hop.isFragmentable,
+      port: hop.port)
+  }
+
+  /// Seals a datagram that is in several chunks elsewhere, and sends it after those that wait.
+  @inline(never)
+  private mutating func sendLong(
+    _ payload: Frame, outer frame: Frame, _ hop: SleeveHop, _ io: inout FrameIO
+  ) {
+    flush(&io)
+    let range = 0..<Int(payload.length)
+    io.memory.gather(payload, into: &io.scratch, at: 0)
+    guard
+      io.scratch.seal(range, hop.sealing, of: keys, isFragmentable: hop.isFragmentable)
+    else { return io.drop(frame, .keyMissing) }
+    io.memory.write(io.scratch, length: range.count, into: payload)
+    io.send(frame, by: hop)
+  }
+
+  // MARK: VXLAN in ESP
+
+  /// Packs the frames from row `first` on that are our own and go to one endpoint in ESP, with one
+  /// look at its record; returns how many they were.
+  @inline(never)
+  mutating func packSealedRun(
+    from first: Int, for endpoint: EndpointIndex, _ batch: inout Batch, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) -> Int {
+    let endpoints = snapshot.endpoints
+    guard Int(endpoint.number) < endpoints.count else { return 0 }
+    let (record, verdict) = (endpoints[Int(endpoint.number)], batch.verdicts[first])
+    guard record.isResolved, record.overlay == .vxlan else { return 0 }
+    var row = first
+    while row < batch.count, batch.verdicts[row] == verdict,
+      !Location(bits: batch.origins[row]).isPeer
+    {
+      packSealed(batch.frames[row], record, from: .own(snapshot), &io)
+      row &+= 1
+    }
+    return row &- first
+  }
+
+  /// Makes a frame a packet that is sealed and sent at the latest by `flush`.
+  @inline(__always)
+  mutating func packSealed(
+    _ frame: Frame, _ record: EndpointRecord, from source: MeshEntry, _ io: inout FrameIO
+  ) {
+    let extra: Int = Int(record.template.extraLength)
+    let headerLength: Int = ESPEnvelope.length &+ extra
+    let longest = min(record.frameLengthMax, UInt32(ESPEnvelope.innerLengthMax &- extra))
+    guard frame.length <= longest else { return io.drop(frame, .tooLongForUnderlay) }
+    let trailerLength = ESPEnvelope.trailerLength(innerLength: Int(frame.length))
+    let behind = UInt32(truncatingIfNeeded: trailerLength &+ ESPEnvelope.tagLength)
+    guard frame.length &+ behind <= Frame.roomToChunkEnd(from: frame.address) else {
+      return sendLongSealed(frame, record, from: source, &io)
+    }
+    let sourcePort = EncapsulateStage.sourcePort(of: frame, in: io.memory)
+    let packet = Frame(
+      address: frame.address &- UInt32(truncatingIfNeeded: headerLength),
+      length: frame.length &+ UInt32(truncatingIfNeeded: headerLength) &+ behind)
+    var header = io.memory.mutableBytes(at: packet.address, length: headerLength)
+    record.writeESP(
+      into: &header, innerLength: Int(frame.length), sourcePort: sourcePort,
+      source: source.shortID)
+    var trailer = io.memory.mutableBytes(
+      at: frame.address &+ frame.length, length: trailerLength)
+    ESPEnvelope.writeTrailer(into: &trailer)
+    if io.memory.mayPassClass(frame, by: record.template) {
+      io.memory.copyClass(
+        record.template.copiedClass, outwardsOf: packet, headerLength: headerLength)
+    }
+    if packets.count == Batch.capacity { flush(&io) }
+    append(
+      packet, sealedFrom: ESPEnvelope.outerLength &+ extra, key: record.sealing, port: record.port)
+  }
+
+  /// Seals a frame that is in several chunks, or will be, elsewhere, and sends it after those that
+  /// wait.
+  @inline(never)
+  private mutating func sendLongSealed(
+    _ frame: Frame, _ record: EndpointRecord, from source: MeshEntry, _ io: inout FrameIO
+  ) {
+    flush(&io)
+    let extra: Int = Int(record.template.extraLength)
+    let length = ESPEnvelope.packetLength(innerLength: Int(frame.length)) &+ extra
+    let sourcePort = EncapsulateStage.sourcePort(of: frame, in: io.memory)
+    io.memory.gather(frame, into: &io.scratch, at: ESPEnvelope.length &+ extra)
+    io.scratch.writeESP(
+      around: Int(frame.length), record, sourcePort: sourcePort, source: source.shortID)
+    io.memory.give(frame)
+    guard let packet = io.memory.takeChain(length: length) else {
+      return io.counters.add(1, dropped: .noFrameForCopy)
+    }
+    guard io.scratch.seal((ESPEnvelope.outerLength &+ extra)..<length, record.sealing, of: keys)
+    else {
+      return io.drop(packet, .keyMissing)
+    }
+    io.memory.write(io.scratch, length: length, into: packet)
+    io.send(packet, to: record.port)
+  }
+}
+
+extension EndpointRecord {
+  /// As `VXLANTemplate.writeESP`, in the family of its addresses.
+  @inline(__always)
+  @_lifetime(header: copy header)
+  fileprivate func writeESP(
+    into header: inout MutableSpan<UInt8>, innerLength: Int, sourcePort: UInt16, source: ShortID?
+  ) {
+    if template.isIPv6 {
+      ipv6.writeESP(
+        template, into: &header, innerLength: innerLength, sourcePort: sourcePort, source: source)
+    } else {
+      template.writeESP(
+        into: &header, innerLength: innerLength, sourcePort: sourcePort, source: source)
+    }
+  }
+}
+
+extension ScratchMemory {
+  /// Writes headers and trailer around a frame of `innerLength` bytes that is where they leave
+  /// room.
+  mutating func writeESP(
+    around innerLength: Int, _ record: EndpointRecord, sourcePort: UInt16, source: ShortID?
+  ) {
+    let headerLength: Int = ESPEnvelope.length &+ Int(record.template.extraLength)
+    var header = mutableBytes(0..<headerLength)
+    record.writeESP(
+      into: &header, innerLength: innerLength, sourcePort: sourcePort, source: source)
+    let end = headerLength &+ innerLength
+    var packet = mutableBytes(0..<end)
+    passClass(record.template.copiedClass, outwardsOf: &packet, headerLength: headerLength)
+    let length = ESPEnvelope.trailerLength(innerLength: innerLength)
+    var trailer = mutableBytes(end..<(end &+ length))
+    ESPEnvelope.writeTrailer(into: &trailer)
+  }
+}

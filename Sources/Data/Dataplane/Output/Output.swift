@@ -1,0 +1,376 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Sealing
+internal import Tables
+
+/// The peer at which a frame entered the mesh, as each overlay names it.
+struct MeshEntry: BitwiseCopyable {
+  /// For sleeve.
+  let name: PeerName
+  /// For VXLAN; nil if it is us, as templates have our own number.
+  let shortID: ShortID?
+
+  /// A frame of our own.
+  static func own(_ snapshot: ForwardingSnapshot) -> MeshEntry {
+    MeshEntry(name: snapshot.name, shortID: nil)
+  }
+}
+
+/// Where a frame of a batch came from; its copies and fragments share the value.
+struct Ingress: BitwiseCopyable {
+  let origin: Location
+  /// Valid only if `origin` is a peer.
+  let network: VirtualNetwork
+
+  @inline(__always)
+  init(_ row: Int, of batch: inout Batch) {
+    (origin, network) = (Location(bits: batch.origins[row]), batch.networks[row])
+  }
+
+  func entry(_ snapshot: ForwardingSnapshot) -> MeshEntry {
+    guard origin.isPeer, let record = snapshot.record(of: origin) else { return .own(snapshot) }
+    return MeshEntry(name: PeerName(bits: record.name), shortID: network.source)
+  }
+}
+
+extension ForwardingSnapshot {
+  /// Returns nil for a port, and for an endpoint that is not in this snapshot.
+  @inline(__always)
+  func record(of location: Location) -> EndpointRecord? {
+    let endpoints = endpoints
+    guard location.isEndpoint, Int(location.endpoint.number) < endpoints.count else { return nil }
+    return endpoints[Int(location.endpoint.number)]
+  }
+}
+
+/// The last stage: sends, floods or drops frames according to their verdicts.
+///
+/// Frames that leave by sleeve or encrypted may be held until `flush`.
+struct OutputStage: ~Copyable {
+  private var encrypt: EncryptStage
+  private var packer: SleevePacker
+  /// Limits the rate of ICMP errors about frames that are too long.
+  var answers = TokenBucket()
+
+  init(worker: Int, keys: FrameKeys) {
+    encrypt = EncryptStage(keys: keys)
+    packer = SleevePacker(worker: worker)
+  }
+
+  /// Packets that wait for `flush`.
+  @inline(__always)
+  var heldCount: Int { packer.openCount &+ encrypt.queuedCount }
+
+  /// Consumes the batch's GSO packet without copying its segments into frames. Returns false, with
+  /// nothing done, if the receiver needs such frames.
+  @inline(__always)
+  mutating func send(
+    _ offload: Offload, of batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) -> Bool {
+    let (packet, verdict): (Frame, Verdict) = (batch.frames[0], batch.verdicts[0])
+    let receiver = Location(bits: verdict.bits)
+    if verdict.isForPort {
+      let slot: UInt16 = io.ports.slot(for: receiver.port)
+      guard slot < PortTable.capacity, io.ports.send(packet, as: offload, slot, memory: &io.memory)
+      else { return false }
+      io.counters.add(offload.segmentCount, .sent)
+      return true
+    }
+    if let reason = verdict.dropReason {
+      io.counters.add(offload.segmentCount, dropped: reason)
+    } else {
+      let source: PeerName = Ingress(0, of: &batch).entry(snapshot).name
+      guard verdict.isForEndpoint,
+        encrypt.sealSegments(
+          of: packet, offload, to: receiver.endpoint, from: source, &io, snapshot: snapshot)
+      else { return false }
+    }
+    io.memory.give(packet)
+    return true
+  }
+
+  /// Consumes the frames from row `first` on that share a port or an ESP tunnel; returns how many.
+  @inline(__always)
+  mutating func sendRun(
+    from first: Int, of batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) -> Int {
+    let count: Int = io.sendRun(of: &batch, from: first)
+    guard count == 0, let endpoint = batch.verdicts[first].packEndpoint else { return count }
+    return encrypt.packSealedRun(from: first, for: endpoint, &batch, &io, snapshot: snapshot)
+  }
+
+  /// Consumes the frame in one row.
+  @inline(__always)
+  mutating func send(
+    _ row: Int, of batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
+    let (frame, verdict): (Frame, Verdict) = (batch.frames[row], batch.verdicts[row])
+    let ingress = Ingress(row, of: &batch)
+    if verdict.isForPort {
+      let port: PortIndex = Location(bits: verdict.bits).port
+      sendToPort(frame, port, ingress, isFlood: false, &io, snapshot: snapshot)
+    } else if let reason = verdict.dropReason {
+      io.drop(frame, reason)
+    } else if !verdict.isFlood {
+      sendToEndpoint(frame, verdict, ingress, &io, snapshot: snapshot)
+    } else if MACAddress(bits: batch.destinationKeys[row]).bits & ~15 == 0x0180_C200_0000 {
+      // No bridge forwards to 01:80:C2:00:00:0x (IEEE 802.1Q, table 8-1).
+      io.drop(frame, .linkLocal)
+    } else if let uplink = verdict.floodedUplink {
+      flood(frame, ingress, on: uplink, &io, snapshot: snapshot)
+    } else {
+      flood(frame, ingress, &io, snapshot: snapshot)
+    }
+  }
+
+  /// Sends a frame of the batch, or one that was made of it, to a port; one that is too long for a
+  /// station's is not lost without an answer.
+  @inline(__always)
+  private mutating func sendToPort(
+    _ frame: Frame, _ port: PortIndex, _ ingress: Ingress, isFlood: Bool, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    let slot = io.ports.slot(for: port)
+    guard slot < PortTable.capacity else { return io.sendElsewhere(frame, to: port) }
+    let limit = io.ports.frameLengthMax(of: slot)
+    // To the underlay it has outer headers already.
+    guard frame.length <= limit || io.ports.isUnderlay(slot) else {
+      return answerTooLong(
+        frame, ingress, isFlood: isFlood, to: Location(port), limit: Int(limit), &io,
+        snapshot: snapshot)
+    }
+    io.send(frame, through: slot)
+  }
+
+  // MARK: Tunnels
+
+  @inline(never)
+  private mutating func sendToEndpoint(
+    _ frame: Frame, _ verdict: Verdict, _ ingress: Ingress, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    if let endpoint = verdict.packEndpoint {
+      return pack(frame, for: endpoint, from: ingress.entry(snapshot), &io, snapshot: snapshot)
+    }
+    guard let endpoint = verdict.tooLongEndpoint else {
+      assertionFailure("every stage list ends in a verdict")
+      return io.drop(frame, .nextHopUnresolved)
+    }
+    let record: EndpointRecord = snapshot.endpoints[Int(endpoint.number)]
+    let isPeer: Bool = record.name != PeerName.unknown.bits || record.shortID != PeerEntry.nobody
+    answerTooLong(
+      frame, ingress, isFlood: false, to: isPeer ? Location(peer: endpoint) : Location(endpoint),
+      limit: Int(record.frameLengthMax), &io, snapshot: snapshot)
+  }
+
+  /// Encapsulates and sends a frame that the worker created, or drops it if it is too long.
+  @inline(never)
+  mutating func send(
+    _ frame: Frame, to endpoint: EndpointIndex, from entry: MeshEntry, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    var outer = frame
+    let verdict = EncapsulateStage.encapsulate(
+      &outer, for: endpoint, of: entry.shortID, memory: &io.memory, snapshot: snapshot)
+    if verdict.isForPort {
+      io.send(outer, to: Location(bits: verdict.bits).port)
+    } else if verdict.packEndpoint != nil {
+      pack(outer, for: endpoint, from: entry, &io, snapshot: snapshot)
+    } else {
+      io.drop(outer, verdict.dropReason ?? .tooLongForUnderlay)
+    }
+  }
+
+  /// Makes a frame a record of a datagram to `endpoint`, or of an endpoint that is reached by
+  /// sealed VXLAN a packet; it is sealed and sent at the latest by `flush`.
+  ///
+  /// `source` is where the frame entered the mesh.
+  @inline(never)
+  private mutating func pack(
+    _ frame: Frame, for endpoint: EndpointIndex, from source: MeshEntry, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    let endpoints = snapshot.endpoints
+    guard Int(endpoint.number) < endpoints.count else { return io.drop(frame, .nextHopUnresolved) }
+    let record = endpoints[Int(endpoint.number)]
+    guard record.isResolved else { return io.drop(frame, .nextHopUnresolved) }
+    guard record.overlay == .sleeve else {
+      return encrypt.packSealed(frame, record, from: source, &io)
+    }
+    packer.packRecord(frame, record, from: source, &encrypt, &io, snapshot: snapshot)
+  }
+
+  /// Sends a frame, which must fit `hop.frameLengthMax`, in a sleeve datagram of its own.
+  mutating func sendAlone(
+    _ frame: Frame, to peer: PeerName, by hop: SleeveHop, from source: MeshEntry,
+    _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
+    packer.sendAlone(frame, to: peer, by: hop, from: source, &encrypt, &io, snapshot: snapshot)
+  }
+
+  /// The next IPv4 identification, from one sequence for inner and outer packets.
+  mutating func identification() -> UInt16 { packer.identification() }
+
+  @inline(__always)
+  mutating func flush(_ io: inout FrameIO, snapshot: ForwardingSnapshot) {
+    guard packer.placeCount | encrypt.queuedCount > 0 else { return }
+    packer.flush(&encrypt, &io, snapshot: snapshot)
+    encrypt.flush(&io)
+  }
+
+  // MARK: Floods
+
+  /// Sends a frame to every port, and on over the overlay, but not back: what came from a port goes
+  /// to every endpoint of the flood list, what a peer sent along that peer's tree, and what a
+  /// configured endpoint sent to no endpoint.
+  ///
+  /// The last receiver gets the frame itself, those before it copies. Each copy counts as `copied`
+  /// and then has an end of its own, also one that could not be made.
+  private mutating func flood(
+    _ frame: Frame, _ ingress: Ingress, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
+    let origin: Location = ingress.origin
+    let hasGuards = snapshot.hasGuards
+    var waiting: Location?
+    let floodPorts = snapshot.floodPorts
+    for index in 0..<floodPorts.count {
+      let next = Location(PortIndex(floodPorts[index]))
+      guard next != origin else { continue }
+      if hasGuards, !IsolateStage.reaches(next.port, frame, from: origin, io.memory, snapshot) {
+        continue
+      }
+      if let receiver = waiting {
+        sendCopy(of: frame, to: receiver, ingress, &io, snapshot: snapshot)
+      }
+      waiting = next
+    }
+    if origin.isPeer { return passOn(frame, ingress, waiting: waiting, &io, snapshot: snapshot) }
+    if !origin.isEndpoint {
+      let floodEndpoints = snapshot.floodEndpoints
+      for index in 0..<floodEndpoints.count {
+        if let receiver = waiting {
+          sendCopy(of: frame, to: receiver, ingress, &io, snapshot: snapshot)
+        }
+        waiting = Location(EndpointIndex(floodEndpoints[index]))
+      }
+    }
+    guard let receiver = waiting else { return io.drop(frame, .nobodyToFloodTo) }
+    deliver(frame, to: receiver, ingress, &io, snapshot: snapshot)
+  }
+
+  /// Sends a frame to all other ports of a VLAN, which no filter of the overlay is about.
+  @inline(never)
+  private mutating func flood(
+    _ frame: Frame, _ ingress: Ingress, on uplink: PortIndex, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    let origin = ingress.origin.port
+    var waiting: PortIndex? = origin == uplink ? nil : uplink
+    var place: UInt16 = 0
+    while let next = snapshot.port(under: SnapshotKey.member(at: place, of: uplink)) {
+      place &+= 1
+      guard next != origin else { continue }
+      if let waiting, let copy = countedCopy(of: frame, &io) {
+        sendToPort(copy, waiting, ingress, isFlood: true, &io, snapshot: snapshot)
+      }
+      waiting = next
+    }
+    guard let waiting else { return io.drop(frame, .nobodyToFloodTo) }
+    sendToPort(frame, waiting, ingress, isFlood: true, &io, snapshot: snapshot)
+  }
+
+  /// Passes the flood of another peer on along that peer's tree, after the port that is `waiting`
+  /// for it.
+  @inline(never)
+  private mutating func passOn(
+    _ frame: Frame, _ ingress: Ingress, waiting first: Location?, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    var waiting = first
+    // Without a short number of the sender's nobody could be told whose flood it is.
+    if let record = snapshot.record(of: ingress.origin), record.shortID != PeerEntry.nobody,
+      let peer = snapshot.peer(ingress.network.source)
+    {
+      let relays = snapshot.relays
+      for place in peer.relayPlaces(of: relays.count) {
+        if let receiver = waiting {
+          sendCopy(of: frame, to: receiver, ingress, &io, snapshot: snapshot)
+        }
+        waiting = Location(peer: EndpointIndex(relays[place]))
+      }
+    }
+    guard let receiver = waiting else { return io.drop(frame, .nobodyToFloodTo) }
+    deliver(frame, to: receiver, ingress, &io, snapshot: snapshot)
+  }
+
+  @inline(always)
+  private mutating func sendCopy(
+    of frame: Frame, to receiver: Location, _ ingress: Ingress, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    guard let copy = countedCopy(of: frame, &io) else { return }
+    deliver(copy, to: receiver, ingress, &io, snapshot: snapshot)
+  }
+
+  /// Nil if no chunk is left, which is that copy's end.
+  @inline(__always)
+  private mutating func countedCopy(of frame: Frame, _ io: inout FrameIO) -> Frame? {
+    io.counters.add(1, .copied)
+    if let copy = io.memory.copy(frame) { return copy }
+    io.counters.add(1, dropped: .noFrameForCopy)
+    return nil
+  }
+
+  @inline(always)
+  private mutating func deliver(
+    _ frame: Frame, to receiver: Location, _ ingress: Ingress, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    guard receiver.isEndpoint else {
+      if snapshot.hasFilter,
+        !FilterStage.filterFlooded(frame, to: receiver.port, &io, snapshot: snapshot)
+      {
+        return
+      }
+      return sendToPort(frame, receiver.port, ingress, isFlood: true, &io, snapshot: snapshot)
+    }
+    deliver(frame, toEndpoint: receiver, ingress, &io, snapshot: snapshot)
+  }
+
+  @inline(never)
+  private mutating func deliver(
+    _ frame: Frame, toEndpoint receiver: Location, _ ingress: Ingress, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    var outer = frame
+    // Our own frames have our own number in the network identifier, those of other peers theirs.
+    let source = ingress.origin.isPeer ? ingress.network.source : nil
+    let verdict = EncapsulateStage.encapsulate(
+      &outer, for: receiver.endpoint, of: source, memory: &io.memory, snapshot: snapshot)
+    if verdict.isForPort {
+      io.send(outer, to: Location(bits: verdict.bits).port)
+    } else {
+      deliverOther(outer, verdict, to: receiver, ingress, &io, snapshot: snapshot)
+    }
+  }
+
+  @inline(never)
+  private mutating func deliverOther(
+    _ frame: Frame, _ verdict: Verdict, to receiver: Location, _ ingress: Ingress,
+    _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
+    if let reason = verdict.dropReason {
+      io.drop(frame, reason)
+    } else if let endpoint = verdict.packEndpoint {
+      let source = ingress.entry(snapshot)
+      pack(frame, for: endpoint, from: source, &io, snapshot: snapshot)
+    } else {
+      let record = snapshot.endpoints[Int(receiver.endpoint.number)]
+      answerTooLong(
+        frame, ingress, isFlood: true, to: receiver, limit: Int(record.frameLengthMax), &io,
+        snapshot: snapshot)
+    }
+  }
+}

@@ -1,0 +1,312 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Sealing
+internal import Tables
+internal import Wire
+
+/// Authenticates and decrypts ESP packets and sleeve datagrams in place.
+struct DecryptStage: ~Copyable {
+  private let keys: FrameKeys
+  private var packets = SealingBatch()
+  /// By place in `packets`: the batch's row.
+  private var rows = [64 of UInt8](repeating: 0)
+
+  init(keys: FrameKeys) { self.keys = keys }
+
+  /// Opens the batch's packets of ESP (`Verdict.decrypt`) and datagrams of sleeve
+  /// (`Verdict.unpack`), all of them together, before any stage sees what is in them.
+  ///
+  /// What was in a packet of ESP goes on as what came from the mesh by VXLAN. A datagram of sleeve,
+  /// sealed or in clear, is its records from here on. What does not open is dropped.
+  @inline(never)
+  mutating func process(_ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot) {
+    packets.removeAll()
+    var link = SecurityLink()
+    for row in batch.rows {
+      if batch.verdicts[row] == .decrypt {
+        gatherPacket(row, &link, &batch, &io, snapshot: snapshot)
+      } else if batch.verdicts[row] == .unpack {
+        gatherDatagram(row, &batch, &io, snapshot: snapshot)
+      }
+    }
+    guard packets.count > 0 else { return }
+    open(in: &io.memory)
+    for place in 0..<min(packets.count, SealingBatch.capacity) {
+      let row = Int(rows[place])
+      let outcome = packets.outcome(of: place)
+      if batch.verdicts[row] == .decrypt {
+        endPacket(row, outcome, &batch, &io, snapshot: snapshot)
+      } else {
+        endDatagram(row, outcome, &batch)
+      }
+    }
+  }
+
+  /// Decrypts up to `SealingBatch.capacity` datagrams of a GRO packet in the driver's buffer.
+  mutating func open(_ numbers: Range<Int>, of offload: Offload, _ lent: LentData, _ link: LinkKeys)
+  {
+    packets.removeAll()
+    for number in numbers {
+      let range: Range<Int> = lent.range(of: number, offload)
+      let datagram = Frame(address: UInt32(range.lowerBound), length: UInt32(range.count))
+      append(datagram, row: 0, keys: link)
+    }
+    var buffer: LentBytes = lent.buffer
+    var bytes = buffer.mutableBytes(0..<lent.buffer.count)
+    keys.open(&packets, in: &bytes)
+  }
+
+  /// Why a datagram of the last `open` was rejected; nil if it is authentic.
+  @inline(__always)
+  mutating func failure(at place: Int) -> DropReason? {
+    DropReason(datagram: packets.outcome(of: place))
+  }
+
+  @inline(__always)
+  private mutating func open(in memory: inout FrameMemory) {
+    var bytes = memory.allBytes
+    keys.open(&packets, in: &bytes)
+  }
+
+  /// Adds the packet in a row, which is in one chunk.
+  @inline(__always)
+  private mutating func append(_ frame: Frame, row: Int, keys: LinkKeys) {
+    var packet = SealingBatch.Packet(
+      offset: frame.address, length: frame.length, key: keys.opening)
+    packet.formerKey = keys.formerOpening
+    rows[packets.count] = UInt8(truncatingIfNeeded: row)
+    packets.append(packet)
+  }
+
+  // MARK: ESP
+
+  /// Has a packet opened with the batch's others; one that is in several chunks is opened at once,
+  /// and one that came over no link is dropped.
+  @inline(__always)
+  private mutating func gatherPacket(
+    _ row: Int, _ link: inout SecurityLink, _ batch: inout Batch, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    let identifier = batch.associations[row].identifier
+    if !link.isLink(of: identifier) { link = SecurityLink.find(identifier, snapshot) }
+    let (linkKeys, refusal) = link.keys(from: batch.senders[address: row])
+    if let refusal {
+      batch.verdicts[row] = .drop(refusal)
+    } else if batch.frames[row].isChained {
+      openLongPacket(row, linkKeys, &batch, &io, snapshot: snapshot)
+    } else {
+      append(batch.frames[row], row: row, keys: linkKeys)
+    }
+  }
+
+  @inline(never)
+  private mutating func openLongPacket(
+    _ row: Int, _ link: LinkKeys, _ batch: inout Batch, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    let packet = batch.frames[row]
+    let outcome = io.scratch.open(packet, in: &io.memory, link, of: keys)
+    guard outcome == .done else {
+      batch.verdicts[row] = .drop(Self.reason(ofPacket: outcome))
+      return
+    }
+    let opened = VXLANOpened(
+      packet: io.scratch.bytes(Int(packet.length)), source: batch.senders[address: row],
+      destination: batch.associations[row].address)
+    if let opened {
+      // Padding and tag may have chunks of their own.
+      io.memory.truncate(&batch.frames[row], to: opened.innerOffset &+ opened.innerLength)
+    }
+    enter(opened, row, &batch, &io, snapshot: snapshot)
+  }
+
+  /// Goes on with what is in a packet, or drops it.
+  @inline(__always)
+  private mutating func endPacket(
+    _ row: Int, _ outcome: SealingBatch.Outcome, _ batch: inout Batch, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    guard outcome == .done else {
+      batch.verdicts[row] = .drop(Self.reason(ofPacket: outcome))
+      return
+    }
+    let opened = VXLANOpened(
+      packet: io.memory.bytes(of: batch.frames[row]), source: batch.senders[address: row],
+      destination: batch.associations[row].address)
+    enter(opened, row, &batch, &io, snapshot: snapshot)
+  }
+
+  /// Goes on with what was in a packet, if it is what neighbours seal.
+  @inline(__always)
+  private mutating func enter(
+    _ opened: VXLANOpened?, _ row: Int, _ batch: inout Batch, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    guard let opened, Self.isMeshPort(opened.destinationPort, snapshot) else {
+      batch.verdicts[row] = .drop(.securityUnknown)
+      return
+    }
+    DecapStage.enterFromMesh(Envelope(opened), &batch, row, io.memory, snapshot)
+  }
+
+  @inline(__always)
+  private static func isMeshPort(_ port: UInt16, _ snapshot: ForwardingSnapshot) -> Bool {
+    port != 0 && (port == snapshot.meshPort || snapshot.isOtherMeshPort(port))
+  }
+
+  private static func reason(ofPacket outcome: SealingBatch.Outcome) -> DropReason {
+    switch outcome {
+    case .replayed: .replayed
+    case .malformed: .outerMalformed
+    case .notAuthentic: .notAuthentic
+    case .keyMissing, .exhausted, .pending, .done: .securityUnknown
+    }
+  }
+
+  // MARK: Sleeve
+
+  /// Has a datagram opened with the batch's others, if it is sealed and in one chunk.
+  ///
+  /// One in clear or in several chunks is its records at once, and one that came over no link is
+  /// dropped.
+  private mutating func gatherDatagram(
+    _ row: Int, _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
+    let frame = batch.frames[row]
+    // What is shorter than a name and a record's header has nothing in it.
+    guard frame.length >= UInt32(SleeveHeader.length + SleeveRecordHeader.length) else {
+      batch.verdicts[row] = .drop(.sleeveMalformed)
+      return
+    }
+    let sender = PeerName(bits: io.memory.word(of: frame, at: 0).byteSwapped >> 16)
+    // There may be no way back yet: who was dialled learns it from a heartbeat.
+    guard let link = snapshot.link(to: sender, by: .sleeve),
+      let record = snapshot.record(of: Location(link)), record.isReceiving
+    else {
+      batch.verdicts[row] = .drop(.endpointUnknown)
+      return
+    }
+    batch.links[row] = link
+    gatherDatagram(row, LinkKeys(record), &batch, &io)
+  }
+
+  private mutating func gatherDatagram(
+    _ row: Int, _ link: LinkKeys, _ batch: inout Batch, _ io: inout FrameIO
+  ) {
+    let frame = batch.frames[row]
+    if link.opening == EndpointRecord.noKey {
+      skip(SleeveHeader.length, of: row, &batch)
+    } else if frame.length < UInt32(FrameKey.Layout.sleeveTextOffset) {
+      batch.verdicts[row] = .drop(.sleeveMalformed)
+    } else if frame.isChained {
+      endDatagram(row, io.scratch.open(frame, in: &io.memory, link, of: keys), &batch)
+    } else {
+      append(frame, row: row, keys: link)
+    }
+  }
+
+  /// A datagram that opened is its records from here on.
+  @inline(__always)
+  private mutating func endDatagram(
+    _ row: Int, _ outcome: SealingBatch.Outcome, _ batch: inout Batch
+  ) {
+    guard let reason = DropReason(datagram: outcome) else {
+      return skip(FrameKey.Layout.sleeveTextOffset, of: row, &batch)
+    }
+    batch.verdicts[row] = .drop(reason)
+  }
+
+  /// The frame begins behind what surrounded the records.
+  @inline(__always)
+  private mutating func skip(_ count: Int, of row: Int, _ batch: inout Batch) {
+    batch.frames[row].address &+= UInt32(truncatingIfNeeded: count)
+    batch.frames[row].length &-= UInt32(truncatingIfNeeded: count)
+  }
+}
+
+extension DropReason {
+  /// Why a datagram of sleeve ends that was to be opened; nil if it has opened.
+  @inline(__always)
+  init?(datagram outcome: SealingBatch.Outcome) {
+    switch outcome {
+    case .done: return nil
+    case .replayed: self = .replayed
+    case .malformed: self = .sleeveMalformed
+    case .notAuthentic, .keyMissing, .exhausted, .pending: self = .notAuthentic
+    }
+  }
+}
+
+/// What opens the packets of a link.
+struct LinkKeys: BitwiseCopyable {
+  let opening: UInt16
+  let formerOpening: UInt16
+
+  /// None.
+  init() {
+    opening = FrameKeys.none
+    formerOpening = FrameKeys.none
+  }
+
+  /// The keys of a link's record.
+  @inline(__always)
+  init(_ record: EndpointRecord) {
+    opening = record.opening
+    formerOpening = record.formerOpening
+  }
+}
+
+/// The link that packets of ESP with one SPI come over, so that it is looked up once for packets in
+/// a row.
+private struct SecurityLink: BitwiseCopyable {
+  private let identifier: UInt64
+  private let keys: LinkKeys
+  private let address: UnderlayAddress
+  private let isResolved: Bool
+  /// Why nothing with this SPI is taken, if so.
+  private let refusal: DropReason?
+
+  /// The link of no SPI.
+  init() { self.init(identifier: .max, refusal: .securityUnknown) }
+
+  /// There is no link, so nothing is taken.
+  private init(identifier: UInt64, refusal: DropReason) {
+    self.identifier = identifier
+    keys = LinkKeys()
+    address = UnderlayAddress.any
+    isResolved = false
+    self.refusal = refusal
+  }
+
+  private init(identifier: UInt64, _ record: EndpointRecord) {
+    self.identifier = identifier
+    keys = LinkKeys(record)
+    address = record.destination
+    isResolved = record.isResolved
+    refusal = record.isReceiving ? nil : .endpointUnknown
+  }
+
+  /// Whether it is the one of an SPI.
+  @inline(__always)
+  func isLink(of identifier: UInt32) -> Bool { self.identifier == UInt64(identifier) }
+
+  /// Looks up the one of an SPI.
+  @inline(never)
+  static func find(_ identifier: UInt32, _ snapshot: ForwardingSnapshot) -> SecurityLink {
+    let endpoints = snapshot.endpoints
+    guard let link = snapshot.link(ofSecurity: identifier), Int(link.number) < endpoints.count
+    else { return SecurityLink(identifier: UInt64(identifier), refusal: .securityUnknown) }
+    return SecurityLink(identifier: UInt64(identifier), endpoints[Int(link.number)])
+  }
+
+  /// What opens a packet that came from `source`, or why it is not opened.
+  ///
+  /// As long as the link is not resolved, its address is not known either.
+  @inline(__always)
+  func keys(from source: UnderlayAddress) -> (keys: LinkKeys, refusal: DropReason?) {
+    let isOther = isResolved && address != source
+    return (keys, refusal ?? (isOther ? .endpointUnknown : nil))
+  }
+}

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CIntrinsics
+internal import Forwarding
+internal import Inet
+internal import Tables
+internal import Telemetry
+internal import Wire
+
+/// What the two ends of an overlay say to each other: heartbeats and tests.
+///
+/// They are frames whose Ethernet header is all zero. The control plane orders them and is told of
+/// those that come. Each travels by itself, so that its length is the length that is tested, and
+/// without regard to what is believed to fit.
+struct HeartbeatStage: ~Copyable {
+  private var orders: ConsumerRing<ControlOrder>
+  private var controlFrames: ProducerRing<ControlFrame>
+  /// Reports appended since they were last published.
+  private(set) var reportCount: UInt64 = 0
+  /// Limits the rate of reports about heartbeats from unknown addresses.
+  private var strangers = TokenBucket()
+
+  init(_ ends: WorkerEnds) {
+    orders = ends.orders.consumerHalf()
+    controlFrames = ends.controlFrames.producerHalf()
+  }
+
+  // MARK: Sending
+
+  /// Orders that are carried out in one breath at most; the others wait for the next.
+  private static var ordersMax: Int { 256 }
+
+  @inline(__always)
+  mutating func hasOrders() -> Bool { orders.refreshedReadyCount() > 0 }
+
+  /// Makes and sends the frames that the control plane ordered; returns how many orders it took.
+  @inline(never)
+  mutating func takeOrders(
+    _ output: inout OutputStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) -> Int {
+    var count = 0
+    io.counters.begin()
+    while count < Self.ordersMax, let order = orders.next() {
+      carryOut(order, &output, &io, snapshot: snapshot)
+      count &+= 1
+    }
+    output.flush(&io, snapshot: snapshot)
+    io.counters.end()
+    orders.release()
+    return count
+  }
+
+  /// Carries out one order; nothing becomes of it if the link is gone or leads nowhere.
+  private mutating func carryOut(
+    _ order: ControlOrder, _ output: inout OutputStage, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    let name = PeerName(bits: order.name)
+    guard let link = snapshot.link(to: name, by: order.overlay) else { return }
+    guard let record = snapshot.record(of: Location(link)) else { return }
+    guard record.isResolved && record.overlay == order.overlay else { return }
+    io.counters.add(1, .generated)
+    guard let frame = make(order, &io) else {
+      io.counters.add(1, dropped: .noFrameForCopy)
+      return
+    }
+    guard order.overlay == .sleeve else {
+      return output.send(frame, to: link, from: .own(snapshot), &io, snapshot: snapshot)
+    }
+    let hop = SleeveHop(record, isFragmentable: order.isFragmentable)
+    guard frame.length <= hop.frameLengthMax else { return io.drop(frame, .tooLongForPort) }
+    output.sendAlone(
+      frame, to: PeerName(bits: record.name), by: hop, from: .own(snapshot), &io, snapshot: snapshot
+    )
+  }
+
+  /// The frame that was ordered; nil if too few chunks are free.
+  private mutating func make(_ order: ControlOrder, _ io: inout FrameIO) -> Frame? {
+    let length = min(max(Int(order.frameLength), Self.leastLength(of: order)), Int(UInt16.max))
+    guard let frame = io.memory.takeChain(length: length) else { return nil }
+    io.scratch.clear(length)
+    if order.isHeartbeat {
+      var bytes = io.scratch.mutableBytes(0..<length)
+      bytes.store(order.connectionUID, at: EthernetHeader.length)
+      if order.overlay == .vxlan {
+        bytes.store(UInt16(truncatingIfNeeded: length), at: SleeveSpecialFrame.heartbeatLength)
+      }
+    }
+    io.memory.write(io.scratch, length: length, into: frame)
+    return frame
+  }
+
+  /// The Ethernet header; of a heartbeat the connection, too, and by VXLAN the length behind it.
+  private static func leastLength(of order: ControlOrder) -> Int {
+    guard order.isHeartbeat else { return EthernetHeader.length }
+    return SleeveSpecialFrame.heartbeatLength &+ (order.overlay == .vxlan ? 2 : 0)
+  }
+
+  // MARK: Reports
+
+  /// Tells the control plane of a heartbeat over VXLAN (`Verdict.punt`).
+  ///
+  /// In clear and from an address that is not known to be the neighbour's, anybody may have sent
+  /// it: then it has to be well-formed, and there is a bound to how many are told.
+  @inline(never)
+  mutating func puntHeartbeat(
+    _ row: Int, _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
+    let frame = batch.frames[row]
+    let sender = batch.senders[row]
+    let record = snapshot.endpoints[Int(batch.links[row].number)]
+    // What a heartbeat is too short for is 0, which is no connection's number and no length.
+    let isWhole = frame.length >= 24
+    let uid = isWhole ? io.memory.word(of: frame, at: 14).byteSwapped : 0
+    let announced =
+      isWhole ? UInt16(truncatingIfNeeded: io.memory.word(of: frame, at: 16) >> 48).byteSwapped : 0
+    if record.takesClear, !record.isFrom(sender.address) {
+      guard UInt32(announced) == frame.length, strangers.hasSome(at: cintrinsics_ticks()) else {
+        return io.drop(frame, .specialMisplaced)
+      }
+      strangers.take()
+    }
+    report(
+      ControlFrame(
+        name: PeerName(bits: record.name), overlay: .vxlan, kind: .heartbeat, source: sender,
+        frameLength: Int(frame.length), announcedLength: announced, connectionUID: uid), &io)
+    io.memory.give(frame)
+  }
+
+  /// Counts a frame as handed to the control plane, if there is room for the report.
+  mutating func report(_ frame: ControlFrame, _ io: inout FrameIO) {
+    guard controlFrames.append(frame) else {
+      io.counters.add(1, dropped: .controlRingFull)
+      return
+    }
+    reportCount &+= 1
+    io.counters.add(1, .punted)
+  }
+
+  @inline(__always)
+  mutating func publishReports() {
+    if reportCount > 0 { controlFrames.publish() }
+    reportCount = 0
+  }
+}

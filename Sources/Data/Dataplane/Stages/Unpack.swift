@@ -1,0 +1,306 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+internal import Tables
+internal import Wire
+
+/// A datagram of sleeve that is open: `records` is what is in it after the sender's name, in clear.
+struct OpenedDatagram: BitwiseCopyable {
+  var records = Frame(address: 0, length: 0)
+  /// The link that it came over.
+  var link = EndpointIndex(0)
+  var sender = UnderlaySocketAddress(UnderlayAddress.any, port: 0)
+}
+
+/// Queues decrypted sleeve datagrams, and turns their records into batches of frames.
+///
+/// A datagram counts as received once. Each record after the first counts as a copy, and so do
+/// bytes behind the last whole one, which end as `sleeveMalformed`. The last record stays in the
+/// datagram's chunk and the others get chunks of their own, so that frames can leave in the order
+/// of their records while there are more to come.
+struct UnpackStage: ~Copyable {
+  /// Queued datagrams, at most `Batch.capacity`.
+  private(set) var count: Int = 0
+  private var datagrams = [64 of OpenedDatagram](repeating: OpenedDatagram())
+  // The current datagram, the offset of its next record, and the records before that offset.
+  private var place: Int = 0
+  private var offset: Int = 0
+  private var recordCount: Int = 0
+  private var specialCount: Int = 0
+
+  mutating func append(_ datagram: OpenedDatagram) {
+    datagrams[count] = datagram
+    count &+= 1
+  }
+
+  /// Replaces the batch with the next frames, possibly none. Call it until `count` is 0.
+  @inline(never)
+  mutating func fill(
+    _ batch: inout Batch, _ heartbeats: inout HeartbeatStage, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) {
+    (batch.count, batch.relayCount) = (0, 0)
+    while place < count {
+      guard unpack(&batch, &heartbeats, &io, snapshot: snapshot) else { return }
+      (place, offset, recordCount, specialCount) = (place &+ 1, 0, 0, 0)
+    }
+    (place, count) = (0, 0)
+  }
+
+  /// Unpacks the current datagram; returns false if the batch is full before its last record.
+  private mutating func unpack(
+    _ batch: inout Batch, _ heartbeats: inout HeartbeatStage, _ io: inout FrameIO,
+    snapshot: ForwardingSnapshot
+  ) -> Bool {
+    let datagram: OpenedDatagram = datagrams[place]
+    let link = snapshot.endpoints[Int(datagram.link.number)]
+    let length = Int(datagram.records.length)
+    repeat {
+      guard batch.count < Batch.capacity else { return false }
+      if offset > 0 { io.counters.add(1, .copied) }
+      guard recordCount < Self.recordCountMax,
+        let record = record(of: datagram.records, at: offset, &io)
+      else {
+        io.drop(datagram.records, .sleeveMalformed)
+        return true
+      }
+      recordCount &+= 1
+      if record.isSpecial { specialCount &+= 1 }
+      let start = offset &+ SleeveRecordHeader.length
+      offset = start &+ Int(record.fields.frameLength)
+      if record.isSpecial || Int(record.fields.frameLength) < EthernetHeader.length {
+        end(
+          record, of: datagram, at: start, isReported: specialCount <= Self.specialCountMax,
+          &heartbeats, &io, snapshot: snapshot)
+        if offset == length { io.memory.give(datagram.records) }
+      } else if let frame = take(start..<offset, of: datagram.records, &io) {
+        var fields: SleeveRecordFields = record.fields
+        if fields.destination == SleeveRecordFields.unfinishedDestination,
+          link.opening != EndpointRecord.noKey
+        {
+          fields.destination = snapshot.name
+          _ = io.memory.finishChecksum(of: frame)
+        }
+        batch.append(frame, RecordFate(fields, from: link, snapshot))
+      } else {
+        io.counters.add(1, dropped: .noFrameForCopy)
+      }
+    } while offset < length
+    return true
+  }
+
+  /// Records of one datagram that are looked at.
+  ///
+  /// Weave Net puts in 100 at most, and we no more than fit a chunk. What follows ends as
+  /// `sleeveMalformed`.
+  private static var recordCountMax: Int { 256 }
+  /// Heartbeats and tests of one datagram that are reported.
+  ///
+  /// Each comes alone; more would take the room of others' reports, and end as `specialMisplaced`.
+  private static var specialCountMax: Int { 4 }
+
+  // MARK: One record
+
+  /// What a record begins with.
+  private struct RecordBeginning {
+    let fields: SleeveRecordFields
+    /// Whether the frame is one between the ends of the sleeve.
+    let isSpecial: Bool
+
+    /// Reads a record's header and as much of the frame as an Ethernet header needs, and no more.
+    init?(_ bytes: Span<UInt8>) {
+      guard let fields = SleeveRecordFields(beginning: bytes) else { return nil }
+      self.fields = fields
+      isSpecial =
+        Int(fields.frameLength) >= EthernetHeader.length
+        && SleeveSpecialFrame.isSpecial(bytes.extracting(droppingFirst: SleeveRecordHeader.length))
+    }
+  }
+
+  /// The beginning of the record at `offset`; nil if it is not whole.
+  @inline(__always)
+  private mutating func record(
+    of records: Frame, at offset: Int, _ io: inout FrameIO
+  ) -> RecordBeginning? {
+    let left = Int(records.length) &- offset
+    let beginning: RecordBeginning?
+    if records.isChained {
+      beginning = Self.beginning(of: records, at: offset, left: left, &io)
+    } else {
+      let rest = Frame(
+        address: records.address &+ UInt32(truncatingIfNeeded: offset),
+        length: UInt32(truncatingIfNeeded: left))
+      beginning = RecordBeginning(io.memory.bytes(of: rest))
+    }
+    guard let beginning,
+      Int(beginning.fields.frameLength) <= left &- SleeveRecordHeader.length
+    else { return nil }
+    return beginning
+  }
+
+  /// What a record begins with that may lie in two chunks.
+  @inline(never)
+  private static func beginning(
+    of records: Frame, at offset: Int, left: Int, _ io: inout FrameIO
+  ) -> RecordBeginning? {
+    let length = SleeveRecordHeader.length + EthernetHeader.length
+    io.scratch.load(min(length, left), of: records, from: offset, in: io.memory)
+    return RecordBeginning(io.scratch.bytes(min(length, left)))
+  }
+
+  /// The frame that lies in `range` of a datagram's records: the last one in place, others copied.
+  ///
+  /// Nil if there is no chunk for a copy. After the last one the datagram is no more.
+  private mutating func take(_ range: Range<Int>, of records: Frame, _ io: inout FrameIO) -> Frame?
+  {
+    let isLast = range.upperBound == Int(records.length)
+    let address = records.address &+ UInt32(truncatingIfNeeded: range.lowerBound)
+    let frame = Frame(address: address, length: UInt32(truncatingIfNeeded: range.count))
+    guard records.isChained else { return isLast ? frame : io.memory.copy(frame) }
+    // The head of a chain has to begin near its chunk's start.
+    if isLast, range.lowerBound <= Self.headLossMax { return frame }
+    let copy = io.memory.copy(records, from: range.lowerBound, length: range.count)
+    if isLast { io.memory.give(records) }
+    return copy
+  }
+
+  /// Bytes that a chain's head may lose for it to be left as it is.
+  private static var headLossMax: Int { SleeveRecordHeader.length }
+
+  /// Ends a record whose frame no stage is to see: one between the ends of the sleeve, or one that
+  /// is none.
+  @inline(never)
+  private mutating func end(
+    _ record: RecordBeginning, of datagram: OpenedDatagram, at start: Int, isReported: Bool,
+    _ heartbeats: inout HeartbeatStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+  ) {
+    guard record.isSpecial else {
+      return io.counters.add(1, dropped: .innerTooShort)
+    }
+    let sender = PeerName(bits: snapshot.endpoints[Int(datagram.link.number)].name)
+    guard isReported, record.fields.source == sender,
+      record.fields.destination == snapshot.name,
+      let special = special(
+        of: datagram.records, at: start, length: Int(record.fields.frameLength), &io)
+    else { return io.counters.add(1, dropped: .specialMisplaced) }
+    let (kind, uid): (ControlFrame.Kind, UInt64) =
+      switch special {
+      case .heartbeat(let connectionUID): (.heartbeat, connectionUID)
+      case .fragmentationTest: (.fragmentationTest, 0)
+      case .damagedFragmentationTest: (.damagedFragmentationTest, 0)
+      case .mtuTest: (.lengthTest, 0)
+      }
+    heartbeats.report(
+      ControlFrame(
+        name: sender, overlay: .sleeve, kind: kind, source: datagram.sender,
+        frameLength: Int(record.fields.frameLength), connectionUID: uid), &io)
+  }
+
+  /// What a frame between the ends of a sleeve says.
+  private mutating func special(
+    of records: Frame, at start: Int, length: Int, _ io: inout FrameIO
+  ) -> SleeveSpecialFrame? {
+    guard records.isChained else {
+      let frame = Frame(
+        address: records.address &+ UInt32(truncatingIfNeeded: start), length: UInt32(length))
+      return SleeveSpecialFrame(io.memory.bytes(of: frame))
+    }
+    io.scratch.load(length, of: records, from: start, in: io.memory)
+    return SleeveSpecialFrame(io.scratch.bytes(length))
+  }
+}
+
+/// What becomes of the frame in a record of sleeve, by the names of the two peers that it is
+/// between: the same as of a packet of VXLAN with two short numbers, which they need not have.
+struct RecordFate {
+  /// Undecided if the frame is for us, a relay if it is for another peer.
+  var verdict: Verdict
+  /// The peer whose frame it is.
+  var origin = Location(bits: 0)
+  /// Both short numbers; of no use if the sender has none.
+  var network = VirtualNetwork(bits: 0)
+
+  /// Judges by a record's header; `link` is what the datagram came over.
+  @inline(__always)
+  init(
+    _ fields: SleeveRecordFields, from link: EndpointRecord, _ snapshot: ForwardingSnapshot
+  ) {
+    let endpoints = snapshot.endpoints
+    guard fields.source != snapshot.name else {
+      verdict = .drop(.meshLoop)
+      return
+    }
+    guard let sender = snapshot.peer(named: fields.source), Int(sender.number) < endpoints.count
+    else {
+      verdict = .drop(.peerUnknown)
+      return
+    }
+    origin = Location(peer: sender)
+    let number = endpoints[Int(sender.number)].shortID
+    let source = ShortID(truncating: UInt32(number))
+    guard fields.destination != snapshot.name else {
+      // Nobody reads our own number in it, so it does not matter if we have none.
+      network = VirtualNetwork(
+        from: source, to: ShortID(truncating: UInt32(snapshot.shortID)))
+      verdict = .undecided
+      return
+    }
+    // It went out already to whom it is for, and is on no way that leads anywhere.
+    guard fields.source != fields.destination else {
+      verdict = .drop(.meshLoop)
+      return
+    }
+    guard let receiver = snapshot.peer(named: fields.destination),
+      Int(receiver.number) < endpoints.count
+    else {
+      verdict = .drop(.peerUnknown)
+      return
+    }
+    let record = endpoints[Int(receiver.number)]
+    // VXLAN could not say whose frame it is.
+    guard number != PeerEntry.nobody || record.overlay == .sleeve else {
+      verdict = .drop(.peerUnknown)
+      return
+    }
+    network = VirtualNetwork(
+      from: source, to: ShortID(truncating: UInt32(record.shortID)))
+    verdict = RecordFate.relay(to: receiver, record, from: link, snapshot)
+  }
+
+  /// A relay, unless the next hop is the neighbour that the datagram came from, by this overlay or
+  /// the other one: while peers do not agree on the routes, two of them would toss it back and
+  /// forth.
+  private static func relay(
+    to peer: EndpointIndex, _ record: EndpointRecord, from link: EndpointRecord,
+    _ snapshot: ForwardingSnapshot
+  ) -> Verdict {
+    guard record.isResolved else { return .drop(.nextHopUnresolved) }
+    if leads(record, alike: link) { return .drop(.meshLoop) }
+    let endpoints = snapshot.endpoints
+    if record.overlay == .vxlan,
+      let other = snapshot.link(to: PeerName(bits: link.name), by: .vxlan),
+      Int(other.number) < endpoints.count, leads(record, alike: endpoints[Int(other.number)])
+    {
+      return .drop(.meshLoop)
+    }
+    return .relay(peer)
+  }
+
+  /// Whether two ways have the same next hop: neighbours may share an address, not a port of it.
+  private static func leads(_ record: EndpointRecord, alike other: EndpointRecord) -> Bool {
+    record.template.destination == other.template.destination
+      && record.template.destinationPort == other.template.destinationPort
+  }
+}
+
+extension Batch {
+  /// Appends the frame of a sleeve record, in the state that `DecapStage` leaves VXLAN in.
+  @inline(__always)
+  mutating func append(_ frame: Frame, _ fate: RecordFate) {
+    (verdicts[count], origins[count]) = (fate.verdict, fate.origin.bits)
+    networks[count] = fate.network
+    if fate.verdict.relayed != nil { relayCount &+= 1 }
+    append(frame)
+  }
+}
