@@ -101,10 +101,11 @@ import Testing
         if !line.hasPrefix("status") { #expect(outcome.output == text, "\(line)") }
       }
       for (line, reason) in [
-        ("dns-add 10.32.0.9", "needs a name"), ("dns-add c1 c2 -h x", "stands behind"),
-        ("dns-add 192.0.2.300 -h a", "is no address"), ("dns-remove 192.0.2.7/24", "is no address"),
-        ("dns-remove", "says nothing"), ("dns-balance web", "nothing is to be changed"),
-        ("dns-balance web --weight 10.32.0.1", "is no weight"),
+        ("dns-add 10.32.0.9", "needs a name"), ("dns-add c1 c2 -h x", "comes after"),
+        ("dns-add 192.0.2.300 -h a", "is not an IPv4 address"),
+        ("dns-remove 192.0.2.7/24", "is not an IPv4 address"),
+        ("dns-remove", "request is empty"), ("dns-balance web", "nothing is to be changed"),
+        ("dns-balance web --weight 10.32.0.1", "is not a valid weight"),
         ("attach --netns c3 --name a --without-dns", "--without-dns"),
       ] {
         let outcome = try await CommandTests.run(

@@ -55,7 +55,7 @@ import Testing
       ])
     #expect(kept["ipam_options"]["driver"] == .text("weft"))
     #expect(kept["later"] == .list([.integer(1)]))
-    #expect(outcome.errors.contains("mtu is one of a bridge"))
+    #expect(outcome.errors.contains("mtu applies only to bridges"))
   }
 
   @Test func aNetworkThatCannotWorkIsRefused() async throws {
@@ -66,14 +66,15 @@ import Testing
     try await expectRefusals(
       of: ["create"],
       [
-        ("", "no JSON"), ("[]", "no JSON"), (String(repeating: "[", count: 100_000), "no JSON"),
+        ("", "not a JSON object"), ("[]", "not a JSON object"),
+        (String(repeating: "[", count: 100_000), "not a JSON object"),
         (#"{"ipv6_enabled":true}"#, "--ipv6"), (#"{"routes":[{}]}"#, "--route"),
         (#"{"ipam_options":{"driver":"dhcp"}}"#, "--ipam-driver"),
         (#"{"options":{"isolatd":"false"}}"#, "no option 'isolatd'"),
         (#"{"options":{"isolated":"maybe"}}"#, "true or false"),
-        (#"{"options":{"gateway":"224.0.0.1"}}"#, "one router"),
+        (#"{"options":{"gateway":"224.0.0.1"}}"#, "valid gateway"),
         (#"{"options":{"label.a b":"c"}}"#, "labels like"),
-        (#"{"subnets":[{"subnet":"fd00::/64"}]}"#, "no addresses of IPv6"),
+        (#"{"subnets":[{"subnet":"fd00::/64"}]}"#, "IPv6 is not enabled"),
         (#"{"subnets":[{"subnet":"192.168.0.0/24"}]}"#, "is not within"),
         (#"{"subnets":[{"subnet":"10.40.0.0/31"}]}"#, "fewer than 4"),
         (ranged("0.10", "0.20"), "--ip-range"), (ranged("1.1", "1.127"), "--ip-range"),
@@ -125,7 +126,7 @@ import Testing
         (container(ports: port(65535, 2)), "do not exist"),
         (container(ports: port(0, 1)), "do not exist"),
         (container(ports: port(1, 40000)), "40000 ports"),
-        (container(ports: port(80, 1, "icmp")), "no protocol"),
+        (container(ports: port(80, 1, "icmp")), "unknown protocol"),
         (container(ports: "\(port(80, 3)),\(port(82, 1))"), "overlaps"),
       ])
     #expect(await service.requests.isEmpty)

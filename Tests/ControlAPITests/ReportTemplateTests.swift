@@ -30,13 +30,14 @@ import Testing
   }
 
   @Test(arguments: [
-    ("{{.Nmae}}", "only Name, Targets"), ("{{.Name", "}} is missing"), ("{{end}}", "to nothing"),
+    ("{{.Nmae}}", "only Name, Targets"), ("{{.Name", "}} is missing"),
+    ("{{end}}", "unexpected {{end}}"),
     ("{{if .Name}}", "has no {{end}}"), ("{{}}", "one value"), ("{{upper .Name}}", "known are"),
     ("{{range .Name}}{{end}}", "needs a list"), ("{{index .Peers 2}}", "element 2"),
     ("{{" + String(repeating: "(", count: 99), "nested deeper"), ("{{$x := 1}}", "variables"),
     (
       String(repeating: "{{range $}}", count: 15) + String(repeating: "x", count: 3000)
-        + String(repeating: "{{end}}", count: 15), "too much"
+        + String(repeating: "{{end}}", count: 15), "output is too large"
     ),
   ])
   func mistakeIsNamed(template: String, reason: String) {

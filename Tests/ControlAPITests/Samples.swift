@@ -59,7 +59,7 @@ enum Samples {
 
   static let status = StatusReport(
     version: "0.1.0", hostName: "hosta", uptimeSeconds: 93_784,
-    problems: ["eth0 has no carrier; look at its cable or at its other end"], underlay: underlay,
+    problems: ["eth0 has no carrier; check the cable and the link partner"], underlay: underlay,
     overlayMTU: 1450, workers: workers, ports: ports, endpoints: endpoints,
     macs: MACCountReport(count: 3, limit: 65_536, learned: 5, moved: 1, aged: 2, refused: 4),
     budget: BudgetReport(

@@ -13,7 +13,7 @@ import Testing
         Version: 0.1.0
            Host: hosta
          Uptime: 1d 2h 3m 4s
-        Problem: eth0 has no carrier; look at its cable or at its other end
+        Problem: eth0 has no carrier; check the cable and the link partner
 
        Underlay: eth0, up
            Mode: generic, copy (the driver knows no XDP)
@@ -26,10 +26,10 @@ import Testing
        Balanced: yes
            MACs: 3 of 65536, 5 learned, 1 moved, 2 aged, 4 refused
            Lost: 21 attachments, 22 addresses, underlay 23 times
-         Budget: about 9.0 MiB of kernel memory for 4 queues, 2.2 MiB each; \
-      510 more ports fit in 2.5 GiB
-                 16384 chunks a worker: 768 on fill rings at rest, 64 in a batch, \
-      15552 for bursts and what is sent
+         Budget: about 9.0 MiB of kernel memory for 4 queues, 2.2 MiB each; 510 more ports fit in \
+      2.5 GiB
+                 16384 chunks a worker: 768 on fill rings at rest, 64 in a batch, 15552 for bursts \
+      and what is sent
 
       Workers
         INDEX  CORE  IDLE      STATE        LOAD  BREATHS  IDLE BREATHS     FREE FRAMES
@@ -42,14 +42,14 @@ import Testing
       generic, copy (the driver knows no XDP)
            12  weft0      host           1         3    180 B     4    240 B             0  \
       native, zero-copy
-                                                                                            \
-      FAULTS ON PURPOSE: loss 10 %, duplication 0.5 %, seed 7
+                                                                                            FAULTS \
+      ON PURPOSE: loss 10 %, duplication 0.5 %, seed 7
 
       Endpoints
         ADDRESS       VNI  PORT  STATE       NEXT HOP           INTERFACE  SOURCE     REASON
         192.0.2.1      42  4789  resolved    02:00:00:00:00:0a  eth0       192.0.2.2
-        198.51.100.1    7  8472  unresolved  -                  -          \
-      -          there is no route
+        198.51.100.1    7  8472  unresolved  -                  -          -          there is no \
+      route
 
       Drops
         FRAMES  REASON     MEANING

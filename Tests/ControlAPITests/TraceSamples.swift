@@ -37,8 +37,8 @@ extension Samples {
       .init(
         stage: "parse",
         text: "02:00:00:00:00:01 > ff:ff:ff:ff:ff:ff  ARP who has 10.32.0.2? asks 10.32.0.1"),
-      .init(stage: "learn", text: "new, hint to the control plane"),
-      .init(stage: "look up", text: "group address, to everybody"),
+      .init(stage: "learn", text: "new, reported to the control plane"),
+      .init(stage: "look up", text: "multicast or broadcast, flood"),
       .init(stage: "end", text: "3 receivers"),
     ], end: .flooded, dropReason: nil)
 }

@@ -103,8 +103,8 @@ import Testing
 
       #3  worker 0  1500.500 ms  42 bytes from weft0 (host)
           parse        02:00:00:00:00:01 > ff:ff:ff:ff:ff:ff  ARP who has 10.32.0.2? asks 10.32.0.1
-          learn        new, hint to the control plane
-          look up      group address, to everybody
+          learn        new, reported to the control plane
+          look up      multicast or broadcast, flood
           flooded      3 receivers
 
       """
@@ -113,11 +113,11 @@ import Testing
 
   @Test func tracesWithoutFramesAndWithLossesSaySo() {
     var trace = TraceReport(frames: [], lost: 0)
-    #expect(TextReport.text(trace) == "no such frame came\n")
+    #expect(TextReport.text(trace) == "no matching frames\n")
     trace = TraceReport(frames: Array(Samples.trace.frames.prefix(1)), lost: 2)
     #expect(
       TextReport.text(trace).hasSuffix(
-        "eth0\n\n2 more were lost: the workers were faster than they were read\n"))
+        "eth0\n\n2 more were lost: the trace buffer overflowed\n"))
   }
 
   @Test func traceSurvivesJSONAndHasTheDocumentedKeys() throws {

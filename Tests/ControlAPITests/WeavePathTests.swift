@@ -209,7 +209,7 @@ import Testing
   func otherMethodsAreRefused(method: String, path: String) async throws {
     try await serve { server async throws in
       #expect(
-        try await ask(server, method, path) == "405 \(path) does not know the method\n")
+        try await ask(server, method, path) == "405 \(path) does not support this method\n")
     }
   }
 }

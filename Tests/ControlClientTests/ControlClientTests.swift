@@ -33,9 +33,9 @@ import Testing
       "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n[",
       "the connection was closed before the answer"
     ),
-    ("220 mail.example ESMTP\r\n\r\n", "its answer is not HTTP"),
-    ("HTTP/1.1 200 OK\r\nContent-Length: 67108865\r\n\r\n", "its answer is too long"),
-    ("HTTP/1.1 200 OK\r\n\r\n{}", "its answer is not what this version expects"),
+    ("220 mail.example ESMTP\r\n\r\n", "the response is not HTTP"),
+    ("HTTP/1.1 200 OK\r\nContent-Length: 67108865\r\n\r\n", "the response is too long"),
+    ("HTTP/1.1 200 OK\r\n\r\n{}", "unexpected response format"),
   ])
   func whatBreaksAConversationIsNamed(answer: String, reason: String) throws {
     _ = try SpeakingServer.saying(answer) { path in

@@ -42,7 +42,7 @@ import Testing
     dispatcher.pass(.faults(faults))
     dispatcher.pass(.faults(faults))
     #expect(engine.callCount == 1)
-    #expect(log.lines == ["warning faults on purpose loss 10 %, seed 7 wan"])
+    #expect(log.lines == ["warning fault injection enabled loss 10 %, seed 7 wan"])
     dispatcher.pass(.faults([]))
     #expect(engine.callCount == 2)
     #expect(log.lines.last == "notice faults off wan")

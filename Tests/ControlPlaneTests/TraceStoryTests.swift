@@ -97,8 +97,8 @@ struct TraceStoryTests {
       lines(record) == [
         "open: VXLAN from 192.0.2.2, VNI 42, 42 bytes inside",
         "parse: 02:00:00:00:00:0a > ff:ff:ff:ff:ff:ff  ARP who has 10.32.0.2? asks 10.32.0.1",
-        "learn: known at port weft-2b (pid 42), hint to the control plane",
-        "look up: group address, to everybody",
+        "learn: known at port weft-2b (pid 42), reported to the control plane",
+        "look up: multicast or broadcast, flood",
         "end: 3 receivers, 1 of them lost it: the port's TX ring is full (transmitRingFull)",
       ])
     let report = TraceStory(record: record, names: Self.names).frame(milliseconds: 0)
@@ -120,7 +120,7 @@ struct TraceStoryTests {
     #expect(
       lines(tooLong).suffix(2) == [
         "encapsulate: VXLAN to 192.0.2.2:4789",
-        "end: with outer headers it is longer than the underlay's MTU (tooLongForUnderlay)",
+        "end: exceeds the underlay MTU after encapsulation (tooLongForUnderlay)",
       ])
     let report = TraceStory(record: tooLong, names: Self.names).frame(milliseconds: 0)
     #expect(report.end == .dropped && report.dropReason == "tooLongForUnderlay")

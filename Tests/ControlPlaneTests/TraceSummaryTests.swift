@@ -42,8 +42,8 @@ struct TraceSummaryTests {
       (builder.ethernet(type: 0x8100, payload: [0x60, 42, 0x88, 0xCC]), "VLAN 42 LLDP"),
       (builder.ethernet(type: 0x8100, payload: [0x60]), "VLAN"),
       (builder.ethernet(type: 0x8100, payload: [0x60, 42]), "VLAN 42 cut off"),
-      (builder.ethernet(type: 0x0800, payload: [0x45]), "IPv4, damaged or cut off"),
-      (builder.ethernet(type: 0x86DD, payload: [0x60]), "IPv6, damaged or cut off"),
+      (builder.ethernet(type: 0x0800, payload: [0x45]), "IPv4, malformed or truncated"),
+      (builder.ethernet(type: 0x86DD, payload: [0x60]), "IPv6, malformed or truncated"),
       (builder.ethernet(type: 0x0806, payload: [0, 1]), "ARP"),
     ])
   func framesAreNamedLikeThis(bytes: [UInt8], text: String) {

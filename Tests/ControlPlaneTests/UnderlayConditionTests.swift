@@ -42,7 +42,7 @@ import Testing
         "the MTU of eth0 changed from 1500 to 1400", "the XDP program of eth0 was taken off",
         "the XDP program of eth0 was replaced",
         "the number of queues of eth0 changed from 2 to 4",
-        "the number of queues that eth0 sends by changed from 2 to 1",
+        "the number of TX queues of eth0 changed from 2 to 1",
       ])
   }
 
@@ -76,8 +76,8 @@ import Testing
     let unplugged = changed { $0.hasCarrier = false }
     #expect(
       unplugged.problems(addresses: [], overlayMTU: 1450) == [
-        "eth0 has no carrier; look at its cable or at its other end",
-        "eth0 has no address; add one, endpoints reach us by it",
+        "eth0 has no carrier; check the cable and the link partner",
+        "eth0 has no address; add one so that other hosts can reach it",
       ])
     let narrow = changed { $0.mtu = 1400 }.problems(addresses: addresses, overlayMTU: 1450)
     #expect(narrow.count == 1)

@@ -228,7 +228,7 @@ struct UnderlayUseTests {
       try lab.begin()
       for _ in 0..<9 { lab.follow() }
       #expect(engine.tries == 1 + ReopenPause.soonCountMax)
-      let reason = "AF_XDP was interrupted on eth0 each time right after it was begun"
+      let reason = "AF_XDP on eth0 repeatedly failed right after starting"
       #expect(lab.underlay.refusalReason == reason)
       let report = lab.report.underlay
       #expect(report.method == (mode == .automatic ? .socket : .xdp))

@@ -199,7 +199,7 @@ import Testing
       let error = #expect(throws: NameError.self) {
         try registry.hear(payload, on: .names, by: .gossip, wallClock: noon)
       }
-      #expect(error?.description.hasPrefix("a message about names cannot be read") == true)
+      #expect(error?.description.hasPrefix("cannot decode DNS gossip") == true)
     }
   }
 }

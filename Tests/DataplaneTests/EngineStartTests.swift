@@ -45,7 +45,7 @@ struct EngineStartTests {
     }
     #expect(
       EngineFailure.workerCount(count).description
-        == "\(count) workers cannot be; give 1 to 63 cores under [workers] cores")
+        == "invalid worker count \(count); list 1 to 63 cores under [workers] cores")
   }
 
   @Test(arguments: [1023, 5000]) func coreThatIsNotThereIsRefused(missing: Int) {

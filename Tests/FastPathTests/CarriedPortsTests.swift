@@ -63,7 +63,8 @@ extension LoadedPrograms {
         try bench.fastPath.setFaults(FaultSettings(seed: 1), port: port(4))
         #expect(try !bench.carries(from: 0, to: 1))
         #expect(try !bench.carries(from: 1, to: 0))
-        #expect(bench.fastPath.status(of: port(4))?.reason == "workers carry all, for its faults")
+        #expect(
+          bench.fastPath.status(of: port(4))?.reason == "workers only, because of fault injection")
         try bench.fastPath.setFaults(nil, port: port(4))
         #expect(try bench.carries(from: 0, to: 1))
         #expect(try bench.carries(from: 1, to: 0))

@@ -63,6 +63,6 @@ import Testing
       circle[start + 24..<start + 32] = [UInt8(page), 0, 0, 0, 0, 0, 0, 0]
     }
     let error = #expect(throws: WeaveDataError.self) { try WeaveData(file: circle) }
-    #expect(error?.description == "its pages are no tree")
+    #expect(error?.description == "its page tree is corrupt")
   }
 }

@@ -75,7 +75,7 @@ extension RealHosts {
         try expect("db", web, db)
         try expect("web", other, web)
         try expect("silence", other, db)
-        #expect(try !host.statusText().contains("stay closed"))
+        #expect(try !host.statusText().contains("stay blocked"))
       }
 
       func expectHeld() throws {
@@ -85,7 +85,7 @@ extension RealHosts {
         try expect("silence", web, db)
         try expect("silence", other, web)
         let status = try host.statusText()
-        #expect(status.contains("stay closed"), "\(status)")
+        #expect(status.contains("stay blocked"), "\(status)")
       }
     }
 
@@ -201,7 +201,7 @@ extension RealHosts {
         }
         try scene.restart(with: "new.db")
         try scene.expect("db", scene.other, scene.db)
-        #expect(try !scene.host.statusText().contains("stay closed"))
+        #expect(try !scene.host.statusText().contains("stay blocked"))
       }
     }
   }

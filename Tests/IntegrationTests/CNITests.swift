@@ -148,10 +148,11 @@ extension RealHosts {
       let host = try TestHost(.a)
       for (command, more, version, reason) in [
         ("NEW", "", "1.0.0", "CNI_COMMAND"), ("ADD", "", "1.0.0", "CNI_CONTAINERID"),
-        ("STATUS", "{", "1.0.0", "cannot be read"), ("STATUS", "", "1.1.0", "does not answer"),
+        ("STATUS", "{", "1.0.0", "cannot parse the configuration"),
+        ("STATUS", "", "1.1.0", "does not answer"),
         ("GC", "", "0.4.0", #""cniVersion":"0.4.0","code":1,"#),
         ("STATUS", String(repeating: " ", count: 1 << 20), "1.1.0", "is longer than"),
-        ("STATUS", "", "9", "is not known here"),
+        ("STATUS", "", "9", "is not supported"),
       ] {
         let outcome = try call(command, nil, at: host, more, version: version)
         #expect(outcome.status == 1 && outcome.output.contains(reason), "\(command): \(outcome)")

@@ -193,7 +193,7 @@ extension RealHosts {
       }
       for (line, reason) in [
         ("create shop --port 9", "weft service update"), ("update none", "no service none"),
-        ("create x --port 9 --publish 6783:9", "a program"), ("create x", "no port"),
+        ("create x --port 9 --publish 6783:9", "another process"), ("create x", "no port"),
         ("create x --port 9 --address \(address)/12", "shop has"), ("export shop a:1", "that name"),
       ] {
         #expect(try b.ask(words("service \(line)")).errors.contains(reason), "\(line)")

@@ -270,7 +270,7 @@ extension RealHosts {
           ("net_nothing0", "", none, "DPDK cannot open net_nothing0"),
           ("net_af_packet0,iface=none", "", none, "check its arguments"),
           ("net_vhost0,iface=/proc/none/a.sock", "", none, "the socket's folder"),
-          ("net_vhost0,iface=\(host.configFile)", "", none, "is no socket"),
+          ("net_vhost0,iface=\(host.configFile)", "", none, "is not a socket"),
         ]
         for (device, more, environment, words) in cases {
           try host.useDPDK(device, in: config + "\n" + more)

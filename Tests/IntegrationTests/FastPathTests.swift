@@ -223,7 +223,7 @@ extension RealHosts {
         // From Linux 6.3 on these need none either; `CarriedPathsTests` sends some there anyway.
         let counts = try bed.a.namespace.run("ip -json -stats link show weft-vx4789")
         let isUsed = !counts.contains(#""rx":{"bytes":0,"#)
-        #expect(try bed.a.statusText().contains("does not deliver what it opens") == isUsed)
+        #expect(try bed.a.statusText().contains("does not deliver decapsulated frames") == isUsed)
         guard isUsed else { return }
         try eventually("what was lost is counted") {
           try bed.a.status().port("eth0")?.kernel_drops.rx_dropped ?? 0 > 0

@@ -137,7 +137,9 @@ extension RealHosts {
         try host.start()
         let container = try bed.attach(1, to: host)
         let before = try host.namespace.interfaces()
-        for (path, reason) in [(host.configFile, "is no socket"), (host.socket, "listens at")] {
+        for (path, reason) in [
+          (host.configFile, "is not a socket"), (host.socket, "already in use"),
+        ] {
           let outcome = try host.ask(["attach", "--memif-socket", path, "10.32.0.9/24"])
           #expect(outcome.status == 1 && outcome.errors.contains(reason), "\(outcome)")
         }

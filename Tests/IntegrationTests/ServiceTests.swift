@@ -73,7 +73,7 @@ extension RealHosts {
         try expect("four 192.0.2.1", three, "192.0.2.2 4433")
         for (line, reason) in [
           ("export shop --port 1 a1:1", "weft service bind"), ("rm none", "no service none"),
-          ("export x --port 2211 a1:1", "shop has port"), ("export x a1:6783", "a program"),
+          ("export x --port 2211 a1:1", "shop has port"), ("export x a1:6783", "another process"),
         ] {
           #expect(try b.ask(words("service \(line)")).errors.contains(reason))
         }

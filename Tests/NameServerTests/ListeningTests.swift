@@ -42,7 +42,7 @@ import Testing
     try station.wait("a problem") { !problems().isEmpty }
     // Names its process, which is this one.
     let port = "\(transport.rawValue.uppercased()) port \(station.port)"
-    #expect(problems()[0].contains("(process \(getpid())) has \(port) there"), "\(problems())")
+    #expect(problems()[0].contains("(process \(getpid())) is using \(port);"), "\(problems())")
     #expect(try station.ask("web").addresses.count == 1)
     usleep(300_000)
     #expect(problems().count == 1)

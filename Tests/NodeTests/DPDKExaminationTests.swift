@@ -162,7 +162,7 @@ private final class ImitatedHost {
     host.device = "0000:02:00.0"
     try host.says("problem|there is no PCI device 0000:02:00.0|one of 0000:01:00.0;")
     try host.add(host.device, driver: "nvme", kind: "0x010802")
-    try host.says("problem|is no NIC|one of 0000:01:00.0;")
+    try host.says("problem|is not a NIC|one of 0000:01:00.0;")
   }
 
   @Test func anIdleNICIsToldHowToBindIt() throws {
@@ -232,7 +232,7 @@ private final class ImitatedHost {
     try host.write("/proc/cmdline", "quiet intel_iommu=on")
     try host.says("problem|dmesg", "problem")
     try host.write("/proc/cmdline", "quiet amd_iommu=off")
-    try host.says("problem|take amd_iommu=off out", "problem")
+    try host.says("problem|remove amd_iommu=off from", "problem")
 
     try host.bind("uio_pci_generic")
     try host.says("note|frames are copied")
@@ -240,7 +240,7 @@ private final class ImitatedHost {
     try host.says("note", "problem|needs huge pages")
     host.more = ""
     try host.pages(0, 0)
-    try host.says("note", "problem|0 MiB of huge pages are free, and DPDK takes 52 MiB")
+    try host.says("note", "problem|0 MiB of huge pages are free, and DPDK needs 52 MiB")
   }
 
   @Test func aBifurcatedNICKeepsTheKernelsDriver() throws {
@@ -312,6 +312,6 @@ private final class ImitatedHost {
     try host.folder("/run/vm")
     try host.says()
     try host.write("/run/vm/1.sock")
-    try host.says("problem|is no socket")
+    try host.says("problem|is not a socket")
   }
 }

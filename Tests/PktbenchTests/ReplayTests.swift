@@ -115,8 +115,8 @@ import Testing
         station 0: 3 received, 0 sent
         frames: 3 received, 0 copied, 0 sent, 3 dropped, 0 held
           1 frameTooShort: shorter than an Ethernet header
-          1 samePort: its destination is behind the port it came from
-          1 nobodyToFloodTo: flooded, and nobody else is there to receive it
+          1 samePort: the destination is on the ingress port
+          1 nobodyToFloodTo: no other port to flood to
         balanced: yes
 
         """)

@@ -76,7 +76,7 @@ struct ScenarioFileTests {
   func anUnknownScenarioIsTold() {
     #expect(messages("").first?.contains("is missing; accepted: \"pretend\"") == true)
     #expect(messages("scenario = \"pretnd\"").first?.contains("did you mean pretend?") == true)
-    #expect(messages("scenario = 1").first?.contains("not a word in quotes") == true)
+    #expect(messages("scenario = 1").first?.contains("not a quoted string") == true)
   }
 
   @Test("what is not TOML is told with line and column")

@@ -18,8 +18,8 @@ package struct Bandwidth: Codable, Hashable, Sendable {
 
   /// What a request may have; the rates are those that Kubernetes takes.
   package static let accepted: String =
-    "an object with ingress, egress or both, each with a rate of 1000 to 10^15 bits a second and"
-    + " perhaps a burst in bits"
+    "an object with ingress, egress or both, each with a rate of 1000 to 10^15 bit/s and an "
+    + "optional burst in bits"
 
   /// For what it receives; nil: no limit.
   package var ingress: Limit?
@@ -36,7 +36,7 @@ package struct Bandwidth: Codable, Hashable, Sendable {
   package func check() throws(RequestError) {
     for case let limit? in [ingress, egress] where !(1000...1_000_000_000_000_000 ~= limit.rate) {
       throw RequestError(
-        "\(limit.rate) bits a second cannot be a limit", field: "bandwidth", accepted: Self.accepted
+        "a rate of \(limit.rate) bit/s is out of range", field: "bandwidth", accepted: Self.accepted
       )
     }
   }

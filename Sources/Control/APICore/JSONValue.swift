@@ -32,7 +32,9 @@ package enum JSONValue: Codable, Hashable, Sendable {
     guard facts[.type] as? FileAttributeType == .typeRegular,
       Int("\(facts[.size] ?? 0)") ?? 0 <= Self.fileLengthMax,
       let data = FileManager.default.contents(atPath: real)
-    else { throw RequestError("\(path) cannot be read", accepted: "a plain file of up to 16 MiB") }
+    else {
+      throw RequestError("\(path) cannot be read", accepted: "a regular file of up to 16 MiB")
+    }
     guard !data.allSatisfy({ $0 <= UInt8(ascii: " ") }) else {
       self = .object([:])
       return
@@ -40,7 +42,8 @@ package enum JSONValue: Codable, Hashable, Sendable {
     guard let value = try? JSONForm.decode(Self.self, from: data), case .object = value else {
       let pasted = String(decoding: data, as: UTF8.self).contains { "\u{A0}“”".contains($0) }
       throw RequestError(
-        "\(path) is no JSON" + (pasted ? ", and has no-break spaces or typographic quotes" : ""),
+        "\(path) is not valid JSON"
+          + (pasted ? ", and has no-break spaces or typographic quotes" : ""),
         accepted: "one object, without comments")
     }
     self = value

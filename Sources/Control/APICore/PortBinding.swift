@@ -103,7 +103,9 @@ package struct PortBinding: StrictRequest, Hashable {
     guard count > 0, min(port, hostPort) > 0, Int(max(port, hostPort)) + Int(count) <= 65_536 else {
       return "has ports that do not exist"
     }
-    if let hostAddress, !hostAddress.isUnicast, !isOnLoopback { return "is at no host's address" }
+    if let hostAddress, !hostAddress.isUnicast, !isOnLoopback {
+      return "has an invalid host address"
+    }
     return earlier.first(where: overlaps).map { "overlaps \($0)" }
   }
 

@@ -42,7 +42,7 @@ extension KeyedDecodingContainer {
     } catch {
       let name = key.stringValue
       throw RequestError(
-        "the value of '\(name)' is not usable", field: name, accepted: request.accepted(name))
+        "invalid value for '\(name)'", field: name, accepted: request.accepted(name))
     }
   }
 }
@@ -92,7 +92,7 @@ enum RequestDecoder {
       guard let name = context.codingPath.first?.stringValue else { return notAnObject(type) }
       let field = fieldName(context.codingPath)
       return RequestError(
-        "the value of '\(field)' is not usable", field: field, accepted: type.accepted(name))
+        "invalid value for '\(field)'", field: field, accepted: type.accepted(name))
     @unknown default:
       return notAnObject(type)
     }

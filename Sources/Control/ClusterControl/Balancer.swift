@@ -72,9 +72,9 @@ extension Balancer {
     let freed: Int = plan.omitted.contains(service.name) ? 0 : had
     guard wanted > had, plan.entryCount - freed + wanted > ServicePlan.entryCountMax else { return }
     throw .serviceInTheWay(
-      "all services together may have \(ServicePlan.entryCountMax) ports and replicas behind them,"
-        + " and \(service.name) would add \(wanted - freed) to \(plan.entryCount); give it fewer,"
-        + " or remove another one")
+      "services are limited to \(ServicePlan.entryCountMax) ports and replicas in total, and "
+        + "\(service.name) would add \(wanted - freed) to \(plan.entryCount); reduce its ports or "
+        + "replicas, or remove another service")
   }
 }
 
@@ -93,15 +93,18 @@ extension Balancer {
   /// What is wrong, and what to do.
   package func problems(hasFirewall: Bool) -> [String] {
     let unexposed = plan.unexposed.map {
-      "the service \($0) needs an address of this host in \($1); give it one by `weft expose`"
+      "the service \($0) needs a host address in \($1); add one with `weft expose`"
     }
     let rivals = plan.rivals.map {
-      "the service \($0) has the address or a published port of another one; remove one of them"
+      """
+      the service \($0) has the same address or published port as another service; remove one of \
+      them
+      """
     }
     let closed = "services are not published on this host; set firewall.enabled = true"
     let large: String? = plan.omitted.abridged.map {
-      "services are not served on this host, as all together have more than"
-        + " \(ServicePlan.entryCountMax) ports and replicas behind them: \($0); remove some"
+      "services are inactive on this host because the limit of \(ServicePlan.entryCountMax) ports "
+        + "and replicas is exceeded: \($0); remove some"
     }
     return (unexposed + rivals + [large].compactMap(\.self)).sorted()
       + (hasFirewall || plan.entrances.isEmpty ? [] : [closed])
@@ -125,10 +128,11 @@ extension Balancer {
     try checkEntries(of: service)
     for other in reports.map(\.service) where other.name != service.name {
       if let address = service.prefix?.address, address == other.prefix?.address {
-        throw .serviceInTheWay("the service \(other.name) has \(address); give another address")
+        throw .serviceInTheWay("the service \(other.name) has \(address); choose another address")
       }
       for one in service.publish where other.publish.contains(where: one.collides) {
-        throw .serviceInTheWay("the service \(other.name) has port \(one.port); give another one")
+        throw .serviceInTheWay(
+          "the service \(other.name) has port \(one.port); choose another port")
       }
     }
   }
@@ -136,7 +140,8 @@ extension Balancer {
   /// Throws if a service has the name or the port of an export or import.
   package func checkRoom(for service: ServiceRequest) throws(ControlPlaneError) {
     for other in reports.map(\.service) where other.collides(with: service) {
-      throw .serviceInTheWay("the service \(other.name) of all hosts has that name or port")
+      throw .serviceInTheWay(
+        "the cluster-wide service \(other.name) already uses that name or port")
     }
   }
 
@@ -147,7 +152,8 @@ extension Balancer {
         let taken = PortBinding(
           hostPort: one.port, port: one.port, transport: one.isUDP ? .udp : .tcp)
         guard bindings.contains(where: taken.overlaps) else { continue }
-        throw .serviceInTheWay("the service \(other.name) has port \(one.port); give another one")
+        throw .serviceInTheWay(
+          "the service \(other.name) has port \(one.port); choose another port")
       }
     }
   }
@@ -164,7 +170,10 @@ extension Balancer {
     if fits || service.address == .defaultSubnet { next.address = known.address }
     guard next.address == known.address, mayDiffer || next == known else {
       throw .serviceInTheWay(
-        "there is a service \(known.name); `weft service update` changes all but its address")
+        """
+        the service \(known.name) already exists; `weft service update` changes anything but its \
+        address
+        """)
     }
     return next
   }

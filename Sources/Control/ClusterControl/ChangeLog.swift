@@ -57,7 +57,7 @@ struct ChangeLog {
       let going = lost.value(BalancedService.self)?.prefix, staying != going
     else { return }
     logger.warning(
-      "two services had one name; the later one stays",
+      "two services had the same name; keeping the newer one",
       metadata: [
         "name": "\(kept.name)", "address": "\(staying.address)", "by": "\(kept.writer)",
         "lost_address": "\(going.address)", "lost_by": "\(lost.writer)",

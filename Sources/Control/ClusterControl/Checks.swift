@@ -95,7 +95,7 @@ package final class Checks: Part {
     guard isHealthy != wasHealthy else { return }
     health?[key] = isHealthy
     logger.notice(
-      isHealthy ? "replica is healthy" : "replica fails its check",
+      isHealthy ? "replica is healthy" : "replica failed its health check",
       metadata: ["service": "\(one.service.name)", "replica": "\(one.server)"])
     outbox.send(.directory(.health(health ?? [:])))
   }

@@ -192,7 +192,7 @@ package final class ClusterDirectory: Part {
   private func hear(_ message: GossipMessage, _ outbox: inout Outbox) {
     if message.payload.isEmpty, message.way == .broadcast { return wake(message.onward, &outbox) }
     guard let heard = Document.read(withAges: message.payload) else {
-      return outbox.send(.peers(.refuse(message, problem: "it is no list of documents")))
+      return outbox.send(.peers(.refuse(message, problem: "not a list of records")))
     }
     var (news, passed): ([Document], [Document]) = ([], [])
     for (one, age) in heard {
@@ -238,8 +238,8 @@ package final class ClusterDirectory: Part {
   /// Its host stays a peer: it may only be passing it on.
   private func refuse(_ document: Document) {
     let problem: String =
-      "the \(document.key) of \(document.writer) has the impossible version \(document.version),"
-      + " and is refused; run this version of Weft on all hosts, and then apply or remove it again"
+      "the \(document.key) of \(document.writer) has the invalid version \(document.version), and "
+      + "is refused; run this version of Weft on all hosts, and then apply or remove it again"
     if agenda.refusal.seconds == 0 {
       surroundings.logger.warning("directory", metadata: ["problem": "\(problem)"])
     }
@@ -354,11 +354,14 @@ package final class ClusterDirectory: Part {
       .map { documents.draft(kind, $0, $1, by: name, wallClock: surroundings.wallClock()) }
     if let stuck = drafts.first(where: { !$0.hasPossibleVersion }) {
       throw .serviceInTheWay(
-        "the \(stuck.key) has the highest version there is; remove it, and use another name")
+        "the \(stuck.key) has reached the maximum version; remove it and use another name")
     }
     guard drafts.map(documents.growth).reduce(0, +) <= documents.room(for: kind) else {
       throw .serviceInTheWay(
-        "policies and services have \(Documents.ruleSizeMax >> 20) MiB together; remove some first")
+        """
+        policies and services are limited to \(Documents.ruleSizeMax >> 20) MiB in total; remove \
+        some first
+        """)
     }
     // Those that shrink go first, so that there is room at each step.
     for draft in drafts.sorted(by: { documents.growth($0) < documents.growth($1) }) {
@@ -421,11 +424,11 @@ extension ClusterDirectory {
 
   /// What is wrong, and what to do.
   package var problems: [String] {
-    let full = "there is no room for all policies, services or labels of the cluster; remove some"
+    let full = "the cluster has too many policies, services or labels; remove some"
     return (agenda.overflow > 0 ? [full] : []) + [kubernetesReport?.problem].compactMap(\.self)
       + (agenda.refusal.seconds > 0 ? [agenda.refusal.problem] : [])
       + documents.unreadable.sorted().prefix(8).map {
-        "the \($0) cannot be read, and has no effect here; run one version of Weft on all hosts"
+        "the \($0) cannot be read and is ignored here; run the same Weft version on all hosts"
       }
   }
 }
@@ -456,7 +459,7 @@ extension ClusterDirectory {
     if isDockers || ports.contains(where: { badge(at: $0).pod != nil }) {
       throw .request(
         RequestError(
-          "Docker or Kubernetes keeps the labels of that container", field: "container",
+          "that container's labels are managed by Docker or Kubernetes", field: "container",
           accepted: "them by `docker run --label`, `weft attach --label` or `kubectl label`"))
     }
     var labels: [String: String] = self.labels(at: ports)

@@ -88,8 +88,8 @@ package final class NodeHealth: Part {
   package var problems: [String] {
     let ports: String? = taken.map(\.description).abridged
     return [ports].compactMap(\.self).map {
-      "health checks of load balancers are not answered, as programs have their ports: \($0);"
-        + " `ss -lntp` shows which, and kube-proxy is to be stopped"
+      "load balancer health checks are not answered because their ports are in use: \($0); find "
+        + "the owner with `ss -lntp`, and stop kube-proxy if it is running"
     }
   }
 }

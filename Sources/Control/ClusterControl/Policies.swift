@@ -101,20 +101,22 @@ extension Policies {
     for policy in new where !evaluator.compiler.fits(policy) {
       throw RequestError(
         "\(policy.fullName) is too large",
-        accepted: "in each direction \(limits.ruleCountMax) rules, which with their ranges of"
-          + " addresses and ports make \(limits.policyEntryCountMax) entries")
+        accepted: "at most \(limits.ruleCountMax) rules in each direction, expanding to at most "
+          + "\(limits.policyEntryCountMax) entries with their address and port ranges")
     }
     _ = evaluator.filters()
     if let address = evaluator.compiler.overlong.subtracting(overlong).min() {
       throw RequestError(
         "the container \(address) would have too many rules",
-        accepted: "\(limits.ruleCountMax) in each direction, of all policies that select it")
+        accepted:
+          "at most \(limits.ruleCountMax) in each direction, across all policies that select it")
     }
     if let name = evaluator.compiler.omitted.subtracting(omitted).min() {
       throw RequestError(
-        "this host would have no room for the rules of \(name)",
-        accepted: "\(limits.entryCountMax) rules and ranges of addresses and ports, of all policies"
-          + " that select its containers")
+        "the rules of \(name) would exceed this host's capacity",
+        accepted:
+          "at most \(limits.entryCountMax) rules, address ranges and port ranges, across all "
+          + "policies that select its containers")
     }
   }
 }
@@ -152,21 +154,21 @@ extension Policies {
       "the container \(view.ports[port]?.addresses.first?.description ?? "without an address")"
     }
     let closed = unknown.filter { $0.value.duration(to: now) > .seconds(10) }.keys.map {
-      "\(title($0)) is closed, as its labels are not known; see whether Docker or weft-kube is"
-        + " heard, or attach it again"
+      "\(title($0)) is blocked because its labels are not known; check the connection to Docker or "
+        + "weft-kube, or attach it again"
     }
     let long: String? = overlong.sorted().map(\.description).abridged.map {
-      "containers have more than \(limits.ruleCountMax) rules in a direction, and the rest admit"
-        + " nobody: \($0); join rules, or remove policies"
+      "containers have more than \(limits.ruleCountMax) rules in one direction, and the excess "
+        + "rules allow nothing: \($0); merge rules or remove policies"
     }
     let large: String? = omitted.sorted().abridged.map {
-      "policies admit nobody on this host, as it has no room for their rules: \($0); one may have"
-        + " \(limits.policyEntryCountMax) rules and ranges of addresses and ports, and all"
-        + " \(limits.entryCountMax)"
+      "policies exceed this host's rule capacity and allow nothing: \($0); the limit on rules, "
+        + "address ranges and port ranges is \(limits.policyEntryCountMax) per policy and "
+        + "\(limits.entryCountMax) in total"
     }
     let byName = view.policies.first { namePort == nil && $0.spec.podSelector?.matchNames != nil }
     let blind = byName.map {
-      ["\($0.fullName) chooses by name, and this host gives no names; set dns.domain"]
+      ["\($0.fullName) selects by name, but DNS is disabled on this host; set dns.domain"]
     }
     return (closed + [long, large].compactMap(\.self) + (blind ?? [])).sorted()
   }
@@ -207,7 +209,7 @@ extension Policies {
         || IPv6Address(question.to).flatMap({ evaluator.compiler.ipv6Nodes[$0] }) != nil
     {
       throw RequestError(
-        "that is a node port, where policies judge the connection to an endpoint", field: "to",
+        "that is a node port, where policies apply to the connection to an endpoint", field: "to",
         accepted: "service/\(name), with the Service's own port")
     }
     let targets = servers.flatMap { address -> [SocketAddress] in
@@ -226,7 +228,8 @@ extension Policies {
   private static func checkCounts(_ clients: Int, _ targets: Int) throws(RequestError) {
     guard 1...answerCountMax ~= clients * targets else {
       throw RequestError(
-        targets == 0 ? "the service has no replica at that port" : "too many have these names",
+        targets == 0
+          ? "the service has no replica at that port" : "these names match too many containers",
         accepted: "the address of a container")
     }
   }

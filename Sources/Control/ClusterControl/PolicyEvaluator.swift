@@ -115,7 +115,7 @@ package struct PolicyEvaluator {
     if let other: IPv6Address = IPv6Address(text) {
       guard let prefix: ClusterPrefix = compiler.prefix else {
         throw RequestError(
-          "containers have no addresses of IPv6", field: field,
+          "containers have no IPv6 addresses", field: field,
           accepted: PolicyQuestion.accepted(field))
       }
       return [prefix.embedded(in: other) ?? IPv4Address(bits: 0)]
@@ -124,7 +124,7 @@ package struct PolicyEvaluator {
     let found = view.workloads.filter { $0.names.contains(name) || $0.fullName == name }
     guard !found.isEmpty else {
       throw RequestError(
-        "nobody is called '\(TextTable.printable(String(text.prefix(128))))'", field: field,
+        "unknown name '\(TextTable.printable(String(text.prefix(128))))'", field: field,
         accepted: PolicyQuestion.accepted(field))
     }
     return found.flatMap(\.addresses).sorted()

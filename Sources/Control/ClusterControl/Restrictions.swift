@@ -290,28 +290,29 @@ extension Restrictions {
   package var problems: [String] {
     let failed = subjects.values.filter { $0.failure != nil }.min { $0.key < $1.key }
     let unmarked = failed.map {
-      "the container \($0.address) could be open if the store were lost, as its interface cannot be"
-        + " marked: \($0.failure ?? "")"
+      "the container \($0.address) would be unprotected if the store were lost, because its "
+        + "interface cannot be marked: \($0.failure ?? "")"
     }
-    return [storeFailure.map { "nothing is kept: \($0)" }, unmarked].compactMap(\.self)
+    return [storeFailure.map { "state is not persisted: \($0)" }, unmarked].compactMap(\.self)
       + heldProblems
   }
 
   private var heldProblems: [String] {
     let lost = Self.list(subjects.values.filter { !$0.lost.isEmpty }).map {
-      "containers that policies restricted stay closed, as the store does not have their rules: "
-        + "\($0); restart weftd with the store that it had, or give them their policies, labels"
-        + " and names again, or detach them and attach them anew"
+      "containers restricted by policies stay blocked because their rules are missing from the "
+        + "store: \($0); restart weftd with its previous store, reapply their policies, labels "
+        + "and names, or detach and reattach them"
     }
     let marked = subjects.values.filter {
       policies.isInDoubt && $0.marks?.directions.isEmpty == false
     }
     let doubted = Self.list(marked).map {
       policies.isOutdated
-        ? "containers that policies restricted stay closed, as the last changes of policies were"
-          + " not stored: \($0); connect a peer that has them, or apply them again"
-        : "containers that policies restricted stay closed where no other policy admits, as a"
-          + " policy cannot be read or finds no room: \($0); apply it again, or remove it"
+        ? "containers restricted by policies stay blocked because the latest policy changes were "
+          + "not stored: \($0); connect a peer that has the changes, or apply them again"
+        : "containers restricted by policies stay blocked, unless another policy allows the "
+          + "traffic, because a policy cannot be read or does not fit: \($0); apply it again or "
+          + "remove it"
     }
     return [lost, doubted].compactMap(\.self)
   }

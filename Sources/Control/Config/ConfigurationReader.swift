@@ -75,7 +75,7 @@ struct ConfigurationReader {
       return section
     case .array(let elements) where elements.contains(where: \.isTable):
       issues.add(
-        line: node.line, key: name, "may stand only once", accepted: "one [\(name)] section")
+        line: node.line, key: name, "may appear only once", accepted: "one [\(name)] section")
     default:
       issues.add(
         line: node.line, key: name, "\(node.kind), not a section",

@@ -65,7 +65,7 @@ package struct InterfaceOwner: Equatable, Sendable {
       text = "the \(kind ?? "") \(name)"
       interface = name
     case "openvswitch":
-      text = "a bridge of Open vSwitch"
+      text = "an Open vSwitch bridge"
       interface = nil
     default: return nil
     }
@@ -105,7 +105,7 @@ extension Configuration {
       if case .network = self.ipam.range, let overlap = self.ipam.overlap(with: machine.routes) {
         issues.add(
           self.ipam, \.range, "\(overlap) You must pick another range and set it on all hosts.",
-          accepted: "a network to which no route of this host leads; `ip route` lists them")
+          accepted: "a network that overlaps no route of this host; see `ip route`")
       }
     }
   }
@@ -181,7 +181,7 @@ extension Configuration {
     if let cipher = mesh.cipher, !cipher.isAvailable {
       issues.add(
         mesh, \.cipher,
-        CipherSuite.libraryProblem ?? "this processor lacks what \(cipher.name) needs",
+        CipherSuite.libraryProblem ?? "this CPU lacks the instructions that \(cipher.name) needs",
         accepted: (["auto"] + CipherSuite.available.map(\.name)).map { "\"\($0)\"" }
           .joined(separator: ", "))
     }
@@ -195,7 +195,7 @@ extension Configuration {
         "UDP port \(port) is in use: something on this host receives at \(first)",
         accepted: "a port that is free, and the one above it as well; "
           + (MachineFacts.leftover(at: port, among: machine.interfaces)
-            ?? "`ss -ulpn` shows who has it, a router of Weave Net perhaps"))
+            ?? "`ss -ulpn` shows the owner, possibly a Weave Net router"))
     }
   }
 

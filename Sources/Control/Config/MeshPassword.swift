@@ -39,14 +39,14 @@ enum MeshPassword {
     ].compactMap(\.self)
     if !around.isEmpty {
       remarks.append(
-        "\(listed(around, "and")); Weft's hosts take it for the same without, but routers of Weave"
-          + " Net do not: they need the same bytes")
+        "\(listed(around, "and")); Weft ignores this, but Weave Net routers need the exact same "
+          + "bytes")
     }
     if found.contains(.blank) {
-      remarks.append("begins or ends with a blank, which belongs to it on every host")
+      remarks.append("begins or ends with a space, which is part of the password on every host")
     }
     if found.contains(.other) {
-      remarks.append("has characters that nobody sees, which belong to it on every host")
+      remarks.append("contains invisible characters, which are part of the password on every host")
     }
     return remarks
   }
@@ -83,15 +83,14 @@ enum MeshPassword {
   private static func problem(_ attributes: [FileAttributeKey: Any], _ path: String) -> String? {
     switch attributes[.type] as? FileAttributeType {
     case .typeRegular?: break
-    case .typeDirectory?: return "is a folder"
+    case .typeDirectory?: return "is a directory"
     default: return "is not a regular file"
     }
     guard let mode = attributes.number(.posixPermissions), let length = attributes.number(.size)
     else { return "cannot be examined" }
     if mode & 0o077 != 0 {
       let octal = String(mode & 0o7777, radix: 8)
-      return "may be read by others than its owner, its mode is \(octal); run"
-        + " `chmod 600 \(Quoted.plain(path))`"
+      return "is readable by other users (mode \(octal)); run `chmod 600 \(Quoted.plain(path))`"
     }
     // Files of the kernel have no length, and some of them make a reader wait.
     if length == 0 { return "is empty" }
@@ -117,8 +116,8 @@ extension Configuration.Mesh {
     readAcceptedPasswords(into: &issues)
     if !self.acceptedPasswordFiles.isEmpty, password == nil, reading.complaints.isEmpty {
       issues.add(
-        self, \.acceptedPasswordFiles, "there is no password of our own, and nothing is encrypted",
-        accepted: "this key beside password_file, or neither")
+        self, \.acceptedPasswordFiles, "this host has no password, so nothing is encrypted",
+        accepted: "this key together with password_file, or neither")
     }
   }
 

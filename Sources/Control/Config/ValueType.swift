@@ -36,7 +36,7 @@ struct ValueType<Value: Sendable>: Sendable {
       name: "text", accepted: accepted,
       parse: { node in
         guard case .text(let text) = node.content else {
-          return .bad("\(node.kind), not text in quotes")
+          return .bad("\(node.kind), not a quoted string")
         }
         let reading: ConfigurationReading<Value> = parse(text)
         return reading.complaints.first.map { .bad("\(node.shown) \($0.message)") } ?? reading
@@ -80,12 +80,12 @@ extension ValueType where Value: Hashable {
       name: "text", accepted: listed(words.map { Quoted.text($0.0) }, "or"),
       parse: { node in
         guard case .text(let text) = node.content else {
-          return .bad("\(node.kind), not a word in quotes")
+          return .bad("\(node.kind), not a quoted string")
         }
         if let word = words.first(where: { $0.0 == text }) { return .good(word.1) }
         let nearest = nearestWord(to: text, among: words.map(\.0))
         let hint = nearest.map { "; did you mean \(Quoted.text($0))?" } ?? ""
-        return .bad("\(Quoted.text(text)) is not one of its words\(hint)")
+        return .bad("\(Quoted.text(text)) is not an accepted value\(hint)")
       }, format: { value in Quoted.text(words.first { $0.1 == value }?.0 ?? "\(value)") })
   }
 
@@ -161,8 +161,8 @@ extension ValueType<Bool> {
     switch node.content {
     case .boolean(let flag): .good(flag)
     case .text(let text) where Bool(text) != nil:
-      .bad("\(node.kind), not a truth value; write it without quotes")
-    default: .bad("\(node.kind), not a truth value")
+      .bad("\(node.kind), not a boolean; write it without quotes")
+    default: .bad("\(node.kind), not a boolean")
     }
   }
 }
@@ -197,7 +197,7 @@ extension ValueType<UnderlayAddress> {
 extension ValueType<MACAddress> {
   static let unicastMAC: Self = .text("a unicast MAC address like \"02:00:00:00:00:0a\"") { text in
     guard let mac = MACAddress(text) else { return .bad("is not a MAC address") }
-    return mac.isStation ? .good(mac) : .bad("is not the address of one interface")
+    return mac.isStation ? .good(mac) : .bad("is not a unicast MAC address")
   }
 }
 
@@ -236,9 +236,9 @@ struct ConfigurationReading<Value: Sendable>: Sendable {
 func parsePath(_ path: String, lengthMax: Int = 1024) -> ConfigurationReading<String> {
   if !path.hasPrefix("/") { return .bad("is not an absolute path") }
   if path.utf8.count > lengthMax { return .bad("is \(path.utf8.count) bytes long") }
-  if path.hasSuffix("/") { return .bad("names a folder") }
+  if path.hasSuffix("/") { return .bad("names a directory") }
   let isPlain = path.unicodeScalars.allSatisfy { $0.value >= 32 && $0.value != 127 }
-  return isPlain ? .good(path) : .bad("holds a control character")
+  return isPlain ? .good(path) : .bad("contains a control character")
 }
 
 private func readNumber(
@@ -253,7 +253,7 @@ private func readNumber(
     guard !digits.isEmpty, digits.count <= 10 else { return .bad("\(node.kind), not a number") }
     let without = digits.count == text.count ? "without quotes" : "without quotes and unit"
     return .bad("\(node.kind), not a number; write the number alone, \(without)")
-  case .decimal: return .bad("\(node.kind), not a whole one")
+  case .decimal: return .bad("\(node.kind), not an integer")
   default: return .bad("\(node.kind), not a number")
   }
 }
@@ -267,13 +267,13 @@ private func interfaceProblem(_ name: String) -> String? {
   }
   // The kernel would allow these, but nobody means them.
   if let found = name.unicodeScalars.lazy.compactMap(Lookalike.init).first {
-    return "holds the character \(found.name)"
+    return "contains the character \(found.name)"
   }
   let isPlain = name.utf8.allSatisfy { byte in
     byte > UInt8(ascii: " ") && byte != 127 && byte != UInt8(ascii: "/")
       && byte != UInt8(ascii: ":")
   }
-  return isPlain ? nil : "holds a blank, a control character, a slash or a colon"
+  return isPlain ? nil : "contains a space, a control character, a slash or a colon"
 }
 
 extension TOMLNode {

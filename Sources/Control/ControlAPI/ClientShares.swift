@@ -139,9 +139,9 @@ final class ClientShares: Sendable {
 
   private func complain(of client: Client) {
     let news: String? = crowding.note("\(server) \(client)") {
-      "\(client.name) has used up its share of the connections at \(server); its idle ones are"
-        + " closed, or its further requests refused; have it close what it does not need"
+      "\(client.name) has reached its connection quota on \(server); its idle connections are "
+        + "closed or new requests rejected; make it close unused connections"
     }
-    if let news { logger.warning("share used up", metadata: ["problem": "\(news)"]) }
+    if let news { logger.warning("connection quota reached", metadata: ["problem": "\(news)"]) }
   }
 }

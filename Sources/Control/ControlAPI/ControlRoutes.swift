@@ -77,7 +77,7 @@ struct ControlRoutes: Sendable {
       }
     }
     let names = here.map(\.metadata.method.rawValue).joined(separator: ", ")
-    let report = ErrorReport(error: "\(path) does not know the method", accepted: names)
+    let report = ErrorReport(error: "\(path) does not support this method", accepted: names)
     return RequestHandler(headers: ["Allow": names]) { _ in
       try Self.refusal(405, report, isText: isText)
     }
@@ -89,7 +89,7 @@ struct ControlRoutes: Sendable {
     else {
       throw ServiceError(
         .invalidRequest, "a part of the path cannot be read",
-        accepted: "printable text, with %XX for each byte that cannot stand in a path")
+        accepted: "printable text, with reserved bytes percent-encoded")
     }
     return text
   }

@@ -27,7 +27,8 @@ final class HTTPConnection: ChannelDuplexHandler {
   }
 
   private static let overQuota = RequestHandler { _ in
-    let text = "this client has \(ClientShares.shareMax) requests open; wait for their answers"
+    let text =
+      "this client has \(ClientShares.shareMax) requests in flight; wait for them to complete"
     return try .json(ErrorReport(error: text), status: 503)
   }
 

@@ -29,7 +29,7 @@ struct HealthProbes: Sendable {
         !now.contains { $0.index == old.index && $0.breaths == old.breaths }
       }
     }
-    return suspects.first.map { "worker \($0.index) neither sleeps nor turns; restart weftd" }
+    return suspects.first.map { "worker \($0.index) is stalled; restart weftd" }
   }
 
   private static func verdict(_ problem: String?) -> APIResponse {
@@ -42,6 +42,6 @@ extension StatusReport {
   fileprivate var unreadiness: String? {
     guard underlay.state == .up else { return "the underlay is not up; see `weft status`" }
     guard let phase = allocation?.phase, phase != .ready, phase != .idle else { return nil }
-    return "addresses are not given out (\(phase)); see `weft status ipam`"
+    return "cannot allocate addresses (\(phase)); see `weft status ipam`"
   }
 }

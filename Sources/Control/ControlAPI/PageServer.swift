@@ -80,10 +80,10 @@ package struct PageServer: Sendable {
   private func handler(for request: HTTPRequestHead) -> RequestHandler {
     // Any site can have a name of its own lead here (DNS rebinding), but not an address.
     guard let host = request.host, host == "localhost" || IPv4Address(host) != nil else {
-      return .text("ask for this host by its address, or as localhost\n", status: 403)
+      return .text("use this host's IP address or localhost in the URL\n", status: 403)
     }
     guard request.method == .GET else {
-      return .text("the page is only read\n", status: 405, headers: ["Allow": "GET"])
+      return .text("the web UI is read-only\n", status: 405, headers: ["Allow": "GET"])
     }
     if let file = files[request.path] {
       return RequestHandler { _ in

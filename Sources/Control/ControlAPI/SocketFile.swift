@@ -59,7 +59,7 @@ struct SocketFile: Sendable {
       }
       try FileManager.default.moveItem(atPath: hidden, toPath: path)
     } catch {
-      throw .fileSystem("the socket cannot be put at \(path)", reason(error))
+      throw .fileSystem("cannot create the socket at \(path)", reason(error))
     }
     guard let identity = identity() else {
       throw .fileSystem("the socket was put at \(path)", "it is not there")
@@ -109,8 +109,8 @@ struct SocketFile: Sendable {
     case .fileWriteVolumeReadOnly: "the file system is read-only"
     case .fileWriteOutOfSpace: "no space left"
     case .fileWriteFileExists: "there is a file in the way"
-    case .fileNoSuchFile, .fileReadNoSuchFile: "a directory above it is missing"
-    default: "the file system refused (\(error.code.rawValue))"
+    case .fileNoSuchFile, .fileReadNoSuchFile: "a parent directory is missing"
+    default: "file system error \(error.code.rawValue)"
     }
   }
 }

@@ -61,7 +61,7 @@ package struct ControlClient: Sendable {
     let client = ControlClient(socketPath: socketPath, timeout: timeout + request.waitTime(input))
     let body: Data = try client.fetch(request.metadata, parts, accepting: "application/json")
     do { return try request.output.decode(body) } catch {
-      throw .broken(path: socketPath, reason: "its answer is not what this version expects")
+      throw .broken(path: socketPath, reason: "unexpected response format")
     }
   }
 
@@ -117,8 +117,8 @@ package struct ControlClient: Sendable {
     case .timedOut: .timedOut(path: socketPath, seconds: timeout.components.seconds)
     case .closedEarly:
       .broken(path: socketPath, reason: "the connection was closed before the answer")
-    case .tooLong: .broken(path: socketPath, reason: "its answer is too long")
-    case .malformed: .broken(path: socketPath, reason: "its answer is not HTTP")
+    case .tooLong: .broken(path: socketPath, reason: "the response is too long")
+    case .malformed: .broken(path: socketPath, reason: "the response is not HTTP")
     }
   }
 }

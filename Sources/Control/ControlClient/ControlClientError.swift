@@ -31,7 +31,7 @@ package enum ControlClientError: Error, Equatable, Sendable, CustomStringConvert
     case .refused(_, let report):
       report.accepted.map { "\(report.error): give \($0)" } ?? report.error
     case .broken(let path, let reason):
-      "the conversation with weftd on \(path) broke off: \(reason)"
+      "the request to weftd on \(path) failed: \(reason)"
     }
   }
 }

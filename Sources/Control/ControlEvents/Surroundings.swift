@@ -144,7 +144,7 @@ package struct PortFaults {
     }
     guard let wanted else { return logger.notice("faults off", metadata: interface) }
     let rates: Logger.Metadata = ["faults": "\(FaultReport(wanted))"]
-    logger.warning("faults on purpose", metadata: interface.merging(rates) { $1 })
+    logger.warning("fault injection enabled", metadata: interface.merging(rates) { $1 })
   }
 }
 

@@ -27,11 +27,11 @@ struct Keeping {
   var problems: [String] {
     guard let condition = writer?.condition else { return [] }
     let behind = condition.failure.map {
-      "changes are not stored, and would be forgotten if weftd ended now; it keeps trying: \($0)"
+      "changes are not stored and would be lost if weftd stopped now; retrying: \($0)"
     }
     let lost =
-      "\(condition.backlog.lostCount) removals were not stored, as too many waited for the disk;"
-      + " after the next start see whether names or services are back, and remove them again"
+      "\(condition.backlog.lostCount) removals were not stored because the write queue was full; "
+      + "after the next start, remove any names or services that reappear"
     return [behind, condition.backlog.lostCount > 0 ? lost : nil].compactMap(\.self)
   }
 }
@@ -148,7 +148,7 @@ extension ControlPlane {
       if let error = condition.failure {
         surroundings.logger.error("not saved", metadata: ["problem": "\(error)"])
       } else {
-        surroundings.logger.notice("the store is written again")
+        surroundings.logger.notice("the store is writable again")
       }
     }
     note(lacksPolicies: condition.backlog.hasRecord(where: \.isOfPolicies))

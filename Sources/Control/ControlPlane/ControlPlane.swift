@@ -378,7 +378,7 @@ package actor ControlPlane {
         self?.enqueue { $0.send(.peers(.mesh(input))) }
       }
     } catch {
-      surroundings.logger.warning("routers are not heard", metadata: ["problem": "\(error)"])
+      surroundings.logger.warning("cannot receive ICMP errors", metadata: ["problem": "\(error)"])
     }
   }
 }

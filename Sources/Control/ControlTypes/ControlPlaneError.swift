@@ -57,29 +57,29 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   package var description: String {
     switch self {
     case .underlayUnfit(let reason):
-      "the underlay cannot go through AF_XDP: \(reason); give a physical or veth interface under"
-        + " [underlay] interface, or set mode to \"automatic\" there"
+      "the underlay cannot use AF_XDP: \(reason); set [underlay] interface to a physical or veth "
+        + "interface, or mode to \"automatic\""
     case .request(let error): error.message
     case .notAttached(let what): "\(what) is not attached; `weft ps` lists what is"
     case .alreadyAttached(let what), .addressTaken(_, let what), .noAllocation(let what): what
     case .address(let error): error.description
     case .addressAwaited(let reason):
-      "there is no address yet: \(reason); `weft status ipam` shows how it goes on"
+      "no address yet: \(reason); see `weft status ipam`"
     case .name(let error): error.description
     case .noNames:
-      "this weftd keeps no names; they need a [mesh] section in its configuration, and a domain"
-        + " under [dns]"
+      "DNS names are disabled; they need a [mesh] section and a domain under [dns] in weftd's "
+        + "configuration"
     case .noService(let name): "there is no service \(name); `weft service ls` lists them"
     case .noPolicy(let name): "no policy \(name) was applied by weft; `weft policy ls` lists them"
     case .serviceInTheWay(let what), .noFirewall(let what): what
     case .notSaved(let problem):
-      "it is done, but not stored yet, and would be forgotten if weftd ended now: \(problem)"
+      "the change is applied but not stored yet, and would be lost if weftd stopped now: \(problem)"
     case .host(let error): error.description
     case .engine(let failure): failure.description
     case .tablesFull: "the forwarding tables are full; detach a container first"
     case .mesh(let problem):
-      "the mesh's sockets cannot be opened: \(problem); give a free port under [mesh] port, the"
-        + " same on every host"
+      "cannot open the mesh sockets: \(problem); set [mesh] port to a free port, the same on every "
+        + "host"
     case .tracing: "another trace is under way; wait until it ends, which takes a minute at most"
     case .noMesh:
       "this weftd has no mesh; add a [mesh] section to its configuration and restart it"

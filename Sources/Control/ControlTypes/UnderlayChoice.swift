@@ -117,7 +117,7 @@ package struct TappedUnderlay: Equatable, Sendable {
     switch port {
     case .memif(let path): "the underlay has no client; connect one to \(path)"
     case .dpdk(let device):
-      "the link of the underlay's \(device.name) is down; see to its other end"
+      "the link of the underlay's \(device.name) is down; check the link partner"
     }
   }
 }

@@ -13,7 +13,7 @@ extension AddressDriver {
   private func prefix() async throws(ServiceError) -> ClusterPrefix {
     guard let prefix: ClusterPrefix = await service.allocation()?.ipv6Prefix else {
       throw ServiceError(
-        .invalidRequest, "this weftd gives out no addresses of IPv6: launch it with --ipv6 first")
+        .invalidRequest, "IPv6 is not enabled in weftd: launch it with --ipv6 first")
     }
     return prefix
   }
@@ -23,15 +23,15 @@ extension AddressDriver {
     let prefix: ClusterPrefix = try await prefix()
     guard request.addressSpace != DockerAnswer.AddressSpaces.global else {
       throw ServiceError(
-        .invalidRequest, "leave --ipv6 out for a swarm: its containers get IPv6 all the same")
+        .invalidRequest, "omit --ipv6 for a swarm network: its containers get IPv6 anyway")
     }
     var pool: String = "\(prefix)"
     if let typed: String = request.pool, !typed.isEmpty {
       guard let network = IPv6Prefix(typed), prefix.embedded(in: network) != nil else {
         throw ServiceError(
           .invalidRequest,
-          "addresses of IPv6 are in \(prefix), and not in '\(typed.prefix(64))': leave that"
-            + " --subnet out")
+          "IPv6 addresses come from \(prefix), not from '\(typed.prefix(64))': leave that --subnet "
+            + "out")
       }
       pool = "\(network.network)/\(network.length)"
     }
@@ -53,7 +53,7 @@ extension AddressDriver {
       $0.holder == HolderReport.docker(mac)
     }
     guard let own: IPv4Prefix = holder?.addresses.last else {
-      throw ServiceError(.invalidRequest, "a network of Weft needs IPv4: leave --ipv4=false out")
+      throw ServiceError(.invalidRequest, "a Weft network needs IPv4: omit --ipv4=false")
     }
     let length: UInt8 = networks.first { $0.contains(own.address) }?.length ?? own.length
     let address: IPv6Prefix = prefix.prefix(of: IPv4Prefix(own.address, clamping: length))
@@ -63,8 +63,8 @@ extension AddressDriver {
       await fixed.keep(own.address)
       throw ServiceError(
         .invalidRequest,
-        "an address of IPv6 follows from that of IPv4, here \(address.address): choose by --ip, and"
-          + " leave --ip6 out")
+        "the IPv6 address is derived from the IPv4 address, here \(address.address): use --ip, and "
+          + "leave --ip6 out")
     }
     return DockerAnswer.Address(Address: "\(address)")
   }

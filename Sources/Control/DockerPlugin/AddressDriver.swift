@@ -25,7 +25,7 @@ struct AddressDriver: Sendable {
     if request.isIPv6 == true { return try await ipv6Pool(request) }
     guard let allocation = await service.allocation(), allocation.phase != .off else {
       throw ServiceError(
-        .notFound, "this weftd gives out no addresses; `weft status ipam` says why")
+        .notFound, "weftd cannot allocate addresses; see `weft status ipam`")
     }
     let isManager = request.addressSpace == DockerAnswer.AddressSpaces.global
     let named = try Self.subnet(request.pool)
@@ -33,7 +33,7 @@ struct AddressDriver: Sendable {
     guard allocation.range.covers(subnet) else {
       throw ServiceError(
         .invalidRequest,
-        "\(subnet) is not within \(allocation.range), of which Weft gives out addresses")
+        "\(subnet) is not within \(allocation.range), Weft's allocation range")
     }
     let range = try Self.subnet(request.subPool) ?? subnet
     guard subnet.covers(range) else {
@@ -54,7 +54,7 @@ struct AddressDriver: Sendable {
   private static func subnet(_ text: String?) throws -> IPv4Prefix? {
     guard let text, !text.isEmpty else { return nil }
     guard let prefix = IPv4Prefix(text) else {
-      throw ServiceError(.invalidRequest, "'\(text)' is no network of IPv4")
+      throw ServiceError(.invalidRequest, "'\(text)' is not an IPv4 subnet")
     }
     if let problem = AddressArgument.problem(ofSubnet: prefix) {
       throw ServiceError(.invalidRequest, "\(prefix) \(problem)")
@@ -71,13 +71,13 @@ struct AddressDriver: Sendable {
     let holder = request.options?.mac.flatMap { MACAddress($0) }.map(HolderReport.docker)
     guard let text = request.address, !text.isEmpty else {
       guard let holder = pool.asker == .manager ? keeper(pool) : holder else {
-        throw ServiceError(.invalidRequest, "an address is wanted for nobody")
+        throw ServiceError(.invalidRequest, "the address request has no owner")
       }
       let found = try await fixed.allocate(pool.range, for: holder)
       return DockerAnswer.Address(Address: "\(pool.prefix(of: found.address))")
     }
     guard let address = IPv4Address(text), pool.subnet.contains(address) else {
-      throw ServiceError(.invalidRequest, "'\(text)' is no address within \(pool.subnet)")
+      throw ServiceError(.invalidRequest, "'\(text)' is not an address within \(pool.subnet)")
     }
     let wanted = pool.prefix(of: address)
     if pool.asker == .engine, let holder {

@@ -51,7 +51,7 @@ extension IPv4Prefix {
     guard let other = networks.first(where: { covers($0) != $0.covers(self) }) else { return }
     throw ServiceError(
       .conflict,
-      "\(self) has addresses of \(other), which is another network: take one of the two, or a"
-        + " subnet beside it")
+      "\(self) overlaps \(other), which is another network: use one of the two, or a subnet that "
+        + "does not overlap")
   }
 }

@@ -89,7 +89,7 @@ package struct DockerDriver: Sendable {
     case "IpamDriver.RequestAddress":
       return try await addresses.address(read(), among: networks.subnets)
     case "IpamDriver.ReleaseAddress": try await addresses.release(read())
-    default: throw ServiceError(.notFound, "this version of Weft does not know \(path)")
+    default: throw ServiceError(.notFound, "this version of Weft does not support \(path)")
     }
     return DockerAnswer.Nothing()
   }

@@ -131,7 +131,7 @@ struct DockerEngine: Sendable {
     let said: JSONValue? = try? JSONForm.decode(JSONValue.self, from: Data(answer?.body ?? []))
     throw ServiceError(
       .unavailable,
-      "Docker refuses POST \(path): \(said?["message"].string ?? "it does not answer")")
+      "Docker rejected POST \(path): \(said?["message"].string ?? "it does not answer")")
   }
 
   private func send(_ method: String, _ path: String, _ body: [UInt8]? = nil) async -> HTTPAnswer? {

@@ -417,7 +417,10 @@ extension DockerWatch {
     guard container.hasNamespace else {
       throw ServiceError(
         .conflict,
-        "\(name) does not run, or has no network of its own; start it without --network host")
+        """
+        \(name) is not running, or has no network namespace of its own; start it without --network \
+        host
+        """)
     }
     return container
   }

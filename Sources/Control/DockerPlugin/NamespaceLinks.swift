@@ -29,7 +29,8 @@ struct NamespaceLinks: Sendable {
         atPath: path(container), withDestinationPath: namespace)
     } catch {
       throw ServiceError(
-        .failed, "no link can be made in \(folder); let weftd write beside its socket")
+        .failed,
+        "cannot create a symlink in \(folder); give weftd write access to its socket directory")
     }
   }
 

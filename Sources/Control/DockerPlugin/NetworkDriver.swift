@@ -70,35 +70,38 @@ actor NetworkDriver {
     else {
       throw ServiceError(
         .invalidRequest,
-        "addresses of IPv6 have to be Weft's own: give --ipam-driver weft, or no --ipv6")
+        "IPv6 addresses must be allocated by Weft: add --ipam-driver weft, or omit --ipv6")
     }
     // All that is to be known of it comes with each endpoint.
     guard request.Options?.given?[ProxyEndpoint.networkOption] == nil else { return }
     guard let pools = request.IPv4Data, pools.count == 1,
       let subnet = IPv4Prefix(
         pools[0].Pool == AddressPool.anySubnet ? pools[0].Gateway ?? "" : pools[0].Pool)
-    else { throw ServiceError(.invalidRequest, "a network of Weft has one subnet of IPv4") }
+    else { throw ServiceError(.invalidRequest, "a Weft network has exactly one IPv4 subnet") }
     let hasOurAddresses = pools[0].AddressSpace == DockerAnswer.AddressSpaces.local
     let vlan = try VLAN(options: request.Options?.given ?? [:])
     guard vlan == nil || !hasOurAddresses else {
       throw ServiceError(
         .invalidRequest,
-        "Weft gives out no addresses of a VLAN: give each host an --ip-range, and no --ipam-driver")
+        """
+        Weft does not allocate VLAN addresses: give each host an --ip-range, and omit --ipam-driver
+        """)
     }
     guard hasOurAddresses || scope == .global || vlan != nil else {
       throw ServiceError(
         .invalidRequest,
-        "Docker itself would give the same addresses on each host: have Weft give them, by"
-          + " `-d weft --ipam-driver weft` or the same name for both")
+        "Docker's IPAM would allocate the same addresses on every host: add --ipam-driver weft "
+          + "(compose: ipam: {driver: weft}), with the same name as the network driver")
     }
     guard networks.count < Self.countMax else {
-      throw ServiceError(.unavailable, "there are \(Self.countMax) networks; remove one first")
+      throw ServiceError(
+        .unavailable, "the limit of \(Self.countMax) networks is reached; remove one first")
     }
     if let vlan { try await service.check(vlan) } else { try subnet.checkApart(from: subnets) }
     let options = try NetworkOptions(request.Options?.given ?? [:], isOnVLAN: vlan != nil)
     for option in options.ignored {
       logger.warning(
-        "option without effect", metadata: ["network": "\(subnet)", "option": "\(option)"])
+        "option ignored", metadata: ["network": "\(subnet)", "option": "\(option)"])
     }
     var network = DockerRecords.Network(
       subnet: subnet, isInternal: request.Options?.isInternal ?? false,
@@ -146,12 +149,12 @@ actor NetworkDriver {
     guard let text = request.interface?.address, let address = IPv4Prefix(text) else {
       throw ServiceError(
         .invalidRequest,
-        "the endpoint has no address of IPv4; for the network \(ProxyEndpoint.network) run"
-          + " `eval $(weft env)` and leave --network out")
+        "the endpoint has no IPv4 address; for the network \(ProxyEndpoint.network) run `eval "
+          + "$(weft env)` and omit --network")
     }
     guard interfaces.count < Self.countMax else {
       throw ServiceError(
-        .unavailable, "there are \(Self.countMax) endpoints; end a container first")
+        .unavailable, "the limit of \(Self.countMax) endpoints is reached; stop a container first")
     }
     let given = request.interface?.mac.flatMap { MACAddress($0) }
     // As Docker makes them.
@@ -166,7 +169,7 @@ actor NetworkDriver {
     guard let interface = interfaces[request.endpointID] else {
       throw ServiceError(
         .notFound,
-        "weftd does not know this endpoint, as it was restarted: start the container again")
+        "weftd was restarted and does not know this endpoint: restart the container")
     }
     // Without its record, as with a new store, a network is a plain one.
     let network = request.networkID.flatMap { networks[$0] }
@@ -254,8 +257,8 @@ actor NetworkDriver {
     else {
       throw ServiceError(
         .conflict,
-        "the container is in \(subnet) already, by WEAVE_CIDR or `weft attach`:"
-          + " leave that or this network out")
+        "the container is already in \(subnet) through WEAVE_CIDR or `weft attach`: use either "
+          + "that or this network")
     }
     return (ownNumberMin...).lazy.map { "\(NamespaceLinks.interface)\($0)" }.first { name in
       !others.contains { $0.interface == name }

@@ -16,7 +16,7 @@ func patiently<Value: Sendable>(
     defer { group.cancelAll() }
     guard let first = try await group.next(), let value = first else {
       throw ServiceError(
-        .unavailable, "there is no address yet; `weft status ipam` says what is waited for")
+        .unavailable, "no address yet; see `weft status ipam`")
     }
     return value
   }

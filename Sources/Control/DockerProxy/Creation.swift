@@ -102,7 +102,7 @@ struct Creation {
   func join(_ answer: HeldMessage) throws(Refusal) {
     let created: JSONValue? = try? JSONForm.decode(JSONValue.self, from: Data(answer.content))
     guard let identifier = created?["Id"].string, DockerName.isIdentifier(identifier) else {
-      throw Refusal(502, "Docker's answer names no container")
+      throw Refusal(502, "Docker's response has no container ID")
     }
     // Docker 28.0, with version 1.48 of the API, began to make the namespace first.
     let version: String = answer.head.values(of: "api-version").first ?? ""

@@ -30,7 +30,7 @@ package struct DockerClient: Sendable {
       return nil
     }
     guard let value = try? JSONForm.decode(Value.self, from: Data(body)) else {
-      throw Refusal(502, "Docker's answer for \(path) cannot be read")
+      throw Refusal(502, "cannot parse Docker's response to \(path)")
     }
     return value
   }

@@ -41,7 +41,7 @@ package struct ProxyNetwork: Sendable {
     do { _ = try docker.send("POST", "/networks/create", network) } catch {
       // Clients take 404 for a missing image, and would pull it.
       throw Refusal(
-        500, "Docker cannot make the network \(ProxyEndpoint.network): \(error.message)")
+        500, "Docker cannot create the network \(ProxyEndpoint.network): \(error.message)")
     }
     return root
   }

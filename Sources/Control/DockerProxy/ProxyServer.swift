@@ -35,8 +35,8 @@ package struct ProxyServer {
     } catch {
       throw RequestError(
         "cannot listen at \(socketPath): "
-          + (error.code == EWOULDBLOCK ? "another proxy does" : "\(error)"),
-        accepted: "another path, or this command root's rights")
+          + (error.code == EWOULDBLOCK ? "another proxy is listening there" : "\(error)"),
+        accepted: "another path, or run as root")
     }
     // splice(2) has no flag against it.
     signal(SIGPIPE, SIG_IGN)
@@ -74,13 +74,15 @@ package struct ProxyServer {
   /// The kernel decides, by the client's rights to Docker's socket; nothing is read before.
   private func admit(_ client: Descriptor) throws(Refusal) -> Descriptor {
     guard sessions.count < Self.sessionCountMax else {
-      throw Refusal(503, "the proxy has \(Self.sessionCountMax) connections; end some first")
+      throw Refusal(
+        503,
+        "the proxy has reached its limit of \(Self.sessionCountMax) connections; close some first")
     }
     do { return try client.connectAsPeer(to: settings.engineSocket) } catch {
       let isDenied: Bool = error.code == EACCES || error.code == EPERM
       throw Refusal(
         isDenied ? 403 : 503,
-        "cannot connect with Docker at \(settings.engineSocket): \(error); "
+        "cannot connect to Docker at \(settings.engineSocket): \(error); "
           + (isDenied ? "use sudo -E, or join the group of that socket" : "start Docker"))
     }
   }

@@ -123,7 +123,7 @@ final class Session {
         return false
       case .malformed: becomeOpaque()
       case .complete: create(message)
-      case .tooLong: end(with: Refusal(413, "give a request of at most 16 MiB for a container"))
+      case .tooLong: end(with: Refusal(413, "a container creation request is limited to 16 MiB"))
       }
     }
     return true

@@ -89,7 +89,7 @@ struct CarriedPaths {
       guard !isDelivering else { return }
       end()
       return note(
-        "the kernel does not deliver what it opens; look for filters on weft-vx…")
+        "the kernel does not deliver decapsulated frames; check for filters on weft-vx…")
     }
     if decapDevice != nil { end() }
     pauseSeconds = max(pauseSeconds - 1, 0)
@@ -158,7 +158,7 @@ struct CarriedPaths {
 
   private mutating func note(_ error: some CustomStringConvertible) {
     pauseSeconds = 60
-    trouble = "frames from other hosts pass the engine: \(error)"
+    trouble = "frames from other hosts go through the workers: \(error)"
   }
 
   private func enter(_ paths: [Location: KernelPath]) {

@@ -197,8 +197,9 @@ struct CarriedPorts {
     }
     status.kernelDrops.missed += now.missed - min(port.before.missed, now.missed)
     status.reason =
-      port.isCarried ? "the kernel carries what it can" : "workers carry all, for its faults"
-    if port.request.vlanRole == .member { status.reason = "workers carry all of a VLAN" }
+      port.isCarried
+      ? "kernel fast path where possible" : "workers only, because of fault injection"
+    if port.request.vlanRole == .member { status.reason = "workers only, because it is on a VLAN" }
     // The interface has no XDP program. A number that it does not have has the control plane open
     // the port again.
     status.programIdentifier =

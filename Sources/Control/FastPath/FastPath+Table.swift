@@ -12,7 +12,7 @@ import Synchronization
 
 extension FastPath: KernelTable {
   private static let problemCountMax: Int = 8
-  static let offReason: String = "workers carry all, as datapath is \"segments\""
+  static let offReason: String = "workers only, because datapath is \"segments\""
 
   package func setStation(_ mac: MACAddress, at location: Location?) {
     // Frames for it are a service's or nobody's, whichever container sends from it.
@@ -77,7 +77,8 @@ extension FastPath: KernelTable {
       do throws(EngineFailure) {
         (terms.puntPath, terms.trouble) = (try PuntPath(programs, engine), nil)
       } catch {
-        terms.trouble = "no frame reaches the workers, as weft-near cannot be made again: \(error)"
+        terms.trouble =
+          "no frames reach the workers because weft-near cannot be recreated: \(error)"
       }
     }
     // What GRO joins is cut again for workers, so it pays only where the kernel carries.
@@ -95,8 +96,8 @@ extension FastPath: KernelTable {
 
   package var shareProblems: [String] {
     ports.withLock { $0.flooding }.prefix(3).map {
-      "whoever is at \($0) sends more than the workers take, and loses what exceeds its share of"
-        + " their queue: `weft ps` says which it is, and `weft trace` what it sends"
+      "the container on \($0) sends more than the workers can process, and frames above its queue "
+        + "quota are dropped: identify it with `weft ps` and inspect its traffic with `weft trace`"
     }
   }
 
@@ -126,12 +127,13 @@ extension FastPath: KernelTable {
       return reason
     }
     guard ports.withLock({ $0.isCarried(.underlay) }) else {
-      return "frames of other hosts pass the engine: the underlay is used through sockets,"
-        + " AF_XDP, memif or DPDK, or has faults on purpose"
+      return
+        "frames from other hosts go through the workers: the underlay uses sockets, AF_XDP, memif, "
+        + "DPDK or fault injection"
     }
     return paths.withLock {
       $0.isReceiving || $0.hosts.isEmpty
-        ? $0.trouble : "frames of other hosts arrive through the kernel's sockets"
+        ? $0.trouble : "frames from other hosts arrive through the kernel's sockets"
     }
   }
 
@@ -145,7 +147,7 @@ extension FastPath: KernelTable {
     // An agent that watches all interfaces would fill the screen.
     guard found.count > Self.problemCountMax else { return found }
     return found.prefix(Self.problemCountMax)
-      + ["\(found.count - Self.problemCountMax) more programs come before Weft's in this way"]
+      + ["\(found.count - Self.problemCountMax) more programs run before Weft's"]
   }
 
   package var report: FastPathReport {

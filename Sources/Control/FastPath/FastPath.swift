@@ -118,7 +118,7 @@ package final class FastPath: ForwardingEngine {
       try ports.withLock { (ports) throws(HostNetworkError) in try ports.open(request) }
     } catch {
       _ = closePort(request.port, keepsProgram: true)
-      throw EngineFailure("the fast path: \(error); datapath = \"engine\" does without it")
+      throw EngineFailure("the fast path: \(error); set datapath = \"engine\" to run without it")
     }
   }
 
@@ -267,7 +267,7 @@ extension FastPath {
     try engine.watch(watch)
     guard isTaken else {
       throw EngineFailure(
-        "the kernel takes no maps for flows or a capture; datapath = \"af_packet\" needs none")
+        "cannot create BPF maps for flows or capture; datapath = \"af_packet\" does not need them")
     }
   }
 

@@ -71,14 +71,14 @@ package final class TrafficPrograms: @unchecked Sendable {
     let result = unsafe opened.map { unsafe bpf_object__load($0) } ?? -errno
     guard let loaded = unsafe opened, result == 0 else {
       unsafe bpf_object__close(opened)
-      throw .system(SystemError(call: "bpf", errno: -result, subject: "programs of tc"))
+      throw .system(SystemError(call: "bpf", errno: -result, subject: "tc programs"))
     }
     do {
       let map: Int32 = unsafe bpf_object__find_map_fd_by_name(loaded, "backlogs")
       backlogs = try PuntBacklogs.memory(in: .kernel(map))
     } catch {
       unsafe bpf_object__close(opened)
-      throw .system(SystemError(call: error.call, errno: error.number, subject: "a map of BPF"))
+      throw .system(SystemError(call: error.call, errno: error.number, subject: "a BPF map"))
     }
     unsafe object = loaded
   }

@@ -41,8 +41,8 @@ struct TunnelSockets {
   /// A sentence for each port that the engine's sockets could not take back.
   var problems: [String] {
     failures.sorted { $0.key < $1.key }.map {
-      "UDP port \($0.key) may receive nothing through the host's stack, as it cannot be taken back"
-        + " from its tunnel socket; that is tried each second: \($0.value)"
+      "UDP port \($0.key) may receive nothing through the host's stack because its tunnel socket "
+        + "cannot be released; retrying every second: \($0.value)"
     }
   }
 
@@ -53,13 +53,13 @@ struct TunnelSockets {
     for port in ports where devices[port] == nil && refusals[port] == nil {
       do {
         guard address.isAny else {
-          throw EngineFailure("mesh.listen names one address, and a tunnel socket takes all")
+          throw EngineFailure("mesh.listen specifies one address, but a tunnel socket binds to all")
         }
         let device: InterfaceIndex = try decapDevice.makeTunnel(at: port)
         devices[port] = device
         ceded.insert(port)
         guard try engine.cedeUDPPort(port, port: .sockets) else {
-          throw EngineFailure("another program has it")
+          throw EngineFailure("in use by another process")
         }
         try decapDevice.setTunnel(device, isUp: true)
         failures[port] = nil

@@ -26,9 +26,9 @@ package struct CaptureRequest: StrictRequest {
   package static let fields: [(name: String, accepted: String)] = [
     ("ports", "containers by name, address or pod, or interfaces; with peers \(placeCountMax)"),
     ("peers", "peers by name or nickname, or endpoints by address; with ports \(placeCountMax)"),
-    ("filter", "up to \(filterLengthMax) instructions of classic BPF, each [code, jt, jf, k]"),
+    ("filter", "up to \(filterLengthMax) classic BPF instructions, each [code, jt, jf, k]"),
     ("snap_length", "a number of bytes, 14 to \(snapLengthMax)"),
-    ("count", "a number of frames from 1 on"),
+    ("count", "a frame count of at least 1"),
   ]
 
   private enum CodingKeys: String, CodingKey {
@@ -67,7 +67,7 @@ package struct CaptureRequest: StrictRequest {
       throw mistake("the filter has \(filter.count) instructions", "filter")
     }
     guard filter.allSatisfy({ $0.count == 4 && $0[0...2].allSatisfy { $0 <= 255 } }) else {
-      throw mistake("the filter has something that is no instruction", "filter")
+      throw mistake("the filter has an invalid instruction", "filter")
     }
     // Loads of the kernel's ancillary data, and jumps backwards, would take no frame in silence.
     let isBeyond: Bool = filter.contains { one in
@@ -76,7 +76,7 @@ package struct CaptureRequest: StrictRequest {
     }
     guard !isBeyond else {
       throw mistake(
-        "the filter asks for more than the frame, as inbound and protochain do", "filter")
+        "the filter uses an unsupported feature, such as inbound or protochain", "filter")
     }
     if let snapLength, !(14...Self.snapLengthMax ~= snapLength) {
       throw mistake("frames cannot be cut to \(snapLength) bytes", "snap_length")

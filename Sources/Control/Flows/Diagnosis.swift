@@ -62,24 +62,24 @@ package struct Diagnosis: Codable, Equatable, Sendable {
     let (name, ports): (String, [PortMapping]) = (report.service.name, report.service.ports)
     guard ports.contains(where: { $0.port == port && $0.isUDP == isUDP }) else {
       let all: String = ports.map(\.rawValue).joined(separator: ", ")
-      return add(.problem, "service", "\(name) does not have this port, but \(all)")
+      return add(.problem, "service", "\(name) does not have this port; it has \(all)")
     }
     let upCount: Int = report.replicas.count { $0.state == .up }
     if upCount > 0, report.service.check == nil {
       return add(
         .note, "service",
-        "nothing checks the \(report.replicas.count) replicas of \(name), so a dead one gets"
-          + " connections, too; run `weft service update \(name) --check tcp`")
+        "the \(report.replicas.count) replicas of \(name) have no health check, so dead ones also "
+          + "get connections; run `weft service update \(name) --check tcp`")
     }
     add(
       upCount > 0 ? .ok : .problem, "service",
       report.replicas.isEmpty
-        ? "\(name) has no replica; `weft service ls` shows by what it chooses them"
+        ? "\(name) has no replica; `weft service ls` shows its selectors"
         : "\(upCount) of the \(report.replicas.count) replicas of \(name) are up")
     for replica in report.replicas.filter({ $0.state != .up }).prefix(8) {
       let reason: String =
         switch replica.state {
-        case .failing: "fails its health check; see whether its program runs and listens"
+        case .failing: "fails its health check; check that its process is running and listening"
         case .unreachable: "is on a host that has left the mesh"
         default: "has not been checked yet"
         }
@@ -114,7 +114,9 @@ package struct Diagnosis: Codable, Equatable, Sendable {
     guard let gateway = gateways.first else {
       return add(.problem, "subnet", "\(fact); attach both to one subnet")
     }
-    add(.note, "subnet", "\(fact); it is reached only if the gateway \(gateway) passes that on")
+    add(
+      .note, "subnet",
+      "\(fact); it is reachable only if the gateway \(gateway) forwards the traffic")
   }
 
   /// Each end has the other in its subnets, or neither; where one lies within the other, it is not
@@ -151,7 +153,7 @@ package struct Diagnosis: Codable, Equatable, Sendable {
   /// What policies would say if those that only report were in force.
   package mutating func note(tried verdict: PolicyVerdict) {
     guard let end = [verdict.egress, verdict.ingress].first(where: { !$0.admits }) else { return }
-    add(.note, "policy", "a policy that only reports would refuse it: \(end.rule ?? "")")
+    add(.note, "policy", "a report-only policy would refuse it: \(end.rule ?? "")")
   }
 
   /// One end is on another host.
@@ -159,7 +161,7 @@ package struct Diagnosis: Codable, Equatable, Sendable {
     if let direct = connections.first(where: { $0.state == .established }) {
       guard direct.silent != true else {
         return add(
-          .problem, "host", "the heartbeats of \(host) have just ceased; ask again in 10 s")
+          .problem, "host", "heartbeats from \(host) have just stopped; try again in 10 s")
       }
       return add(.ok, "host", "frames pass to \(host), by \(direct.overlay ?? "its connection")")
     }
@@ -167,27 +169,29 @@ package struct Diagnosis: Codable, Equatable, Sendable {
       return add(.ok, "host", "frames pass to \(host), through \(via.nickname)")
     }
     if connections.contains(where: { $0.state == .restarting }) {
-      return add(.note, "host", "the weftd of \(host) is restarting")
+      return add(.note, "host", "weftd on \(host) is restarting")
     }
     let pending: ConnectionReport? = connections.first { $0.state == .pending }
     if let pending, pending.silent != true {
       return add(
         .problem, "host",
-        "\(host) answers by TCP, but no frames pass; open the mesh's UDP ports, usually 6783 and"
-          + " 6784, in every firewall between the two hosts")
+        "\(host) answers on TCP only; open the mesh's UDP ports, usually 6783 and 6784, in every "
+          + "firewall between the two hosts")
     }
     let problem: String? =
       pending == nil
-      ? connections.map(\.problem).first { !$0.isEmpty } : "it has ceased to answer by TCP"
+      ? connections.map(\.problem).first { !$0.isEmpty } : "it stopped responding on TCP"
     add(
       .problem, "host",
-      "there is no connection with \(host)\(problem.map { " (\($0))" } ?? ""); see that weftd runs"
-        + " there, and that no firewall closes the mesh's ports, usually 6783 and 6784")
+      "there is no connection with \(host)\(problem.map { " (\($0))" } ?? ""); check that weftd is "
+        + "running there and that no firewall blocks the mesh's ports, usually 6783 and 6784")
   }
 
   /// Neither end is on this host.
   package mutating func noteOtherHosts() {
-    add(.note, "host", "neither is on this host; ask on one of theirs about subnets and traffic")
+    add(
+      .note, "host",
+      "neither is on this host; run this on one of their hosts to check subnets and traffic")
   }
 
   /// What became of the latest connection with each server; none if there was none.
@@ -196,8 +200,8 @@ package struct Diagnosis: Codable, Equatable, Sendable {
       add(
         .note, "traffic",
         (wasRecording
-          ? "no such connection was seen lately" : "connections are recorded from now on")
-          + "; try to connect, and ask again")
+          ? "no matching connection was seen recently" : "connections are recorded from now on")
+          + "; try to connect, then run this again")
     }
     for flow in flows {
       let start: String =
@@ -208,7 +212,7 @@ package struct Diagnosis: Codable, Equatable, Sendable {
       case (.dropped, _):
         add(.problem, "traffic", "\(start) was dropped as \(flow.dropReason ?? "")")
       case (_, .rejected):
-        add(.problem, "traffic", "\(start) was reset: nobody listens at its port")
+        add(.problem, "traffic", "\(start) was reset: nothing is listening on that port")
       case (_, .unanswered):
         add(flow.transport == "tcp" ? .problem : .note, "traffic", "\(start) got no answer")
       default:

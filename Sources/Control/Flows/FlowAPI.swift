@@ -59,7 +59,7 @@ extension InputFormat<FormParameters> {
       parameters: FlowQuery.fields.map(\.name), encode: { RequestParts(query: $0.encoded) },
       decode: { parts in
         guard let parameters = FormParameters(encoded: parts.query) else {
-          throw RequestError("the parameters cannot be read", accepted: "the fields of a form")
+          throw RequestError("the parameters cannot be read", accepted: "URL-encoded form fields")
         }
         return parameters
       })

@@ -49,7 +49,7 @@ package struct FlowQuery: Equatable, Sendable {
     ("port", "the server's or service's port, like 80, 53/udp or icmp"),
     ("verdict", "forwarded, refused, dropped or would-refuse"),
     ("count", "a number of flows, 1 to \(countMax)"),
-    ("after", "what an earlier answer had as next"),
+    ("after", "the value of next from an earlier response"),
   ]
   private static let names: String =
     "a container, pod, host or service, perhaps with * at the end; or an address or subnet"

@@ -157,7 +157,9 @@ package struct PolicySuggestion {
     ]
     if guessed.contains(subject) {
       lines.append(
-        "  # Of connections that ran before the recording, the lower port counts as the server's.")
+        """
+          # For connections older than the recording, the lower port is assumed to be the server's.
+        """)
     }
     for direction in directions {
       let peers: [Group: Ports] = rules[subject]?[direction] ?? [:]
@@ -188,7 +190,7 @@ package struct PolicySuggestion {
 
   private static func line(of ports: Ports) -> String {
     guard !ports.contains(nil) else {
-      return "# All ports: only a rule without any admits ping, or another protocol without ports."
+      return "# All ports: only a rule without ports allows ping and other portless protocols."
     }
     let entries: [String] = ports.compactMap(\.self)
       .sorted { ($0.transport, $0.number) < ($1.transport, $1.number) }

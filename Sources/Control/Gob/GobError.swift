@@ -29,9 +29,9 @@ public struct GobError: Error, Equatable, Sendable, CustomStringConvertible {
   public var description: String {
     let text =
       switch reason {
-      case .truncated: "the gob stream ends within a message"
+      case .truncated: "truncated gob stream"
       case .malformed(let what): "malformed gob: \(what)"
-      case .tooLarge(let what): "gob beyond a limit: \(what)"
+      case .tooLarge(let what): "gob limit exceeded: \(what)"
       case .unexpectedType(let expected): "gob value of another type than \(expected)"
       }
     return "\(text), at byte \(offset)"

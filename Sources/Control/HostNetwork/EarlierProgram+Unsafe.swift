@@ -19,8 +19,7 @@ package struct EarlierProgram: Equatable, Sendable {
 
   /// Who it is, what follows, and what to do.
   package var sentence: String {
-    "\(title) comes before Weft's program at \(interface), which gets only what that passes on;"
-      + " \(advice)"
+    "\(title) comes before Weft's program at \(interface), and can hide traffic from it; \(advice)"
   }
 
   /// Those of an interface, whether Weft's filter is there yet or not.
@@ -40,7 +39,7 @@ package struct EarlierProgram: Equatable, Sendable {
       return EarlierProgram(
         title: "the tcx program \(name[...].text(at: 0)) (id \(number))",
         advice:
-          "have its owner leave that interface out; `bpftool prog show id \(number)` tells more",
+          "configure its owner to skip that interface; see `bpftool prog show id \(number)`",
         interface: interface)
     }
   }

@@ -100,7 +100,7 @@ extension HostNetworkError: CustomStringConvertible {
       "\(call): the kernel's answer is malformed (\(reason)); please report this with `uname -r`"
     case .noReply(let call): "\(call): the kernel did not answer in time; try again"
     case .repliesLost(let call):
-      "\(call): answers of the kernel were lost, the outcome is unknown; read the state again"
+      "\(call): netlink responses were lost and the outcome is unknown; check the current state"
     case .tableKeepsChanging(let call):
       "\(call): the table kept changing while it was read; try again"
     case .outOfRange(let what, let value, let accepted):
@@ -109,7 +109,7 @@ extension HostNetworkError: CustomStringConvertible {
       "the attachment needs \(length) bytes in the interface's alias, which holds \(limit): "
         + "use fewer addresses or shorter paths"
     case .offloadStays(let interface, let offload):
-      "\(offload) of \(interface) cannot be switched off; frames would leave it incomplete"
+      "cannot disable \(offload) on \(interface); the interface would send incomplete frames"
     default: descriptionOfNames
     }
   }
@@ -122,7 +122,7 @@ extension HostNetworkError: CustomStringConvertible {
       "\(path) is not a network namespace (\(reason)); "
         + "give a path like /run/netns/NAME or /proc/PID/ns/net"
     case .noIPv6:
-      "this kernel has no IPv6: start it without ipv6.disable=1, or take ipam.ipv6_prefix away"
+      "this kernel has no IPv6: boot without ipv6.disable=1, or remove ipam.ipv6_prefix"
     case .hostNamespace(let path):
       "\(path) is the host's own network namespace: "
         + "a container started with host networking cannot be attached"
@@ -136,13 +136,14 @@ extension HostNetworkError: CustomStringConvertible {
       "the container has \(address) already, on \(interface); remove that interface, or give"
         + " another address"
     case .invalidInterfaceName(let name):
-      "'\(name)' cannot name an interface: give 1 to 15 bytes without spaces, '/' and ':'"
+      "'\(name)' is not a valid interface name: use 1 to 15 bytes without spaces, '/' or ':'"
     case .invalidAddress(let prefix):
       "\(prefix) cannot be an interface's address: "
         + "give a unicast address with its prefix length, like 10.32.0.1/12"
     case .socketInUse(let name):
-      "somebody listens at the socket \(name) already; end that, or give another socket"
-    case .notASocket(let path): "\(path) is there and is no socket; remove it, or give another path"
+      "the socket \(name) is already in use; stop its owner or choose another socket"
+    case .notASocket(let path):
+      "\(path) exists and is not a socket; remove it or choose another path"
     case .invalidMAC(let address):
       "\(address) cannot be an interface's address: give a unicast MAC like 02:00:00:00:00:0a"
     default: ""

@@ -23,7 +23,7 @@ extension NetlinkSocket {
     try addTokenBucket(limit, to: detour)
     let queue = Self.message(
       RTM_NEWQDISC, "ingress", at: link, parent: Self.ingress, handle: Self.ingressHandle)
-    try request(queue, call: "RTM_NEWQDISC", subject: "the queue ingress of \(link.name)")
+    try request(queue, call: "RTM_NEWQDISC", subject: "the ingress qdisc of \(link.name)")
     try redirect(from: link, to: detour)
   }
 
@@ -35,7 +35,7 @@ extension NetlinkSocket {
     message.append(IFLA_IFNAME, name: name)
     message.append(IFLA_MTU, UInt32(link.mtu))
     message.nest(IFLA_LINKINFO) { $0.append(IFLA_INFO_KIND, text: "ifb") }
-    try request(message, call: "RTM_NEWLINK", subject: "\(name), which takes the module ifb")
+    try request(message, call: "RTM_NEWLINK", subject: "\(name), which needs the ifb module")
     let made: Link = try existingLink(named: name)
     try change(made.index, .up)
     return made
@@ -58,7 +58,7 @@ extension NetlinkSocket {
       if rate > UInt32.max { options.append(4, bytes: Self.octets(rate)) }
       options.append(6, UInt32(burst))
     }
-    try request(message, call: "RTM_NEWQDISC", subject: "the queue tbf of \(link.name)")
+    try request(message, call: "RTM_NEWQDISC", subject: "the tbf qdisc of \(link.name)")
   }
 
   private mutating func redirect(from link: Link, to detour: Link) throws(HostNetworkError) {
@@ -78,7 +78,7 @@ extension NetlinkSocket {
         }
       }
     }
-    try request(message, call: "RTM_NEWTFILTER", subject: "the filter u32 of \(link.name)")
+    try request(message, call: "RTM_NEWTFILTER", subject: "the u32 filter of \(link.name)")
   }
 
   private static func message(

@@ -67,10 +67,10 @@ extension NextHopState.Reason: CustomStringConvertible {
     case .local: "the address is this host's own"
     case .unsupportedRoute: "the route is not a plain one through one interface"
     case .otherInterface(let name): "the route leaves by \(name), which is not the underlay"
-    case .noSourceAddress(let name): "no address to send from on \(name)"
+    case .noSourceAddress(let name): "no source address on \(name)"
     case .interfaceDown(let name): "\(name) is down"
     case .notEthernet(let name): "\(name) is not an Ethernet interface"
-    case .asking(let address): "waiting for the hardware address of \(address)"
+    case .asking(let address): "waiting for the MAC address of \(address)"
     case .silent(let address):
       "\(address) does not answer \(address.isIPv6 ? "neighbour discovery" : "ARP")"
     }

@@ -28,7 +28,7 @@ extension AddressError: CustomStringConvertible {
   /// A sentence for people, with what to do where that is known.
   public var description: String {
     switch self {
-    case .malformed(let what): "a message about addresses cannot be used: \(what)"
+    case .malformed(let what): "invalid IPAM message: \(what)"
     case .subnet(let subnet, let problem): "no address can be allocated from \(subnet): \(problem)"
     case .held(let address, let holder):
       "address \(address) is in use: \(holder) has it; choose another one, or detach it there"
@@ -39,8 +39,8 @@ extension AddressError: CustomStringConvertible {
       "address \(address) is owned by \(peer), which does not answer; choose another one, or run "
         + "'weft rmpeer' if that host is gone for good"
     case .connected(let peer):
-      "\(peer) is connected, so its addresses are in use; run 'weft reset' on that host, and it "
-        + "hands them over itself"
+      "\(peer) is still connected, so its addresses are in use; run 'weft reset' on that host "
+        + "instead"
     case .unknownPeer(let name):
       "there is no peer '\(name)'; 'weft status ipam' lists names and nicknames"
     case .ambiguousPeer(let nickname, let peers):

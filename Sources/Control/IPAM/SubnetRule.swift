@@ -10,7 +10,7 @@ enum SubnetRule {
       return "a subnet has at least 4 addresses, so its length is at most 30"
     }
     guard subnet.address == subnet.network else {
-      return "bits behind the subnet's length are set; it is \(subnet.network)/\(subnet.length)"
+      return "host bits are set; the subnet is \(subnet.network)/\(subnet.length)"
     }
     return nil
   }

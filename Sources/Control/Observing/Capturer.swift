@@ -57,7 +57,7 @@ package actor Capturer {
     let legend: Legend = await watch.control.completeLegend()
     let now: UInt64 = clock.now()
     if let session, !session.report.ended, now < session.fetchedAt + Self.patience.contested {
-      throw .conflict("another capture is under way; end it, or name all ports in one")
+      throw .conflict("another capture is under way; stop it, or capture all ports in one")
     }
     let locations: [Location]
     do { locations = try request.locations(by: legend) } catch { throw .control(.request(error)) }

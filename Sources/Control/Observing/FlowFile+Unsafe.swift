@@ -53,7 +53,7 @@ package struct FlowFile: Equatable, Sendable {
       defer { close(descriptor) }
       var facts: stat = stat()
       guard unsafe fstat(descriptor, &facts) == 0, facts.st_mode & S_IFMT == S_IFREG else {
-        return problem("it is no regular file")
+        return problem("not a regular file")
       }
       var bytes: [UInt8] = []
       while let line = rest.first,
@@ -84,7 +84,8 @@ package struct FlowFile: Equatable, Sendable {
 
   private func problem(_ reason: String? = nil) -> String {
     let text: String = unsafe reason ?? String(cString: strerror(errno))
-    return "flows cannot be written to \(path) (\(text)); make its folder, make room there, or give"
-      + " another flows.file"
+    return
+      "flows cannot be written to \(path) (\(text)); create its directory, free some space, or "
+      + "change flows.file"
   }
 }

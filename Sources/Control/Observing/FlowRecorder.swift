@@ -141,7 +141,7 @@ package actor FlowRecorder {
     nextNumber = recording?.journal.next ?? nextNumber
     losses.tables += recording?.table.lostCount ?? 0
     (recording, logged) = (nil, [:])
-    logger.info("recording flows no more")
+    logger.info("flow recording stopped")
   }
 
   private func sweep(isLast: Bool = false) async {

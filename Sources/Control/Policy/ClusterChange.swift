@@ -34,7 +34,7 @@ package struct ClusterChange: Codable, Equatable, Sendable {
       pods.map { ($0, $1?.fullName) } + policies.map { ($0, $1?.fullName) }
       + services.map { ($0, $1?.name) } + namespaces.keys.map { ($0, nil) }
     guard names.allSatisfy({ $0.own ?? $0.key == $0.key }) else {
-      throw RequestError("an object is under the name of another", accepted: "namespace/name")
+      throw RequestError("an object's key does not match its name", accepted: "namespace/name")
     }
     try ClusterState.check(names: names.map(\.key))
   }
@@ -54,7 +54,7 @@ extension ClusterState {
   fileprivate static func check(names: [String]) throws(RequestError) {
     guard names.allSatisfy({ 1...nameLengthMax ~= $0.utf8.count }) else {
       throw RequestError(
-        "an object has no name, or too long a one", accepted: "1 to \(nameLengthMax) bytes")
+        "an object's name is missing or too long", accepted: "1 to \(nameLengthMax) bytes")
     }
   }
 }

@@ -12,7 +12,8 @@ extension NetworkPolicy {
   package init(checking value: JSONValue) throws(RequestError) {
     try Field(value: value, path: "").checkPolicy()
     guard let policy = try? JSONForm.decode(Self.self, from: JSONForm.compact(value)) else {
-      throw RequestError("this is no policy", accepted: "a NetworkPolicy of networking.k8s.io/v1")
+      throw RequestError(
+        "this is not a policy", accepted: "a NetworkPolicy of networking.k8s.io/v1")
     }
     self = policy
   }
@@ -64,7 +65,7 @@ private struct Field {
     let names = keys.joined(separator: ", ")
     guard case .object(let members) = value else { throw unusable("a mapping with \(names)") }
     if let unknown = Set(members.keys).subtracting(keys + ignored).min() {
-      throw self[unknown].error("is no known field", "only \(names)")
+      throw self[unknown].error("is not a known field", "only \(names)")
     }
   }
 
@@ -99,10 +100,10 @@ extension Field {
     let (metadata, spec) = (self["metadata"], self["spec"])
     try metadata.expect(
       keys: ["name", "namespace", "labels", "annotations"], ignoring: Self.otherMetadata)
-    try metadata["name"].expect("up to 253 small letters, digits, dots and hyphens") {
+    try metadata["name"].expect("up to 253 lowercase letters, digits, dots and hyphens") {
       $0.isName(upTo: 253, with: "-.")
     }
-    try metadata["namespace"].given?.expect("up to 63 small letters, digits and hyphens") {
+    try metadata["namespace"].given?.expect("up to 63 lowercase letters, digits and hyphens") {
       $0.isName(upTo: 63, with: "-")
     }
     try spec.expect(keys: ["podSelector", "policyTypes", "ingress", "egress"])
@@ -144,7 +145,7 @@ extension Field {
       throw self[key].unusable("a list of one or more")
     }
     for name in try self["matchNames"].items() {
-      try name.expect("a name like db, or its beginning like db-*") {
+      try name.expect("a name like db, or a prefix like db-*") {
         ($0.hasSuffix("*") ? $0.dropLast() + "a" : $0[...]).lowercased()
           .isName(upTo: 253, with: "-._")
       }
@@ -173,7 +174,7 @@ extension Field {
     guard block.isGiven != (pods.isGiven || namespaces.isGiven) else {
       throw error(
         block.isGiven ? "has an ipBlock and a selector" : "chooses nobody",
-        "either an ipBlock or selectors, of which {} chooses all")
+        "either an ipBlock or selectors, where {} selects all")
     }
     if let subnets = pods["matchSubnets"].given {
       throw subnets.error("is only for spec.podSelector", "an ipBlock for peers")
@@ -208,7 +209,7 @@ extension Field {
     try port.given?.expect(accepted) {
       $0.isName(upTo: 15, with: "-") && $0.contains(where: \.isLetter)
     }
-    if end.isGiven { throw end.error("has no beginning", "a number as port") }
+    if end.isGiven { throw end.error("has no start port", "a number as port") }
   }
 }
 

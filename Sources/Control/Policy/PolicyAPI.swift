@@ -37,7 +37,7 @@ extension API {
       encode: { try RequestParts(json: $0) },
       decode: { parts in
         let state: ClusterState = try parts.clusterBody(
-          or: "the body is not the state of a cluster")
+          or: "the body is not a valid cluster state")
         try state.check()
         return state
       }),
@@ -52,7 +52,7 @@ extension API {
       encode: { try RequestParts(json: $0.change) },
       decode: { parts in
         let change: ClusterChange = try parts.clusterBody(
-          or: "the body is not the change of a cluster")
+          or: "the body is not a valid cluster update")
         try change.check()
         return (change, parts.body.count)
       }),

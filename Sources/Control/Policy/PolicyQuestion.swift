@@ -15,7 +15,7 @@ package struct PolicyQuestion: StrictRequest {
   package static let fields: [(name: String, accepted: String)] = [
     ("from", "an address, a container's name, or a pod as namespace/name"),
     ("to", "an address, a container's or service's name, or a pod or Service as namespace/name"),
-    ("port", "a text like 80, 53/udp, 9/sctp or icmp"),
+    ("port", "a port like 80, 53/udp, 9/sctp or icmp"),
   ]
 
   /// A request as the user gave it.
@@ -40,7 +40,7 @@ package struct PolicyQuestion: StrictRequest {
     if parts == ["ICMP"] { return (1, 0) }
     guard let number = UInt16(parts.first ?? ""), number > 0,
       let transport = parts.count == 2 ? PortTransport(rawValue: parts[1]) : .tcp
-    else { throw RequestError("that is no port", field: "port", accepted: Self.accepted("port")) }
+    else { throw RequestError("invalid port", field: "port", accepted: Self.accepted("port")) }
     return (transport.number, number)
   }
 }

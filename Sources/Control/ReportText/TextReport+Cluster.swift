@@ -14,7 +14,7 @@ extension TextReport {
       let addresses = report.addresses.map(\.description).joined(separator: " ")
       table.append([
         service.name, service.direction.rawValue, "\(service.port)/\(service.transport.rawValue)",
-        service.target.rawValue, addresses.isEmpty ? "nobody has that name" : addresses,
+        service.target.rawValue, addresses.isEmpty ? "the name does not resolve" : addresses,
       ])
     }
     return lines(table.lines())

@@ -127,7 +127,7 @@ extension TextReport {
   /// `weft status dns`: the names as Weave prints them, and below them what is wrong.
   package static func text(_ names: NamesReport) -> String {
     var table = TextTable([.right, .left], separator: " ")
-    if !names.isComplete { table.append(["Status:", "waits for the names of other hosts"]) }
+    if !names.isComplete { table.append(["Status:", "waiting for DNS records from other hosts"]) }
     for problem in names.problems { table.append(["Problem:", problem]) }
     let (entries, rest) = (WeaveText.names(names), lines(table.lines()))
     return entries + (entries.isEmpty || rest.isEmpty ? "" : "\n") + rest
@@ -151,9 +151,9 @@ extension TextReport {
       (
         "",
         places.isEmpty
-          ? "answered nowhere; `weft expose` gives this host an address that containers ask"
+          ? "not listening; run `weft expose` to give containers a DNS address"
           : "answered at \(places.map(\.description).joined(separator: ", "))"
-            + (servers.isEmpty ? "" : ", others asked of \(servers)")
+            + (servers.isEmpty ? "" : ", upstream \(servers)")
       ), ("", ""),
     ]
   }

@@ -8,9 +8,9 @@ extension TextReport {
   package static func text(_ trace: TraceReport) -> String {
     var lines = trace.frames.enumerated().flatMap { [""] + paragraph($0.offset + 1, $0.element) }
     lines = Array(lines.dropFirst())
-    if trace.frames.isEmpty { lines = ["no such frame came"] }
+    if trace.frames.isEmpty { lines = ["no matching frames"] }
     if trace.lost > 0 {
-      lines += ["", "\(trace.lost) more were lost: the workers were faster than they were read"]
+      lines += ["", "\(trace.lost) more were lost: the trace buffer overflowed"]
     }
     return self.lines(lines)
   }

@@ -197,7 +197,7 @@ extension TextReport {
     let hosts = report.hosts.isEmpty ? "no other host" : shown + more
     return [("Fast path", "\(report.carried) frames carried by the kernel; with \(hosts)")]
       + (report.reason.isEmpty ? [] : [("", report.reason)])
-      + (report.lost == 0 ? [] : [("", "\(report.lost) lost, as workers did not keep up")])
+      + (report.lost == 0 ? [] : [("", "\(report.lost) lost because the workers were overloaded")])
   }
 }
 

@@ -45,7 +45,7 @@ struct SQLiteFailure: Error, Equatable {
     default: return .damaged(path, message)
     }
     // SQLITE_IOERR_SHORT_READ, whose macro Swift does not see.
-    if code == SQLITE_IOERR | 2 << 8 { return .damaged(path, "it ends too early") }
+    if code == SQLITE_IOERR | 2 << 8 { return .damaged(path, "it is truncated") }
     let reason = systemError == 0 ? message : SystemFailure(code: systemError).reason
     switch systemError {
     case ENOSPC, EDQUOT: return .full(path)

@@ -48,29 +48,31 @@ extension StoreError: CustomStringConvertible {
     case .unreachable(let path, let reason):
       "the store \(path) cannot be opened (\(reason)); give the path of a file that weftd can reach"
     case .noFile(let path):
-      "the store \(path) is not a file but a folder or a device; give the path of a file"
+      "the store \(path) is a directory or a device; specify a regular file"
     case .longPath(let path):
       "the path of the store, \(path.prefix(40))…, is too long; without links it may have"
         + " \(StorePlace.pathMax) bytes"
     case .brokenLink(let path):
-      "the store \(path) is a link to a file that does not exist; mount what it leads to, or"
-        + " remove the link"
+      "the store \(path) is a dangling symlink; mount its target or remove the link"
     case .lostFile(let path, let rest):
-      "the store \(path) is missing, but \(rest) with its last changes is there; put the store back"
-        + " beside it, or remove \(rest) to begin with an empty store"
+      "the store \(path) is missing, but its journal \(rest) exists; restore the store, or remove "
+        + "\(rest) to start with an empty store"
     case .readOnly(let path, let reason):
-      "the store \(path) cannot be written (\(reason)); let weftd write the file and its folder"
+      """
+      the store \(path) cannot be written (\(reason)); give weftd write access to the file and its \
+      directory
+      """
     case .full(let path):
       "the disk with the store \(path) is full; free some space"
     case .foreign(let path):
-      "\(path) is no store of Weft, or its beginning is damaged; give another path, or move the"
-        + " file away to begin with an empty store"
+      "\(path) is not a Weft store, or its header is damaged; use another path, or move the file "
+        + "away to start with an empty store"
     case .damaged(let path, let what):
-      "the store \(path) is damaged (\(what)); put a copy back, or move it away, with"
-        + " \(path)-wal, to begin with an empty store"
+      "the store \(path) is damaged (\(what)); restore a backup, or move it and \(path)-wal away "
+        + "to start with an empty store"
     case .newer(let path, let version, let known):
-      "the store \(path) is a newer Weft's (schema version \(version), known here are 1 to"
-        + " \(known)); install that version again, or give another path"
+      "the store \(path) was written by a newer Weft (schema version \(version), supported: 1 to "
+        + "\(known)); reinstall that version or use another path"
     case .inUse(let path, let user):
       "the store \(path) is in use by \(user ?? "another process"); stop that first, or give each"
         + " weftd a store of its own"
@@ -80,11 +82,11 @@ extension StoreError: CustomStringConvertible {
     case .exchanged(let path):
       "the store \(path) is not the one that weftd started with, and is left alone; restart weftd"
     case .failed(let path, let reason):
-      "the store \(path) could not be read or written (\(reason)); look at the disk and the"
-        + " kernel's log"
+      "the store \(path) could not be read or written (\(reason)); check the disk and the kernel "
+        + "log"
     case .invalid(let reason): "this cannot be stored: \(reason)"
     case .overloaded:
-      "too much is waiting to be written to the store; try again, and see whether its disk is slow"
+      "the store's write queue is full; try again, and check whether its disk is slow"
     case .closed: "the store is closed, as weftd is stopping"
     }
   }

@@ -120,7 +120,7 @@ extension StorePlace {
     }
     guard !header.isEmpty else { throw .damaged(path, "it is empty") }
     guard header.starts(with: "SQLite format 3\0".utf8) else { throw .foreign(path) }
-    guard header.count == 100 else { throw .damaged(path, "it ends too early") }
+    guard header.count == 100 else { throw .damaged(path, "it is truncated") }
     func number(at offset: Int) -> Int {
       header[offset..<offset + 4].reduce(0) { $0 << 8 | Int($1) }
     }

@@ -87,12 +87,12 @@ extension Connection {
     try rows(of: "SELECT key, checksum, bytes FROM ring_row") { row throws(SQLiteFailure) in
       guard case .text(let key) = row[0], case .blob(let bytes) = row[2],
         row[1] == .integer(Self.checksum(key, bytes))
-      else { throw .damage("a row of the address ring does not have its checksum") }
+      else { throw .damage("checksum mismatch in a row of the address ring") }
       state.ring[key] = bytes
     }
     try rows(of: "SELECT address, prefix_length, holder FROM held_address ORDER BY address") {
       row throws(SQLiteFailure) in
-      guard case .text(let holder) = row[2] else { throw .damage("an address without a holder") }
+      guard case .text(let holder) = row[2] else { throw .damage("an address without an owner") }
       state.held.append(HeldAddress(try Self.prefix(row[0], row[1]), holder: holder))
     }
     var targets: [Int64: [String]] = [:]
@@ -108,7 +108,7 @@ extension Connection {
     try rows(of: "SELECT kind, name, json FROM record") { row throws(SQLiteFailure) in
       guard case .text(let kind) = row[0], case .text(let name) = row[1],
         case .text(let json) = row[2]
-      else { throw .damage("a record that is none") }
+      else { throw .damage("an invalid record") }
       state.records[RecordKey(kind: kind, name: name)] = json
     }
     return state
@@ -121,7 +121,7 @@ extension Connection {
     ) { row throws(SQLiteFailure) in
       guard case .text(let hostname) = row[0], case .text(let container) = row[1],
         case .integer(let number) = row[2], let bits = UInt32(exactly: number)
-      else { throw .damage("a container's name that is none") }
+      else { throw .damage("an invalid container name") }
       state.names.append(
         StoredName(hostname: hostname, container: container, address: IPv4Address(bits: bits)))
     }
@@ -131,7 +131,7 @@ extension Connection {
       guard case .text(let hostname) = row[0], case .integer(let number) = row[1],
         case .integer(let value) = row[2], case .integer(let since) = row[3],
         let value = UInt16(exactly: value), number == -1 || UInt32(exactly: number) != nil
-      else { throw .damage("a rule for a name that is none") }
+      else { throw .damage("an invalid DNS balancing rule") }
       state.rules.append(
         StoredRule(
           hostname: hostname, address: UInt32(exactly: number).map { IPv4Address(bits: $0) },
@@ -145,7 +145,7 @@ extension Connection {
     guard case .integer(let address) = address, case .integer(let length) = length,
       let bits = UInt32(exactly: address), let length = Int(exactly: length),
       let prefix = IPv4Prefix(IPv4Address(bits: bits), length: length)
-    else { throw .damage("an address that is none") }
+    else { throw .damage("an invalid address") }
     return prefix
   }
 

@@ -30,12 +30,12 @@ package struct Lookalike: Equatable {
   var complaint: String {
     let advice =
       switch meant {
-      case .blank: "type a plain blank instead"
+      case .blank: "type a plain space instead"
       case .lineBreak: "type a line break instead"
-      case .nothing: "take it out"
+      case .nothing: "remove it"
       case .character(let text): "type \(text) instead"
       }
-    return "\(name) may not stand here; \(advice)"
+    return "\(name) is not allowed here; \(advice)"
   }
 
   /// What it is called, and its number.
@@ -74,7 +74,9 @@ extension TOMLParser {
   /// What is wrong with the next character, whatever was expected; nil if that is the question.
   var strangeness: String? {
     if peek == UInt8(ascii: "\r"), bytes[offset...].dropFirst().first != UInt8(ascii: "\n") {
-      return "a carriage return alone ends no line; save the file with line ends of Unix or Windows"
+      return """
+        a bare carriage return is not a line ending; save the file with Unix or Windows line endings
+        """
     }
     return nextScalar.flatMap(Lookalike.init)?.complaint
   }

@@ -41,7 +41,7 @@ package enum TOMLFile {
       let attributes = try FileManager.default.attributesOfItem(atPath: target)
       switch attributes[.type] as? FileAttributeType {
       case .typeRegular?: break
-      case .typeDirectory?: throw refusal("is a folder", "the path of a file")
+      case .typeDirectory?: throw refusal("is a directory", "the path of a file")
       default: throw refusal("is not a regular file", "the path of a regular file")
       }
       if let length = attributes.number(.size), length > lengthMax {
@@ -62,8 +62,8 @@ package enum TOMLFile {
     }
     if isWide(contents) {
       throw refusal(
-        "is text in UTF-16, as Windows saves what it calls Unicode",
-        "UTF-8; `iconv -f UTF-16 -t UTF-8` makes it of such a file")
+        "is encoded as UTF-16",
+        "UTF-8; convert it with `iconv -f UTF-16 -t UTF-8`")
     }
     guard let text = String(validating: contents, as: UTF8.self) else {
       let valid = Array(contents.prefix(validLength(contents)))
@@ -71,7 +71,7 @@ package enum TOMLFile {
       // Continuation bytes are not characters of their own.
       let column = lines.last.map { line in line.count { $0 & 0xC0 != 0x80 } + 1 }
       throw ConfigurationErrors(
-        file: path, line: lines.count, column: column, message: "is not text in UTF-8",
+        file: path, line: lines.count, column: column, message: "is not valid UTF-8",
         accepted: "UTF-8")
     }
     return text

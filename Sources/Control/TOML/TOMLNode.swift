@@ -31,7 +31,7 @@ package struct TOMLNode: Equatable, Sendable {
     case .text(let text): "\(Quoted.text(text)) is text"
     case .integer(let number): "\(number) is a number"
     case .decimal(let number): "\(number) is a decimal number"
-    case .boolean(let flag): "\(flag) is a truth value"
+    case .boolean(let flag): "\(flag) is a boolean"
     case .moment: "is a date or time"
     case .array: "is a list"
     case .table: "is a section"

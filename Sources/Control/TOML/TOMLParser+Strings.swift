@@ -25,7 +25,7 @@ extension TOMLParser {
   private mutating func long(
     _ delimiter: UInt8, isKey: Bool
   ) throws(TOMLSyntaxError) -> String {
-    guard !isKey else { throw failure("a key may not be text of several lines") }
+    guard !isKey else { throw failure("a key cannot be a multi-line string") }
     var content: [UInt8] = []
     _ = takeNewline()
     while peek != nil {
@@ -82,8 +82,7 @@ extension TOMLParser {
       let scalar = Unicode.Scalar(number)
     else {
       throw failure(
-        "this backslash begins no escape TOML knows; write \\\\ for a backslash, or '…' around "
-          + "the text")
+        "invalid escape sequence; write \\\\ for a backslash, or '…' around the text")
     }
     offset += 2 + length
     return scalar

@@ -23,7 +23,7 @@ extension TOMLParser {
       if take(",") {
         try skipLines()
       } else if peek != UInt8(ascii: "]") {
-        throw failure("\",\" or \"]\" must stand here in the list, not \(found)")
+        throw failure("expected \",\" or \"]\" in the list, found \(found)")
       }
     }
     return elements
@@ -42,7 +42,7 @@ extension TOMLParser {
       skipBlank()
       if take("}") { return section.node.content }
       guard take(",") else {
-        throw failure("\",\" or \"}\" must stand here, on the same line, not \(found)")
+        throw failure("expected \",\" or \"}\" on the same line, found \(found)")
       }
     }
   }
@@ -70,7 +70,7 @@ extension TOMLParser {
     if let content = plainContent(word) { return content }
     let end = offset
     offset = start
-    guard start < end else { throw failure("a value must stand here, not \(found)") }
+    guard start < end else { throw failure("expected a value, found \(found)") }
     _ = goToLookalike(from: start, to: end)
     if word.utf8.allSatisfy({ isDigit($0) || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-") }) {
       throw failure("\(Quoted.text(word)) is not a number TOML allows, or too large")

@@ -106,7 +106,7 @@ struct TOMLParser {
     let start = offset
     while let byte = peek, Quoted.isBare(byte) { offset += 1 }
     guard start < offset else {
-      throw failure("a name must stand here (letters, digits, _ and -), not \(found)")
+      throw failure("expected a name (letters, digits, _ and -), found \(found)")
     }
     return String(decoding: bytes[start..<offset], as: UTF8.self)
   }
@@ -132,7 +132,7 @@ extension TOMLParser {
 
   mutating func expect(_ scalar: Unicode.Scalar, _ place: String) throws(TOMLSyntaxError) {
     guard take(scalar) else {
-      throw failure("\"\(scalar)\" must stand here \(place), not \(found)")
+      throw failure("expected \"\(scalar)\" \(place), found \(found)")
     }
   }
 
@@ -166,14 +166,14 @@ extension TOMLParser {
   private mutating func endOfLine() throws(TOMLSyntaxError) {
     try skipComment()
     guard peek == nil || takeNewline() else {
-      throw failure("the line must end here, not go on with \(found)")
+      throw failure("expected the end of the line, found \(found)")
     }
   }
 
   /// Comments and strings hold no control character but the tabulator.
   func refuseControl(_ byte: UInt8) throws(TOMLSyntaxError) {
     if byte < 32 && byte != UInt8(ascii: "\t") || byte == 127 {
-      throw failure("\(found) may not stand here")
+      throw failure("\(found) is not allowed here")
     }
   }
 

@@ -21,8 +21,8 @@ extension TransportError: CustomStringConvertible {
   package var description: String {
     switch self {
     case .portTaken(let address, let kind):
-      "\(kind) port \(address.port) of \(address.address) is taken; end what has it "
-        + "(ss -anp shows it) or give the mesh another port"
+      "\(kind) port \(address.port) of \(address.address) is in use; stop its owner (see ss -anp) "
+        + "or change mesh.port"
     case .addressMissing(let address):
       "\(address.address) is not an address of this host; give one that is, or 0.0.0.0 for all"
     case .system(let call, let number):
@@ -55,8 +55,8 @@ enum SessionEnd {
     case ECONNREFUSED: return "connection refused: no peer listens there"
     case EHOSTUNREACH, ENETUNREACH: return "no route: that address cannot be reached from here"
     case ETIMEDOUT: return "timed out: nothing answers at that address"
-    case EADDRNOTAVAIL: return "no address: this host has no longer the one that the mesh uses"
-    case EACCES, EPERM: return "not permitted: a firewall of this host forbids it"
+    case EADDRNOTAVAIL: return "no address: the mesh's local address was removed from this host"
+    case EACCES, EPERM: return "not permitted: blocked by this host's firewall"
     case EMFILE, ENFILE: return "too many open files: raise the limit (ulimit -n)"
     case let number?: return systemErrorText(number)
     case nil: return "\(error)"
@@ -67,7 +67,7 @@ enum SessionEnd {
   static func ofSession(_ error: (any Error)?) -> String {
     switch (error as? IOError)?.errnoCode {
     case ECONNRESET, EPIPE: "the other end reset the connection"
-    case ETIMEDOUT: "timed out: the other end answers no more"
+    case ETIMEDOUT: "timed out: the peer stopped responding"
     case EHOSTUNREACH, ENETUNREACH: "no route: the other end can no longer be reached"
     case let number?: systemErrorText(number)
     case nil: error.map { "\($0)" } ?? closedByOtherEnd
@@ -75,10 +75,10 @@ enum SessionEnd {
   }
 
   static func tooMuch(_ length: Int) -> String {
-    "too slow: \(length) bytes wait to be sent, and the other end does not take them"
+    "too slow: \(length) bytes are queued, and the peer is not reading them"
   }
 
   static func stalled(_ length: Int, _ time: Duration) -> String {
-    "too slow: the other end took nothing of \(length) bytes for \(time)"
+    "too slow: the peer read none of \(length) queued bytes for \(time)"
   }
 }

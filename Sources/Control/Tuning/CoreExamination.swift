@@ -46,15 +46,16 @@ package struct CoreExamination {
       else { continue }
       note(
         "the workers on cores \(core) and \(other) are threads of one physical core (SMT)",
-        "take one thread of each physical core; `lscpu -e` shows them")
+        "use one thread of each physical core; `lscpu -e` shows them")
       break
     }
     let list: String = pollers.map { "\($0)" }.joined(separator: ", ")
-    return found.isEmpty ? [HostFinding(check, .ok, "cores of the workers: \(list)")] : found
+    return found.isEmpty ? [HostFinding(check, .ok, "worker cores: \(list)")] : found
   }
 
   private var moreCores: String {
-    cores.count > 1 ? "poll on fewer, or give this host more" : "give this host a second core"
+    cores.count > 1
+      ? "poll on fewer cores, or add cores to this host" : "give this host a second core"
   }
 
   private func siblings(of core: Int) -> [Int] {

@@ -69,7 +69,7 @@ package struct TuningExamination {
     guard share >= Self.stealMax else { return ok("hardly any steal time") }
     return note(
       "since boot the hypervisor has taken \(Int(share * 100)) % of the busy time (steal time)",
-      "take a machine with dedicated cores; here, trust ratios more than rates")
+      "use a machine with dedicated cores; here, trust ratios more than rates")
   }
 
   private var cache: HostFinding? {
@@ -104,14 +104,16 @@ package struct TuningExamination {
     return note(
       "other threads may run on cores \(list), and frames wait or are lost meanwhile",
       others.count < pollers.count
-        ? "poll on other cores than 0, and isolate those by isolcpus= on the kernel's command line"
+        ? "poll on cores other than 0, and isolate them with isolcpus= on the kernel command line"
         : "add isolcpus=managed_irq,domain,\(list) to the kernel's command line")
   }
 
   private var hugePages: HostFinding? {
     let path: String = "/sys/kernel/mm/transparent_hugepage/enabled"
     guard let words = files.lines(of: path).first else { return nil }
-    guard words.contains("[never]") else { return ok("frames can have transparent huge pages") }
+    guard words.contains("[never]") else {
+      return ok("transparent huge pages are available for frame buffers")
+    }
     return note("transparent huge pages are off", "run: echo madvise > \(path)")
   }
 
@@ -143,8 +145,8 @@ package struct TuningExamination {
     }
     return note(
       "\(loose.count) of \(numbers.count) interrupts of \(nic.name) may move between cores",
-      "stop irqbalance, and give each queue's a core: echo \(pollers[0]) >"
-        + " /proc/irq/\(first)/smp_affinity_list")
+      "stop irqbalance, and pin each queue's interrupt: echo \(pollers[0]) > "
+        + "/proc/irq/\(first)/smp_affinity_list")
   }
 
   private var zeroCopy: HostFinding? {
@@ -153,7 +155,7 @@ package struct TuningExamination {
     guard let driver, Self.zeroCopyDrivers.contains(driver) else {
       return note(
         "\(nic.name) (\(driver ?? "a virtual interface")) is not known to have zero-copy AF_XDP",
-        "take a NIC of Intel or NVIDIA, or DPDK")
+        "use an Intel or NVIDIA NIC, or DPDK")
     }
     return ok("\(driver) has zero-copy for AF_XDP in current kernels")
   }

@@ -11,7 +11,9 @@ extension EngineFailure {
   /// There can be no engine with as many workers.
   public static func workerCount(_ count: Int) -> EngineFailure {
     EngineFailure(
-      "\(count) workers cannot be; give 1 to \(Engine.workerCountMax) cores under [workers] cores")
+      """
+      invalid worker count \(count); list 1 to \(Engine.workerCountMax) cores under [workers] cores
+      """)
   }
 
   /// A worker's thread could not be started on its core.
@@ -28,7 +30,7 @@ extension EngineFailure {
 
   /// The kernel refused an event counter, with which workers are woken.
   public static func event(number: CInt) -> EngineFailure {
-    EngineFailure("making an event counter failed: \(errorText(number))\(advice(number))")
+    EngineFailure("creating an eventfd failed: \(errorText(number))\(advice(number))")
   }
 
   /// The kernel refused another descriptor of something that is open.
@@ -73,8 +75,8 @@ extension EngineFailure {
   /// Generic mode is asked for where only native mode carries all that arrives.
   public static func genericUnfit(interface: String) -> EngineFailure {
     EngineFailure(
-      "generic mode loses what another kernel's sockets send over a veth pair like \(interface);"
-        + " take native mode or sockets")
+      "generic XDP drops packets that kernel sockets send over a veth pair like \(interface); use "
+        + "native mode or sockets")
   }
 
   /// No slot is left for another port.
@@ -85,8 +87,8 @@ extension EngineFailure {
   /// The workers' chunks do not suffice for another port.
   public static func tooFewChunks(portCount: Int, chunkCount: Int) -> EngineFailure {
     EngineFailure(
-      "\(chunkCount) chunks a worker are not enough for more than \(portCount) ports; give more"
-        + " under [workers] frames, or detach a container first",
+      "\(chunkCount) chunks per worker support at most \(portCount) ports; raise [workers] frames, "
+        + "or detach a container first",
       mayFollowAttach: true)
   }
 
@@ -122,8 +124,8 @@ extension EngineFailure {
   private static func advice(_ number: CInt) -> String {
     switch number {
     case EADDRINUSE:
-      "; another program has it, perhaps another weftd or Weave's router: stop that one (ss -lunp"
-        + " shows it), or configure another port"
+      "; it is in use, perhaps by another weftd or Weave's router: stop that process (see ss "
+        + "-lunp), or configure another port"
     case EADDRNOTAVAIL: "; give an address of this host, or 0.0.0.0 for all of them"
     case EACCES: "; ports below 1024 need CAP_NET_BIND_SERVICE"
     case EMFILE, ENFILE: "; raise the limit of open files (LimitNOFILE= in its unit, ulimit -n)"

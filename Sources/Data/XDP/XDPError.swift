@@ -27,11 +27,12 @@ public struct XDPError: Error, Equatable, CustomStringConvertible {
       return reason + "; this queue is bound already, by another program or by a socket whose "
         + "memory is still in use"
     case ENODEV: return reason + "; there is no such interface in this network namespace"
-    case EINVAL: return reason + "; there is no such queue, or a ring's size is no power of two"
+    case EINVAL: return reason + "; there is no such queue, or a ring's size is not a power of two"
     case EOPNOTSUPP: return reason + "; the driver has no zero-copy: bind without it"
     case ENOBUFS:
-      return reason + "; this process may not lock as much memory: give it CAP_IPC_LOCK, or raise "
-        + "the limit (LimitMEMLOCK=infinity in its unit, ulimit -l unlimited)"
+      return reason
+        + "; the locked-memory limit is too low: grant CAP_IPC_LOCK, or raise the limit "
+        + "(LimitMEMLOCK=infinity in its unit, ulimit -l unlimited)"
     default: return reason + (limitAdvice(number).map { "; \($0)" } ?? "")
     }
   }
@@ -41,7 +42,7 @@ public struct XDPError: Error, Equatable, CustomStringConvertible {
 func limitAdvice(_ number: CInt) -> String? {
   switch number {
   case EMFILE, ENFILE: "raise the limit of open files (LimitNOFILE= in its unit, ulimit -n)"
-  case ENOMEM: "memory is short: have fewer workers or ports, or lower workers.frames"
+  case ENOMEM: "out of memory: use fewer workers or ports, or lower workers.frames"
   default: nil
   }
 }

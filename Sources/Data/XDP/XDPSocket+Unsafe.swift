@@ -123,7 +123,7 @@ public final class XDPSocket: @unchecked Sendable {
   public func preferBusyPolling(budget: Int) throws(XDPError) {
     let result: CInt = cxdp_prefer_busy_polling(descriptor, CInt(budget))
     guard result == 0 else {
-      throw XDPError(call: "asking for busy polling", number: -result, subject: "AF_XDP")
+      throw XDPError(call: "enabling busy polling", number: -result, subject: "AF_XDP")
     }
   }
 

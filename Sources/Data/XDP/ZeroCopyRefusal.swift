@@ -22,18 +22,21 @@ public enum ZeroCopyRefusal: Sendable, Equatable, CustomStringConvertible {
   private static func explanation(of number: CInt, needsPieces: Bool) -> String {
     switch number {
     case EOPNOTSUPP where needsPieces:
-      "EOPNOTSUPP: the driver has none, or none for frames in pieces, so try an MTU of 3000 or less"
+      """
+      EOPNOTSUPP: the driver does not support it, at least not with multi-buffer frames; try an \
+      MTU of 3000 or less
+      """
     case EOPNOTSUPP:
-      "EOPNOTSUPP: this kernel's driver has none, so it takes a newer kernel or another NIC"
+      "EOPNOTSUPP: this kernel's driver does not support it; use a newer kernel or another NIC"
     case EINVAL:
-      "EINVAL: the driver refuses, so give virtio-net iommu_platform=on in the hypervisor, and "
-        + "another NIC combined queues only (ethtool -L) and an MTU of 3000 or less"
+      "EINVAL: rejected by the driver; for virtio-net set iommu_platform=on in the hypervisor, for "
+        + "other NICs use only combined queues (ethtool -L) and an MTU of 3000 or less"
     case ENOMEM: "ENOMEM: the frames cannot be mapped for DMA, so lower workers.frames"
     case ENOBUFS:
       "ENOBUFS: the frames cannot be locked once more, so give weftd CAP_IPC_LOCK or "
         + "LimitMEMLOCK=infinity"
-    case EBUSY: "EBUSY: the queue was still another socket's, so restart weftd"
-    default: "errno \(number): \(errorText(number)), of which the kernel's log may say more"
+    case EBUSY: "EBUSY: the queue was still bound to another socket; restart weftd"
+    default: "errno \(number): \(errorText(number)); see the kernel log"
     }
   }
 }

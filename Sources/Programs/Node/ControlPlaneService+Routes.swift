@@ -79,8 +79,8 @@ extension ControlPlaneService {
       guard let access = service.pageAccess else {
         throw ServiceError(
           .notFound,
-          "no page is served; add the line [ui] to weftd's file, usually /etc/weft/weft.toml, and"
-            + " run `weft stop` and `weft launch`")
+          "the web UI is disabled; add a [ui] section to weftd's configuration, usually "
+            + "/etc/weft/weft.toml, and run `weft stop` and `weft launch`")
       }
       return access.report
     },

@@ -150,8 +150,8 @@ struct ControlPlaneService: DockerService {
     guard let docker else {
       throw ServiceError(
         .notFound,
-        "this weftd does not work with Docker; add a [docker] section to its configuration and"
-          + " restart it, or name the container by --netns or --pid")
+        "Docker integration is disabled; add a [docker] section to the configuration and restart "
+          + "weftd, or specify the container with --netns or --pid")
     }
     return docker.watch
   }
@@ -202,7 +202,7 @@ struct ControlPlaneService: DockerService {
     _ identifier: String, isSwarms: Bool = false
   ) throws(ServiceError) -> DockerEndpoint {
     guard let endpoint = DockerEndpoint(identifier, isSwarms: isSwarms) else {
-      throw ServiceError(.invalidRequest, "'\(identifier.prefix(64))' is no endpoint")
+      throw ServiceError(.invalidRequest, "invalid endpoint ID '\(identifier.prefix(64))'")
     }
     return endpoint
   }

@@ -205,7 +205,7 @@ package struct Daemon: Sendable {
   private func warnIfNoCoreIsLeft() {
     guard coresLeft.isEmpty, configuration.workers.idle == .spin else { return }
     logger.warning(
-      "workers that never sleep have all cores; leave one out of workers.cores for everything else",
+      "busy-polling workers occupy all cores; remove one from workers.cores",
       metadata: ["cores": "\(coreList)"])
   }
 
@@ -229,8 +229,8 @@ package struct Daemon: Sendable {
     if case .failure(let error) = programs, claim.isAwaited, InheritedMaps() != nil {
       throw DaemonError(
         .unavailable,
-        "the programs for the kernel cannot be loaded, so the weftd that runs stays: \(error);"
-          + " stop that one first to go on without the fast path")
+        "cannot load the BPF programs, so the running weftd is not replaced: \(error); stop it "
+          + "first to continue without the fast path")
     }
     let canInherit: Bool = (try? programs?.get()) != nil && !isUnderlayOnXDP
     try claim.take(canOverlap: canOverlap && canInherit)
@@ -251,7 +251,7 @@ package struct Daemon: Sendable {
     } catch {
       FastPath.removeLeftovers(underlay: configuration.underlay.interface)
       let problem: String = TrafficPrograms.lack ?? "\(error)"
-      found.fastPathObstacle = "this kernel cannot carry frames: \(problem)"
+      found.fastPathObstacle = "this kernel does not support the fast path: \(problem)"
       logger.warning("no fast path", metadata: ["problem": "\(problem)"])
       return engine
     }
@@ -317,7 +317,7 @@ package struct Daemon: Sendable {
       }
       return (writer, contents)
     } catch {
-      logger.error("nothing is kept", metadata: ["problem": "\(error)"])
+      logger.error("state is not persisted", metadata: ["problem": "\(error)"])
       options.allocation?.obstacle = error.description
       var contents = ControlPlane.Saved(isKnown: false)
       contents.noteFailure(error)
@@ -332,7 +332,7 @@ package struct Daemon: Sendable {
     let identity: MachineIdentity = Daemon.identity(called: derived).succeeding(known)
     if let known, known.name != identity.name {
       logger.warning(
-        "the store is that of another machine, and this one has another name",
+        "the store belongs to another machine; this host uses a different peer name",
         metadata: ["before": "\(known.name)", "name": "\(identity.name)"])
     }
     // The control plane tries again what fails, and reports it.

@@ -26,8 +26,8 @@ package struct Predecessor: Sendable {
     else {
       throw DaemonError(
         .unavailable,
-        "--replace: process \(process) is no weftd of this host's network; give the pid of the one"
-          + " that runs, or leave --replace out")
+        "--replace: process \(process) is not a weftd in this network namespace; pass the PID of "
+          + "the running weftd, or omit --replace")
     }
   }
 
@@ -39,23 +39,23 @@ package struct Predecessor: Sendable {
     guard let process = MessageSocket.listener(at: socket) else {
       throw DaemonError(
         .unavailable,
-        "--rolling: a weftd has this host's network, but none that can be seen from here serves at"
-          + " \(socket); try again when it is ready, and share its folder and the host's processes")
+        "--rolling: a weftd is running on this host but is not reachable at \(socket); retry when "
+          + "it is ready, and share its socket directory and the host's PID namespace")
     }
     return try Predecessor(process: process)
   }
 
   /// Throws if a successor with this configuration would fail once this one has made way for it.
   func checkRoom(for configuration: Configuration) throws(DaemonError) {
-    let stays: String = "so the weftd that runs stays"
+    let stays: String = "so the running weftd is not replaced"
     for port in HostFacts(configuration: configuration).ports {
       guard let socket = port.socket(at: configuration.mesh.listenAddress),
         let owner = Processes.owner(ofSocket: socket), Processes.name(of: owner) != "weftd"
       else { continue }
       throw DaemonError(
         .unavailable,
-        "\(port) is in use by \(Processes.name(of: owner)), process \(owner), \(stays); end that,"
-          + " or give Weft another port")
+        "\(port) is in use by \(Processes.name(of: owner)), process \(owner), \(stays); stop that "
+          + "process, or configure another port")
     }
     let folder: String = URL(filePath: configuration.api.socket).deletingLastPathComponent().path
     guard !FileManager.default.fileExists(atPath: folder) else { return }
@@ -105,8 +105,8 @@ package struct Predecessor: Sendable {
     guard HostClaim.isTaken else { return nil }
     throw DaemonError(
       .unavailable,
-      "--replace: process \(process) has not ended within \(Self.stopSecondsMax) s; kill it,"
-        + " and start weftd again")
+      "--replace: process \(process) did not exit within \(Self.stopSecondsMax) s; kill it, and "
+        + "start weftd again")
   }
 }
 

@@ -105,7 +105,10 @@ private struct SideServer: Sendable {
   func run() async {
     while !Task.isCancelled {
       do { try await serve { outages.note(nil, of: key) } } catch {
-        let problem = "nothing is served at \(key): \(error); end who has it, or give another one"
+        let problem = """
+          cannot listen on \(key): \(error); stop the process that uses the address, or choose \
+          another
+          """
         if outages.note(problem, of: key) {
           logger.error("not served", metadata: ["problem": "\(problem)"])
         }

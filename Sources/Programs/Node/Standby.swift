@@ -41,7 +41,7 @@ struct Standby {
       defer { group.cancelAll() }
       return await group.next() ?? .done
     }
-    if ending == .needed { logger.warning("the successor has ended: this weftd starts again") }
+    if ending == .needed { logger.warning("the new weftd exited: restarting this one") }
     return ending
   }
 }

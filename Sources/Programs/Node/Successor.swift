@@ -83,8 +83,8 @@ struct Successor: Sendable {
     guard !hasSwitched else { return }
     throw DaemonError(
       .failed,
-      "the weftd that was to take this one's place has ended, or hung and was killed: see its"
-        + " log, and start weftd again; until then the kernel carries what it can")
+      "the new weftd exited, or hung and was killed: see its log and start weftd again; until then "
+        + "only the kernel fast path forwards")
   }
 
   /// Kills one that hangs: it has claimed the host, so that no other weftd could start.

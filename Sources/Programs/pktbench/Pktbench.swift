@@ -23,17 +23,17 @@ import Reports
 struct Pktbench: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "pktbench",
-    abstract: "Measures the data plane beside its competitors.",
+    abstract: "Benchmark Weft's data plane against its competitors.",
     discussion: """
-      Each scenario measures one thing, alone or in turn with a competitor, several times. Results \
-      are shown as a table with the machine they come from, and written as JSON with --json. \
-      Progress goes to standard error.
+      Each scenario repeats one measurement, alone or alternating with a competitor. Results are \
+      printed as a table with a description of the machine; --json also saves them. Progress goes \
+      to standard error.
 
-      A figure is the median of all rounds. A ratio is ours over theirs within a pair that was \
-      measured in direct succession, and the median of these with the least and the greatest; more \
-      than 1 is in our favour. Frames per processor second count all cores and interrupts. Load \
-      average and steal time stand beside the figures, because other work on the machine spoils \
-      them: compare ratios, and rates only on an idle machine.
+      A result is the median of all rounds. Ratios are computed for each back-to-back pair of \
+      samples and shown as median, minimum and maximum; above 1, Weft is better. Frames per CPU \
+      second include all cores and interrupts. Load average and steal time are reported because \
+      background load distorts results: compare ratios, and trust absolute rates only on an idle \
+      machine.
 
       EXAMPLES
         pktbench all --html weft.html --json a.json    the standard set
@@ -41,9 +41,9 @@ struct Pktbench: ParsableCommand {
         pktbench send eth1 --imix                      to pktbench sink on another machine
         pktbench pipeline                              all sizes and tables
         pktbench pipeline --size 64 --entries 65536    one of them
-        pktbench table --entries 65536                 the table beside plain C
+        pktbench table --entries 65536                 the table against plain C
         pktbench pipeline --json results.json --quiet  for a script
-        pktbench encap --ports memif                   a whole weftd beside DPDK
+        pktbench encap --ports memif                   a full weftd against DPDK
         pktbench encap --ports dpdk                    the same on DPDK's ports
         pktbench run Benchmarks/scenarios/pipeline.toml
 

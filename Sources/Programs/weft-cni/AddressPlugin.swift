@@ -72,7 +72,7 @@ struct AddressPlugin {
 
   private func check() throws(PluginError) {
     guard let held = try client.addressesByHolder()[holder(invocation.guest)] else {
-      throw PluginError(.changed, "\(invocation.guest) has no address: start the container anew")
+      throw PluginError(.changed, "\(invocation.guest) has no address: restart the container")
     }
     try invocation.checkEarlierAddresses(areAmong: held)
   }

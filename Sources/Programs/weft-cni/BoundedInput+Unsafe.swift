@@ -20,7 +20,7 @@ enum BoundedInput {
       let count = unsafe Glibc.read(descriptor, &piece, piece.count)
       if count == 0 { return all.starts(with: byteOrderMark) ? Data(all.dropFirst(3)) : all }
       if count < 0, errno == EINTR { continue }
-      guard count > 0 else { throw PluginError(.system, "\(subject) breaks off (error \(errno))") }
+      guard count > 0 else { throw PluginError(.system, "cannot read \(subject) (error \(errno))") }
       all += piece[..<count]
     }
     throw PluginError(.unreadable, "\(subject) is longer than \(lengthMax) bytes")

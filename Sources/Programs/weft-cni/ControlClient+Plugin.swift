@@ -13,7 +13,7 @@ extension ControlClient {
     }
     // An idle one begins with the first container.
     guard withAddresses, allocation?.phase != .ready, allocation?.phase != .idle else { return }
-    throw PluginError(.unavailable, "containers get no addresses now: see `weft status ipam`")
+    throw PluginError(.unavailable, "cannot allocate addresses yet: see `weft status ipam`")
   }
 
   /// Who has which addresses on this host.

@@ -20,8 +20,8 @@ struct Invocation {
       guard let command = Command(rawValue: word) else {
         throw PluginError(
           .environment,
-          "CNI_COMMAND is '\(word)': this program is started by container runtimes, which set it to"
-            + " VERSION, \(Command.allCases.map(\.rawValue).joined(separator: ", "))")
+          "invalid CNI_COMMAND '\(word)': this plugin is run by a container runtime, which sets it "
+            + "to one of VERSION, \(Command.allCases.map(\.rawValue).joined(separator: ", "))")
       }
       self = command
     }
@@ -127,15 +127,15 @@ struct Invocation {
     } catch {
       throw PluginError(
         .unreadable,
-        "the configuration on standard input cannot be read: it is no JSON, or a value is of the"
-          + " wrong kind")
+        "cannot parse the configuration on standard input: invalid JSON, or a value of the wrong "
+          + "type")
     }
     let version = configuration.cniVersion ?? "0.3.0"
     guard SupportedVersions.all.contains(version) else {
       throw PluginError(
         .version,
-        "version '\(version)' is not known here; set cniVersion to one of"
-          + " \(SupportedVersions.all.joined(separator: ", "))")
+        "version '\(version)' is not supported; set cniVersion to one of "
+          + "\(SupportedVersions.all.joined(separator: ", "))")
     }
     self.command = command
     self.input = input
@@ -155,11 +155,12 @@ struct Invocation {
   private func check() throws(PluginError) {
     guard SupportedVersions.all.drop(while: { $0 != command.since }).contains(version) else {
       throw PluginError(
-        .version, "\(version) has no \(command.rawValue): set cniVersion to \(command.since)")
+        .version,
+        "\(version) does not support \(command.rawValue): set cniVersion to \(command.since)")
     }
     let needed = Self.needed(for: command)
     for name in needed where environment[name, default: ""].isEmpty {
-      throw PluginError(.environment, "\(name) is not set, which \(command.rawValue) needs")
+      throw PluginError(.environment, "\(name) is not set; \(command.rawValue) requires it")
     }
     let accepted = "give up to 128 letters, digits and _ . - that begin with a letter or digit"
     guard Self.isIdentifier(network) else {
@@ -225,7 +226,7 @@ struct Invocation {
     }
     for ip in configuration.prevResult?.ips ?? [] where ip.interface == own {
       guard let prefix = IPv4Prefix(ip.address), !present.contains(prefix) else { continue }
-      throw PluginError(.changed, "\(interface) has lost \(prefix): start the container anew")
+      throw PluginError(.changed, "\(interface) has lost \(prefix): restart the container")
     }
   }
 
@@ -238,7 +239,7 @@ struct Invocation {
       IPv4Address(gateway) != present
     else { return }
     throw PluginError(
-      .changed, "\(interface) has lost its default route by \(gateway): start the container anew")
+      .changed, "\(interface) has lost its default route via \(gateway): restart the container")
   }
 
   /// The limits that the runtime asks for; nil if there are none.
@@ -283,7 +284,7 @@ struct Invocation {
   func subnet() throws(PluginError) -> IPv4Prefix? {
     guard let text = configuration.ipam?.subnet, !text.isEmpty else { return nil }
     guard let subnet = IPv4Prefix(text), subnet.address == subnet.network else {
-      throw PluginError(.configuration, "ipam.subnet: '\(text)' is no network like 10.40.0.0/16")
+      throw PluginError(.configuration, "ipam.subnet: '\(text)' is not a subnet like 10.40.0.0/16")
     }
     return subnet
   }
@@ -301,8 +302,7 @@ struct Invocation {
     if let other = routes.first(where: { $0.dst != Self.everywhere }) {
       throw PluginError(
         .configuration,
-        "ipam.routes: there can be a route to \(Self.everywhere) and to nothing else, not to"
-          + " '\(other.dst)'")
+        "ipam.routes: only a route to \(Self.everywhere) is supported, not to '\(other.dst)'")
     }
     let earlier = configuration.prevResult?.routes ?? []
     return !routes.isEmpty && !earlier.contains { $0.dst == Self.everywhere }
@@ -323,7 +323,7 @@ struct Invocation {
         return IPv4Prefix(own, clamping: UInt8(length))
       }
       guard let address = IPv4Address(text), let prefix = IPv4Prefix(address, length: length)
-      else { throw PluginError(.configuration, "'\(text)' is no address like 10.32.0.5") }
+      else { throw PluginError(.configuration, "'\(text)' is not an address like 10.32.0.5") }
       return prefix
     }
     // At `network reload` podman names the address of `--ip`, and again as one that was there.
@@ -336,7 +336,7 @@ struct Invocation {
     let route = configuration.ipam?.routes?.first { $0.dst == Self.everywhere }
     guard let text = configuration.ipam?.gateway ?? route?.gw, !text.isEmpty else { return nil }
     guard let gateway = IPv4Address(text) else {
-      throw PluginError(.configuration, "ipam.gateway: '\(text)' is no address like 10.40.0.1")
+      throw PluginError(.configuration, "ipam.gateway: '\(text)' is not an address like 10.40.0.1")
     }
     return gateway
   }

@@ -125,7 +125,7 @@ struct NetworkPlugin {
     guard !all.isEmpty, prefixes.count == all.count else {
       throw PluginError(
         .configuration,
-        "ipam.type: the plugin gives \(all.map(\.address)); have it give addresses of IPv4 only")
+        "ipam.type: the plugin returned \(all.map(\.address)); configure it for IPv4 only")
     }
     var home = Home(addresses: prefixes.map { .address($0) }, resolver: given.dns)
     let routes = given.routes ?? invocation.configuration.ipam?.routes
@@ -177,7 +177,7 @@ struct NetworkPlugin {
     let configured = configuration.runtimeConfig?.mac ?? configuration.args?.cni?.mac
     guard let text = configured ?? invocation.arguments["MAC"], !text.isEmpty else { return nil }
     guard let mac = MACAddress(text) else {
-      throw PluginError(.configuration, "'\(text)' is no hardware address like 02:00:00:00:00:0a")
+      throw PluginError(.configuration, "'\(text)' is not a MAC address like 02:00:00:00:00:0a")
     }
     return mac
   }
@@ -234,7 +234,7 @@ struct NetworkPlugin {
   private func check() throws(PluginError) {
     let (guest, place) = (invocation.guest, "\(invocation.interface) of \(invocation.namespace)")
     guard let report = try attachment(of: guest, receipt(of: guest)) else {
-      throw PluginError(.changed, "\(place) is not attached: start the container anew")
+      throw PluginError(.changed, "\(place) is not attached: restart the container")
     }
     guard report.state == .attached else {
       throw PluginError(.changed, "\(place) passes no frames: \(report.detail)")

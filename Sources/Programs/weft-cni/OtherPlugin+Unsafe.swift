@@ -18,7 +18,7 @@ struct OtherPlugin {
     guard !name.contains("/"), let path = places.first(where: { unsafe access($0, X_OK) == 0 })
     else {
       throw PluginError(
-        .configuration, "ipam.type: there is no program '\(name)' in the folders of CNI_PATH")
+        .configuration, "ipam.type: plugin '\(name)' not found in CNI_PATH")
     }
     self.path = path
     self.invocation = invocation
@@ -28,7 +28,7 @@ struct OtherPlugin {
   func add() throws(PluginError) -> NetworkResult {
     let output = try run(.add)
     do { return try JSONDecoder().decode(NetworkResult.self, from: output) } catch {
-      throw PluginError(.unreadable, "ipam.type: \(path) answers with no result of CNI")
+      throw PluginError(.unreadable, "ipam.type: \(path) returned an invalid CNI result")
     }
   }
 
@@ -79,7 +79,7 @@ struct OtherPlugin {
   private func pipe() throws(PluginError) -> (reading: Int32, writing: Int32) {
     var ends: [Int32] = [0, 0]
     guard unsafe Glibc.pipe(&ends) == 0 else {
-      throw PluginError(.later, "there are too many open files")
+      throw PluginError(.later, "too many open files")
     }
     return (ends[0], ends[1])
   }

@@ -40,7 +40,7 @@ struct Receipts {
       try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
       try JSONForm.compact(receipt).write(to: file(guest), options: .atomic)
     } catch {
-      throw PluginError(.system, "nothing can be written in \(folder.path): is it full? \(error)")
+      throw PluginError(.system, "cannot write to \(folder.path) (is it full?): \(error)")
     }
   }
 

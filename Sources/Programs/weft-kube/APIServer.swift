@@ -27,7 +27,7 @@ struct APIServer {
   static let answerLengthMax: Int = 16 << 20
   /// What is said beyond that.
   static let tooLong: KubeError = KubeError(
-    "the API server sends more than \(answerLengthMax) bytes at once: look for a huge object")
+    "the API server's response exceeds \(answerLengthMax) bytes: look for an oversized object")
 
   /// Begins a request.
   let open: (Request) throws(KubeError) -> any Transfer
@@ -111,7 +111,8 @@ struct APIServer {
   static func decode<Value: Decodable>(_ type: Value.Type, _ data: Data) throws(KubeError) -> Value
   {
     do { return try JSONDecoder().decode(type, from: data) } catch {
-      throw KubeError("the answer is not one of Kubernetes: check KUBERNETES_SERVICE_HOST")
+      throw KubeError(
+        "the response is not from a Kubernetes API server: check KUBERNETES_SERVICE_HOST")
     }
   }
 

@@ -9,15 +9,15 @@ enum Command {
   private static let usage = """
     usage: weft-kube prepare | follow | ready | remove | rest | --version | --help
 
-      prepare   writes the file of weftd, and installs weft-cni on the host
-      follow    tells weftd of nodes, pods, policies and services, until it is stopped;
-                installs the list of plugins once weftd knows them
-      ready     ends with 0 if weftd gives out addresses, and WEFT_READY_FILE is there or not set
-      remove    takes all of Weft off the host; its pods lose their network
-      rest      does nothing, until it is stopped
+      prepare   write weftd's configuration and install weft-cni on the host
+      follow    watch nodes, pods, policies and services and send them to weftd;
+                install the CNI configuration after the first sync
+      ready     exit 0 if weftd can allocate addresses and WEFT_READY_FILE, if set, exists
+      remove    uninstall Weft from the host; its pods lose their network
+      rest      sleep until stopped
 
-    It runs in the pods of the manifests in configs/kubernetes. Its settings are in the
-    environment; docs/kubernetes.md lists them.
+    Runs in the pods defined in configs/kubernetes. It is configured by environment
+    variables, which docs/kubernetes.md lists.
     """
 
   /// Does what the arguments say; returns the exit code.
@@ -111,7 +111,7 @@ enum Command {
     }
     guard turn.leave() else { return }
     try server.set(.stopped, of: options.node)
-    Log.info("NetworkUnavailable is set to True, as this pod ends")
+    Log.info("NetworkUnavailable is set to True because this pod is terminating")
   }
 
   private static func checkReadiness(_ settings: Settings) throws(KubeError) {
@@ -122,7 +122,7 @@ enum Command {
     let report: AllocationReport
     do { report = try client.call(API.allocation) } catch { throw KubeError("\(error)") }
     guard report.phase == .ready else {
-      throw KubeError("addresses are not given out (\(report.phase)): see `weft status ipam`")
+      throw KubeError("cannot allocate addresses (\(report.phase)): see `weft status ipam`")
     }
   }
 

@@ -66,7 +66,7 @@ struct Courier {
       // In a cluster that never rests, weftd has half of its time for other things.
       next = clock() + min(max(Self.pauseMin, clock() - start), .seconds(1))
     } catch {
-      if problem != "\(error)" { Log.warning("policies and services are not set: \(error)") }
+      if problem != "\(error)" { Log.warning("cannot sync policies and services: \(error)") }
       (revision, problem, next) = (nil, "\(error)", clock() + min(backoff.next(), .seconds(5)))
     }
   }

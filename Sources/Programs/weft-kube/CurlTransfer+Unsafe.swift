@@ -15,13 +15,16 @@ import FoundationEssentials
   init(_ request: APIServer.Request, origin: String, account: String) throws(KubeError) {
     let words = try Host.read("\(account)/token").split { !(0x21...0x7E).contains($0) }
     guard words.count == 1, let token = words.first else {
-      throw KubeError("\(account)/token holds no token: give the pod its service account")
+      throw KubeError("\(account)/token contains no token: mount the pod's service account")
     }
     guard
       let handle = unsafe ccurl_open(
         origin + request.path, "\(account)/ca.crt", String(decoding: token, as: UTF8.self),
         request.patch, request.seconds)
-    else { throw KubeError("libcurl cannot make the request: take 7.85 or newer, with OpenSSL") }
+    else {
+      throw KubeError(
+        "libcurl cannot create the request: install 7.85 or newer, built with OpenSSL")
+    }
     unsafe self.handle = handle
     self.origin = origin
   }
@@ -33,8 +36,8 @@ import FoundationEssentials
     if let failure = unsafe progress.failure {
       let reason = unsafe String(cString: failure)
       throw KubeError(
-        "the API server at \(origin) cannot be asked: \(reason); if it lasts, check kube-proxy and"
-          + " KUBERNETES_SERVICE_HOST")
+        "cannot reach the API server at \(origin): \(reason); if this persists, check kube-proxy "
+          + "and KUBERNETES_SERVICE_HOST")
     }
     return unsafe AnswerPiece(
       status: progress.status,

@@ -40,7 +40,7 @@ struct DaemonFile {
       SocketAddress($0) == nil ? nil : $0
     }
     set("metrics", "address", text: metrics)
-    let cores = try settings.list("WEFT_CORES", of: "numbers of cores") { UInt16($0) }
+    let cores = try settings.list("WEFT_CORES", of: "CPU core numbers") { UInt16($0) }
     set("workers", "cores", list: cores.map(\.description))
   }
 

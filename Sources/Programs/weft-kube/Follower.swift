@@ -72,15 +72,15 @@ struct Follower {
       }
     }
     if let shares {
-      attempt("peers are not set", isOfServer: false) { try dial() }
+      attempt("cannot update peers", isOfServer: false) { try dial() }
       attempt("no takeover yet") { try takeOver(shares, at: now) }
       attempt("this node has no address", isOfServer: false) { try expose() }
-      attempt("other nodes' conditions are not set") { try speakForOthers(shares, at: now) }
+      attempt("cannot update other nodes' conditions") { try speakForOthers(shares, at: now) }
     }
-    attempt("NetworkUnavailable is not set") { try announce(at: .now) }
+    attempt("cannot update NetworkUnavailable") { try announce(at: .now) }
     quietUntil = quiet
     for problem in found.subtracting(problems).sorted() { Log.warning(problem) }
-    if found.isEmpty, !problems.isEmpty { Log.info("all is well again") }
+    if found.isEmpty, !problems.isEmpty { Log.info("recovered from earlier errors") }
     // From its end, so that slow rounds leave time for the watch.
     (problems, lastRound) = (found, .now)
   }

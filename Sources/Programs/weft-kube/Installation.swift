@@ -58,8 +58,10 @@ struct Installation {
     let earlier = ((try? files.contentsOfDirectory(atPath: listFolder)) ?? []).filter { name in
       name < Self.listName && [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
     }
-    return missing.map { "the host has no plugin \($0): install the reference plugins of CNI" }
-      + earlier.map { "runtimes take \($0) instead of \(Self.listName): remove it from the host" }
+    return missing.map { "the host has no plugin \($0): install the CNI reference plugins" }
+      + earlier.map {
+        "container runtimes will use \($0) instead of \(Self.listName): remove it from the host"
+      }
   }
 
   private func copy(_ source: String, to target: String, mode: UInt32) throws(KubeError) {

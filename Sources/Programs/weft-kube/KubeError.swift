@@ -20,12 +20,12 @@ struct KubeError: Error, Equatable, CustomStringConvertible {
   init(refusal status: Int, _ message: String?, retryAfter: Duration = .zero) {
     let advice =
       switch status {
-      case 401: "; it does not take the token: delete this pod to get a new one"
+      case 401: "; the token was rejected: delete this pod to get a new one"
       case 403: "; apply the roles of configs/kubernetes/weft.yaml"
       default: ""
       }
     let reason = message.map { ": \($0.prefix(500))" } ?? ""
-    self.init("the API server answers with \(status)\(reason)\(advice)", status: status)
+    self.init("the API server returned \(status)\(reason)\(advice)", status: status)
     self.retryAfter = min(retryAfter, Self.retryAfterMax)
   }
 }

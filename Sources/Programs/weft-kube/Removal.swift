@@ -20,7 +20,7 @@ struct Removal {
   /// Throws if a weftd runs.
   func check() throws(KubeError) {
     guard (try? client.call(API.status)) == nil else {
-      throw KubeError("weftd still runs on this node: delete the DaemonSet of Weft first")
+      throw KubeError("weftd is still running on this node: delete the Weft DaemonSet first")
     }
   }
 
@@ -31,7 +31,7 @@ struct Removal {
     let hasStarted: Bool = wait(seconds: 60) { _ in true }
     if hasStarted { leave() }
     guard Host.end(process), hasStarted else {
-      throw KubeError("weftd has failed to remove its interfaces and rules: see its lines above")
+      throw KubeError("weftd failed to remove its interfaces and rules: see its output above")
     }
     let socketFolder: String = URL(filePath: settings.socket).deletingLastPathComponent().path
     // Both are mounted, and so stay.
@@ -46,7 +46,7 @@ struct Removal {
   private func leave() {
     _ = wait(seconds: 5) { $0.mesh?.peers ?? 1 > 1 }
     do { _ = try client.call(API.leave, true) } catch {
-      Log.warning("the addresses of this node are not handed over: \(error)")
+      Log.warning("cannot hand over this node's addresses: \(error)")
     }
   }
 

@@ -47,7 +47,10 @@ struct Settings {
       host.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-:".contains($0)) })
     else {
       throw KubeError(
-        "KUBERNETES_SERVICE_HOST names no host: run this in a pod, or give the API server's address"
+        """
+        KUBERNETES_SERVICE_HOST is missing or invalid: run this in a pod, or set it to the API \
+        server's address
+        """
       )
     }
     let port = try number("KUBERNETES_SERVICE_PORT", in: 1...65535) ?? 443
@@ -60,8 +63,8 @@ struct Settings {
     // The kubelet sets both to the cluster IP, which leads nowhere until weftd is told of it.
     guard self["KUBERNETES_SERVICE_HOST"] != self["KUBERNETES_PORT_443_TCP_ADDR"] ?? "" else {
       throw KubeError(
-        "without kube-proxy the Service kubernetes cannot be asked: set KUBERNETES_SERVICE_HOST"
-          + " and KUBERNETES_SERVICE_PORT in the ConfigMap weft to the API server's own address")
+        "without kube-proxy the Service kubernetes is unreachable: set KUBERNETES_SERVICE_HOST and "
+          + "KUBERNETES_SERVICE_PORT in the ConfigMap weft to the API server's own address")
     }
     return true
   }
@@ -87,7 +90,7 @@ struct Settings {
   func list<Value>(
     _ name: String, of accepted: String, _ read: (String) -> Value?
   ) throws(KubeError) -> [Value] {
-    try value(name, "\(accepted), with commas between them") { text -> [Value]? in
+    try value(name, "\(accepted), separated by commas") { text -> [Value]? in
       let words = text.split { $0 == "," || $0.isWhitespace }
       let values = words.compactMap { read(String($0)) }
       return values.count == words.count ? values : nil

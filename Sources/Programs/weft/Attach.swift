@@ -9,7 +9,7 @@ import Reports
 /// `weft attach`.
 struct Attach: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Give a container an interface with addresses in the overlay.",
+    abstract: "Attach a container to the overlay network.",
     usage: """
       weft attach (--netns <path> | --pid <n>) [--mac <mac>] [--interface <name>]
         [--name <name> ... | --without-dns] [--resolver] [--wait <seconds>]
@@ -21,30 +21,29 @@ struct Attach: ParsableCommand {
       weft attach --memif-socket <path> [--mac <mac>] [<address> ...]
       """,
     discussion: """
-      Makes a veth pair with one end in the container's network namespace and prints the \
-      addresses, separated by spaces and without their prefix length. A container that is \
-      attached already gets the addresses in addition.
+      Creates a veth pair with one end in the container's network namespace, and prints the \
+      addresses, separated by spaces and without prefix lengths. If the container is already \
+      attached, the addresses are added.
 
-      Without addresses it gets one that nobody else in the cluster has, of the default subnet. An \
-      address is one of
+      By default, one address is allocated from the default subnet. An <address> is one of:
 
-        10.32.0.1/12       this one, with its subnet's prefix length; also ip:10.32.0.1/12
-        net:10.40.0.0/24   one of this subnet that nobody has
-        net:default        one of the default subnet that nobody has
+        10.32.0.1/12       a fixed address with its prefix length; also ip:10.32.0.1/12
+        net:10.40.0.0/24   a free address from this subnet
+        net:default        a free address from the default subnet
 
-      Containers of all hosts find it by its name, which is that of its network namespace unless \
-      --name says another one. With --resolver programs in it ask weftd for names.
+      The container gets a cluster-wide DNS name: the name of its network namespace, or --name. \
+      With --resolver, the container uses weftd as its DNS server.
 
-      A container of Docker has its own names, and the same addresses again after each start.
+      A Docker container uses its Docker names, and keeps its addresses across restarts.
 
-      With --vlan it is on that VLAN instead of the overlay. It gets the addresses that are named, \
-      or none, for a client of DHCP.
+      With --vlan, the container joins that VLAN instead of the overlay. Specify fixed addresses, \
+      or none if it runs a DHCP client.
 
-      With --memif or --memif-socket it is a port in shared memory, for programs of DPDK or VPP. \
-      As memif cannot tell its client who it is, further lines give socket, address, MAC address \
-      and MTU, and DPDK's --vdev argument.
+      --memif and --memif-socket create a shared-memory port for a DPDK or VPP application. memif \
+      cannot configure its client, so the output also lists the socket, address, MAC address, MTU \
+      and DPDK's --vdev argument.
 
-      Other hosts may have to agree first; 'weft status ipam' says whom weftd waits for.
+      Allocation may have to wait for other hosts; 'weft status ipam' shows which.
 
       EXAMPLES
         weft attach net:10.40.0.0/24 web
@@ -62,18 +61,18 @@ struct Attach: ParsableCommand {
         weft attach --memif-socket /run/weft/fw/memif.sock --name fw 10.32.0.5/12
 
       EXIT CODES
-        0     attached
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @OptionGroup var namespace: NamespaceOptions
   @OptionGroup var memif: MemifOptions
 
   @Option(
-    help: ArgumentHelp("The interface's MAC address; else one is made.", valueName: "mac"),
+    help: ArgumentHelp("The interface's MAC address (default: generated).", valueName: "mac"),
     transform: Reading.mac)
   var mac: MACAddress?
 
@@ -83,28 +82,28 @@ struct Attach: ParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "How long to wait for addresses, 1 to \(AttachRequest.waitSecondsMax); else "
-        + "\(AttachRequest.usualWaitSeconds).", valueName: "seconds"))
+      "Seconds to wait for address allocation, 1 to \(AttachRequest.waitSecondsMax) (default: "
+        + "\(AttachRequest.usualWaitSeconds)).", valueName: "seconds"))
   var wait: Int32?
 
   @Option(
     name: .customLong("name"),
     help: ArgumentHelp(
-      "A name for the container, with or without the domain; may be given up to "
+      "A DNS name for the container, with or without the domain; repeatable up to "
         + "\(AttachRequest.nameCountMax) times.", valueName: "name"))
   var names: [String] = []
 
   @Option(
     help: ArgumentHelp(
-      "What policies and services choose it by; may be repeated.", valueName: "key=value"))
+      "A label for policy and service selectors; repeatable.", valueName: "key=value"))
   var label: [String] = []
 
-  @Flag(help: "Give the container no name.")
+  @Flag(help: "Do not register a DNS name.")
   var withoutDns = false
 
   @Flag(
     help: ArgumentHelp(
-      "Have programs in the container ask weftd for names.",
+      "Make weftd the container's DNS server.",
       discussion: """
         Writes /etc/netns/NAME/resolv.conf, which 'ip netns exec' uses, or with --pid the \
         container's own /etc/resolv.conf.
@@ -113,30 +112,34 @@ struct Attach: ParsableCommand {
 
   @Flag(
     inversion: .prefixedNo,
-    help: "Keep it to its own addresses and subnets; else it is if an address is found for it.")
+    help: """
+      Restrict the container to its own addresses and subnets (default: on if Weft allocates an \
+      address).
+      """)
   var isolation: Bool?
 
-  @Flag(help: "Give it no route for multicast.")
+  @Flag(help: "Do not add a multicast route.")
   var noMulticastRoute: Bool = false
 
-  @Flag(help: "Have its /etc/hosts give its addresses on the overlay for its own name.")
+  @Flag(help: "Map the container's hostname to its overlay addresses in its /etc/hosts.")
   var rewriteHosts: Bool = false
 
   @Option(
     name: .customLong("add-host"),
     help: ArgumentHelp(
-      "One more line for that file; implies --rewrite-hosts.", valueName: "name:ip"),
+      "Add an entry to the container's /etc/hosts; implies --rewrite-hosts.", valueName: "name:ip"),
     transform: HostsFile.entry)
   var addedHosts: [String] = []
 
-  @Option(help: ArgumentHelp("Put it on this VLAN, 1 to 4094.", valueName: "n"))
+  @Option(help: ArgumentHelp("Attach to this VLAN, 1 to 4094.", valueName: "n"))
   var vlan: Int32?
 
   @Option(help: ArgumentHelp("The host's interface that carries that VLAN.", valueName: "name"))
   var parent: String?
 
   @Option(
-    help: ArgumentHelp("Its default route, unless it has one.", valueName: "ip"),
+    help: ArgumentHelp(
+      "The default gateway, unless the container already has one.", valueName: "ip"),
     transform: { text in
       guard let address = IPv4Address(text) else {
         throw ValidationError("'\(text)' is not an address: give one like 192.168.100.1")
@@ -147,7 +150,7 @@ struct Attach: ParsableCommand {
 
   @Argument(
     help: ArgumentHelp(
-      "Up to eight addresses, or subnets to get one of; none for the default subnet.",
+      "Up to eight addresses, or subnets to allocate from (default: the default subnet).",
       valueName: "address"))
   var words: [String] = []
 
@@ -178,14 +181,14 @@ struct Attach: ParsableCommand {
 
   func validate() throws {
     guard names.isEmpty || !withoutDns else {
-      throw ValidationError("a container without a name is given one: give --name or --without-dns")
+      throw ValidationError("--name and --without-dns are mutually exclusive")
     }
     let (request, docker) = try requests()
     try memif.check(namespace, container: docker?.container)
     guard memif.socket == nil || gateway == nil && !resolver && !writesHosts else {
       throw ValidationError(
-        "the client of a memif port has its own routes and resolver: leave --gateway, --resolver"
-          + " and the options for /etc/hosts out")
+        "a memif client has its own routes and resolver: omit --gateway, --resolver and the "
+          + "/etc/hosts options")
     }
     if let docker {
       guard mac == nil, interface == nil, wait == nil, !resolver else {
@@ -198,7 +201,7 @@ struct Attach: ParsableCommand {
       return try Reading.check(docker.check)
     }
     guard parent == nil || !resolver else {
-      throw ValidationError("weftd answers no queries on a VLAN: leave --resolver out")
+      throw ValidationError("weftd does not serve DNS on a VLAN: omit --resolver")
     }
     try Reading.check(request.validated)
     if resolver || writesHosts { try ContainerFiles.check(namespace) }

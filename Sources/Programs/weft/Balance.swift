@@ -8,39 +8,39 @@ import Reports
 struct Balance: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-balance",
-    abstract: "Choose how the addresses of a name share the load.",
+    abstract: "Set the DNS load-balancing mode of a name.",
     usage: """
       weft dns-balance [--socket <path>] [--weight <ip=n>] ... <name> [<balancing>]
       """,
     discussion: """
-      It holds on all hosts of Weft. BALANCING is one of
+      The mode applies on all Weft hosts. <balancing> is one of:
 
-        random       all addresses, shuffled each time; this is how names begin
-        round-robin  all addresses, each time another one first
-        weighted     one address, each as often as its weight says, from 0 to 65535, else 1
-        local-first  those on the host that is asked; if there are none, all
+        random       all addresses, shuffled for each query (the default)
+        round-robin  all addresses, rotated for each query
+        weighted     one address, chosen by weight (0 to 65535, default 1)
+        local-first  the addresses on the queried host, or all if it has none
 
       EXAMPLES
         weft dns-balance web round-robin
         weft dns-balance web weighted --weight 10.32.0.1=3
 
       EXIT CODES
-        0     chosen
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @Argument(help: ArgumentHelp("The name, with or without the domain."))
   var name: String
 
-  @Argument(help: ArgumentHelp("How addresses are given; else as before."))
+  @Argument(help: ArgumentHelp("The balancing mode (default: unchanged)."))
   var balancing: NameBalancing?
 
   @Option(
     name: .customLong("weight"),
-    help: ArgumentHelp("How often an address is given, compared with others.", valueName: "ip=n"),
+    help: ArgumentHelp("The relative weight of an address.", valueName: "ip=n"),
     transform: Self.weight)
   var weights: [Weight] = []
 
@@ -56,7 +56,7 @@ struct Balance: ParsableCommand {
     let parts = text.split(separator: "=", omittingEmptySubsequences: false)
     guard parts.count == 2, let address = IPv4Address(String(parts[0])),
       let number = UInt16(parts[1])
-    else { throw ValidationError("'\(text)' is no weight: give one like 10.32.0.1=3") }
+    else { throw ValidationError("'\(text)' is not a valid weight: use the form 10.32.0.1=3") }
     return Weight(address: address, number: number)
   }
 

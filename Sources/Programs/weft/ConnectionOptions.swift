@@ -9,7 +9,7 @@ import Reports
 struct SocketOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "weftd's socket; else WEFT_SOCKET, else \(ControlClient.defaultSocketPath).",
+      "weftd's socket (default: WEFT_SOCKET, or \(ControlClient.defaultSocketPath)).",
       valueName: "path"))
   var socket: String?
 
@@ -77,8 +77,8 @@ enum Failure {
   static func exit(withoutServer names: NamesReport) -> ExitCode {
     let reason = names.problems.first.map { " (\($0))" } ?? ""
     StandardError.write(
-      "weft: weftd answers queries for names at no address that containers reach\(reason); give"
-        + " this host one by 'weft expose'")
+      "weft: weftd does not serve DNS on any address that containers can reach\(reason); run 'weft "
+        + "expose'")
     return .failure
   }
 

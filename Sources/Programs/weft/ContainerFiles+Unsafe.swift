@@ -27,8 +27,8 @@ struct ContainerFiles {
   static func check(_ namespace: NamespaceOptions) throws {
     guard let path = namespace.netns, ContainerNamespace.label(path) == path else { return }
     throw ValidationError(
-      "\(path) does not say where the container's files are: give --pid with --resolver"
-        + " or --rewrite-hosts")
+      "cannot find the container's files from \(path): use --pid with --resolver or --rewrite-hosts"
+    )
   }
 
   /// What the container calls itself; nothing if it does not say.
@@ -52,12 +52,12 @@ struct ContainerFiles {
     defer { close(file) }
     var (own, hosts) = (stat(), stat())
     guard unsafe fstat(file, &own) == 0, own.st_mode & S_IFMT == S_IFREG else {
-      throw failure(name, "it is no plain file")
+      throw failure(name, "not a regular file")
     }
     if unsafe stat("/etc/\(name)", &hosts) == 0, hosts.st_dev == own.st_dev,
       hosts.st_ino == own.st_ino
     {
-      throw failure(name, "it is this host's own")
+      throw failure(name, "the file belongs to the host")
     }
     let bytes = Array(text.utf8)
     guard ftruncate(file, 0) == 0, unsafe Glibc.write(file, bytes, bytes.count) == bytes.count
@@ -87,7 +87,8 @@ struct ContainerFiles {
     let path = ([root] + folders + [name]).joined(separator: "/")
     let advice =
       name == "hosts"
-      ? "enter its names by hand" : "have it ask weftd by hand, 'weft dns-args' prints where"
+      ? "add the entries manually"
+      : "set its DNS server manually to the address from 'weft dns-args'"
     StandardError.write(
       "weft: the container is attached, but \(path) cannot be written: \(reason); \(advice)")
     return .failure

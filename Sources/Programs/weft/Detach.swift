@@ -9,7 +9,7 @@ import Reports
 /// `weft detach`.
 struct Detach: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Take addresses, or the whole interface, from a container.",
+    abstract: "Detach a container, or remove some of its addresses.",
     usage: """
       weft detach (--netns <path> | --pid <n>) [--interface <name>] [--socket <path>] [--json] \
         [<address> ...]
@@ -17,12 +17,12 @@ struct Detach: ParsableCommand {
       weft detach --memif-socket <path> [--socket <path>] [--json] [<address> ...]
       """,
     discussion: """
-      Without addresses all are taken. The interface goes with the last one. Prints what was \
-      taken away, in the order typed, separated by spaces and without prefix lengths. Others can \
-      have it then.
+      Removes the given addresses, or all of them, and releases them for reuse. The interface is \
+      deleted with its last address. Prints the removed addresses in the order given, separated by \
+      spaces and without prefix lengths.
 
-      A memif port's client is cut off, and its socket removed. A [[port]] of the configuration \
-      is detached by removing it there.
+      Detaching a memif port disconnects its client and removes its socket. To detach a [[port]], \
+      remove it from the configuration.
 
       EXAMPLES
         weft detach net:10.40.0.0/24 web
@@ -30,22 +30,22 @@ struct Detach: ParsableCommand {
         weft detach --pid 4242 192.168.7.2/24
 
       EXIT CODES
-        0     detached
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @OptionGroup var namespace: NamespaceOptions
   @OptionGroup var memif: MemifOptions
 
-  @Option(help: ArgumentHelp("Only from this interface of the container.", valueName: "name"))
+  @Option(help: ArgumentHelp("Detach only this interface of the container.", valueName: "name"))
   var interface: String?
 
   @Argument(
     help: ArgumentHelp(
-      "The addresses to take away, or their subnets like net:default; none for all.",
+      "Addresses to remove, or their subnets, like net:default (default: all).",
       valueName: "address"))
   var words: [String] = []
 

@@ -7,16 +7,15 @@ import Reports
 /// `weft expose`.
 struct Expose: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Give this host itself addresses in the overlay.",
+    abstract: "Give the host an address on the overlay.",
     usage: "weft expose [<options>] [-h <name>] [<address> ...]",
     discussion: """
-      Then this host and its containers reach each other. Prints the addresses, separated by \
-      spaces and without their prefix length. What the host has already stays, and is printed \
-      all the same. Addresses are those of 'weft attach'; without any, the host gets one of the \
-      default subnet.
+      Lets the host and containers reach each other. Prints the addresses, including any requested \
+      ones that the host already had, separated by spaces and without prefix lengths. Addresses \
+      have the same syntax as in 'weft attach'; by default, one is allocated from the default \
+      subnet.
 
-      The host also forwards between their subnets and the rest of the world, with its own \
-      address as the sender (masquerade).
+      The host also routes between these subnets and external networks, with masquerading.
 
       EXAMPLES
         weft expose
@@ -25,26 +24,28 @@ struct Expose: ParsableCommand {
         weft expose 10.32.0.1/12
 
       EXIT CODES
-        0     the host has them
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """,
     helpNames: .long)
 
   @Argument(
     help: ArgumentHelp(
-      "Up to eight addresses, or subnets to get one of; none for the default subnet.",
+      "Up to eight addresses, or subnets to allocate from (default: the default subnet).",
       valueName: "address"), transform: Reading.address)
   var addresses: [AddressArgument] = []
 
   @Option(
     name: [.customShort("h"), .customLong("hostname")],
-    help: ArgumentHelp("A name for the addresses, with or without the domain.", valueName: "name"))
+    help: ArgumentHelp(
+      "A DNS name for the addresses, with or without the domain.", valueName: "name"))
   var hostname: String?
 
-  @Flag(help: "Let forwarded packets keep their sender; both sides need routes through this host.")
+  @Flag(
+    help: "Preserve the source address of forwarded packets; both sides need routes via this host.")
   var withoutMasquerade: Bool = false
 
   @OptionGroup var connection: ConnectionOptions

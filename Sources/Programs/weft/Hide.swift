@@ -9,12 +9,12 @@ import Reports
 /// `weft hide`.
 struct Hide: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Take addresses in the overlay from this host itself.",
+    abstract: "Remove the host's overlay addresses.",
     usage: "weft hide [--socket <path>] [--json] [<address> ...]",
     discussion: """
-      Takes away what 'weft expose' gave, all of it without addresses. Prints what was taken \
-      away, in the order typed, separated by spaces and without prefix lengths. An address that \
-      the host does not have is no error.
+      Undoes 'weft expose' for the given addresses, or for all. Prints the removed addresses in \
+      the order given, separated by spaces and without prefix lengths. An address that the host \
+      does not have is not an error.
 
       EXAMPLES
         weft hide
@@ -22,16 +22,16 @@ struct Hide: ParsableCommand {
         weft hide net:default net:10.40.0.0/24
 
       EXIT CODES
-        0     the host has them no more
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @Argument(
     help: ArgumentHelp(
-      "The addresses to take away, as they were printed, or their subnets; none for all.",
+      "Addresses to remove, or their subnets (default: all).",
       valueName: "address"), transform: Reading.heldOrSubnet)
   var addresses: [AddressArgument] = []
 
@@ -55,9 +55,9 @@ struct Hide: ParsableCommand {
     let servers: [JSONValue] = (try? JSONValue(file: path))?["dns"].elements ?? []
     for prefix in hidden where servers.contains(.text("\(prefix.address)")) {
       StandardError.write(
-        "weft: \(path) has Docker's containers ask for names at \(prefix.address), which is gone;"
-          + " put \(NamesReport.resolverAddress) in its place and restart Docker, or run"
-          + " 'weft expose \(prefix)'")
+        "weft: \(path) sets Docker's DNS server to \(prefix.address), which was removed; put "
+          + "\(NamesReport.resolverAddress) in its place and restart Docker, or run 'weft expose "
+          + "\(prefix)'")
     }
   }
 

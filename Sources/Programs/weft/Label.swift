@@ -6,26 +6,26 @@ import Reports
 /// `weft label`.
 struct Label: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show or change the labels by which policies and services choose a container.",
+    abstract: "Show or change a container's labels.",
     discussion: """
-      Prints all labels that it has then.
+      Policies and services select containers by label. Prints the resulting labels.
 
       EXAMPLES
         weft label c1
         weft label c1 app=web canary-
 
       EXIT CODES
-        0     done
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
-  @Argument(help: "A name, an address or the network namespace of a container of this host.")
+  @Argument(help: "A local container, by name, address or network namespace.")
   var container: String
 
-  @Argument(help: "KEY=VALUE gives a label, KEY- takes it away.")
+  @Argument(help: "KEY=VALUE sets a label, KEY- removes it.")
   var changes: [String] = []
 
   @OptionGroup var connection: ConnectionOptions

@@ -12,15 +12,15 @@ struct List: ParsableCommand {
     commandName: "ps",
     abstract: "List the containers on the overlay.",
     discussion: """
-      One line per container: its pod in Kubernetes, its identifier in Docker or its network \
-      namespace, its MAC address and its addresses. A \
-      namespace in /run/netns is shown by its name. A line ends in 'down' and the reason if no \
-      frame passes. A memif port shows its socket, and '(no client)' while nobody is connected. \
-      Containers whose interface is gone are not listed.
+      Prints one line per container: its Kubernetes pod, Docker ID or network namespace, then its \
+      MAC address and IP addresses. A namespace in /run/netns is shown by name. If the container \
+      cannot pass traffic, the line ends with 'down' and the reason. A memif port shows its \
+      socket, and '(no client)' while disconnected. Containers whose interface is gone are not \
+      listed.
 
-      'weft ps weave:expose' lists the host itself. Who is not on the overlay has no line. \
-      Called by the name 'weave', through a link, it prints the lines of Weave Net: the host \
-      first, and nothing but addresses behind the MAC address.
+      'weft ps weave:expose' lists the host itself, if it is exposed. When invoked as 'weave' \
+      through a symlink, prints Weave Net's format: the host first, and only addresses after the \
+      MAC address.
 
       EXAMPLE
         $ weft ps
@@ -28,15 +28,16 @@ struct List: ParsableCommand {
         pid 4242 02:00:00:00:00:0b 10.32.0.2/12 192.168.7.2/24
 
       EXIT CODES
-        0     listed
+        0     success
         1     weftd failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @Argument(
-    help: ArgumentHelp("Only these, each by what is listed or by a name.", valueName: "container"))
+    help: ArgumentHelp(
+      "Show only these containers, by listed identifier or by name.", valueName: "container"))
   var containers: [String] = []
 
   @OptionGroup var connection: ConnectionOptions

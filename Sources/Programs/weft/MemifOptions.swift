@@ -6,14 +6,15 @@ import Reports
 
 /// Which memif socket a command is about.
 struct MemifOptions: ParsableArguments {
-  @Flag(help: "A memif port, at the socket \(MemifName.usual) in the container's namespace.")
+  @Flag(
+    help: "Create a memif port with the socket \(MemifName.usual) in the container's namespace.")
   var memif: Bool = false
 
   @Option(
     help: ArgumentHelp(
-      "A memif port at this socket.",
+      "Create a memif port with this socket.",
       discussion: """
-        A file's path on this host, which needs no container, or @ and an abstract name in the \
+        A path on the host (no container needed), or @NAME for an abstract socket in the \
         container's network namespace.
         """, valueName: "path"),
     transform: Self.absolute)
@@ -27,12 +28,15 @@ struct MemifOptions: ParsableArguments {
     guard let socket else { return }
     guard container == nil else {
       throw ValidationError(
-        "a container of Docker gets a memif port by its process: give --pid, as "
-          + "`docker inspect -f '{{.State.Pid}}'` prints it")
+        "a memif port for a Docker container needs --pid: get it with `docker inspect -f "
+          + "'{{.State.Pid}}'`")
     }
     if socket.hasPrefix("@"), namespace.netns == nil, namespace.pid == nil {
       throw ValidationError(
-        "an abstract socket is in a container: give --netns or --pid, or a file by --memif-socket")
+        """
+        an abstract socket needs a network namespace: add --netns or --pid, or pass a path to \
+        --memif-socket
+        """)
     }
   }
 

@@ -8,12 +8,12 @@ import Reports
 struct AddName: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-add",
-    abstract: "Give a container, or another machine, a name.",
+    abstract: "Add a DNS name for a container or an external host.",
     usage: "weft dns-add [--socket <path>] [<ip> ...] [<container>] [-h <name>]",
     discussion: """
-      Containers of all hosts find it by the name then. It goes with the container; that of a \
-      machine which is none stays until it is removed. Without addresses the name is for all that \
-      the container has; without a name it is that of its network namespace.
+      The name resolves on all hosts. A container's name is removed with the container; an \
+      external host's name stays until 'weft dns-remove'. The addresses default to all of the \
+      container's, and the name to that of its network namespace.
 
       EXAMPLES
         weft dns-add c1 -h db
@@ -21,11 +21,11 @@ struct AddName: ParsableCommand {
         weft dns-add 192.0.2.7 -h printer
 
       EXIT CODES
-        0     it has the name
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """,
     helpNames: .long)
 
@@ -34,7 +34,7 @@ struct AddName: ParsableCommand {
 
   func validate() throws {
     guard names.hostname != nil || names.request.container != nil else {
-      throw ValidationError("a machine that is no container needs a name: give -h <name>")
+      throw ValidationError("an external host needs a name: add -h <name>")
     }
   }
 
@@ -47,10 +47,10 @@ struct AddName: ParsableCommand {
 struct RemoveName: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-remove",
-    abstract: "Take names from a container, or another machine.",
+    abstract: "Remove DNS names of a container or an external host.",
     usage: "weft dns-remove [--socket <path>] [<ip> ...] [<container>] [-h <name>]",
     discussion: """
-      Takes what fits all that is given. Only names that were given on this host can be taken.
+      Removes the records that match all arguments. Only records added on this host can be removed.
 
       EXAMPLES
         weft dns-remove c1 -h db
@@ -58,11 +58,11 @@ struct RemoveName: ParsableCommand {
         weft dns-remove 192.0.2.7 -h printer
 
       EXIT CODES
-        0     this host gives no such name any more
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success, even if nothing matched
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """,
     helpNames: .long)
 
@@ -72,7 +72,8 @@ struct RemoveName: ParsableCommand {
   func run() throws {
     let report = try daemon.call(API.removeNames, names.request)
     guard report.removed == 0 else { return }
-    StandardError.write("weft: this host gave no such name; 'weft status dns' says which one did")
+    StandardError.write(
+      "weft: no such name was added on this host; 'weft status dns' shows which host owns it")
   }
 }
 
@@ -83,19 +84,19 @@ struct LookUpName: ParsableCommand {
     abstract: "Print the addresses of a name, or the name of an address.",
     usage: "weft dns-lookup [--socket <path>] <name>",
     discussion: """
-      Prints a line for each address, and nothing if there is no such name. It knows the names of \
-      containers and no others.
+      Prints one address per line, or nothing if the name does not exist. Only names registered \
+      with Weft are resolved.
 
       EXAMPLES
         weft dns-lookup c1
         weft dns-lookup 10.32.0.1
 
       EXIT CODES
-        0     printed, be it nothing
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success, even if nothing was found
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @Argument(help: ArgumentHelp("A name, with or without the domain, or an address."))
@@ -117,7 +118,7 @@ struct LookUpName: ParsableCommand {
 struct NameOptions: ParsableArguments {
   @Argument(
     help: ArgumentHelp(
-      "Addresses, then a container: its identifier, or the name of its network namespace.",
+      "Addresses, followed by a container ID or a network namespace name.",
       valueName: "ip-or-container"))
   var places: [String] = []
 
@@ -140,11 +141,11 @@ struct NameOptions: ParsableArguments {
     if let word = request.container, word.contains("::") || word.count(where: { $0 == "." }) == 3,
       word.allSatisfy({ $0.isHexDigit || ".:/".contains($0) })
     {
-      throw ValidationError("'\(word)' is no address of IPv4: give one like 192.0.2.7")
+      throw ValidationError("'\(word)' is not an IPv4 address like 192.0.2.7")
     }
     guard places.count <= request.addresses.count + 1 else {
       throw ValidationError(
-        "'\(places[request.addresses.count + 1])' stands behind the container: give addresses first"
+        "'\(places[request.addresses.count + 1])' comes after the container: put addresses first"
       )
     }
     try Reading.check(request.check)

@@ -11,8 +11,8 @@ struct NamespaceOptions: ParsableArguments {
     help: ArgumentHelp(
       "The container's network namespace.",
       discussion: """
-        An absolute path, a path with a slash from the current directory, or a name without a \
-        slash, which stands for /run/netns/NAME as with 'ip netns'.
+        An absolute or relative path. A name without a slash means /run/netns/NAME, as in 'ip \
+        netns'.
         """, valueName: "path"),
     transform: Self.absolute)
   var netns: String?
@@ -62,7 +62,7 @@ enum Reading {
     guard let argument = AddressArgument(text) else {
       throw mistake(
         text,
-        accepted: "give one like 10.32.0.1/12, or a subnet to get one of like net:10.32.0.0/12")
+        accepted: "give one like 10.32.0.1/12, or a subnet to allocate from, like net:10.32.0.0/12")
     }
     return argument
   }

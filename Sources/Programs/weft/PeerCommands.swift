@@ -6,14 +6,14 @@ import Reports
 /// `weft connect`.
 struct Connect: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Have this host be connected with other peers of the mesh.",
+    abstract: "Connect this host to other peers.",
     usage: "weft connect [--replace] [--socket <path>] <peer> ...",
     discussion: """
-      weftd dials the peers from now on, as well as those before, and again and again while one \
-      does not answer. Peers that they know are found through them. Returns at once; 'weft status \
-      connections' shows what became of it.
+      Adds the peers to weftd's connection targets. weftd retries unreachable targets, and \
+      discovers further peers through connected ones. The command returns immediately; check the \
+      result with 'weft status connections'.
 
-      What is said here holds until the configuration lists other peers than now (mesh.peers).
+      The change persists until mesh.peers is changed in the configuration.
 
       EXAMPLES
         weft connect host-b
@@ -21,19 +21,19 @@ struct Connect: ParsableCommand {
         weft connect --replace host-c
 
       EXIT CODES
-        0     weftd will dial them
-        1     weftd refused, as without a mesh, or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request (no mesh, for example) or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
-  @Flag(help: "Dial only these, and no others that were named before.")
+  @Flag(help: "Replace the current targets instead of adding to them.")
   var replace = false
 
   @Argument(
     help: ArgumentHelp(
-      "Names or addresses of hosts, each with its port if it is another than ours.",
+      "Peers as host[:port]; the port defaults to this host's mesh port.",
       valueName: "peer"))
   var peers: [String]
 
@@ -53,26 +53,26 @@ struct Connect: ParsableCommand {
 /// `weft forget`.
 struct Forget: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Have this host dial peers of the mesh no more.",
+    abstract: "Stop reconnecting to peers.",
     usage: "weft forget [--socket <path>] <peer> ...",
     discussion: """
-      A connection that there is stays, and a peer that others know may be found through them \
-      again. Peers are named as they were for 'weft connect' or in the configuration; 'weft \
-      status targets' lists them. One that is not among them is not minded.
+      Removes the peers from weftd's connection targets. Existing connections stay up, and a peer \
+      may be rediscovered through other peers. Specify peers as 'weft status targets' lists them; \
+      unknown ones are ignored.
 
       EXAMPLES
         weft forget host-b
         weft forget 192.0.2.2 192.0.2.3:6784
 
       EXIT CODES
-        0     weftd dials them no more
-        1     weftd refused, as without a mesh, or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request (no mesh, for example) or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
-  @Argument(help: ArgumentHelp("Peers as they were named before.", valueName: "peer"))
+  @Argument(help: ArgumentHelp("Peers, as listed by 'weft status targets'.", valueName: "peer"))
   var peers: [String]
 
   @OptionGroup var daemon: SocketOptions
@@ -92,32 +92,34 @@ struct Forget: ParsableCommand {
 struct RemovePeer: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "rmpeer",
-    abstract: "Take over the addresses of hosts that are gone for good.",
+    abstract: "Reclaim the address ranges of permanently removed hosts.",
     usage: "weft rmpeer [--socket <path>] <peer> ...",
     discussion: """
-      Addresses of a host that is gone are given out by nobody. This has weftd give them out. Do \
-      so on one host only, and never for a host that comes back: both would give out the same. \
-      'weft status ipam' lists hosts and says which are unreachable.
+      Transfers a dead host's address ranges to this host. Run it on one host only, and never for \
+      a host that may come back, or addresses will be allocated twice. 'weft status ipam' shows \
+      which hosts are unreachable.
 
       EXAMPLES
         weft rmpeer host-b
         weft rmpeer 02:00:00:00:00:0b host-c
 
       EXIT CODES
-        0     all were taken over
-        1     weftd refused one, or failed; the others were taken over
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     at least one peer failed; the others were reclaimed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
-  @Argument(help: ArgumentHelp("Hosts by their name in the mesh or nickname.", valueName: "peer"))
+  @Argument(help: ArgumentHelp("Hosts, by peer name or nickname.", valueName: "peer"))
   var peers: [String]
 
   @OptionGroup var daemon: SocketOptions
 
   func validate() throws {
-    guard !peers.contains("") else { throw ValidationError("a peer has no name: give one") }
+    guard !peers.contains("") else {
+      throw ValidationError("a peer name is empty: specify a name or nickname")
+    }
   }
 
   func run() throws {

@@ -8,10 +8,10 @@ import Reports
 /// `weft policy`.
 struct PolicyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "policy", abstract: "Say who may talk to whom, on all hosts.",
+    commandName: "policy", abstract: "Manage cluster-wide network policies.",
     discussion: """
-      A policy is a NetworkPolicy of Kubernetes, in YAML or JSON. It chooses containers by label, \
-      name or subnet. Those have only the connections that some policy admits.
+      A policy is a Kubernetes NetworkPolicy in YAML or JSON. It selects containers by label, name \
+      or subnet. A selected container is limited to the connections that some policy allows.
 
       EXAMPLES
         weft policy apply db.yaml
@@ -21,24 +21,24 @@ struct PolicyCommand: ParsableCommand {
         weft policy rm db
 
       EXIT CODES
-        0     done; of test: admitted
-        1     a file is wrong, or weftd refused or failed
-        2     of test: a connection would be refused
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success; for test, the connection is allowed
+        1     invalid file, or weftd rejected the request or failed
+        2     for test, the connection is denied
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """,
     subcommands: [Apply.self, ListAll.self, Remove.self, Test.self, SuggestPolicy.self])
 
   struct Apply: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Have policies hold, all or none, in the place of those with their names.")
+      abstract: "Create or replace policies, atomically.")
 
-    @Argument(help: ArgumentHelp("Files with policies; - is standard input.", valueName: "file"))
+    @Argument(help: ArgumentHelp("Policy files; - is standard input.", valueName: "file"))
     var files: [String]
 
     @Flag(
-      help: "Have them refuse nothing; 'weft flows --verdict would-refuse' shows what they would.")
+      help: "Do not enforce; 'weft flows --verdict would-refuse' shows what would be denied.")
     var reportOnly: Bool = false
 
     @OptionGroup var connection: ConnectionOptions
@@ -68,7 +68,7 @@ struct PolicyCommand: ParsableCommand {
 
   struct ListAll: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "ls", abstract: "List all policies, also those of Kubernetes.")
+      commandName: "ls", abstract: "List all policies, including those from Kubernetes.")
 
     @OptionGroup var connection: ConnectionOptions
 
@@ -81,10 +81,10 @@ struct PolicyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "rm", abstract: "Remove a policy from all hosts.")
 
-    @Argument(help: "Its name, or namespace/name.")
+    @Argument(help: "The policy, as name or namespace/name.")
     var name: String
 
-    @Flag(help: "Of two with that name remove the one that only reports, not the one in force.")
+    @Flag(help: "Remove the report-only policy of this name instead of the enforced one.")
     var reportOnly: Bool = false
 
     @OptionGroup var connection: ConnectionOptions
@@ -98,15 +98,15 @@ struct PolicyCommand: ParsableCommand {
 
   struct Test: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Say whether a connection would be admitted, and by which rules; nothing is sent.")
+      abstract: "Show whether a connection would be allowed, and by which rules; sends no traffic.")
 
-    @Argument(help: "An address, a container's name, or a pod as namespace/name.")
+    @Argument(help: "The source: an address, a container name, or a pod as namespace/name.")
     var from: String
 
-    @Argument(help: "The same, or a service.")
+    @Argument(help: "The destination: an address, container, pod or service.")
     var to: String
 
-    @Argument(help: "Like 80, 53/udp, 9/sctp or icmp.")
+    @Argument(help: "The destination port, like 80, 53/udp, 9/sctp or icmp.")
     var port: String
 
     @OptionGroup var connection: ConnectionOptions

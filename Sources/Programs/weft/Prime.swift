@@ -6,22 +6,22 @@ import Reports
 /// `weft prime`.
 struct Prime: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Wait until the addresses are divided among hosts.",
+    abstract: "Initialise IPAM and wait until it is ready.",
     discussion: """
-      Hosts agree on that when the first of them needs an address. This has them agree now, and \
-      returns when they have, however long it takes. From then on each host gives out addresses \
-      without asking others.
+      Hosts normally agree on how to divide the address range at the first allocation. This \
+      command starts the consensus now and waits for it, without a timeout. Afterwards each host \
+      allocates addresses independently.
 
       EXAMPLES
         weft prime
         weft prime && weft attach --netns c1
 
       EXIT CODES
-        0     they are divided
-        1     weftd refused, as without a mesh, or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request (no mesh, for example) or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @OptionGroup var daemon: SocketOptions

@@ -6,12 +6,11 @@ import Reports
 /// `weft report`.
 struct Report: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Print the state of the mesh as JSON, with the fields of Weave's report.",
+    abstract: "Print the mesh state as JSON, in the format of 'weave report'.",
     discussion: """
-      For programs that read the report of Weave Net's router: the same fields. \
-      'weft status' tells people more.
+      For tools that parse Weave Net's report. 'weft status' shows more detail.
 
-      A template is one of Go: fields, pipes, range, if, with, else, and the functions len, json, \
+      Templates use Go syntax: fields, pipes, range, if, with, else, and the functions len, json, \
       index, eq, ne, not, println and printf.
 
       EXAMPLES
@@ -21,19 +20,19 @@ struct Report: ParsableCommand {
         weft report | jq '.Router.Peers | length'
 
       EXIT CODES
-        0     printed
-        1     weftd failed, or has no mesh to tell of
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd failed, or has no mesh
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @Option(
     name: .shortAndLong,
-    help: ArgumentHelp("Print what a template makes of it.", valueName: "template"))
+    help: ArgumentHelp("Format the output with a Go template.", valueName: "template"))
   var format: String?
 
-  @Flag(help: "Print JSON, as without a template.")
+  @Flag(help: "Print JSON (the default).")
   var json = false
 
   @OptionGroup var daemon: SocketOptions

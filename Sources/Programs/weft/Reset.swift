@@ -6,26 +6,26 @@ import Reports
 /// `weft reset`.
 struct Reset: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Hand this host's addresses over to another one, before it leaves for good.",
+    abstract: "Hand over this host's address ranges before it leaves the cluster.",
     usage: "weft reset [--force] [--socket <path>] [--json]",
     discussion: """
-      Says who has them now; from then on this host gives out none. While containers are attached, \
-      or no other host is there, nothing is done without --force. With it they are detached, as \
-      what they have may be given to others.
+      Prints the peer that received the ranges; this host then stops allocating addresses. If \
+      containers are attached or no peer is reachable, --force is required. It detaches the \
+      containers, because their addresses may be reallocated.
 
       EXAMPLES
         weft reset
         weft reset --force
 
       EXIT CODES
-        0     this host has no addresses to give any more
-        1     weftd refused or failed, or nobody is there to take the addresses over
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed, or no peer can take the ranges
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
-  @Flag(help: "Detach all containers, and give the addresses up even if nobody takes them over.")
+  @Flag(help: "Detach all containers, and give up the ranges even if no peer takes them.")
   var force = false
 
   @OptionGroup var connection: ConnectionOptions

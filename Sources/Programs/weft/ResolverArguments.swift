@@ -9,21 +9,21 @@ import Reports
 struct ResolverArguments: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-args",
-    abstract: "Print the options with which 'docker run' has a container ask weftd for names.",
+    abstract: "Print the 'docker run' options that make weftd a container's DNS server.",
     usage: "weft dns-args [--socket <path>]",
     discussion: """
-      Prints them without a line break. The address is the one that 'weft expose' gave to this \
-      host, or else the resolver's. If weftd keeps no names, nothing is printed.
+      The output has no trailing newline, and is empty if DNS is disabled. It uses the host's \
+      address from 'weft expose' if there is one, otherwise the built-in resolver address.
 
       EXAMPLES
         docker run $(weft dns-args) debian:12 getent hosts c1
 
       EXIT CODES
-        0     printed
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @OptionGroup var daemon: SocketOptions

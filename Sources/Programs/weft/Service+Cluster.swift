@@ -10,35 +10,36 @@ import Reports
 extension Service {
   /// What `create` and `update` are told.
   struct Settings: ParsableArguments {
-    @Argument(help: "What the service is called.")
+    @Argument(help: "The service name.")
     var name: String
 
-    @Option(help: "Its port, and that of replicas: 80, 80:8080, 53/udp. May be repeated.")
+    @Option(help: "The service port and optional replica port: 80, 80:8080, 53/udp. Repeatable.")
     var port: [String] = []
 
     @Option(
       help: """
-        Who answers: a name, labels like app=web, or an address; web@3 has a weight. May be \
-        repeated. Else those with the service's name.
+        Select replicas by name, labels (app=web) or address; web@3 sets a weight. Repeatable \
+        (default: containers with the service's name).
         """)
     var replica: [String] = []
 
     @Option(help: "round-robin (the default), random, maglev or affinity.")
     var balance: String?
 
-    @Option(help: "A port of hosts that leads to one of its own: 8080:80, none. May be repeated.")
+    @Option(help: "Publish a service port on a host port: 8080:80, or none. Repeatable.")
     var publish: [String] = []
 
-    @Option(help: "Publish on every host (ingress, the default), or where replicas are (host).")
+    @Option(
+      help: "Publish on every host (ingress, the default) or only on hosts with replicas (host).")
     var mode: String?
 
-    @Option(help: "How replicas are checked: tcp[:PORT], http[:PORT][/PATH] or none.")
+    @Option(help: "The health check: tcp[:PORT], http[:PORT][/PATH] or none.")
     var check: String?
 
-    @Option(help: "Seconds between checks; else 2.")
+    @Option(help: "Seconds between health checks (default: 2).")
     var interval: UInt16?
 
-    @Option(help: "Checks that fail in a row before a replica is left out; else 2.")
+    @Option(help: "Consecutive failed checks before a replica is excluded (default: 2).")
     var failures: UInt16?
 
     @OptionGroup var connection: ConnectionOptions
@@ -68,7 +69,7 @@ extension Service {
       guard let value = Value(rawValue: text) else {
         let shown = text.unicodeScalars.map { $0.escaped(asASCII: true) }.joined()
         throw ValidationError(
-          "'\(shown)' is not usable for \(field): give \(BalancedService.accepted(field))")
+          "invalid value '\(shown)' for \(field): use \(BalancedService.accepted(field))")
       }
       return value
     }
@@ -76,10 +77,11 @@ extension Service {
 
   struct Create: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Have a name and an address stand for replicas, on all hosts.")
+      abstract: "Create a cluster-wide, load-balanced service.")
 
     @Option(
-      help: "Like 10.32.9.1/12 or net:10.40.0.0/24; else one of the default subnet.",
+      help:
+        "The virtual IP, like 10.32.9.1/12 or net:10.40.0.0/24 (default: from the default subnet).",
       transform: Reading.address)
     var address: AddressArgument?
 
@@ -94,7 +96,7 @@ extension Service {
 
   struct Update: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Change what was created; an option replaces all that it said before.")
+      abstract: "Update a service; each option replaces its previous values.")
 
     @OptionGroup var settings: Settings
 

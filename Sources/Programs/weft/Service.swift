@@ -7,28 +7,28 @@ import Reports
 /// `weft service`.
 struct Service: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Have an address stand for replicas, or a port of this host lead elsewhere.",
+    abstract: "Manage load-balanced services and port forwarding.",
     discussion: """
-      What is created holds on all hosts: its name and address stand for replicas anywhere. An \
-      export or import has a name, a port of this host and a target, which sees this host as the \
-      sender. With a mesh services are there again after a restart.
+      'create' defines a cluster-wide service: a DNS name and a virtual IP, load-balanced over \
+      replicas on any host. 'export' and 'import' forward a port of this host to a target, which \
+      sees this host as the source. With a mesh, services persist across restarts.
 
       EXAMPLES
         weft service create web --port 80:8080 --replica app=web --check http/healthz
-        weft service update web --publish 8000:80        machines outside reach it at any host
-        weft service export shop --port 2211 a1:4422     machines outside reach a container
-        weft service import db --port 3322 host3:2211    containers reach a machine as db:3322
-        weft service bind db host4:2211                  the same name leads to another machine
-        weft service export far --port 4433 db:3322      machines here reach another host's import
+        weft service update web --publish 8000:80        publish on every host
+        weft service export shop --port 2211 a1:4422     forward a host port to a container
+        weft service import db --port 3322 host3:2211    containers reach host3 as db:3322
+        weft service bind db host4:2211                  change the target
+        weft service export far --port 4433 db:3322      export another host's import
         weft service ls
         weft service rm shop
 
       EXIT CODES
-        0     done
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """,
     subcommands: [
       Create.self, Update.self, Export.self, Import.self, Bind.self, Remove.self, ListAll.self,
@@ -36,11 +36,11 @@ struct Service: ParsableCommand {
 
   /// A service and where it is to lead.
   struct Binding: ParsableArguments {
-    @Argument(help: "What the service is called.")
+    @Argument(help: "The service name.")
     var name: String
 
     @Argument(
-      help: ArgumentHelp("Where it leads.", valueName: "host:port"),
+      help: ArgumentHelp("The target to forward to.", valueName: "host:port"),
       transform: { text in
         guard let target = ServiceTarget(rawValue: text) else {
           throw ValidationError("give \(ServiceTarget.accepted)")
@@ -54,10 +54,10 @@ struct Service: ParsableCommand {
   struct NewService: ParsableArguments {
     @OptionGroup var binding: Binding
 
-    @Option(help: "The port of this host; else that of the target.")
+    @Option(help: "The port on this host (default: the target's port).")
     var port: UInt16?
 
-    @Flag(help: "The ports are those of UDP, and not of TCP.")
+    @Flag(help: "Use UDP instead of TCP.")
     var udp: Bool = false
 
     @OptionGroup var connection: ConnectionOptions
@@ -73,8 +73,11 @@ struct Service: ParsableCommand {
 
   struct Export: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Let machines outside reach a target on the overlay, at any address of this host.",
-      discussion: "A name is followed as its containers come and go; they get connections in turn.")
+      abstract: "Forward a port on all of this host's addresses to a target on the overlay.",
+      discussion: """
+        A target name tracks its containers as they start and stop; connections are distributed \
+        round-robin.
+        """)
 
     @OptionGroup var service: NewService
 
@@ -83,7 +86,7 @@ struct Service: ParsableCommand {
 
   struct Import: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Let containers of all hosts reach a machine outside, by the service's name.",
+      abstract: "Make an external host reachable from all containers under a service name.",
       discussion: "The target's name is looked up once, by this host's resolver.")
 
     @OptionGroup var service: NewService
@@ -93,7 +96,7 @@ struct Service: ParsableCommand {
 
   struct Bind: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Have new connections go to another target; those that run stay where they are.")
+      abstract: "Change a service's target; existing connections are not affected.")
 
     @OptionGroup var binding: Binding
     @OptionGroup var connection: ConnectionOptions
@@ -106,9 +109,9 @@ struct Service: ParsableCommand {
 
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "rm", abstract: "Take no more connections for a service.")
+      commandName: "rm", abstract: "Remove a service.")
 
-    @Argument(help: "What the service is called.")
+    @Argument(help: "The service name.")
     var name: String
 
     @OptionGroup var connection: ConnectionOptions
@@ -124,7 +127,7 @@ struct Service: ParsableCommand {
   struct ListAll: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "ls",
-      abstract: "List the services of this host, of all hosts, and of Kubernetes.")
+      abstract: "List local, cluster-wide and Kubernetes services.")
 
     @OptionGroup var connection: ConnectionOptions
 

@@ -24,43 +24,42 @@ struct Status: ParsableCommand {
   }
 
   static let configuration = CommandConfiguration(
-    abstract: "Show what weftd does: underlay, mesh, workers, ports, endpoints, drops.",
+    abstract: "Show weftd's status: underlay, mesh, workers, ports, endpoints, drops.",
     discussion: """
-      What is wrong with the host stands after 'Problem', with what to do about it.
+      Lines that start with 'Problem' describe a fault and how to fix it.
 
-      Counters run since weftd started. 'Balanced' says whether every frame that came in is \
-      accounted for. Drop reasons that never happened are left out of the text; the JSON has all.
+      Counters start at zero when weftd starts. 'Balanced' shows whether every received frame is \
+      accounted for. Drop reasons with a zero count appear only in the JSON.
 
-      With 'macs': where each known MAC address is, and how long ago it was last seen.
+      'macs' lists each known MAC address, its location and when it was last seen.
 
-      With 'connections': how each peer of the mesh is reached, or why it is not. An arrow to \
-      the right stands for a connection that this host dialled, or is to dial. STATE is one of
+      'connections' shows how each peer is reached, or why it is not. A right arrow marks an \
+      outbound connection. STATE is one of:
 
-        established  frames pass, by the way in OVERLAY, up to MTU bytes
-        pending      there is a session; a way for frames is being looked for
-        restarting   a weftd has ended at one end; the kernels carry frames meanwhile
-        connecting   is being dialled for the first time
-        retrying     is being dialled again; REMARK says what went wrong
-        failed       could not be dialled; REMARK says why, and when it is again
-        waiting      will be dialled; REMARK says when
-        suspended    is not dialled: it is connected, or the limit is reached
-        relayed      has no connection; frames go through the peer in REMARK
-        unreachable  has no connection, and no way leads there through others
+        established  forwarding over OVERLAY, up to MTU bytes
+        pending      TCP is connected; the data path is being probed
+        restarting   weftd is down at one end; the kernel fast path keeps forwarding
+        connecting   the first attempt is in progress
+        retrying     another attempt is in progress; REMARK has the last error
+        failed       REMARK has the error and the time of the next attempt
+        waiting      REMARK has the time of the next attempt
+        suspended    not dialled: already connected, or at the connection limit
+        relayed      no direct connection; traffic goes through the peer in REMARK
+        unreachable  no direct connection and no relay
 
-      ENCRYPTED names how frames are sealed, and KEY AGE how long they have been with the key of \
-      now; packets that were refused are below. The JSON has the counts (security).
+      ENCRYPTED shows the cipher and KEY AGE the age of the current key. Rejected packets are \
+      listed below; the JSON has the counters under 'security'.
 
-      With 'peers': every peer with its connections, as it tells of them, in Weave's form.
+      'peers' lists every peer and the connections it reports, in Weave's format.
 
-      With 'targets': the peers of the configuration and of 'weft connect', as typed.
+      'targets' lists the peers from the configuration and from 'weft connect'.
 
-      With 'ipam': how many addresses each host gives out, in Weave's form, this host first with \
-      those in use. Below stands what is wrong, and who waits for an address and why.
+      'ipam' shows how many addresses each host owns, in Weave's format, starting with this host \
+      and its addresses in use. Problems and pending allocations follow.
 
-      With 'dns': the names of all hosts' containers in Weave's form, each with its address, its \
-      container and the host that it is on.
+      'dns' lists all DNS records with address, container and host, in Weave's format.
 
-      Called by the name 'weave', through a link, it prints the texts of Weave Net instead.
+      When invoked as 'weave' through a symlink, prints Weave Net's output instead.
 
       EXAMPLES
         weft status
@@ -73,14 +72,14 @@ struct Status: ParsableCommand {
         weft status --json | jq .frames
 
       EXIT CODES
-        0     shown
-        1     weftd failed, or has no mesh to tell of
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd failed, or has no mesh
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
-  @Argument(help: "A part to show instead of the whole.")
+  @Argument(help: "Show only this section.")
   var topic: Topic?
 
   @OptionGroup var connection: ConnectionOptions

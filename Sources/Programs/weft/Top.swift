@@ -8,28 +8,28 @@ import Reports
 /// `weft top`.
 struct Top: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show ports, peers and drops as they are, again and again.",
+    abstract: "Show a live view of ports, peers and drops.",
     discussion: """
-      The busiest ports come first, and peers that are not connected. IN is what weftd gets from a \
-      port, LOST what the kernel dropped there. q or Ctrl-C ends it. It goes on through a restart \
-      of weftd. Without a terminal it prints one view after the other.
+      The busiest ports and disconnected peers are listed first. IN is traffic received from a \
+      port; LOST is what the kernel dropped there. Press q or Ctrl-C to quit. The view survives a \
+      weftd restart. Without a terminal, updates are printed one after another.
 
       EXAMPLES
         weft top
         weft top --seconds 10 -n 1 > view.txt
 
       EXIT CODES
-        0     shown
+        0     success
         1     weftd failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
-  @Option(help: "The time between two views, 0.1 to 3600.")
+  @Option(help: "The refresh interval in seconds, 0.1 to 3600.")
   var seconds: Double = 1
 
-  @Option(name: [.customShort("n"), .long], help: "End after so many views.")
+  @Option(name: [.customShort("n"), .long], help: "Exit after this many updates.")
   var count: Int?
 
   @OptionGroup var daemon: SocketOptions

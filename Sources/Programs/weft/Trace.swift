@@ -9,30 +9,29 @@ import Reports
 /// `weft trace`.
 struct Trace: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Follow the next frames through the data plane: where they go, or why they do not.",
+    abstract: "Trace frames through the data plane.",
     usage: """
       weft trace [-n <count>] [--port <name>] [--mac <mac>] [--seconds <n>]
         [--socket <path>] [--json]
       """,
     discussion: """
-      Waits for the next frames that come in on this host, and prints for each what every stage \
-      of the data plane said of it. Ends when there are as many as asked for, or when the time \
-      is over. Frames are neither held up nor changed, and one trace runs at a time.
+      Prints the decision of each data plane stage for the next frames that this host receives, \
+      until the count or the timeout is reached. Frames are not held or modified. Only one trace \
+      can run at a time.
 
-      The first line of a frame names the worker that had it, the time since the trace began, \
-      the length as received and the port it came in at. Then, as far as it got:
+      A frame's first line shows the worker, the time since the trace started, the received length \
+      and the ingress port. One line follows for each stage it reached:
 
         open         the outer headers of a frame from another host
-        parse        who sends to whom, and what
-        learn        whether the sender is where it is known to be
-        look up      where the receiver is; group addresses and stations that are not known go \
-      to everybody
-        encapsulate  the endpoint it leaves for, and its length with outer headers
-        sent         the port it left by
-        flooded      how many received it, and whether a copy was lost
-        dropped      why; the identifier in brackets is that of 'weft status'
+        parse        source, destination and protocol
+        learn        whether the source matches the MAC table
+        look up      the destination's location; multicast and unknown unicast are flooded
+        encapsulate  the remote endpoint and the encapsulated length
+        sent         the egress port
+        flooded      the number of recipients, and any lost copies
+        dropped      the reason, with its 'weft status' identifier in brackets
 
-      A frame that does not show up never came to a worker: see KERNEL DROPS in 'weft status'.
+      A frame that does not appear never reached a worker: see KERNEL DROPS in 'weft status'.
 
       EXAMPLES
         weft trace
@@ -41,32 +40,32 @@ struct Trace: ParsableCommand {
         weft trace --json | jq '.frames[] | select(.end == "dropped") | .drop_reason'
 
       EXIT CODES
-        0     printed, also if no frame came
-        1     weftd refused, as when another trace is under way, or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success, even if no frame arrived
+        1     weftd rejected the request (another trace is running, for example) or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @Option(
     name: [.customShort("n"), .customLong("count")],
-    help: ArgumentHelp("Frames to follow, 1 to 1000.", valueName: "count"))
+    help: ArgumentHelp("Number of frames to trace, 1 to 1000.", valueName: "count"))
   var count = 10
 
   @Option(
     help: ArgumentHelp(
-      "Only frames that come in at this port.",
+      "Only frames received on this port.",
       discussion: "An interface as in 'weft status', or a container as in 'weft ps'.",
       valueName: "name"))
   var port: String?
 
   @Option(
     help: ArgumentHelp(
-      "Only frames from or to this station; of frames from other hosts, those inside.",
+      "Only frames from or to this MAC address (the inner one, if encapsulated).",
       valueName: "mac"), transform: Reading.mac)
   var mac: MACAddress?
 
-  @Option(help: ArgumentHelp("How long to wait for them, 1 to 60.", valueName: "n"))
+  @Option(help: ArgumentHelp("The timeout in seconds, 1 to 60.", valueName: "n"))
   var seconds = TraceRequest.secondsUsual
 
   @OptionGroup var connection: ConnectionOptions
@@ -84,7 +83,10 @@ struct Trace: ParsableCommand {
       API.trace, request,
       as: { report in
         let hint: String =
-          "--port takes what a container sends; trace the client for what it gets\n"
+          """
+          --port matches frames that a container sends; to see what it receives, trace the sender
+
+          """
         return TextReport.text(report) + (report.frames.isEmpty && request.port != nil ? hint : "")
       })
   }

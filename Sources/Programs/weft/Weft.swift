@@ -16,10 +16,9 @@ import Reports
 struct Weft: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "weft",
-    abstract: "Join containers to the overlay network of this host's weftd.",
+    abstract: "Manage the Weft container overlay network.",
     discussion: """
-      Each command sends one request to weftd over its unix socket and prints the answer. Most \
-      need root, since the socket is weftd's own.
+      Commands talk to the local weftd over its unix socket, so most require root.
 
       EXAMPLES
         weft launch host-a
@@ -38,18 +37,18 @@ struct Weft: ParsableCommand {
         weft detach --netns c1
 
       ENVIRONMENT
-        WEFT_SOCKET    path of weftd's socket; --socket goes before it
+        WEFT_SOCKET    path of weftd's socket; --socket takes precedence
 
       FILES
         /run/weft/weft.sock    weftd's socket
-        /run/netns/NAME        network namespaces that have a name
+        /run/netns/NAME        named network namespaces
 
       EXIT CODES
-        0     the command did what it says
-        1     weftd refused the request or failed at it
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """,
     version: "weft \(Version.text)",
     subcommands: [

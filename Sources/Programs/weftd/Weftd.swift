@@ -19,39 +19,38 @@ import TOML
 struct Weftd: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "weftd",
-    abstract: "Joins the containers of this host to those of other hosts, as one Ethernet.",
+    abstract: "The Weft daemon: connects containers on many hosts to one Ethernet overlay.",
     discussion: """
-      Runs in the foreground and logs one line for each event to standard error. SIGTERM or SIGINT
-      stops it cleanly: containers' interfaces, programs and sockets are removed, unless the file
-      says attachments.on_stop = "keep". If it is killed, containers stay attached, the host's own
-      network goes on, the kernel carries what it did for attachments.lease_seconds, and the next
-      start takes everything over.
+      Runs in the foreground and logs to standard error. SIGTERM or SIGINT shuts it down and \
+      removes container interfaces, BPF programs and sockets, unless attachments.on_stop = "keep". \
+      If weftd is killed, containers stay attached, host networking is unaffected, the kernel fast \
+      path keeps forwarding for attachments.lease_seconds, and the next start recovers the state.
 
-      SIGHUP reloads the file and the password files. Keys that docs/configuration.md marks "reload"
-      change without packet loss; the log names changed keys that need a restart. If the file has
-      errors, they are logged and nothing changes.
+      SIGHUP reloads the configuration and the password files. Keys that docs/configuration.md \
+      marks "reload" are applied without packet loss; changed keys that need a restart are logged. \
+      If the configuration is invalid, the errors are logged and nothing changes.
 
-      It leaves no core dumps, so that no secret gets into one.
+      Core dumps are disabled to protect secrets.
 
       EXAMPLES
-        weftd --check weft.toml      check a file and say everything that is wrong with it
+        weftd --check weft.toml      validate a file and report all errors
         weftd --config weft.toml     run
 
       ENVIRONMENT
         WEFT_PASSWORD, WEAVE_PASSWORD
-            the mesh's secret, if there is a mesh and mesh.password_file does not name a file; the
-            first that is not empty counts. To change it without a restart, it has to be in a file
+            the mesh password, unless mesh.password_file is set; the first non-empty one is
+            used. Only a password file can be changed without a restart
         WEFT_READY_FILE
-            with --rolling, a file that is made once this weftd serves, for a probe to look for
+            with --rolling, a file created once weftd is ready, for a readiness probe
 
       EXIT STATUS
-        0   stopped as asked, or the checked file is right
-        1   failed for a reason that is not the user's to mend
-        64  the command line is wrong
-        69  this host cannot serve: another weftd runs here, or api.socket cannot be made
+        0   clean shutdown, or the checked file is valid
+        1   internal or system error
+        64  usage error
+        69  another weftd is running, or api.socket cannot be created
         77  not root
-        78  the configuration file is wrong, or names what this host does not have; for an interface
-            or address that may still come, as at boot, weftd waits, unless it is to replace another
+        78  the configuration is invalid or does not match this host; weftd waits for a
+            missing interface or address, as at boot, unless it is replacing another weftd
 
       SEE ALSO
         weft(1) attaches containers and shows status. docs/configuration.md lists every key.
@@ -68,20 +67,17 @@ struct Weftd: ParsableCommand {
   @Option(help: ArgumentHelp("Run with this configuration file.", valueName: "file"))
   var config: String?
 
-  @Option(help: ArgumentHelp("Check this file, report every error, exit.", valueName: "file"))
+  @Option(help: ArgumentHelp("Validate this configuration file and exit.", valueName: "file"))
   var check: String?
 
   @Option(
     help: ArgumentHelp(
-      "Take the place of this weftd, which serves until all is ready: an upgrade.",
+      "Upgrade: replace the weftd with this PID, which keeps running until the handover.",
       valueName: "pid"))
   var replace: Int32?
 
   @Flag(
-    help: """
-      For a DaemonSet: take the place of whichever weftd serves here, and after being replaced \
-      stand by until SIGTERM.
-      """)
+    help: "For a DaemonSet: replace any running weftd and, once replaced, stand by until SIGTERM.")
   var rolling: Bool = false
 
   /// What `weft` has no means to do itself: `doctor FILE`, `end lease`, or a step of taking
@@ -110,7 +106,7 @@ struct Weftd: ParsableCommand {
     }
     if replace != nil, config == nil { throw ValidationError("--replace needs --config FILE") }
     if rolling, config == nil || replace != nil {
-      throw ValidationError("--rolling needs --config FILE, and finds by itself whom to replace")
+      throw ValidationError("--rolling needs --config FILE and cannot be combined with --replace")
     }
   }
 
@@ -167,7 +163,7 @@ struct Weftd: ParsableCommand {
     let (configuration, file, machine) = try load(path, waits: !isSuccessor)
     guard Machine.isRoot else {
       throw DaemonError(
-        .permission, "it needs to be root, to make interfaces and load programs; start it as root")
+        .permission, "creating interfaces and loading BPF programs requires root; start it as root")
     }
     let threshold = LogThreshold(configuration.logLevel)
     let logger = Logger(label: "weftd") { _ in
@@ -182,7 +178,7 @@ struct Weftd: ParsableCommand {
       ? Predecessor.serving(at: configuration.api.socket)
       : replace.map { try Predecessor(process: $0) }
     guard try wait(for: daemon, replacing: predecessor) == .needed else { return }
-    throw DaemonError(.failed, "it cannot start again: \(machine.restartProcess()); start it anew")
+    throw DaemonError(.failed, "cannot restart: \(machine.restartProcess()); start weftd manually")
   }
 
   /// Runs the daemon to its end; only from here on are there other threads.

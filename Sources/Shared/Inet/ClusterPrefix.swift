@@ -66,7 +66,7 @@ extension ClusterPrefix: LosslessStringConvertible, Codable {
 
   /// Decodes the textual form.
   public init(from decoder: any Decoder) throws {
-    self = try decodeText(decoder, accepted: "a network of IPv6 like fd00:1::/96")
+    self = try decodeText(decoder, accepted: "an IPv6 prefix like fd00:1::/96")
   }
 
   /// Encodes the textual form.

@@ -101,8 +101,8 @@ public struct MemoryError: Error, Equatable, CustomStringConvertible {
   private var advice: String {
     switch number {
     case EMFILE, ENFILE: "; raise the limit of open files (LimitNOFILE= in its unit, ulimit -n)"
-    case EFBIG: "; raise the limit of a file's size (LimitFSIZE= in its unit, ulimit -f)"
-    case ENOMEM: "; have fewer workers, or lower workers.frames"
+    case EFBIG: "; raise the file size limit (LimitFSIZE= in its unit, ulimit -f)"
+    case ENOMEM: "; use fewer workers, or lower workers.frames"
     default: ""
     }
   }

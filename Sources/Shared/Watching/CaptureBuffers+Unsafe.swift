@@ -57,7 +57,7 @@ public final class CaptureBuffers: Sendable {
     terms = unsafe UInt(
       bitPattern: cwatch_terms_open(instructions, instructions.count, UInt32(clamping: snapLength)))
     if terms == 0 || rings.contains(0) {
-      throw MemoryError(call: "making the rings of a capture", number: number)
+      throw MemoryError(call: "creating the capture rings", number: number)
     }
   }
 

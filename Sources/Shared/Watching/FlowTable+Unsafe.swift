@@ -17,7 +17,7 @@ public final class FlowTable: Sendable {
   /// `seed` keeps others from choosing connections that crowd one place.
   public init(isForKernel: Bool, seed: UInt64) throws(MemoryError) {
     address = unsafe UInt(bitPattern: cwatch_table_open(isForKernel, seed))
-    guard address != 0 else { throw MemoryError(call: "making the table of flows", number: errno) }
+    guard address != 0 else { throw MemoryError(call: "creating the flow table", number: errno) }
   }
 
   deinit { unsafe cwatch_table_close(OpaquePointer(bitPattern: address)) }

@@ -28,9 +28,9 @@ try_busy_server() {
     "SYSTEM:cat $scratch/busy; sleep 5"
   KUBERNETES_SERVICE_HOST=${address[a]} KUBERNETES_SERVICE_PORT=6444 WEFT_NODE_NAME=a \
     WEFT_ACCOUNT_DIR=$scratch/account start a weft-kube follow
-  within 60 grep 'answers with 429' "$log"
+  within 60 grep 'returned 429' "$log"
   sleep 5
-  expect '^1$' grep -c 'answers with 429' "$log"
+  expect '^1$' grep -c 'returned 429' "$log"
   end a weft-kube KILL
   end a socat KILL
 }

@@ -89,7 +89,7 @@ private struct Lone {
 
   @Test func subnetsThatCannotServeAreRefusedWithTheReason() {
     var host = Lone()
-    #expect(host.allocate("c1", "10.32.0.9/30").contains("it is 10.32.0.8/30"))
+    #expect(host.allocate("c1", "10.32.0.9/30").contains("the subnet is 10.32.0.8/30"))
     #expect(host.allocate("c1", "10.32.0.0/31").contains("at most 30"))
     #expect(host.allocate("c1", "10.99.0.0/24").contains("outside of the range 10.32.0.0/24"))
   }

@@ -79,7 +79,7 @@ import Testing
     pair.confirmBoth()
     pair.run(until: .seconds(70))
     #expect(pair.established == [nil, nil] && pair.unopenedCount > 0)
-    #expect(pair.failures[0]?.hasPrefix("sleeve has not got through in both directions") == true)
+    #expect(pair.failures[0]?.hasPrefix("sleeve is not confirmed in both directions") == true)
   }
 
   @Test func keyThatIsUsedUpIsReplacedAtOnce() throws {

@@ -47,11 +47,11 @@ import Testing
           .info, "overlay changed",
           [
             "peer": MachineNetwork.name(2).description, "from": "fastdp", "to": "sleeve",
-            "reason": "nothing came by fastdp for 8 s",
+            "reason": "nothing received over fastdp for 8 s",
           ]))
     let line = try #require(network.report(1).connections.first)
     #expect(line.overlay == "sleeve" && line.attributes["name"] == "sleeve")
-    #expect(line.overlayReason == "nothing came by fastdp for 8 s")
+    #expect(line.overlayReason == "nothing received over fastdp for 8 s")
     #expect(try neighbour(of: 1, network).chosen == .sleeve)
     network.blockedOverlays = []
     network.run(for: .seconds(3))

@@ -142,7 +142,7 @@ import Testing
     let link = bench.join(3) { $0.suites = ["chacha20poly1305", "aes512"] }
     #expect(bench.closed == [link] && bench.refusals == ["overlay": 1])
     let reason = bench.notes.last?.details["reason"]
-    #expect(reason?.contains("seals in no way that we do") == true)
+    #expect(reason?.contains("no common cipher") == true)
     let other = bench.join(4) { $0.suites = [String(repeating: "a", count: 257)] }
     #expect(bench.closed == [link, other] && bench.refusals == ["overlay": 1, "features": 1])
   }
@@ -191,7 +191,7 @@ import Testing
     let final = try #require(PasswordRing(Password(Array("new".utf8))))
     bench.give(.passwords(final))
     #expect(bench.closed == [weave])
-    #expect(bench.notes.last?.details["reason"]?.contains("cannot take another one") == true)
+    #expect(bench.notes.last?.details["reason"]?.contains("cannot change passwords") == true)
     bench.wait(.seconds(11))
     #expect(bench.closed == [weave, weft])
   }
@@ -205,8 +205,8 @@ import Testing
     bench.answer(3, bench.dials[0])
     bench.give(.closed(bench.dials[0].link, reason: "reset"))
     let problem = try #require(bench.report.connections.first?.problem)
-    #expect(problem.contains("its password is not the same to the byte"), "\(problem)")
-    #expect(problem.contains("does one of the two end in a line break?"), "\(problem)")
+    #expect(problem.contains("the passwords are not byte-identical"), "\(problem)")
+    #expect(problem.contains("check for a trailing newline"), "\(problem)")
   }
 
   @Test func machineWithoutPasswordsEndsItsConnectionsWhenItGetsSome() throws {

@@ -24,10 +24,10 @@ import Testing
     pair.run(until: .seconds(20) + (isLively ? .seconds(10) : .seconds(61)))
     #expect(pair.chosen == [.sleeve, .sleeve])
     // Whoever notices first tells the other one, if that is a Weft peer.
-    let silence = "nothing came by fastdp for \(isLively ? 8 : 60) s"
+    let silence = "nothing received over fastdp for \(isLively ? 8 : 60) s"
     #expect(pair.ends.contains { $0.reason == silence })
     let others = pair.ends.map(\.reason).filter { $0 != silence }
-    #expect(others.allSatisfy { isLively && $0 == "the peer hears nothing by fastdp" })
+    #expect(others.allSatisfy { isLively && $0 == "the peer receives nothing over fastdp" })
     #expect(pair.ends.allSatisfy { $0.fastdpLink?.isWorking == false })
     pair.run(until: .seconds(3600))
     #expect(pair.chosen == [.sleeve, .sleeve] && pair.failures == [nil, nil])
@@ -47,7 +47,7 @@ import Testing
     pair.deafEnds[.fastdp] = [deafEnd]
     pair.run(until: .seconds(31))
     #expect(pair.chosen == [.sleeve, .sleeve])
-    #expect(pair.ends[1 - deafEnd].reason == "the peer hears nothing by fastdp")
+    #expect(pair.ends[1 - deafEnd].reason == "the peer receives nothing over fastdp")
     let count = pair.choices.map(\.count)
     pair.run(until: .seconds(1000))
     #expect(pair.choices.map(\.count) == count)
@@ -85,7 +85,7 @@ import Testing
     #expect(pair.ends.allSatisfy { $0.fastdpLink == nil })
     #expect(pair.probes.joined().allSatisfy { $0.overlay == .sleeve })
     #expect(pair.acknowledgements(0) == [[1, 1]])
-    #expect(pair.ends[0].reason == "fastdp is sealed with AES, which this processor does not have")
+    #expect(pair.ends[0].reason == "encrypted fastdp needs AES, which this CPU does not support")
   }
 
   @Test(arguments: fixedSeeds)

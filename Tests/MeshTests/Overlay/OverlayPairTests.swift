@@ -131,9 +131,9 @@ import Testing
     pair.run(until: .seconds(60))
     #expect(
       pair.failures[0]
-        == "fastdp has not got through in both directions yet, sleeve has not got through in both"
-        + " directions yet: let UDP pass between 10.99.0.1 and 10.99.0.2 in both directions, ports"
-        + " 6783 and 6784")
+        == "fastdp is not confirmed in both directions yet, sleeve is not confirmed in both "
+        + "directions yet: allow UDP between 10.99.0.1 and 10.99.0.2 in both directions, "
+        + "ports 6783 and 6784")
     #expect(pair.failures[1]?.hasSuffix("ports 6783 and 6784") == true)
     #expect([0, 1].map { pair.beatCount($0) } == [120, 0])
   }
@@ -143,7 +143,7 @@ import Testing
     pair.lossPercent = 100
     pair.confirmBoth()
     pair.run(until: .seconds(60))
-    let problem = "fastdp is sealed with AES, which this processor does not have, sleeve"
+    let problem = "encrypted fastdp needs AES, which this CPU does not support, sleeve"
     #expect(pair.failures[0]?.hasPrefix(problem) == true)
     #expect(pair.failures[0]?.hasSuffix("in both directions, port 6783") == true)
   }

@@ -40,8 +40,8 @@ import Testing
     }
     #expect(
       OverlayError.nothingInCommon(ours: ["sleeve"], theirs: ["awsvpc"]).description
-        == "the peer has no overlay that we have: it offers \"awsvpc\", we have \"sleeve\"; let it "
-        + "offer one of ours")
+        == "no common overlay: the peer offers \"awsvpc\", this host \"sleeve\"; enable a common "
+        + "one")
     let long = [String](repeating: String(repeating: "x", count: 1000), count: 1000)
     #expect(OverlayError.nothingInCommon(ours: ["sleeve"], theirs: long).description.count < 400)
   }
@@ -55,12 +55,12 @@ import Testing
 
   @Test func onlyOverlayThatCannotBeUsedIsExplained() {
     let error = OverlayError.notUsable(
-      "fastdp is sealed with AES, which this processor does not have")
+      "encrypted fastdp needs AES, which this CPU does not support")
     #expect(throws: error) {
       try OverlaySwitch(
         overlayOptions(isOutbound: true, key: testKey), remoteOverlays: ["fastdp"])
     }
-    #expect(error.description.hasSuffix("let both peers offer sleeve as well"))
+    #expect(error.description.hasSuffix("enable sleeve on both peers"))
     #expect(throws: OverlayError.nothingInCommon(ours: ["sleeve"], theirs: ["fastdp"])) {
       try OverlaySwitch(
         overlayOptions(isOutbound: true), ownOverlays: [.sleeve], remoteOverlays: ["fastdp"])
@@ -102,7 +102,7 @@ import Testing
     #expect(
       first.last
         == .chosen(
-          .sleeve, from: nil, reason: "fastdp has not got through in both directions yet"))
+          .sleeve, from: nil, reason: "fastdp is not confirmed in both directions yet"))
     #expect(overlay.receiveControl([1, 1], now: moment(.seconds(3))).isEmpty)
     #expect(overlay.counts == OverlaySwitch.Counts())
   }

@@ -157,9 +157,9 @@ import Testing
       #expect(advice.contains { error.description.contains($0) }, "\(error)")
     }
     #expect(
-      "\(SessionError.notAuthentic(isFirst: true))".contains("both peers need the same password"))
-    #expect("\(SessionError.passwordMismatch(isOurs: true))".contains("the other end has none"))
-    #expect("\(SessionError.passwordMismatch(isOurs: false))".contains("this peer has none"))
+      "\(SessionError.notAuthentic(isFirst: true))".contains("has a different password"))
+    #expect("\(SessionError.passwordMismatch(isOurs: true))".contains("the peer has none"))
+    #expect("\(SessionError.passwordMismatch(isOurs: false))".contains("this host has none"))
     #expect("\(SessionError.version(minimum: 3, maximum: 4))".contains("versions 3 to 4"))
   }
 }

@@ -87,7 +87,7 @@ import Testing
       let key = "mesh.accepted_password_files"
       #expect(found.count == 4, "\(found)")
       #expect(found.first == "4 mesh.password_file: \"/absent\" does not exist")
-      #expect(found.dropFirst().first?.hasPrefix("6 \(key): \"/open\" may be read by") == true)
+      #expect(found.dropFirst().first?.hasPrefix("6 \(key): \"/open\" is readable by") == true)
       #expect(
         found.suffix(2) == [
           "7 \(key): \"/empty\" is empty", "8 \(key): \"/none\" does not exist",
@@ -122,8 +122,7 @@ import Testing
     try withFolder { folder in
       #expect(
         folder.mistakes(own: nil, accepted: ["one"]) == [
-          "4 mesh.accepted_password_files: there is no password of our own, and nothing is "
-            + "encrypted"
+          "4 mesh.accepted_password_files: this host has no password, so nothing is encrypted"
         ])
       #expect(folder.mistakes(own: nil, accepted: []).isEmpty)
     }

@@ -10,33 +10,33 @@ import Testing
   @Test func syntaxErrorHasItsLineAndColumnAndStandsAlone() {
     #expect(
       mistakes(in: "log_level = \"loud\"\n[underlay\n") == [
-        "x.toml:2:10: \"]\" must stand here to close the section's name, not the end of the line"
+        "x.toml:2:10: expected \"]\" to close the section's name, found the end of the line"
       ])
   }
 
   @Test func escapedNULsDoNotShortenWhatHoldsThem() {
     let found = mistakes(in: "[underlay]\ninterface = \"eth0\\u0000x\"")
-    #expect(found.first?.hasPrefix("x.toml:2: underlay.interface: \"eth0\\0x\" holds a") == true)
+    #expect(found.first?.hasPrefix("x.toml:2: underlay.interface: \"eth0\\0x\" contains a") == true)
     #expect(mistakes(in: "[underlay]\n\"interface\\u0000\" = \"eth0\"").count == 1)
   }
 
   @Test func unreadableFilesAreExplained() throws {
     try withTemporaryFolder { folder in
       #expect(loading("\(folder)/none.toml") == "does not exist; accepted: the path of a file")
-      #expect(loading(folder) == "is a folder; accepted: the path of a file")
+      #expect(loading(folder) == "is a directory; accepted: the path of a file")
       #expect(
         loading("/dev/null") == "is not a regular file; accepted: the path of a regular file")
       let large = try write(Data(repeating: 35, count: 1_048_577), "large.toml", in: folder)
       #expect(loading(large) == "is 1048577 bytes long; accepted: at most 1048576 bytes")
       let latin = try write(Data("a = 1\nb = \"".utf8) + [0xE9, 0x22], "latin.toml", in: folder)
-      #expect(loading(latin, line: 2, column: 6) == "is not text in UTF-8; accepted: UTF-8")
+      #expect(loading(latin, line: 2, column: 6) == "is not valid UTF-8; accepted: UTF-8")
       for encoding in [String.Encoding.utf16LittleEndian, .utf16BigEndian, .utf16, .utf32] {
         let text = "log_level = \"info\"\r\n" + String(repeating: "# \u{20AC}\r\n", count: 20)
         let wide = try write(
           #require(text.data(using: encoding)), "wide-\(encoding.rawValue).toml", in: folder)
         #expect(
-          loading(wide) == "is text in UTF-16, as Windows saves what it calls Unicode; accepted: "
-            + "UTF-8; `iconv -f UTF-16 -t UTF-8` makes it of such a file")
+          loading(wide)
+            == "is encoded as UTF-16; accepted: UTF-8; convert it with `iconv -f UTF-16 -t UTF-8`")
       }
     }
   }

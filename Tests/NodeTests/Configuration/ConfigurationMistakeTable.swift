@@ -20,13 +20,13 @@ let mistakeTable: [(String, [String])] = [
   (
     good("mode = \"auto\""),
     [
-      "3: underlay.mode: \"auto\" is not one of its words; accepted: \"automatic\", \"xdp\", "
+      "3: underlay.mode: \"auto\" is not an accepted value; accepted: \"automatic\", \"xdp\", "
         + "\"socket\", \"memif\" or \"dpdk\""
     ]
   ),
   (
     "[[fault]]\ninterface = \"eth0\"",
-    ["2: fault.interface: \"eth0\" is no port's name; \(faultInterface)"]
+    ["2: fault.interface: \"eth0\" is not a port name; \(faultInterface)"]
   ),
   (
     good("[overlay]\nmtu = 65536"),
@@ -67,8 +67,8 @@ let mistakeTable: [(String, [String])] = [
   (
     good("[workers]\nidle = \"Spin\""),
     [
-      "4: workers.idle: \"Spin\" is not one of its words; did you mean \"spin\"?; "
-        + "accepted: \"adaptive\" or \"spin\""
+      "4: workers.idle: \"Spin\" is not an accepted value; did you mean \"spin\"?; accepted: "
+        + "\"adaptive\" or \"spin\""
     ]
   ),
   (
@@ -97,8 +97,8 @@ let mistakeTable: [(String, [String])] = [
   (
     "[underlay]\ninterface = \"eth0/1\"",
     [
-      "2: underlay.interface: \"eth0/1\" holds a blank, a control character, a slash or a colon; "
-        + "accepted: the name of an interface, its own or an altname, 1 to 127 bytes"
+      "2: underlay.interface: \"eth0/1\" contains a space, a control character, a slash or a "
+        + "colon; accepted: the name of an interface, its own or an altname, 1 to 127 bytes"
     ]
   ),
   (
@@ -111,7 +111,7 @@ let mistakeTable: [(String, [String])] = [
       "4: api.socket: \"/\(String(repeating: "x", count: 47))…\" is 91 bytes long; \(socket)"
     ]
   ),
-  (good("[api]\nsocket = \"/run/\""), ["4: api.socket: \"/run/\" names a folder; \(socket)"]),
+  (good("[api]\nsocket = \"/run/\""), ["4: api.socket: \"/run/\" names a directory; \(socket)"]),
   (
     good(vtep("192.0.2.2", 42) + vtep("192.0.2.2", 43) + vtep("192.0.2.2", 42)),
     [
@@ -125,7 +125,7 @@ let mistakeTable: [(String, [String])] = [
   ),
   (
     good(vtep("127.0.0.1", 1)),
-    ["4: vtep.address: 127.0.0.1 is not the address of one other host; \(address)"]
+    ["4: vtep.address: 127.0.0.1 is not the unicast address of another host; \(address)"]
   ),
   (
     good("[[vtep]]\n"),
@@ -148,7 +148,7 @@ let mistakeTable: [(String, [String])] = [
   (
     good("[[fault]]\ninterface = \"eth1\"\nloss = 100.5"),
     [
-      "4: fault.interface: \"eth1\" is no port's name; \(faultInterface)",
+      "4: fault.interface: \"eth1\" is not a port name; \(faultInterface)",
       "5: fault.loss: 100.5 is too large; accepted: a number of percent from 0 to 100, like 10 or "
         + "0.5",
     ]
@@ -162,11 +162,11 @@ let mistakeTable: [(String, [String])] = [
   (good("[[fault]]\nloss = 1"), ["3: fault.interface: is missing; \(faultInterface)"]),
   (
     good("[[workers]]\nidle = \"spin\""),
-    ["3: workers: may stand only once; accepted: one [workers] section"]
+    ["3: workers: may appear only once; accepted: one [workers] section"]
   ),
   (
     "workers = true\n" + good(""),
-    ["1: workers: true is a truth value, not a section; accepted: a [workers] section"]
+    ["1: workers: true is a boolean, not a section; accepted: a [workers] section"]
   ),
   (
     good("[overlay]\n\"m\\u001btu\" = 1"),

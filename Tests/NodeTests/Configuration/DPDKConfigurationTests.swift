@@ -62,7 +62,8 @@ let fileWithDPDK = """
     ("dpdk = \"0000:3b:00.1\"", "the device 0000:3b:00.1 is already there, in [underlay]"),
     ("memif = \"/run/vm.sock\"", "the socket /run/vm.sock is already there"),
     (
-      "dpdk = \"net_null0\"\nnetns = \"c1\"", "port.dpdk: a device of DPDK is a port of the overlay"
+      "dpdk = \"net_null0\"\nnetns = \"c1\"",
+      "port.dpdk: a DPDK device is a standalone overlay port"
     ),
     ("dpdk = \"net_null0\"\ngateway = \"10.32.0.1\"", "has its own routes"),
   ])

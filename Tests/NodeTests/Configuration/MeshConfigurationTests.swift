@@ -43,8 +43,8 @@ import Testing
     let found = mistakes(in: bare + "vxlan_port = 6783\n[mesh]\n")
     #expect(
       found == [
-        "x.toml:4: mesh.port: 6783 is the port of underlay.vxlan_port already; "
-          + "accepted: a port that is another, and the one above it as well"
+        "x.toml:4: mesh.port: 6783 is the port of underlay.vxlan_port already; accepted: a port "
+          + "such that neither it nor the next one is the VXLAN port"
       ])
     #expect(
       mistakes(in: bare + "[mesh]\nport = 4789\n").first?.hasPrefix("x.toml:4: mesh.port: 4789 is")
@@ -78,8 +78,8 @@ import Testing
     let text = bare + "[mesh]\nlisten = \"\(listen)\"\n"
     let told =
       "x.toml:3: mesh.port: UDP port 6783 is in use: something on this host receives at \(taken); "
-      + "accepted: a port that is free, and the one above it as well; `ss -ulpn` shows who has it, "
-      + "a router of Weave Net perhaps"
+      + "accepted: a port that is free, and the one above it as well; `ss -ulpn` shows the "
+      + "owner, possibly a Weave Net router"
     #expect(mistakes(in: text, against: machine) == (isRefused ? [told] : []))
     #expect(mistakes(in: text + "port = 6784\n", against: machine).isEmpty)
     #expect(mistakes(in: bare, against: machine).isEmpty)

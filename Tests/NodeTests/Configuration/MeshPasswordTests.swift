@@ -29,8 +29,8 @@ import Testing
   @Test(
     arguments: [
       ("", 0o600, "is empty"), ("\n", 0o600, "is empty"), ("\r\n", 0o600, "is empty"),
-      ("s", 0o644, "may be read by others than its owner, its mode is 644; run `chmod 600 "),
-      ("s", 0o640, "its mode is 640"), ("s", 0o602, "its mode is 602"),
+      ("s", 0o644, "is readable by other users (mode 644); run `chmod 600 "),
+      ("s", 0o640, "(mode 640)"), ("s", 0o602, "(mode 602)"),
       (String(repeating: "x", count: 1025), 0o600, "is 1025 bytes long"),
       (String(repeating: "x", count: 5000), 0o600, "is 5000 bytes long"),
     ] as [(String, Int, String)])
@@ -45,7 +45,7 @@ import Testing
 
   @Test func whatIsNoFileIsNotRead() throws {
     for (path, problem) in [
-      ("/dev/zero", "is not a regular file"), ("/dev", "is a folder"),
+      ("/dev/zero", "is not a regular file"), ("/dev", "is a directory"),
       ("/nonexistent/x", "does not exist"),
     ] {
       let reading = MeshPassword.read(file: path, environment: [:])
@@ -81,8 +81,7 @@ import Testing
     let begin = "the password in WEAVE_PASSWORD "
     #expect(try remarks(on: "s3cr3t pässword") == [])
     let rest =
-      "; Weft's hosts take it for the same without, but routers of Weave Net do not: they need the "
-      + "same bytes"
+      "; Weft ignores this, but Weave Net routers need the exact same bytes"
     #expect(try remarks(on: "s3cr3t\n") == [begin + "ends in a line break" + rest])
     #expect(
       try remarks(on: "\u{FEFF}s3cr3t\r\n") == [
@@ -90,8 +89,8 @@ import Testing
       ])
     #expect(
       try remarks(on: "s3\u{A0}cr3t ") == [
-        begin + "begins or ends with a blank, which belongs to it on every host",
-        begin + "has characters that nobody sees, which belong to it on every host",
+        begin + "begins or ends with a space, which is part of the password on every host",
+        begin + "contains invisible characters, which are part of the password on every host",
       ])
   }
 

@@ -74,10 +74,10 @@ let fileWithPorts = """
     ("address = \"192.0.2.1/24\"\n", "", "x.toml:2: underlay.address: is missing"),
     ("mtu = 9000", "interface = \"sixteen-letters-\"", "x.toml:6: underlay.interface: "),
     ("netns = \"c1\"\n", "", "x.toml:10: port.memif: the socket's name is abstract"),
-    ("netns = \"/run/netns/c2\"\n", "", "x.toml:18: port: says nothing of where it is"),
-    ("address = \"10.32.0.5/12\"\n", "", "x.toml:8: port.address: no address is given out"),
+    ("netns = \"/run/netns/c2\"\n", "", "x.toml:18: port: has no location"),
+    ("address = \"10.32.0.5/12\"\n", "", "x.toml:8: port.address: address allocation needs"),
     ("10.32.0.5/12", "10.32.0.0/12", "x.toml:13: port.address: 10.32.0.0/12 is the address of"),
-    ("isolated = true", "gateway = \"10.32.0.1\"", "x.toml:11: port.memif: the client of"),
+    ("isolated = true", "gateway = \"10.32.0.1\"", "x.toml:11: port.memif: a memif client"),
     ("@fw", "/run/wire.sock", "x.toml:8: port: the socket /run/wire.sock is already there"),
     ("vlan = 100", "vlan = 100\nmemif = \"@x\"", "x.toml:23: port.vlan: a memif port is on"),
   ])

@@ -17,18 +17,18 @@ import Testing
   }
 
   @Test(arguments: [
-    ("[", "a name must stand here (letters, digits, _ and -), not the end of the file"),
-    ("[#underlay]", "a name must stand here (letters, digits, _ and -), not \"#\""),
-    ("[underlay\n", "\"]\" must stand here to close the section's name, not the end of the line"),
-    ("a\n", "\"=\" must stand here after the key, not the end of the line"),
+    ("[", "expected a name (letters, digits, _ and -), found the end of the file"),
+    ("[#underlay]", "expected a name (letters, digits, _ and -), found \"#\""),
+    ("[underlay\n", "expected \"]\" to close the section's name, found the end of the line"),
+    ("a\n", "expected \"=\" after the key, found the end of the line"),
     ("a = eth0", "\"eth0\" is not a value; text needs quotes, numbers have no unit"),
     ("a = 9k", "\"9k\" is not a value; text needs quotes, numbers have no unit"),
     ("a = 007", "\"007\" is not a number TOML allows, or too large"),
     ("a = \"x", "the closing quotation mark is missing before the end of the file"),
-    ("a = 1 b = 2", "the line must end here, not go on with \"b\""),
+    ("a = 1 b = 2", "expected the end of the line, found \"b\""),
     ("a = 1\na = 2", "a is already there, in line 1"),
-    ("a = [1\nb = 2", "\",\" or \"]\" must stand here in the list, not \"b\""),
-    ("a = \"\u{1}\"", "control character 1 may not stand here"),
+    ("a = [1\nb = 2", "expected \",\" or \"]\" in the list, found \"b\""),
+    ("a = \"\u{1}\"", "control character 1 is not allowed here"),
     ("a = \u{20AC}", "\"\u{20AC}\" is not a value; text needs quotes, numbers have no unit"),
     (
       #"a = "C:\x""#,
@@ -49,23 +49,23 @@ import Testing
     ("a = 1\u{3000}", 6, blankInstead("ideographic space (U+3000)")),
     (
       "a = \u{201C}eth0\u{201D}", 5,
-      "left double quotation mark (U+201C) may not stand here; type \" instead"
+      "left double quotation mark (U+201C) is not allowed here; type \" instead"
     ),
     (
       "a = \"eth0\u{201D}\nb = 2", 10,
-      "right double quotation mark (U+201D) may not stand here; type \" instead"
+      "right double quotation mark (U+201D) is not allowed here; type \" instead"
     ),
     (
       "a = 'it\u{201D}s\u{2019}", 10,
-      "right single quotation mark (U+2019) may not stand here; type ' instead"
+      "right single quotation mark (U+2019) is not allowed here; type ' instead"
     ),
-    ("a = \u{2212}1", 5, "minus sign (U+2212) may not stand here; type - instead"),
-    ("a = [1\u{FF0C} 2]", 7, "fullwidth comma (U+FF0C) may not stand here; type , instead"),
-    ("a\u{200B} = 1", 2, "zero width space (U+200B) may not stand here; take it out"),
-    ("\u{FEFF}\u{FEFF}a = 1", 1, "byte order mark (U+FEFF) may not stand here; take it out"),
+    ("a = \u{2212}1", 5, "minus sign (U+2212) is not allowed here; type - instead"),
+    ("a = [1\u{FF0C} 2]", 7, "fullwidth comma (U+FF0C) is not allowed here; type , instead"),
+    ("a\u{200B} = 1", 2, "zero width space (U+200B) is not allowed here; remove it"),
+    ("\u{FEFF}\u{FEFF}a = 1", 1, "byte order mark (U+FEFF) is not allowed here; remove it"),
     (
       "a = 1\rb = 2", 6,
-      "a carriage return alone ends no line; save the file with line ends of Unix or Windows"
+      "a bare carriage return is not a line ending; save the file with Unix or Windows line endings"
     ),
   ])
   func characterThatOnlyLooksRightIsNamed(_ text: String, _ column: Int, _ message: String) {
@@ -97,7 +97,7 @@ import Testing
 }
 
 private func blankInstead(_ name: String) -> String {
-  "\(name) may not stand here; type a plain blank instead"
+  "\(name) is not allowed here; type a plain space instead"
 }
 
 /// The text as values in the order of their keys, each with its line: `a@1=1`.

@@ -21,29 +21,29 @@ struct WrongValue {
 let wrongValuesByKey: [String: [WrongValue]] = [
   "datapath": words("engine"),
   "log_level": words("info") + [
-    .init("\"warn\"", "\"warn\" is not one of its words"),
-    .init("\"infos\"", "did you mean \"info\"?"), .init("\"7\"", "\"7\" is not one of its words"),
+    .init("\"warn\"", "\"warn\" is not an accepted value"),
+    .init("\"infos\"", "did you mean \"info\"?"), .init("\"7\"", "\"7\" is not an accepted value"),
   ],
   "underlay.interface": text + [
-    .init("\"eth0 \"", "\"eth0 \" holds a blank"), .init("\"eth0/1\"", "holds a blank"),
-    .init("\"eth0:1\"", "holds a blank"), .init("\"..\"", "\"..\" is not a name"),
+    .init("\"eth0 \"", "\"eth0 \" contains a space"), .init("\"eth0/1\"", "contains a space"),
+    .init("\"eth0:1\"", "contains a space"), .init("\"..\"", "\"..\" is not a name"),
     .init("\".\"", "\".\" is not a name"),
     .init("\"\(String(repeating: "x", count: 128))\"", "is 128 bytes long"),
     .init("\"eth%d\"", "\"eth%d\" is not a name"), .init("\"all\"", "\"all\" is not a name"),
-    .init("\"eth0\u{A0}\"", #""eth0\u{00A0}" holds the character no-break space (U+00A0)"#),
+    .init("\"eth0\u{A0}\"", #""eth0\u{00A0}" contains the character no-break space (U+00A0)"#),
     .init("\"\"", "\"\" is empty"),
   ],
   "underlay.mode": words("socket") + [
     .init("\"sockets\"", "did you mean \"socket\"?"),
-    .init("\"auto\"", "\"auto\" is not one of its words"),
+    .init("\"auto\"", "\"auto\" is not an accepted value"),
   ],
   "underlay.vxlan_port": numbers(1...65535, unit: "udp"),
   "underlay.xdp": words("native") + [
-    .init("\"drv\"", "\"drv\" is not one of its words"),
-    .init("\"auto\"", "\"auto\" is not one of its words"),
+    .init("\"drv\"", "\"drv\" is not an accepted value"),
+    .init("\"auto\"", "\"auto\" is not an accepted value"),
   ],
   "underlay.copy_dscp": [
-    .init("\"true\"", "\"true\" is text, not a truth value; write it without")
+    .init("\"true\"", "\"true\" is text, not a boolean; write it without")
   ],
   "underlay.memif": memifSockets + [.init("\"@wire\"", "is abstract")],
   "underlay.dpdk": devices,
@@ -58,39 +58,40 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "underlay.mac": stations,
   "underlay.mtu": numbers(576...65521, unit: "B"),
   "port.name": text + [
-    .init("\"a b\"", "is not a host's name"), .init("\"a..b\"", "is not a host's name"),
-    .init("\"\"", "is not a host's name"), .init("[\"a\", \"a\"]", "is listed twice"),
+    .init("\"a b\"", "is not a valid hostname"), .init("\"a..b\"", "is not a valid hostname"),
+    .init("\"\"", "is not a valid hostname"), .init("[\"a\", \"a\"]", "is listed twice"),
   ],
   "port.netns": text + [.init("\"\"", "is neither"), .init("\"run/c1\"", "is neither")],
-  "port.memif": memifSockets + [.init("\"@\"", "is empty behind the @")],
-  "port.interface": text + [.init("\"eth/0\"", "holds a blank")],
+  "port.memif": memifSockets + [.init("\"@\"", "is empty after the @")],
+  "port.interface": text + [.init("\"eth/0\"", "contains a space")],
   "port.address": text + [
     .init("\"10.32.0.5\"", "is not an address with a length"), .init("[1]", "1 is a number"),
   ],
   "port.mac": stations,
   "port.labels": [
-    .init("{ app = 1 }", "1 is a number"), .init("{ app = \"a b\" }", "'app=a b' is no label"),
-    .init("[\"app\"]", "'app' is no label"),
+    .init("{ app = 1 }", "1 is a number"),
+    .init("{ app = \"a b\" }", "'app=a b' is not a valid label"),
+    .init("[\"app\"]", "'app' is not a valid label"),
   ],
   "port.isolated": [.init("\"true\"", "write it without quotes")],
   "port.gateway": text + [.init("\"10.32.0.1/12\"", "is not an IPv4 address")],
   "port.multicast_route": [.init("\"false\"", "write it without quotes")],
   "port.vlan": numbers(1...4094, unit: "q"),
-  "port.parent": text + [.init("\"eth1:0\"", "holds a blank")],
+  "port.parent": text + [.init("\"eth1:0\"", "contains a space")],
   "workers.cores": [
     .init("[]", "the list is empty"), .init("[-1]", "-1 is too small"),
     .init("[1024]", "1024 is too large"), .init("[1, 1]", "core 1 is listed twice"),
     .init("\(Array(0...63))", "64 cores are more than 63"),
     .init("[1.0]", "1.0 is a decimal number"), .init("[\"1\"]", "\"1\" is text"),
-    .init("[\"0-3\"]", "\"0-3\" is text"), .init("[true]", "true is a truth value"),
+    .init("[\"0-3\"]", "\"0-3\" is text"), .init("[true]", "true is a boolean"),
     .init("[1979-05-27]", "is a date or time"), .init("[[0]]", "is a list"),
     .init("[{ core = 0 }]", "is a section"), .init("\"0-3\"", "\"0-3\" is text, not a list"),
     .init("\"0,1\"", "\"0,1\" is text, not a list"),
     .init("2", "2 is a number, not a list"),
   ],
   "workers.idle": words("spin") + [
-    .init("\"spinning\"", "\"spinning\" is not one of its words"),
-    .init("\"1s\"", "\"1s\" is not one of its words"),
+    .init("\"spinning\"", "\"spinning\" is not an accepted value"),
+    .init("\"1s\"", "\"1s\" is not an accepted value"),
   ],
   "workers.frames": numbers(1024...1_048_576, unit: "Ki") + [
     .init("1025", "1025 is not a power of two; the nearest are 1024 and 2048"),
@@ -101,37 +102,38 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   ],
   "api.socket": text + [
     .init("\"weft.sock\"", "\"weft.sock\" is not an absolute path"),
-    .init("\"\"", "\"\" is not an absolute path"), .init("\"/run/\"", "\"/run/\" names a folder"),
-    .init("\"/a\\nb\"", "holds a control character"),
+    .init("\"\"", "\"\" is not an absolute path"),
+    .init("\"/run/\"", "\"/run/\" names a directory"),
+    .init("\"/a\\nb\"", "contains a control character"),
     .init("\"/\(String(repeating: "x", count: 90))\"", "is 91 bytes long"),
     .init("\"unix:/run/weft.sock\"", "is not an absolute path"),
   ],
   "attachments.lease_seconds": numbers(10...86_400, unit: "s"),
   "attachments.on_stop": words("keep") + [
-    .init("\"keeep\"", "\"keeep\" is not one of its words; did you mean \"keep\"?")
+    .init("\"keeep\"", "\"keeep\" is not an accepted value; did you mean \"keep\"?")
   ],
   "attachments.xdp": words("generic") + [
-    .init("\"skb\"", "\"skb\" is not one of its words")
+    .init("\"skb\"", "\"skb\" is not an accepted value")
   ],
   "mesh.name": text + [
     .init("\"\"", "\"\" is not a peer's name"), .init("\"host-a\"", "\"host-a\" is not a peer's"),
     .init("\"02:00:00:00:00\"", "is not a peer's name"),
     .init("\"02-00-00-00-00-0a\"", "is not a peer's name"),
     .init("\"02:00:00:00:00:0a:00\"", "is not a peer's name"),
-    .init("\"00:00:00:00:00:00\"", "stands for a peer that is not known"),
+    .init("\"00:00:00:00:00:00\"", "is reserved for unknown peers"),
   ],
   "mesh.nickname": [
-    .init("\"\"", "\"\" is empty"), .init("\"a\\nb\"", "holds a control character"),
-    .init("\"\\u001b[2J\"", "\"\\u{1B}[2J\" holds a control character"),
+    .init("\"\"", "\"\" is empty"), .init("\"a\\nb\"", "contains a control character"),
+    .init("\"\\u001b[2J\"", "\"\\u{1B}[2J\" contains a control character"),
     .init("\"\(String(repeating: "x", count: 65))\"", "is 65 bytes long"),
   ],
   "mesh.port": numbers(1...65534, unit: "tcp"),
   "mesh.listen": text + [
     .init("\"\"", "\"\" is not an IP address"), .init("\"eth0\"", "\"eth0\" is not an IP"),
     .init("\"192.0.2.1:6783\"", "is not an IP address"),
-    .init("\"ff02::1\"", "ff02::1 is not the address of one host"),
-    .init("\"224.0.0.1\"", "224.0.0.1 is not the address of one host"),
-    .init("\"255.255.255.255\"", "255.255.255.255 is not the address of one host"),
+    .init("\"ff02::1\"", "ff02::1 is not a unicast address"),
+    .init("\"224.0.0.1\"", "224.0.0.1 is not a unicast address"),
+    .init("\"255.255.255.255\"", "255.255.255.255 is not a unicast address"),
   ],
   "mesh.peers": texts("host-b", "is not a peer's host or host:port") + [
     .init("[\":6783\"]", "\":6783\" is not a peer's"), .init("[\"a:0\"]", "\"a:0\" is not"),
@@ -143,29 +145,30 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "mesh.password_file": text + [
     .init("\"\"", "\"\" is not an absolute path"),
     .init("\"secret\"", "\"secret\" is not an absolute path"),
-    .init("\"/etc/\"", "\"/etc/\" names a folder"), .init("\"/a\\nb\"", "a control character"),
+    .init("\"/etc/\"", "\"/etc/\" names a directory"), .init("\"/a\\nb\"", "a control character"),
     .init("\"/\(String(repeating: "x", count: 1024))\"", "is 1025 bytes long"),
   ],
   "mesh.accepted_password_files": texts("/etc/weft/new", "is not an absolute path") + [
     .init("[\"/a\", \"/b\", \"/c\", \"/d\"]", "the list has 4"),
     .init("[\"secret\"]", "\"secret\" is not an absolute path"),
-    .init("[\"/etc/\"]", "\"/etc/\" names a folder"), .init("[\"/a\\nb\"]", "a control character"),
+    .init("[\"/etc/\"]", "\"/etc/\" names a directory"),
+    .init("[\"/a\\nb\"]", "a control character"),
     .init("[\"/\(String(repeating: "x", count: 1024))\"]", "is 1025 bytes long"),
   ],
   "mesh.cipher": words("secretbox") + [
     .init("\"aes-256-gcm\"", "did you mean \"aes256gcm\"?"),
     .init("\"chacha20-poly1305\"", "did you mean \"chacha20poly1305\"?"),
-    .init("\"none\"", "\"none\" is not one of its words"),
+    .init("\"none\"", "\"none\" is not an accepted value"),
   ],
   "mesh.rekey_seconds": numbers(1...86_400, unit: "s"),
   "mesh.discovery": [
-    .init("\"true\"", "\"true\" is text, not a truth value; write it without quotes"),
-    .init("\"no\"", "\"no\" is text, not a truth value"),
+    .init("\"true\"", "\"true\" is text, not a boolean; write it without quotes"),
+    .init("\"no\"", "\"no\" is text, not a boolean"),
   ],
   "mesh.connection_limit": numbers(0...4096, unit: "c"),
   "mesh.trusted_subnets": texts("10.0.0.0/8", "is not a network") + [
     .init("[\"10.0.0.0\"]", "\"10.0.0.0\" is not"), .init("[\"10.0.0.0/33\"]", "/33\" is not"),
-    .init("[\"10.0.0.1/8\"]", "has bits set behind its prefix; the network is 10.0.0.0/8"),
+    .init("[\"10.0.0.1/8\"]", "has host bits set; the network is 10.0.0.0/8"),
   ],
   "ipam.range": text + subnets,
   "ipam.default_subnet": text + subnets + [
@@ -177,7 +180,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "ipam.seed": texts("02:00:00:00:00:0a", "is not a peer's name") + [
     .init("[\"00:00:00:00:00:00\"]", "is not a peer's name")
   ],
-  "ipam.observer": [.init("\"true\"", "\"true\" is text, not a truth value; write it without")],
+  "ipam.observer": [.init("\"true\"", "\"true\" is text, not a boolean; write it without")],
   "ipam.ipv6_prefix": text
     + [
       "", "yes", "fd00::", "fd00::/97", "fd00::1/64", "fe80::/64", "ff00::/8", "::/0", "10.0.0.0/8",
@@ -199,16 +202,16 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "dns.resolv_conf": text + [
     .init("\"\"", "\"\" is not an absolute path"),
     .init("\"resolv.conf\"", "is not an absolute path"),
-    .init("\"/etc/\"", "\"/etc/\" names a folder"),
+    .init("\"/etc/\"", "\"/etc/\" names a directory"),
   ],
   "docker.plugin": text + [.init("\"weft.sock\"", "\"weft.sock\" is not an absolute path")],
-  "docker.engine": text + [.init("\"/run/\"", "\"/run/\" names a folder")],
+  "docker.engine": text + [.init("\"/run/\"", "\"/run/\" names a directory")],
   "docker.settings": text + [.init("\"daemon.json\"", "is not an absolute path")],
-  "docker.proxy": [.init("\"no\"", "\"no\" is text, not a truth value")],
-  "docker.attach_all": [.init("\"no\"", "\"no\" is text, not a truth value")],
-  "docker.set_resolver": [.init("\"no\"", "\"no\" is text, not a truth value")],
-  "firewall.keep_source": [.init("\"no\"", "\"no\" is text, not a truth value")],
-  "firewall.enabled": [.init("\"no\"", "\"no\" is text, not a truth value")],
+  "docker.proxy": [.init("\"no\"", "\"no\" is text, not a boolean")],
+  "docker.attach_all": [.init("\"no\"", "\"no\" is text, not a boolean")],
+  "docker.set_resolver": [.init("\"no\"", "\"no\" is text, not a boolean")],
+  "firewall.keep_source": [.init("\"no\"", "\"no\" is text, not a boolean")],
+  "firewall.enabled": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "isolation.attachments": words("allocated"),
   "isolation.subnets": texts("10.0.0.0/8", "is not an IPv4 network"),
   "isolation.ipv6_prefixes": texts("fd00::/8", "is not such a prefix")
@@ -224,14 +227,14 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"127.0.0.1\"", "is not an address with a port"),
   ],
   "metrics.address": text + [.init("\"127.0.0.1:0\"", "is not an address with a port")],
-  "flows.enabled": [.init("\"no\"", "\"no\" is text, not a truth value")],
+  "flows.enabled": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "flows.file": text + [.init("\"flows.json\"", "is not an absolute path")],
   "flows.file_mib": numbers(1...65_536, unit: "MiB"),
   "flows.files_kept": numbers(1...100, unit: "files"),
   "ui.address": text + [.init("\"localhost\"", "is not an address with a port")],
   "store.path": text + [
     .init("\"\"", "\"\" is not an absolute path"), .init("\"weft.db\"", "is not an absolute path"),
-    .init("\"/var/lib/\"", "\"/var/lib/\" names a folder"),
+    .init("\"/var/lib/\"", "\"/var/lib/\" names a directory"),
   ],
   "vtep.address": text + [
     .init("\"\"", "\"\" is not an IP address"),
@@ -241,17 +244,17 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"192.0.2.1/24\"", "\"192.0.2.1/24\" is not an IP address"),
     .init("\"192.0.2.1:4789\"", "\"192.0.2.1:4789\" is not an IP address"),
     .init("\"host-b\"", "\"host-b\" is not an IP address"),
-    .init("\"fe80::1\"", "fe80::1 is not the address of one other host"),
-    .init("\"0.0.0.0\"", "0.0.0.0 is not the address of one other host"),
-    .init("\"127.0.0.1\"", "127.0.0.1 is not the address of one other host"),
-    .init("\"224.0.0.1\"", "224.0.0.1 is not the address of one other host"),
-    .init("\"255.255.255.255\"", "255.255.255.255 is not the address of one other host"),
+    .init("\"fe80::1\"", "fe80::1 is not the unicast address of another host"),
+    .init("\"0.0.0.0\"", "0.0.0.0 is not the unicast address of another host"),
+    .init("\"127.0.0.1\"", "127.0.0.1 is not the unicast address of another host"),
+    .init("\"224.0.0.1\"", "224.0.0.1 is not the unicast address of another host"),
+    .init("\"255.255.255.255\"", "255.255.255.255 is not the unicast address of another host"),
   ],
   "vtep.vni": numbers(1...16_777_215, unit: "vni"),
   "vtep.port": numbers(1...65535, unit: "udp"),
   "fault.interface": text + [
-    .init("\"\"", "\"\" is empty"), .init("\"eth9\"", "\"eth9\" is no port's name"),
-    .init("\"container\"", "\"container\" is no port's name"),
+    .init("\"\"", "\"\" is empty"), .init("\"eth9\"", "\"eth9\" is not a port name"),
+    .init("\"container\"", "\"container\" is not a port name"),
   ],
   "fault.seed": numbers(1...Int(Int32.max), unit: "s"),
   "fault.loss": percentages, "fault.duplication": percentages, "fault.reordering": percentages,
@@ -273,7 +276,7 @@ func valuesOfWrongType(for key: ConfigurationKey) -> [WrongValue] {
     ),
     (
       "truth value",
-      [.init("true", "true is a truth value"), .init("false", "false is a truth value")]
+      [.init("true", "true is a boolean"), .init("false", "false is a boolean")]
     ),
     (
       "moment",
@@ -308,7 +311,7 @@ func valuesOfWrongType(for key: ConfigurationKey) -> [WrongValue] {
 private let subnets: [WrongValue] = [
   .init("\"10.40.0.0\"", "\"10.40.0.0\" is not an IPv4 network"),
   .init("\"10.40.0.0/33\"", "/33\" is not"),
-  .init("\"10.40.0.1/24\"", "has bits set behind its prefix; the subnet is 10.40.0.0/24"),
+  .init("\"10.40.0.1/24\"", "has host bits set; the subnet is 10.40.0.0/24"),
   .init("\"10.40.0.0/31\"", "has fewer than 4 addresses"),
   .init("\"224.0.0.0/8\"", "is not a network that hosts have addresses of"),
 ]
@@ -316,25 +319,25 @@ private let subnets: [WrongValue] = [
 private let devices: [WrongValue] = [
   .init("\"\"", "begins with neither"), .init("\"eth0\"", "begins with neither"),
   .init("\"--help\"", "begins with neither"), .init("\"0000:01:00\"", "begins with neither"),
-  .init("\"net_null0, size=1\"", "holds a blank"), .init("\"net_null0,size\"", "not key=value"),
+  .init("\"net_null0, size=1\"", "contains a space"), .init("\"net_null0,size\"", "not key=value"),
   .init("\"net_null0,size=\"", "not key=value"), .init("\"net_vhost0\"", "lacks iface="),
   .init("\"net_vhost0,iface=a\"", "is not an absolute path"),
   .init("\"net_vhost0,iface=/a,iface=/b\"", "has iface twice"),
-  .init("\"net_vhost0,iface=/a,queues=0\"", "1 to 64 are taken"),
+  .init("\"net_vhost0,iface=/a,queues=0\"", "1 to 64 are supported"),
   .init("\"net_vhost0,iface=/a,client=yes\"", "which is 0 or 1"),
   .init("\"net_vhost0,iface=/a,ext-buffer=1\"", "has ext-buffer, and vhost-user takes"),
-  .init("\"net_memif0,role=server\"", "Weft's own, by the key memif"),
+  .init("\"net_memif0,role=server\"", "Weft's memif key instead"),
 ]
 
 private let memifSockets: [WrongValue] = [
-  .init("\"a.sock\"", "is not an absolute path"), .init("\"/run/\"", "names a folder"),
-  .init("\"/run/a,b\"", "holds a blank, a comma"),
+  .init("\"a.sock\"", "is not an absolute path"), .init("\"/run/\"", "names a directory"),
+  .init("\"/run/a,b\"", "contains a space, a comma"),
   .init("\"/\(String(repeating: "x", count: 107))\"", "is 108 bytes long"),
 ]
 
 private let stations: [WrongValue] = [
   .init("\"02:00\"", "is not a MAC address"),
-  .init("\"01:00:5e:00:00:01\"", "is not the address of one interface"),
+  .init("\"01:00:5e:00:00:01\"", "is not a unicast MAC address"),
 ]
 
 private let text: [WrongValue] = [
@@ -345,8 +348,8 @@ private let text: [WrongValue] = [
 private func texts(_ right: String, _ wrong: String) -> [WrongValue] {
   [
     .init("\"\(right)\"", "\"\(right)\" is text, not a list"), .init("[1]", "1 is a number"),
-    .init("[true]", "true is a truth value"), .init("[[]]", "is a list, not text in quotes"),
-    .init("[{}]", "is a section, not text in quotes"), .init("[\"\"]", "\"\" \(wrong)"),
+    .init("[true]", "true is a boolean"), .init("[[]]", "is a list, not a quoted string"),
+    .init("[{}]", "is a section, not a quoted string"), .init("[\"\"]", "\"\" \(wrong)"),
     .init("[\"\\u001b[2J\"]", "\"\\u{1B}[2J\" \(wrong)"),
     .init("[\"\(right)\", \"\(right)\"]", "\"\(right)\" is listed twice"),
   ]
@@ -363,10 +366,10 @@ private let percentages: [WrongValue] = [
 
 private func words(_ right: String) -> [WrongValue] {
   [
-    .init("\"\"", "\"\" is not one of its words"),
-    .init("\"\(right) \"", "\"\(right) \" is not one of its words"),
+    .init("\"\"", "\"\" is not an accepted value"),
+    .init("\"\(right) \"", "\"\(right) \" is not an accepted value"),
     .init("\"\(right.uppercased())\"", "did you mean \"\(right)\"?"),
-    .init("\"\\u001b[2J\"", "\"\\u{1B}[2J\" is not one of its words"),
+    .init("\"\\u001b[2J\"", "\"\\u{1B}[2J\" is not an accepted value"),
   ]
 }
 
@@ -376,7 +379,7 @@ private func numbers(_ range: ClosedRange<Int>, unit: String) -> [WrongValue] {
     .init("\(least - 1)", "\(least - 1) is too small"), .init("-\(most)", "-\(most) is too small"),
     .init("\(most + 1)", "\(most + 1) is too large"),
     .init("9223372036854775807", "9223372036854775807 is too large"),
-    .init("\(least).0", "\(least).0 is a decimal number, not a whole one"),
+    .init("\(least).0", "\(least).0 is a decimal number, not an integer"),
     .init("\"\"", "\"\" is text, not a number"),
     .init("\"\(least)\"", "write the number alone, without quotes"),
     .init("\"\(least)\(unit)\"", "\"\(least)\(unit)\" is text, not a number; write the number"),

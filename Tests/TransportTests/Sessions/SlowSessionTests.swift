@@ -74,7 +74,7 @@ extension SocketTests {
       let session = try station.record.need { $0.accepted.first }
       station.transport.send(stream(8 << 20), on: session)
       let reason = station.record.wait { $0.ends[session] }
-      #expect(reason?.contains("took nothing") == true, "\(reason ?? "not closed")")
+      #expect(reason?.contains("read none") == true, "\(reason ?? "not closed")")
       #expect(silent.errorAtEnd() == ECONNRESET)
     }
 

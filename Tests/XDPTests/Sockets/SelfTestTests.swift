@@ -113,8 +113,9 @@ import XDP
       let state = try #require(successor.status(of: bench.port))
       #expect(state.mode == (before == .native ? .native : .generic))
       #expect(
-        state.reason == "\(state.mode): as the program that was there; not tested, as frames of "
-          + "others may be under way")
+        state.reason
+          == "\(state.mode): as the program that was there; not tested, because the interface may "
+          + "have live traffic")
       #expect(bench.sentCount == sent)
     }
   }
@@ -129,7 +130,10 @@ import XDP
       try bench.engine.openPort(bench.request(.present))
       #expect(
         bench.engine.status(of: bench.port)?.reason
-          == "native: supported by the driver; not tested, as frames of others may be under way")
+          == """
+          native: supported by the driver; not tested, because the interface may have live \
+          traffic
+          """)
     }
   }
 }

@@ -89,7 +89,9 @@ struct WithoutPiecesTests {
       try engine.openPort(request)
       let state = try #require(engine.status(of: underlay))
       #expect(state.mode == .native)
-      #expect(state.reason.hasPrefix("no zero-copy, EOPNOTSUPP: this kernel's driver has none"))
+      #expect(
+        state.reason.hasPrefix("no zero-copy, EOPNOTSUPP: this kernel's driver does not support it")
+      )
       #expect(state.reason.hasSuffix("; native: supported by the driver; not tested"))
       #expect(engine.closePort(underlay) == [])
 

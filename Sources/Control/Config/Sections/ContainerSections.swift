@@ -124,7 +124,7 @@ package final class IsolationSchema: SectionSchema {
       }
       guard prefix.address == prefix.network else {
         return .bad(
-          "has bits set behind its prefix; the network is \(prefix.network)/\(prefix.length)")
+          "has host bits set; the network is \(prefix.network)/\(prefix.length)")
       }
       return .good(prefix)
     }, default: [], reload: .always,

@@ -83,7 +83,7 @@ extension Configuration {
       guard let name = section.interface else { continue }
       // An invalid underlay interface has been reported, and any name might refer to it.
       if underlay.isValid(\.interface), !known.contains(name) {
-        issues.add(section, \.interface, "\(Quoted.text(name)) is no port's name")
+        issues.add(section, \.interface, "\(Quoted.text(name)) is not a port name")
       } else if let first = seen.updateValue(section.line(of: \.interface) ?? 0, forKey: name) {
         issues.add(
           section, \.interface, "\(Quoted.text(name)) has faults already, from line \(first)",

@@ -17,7 +17,7 @@ package final class MeshSchema: SectionSchema {
     "name",
     .text("six octets like \"02:00:00:00:00:0a\", not all zero") { text in
       guard let name = PeerName(text) else { return .bad("is not a peer's name") }
-      return name == .unknown ? .bad("stands for a peer that is not known") : .good(name)
+      return name == .unknown ? .bad("is reserved for unknown peers") : .good(name)
     }, unset: "derived from the host",
     help: "This host's peer name, which must be unique in the mesh and stable across restarts.")
 
@@ -27,7 +27,7 @@ package final class MeshSchema: SectionSchema {
       if text.isEmpty { return .bad("is empty") }
       if text.utf8.count > 64 { return .bad("is \(text.utf8.count) bytes long") }
       let isPlain = text.unicodeScalars.allSatisfy { $0.properties.generalCategory != .control }
-      return isPlain ? .good(text) : .bad("holds a control character")
+      return isPlain ? .good(text) : .bad("contains a control character")
     }, default: "", shownAs: "the host's name",
     help: "The name shown for this host in the status of every peer.")
 
@@ -41,7 +41,7 @@ package final class MeshSchema: SectionSchema {
   package let listenAddress: Setting<UnderlayAddress> = Setting(
     "listen",
     .ipAddress("an address of this host like \"192.0.2.1\" or \"2001:db8::1\", or \"0.0.0.0\"") {
-      $0.isAny || $0.isUnicast || $0.isLoopback ? nil : "\($0) is not the address of one host"
+      $0.isAny || $0.isUnicast || $0.isLoopback ? nil : "\($0) is not a unicast address"
     }, default: .any,
     help: """
       The address to listen on; 0.0.0.0 means all. A host with IPv4 and no password accepts IPv6 \
@@ -116,7 +116,7 @@ package final class MeshSchema: SectionSchema {
       }
       guard prefix.address == prefix.network else {
         return .bad(
-          "has bits set behind its prefix; the network is \(prefix.network)/\(prefix.length)")
+          "has host bits set; the network is \(prefix.network)/\(prefix.length)")
       }
       return .good(prefix)
     }, default: [],
@@ -171,7 +171,7 @@ extension Configuration.Mesh {
     if isValid(\.port), underlay.isValid(\.vxlanPort), [self.port, framePort].contains(vxlan) {
       issues.add(
         self, \.port, "\(vxlan) is the port of underlay.vxlan_port already",
-        accepted: "a port that is another, and the one above it as well")
+        accepted: "a port such that neither it nor the next one is the VXLAN port")
     }
   }
 }

@@ -19,7 +19,7 @@ package final class PortSchema: SectionSchema {
       let isName: Bool =
         name.utf8.count <= 253 && name.utf8.allSatisfy { 0x21...0x7E ~= $0 }
         && labels.dropLast(name.hasSuffix(".") ? 1 : 0).allSatisfy { 1...63 ~= $0.utf8.count }
-      return isName ? .good(name) : .bad("is not a host's name")
+      return isName ? .good(name) : .bad("is not a valid hostname")
     }, unset: "the name of the namespace",
     help: "The port's DNS name, with or without the domain. Ignored without `[mesh]`.")
 
@@ -107,7 +107,7 @@ extension ValueType<[String: String]> {
     var words: [String] = []
     for (prefix, value) in written {
       guard case .text(let text) = value.content else {
-        return .bad("\(value.kind), not text in quotes")
+        return .bad("\(value.kind), not a quoted string")
       }
       words.append(prefix + text)
     }
@@ -178,22 +178,22 @@ extension Configuration {
   ) throws(RequestError) -> [String] {
     guard request.netns != nil || request.memif != nil || request.dpdk != nil else {
       throw RequestError(
-        "says nothing of where it is", accepted: "netns, memif, both of them, or dpdk")
+        "has no location", accepted: "netns, memif, both of them, or dpdk")
     }
     let valid: AttachRequest.Validated = try request.validated()
     guard hasMesh || valid.subnets.isEmpty else {
       throw RequestError(
-        "no address is given out without a [mesh] section", field: "address",
+        "address allocation needs a [mesh] section", field: "address",
         accepted: "an address like \"10.32.0.5/12\"")
     }
     guard valid.memif == nil || valid.gateway == nil && request.multicastRoute == nil else {
       throw RequestError(
-        "the client of a memif port has its own routes", field: "memif",
+        "a memif client has its own routes", field: "memif",
         accepted: "neither gateway nor multicast_route beside it")
     }
     guard valid.dpdk == nil || valid.gateway == nil && request.multicastRoute == nil else {
       throw RequestError(
-        "who is behind a device has its own routes", field: "dpdk",
+        "the host behind a device has its own routes", field: "dpdk",
         accepted: "neither gateway nor multicast_route beside it")
     }
     let network: String = valid.vlan.map { " on \($0)" } ?? ""

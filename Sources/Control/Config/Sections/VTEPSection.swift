@@ -11,7 +11,7 @@ package final class VTEPSchema: SectionSchema {
   package let address: Setting<UnderlayAddress?> = Setting(
     required: "address",
     .ipAddress("an address of one host like \"192.0.2.1\" or \"2001:db8::1\"") {
-      $0.isUnicast ? nil : "\($0) is not the address of one other host"
+      $0.isUnicast ? nil : "\($0) is not the unicast address of another host"
     },
     help: "The endpoint's underlay address.")
 

@@ -13,21 +13,21 @@ extension MetricsText {
   /// The mesh as a whole.
   mutating func write(_ mesh: MeshSummaryReport, _ connections: [ConnectionReport]) {
     gauge(
-      "weave_connections", "Connections with other peers, by state, overlay and encryption.",
+      "weave_connections", "Peer connections, by state, overlay and encryption.",
       Self.connectionStates.flatMap { Self.samples(of: $0, connections) })
     counter(
-      "weave_connection_terminations_total", "Connections that ended.",
+      "weave_connection_terminations_total", "Terminated peer connections.",
       [Sample(mesh.terminations)])
-    gauge("weft_peers", "Peers that are known, this one too.", [Sample(UInt64(mesh.peers))])
+    gauge("weft_peers", "Known peers, including this host.", [Sample(UInt64(mesh.peers))])
     counter(
-      "weft_sessions_refused_total", "Sessions that ended before they were connections, by why.",
+      "weft_sessions_refused_total", "Sessions that failed during the handshake, by reason.",
       mesh.refusals.sorted { $0.key < $1.key }.map { Sample($0.value, [("reason", $0.key)]) })
   }
 
   /// What peers told each other.
   mutating func write(_ counts: MeshReport.Counts) {
     counter(
-      "weft_gossip_messages_total", "Messages of gossip, once for each neighbour.",
+      "weft_gossip_messages_total", "Gossip messages, counted once per neighbour.",
       [
         Sample(counts.gossipReceived, [("direction", "received")]),
         Sample(counts.gossipSent, [("direction", "sent")]),
@@ -55,19 +55,19 @@ extension MetricsText {
   mutating func writeSecurity(of connections: [ConnectionReport]) {
     let secured = connections.compactMap(Secured.init)
     gauge(
-      "weft_connection_cipher_info", "How frames to and from the peer are encrypted.",
+      "weft_connection_cipher_info", "Cipher used for traffic to and from the peer.",
       secured.map { Sample(1 as UInt64, $0.labels([("suite", $0.security.suite)])) })
     gauge(
-      "weft_connection_key_age_seconds", "Age of the key with which frames are sealed.",
+      "weft_connection_key_age_seconds", "Age of the current encryption key.",
       secured.map { Sample(UInt64(clamping: $0.security.keyAgeSeconds), $0.labels()) })
     counter(
-      "weft_connection_sealed_packets_total", "Packets that were sealed for the peer.",
+      "weft_connection_sealed_packets_total", "Packets encrypted for the peer.",
       secured.map { Sample($0.security.sealed, $0.labels()) })
     counter(
-      "weft_connection_opened_packets_total", "Packets of the peer that were opened.",
+      "weft_connection_opened_packets_total", "Packets decrypted from the peer.",
       secured.map { Sample($0.security.opened, $0.labels()) })
     counter(
-      "weft_connection_refused_packets_total", "Packets that were not opened, by why.",
+      "weft_connection_refused_packets_total", "Encrypted packets rejected, by reason.",
       secured.flatMap { one in
         let refused = one.security.refused
         return [
@@ -101,42 +101,42 @@ extension MetricsText {
   /// The addresses of the range, and who waits for one.
   mutating func write(_ allocation: AllocationReport) {
     gauge(
-      "weft_addresses_range", "Addresses that all hosts together can give out.",
+      "weft_addresses_range", "Allocatable addresses in the cluster.",
       [Sample(allocation.rangeCount)])
     gauge(
-      "weft_addresses_active", "Addresses of the range that are in use on this host.",
+      "weft_addresses_active", "Addresses allocated on this host.",
       [Sample(UInt64(clamping: allocation.activeCount))])
     gauge(
-      "weft_addresses_free", "Addresses that this host can give out without asking others.",
+      "weft_addresses_free", "Free addresses owned by this host.",
       [Sample(allocation.freeCount)])
     gauge(
-      "weft_addresses_unreachable", "Addresses that belong to hosts that are not there.",
+      "weft_addresses_unreachable", "Addresses owned by unreachable hosts.",
       [Sample(allocation.unreachableCount)])
     gauge(
-      "weft_addresses_ring_parts", "Parts into which the range is divided among hosts.",
+      "weft_addresses_ring_parts", "Number of ranges in the IPAM ring.",
       [Sample(UInt64(allocation.parts.count))])
     let claims = allocation.waiting.count(where: \.isClaim)
     gauge(
-      "weft_addresses_waiting", "Requests that wait, for a certain address or for any.",
+      "weft_addresses_waiting", "Pending address claims and allocations.",
       [
         Sample(UInt64(claims), [("for", "one")]),
         Sample(UInt64(allocation.waiting.count - claims), [("for", "any")]),
       ])
     gauge(
-      "weave_ips", "Addresses of the range that are in use on this host.",
+      "weave_ips", "Addresses allocated on this host.",
       [Sample(UInt64(clamping: allocation.activeCount), [("state", "local-used")])])
-    gauge("weave_max_ips", "Addresses of the range.", [Sample(allocation.rangeCount)])
+    gauge("weave_max_ips", "Size of the allocation range.", [Sample(allocation.rangeCount)])
     gauge(
-      "weave_ipam_unreachable_count", "Hosts that have addresses and are not there.",
+      "weave_ipam_unreachable_count", "Unreachable hosts that own addresses.",
       [Sample(UInt64(allocation.shares.count { !$0.isReachable }))])
     gauge(
-      "weave_ipam_unreachable_percentage", "Their share of the range.",
+      "weave_ipam_unreachable_percentage", "Share of the range owned by unreachable hosts.",
       [Sample(100 * Double(allocation.unreachableCount) / Double(allocation.rangeCount))])
     gauge(
-      "weave_ipam_pending_allocates", "Requests that wait for any address.",
+      "weave_ipam_pending_allocates", "Pending allocations.",
       [Sample(UInt64(allocation.waiting.count - claims))])
     gauge(
-      "weave_ipam_pending_claims", "Requests that wait for a certain address.",
+      "weave_ipam_pending_claims", "Pending claims of a specific address.",
       [Sample(UInt64(claims))])
   }
 }
@@ -145,21 +145,21 @@ extension MetricsText {
   /// The names of containers, and what became of queries.
   mutating func write(_ names: NamesReport) {
     gauge(
-      "weft_names", "Names of containers, by whether they are on this host.",
+      "weft_names", "DNS records, local and remote.",
       [
         Sample(UInt64(clamping: names.ownCount), [("where", "here")]),
         Sample(UInt64(clamping: names.count - names.ownCount), [("where", "elsewhere")]),
       ])
     gauge(
-      "weave_dns_entries", "Names of this host's containers.",
+      "weave_dns_entries", "DNS records of local containers.",
       [Sample(UInt64(clamping: names.ownCount))])
     counter(
-      "weft_dns_queries_total", "Answered queries for names.",
+      "weft_dns_queries_total", "DNS queries answered.",
       names.queries.answered.map {
         Sample($0.count, [("type", $0.type), ("result", $0.result), ("transport", $0.transport)])
       })
     counter(
-      "weft_dns_drops_total", "Queries that got no answer, by why.",
+      "weft_dns_drops_total", "DNS queries left unanswered, by reason.",
       names.queries.dropped.map { Sample($0.count, [("reason", $0.reason)]) })
     let upstream = names.queries.upstream
     let counts: [(name: String, count: UInt64)] = [
@@ -168,11 +168,11 @@ extension MetricsText {
       ("failures", upstream.failures), ("repeated", upstream.repeated),
     ]
     counter(
-      "weft_dns_upstream_total", "What became of queries for other servers.",
+      "weft_dns_upstream_total", "DNS queries forwarded upstream, by outcome.",
       counts.map { Sample($0.count, [("what", $0.name)]) })
     if !upstream.latency.isEmpty {
       histogram(
-        "weft_dns_upstream_seconds", "How long other servers took to answer.", upstream.latency,
+        "weft_dns_upstream_seconds", "Response time of upstream DNS servers.", upstream.latency,
         sum: upstream.latencySum)
     }
   }

@@ -40,7 +40,7 @@ struct ReportTemplate {
       throw Self.mistake("it is longer than \(Self.lengthMax) bytes")
     }
     let read = try readNodes(depth: 0)
-    if let end = read.end { throw Self.mistake("{{\(end)}} belongs to nothing") }
+    if let end = read.end { throw Self.mistake("unexpected {{\(end)}}") }
     nodes = read.nodes
   }
 
@@ -129,7 +129,7 @@ struct ReportTemplate {
       let escaped = character == "\\" ? rest.popFirst() : nil
       text.append(escaped.map { ["n": "\n", "t": "\t"][$0] ?? $0 } ?? character)
     }
-    throw Self.mistake("a text has no closing quote")
+    throw Self.mistake("unterminated string")
   }
 
   private mutating func skip(_ text: String) -> Bool {

@@ -34,7 +34,9 @@ struct TemplateRun {
 
   private mutating func charged(_ text: String) throws(ServiceError) -> String {
     budget -= Self.stepCost + text.utf8.count
-    guard budget > 0 else { throw ReportTemplate.mistake("it makes too much; take the JSON") }
+    guard budget > 0 else {
+      throw ReportTemplate.mistake("the output is too large; use the JSON instead")
+    }
     return text
   }
 
@@ -104,7 +106,7 @@ struct TemplateRun {
         let width = digits.isEmpty ? 0 : Int8(digits).map(Int.init),
         let value = verb == "%" ? "%" : arguments.popFirst()
       else {
-        throw ReportTemplate.mistake("printf knows %v, %s, %d and %t, each with an argument")
+        throw ReportTemplate.mistake("printf supports %v, %s, %d and %t, each with an argument")
       }
       let blanks = String(repeating: " ", count: max(0, abs(width) - value.count))
       text += width < 0 ? value + blanks : blanks + value

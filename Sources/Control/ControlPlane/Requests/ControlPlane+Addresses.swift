@@ -36,7 +36,7 @@ extension ControlPlane {
     if isStopping { throw .stopping }
     try Addresses.check(holder: holder)
     guard waiting.count < Self.waitingCountMax else {
-      throw .addressAwaited("\(waiting.count) others wait already")
+      throw .addressAwaited("\(waiting.count) other requests are already waiting")
     }
     return try await answer(to: try dispatcher.numberForAddress()) { number in
       begin(number, wish, for: holder, patience: patience)
@@ -234,7 +234,7 @@ extension ControlPlane {
   ) throws(ControlPlaneError) -> IPv4Prefix {
     guard Task.isCancelled else { return grant.address }
     giveBack([grant], of: HolderReport.holder(holder, of: grant.address))
-    throw .addressAwaited("whoever asked has gone")
+    throw .addressAwaited("the client disconnected")
   }
 
   /// Takes an address back, or all of a holder's; returns which, once that is durable.
@@ -260,7 +260,7 @@ extension ControlPlane {
     while dispatcher.addresses?.hasRing == false {
       guard !isStopping else { throw .stopping }
       guard (try? await Task.sleep(for: .milliseconds(50))) != nil else {
-        throw .addressAwaited("whoever asked has gone")
+        throw .addressAwaited("the client disconnected")
       }
     }
   }

@@ -274,7 +274,7 @@ extension Containers {
     guard let path = found.first else { throw .notAttached(String(text.prefix(128))) }
     guard Set(found).count == 1 else {
       throw .request(
-        RequestError("several are called \(text)", field: "container", accepted: "an address"))
+        RequestError("the name \(text) is ambiguous", field: "container", accepted: "an address"))
     }
     return ports.filter { namespacePath(of: $0) == path && all[$0]?.vlan == nil }
   }

@@ -72,7 +72,7 @@ extension ControlPlane {
   func checkNoProgramHas(port: UInt16, isUDP: Bool) throws(ControlPlaneError) {
     guard packetFilter?.isTaken(port: port, isUDP: isUDP) == true else { return }
     throw .serviceInTheWay(
-      "a program of this host has port \(port), as `ss -lntup` shows; give another one")
+      "another process is using port \(port) on this host (see `ss -lntup`); choose another port")
   }
 
   /// An import with the address that its target has now; an export follows its target's name.
@@ -90,7 +90,7 @@ extension ControlPlane {
     guard let address = addresses.compactMap(\.ipv4).first(where: \.isUnicast) else {
       throw .request(
         RequestError(
-          "this host's resolver has no address of another machine for \(name)", field: "target",
+          "\(name) does not resolve to the address of another machine", field: "target",
           accepted: ServiceTarget.accepted))
     }
     var service = request
@@ -112,7 +112,7 @@ extension ControlPlane {
   private func requireFirewall() throws(ControlPlaneError) -> Firewall {
     guard let firewall = dispatcher.firewall else {
       throw .noFirewall(
-        "this weftd leaves the packet filter alone; set firewall.enabled = true and restart it")
+        "firewall management is disabled; set firewall.enabled = true and restart weftd")
     }
     return firewall
   }

@@ -93,7 +93,7 @@ extension Dispatcher {
 
   func attached(_ port: PortIndex) throws(ControlPlaneError) -> AttachmentReport {
     guard let report = attachmentReport(of: port) else {
-      throw .notAttached("the container, which went away meanwhile,")
+      throw .notAttached("the container, which has since disappeared,")
     }
     return report
   }

@@ -177,8 +177,8 @@ struct TraceStory {
     switch record.acquaintance {
     case .notAsked: ""
     case .inPlace: "known at this \(record.origin.isEndpoint ? "endpoint" : "port")"
-    case .unknown: "new, hint to the control plane"
-    case .elsewhere: "known at \(names.text(record.home)), hint to the control plane"
+    case .unknown: "new, reported to the control plane"
+    case .elsewhere: "known at \(names.text(record.home)), reported to the control plane"
     }
   }
 
@@ -186,9 +186,9 @@ struct TraceStory {
     switch record.finding {
     case .notAsked: ""
     case .station: "station at \(names.text(record.destination))"
-    case .group: "group address, to everybody"
-    case .unknown: "not known, to everybody"
-    case .relay: "for another peer, \(names.text(record.destination)), as it came"
+    case .group: "multicast or broadcast, flood"
+    case .unknown: "unknown unicast, flood"
+    case .relay: "for another peer, \(names.text(record.destination)), relayed unchanged"
     }
   }
 

@@ -72,7 +72,7 @@ private struct Frame {
   private func ipv4(at start: Int) -> String {
     guard start + IPv4Header.minimumLength <= known,
       let header = IPv4Header(bytes.span.extracting(droppingFirst: start))
-    else { return ", damaged or cut off" }
+    else { return ", malformed or truncated" }
     let addresses = " \(header.source) > \(header.destination) "
     let number = header.protocolNumber
     guard header.fragmentOffset == 0 else {
@@ -84,7 +84,7 @@ private struct Frame {
   }
 
   private func ipv6(at start: Int) -> String {
-    guard start + 40 <= known, bytes[start] >> 4 == 6 else { return ", damaged or cut off" }
+    guard start + 40 <= known, bytes[start] >> 4 == 6 else { return ", malformed or truncated" }
     // Behind it is the padding of a short frame.
     let end = min(known, start + 40 + Int(bytes.span.loadUInt16(at: start + 4)))
     let source = Frame.ipv6Text(bytes[(start + 8)..<(start + 24)])

@@ -141,8 +141,8 @@ package struct Legend: Sendable {
     let ports: [PortIndex] = named.isEmpty ? [try names.port(named: text)] : named
     guard !ports.contains(where: { names.ports[$0]?.kind == .underlay }) else {
       throw RequestError(
-        "frames are captured without outer headers, and so not at the underlay", field: "ports",
-        accepted: "a peer in its place, or use tcpdump")
+        "cannot capture on the underlay, because captures have no outer headers", field: "ports",
+        accepted: "a peer instead, or use tcpdump")
     }
     return ports.sorted { $0.number < $1.number }.map { Location($0) }
   }

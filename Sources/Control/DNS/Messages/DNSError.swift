@@ -43,9 +43,9 @@ public struct DNSError: Error, Equatable, Sendable, CustomStringConvertible {
     let text =
       switch reason {
       case .short: "the DNS message is shorter than its header of 12 bytes"
-      case .response: "an answer where a DNS query belongs"
+      case .response: "expected a DNS query, got a response"
       case .operation(let number): "the DNS operation \(number); only queries are answered"
-      case .truncated: "the DNS message ends too early"
+      case .truncated: "the DNS message is truncated"
       case .malformed(let what): "malformed DNS message: \(what)"
       }
     return "\(text), at byte \(offset)"

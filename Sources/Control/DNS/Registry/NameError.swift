@@ -18,18 +18,19 @@ public enum NameError: Error, Equatable, Sendable, CustomStringConvertible {
   /// A sentence for people.
   public var description: String {
     switch self {
-    case .unreadable(let error): "a message about names cannot be read: \(error)"
+    case .unreadable(let error): "cannot decode DNS gossip: \(error)"
     case .clock(let seconds):
-      "a peer's clock is \(seconds.magnitude) s \(seconds < 0 ? "behind" : "ahead of") ours; names "
-        + "are exchanged up to \(NameRegistry.clockDifferenceMax) s: set both clocks, best by NTP"
+      "a peer's clock is \(seconds.magnitude) s \(seconds < 0 ? "behind" : "ahead of") ours; DNS "
+        + "records are exchanged only within \(NameRegistry.clockDifferenceMax) s: synchronise "
+        + "both clocks with NTP"
     case .hostname(let text):
-      "'\(text)' is no host name: give labels of 1 to 63 plain characters with dots between them, "
-        + "like c1.weave.local"
+      "'\(text)' is not a valid hostname: use dot-separated labels of 1 to 63 characters, like "
+        + "c1.weave.local"
     case .container(let text):
-      "'\(text)' is no container's identifier: give 1 to \(NameEntry.containerLengthMax)"
-        + " characters of ASCII"
+      "'\(text)' is not a valid container ID: use 1 to \(NameEntry.containerLengthMax) ASCII "
+        + "characters"
     case .full(let count):
-      "there are \(count) names already, which is the most that is kept: remove some first"
+      "the limit of \(count) DNS names is reached: remove some first"
     }
   }
 }

@@ -66,7 +66,7 @@ public struct ResolverConfiguration: Sendable, Equatable {
     if values.isEmpty { note(number, "a server without an address") }
     for value in values {
       guard let address = ServerAddress(String(value)), address.isUnicast else {
-        note(number, "'\(value)' is no address of a server")
+        note(number, "'\(value)' is not a valid server address")
         continue
       }
       guard address.zone != nil || !address.isLinkLocal else {

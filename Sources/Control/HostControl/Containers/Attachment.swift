@@ -114,7 +114,7 @@ package struct Attachment {
 
   private func open(on hostEnd: Link, _ surroundings: Surroundings) throws(ControlPlaneError) {
     if interface.record.isDPDK {
-      guard let device else { throw .engine(EngineFailure("the file names it no more")) }
+      guard let device else { throw .engine(EngineFailure("removed from the configuration")) }
       return try surroundings.openPort(port, named: hostEnd.name, device, mtu: mtu)
     }
     guard let memif else {

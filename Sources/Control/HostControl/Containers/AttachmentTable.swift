@@ -82,10 +82,12 @@ extension [PortIndex: Attachment] {
     if let wanted = request.isIsolated, wanted != known.interface.record.isIsolated,
       wanted != isIsolated
     {
-      throw .alreadyAttached("the container is attached with another isolation; detach it first")
+      throw .alreadyAttached(
+        "the container is attached with a different isolation setting; detach it first")
     }
     guard request.bandwidth == nil else {
-      throw .alreadyAttached("\(known.place) is attached, and gets no limits now; detach it first")
+      throw .alreadyAttached(
+        "\(known.place) is attached, and bandwidth limits cannot be added later; detach it first")
     }
     guard let memif = request.memif else { return }
     let mac = known.interface.record.mac

@@ -124,10 +124,10 @@ package final class Containers: Part {
     do { listing = try surroundings.host.attachments() } catch { throw .host(error) }
     do {
       for name in try surroundings.host.removeUnfinished(of: listing) {
-        logger.notice("unfinished interface removed", metadata: ["interface": "\(name)"])
+        logger.notice("incomplete interface removed", metadata: ["interface": "\(name)"])
       }
     } catch {
-      logger.error("unfinished interfaces stay", metadata: ["problem": "\(error)"])
+      logger.error("cannot remove incomplete interfaces", metadata: ["problem": "\(error)"])
     }
     // A predecessor's programs, and its entries of conntrack, know ports by their numbers.
     let known: [UInt32: PortIndex] = surroundings.engine.kernelTable?.inheritance?.ports ?? [:]
@@ -221,7 +221,7 @@ package final class Containers: Part {
     var attachment = attachment
     attachment.mtu = hostEnd.mtu
     attachment.trouble =
-      attachment.serve(on: hostEnd, at: now, surroundings, &outbox) ?? "it waits for its container"
+      attachment.serve(on: hostEnd, at: now, surroundings, &outbox) ?? "waiting for its container"
     attachments[attachment.port] = attachment
   }
 
@@ -559,8 +559,8 @@ extension Containers {
   package func checkNoneIsOnOverlay() throws(ControlPlaneError) {
     guard all.values.allSatisfy({ $0.vlan != nil }) else {
       throw .alreadyAttached(
-        "containers of this host are attached with addresses; detach them first, `weft ps` lists"
-          + " them, or run `weft reset --force`, which does")
+        "containers on this host still have addresses; detach them first (see `weft ps`), or run "
+          + "`weft reset --force`")
     }
   }
 

@@ -28,9 +28,9 @@ struct FirstFilters {
         let found = try surroundings.host.runningConnections(of: attachment.interface)
         if !found.isEmpty { outbox.send(.tables(.running(port, found))) }
       } catch {
-        let problem: String = "\(error); whoever sends next counts as having opened them"
+        let problem: String = "\(error); the next sender is treated as the initiator"
         surroundings.logger.warning(
-          "container's connections not read",
+          "cannot read container's connections",
           metadata: attachment.metadata.merging(["problem": "\(problem)"]) { $1 })
       }
     }

@@ -109,14 +109,14 @@ package final class HostPort: Part {
     if let found, let status, found.program?.identifier ?? 0 == status.programIdentifier { return }
     guard status == nil else {
       surroundings.logger.warning(
-        "weft0 interrupted", metadata: ["reason": "its pair or its program is gone"])
+        "weft0 interrupted", metadata: ["reason": "its veth pair or BPF program is gone"])
       outbox.send(.tables(.portLeft(.host)))
       return outbox.sendOncePublished(.event(.portClosing(.host)))
     }
     do {
       try open(&outbox)
       surroundings.logger.notice(
-        "weft0 is served again; addresses that Weft did not give it may have to be added anew")
+        "weft0 was restored; addresses not assigned by Weft may need to be added again")
     } catch {
       let problem = "the host's own interface weft0: \(error.description)"
       if problem != self.problem {
@@ -175,7 +175,7 @@ package final class HostPort: Part {
       throw .request(
         RequestError(
           "\(prefixes[0].address) was not given to this host by `weft expose`",
-          accepted: "one of those that were, or none for all"))
+          accepted: "an exposed address, or none for all"))
     }
     for prefix in hidden {
       if let end = pair?.host {
@@ -217,7 +217,7 @@ package final class HostPort: Part {
       listener = try surroundings.host.listenToAddresses(on: end)
     } catch {
       listener = nil
-      surroundings.logger.debug("ARP is not heard", metadata: ["problem": "\(error)"])
+      surroundings.logger.debug("cannot listen for ARP", metadata: ["problem": "\(error)"])
     }
   }
 
@@ -258,8 +258,8 @@ extension HostPort {
   package var ipv6Problem: String? {
     guard surroundings.prefix != nil, 1..<ClusterPrefix.mtuMin ~= overlayMTU else { return nil }
     return
-      "containers get no IPv6, which needs an MTU of \(ClusterPrefix.mtuMin), and the overlay has"
-      + " \(overlayMTU); raise overlay.mtu, or take ipam.ipv6_prefix away"
+      "IPv6 is disabled for containers: it needs an MTU of \(ClusterPrefix.mtuMin), and the "
+      + "overlay has \(overlayMTU); raise overlay.mtu or remove ipam.ipv6_prefix"
   }
 
   /// The name of the host's end, or nothing while there is none.

@@ -144,7 +144,9 @@ package final class Firewall: Part {
     if openCount == 0 { pods.enforced = told?.localPods ?? [] }
     let known = problems
     findings = found
-    if found.wasChanged { logger.warning("somebody changed the table ip weft; it is mended") }
+    if found.wasChanged {
+      logger.warning("nftables table ip weft was modified externally; restored")
+    }
     for problem in problems where !known.contains(problem) {
       logger.warning("firewall", metadata: ["problem": "\(problem)"])
     }
@@ -187,14 +189,15 @@ package final class Firewall: Part {
     guard wanted.services[service.name] != service else { return }
     guard wanted.services[service.name] == nil else {
       throw .serviceInTheWay(
-        "there is a service \(service.name); `weft service bind` gives it another target, and"
-          + " `weft service rm` removes it")
+        "the service \(service.name) already exists; change its target with `weft service bind`, "
+          + "or remove it with `weft service rm`")
     }
     let rival = wanted.services.values.first {
       $0.port == service.port && $0.transport == service.transport
     }
     if let rival {
-      throw .serviceInTheWay("the service \(rival.name) has port \(service.port); give another one")
+      throw .serviceInTheWay(
+        "the service \(rival.name) has port \(service.port); choose another port")
     }
     guard wanted.services.count < ServiceRequest.countMax else {
       throw .serviceInTheWay("this host has \(ServiceRequest.countMax) services; remove one first")
@@ -206,7 +209,8 @@ package final class Firewall: Part {
   package func check(_ bindings: [PortBinding], for netns: String) throws(ControlPlaneError) {
     for rival in wanted.services.values where bindings.contains(where: PortBinding(rival).overlaps)
     {
-      throw .serviceInTheWay("the service \(rival.name) has port \(rival.port); give another one")
+      throw .serviceInTheWay(
+        "the service \(rival.name) has port \(rival.port); choose another port")
     }
     try published.check(bindings, for: netns)
   }
@@ -245,8 +249,8 @@ extension Firewall {
   /// Why the rules do not hold; nil if they do.
   package var failure: String? {
     findings.failure.map {
-      "the host forwards nothing for containers: \($0); it needs a kernel with nftables and NAT,"
-        + " or set firewall.enabled = false"
+      "the host cannot forward container traffic: \($0); use a kernel with nftables and NAT, or "
+        + "set firewall.enabled = false"
     }
   }
 
@@ -269,8 +273,8 @@ extension Firewall {
       }
       let far = report.addresses.first { address in !exposed.contains { $0.contains(address) } }
       guard service.direction == .export, let far else { return nil }
-      return "the service \(service.name) leads to \(far), and this host has no address in its"
-        + " subnet; run `weft expose net:SUBNET`"
+      return "the service \(service.name) forwards to \(far), and this host has no address in its "
+        + "subnet; run `weft expose net:SUBNET`"
     }
     return [failure].compactMap(\.self) + findings.obstacles + unreached
       + (told == nil ? [] : published.problems(from: exposed))
@@ -302,7 +306,8 @@ extension Firewall {
   /// Throws if an export or import has the name or a port of a service of all hosts.
   package func checkRoom(for service: BalancedService) throws(ControlPlaneError) {
     for other in services where service.collides(with: other.service) {
-      throw .serviceInTheWay("the service \(other.service.name) of this host has that name or port")
+      throw .serviceInTheWay(
+        "the local service \(other.service.name) already uses that name or port")
     }
   }
 }

@@ -81,7 +81,7 @@ package struct PublishedPorts {
     }
     let count: Int = records.values.reduce(bindings.count) { $0 + $1.bindings.count }
     guard netns == nil || count <= Self.countMax else {
-      throw .serviceInTheWay("this host has room for \(Self.countMax) ranges of published ports")
+      throw .serviceInTheWay("this host supports at most \(Self.countMax) published port ranges")
     }
   }
 

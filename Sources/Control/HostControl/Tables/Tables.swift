@@ -347,8 +347,8 @@ extension Tables {
       "\($0.count) \(place(Location(bits: $0.bits)))"
     }
     let stations: String? = full.abridged.map {
-      "shares of the MAC table are used up, and frames to further addresses there are flooded:"
-        + " \($0); stop what sends from so many, or isolate it"
+      "MAC table quota reached, so frames to further addresses are flooded: \($0); stop or isolate "
+        + "the source of these addresses"
     }
     return [stations].compactMap(\.self) + model.tracker.imageProblems
   }
@@ -405,7 +405,7 @@ extension Tables {
       let hasWay = connection.peer.map { hasKernelWay(to: $0) } ?? false
       let reason =
         obstacle
-        ?? (hasWay ? nil : "the kernel carries only VXLAN in clear, of hosts with a fast path")
+        ?? (hasWay ? nil : "the kernel forwards only unencrypted VXLAN, for hosts with a fast path")
       report.connections[place].underlay = reason == nil ? "kernel" : "segments"
       report.connections[place].underlayReason = reason ?? ""
     }

@@ -9,7 +9,7 @@ internal import Inet
 /// is for are left to the kernel's sockets.
 struct HostIPsec: Equatable {
   /// Why a host is reached through sockets, for people.
-  private static let reason: String = "this host has a policy of IPsec for it (ip xfrm policy)"
+  private static let reason: String = "this host has an IPsec policy for it (ip xfrm policy)"
 
   /// Bytes that ESP adds at most: a tunnel's IPv4 and UDP, header, IV, padding, trailer and ICV.
   private static let overheadMax: Int = 20 + 8 + 8 + 16 + 15 + 2 + 32
@@ -28,7 +28,7 @@ struct HostIPsec: Equatable {
     do {
       (policies, failure) = (try host.ipsecPolicies(), nil)
     } catch {
-      failure = "the host's policies of IPsec cannot be read, so frames take the sockets: \(error)"
+      failure = "cannot read the host's IPsec policies, so kernel sockets are used: \(error)"
     }
   }
 

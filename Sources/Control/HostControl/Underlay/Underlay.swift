@@ -224,7 +224,7 @@ package final class Underlay: Part {
     let ipsec = ways.ipsec
     let judged = ways.known.keys.filter { ipsec.needsSockets(for: $0) }.min()
     interface.setReceptionObstacle(
-      judged.map { "all arrives through the kernel's sockets, for the policy of IPsec for \($0)" })
+      judged.map { "receiving through the kernel's sockets because of the IPsec policy for \($0)" })
   }
 }
 

@@ -36,8 +36,8 @@ struct UnderlayCondition: Equatable {
     guard queues.receive == before.receive else {
       return "the number of queues of \(name) changed from \(before.receive) to \(queues.receive)"
     }
-    return "the number of queues that \(name) sends by changed from \(before.transmit) to"
-      + " \(queues.transmit)"
+    return
+      "the number of TX queues of \(name) changed from \(before.transmit) to \(queues.transmit)"
   }
 
   /// What keeps traffic from passing, and what to do about it; a sentence each.
@@ -51,21 +51,21 @@ struct UnderlayCondition: Equatable {
     if !isUp {
       problems.append("\(name) is down; set it up: ip link set dev \(name) up")
     } else if !hasCarrier {
-      problems.append("\(name) has no carrier; look at its cable or at its other end")
+      problems.append("\(name) has no carrier; check the cable and the link partner")
     }
     if addresses.isEmpty {
       problems.append(
         owner?.problem(of: name)
-          ?? "\(name) has no address; add one, endpoints reach us by it")
+          ?? "\(name) has no address; add one so that other hosts can reach it")
     }
     let extra: Int = isIPv6 ? IPv6Ends.extraLength : 0
     let room = UnderlayCondition.room(in: mtu - extra, isSealed: isSealed)
     if room < overlayMTU {
       let enough = overlayMTU + extra + UnderlayCondition.outerLength(isSealed: isSealed)
       problems.append(
-        "\(name)'s MTU of \(mtu) leaves \(room) bytes for containers, which have \(overlayMTU):"
-          + " longer frames travel in pieces or not at all; set it to \(enough),"
-          + " or set overlay.mtu to \(room), reload weftd and attach containers anew")
+        "\(name)'s MTU of \(mtu) leaves \(room) bytes for containers, which have \(overlayMTU): "
+          + "larger frames are fragmented or dropped; set it to \(enough), or set overlay.mtu to "
+          + "\(room), reload weftd and reattach containers")
     }
     return problems
   }

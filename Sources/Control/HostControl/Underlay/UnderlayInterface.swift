@@ -281,7 +281,7 @@ struct UnderlayInterface {
   /// Says why an interface is left alone, unless that was said when it could not be opened.
   private mutating func notePause(of found: Link) {
     guard refusal.socketReason == nil, refusal.trouble == nil else { return }
-    let reason = "AF_XDP was interrupted on \(found.name) each time right after it was begun"
+    let reason = "AF_XDP on \(found.name) repeatedly failed right after starting"
     guard settings.mode == .automatic else { return note(trouble: reason) }
     useSockets(because: reason, over: found)
   }
@@ -396,7 +396,7 @@ struct UnderlayInterface {
       areSealedPacketsKnown = false
       if wereKnown {
         surroundings.logger.error(
-          "sealed packets are not taken", metadata: ["problem": "\(error)"])
+          "cannot receive encrypted packets", metadata: ["problem": "\(error)"])
       }
     }
   }

@@ -96,16 +96,18 @@ struct VLANUplink {
     if served == nil { try open(on: link) }
     do { try served?.reception.admit(Set(members.keys)) } catch { return error.description }
     do { try served?.reception.admitTag() } catch {
-      return "\(name) filters tags and cannot be told of this one: \(error); load the module 8021q,"
-        + " or run: ethtool -K \(name) rx-vlan-filter off"
+      return
+        "\(name) filters VLAN tags, and this one cannot be added: \(error); load the module 8021q, "
+        + "or run: ethtool -K \(name) rx-vlan-filter off"
     }
-    guard link.hasCarrier else { return "\(name) has no carrier; see to its cable or switch" }
+    guard link.hasCarrier else { return "\(name) has no carrier; check its cable or switch" }
     guard let program = link.program?.identifier,
       program == surroundings.engine.status(of: .underlay)?.programIdentifier,
       served?.reception.hidesTags == true
     else { return nil }
-    return "\(name) hides tags from AF_XDP, which may take VXLAN on this VLAN for the underlay's;"
-      + " run: ethtool -K \(name) rxvlan off"
+    return
+      "\(name) strips VLAN tags before AF_XDP, so VXLAN on this VLAN may be mistaken for underlay "
+      + "traffic; run: ethtool -K \(name) rxvlan off"
   }
 
   private mutating func open(on link: Link) throws(ControlPlaneError) {

@@ -68,7 +68,7 @@ package final class VLANs: Part {
     let isKnown = uplinks.keys.contains { $0.number == vlan.number && $0.parent == link.name }
     guard isKnown || freePort != nil else {
       throw .alreadyAttached(
-        "\(uplinks.count) VLANs have containers, which is the limit; detach those of one first")
+        "the limit of \(uplinks.count) VLANs is reached; detach all containers of one VLAN first")
     }
     return link
   }
@@ -93,8 +93,8 @@ package final class VLANs: Part {
       if let trouble = uplink.trouble { texts.insert("VLAN \(vlan.number): \(trouble)") }
       for (_, mac) in uplink.waiting {
         texts.insert(
-          "VLAN \(vlan.number): several containers have the MAC address \(mac), and only one is"
-            + " served; give each its own, `weft ps` lists them")
+          "VLAN \(vlan.number): several containers have the MAC address \(mac), and only one gets "
+            + "traffic; give each a unique address (see `weft ps`)")
       }
     }
     return texts.sorted()

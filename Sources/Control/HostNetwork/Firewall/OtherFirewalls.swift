@@ -145,7 +145,7 @@ package struct OtherFirewalls {
   }
 
   private var namesNeeds: [(packet: FirstPacket, title: String)] {
-    queries.map { ($0, "containers' queries for names at port \($0.port ?? 0)") }
+    queries.map { ($0, "containers' DNS queries to port \($0.port ?? 0)") }
   }
 
   /// Who drops what containers need, a sentence each with the command that mends all of it.

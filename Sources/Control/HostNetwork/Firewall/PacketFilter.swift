@@ -58,8 +58,8 @@ package final class KernelPacketFilter: PacketFilter {
     findings.obstacles += other.obstacles.filter { !findings.obstacles.contains($0) }
     if findings.failure == nil, let failure = other.failure {
       findings.obstacles.append(
-        "the host forwards no IPv6 for containers: \(failure); it needs a kernel with nftables and"
-          + " NAT for IPv6")
+        "the host cannot forward IPv6 for containers: \(failure); use a kernel with nftables and "
+          + "IPv6 NAT")
     }
     return findings
   }

@@ -69,7 +69,7 @@ struct RuleKeeper {
       findings.obstacles += try admit(
         OtherFirewalls(rules, uplink: uplink, isIPv6: isIPv6), in: generation, &filter)
       findings.obstacles += taken.map {
-        "port \($0.key.port) is not published here, as a program has it; `ss -lntup` shows which"
+        "port \($0.key.port) is not published here because it is in use; see `ss -lntup`"
       }
     } catch {
       // A kernel without nftables has nothing to remove.
@@ -155,8 +155,8 @@ struct RuleKeeper {
       (followed, isFollowed) = (wanted, true)
       return nil
     } catch {
-      return "flows of UDP stay with targets that are gone: \(error); it takes a kernel with"
-        + " CONFIG_NF_CT_NETLINK"
+      return "cannot flush UDP flows to removed targets: \(error); use a kernel with "
+        + "CONFIG_NF_CT_NETLINK"
     }
   }
 

@@ -150,24 +150,26 @@ extension AddressAllocator {
   /// A sentence about what somebody waits for, with what to do if anything can be done.
   public func explain(_ reason: WaitReason) -> String {
     switch reason {
-    case .ring(_, 0): "waits for the other hosts to divide the range; this one is an observer"
+    case .ring(_, 0): "waiting for other hosts to divide the range; this host is an observer"
     case .ring(let known, let quorum):
-      "waits for more hosts to agree on how the range is divided: \(known) of \(quorum) are known"
-    case .listening: "waits to hear from another host what became of our addresses since we stopped"
+      "waiting for IPAM quorum: \(known) of \(quorum) hosts are known"
+    case .listening: "waiting for a peer to confirm this host's ranges after the restart"
     case .majority:
-      "most hosts are out of reach, and may have taken over our addresses; mend the connections"
-    case .peer(let peer): "waits for an answer from \(title(of: peer))"
+      """
+      most hosts are unreachable and may have reclaimed this host's ranges; restore the connections
+      """
+    case .peer(let peer): "waiting for a response from \(title(of: peer))"
     case .takeover(let peer, let awaiting):
       "the addresses taken over from \(title(of: peer)) can be used once \(list(awaiting)) agree; "
-        + "if one of them is gone for good, run 'weft rmpeer' for it here"
+        + "if one of them is permanently gone, run 'weft rmpeer' for it here"
     case .dispute(let peer):
-      "\(title(of: peer)) says that the addresses are its own; waits until it agrees"
+      "\(title(of: peer)) claims the same addresses; waiting for it to agree"
     case .unreachable(let peers):
-      "all free addresses are owned by hosts out of reach: \(list(peers)); if one is gone for "
-        + "good, run 'weft rmpeer' for it"
+      "all free addresses are owned by unreachable hosts: \(list(peers)); if one is permanently "
+        + "gone, run 'weft rmpeer' for it"
     case .space: "all addresses are in use; release some"
     case .stranger(let peer):
-      "this host and \(title(of: peer)) divide the range differently; 'weft status ipam' says more"
+      "this host and \(title(of: peer)) divide the range differently; see 'weft status ipam'"
     }
   }
 
@@ -180,9 +182,9 @@ extension AddressAllocator {
     for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key }) {
       let ranges = dispute.ranges.map(\.description).joined(separator: ", ")
       conflicts.append(
-        "\(ranges): owned by \(title(of: name)), but \(title(of: peer)) says that it is the owner; "
-          + "neither gives these addresses out until they agree. If that lasts, run 'weft reset' "
-          + "on one of them")
+        "\(ranges): owned by \(title(of: name)) but also claimed by \(title(of: peer)); neither "
+          + "allocates these addresses until they agree. If this persists, run 'weft reset' on "
+          + "one of them")
     }
     for (address, peer) in duplicates.sorted(by: { $0.key < $1.key }) {
       let holder = holdings[address].map { " by \($0.holder)" } ?? ""
@@ -199,8 +201,8 @@ extension AddressAllocator {
   private func describe(_ stranger: Stranger, _ peer: PeerName) -> String {
     if stranger.universe != universe {
       return
-        "\(title(of: peer)) gives out \(stranger.universe), this host \(universe); set the same "
-        + "range on all hosts"
+        "\(title(of: peer)) allocates from \(stranger.universe), this host from \(universe); set "
+        + "the same range on all hosts"
     }
     return
       "the range was divided among \(list(ring.seeds)) here, but among \(list(stranger.seeds)) "

@@ -52,7 +52,7 @@ extension AddressAllocator {
         }
       }
       guard range.network.isUnicast, range.broadcast.isUnicast else {
-        throw .subnet(range, problem: "hosts cannot have these addresses")
+        throw .subnet(range, problem: "these are not valid host addresses")
       }
       guard range.contains(defaultSubnet.network), defaultSubnet.length >= range.length else {
         throw .subnet(defaultSubnet, problem: "it is not within the range \(range)")

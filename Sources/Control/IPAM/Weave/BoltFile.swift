@@ -28,7 +28,7 @@ struct BoltFile {
       else { continue }
       best = (transaction, length, try meta.number(16, 8))
     }
-    guard let best else { throw WeaveDataError("it is no database of BoltDB") }
+    guard let best else { throw WeaveDataError("not a BoltDB database") }
     (pageLength, root) = (best.pageLength, best.root)
   }
 
@@ -63,7 +63,7 @@ struct BoltFile {
       let (kind, count) = (try next.number(8, 2), try next.number(10, 2))
       let (isBranch, isLeaf) = (kind == 1, kind == 2)
       room -= count
-      guard room >= 0, isBranch || isLeaf else { throw WeaveDataError("its pages are no tree") }
+      guard room >= 0, isBranch || isLeaf else { throw WeaveDataError("its page tree is corrupt") }
       for index in 0..<count {
         let element: Bytes = next.dropFirst(Self.headerLength * (1 + index))
         if isBranch {

@@ -39,7 +39,7 @@ public struct WeaveData: Sendable, Equatable {
       IPv4Address(bits: saved.universe.start),
       clamping: UInt8(32 - saved.universe.count.trailingZeroBitCount))
     guard AddressRange(network) == saved.universe else {
-      throw WeaveDataError("its range \(saved.universe) is no network")
+      throw WeaveDataError("its range \(saved.universe) is not a valid subnet")
     }
     range = network
     guard let name, !saved.isEmpty else { return }
@@ -54,7 +54,7 @@ public struct WeaveData: Sendable, Equatable {
       let cidr: GobStructure = try value.structure(at: 0)
       guard let bits = UInt32(exactly: try cidr.uint("Addr")),
         let prefix = IPv4Prefix(IPv4Address(bits: bits), length: Int(try cidr.int("PrefixLen")))
-      else { throw WeaveDataError("it has an address that is none") }
+      else { throw WeaveDataError("it contains an invalid address") }
       reserved[prefix] = try entry.key.string(at: 0)
     }
   }
@@ -65,7 +65,7 @@ public struct WeaveDataError: Error, Equatable, CustomStringConvertible {
   /// What is wrong with it.
   public let description: String
 
-  static let cutShort: WeaveDataError = WeaveDataError("it is cut short")
+  static let cutShort: WeaveDataError = WeaveDataError("it is truncated")
 
   init(_ description: String) { self.description = description }
 }

@@ -113,7 +113,7 @@ extension MeshMachine {
     guard let hop, hop != from, let session = sessionOfPeer[hop]
     else {
       return note(
-        .messages, .debug, "no way for a gossip message",
+        .messages, .debug, "no route for a gossip message",
         ["peer": from.description, "destination": destination.description])
     }
     counts.gossipSent += 1

@@ -53,11 +53,11 @@ extension MeshMachine {
   private mutating func noteLeftOut(_ count: Int) {
     counts.leftOutPeers += UInt64(count)
     note(
-      .messages, .warning, "topology not taken as a whole",
+      .messages, .warning, "topology update partly rejected",
       [
         "left_out": String(count), "peers": String(topology.peers.count),
         "connections": String(topology.connectionCount),
-        "hint": "look for a peer that invents others, or split the mesh",
+        "hint": "look for a peer that advertises bogus peers, or split the mesh",
       ])
   }
 

@@ -13,8 +13,8 @@ extension MeshConnection {
 
   /// What to do about it.
   static let otherPasswordAdvice =
-    "its password is not the same to the byte, which routers of Weave Net need; does one of the two"
-    + " end in a line break?"
+    "the passwords are not byte-identical, which Weave Net routers require; check for a trailing "
+    + "newline"
 }
 
 // Passwords that change, and keys of frames that follow them.
@@ -47,9 +47,12 @@ extension MeshMachine {
     {
       let problem =
         connection.codec.authentication == nil
-        ? "this peer has a password now, and the connection has none; give both the same password"
-        : "this peer does not accept the password of the connection any more, and the other end"
-          + " cannot take another one while it lasts; give that peer the new password"
+        ? """
+        this host has a password now, but the connection is unencrypted; set the same password \
+        on both hosts
+        """
+        : "this host no longer accepts the connection's password, and the peer cannot change "
+          + "passwords while connected; give that peer the new password"
       end(session, SessionEnding(refusal: .password, problem: problem))
     }
   }

@@ -91,7 +91,7 @@ extension MeshMachine {
 
   private mutating func letIn(_ contest: NameContest, on session: SessionIdentifier) {
     if let rival = rival(of: contest) {
-      let problem = "nothing was heard from it since it came back with another UID"
+      let problem = "no messages from the peer since it reconnected with a different UID"
       end(rival, SessionEnding(refusal: .slow, problem: problem, isReplaced: true))
     }
     connections[session]?.contest = nil
@@ -124,7 +124,7 @@ extension MeshMachine {
       .peers, .warning, "two hosts have the same name",
       [
         "name": pair.name.description, "stays": pair.staying.description,
-        "refused": pair.refused.description, "hint": "set another mesh.name on one of them",
+        "refused": pair.refused.description, "hint": "change mesh.name on one of them",
       ])
   }
 

@@ -69,7 +69,7 @@ extension MeshMachine {
         .messages, .warning, "key not confirmed",
         [
           "peer": name(of: session), "overlay": overlay.rawValue,
-          "problem": "it did not take the key that we offered; another one is offered",
+          "problem": "the peer did not confirm the offered key; offering a new one",
         ])
     case .chosen(let overlay, let former, let reason):
       if former == nil {

@@ -54,7 +54,7 @@ extension MeshMachine {
         ? RegistrationError(.selfConnection, "this is ourselves: remove the target")
         : RegistrationError(
           .nameCollision,
-          "its name is ours, \(features.name): set another mesh.name on one of the two")
+          "the peer has this host's name, \(features.name): change mesh.name on one of the two")
     }
     guard features.name != .unknown, features.uid != 0 else {
       throw RegistrationError(.features, "its name and UID may not be 0")
@@ -64,7 +64,8 @@ extension MeshMachine {
     if let target = connection.dialed, maker.candidates[target]?.isUserMade != true,
       topology.peers[features.name] == nil, !lostDiallers.contains(features.name, now: now)
     {
-      throw RegistrationError(.unknownPeer, "no peer knows \(features.name), who answers there")
+      throw RegistrationError(
+        .unknownPeer, "the host at that address, \(features.name), is not known to any peer")
     }
     return features
   }
@@ -107,7 +108,7 @@ extension MeshMachine {
     _ features: Features, _ connection: MeshConnection
   ) throws(RegistrationError) -> SealingTerms {
     guard let prefix = freeIdentifierPrefix() else {
-      throw RegistrationError(.limit, "no SPI is left for another sealed connection")
+      throw RegistrationError(.limit, "no SPI is left for another encrypted connection")
     }
     var terms = SealingTerms(seed: drawnSeed(), identifierPrefix: prefix)
     terms.canUseESP = options.canUseESP
@@ -129,7 +130,7 @@ extension MeshMachine {
     guard let rival = sessionOfPeer[name], let other = connections[rival]?.peering else {
       let countMax = options.connectionCountMax
       guard countMax <= 0 || sessionOfPeer.count < countMax else {
-        throw RegistrationError(.limit, "there are \(countMax) connections, as many as allowed")
+        throw RegistrationError(.limit, "the limit of \(countMax) connections is reached")
       }
       return
     }
@@ -138,7 +139,7 @@ extension MeshMachine {
     let isTie = other.uid == peering.uid
     end(rival, SessionEnding(refusal: .duplicate, problem: duplicate, isReplaced: !isTie))
     if isTie {
-      throw RegistrationError(.duplicate, "two connections with \(name) have the same number")
+      throw RegistrationError(.duplicate, "two connections with \(name) have the same ID")
     }
   }
 

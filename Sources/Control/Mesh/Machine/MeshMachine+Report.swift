@@ -45,10 +45,10 @@ extension MeshMachine {
         ? nil : "\(one.name)(\(one.nickname.forPeople)) has \(theirs?.description ?? "none")"
     }
     guard let first: String = others.min() else { return nil }
-    return "containers of \(others.count) of its peers are not reached by IPv6, as this host has"
-      + " \(options.prefix.map { "the prefix \($0)" } ?? "no prefix") and \(first); set"
-      + " ipam.ipv6_prefix to the same on all hosts, as `weft launch --ipv6` does, and restart"
-      + " weftd there"
+    return "containers on \(others.count) peers are unreachable over IPv6, because this host has "
+      + "\(options.prefix.map { "the prefix \($0)" } ?? "no prefix") and \(first); set "
+      + "ipam.ipv6_prefix to the same value on all hosts, as `weft launch --ipv6` does, and "
+      + "restart weftd there"
   }
 
   /// What a peer's people call it; empty if that is not known.
@@ -84,7 +84,7 @@ extension ConnectionMaker {
   func report(_ view: View, now: MeshInstant) -> [MeshReport.Connection] {
     let names = targets.filter(\.addresses.isEmpty).map { target in
       var line = MeshReport.Connection(address: target.text, isOutbound: true, state: .failed)
-      line.problem = "the name has no address yet; it is looked up again and again"
+      line.problem = "the name does not resolve yet; retrying"
       return line
     }
     let addresses = candidates.sorted { Self.precedes($0.key, $1.key) }.compactMap {
@@ -108,7 +108,7 @@ extension ConnectionMaker {
       if let peer = candidate.peer, view.connected[peer] != nil { return nil }
       if until != nil, view.room <= dialingCount {
         line.state = .suspended
-        line.problem = "there are as many connections as allowed"
+        line.problem = "the connection limit is reached"
       } else {
         line.state = candidate.problem == nil ? .waiting : .failed
         line.retryAfter = until.map { max(.zero, now.duration(to: $0)) }

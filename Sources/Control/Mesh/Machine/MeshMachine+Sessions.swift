@@ -13,7 +13,7 @@ extension MeshMachine {
   ) {
     guard connections[session] == nil else { return }
     if let oldest = strangers.insert(session, from: remote.address) {
-      let problem = "too many sessions that nobody presented himself in"
+      let problem = "too many pending handshakes"
       end(oldest, SessionEnding(refusal: .crowded, problem: problem))
     }
     begin(session, remote: remote, local: local, dialed: nil)
@@ -27,7 +27,9 @@ extension MeshMachine {
   /// A mesh without a password is as closed as its firewall, which may know nothing of IPv6.
   private func objection(to address: UnderlayAddress) -> String? {
     guard address.isIPv6 else { return nil }
-    if address.mapped.isLinkLocal { return "it is from a link-local address: dial another one" }
+    if address.mapped.isLinkLocal {
+      return "link-local addresses are not supported: connect to another address"
+    }
     let isWanted: Bool =
       options.acceptsIPv6 || options.passwords != nil || options.onlyFamily == .ipv6
       || options.prefix != nil
@@ -59,11 +61,11 @@ extension MeshMachine {
     guard let connection = connections[session] else { return dialFailed(session, reason: reason) }
     var problem = reason
     if connection.peering == nil, connection.contest == nil {
-      problem = "it closed the session before presenting itself (\(reason)): its log says why"
+      problem = "the peer closed the connection during the handshake (\(reason)): see its log"
       if connection.hasGreeted, options.passwords != nil {
         problem += "; is the password the same at both ends?"
       } else if connection.hasGreeted, !connection.hasHeader {
-        problem += "; does it have a password? This peer has none"
+        problem += "; does the peer have a password? This host has none"
       }
     }
     if connection.hasOtherPassword { problem += "; \(MeshConnection.otherPasswordAdvice)" }
@@ -132,8 +134,8 @@ extension MeshMachine {
       let worst = held.max(by: { ($0.value, $0.key.number) < ($1.value, $1.key.number) })
     else { return }
     let problem =
-      "unfinished messages of all connections have \(sum) bytes, and its \(worst.value) are the"
-      + " most; look at what keeps it from sending the rest"
+      "incomplete messages use \(sum) bytes across all connections, and this peer has the most "
+      + "(\(worst.value)); check why it is stalled"
     end(worst.key, SessionEnding(refusal: .tooLong, problem: problem))
   }
 
@@ -143,7 +145,7 @@ extension MeshMachine {
     case .message(let tag, let payload):
       guard connections[session]?.contest != nil else { return take(tag, payload, on: session) }
       if connections[session]?.contest?.keep(tag, payload) == false {
-        let problem = "it said too much before it was clear whether its name is free"
+        let problem = "the peer sent too much data before its name was verified as unique"
         end(session, SessionEnding(refusal: .tooLong, problem: problem))
       }
     case .unknownMessage(let tag):

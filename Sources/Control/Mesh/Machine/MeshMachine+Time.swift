@@ -71,8 +71,8 @@ extension MeshMachine {
   private mutating func endSilent(_ session: SessionIdentifier) {
     let problem: String =
       connections[session]?.peering.map {
-        "nothing was heard from it for \($0.silenceMax.components.seconds) s"
-      } ?? "it did not present itself in time: is it a peer?"
+        "no messages from the peer for \($0.silenceMax.components.seconds) s"
+      } ?? "handshake timed out: is the remote host a Weft or Weave Net peer?"
     end(session, SessionEnding(refusal: .slow, problem: problem, isSilence: true))
   }
 

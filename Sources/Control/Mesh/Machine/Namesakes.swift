@@ -34,9 +34,9 @@ struct Namesakes: Sendable {
 
     /// What is wrong and what to do, in a sentence.
     var problem: String {
-      "\(staying.description) and \(refused.description) have the same name in the mesh, \(name),"
-        + " and only the first one is let in: set another mesh.name on one of them (machines made"
-        + " from one image have the same machine-id, which names are made of)"
+      "\(staying.description) and \(refused.description) have the same name in the mesh, \(name), "
+        + "and only the first is accepted: change mesh.name on one of them (the default is "
+        + "derived from the machine-id, which cloned machines share)"
     }
   }
 

@@ -36,7 +36,7 @@ struct FeatureReader {
 
   func checkFlavour() throws(FeatureError) {
     guard try text(.flavour) == FeatureReader.flavour else {
-      throw FeatureError(.flavour, "is not 'mac': the peer names peers in another way")
+      throw FeatureError(.flavour, "is not 'mac': the peer uses a different naming scheme")
     }
   }
 

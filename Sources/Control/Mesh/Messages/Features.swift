@@ -52,7 +52,7 @@ public struct Features: Sendable, Equatable {
     name = try reader.name()
     nickname = try reader.text(.nickname)
     uid = try reader.number(.uid)
-    guard uid != 0 else { throw FeatureError(.uid, "is 0, which stands for a peer not met") }
+    guard uid != 0 else { throw FeatureError(.uid, "is 0, which is reserved for unknown peers") }
     connectionID = try reader.number(.connectionID)
     shortID = try reader.shortID()
     isTrusting = try reader.truth(.isTrusting)

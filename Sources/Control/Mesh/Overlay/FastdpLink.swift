@@ -53,9 +53,9 @@ struct FastdpLink: Sendable {
     remote = UnderlaySocketAddress(options.remoteAddress.address, port: localPort)
     refusal =
       if options.key != nil, options.terms?.canUseESP != true {
-        "fastdp is sealed with AES, which this processor does not have"
+        "encrypted fastdp needs AES, which this CPU does not support"
       } else if !options.hasShortIDs {
-        "fastdp needs peers with short numbers"
+        "fastdp needs peers with short IDs"
       } else if meshPort == .max {
         "fastdp has no port"
       } else { nil }

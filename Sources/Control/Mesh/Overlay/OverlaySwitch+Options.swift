@@ -97,15 +97,17 @@ public enum OverlayError: Error, Equatable, Sendable, CustomStringConvertible {
   public var description: String {
     switch self {
     case .nothingInCommon(let ours, let theirs):
-      return "the peer has no overlay that we have: it offers \(Self.list(theirs)),"
-        + " we have \(Self.list(ours)); let it offer one of ours"
+      return
+        "no common overlay: the peer offers \(Self.list(theirs)), this host \(Self.list(ours)); "
+        + "enable a common one"
     case .noCommonSuite(let ours, let theirs):
-      return "the peer seals in no way that we do: it offers \(Self.list(theirs)), we offer"
-        + " \(Self.list(ours)); let one of the peers offer one more"
+      return
+        "no common cipher: the peer offers \(Self.list(theirs)), this host \(Self.list(ours)); "
+        + "enable a common one"
     case .notAdvertised:
-      return "the peer is too old to say which overlays it has: upgrade it to Weave Net 2.8 or Weft"
+      return "the peer is too old to advertise its overlays: upgrade it to Weave Net 2.8 or Weft"
     case .notUsable(let reason):
-      return "\(reason): let both peers offer sleeve as well"
+      return "\(reason): enable sleeve on both peers"
     }
   }
 

@@ -220,10 +220,10 @@ extension OverlaySwitch {
     if kind == .fastdp, let refusal = fastdp?.refusal { return refusal }
     let pulse = kind == .fastdp ? fastdp?.pulse : sleeve?.pulse
     return switch pulse?.trouble {
-    case .unproven, nil: "\(kind.rawValue) has not got through in both directions yet"
+    case .unproven, nil: "\(kind.rawValue) is not confirmed in both directions yet"
     case .silence(let time):
-      "nothing came by \(kind.rawValue) for \(time.components.seconds) s"
-    case .unheard: "the peer hears nothing by \(kind.rawValue)"
+      "nothing received over \(kind.rawValue) for \(time.components.seconds) s"
+    case .unheard: "the peer receives nothing over \(kind.rawValue)"
     }
   }
 
@@ -238,9 +238,9 @@ extension OverlaySwitch {
       .compactMap(\.self).map { String($0) }
     return [
       .failed(
-        "\(problems.joined(separator: ", ")): let UDP pass between \(options.remoteAddress.address)"
-          + " and \(options.localAddress.address) in both directions,"
-          + " \(ports.count == 1 ? "port" : "ports") \(ports.joined(separator: " and "))")
+        "\(problems.joined(separator: ", ")): allow UDP between \(options.remoteAddress.address) "
+          + "and \(options.localAddress.address) in both directions, "
+          + "\(ports.count == 1 ? "port" : "ports") \(ports.joined(separator: " and "))")
     ]
   }
 }

@@ -136,9 +136,9 @@ public struct Reauthentication: Sendable {
     retryAt = nil
     failsAt = nil
     return .failed(
-      "this peer does not accept the password of the connection any more, and \(remote) did not "
-        + "take or show another one within \(Reauthentication.grace); give that peer the new "
-        + "password, or let this one accept the old one too until it has it")
+      "this host no longer accepts the connection's password, and \(remote) did not switch to "
+        + "another within \(Reauthentication.grace); give that peer the new password, or accept "
+        + "the old one here until then")
   }
 
   // MARK: Messages

@@ -23,31 +23,29 @@ public enum SessionError: Error, Equatable, Sendable, CustomStringConvertible {
   public var description: String {
     switch self {
     case .notWeave:
-      "the other end is not a peer, as it speaks something else than Weave's protocol; check the "
-        + "address and the port, which are those of Weave Net's or Weft's TCP port"
+      "the remote host does not speak the Weave protocol; check that the address and TCP port "
+        + "belong to Weft or Weave Net"
     case .version(let minimum, let maximum):
-      "the other end speaks versions \(minimum) to \(maximum) of the protocol and this peer only "
-        + "version 2; use Weave Net 1.1 or newer there, without an option that limits the version"
+      "the peer supports protocol versions \(minimum) to \(maximum), this host only version 2; use "
+        + "Weave Net 1.1 or newer there, without a version limit"
     case .passwordMismatch(isOurs: true):
-      "this peer has a password and the other end has none; give both the same password, or none"
+      "this host has a password and the peer has none; use the same password on both, or none"
     case .passwordMismatch(isOurs: false):
-      "the other end has a password and this peer has none; give both the same password, or none"
+      "the peer has a password and this host has none; use the same password on both, or none"
     case .weakPublicKey:
-      "the other end's public key leads to no secret, which no peer draws by chance; check who "
-        + "answers at its address"
+      "the peer sent an invalid (low-order) public key; check what is listening at its address"
     case .notAuthentic(isFirst: true):
-      "the first message of the other end does not open with this peer's password; both peers need "
-        + "the same password"
+      "the peer has a different password; use the same password on both hosts"
     case .notAuthentic(isFirst: false):
-      "a message does not open, though earlier ones did: it was changed, lost or repeated on its "
-        + "way; check what stands between the two peers, the connection has to begin anew"
+      "a message failed authentication: it was modified, lost or replayed in transit; check for "
+        + "middleboxes between the two hosts"
     case .tooLong(let length):
-      "a message of \(length) bytes is longer than a connection allows; check that both ends are "
-        + "Weave Net or Weft, at the address that was meant"
+      "a message of \(length) bytes exceeds the limit; check the address, and that both ends run "
+        + "Weft or Weave Net"
     case .features(let problem):
-      "the other end does not introduce itself as a peer does: \(problem); check its version"
+      "invalid handshake from the peer: \(problem); check its version"
     case .notReady:
-      "a message was to be sent before the other end introduced itself; wait for its features"
+      "cannot send a message before the handshake completes; wait for the peer's features"
     }
   }
 }

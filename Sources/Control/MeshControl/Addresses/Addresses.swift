@@ -66,7 +66,7 @@ package final class Addresses: Part {
     exposed = allocator.addresses(of: HolderReport.host)
     if let range = saved.universe, range != AddressRange(options.settings.range) {
       surroundings.logger.warning(
-        "another range: addresses are divided anew; containers keep those they have",
+        "allocation range changed: reinitialising IPAM; containers keep their addresses",
         metadata: ["before": "\(range)", "now": "\(options.settings.range)"])
     }
   }
@@ -194,7 +194,7 @@ package final class Addresses: Part {
     _ problem: String?, at now: MeshInstant, _ outbox: inout Outbox
   ) {
     if let problem, problem != ledger.problem {
-      surroundings.logger.error("addresses are not saved", metadata: ["problem": "\(problem)"])
+      surroundings.logger.error("cannot save addresses", metadata: ["problem": "\(problem)"])
     }
     ledger.noteSaved(problem, at: now)
   }
@@ -336,7 +336,7 @@ package final class Addresses: Part {
       release(unseen.address, of: HolderReport.holder(order.holder, of: unseen), at: now)
     }
     settle(at: now, &outbox)
-    return reason ?? "the address was about to be written down"
+    return reason ?? "the allocation was still being stored"
   }
 
   /// Takes an address back, or all of a holder's; returns which.
@@ -486,7 +486,7 @@ extension Addresses {
     guard 1...StoreChange.holderLengthMax ~= holder.utf8.count else {
       throw .request(
         RequestError(
-          "whoever is to have the address has a name of \(holder.utf8.count) bytes",
+          "the address owner's name is \(holder.utf8.count) bytes long",
           accepted: "1 to \(StoreChange.holderLengthMax) bytes"))
     }
   }
@@ -508,8 +508,8 @@ extension Addresses {
   package func checkOnlyHostHolds() throws(ControlPlaneError) {
     if let other = firstHolder(besides: HolderReport.host) {
       throw .alreadyAttached(
-        "\(other) has addresses of this host; detach it, or release them by DELETE /ip/ID of the"
-          + " API; `weft reset --force` does both")
+        "\(other) still holds addresses on this host; detach it, or release them with DELETE "
+          + "/ip/ID; `weft reset --force` does both")
     }
   }
 
@@ -528,12 +528,12 @@ extension ControlPlaneOptions {
   /// Why this host gives out no addresses.
   package var allocationObstacle: String {
     if mesh == nil {
-      "this weftd has no mesh, and so nobody to agree with about addresses; name one like"
-        + " 10.32.0.5/12, or add a [mesh] section to its configuration and restart it"
+      "address allocation requires a mesh; specify an address like 10.32.0.5/12, or add a [mesh] "
+        + "section to the configuration and restart weftd"
     } else if let obstacle = allocation?.obstacle {
-      "this host gives out no addresses: \(obstacle)"
+      "this host cannot allocate addresses: \(obstacle)"
     } else {
-      "the configuration has no range to give out addresses of; name one, or set [ipam] range"
+      "no allocation range is configured; specify an address, or set [ipam] range"
     }
   }
 

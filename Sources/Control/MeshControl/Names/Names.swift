@@ -130,7 +130,7 @@ package final class Names: Part {
   /// The server cannot be started.
   package func noteFailure(_ error: NameServerError) {
     condition.noteFailure(error.description)
-    surroundings.logger.error("names are not answered", metadata: ["problem": "\(error)"])
+    surroundings.logger.error("cannot serve DNS", metadata: ["problem": "\(error)"])
   }
 
   /// Ends the server.
@@ -223,7 +223,7 @@ package final class Names: Part {
       }
       // Frames still pass: that is worth more than names.
       if strangeClocks.note(error, of: message.neighbour) {
-        surroundings.logger.warning("names are not taken", metadata: ["problem": "\(error)"])
+        surroundings.logger.warning("DNS records rejected", metadata: ["problem": "\(error)"])
       }
       return
     }
@@ -560,7 +560,7 @@ extension Names {
       request.addresses.isEmpty ? self.addresses(of: container) : request.addresses
     guard !addresses.isEmpty else {
       throw request.container.map { .notAttached($0) }
-        ?? .request(RequestError("the name is for nobody", accepted: "addresses or a container"))
+        ?? .request(RequestError("the name has no target", accepted: "addresses or a container"))
     }
     return try self.add(hostname, addresses, for: container, isCommon: isCommon, &outbox)
   }

@@ -80,7 +80,7 @@ struct ResolverPlaces {
       try interface.serve(clients, on: link)
       failure = nil
     } catch {
-      note("\(error); it takes a kernel with macvlan, and weft0 in no bridge")
+      note("\(error); the kernel needs macvlan, and weft0 must not be in a bridge")
     }
   }
 
@@ -95,7 +95,7 @@ struct ResolverPlaces {
   }
 
   private mutating func note(_ reason: String) {
-    let problem: String = "containers cannot ask for names at \(Self.address): \(reason)"
+    let problem: String = "containers cannot reach DNS at \(Self.address): \(reason)"
     if problem != failure {
       surroundings.logger.error("names", metadata: ["problem": "\(problem)"])
     }

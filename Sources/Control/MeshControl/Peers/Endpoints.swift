@@ -46,7 +46,7 @@ package final class Endpoints: Part {
       logger.info("endpoint removed", metadata: endpoint.options.metadata)
     }
     endpoints = wanted.map {
-      Endpoint(options: $0, way: before[$0.name] ?? .none(because: "not asked for yet"))
+      Endpoint(options: $0, way: before[$0.name] ?? .none(because: "not resolved yet"))
     }
     outbox.send(.underlay(.reach(Set(wanted.map(\.address)), for: .endpoint)))
     tellRoutes(&outbox)

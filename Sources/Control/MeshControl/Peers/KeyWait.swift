@@ -49,8 +49,8 @@ struct KeyWait {
     guard publishedAt.duration(to: now) >= Self.limit else { return .waiting }
     return .late(
       isRead
-        ? "the underlay's program does not know which sealed packets are ours"
-        : "a worker has not looked at the tables for \(Self.limit.components.seconds) s;"
-          + " look at the load of its core")
+        ? "cannot update the SPIs in the underlay's BPF program"
+        : "a worker has not loaded the forwarding tables for \(Self.limit.components.seconds) s; "
+          + "check the load on its core")
   }
 }

@@ -70,8 +70,8 @@ struct LinkKeys {
     }
     if let refused, !areMissing {
       surroundings.logger.error(
-        "no frames to a peer",
-        metadata: ["peer": "\(refused)", "problem": "too many sealed connections"])
+        "cannot send frames to peer",
+        metadata: ["peer": "\(refused)", "problem": "too many encrypted connections"])
     }
     areMissing = refused != nil
     let links = Set(
@@ -111,7 +111,7 @@ struct LinkKeys {
       lookAt = now.advanced(by: KeyWait.pause)
       return false
     case .late(let reason)?:
-      surroundings.logger.warning("keys are told of early", metadata: ["problem": "\(reason)"])
+      surroundings.logger.warning("keys announced early", metadata: ["problem": "\(reason)"])
     case .over?: break
     }
     // Those that there was no room for are tried again once a second, and published.

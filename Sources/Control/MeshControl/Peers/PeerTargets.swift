@@ -109,7 +109,7 @@ struct PeerTargets {
       if answer.addresses.contains(dial.remote) {
         outcome.dials.append(dial)
       } else {
-        outcome.inputs.append(.dialFailed(dial.link, reason: "\(name) has another address now"))
+        outcome.inputs.append(.dialFailed(dial.link, reason: "the address of \(name) changed"))
       }
     }
     return outcome
@@ -122,7 +122,7 @@ struct PeerTargets {
     guard !target.addresses.isEmpty else {
       if withoutAddress.insert(target.text).inserted {
         logger.warning(
-          "peer's name has no address; it is looked up again and again", metadata: name)
+          "cannot resolve peer's name; retrying", metadata: name)
       }
       lookUpsAt[target.text] = now.advanced(by: Self.lookUpPause)
       return []

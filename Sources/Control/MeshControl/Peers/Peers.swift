@@ -358,7 +358,7 @@ package final class Peers: Part {
     }
     // As with every datagram, one that is lost is followed by another.
     if !surroundings.engine.order(orders) {
-      surroundings.logger.debug("heartbeats lost: the worker does not keep up")
+      surroundings.logger.debug("heartbeats lost: the worker is overloaded")
     }
   }
 
@@ -483,7 +483,9 @@ extension Peers {
         describeFrames(to: neighbour, paths, in: &report.connections[index])
       } else {
         report.connections[index].problem =
-          "no frames are sent to it: no short number of its own, or the forwarding tables are full"
+          """
+          cannot forward to this peer: it has no unique short ID, or the forwarding tables are full
+          """
       }
     }
     for neighbour in restarting.neighbours where neighbours[neighbour.name] == nil {
@@ -491,7 +493,7 @@ extension Peers {
         address: neighbour.fastdp?.remote.map { "\($0)" } ?? "", isOutbound: true,
         state: .restarting)
       (line.peer, line.overlay) = (neighbour.name, OverlayKind.fastdp.rawValue)
-      line.overlayReason = "its kernel carries frames until both daemons are connected again"
+      line.overlayReason = "its kernel fast path keeps forwarding until the daemons reconnect"
       line.isEncrypted = false
       report.connections.append(line)
     }
@@ -508,16 +510,16 @@ extension Peers {
       connection.overlay = carrier.rawValue
       connection.overlayReason =
         paths.isFasterBySleeve(neighbour)
-        ? "sealed, it is faster than fastdp"
-        : "fastdp has no way at present: sealed, it needs AF_XDP"
+        ? "faster than fastdp when encrypted"
+        : "fastdp is unavailable: with encryption it needs AF_XDP"
     }
     switch carrier.flatMap({ neighbour.link(by: $0) })?.remote.flatMap({ ways[$0.address] }) {
     case .direct?: connection.underlay = "xdp"
     case .kernel(_, let reason)?:
       connection.underlay = "socket"
       connection.underlayReason = reason
-    case .none(let reason)?: connection.problem = "no frames are sent to it: \(reason)"
-    case nil: connection.problem = "no frames are sent to it: its address is not known yet"
+    case .none(let reason)?: connection.problem = "cannot forward to this peer: \(reason)"
+    case nil: connection.problem = "cannot forward to this peer: its address is not known yet"
     }
   }
 

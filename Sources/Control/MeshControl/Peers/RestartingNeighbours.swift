@@ -118,8 +118,8 @@ struct RestartingNeighbours {
       "\($0.key) at \($0.value.path.neighbour.fastdp?.remote?.address.description ?? "?")"
     }
     return hosts.abridged.map {
-      "no weftd runs on \($0), where the kernel carries frames only until its lease ends;"
-        + " start weftd there"
+      "no weftd runs on \($0), whose kernel fast path forwards only until its lease expires; start "
+        + "weftd there"
     }
   }
 

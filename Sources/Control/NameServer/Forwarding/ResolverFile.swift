@@ -43,8 +43,8 @@ struct ResolverFile {
       return isMissing
         ? .nothing
         : .missing(
-          "\(path) cannot be read, which names the servers to ask about names that are not ours; "
-            + "write it, or name another file")
+          "\(path) cannot be read, so upstream DNS servers are unknown; create it or configure "
+            + "another file")
     }
     let former = isMissing ? nil : configuration
     (state, isMissing) = (current, false)

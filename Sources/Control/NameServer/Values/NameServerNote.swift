@@ -31,16 +31,16 @@ public enum NameServerNote: Sendable, Equatable, CustomStringConvertible {
   /// A sentence for people.
   public var description: String {
     switch self {
-    case .listening(let address): "answering queries for names at \(address)"
+    case .listening(let address): "serving DNS on \(address)"
     case .deaf(let address, let reason):
-      "not all queries for names can be taken at \(address): \(reason)"
+      "cannot fully serve DNS on \(address): \(reason)"
     case .servers(let servers) where servers.isEmpty:
-      "there is no server to ask about names that are not ours; add one to resolv.conf"
+      "no upstream DNS server; add one to resolv.conf"
     case .servers(let servers):
-      "names that are not ours are asked of "
+      "forwarding other DNS queries to "
         + servers.map(\.description).joined(separator: ", ")
     case .resolverFile(let problem): problem
-    case .mute(let reason): "other servers cannot be asked for names: \(reason)"
+    case .mute(let reason): "cannot query upstream DNS servers: \(reason)"
     case .usedUp(let share): share.sentence(name: nil)
     }
   }
@@ -58,7 +58,7 @@ public enum NameServerError: Error, Equatable, Sendable, CustomStringConvertible
   /// What failed, and what to do.
   public var description: String {
     switch self {
-    case .portMissing: "names cannot be served at port 0; give a port from 1 to 65535, mostly 53"
+    case .portMissing: "cannot serve DNS on port 0; use a port from 1 to 65535, usually 53"
     case .system(let call, EMFILE), .system(let call, ENFILE):
       "\(call) failed for the name server: too many open files; raise the limit (ulimit -n)"
     case .system(let call, let number):
@@ -81,13 +81,14 @@ struct SystemFailure: Error {
       let port = "\(transport.rawValue.uppercased()) port \(address.port)"
       guard let holder else {
         let command = transport == .udp ? "ss -ulnp" : "ss -tlnp"
-        return "another program has \(port) there (\(command) shows which); "
-          + "have it listen at other addresses, or end it"
+        return
+          "another process is using \(port) (see \(command)); bind it to other addresses or stop it"
       }
-      return "\(holder) has \(port) there; have it listen at other addresses, or end it"
+      return "\(holder) is using \(port); bind it to other addresses or stop it"
     case EACCES, EPERM:
-      return "port \(address.port) is not for everybody; run the server as root, with "
-        + "CAP_NET_BIND_SERVICE, or at a port from 1024 on"
+      return
+        "port \(address.port) is privileged; run as root or with CAP_NET_BIND_SERVICE, or use a "
+        + "port above 1023"
     case EMFILE, ENFILE: return "too many open files; raise the limit (ulimit -n)"
     default: return "\(call) failed: \(systemErrorText(number))"
     }

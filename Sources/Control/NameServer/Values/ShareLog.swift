@@ -8,10 +8,10 @@ internal import Synchronization
 public struct UsedUpShare: Hashable, Sendable {
   /// What clients share.
   public enum Resource: String, Sendable {
-    case questions = "questions that other servers have not answered yet; further ones fail"
-    case exchanges = "questions that are asked of other servers by TCP; further ones fail"
-    case queue = "queries that wait to be looked at; further ones are dropped"
-    case connections = "connections; those that were idle for longest are closed"
+    case questions = "pending upstream queries; further ones fail"
+    case exchanges = "upstream TCP queries; further ones fail"
+    case queue = "queued queries; further ones are dropped"
+    case connections = "connections; the longest idle ones are closed"
   }
 
   /// The address that it asks from.
@@ -21,8 +21,8 @@ public struct UsedUpShare: Hashable, Sendable {
 
   /// A sentence for people, with the client's name if it has one.
   public func sentence(name: String?) -> String {
-    "\(client)\(name.map { " (\($0))" } ?? "") has used up its share of the name server's "
-      + "\(resource.rawValue); find out what asks so much there"
+    "\(client)\(name.map { " (\($0))" } ?? "") has reached its quota of the DNS server's "
+      + "\(resource.rawValue); check what is sending so many queries"
   }
 }
 

@@ -45,13 +45,13 @@ struct YAMLSyntaxError: Error {
       return YAMLError(contextPlace, "the quote is not closed", "the same quote at its end")
     case ("while parsing a quoted scalar", _):
       return YAMLError(
-        place, "a backslash begins no known escape", "two backslashes, or single quotes")
+        place, "unknown escape sequence", "two backslashes, or single quotes")
     case ("while parsing a flow sequence", _):
       return YAMLError(place, "the [ of line \(line) is not closed", "a comma or ]")
     case ("while parsing a flow mapping", _):
       return YAMLError(place, "the { of line \(line) is not closed", "a comma or }")
     case ("while scanning a simple key", _):
-      return YAMLError(contextPlace, "this is no key", "a colon and a blank after a key")
+      return YAMLError(contextPlace, "this is not a key", "a colon and a space after a key")
     case ("while parsing a block mapping", _), ("while parsing a block collection", _),
       (_, "did not find expected <document start>"):
       return YAMLError(
@@ -61,7 +61,7 @@ struct YAMLSyntaxError: Error {
       (_, "block sequence entries are not allowed in this context"):
       return YAMLError(
         place, "a list or a key follows a value, in its line or indented below it",
-        "it a line of its own and less indentation, or each key a colon and a blank")
+        "it a line of its own and less indentation, or each key a colon and a space")
     default:
       return YAMLError(place, context.isEmpty ? problem : "\(problem) \(context)", "valid YAML")
     }

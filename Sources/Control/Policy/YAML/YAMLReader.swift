@@ -92,7 +92,7 @@ struct YAMLReader: ~Copyable {
   }
 
   private static func tabulator(at place: YAMLPlace) -> YAMLError {
-    YAMLError(YAMLPlace(line: place.line, column: 1), "a tabulator indents this line", "spaces")
+    YAMLError(YAMLPlace(line: place.line, column: 1), "a tab is used for indentation", "spaces")
   }
 
   // MARK: Values
@@ -131,7 +131,7 @@ struct YAMLReader: ~Copyable {
   private func check(_ event: YAMLEvent, isTagged usual: String) throws(YAMLError) {
     guard let tag = event.tag, tag != "tag:yaml.org,2002:\(usual)" else { return }
     throw YAMLError(
-      event.place, "the tag \(tag.cited) means nothing here",
+      event.place, "the tag \(tag.cited) is not supported",
       "the value itself, in quotes if it begins with !")
   }
 
@@ -142,11 +142,11 @@ struct YAMLReader: ~Copyable {
     guard size.valueCount <= Self.valueCountMax else {
       throw YAMLError(
         place, "there are too many values",
-        "up to \(Self.valueCountMax) at a time, with those that aliases stand for")
+        "up to \(Self.valueCountMax) at a time, including expanded aliases")
     }
     guard size.aliasLength <= Self.aliasLengthMax else {
       throw YAMLError(
-        place, "aliases stand for too much text", "up to \(Self.aliasLengthMax >> 20) MiB by them")
+        place, "aliases expand to too much text", "up to \(Self.aliasLengthMax >> 20) MiB by them")
     }
   }
 
@@ -220,7 +220,8 @@ struct YAMLReader: ~Copyable {
       }
       let first: YAMLEvent = try next()
       if isFlow, isMissing(first) {
-        throw YAMLError(event.place, "\(name.cited) is no key", "a colon and a blank after a key")
+        throw YAMLError(
+          event.place, "\(name.cited) is not a key", "a colon and a space after a key")
       }
       var member: Value = try value(first, depth: depth, isInFlow: isFlow)
       member.node.place = event.place
@@ -241,7 +242,8 @@ struct YAMLReader: ~Copyable {
       if let name = key.text { return (name, key.isMergeKey) }
     }
     throw YAMLError(
-      event.place, "a bracket stands where a key should", "a word, or a template's output instead")
+      event.place, "a bracket appears where a key is expected",
+      "a word, or a template's output instead")
   }
 
   /// Whether a key in flow style has not even a colon, as in `{app:web}` or `{ports}`.
@@ -264,7 +266,7 @@ struct YAMLReader: ~Copyable {
     for source in sources {
       guard case .mapping(let others) = source.content else {
         throw YAMLError(
-          source.place, "<< merges what is no mapping", "a mapping, or a list of them")
+          source.place, "<< merges a value that is not a mapping", "a mapping, or a list of them")
       }
       members.merge(others) { own, _ in own }
     }

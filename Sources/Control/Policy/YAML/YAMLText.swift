@@ -83,7 +83,7 @@ struct YAMLText {
       if !isInDocument, "`/".utf8.contains(line[first]) {
         throw YAMLError(
           YAMLPlace(line: number, column: first + 1),
-          "a fence of Markdown or a // comment is no YAML", "comments after #")
+          "a Markdown fence or a // comment is not YAML", "comments after #")
       }
       isInDocument = true
       if start == 0, line[..<first].contains(0x09) { tabbedLines.insert(number) }

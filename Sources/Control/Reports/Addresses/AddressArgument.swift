@@ -35,7 +35,7 @@ package enum AddressArgument: Hashable, Sendable {
       return "has fewer than 4 addresses; its prefix length is 30 at most"
     }
     guard subnet.address == subnet.network else {
-      return "has bits set behind its prefix; the subnet is \(subnet.network)/\(subnet.length)"
+      return "has host bits set; the subnet is \(subnet.network)/\(subnet.length)"
     }
     return nil
   }

@@ -84,8 +84,9 @@ package struct AttachRequest: StrictRequest, Hashable {
     (name: "pid", accepted: "the id of a running process, 1 to 2147483647"),
     (
       name: "addresses",
-      accepted: "up to 8 addresses of a host with their prefix length like 10.32.0.1/12, or subnets"
-        + " to get one of like net:10.40.0.0/24 or net:default"
+      accepted:
+        "up to 8 host addresses with their prefix length like 10.32.0.1/12, or subnets to allocate "
+        + "from, like net:10.40.0.0/24 or net:default"
     ),
     (name: "mac", accepted: "a unicast MAC address like 02:00:00:00:00:0a"),
     (
@@ -105,8 +106,8 @@ package struct AttachRequest: StrictRequest, Hashable {
     (name: "multicast_route", accepted: "true or false"),
     (name: "ports", accepted: PortBinding.accepted),
     (name: "bandwidth", accepted: Bandwidth.accepted),
-    (name: "vlan", accepted: "the number of a VLAN, 1 to 4094"),
-    (name: "parent", accepted: "the host's interface that carries the VLAN's tags, like eth1"),
+    (name: "vlan", accepted: "a VLAN ID, 1 to 4094"),
+    (name: "parent", accepted: "the VLAN's parent interface on the host, like eth1"),
     (name: "memif", accepted: MemifName.accepted),
   ]
 
@@ -191,18 +192,18 @@ extension AttachRequest {
     let (typed, subnets) = try AddressList.sorted(addresses)
     if let mac, !mac.isStation {
       throw RequestError(
-        "\(mac) cannot be the address of one interface", field: "mac",
+        "\(mac) is not a unicast MAC address", field: "mac",
         accepted: Self.accepted("mac"))
     }
     if let interface, !InterfaceName.isValid(interface) {
       throw RequestError(
-        "the interface's name is not usable", field: "interface",
+        "invalid interface name", field: "interface",
         accepted: Self.accepted("interface"))
     }
     let wait = waitSeconds ?? Self.usualWaitSeconds
     guard 1...Self.waitSecondsMax ~= wait else {
       throw RequestError(
-        "\(wait) seconds cannot be waited", field: "wait_seconds",
+        "a timeout of \(wait) seconds is out of range", field: "wait_seconds",
         accepted: Self.accepted("wait_seconds"))
     }
     guard names?.count ?? 0 <= Self.nameCountMax else {
@@ -212,18 +213,18 @@ extension AttachRequest {
     try resolver?.check()
     try Labels.check(labels ?? [:])
     if let pod, pod.utf8.count > 317 || !pod.contains("/") {
-      throw RequestError("no pod can be called so", field: "pod", accepted: Self.accepted("pod"))
+      throw RequestError("invalid pod name", field: "pod", accepted: Self.accepted("pod"))
     }
     if let gateway, !gateway.isUnicast {
       throw RequestError(
-        "\(gateway) is not the address of one router", field: "gateway",
+        "\(gateway) is not a valid gateway address", field: "gateway",
         accepted: Self.accepted("gateway"))
     }
     try PortBinding.check(ports ?? [])
     try bandwidth?.check()
     guard bandwidth == nil || memif == nil && dpdk == nil else {
       throw RequestError(
-        "only a veth can be limited", field: "bandwidth", accepted: "either memif or bandwidth")
+        "bandwidth limits need a veth", field: "bandwidth", accepted: "either memif or bandwidth")
     }
     let vlan = try validatedVLAN()
     return Validated(
@@ -240,7 +241,7 @@ extension AttachRequest {
     if let dpdk {
       guard netns == nil, memif == nil, interface == nil, vlan == nil, parent == nil else {
         throw RequestError(
-          "a device of DPDK is a port of the overlay by itself", field: "dpdk",
+          "a DPDK device is a standalone overlay port", field: "dpdk",
           accepted: "none of netns, memif, interface, vlan and parent beside it")
       }
       return .path(dpdk.path)
@@ -275,16 +276,17 @@ extension AttachRequest {
     }
     guard addresses.allSatisfy({ if case .address = $0 { true } else { false } }) else {
       throw RequestError(
-        "Weft gives out no addresses of a VLAN", field: "addresses",
-        accepted: "one like 192.168.100.7/24, or none for a client of DHCP")
+        "Weft does not allocate VLAN addresses", field: "addresses",
+        accepted: "one like 192.168.100.7/24, or none for a DHCP client")
     }
     guard names?.isEmpty ?? true, labels?.isEmpty ?? true, pod == nil, isolated != true else {
       throw RequestError(
-        "names, labels and isolation are the overlay's", accepted: "none of them for a VLAN")
+        "names, labels and isolation apply only to the overlay", accepted: "none of them for a VLAN"
+      )
     }
     guard ports?.isEmpty ?? true else {
       throw RequestError(
-        "published ports lead to the overlay", field: "ports", accepted: "none for a VLAN")
+        "published ports apply only to the overlay", field: "ports", accepted: "none for a VLAN")
     }
     return found
   }
@@ -348,7 +350,7 @@ package enum AddressList {
   private static func mistake(
     _ prefix: IPv4Prefix, after earlier: ArraySlice<IPv4Prefix>
   ) -> String? {
-    if prefix.length == 0 { return "makes every address a neighbour" }
+    if prefix.length == 0 { return "makes every address on-link" }
     if !prefix.address.isUnicast { return "is not a unicast address" }
     if prefix.length <= 30 {
       if prefix.address == prefix.network { return "is the address of the subnet itself" }

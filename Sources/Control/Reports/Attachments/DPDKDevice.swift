@@ -40,7 +40,7 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
       throw Refusal(problem: "is \(text.utf8.count) bytes long")
     }
     guard text.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
-      throw Refusal(problem: "holds a blank, or what is not printable ASCII")
+      throw Refusal(problem: "contains a space or a character that is not printable ASCII")
     }
     let words: [String] = Self.words(of: text)
     guard let name = Self.pciAddress(words[0]) ?? Self.virtualName(words[0]) else {
@@ -132,7 +132,7 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
     // DPDK reads a leading zero as octal.
     let queues: String = self["queues"] ?? "1"
     guard (1...Self.queueCountMax).contains(where: { "\($0)" == queues }) else {
-      return "has queues=\(queues), and 1 to \(Self.queueCountMax) are taken"
+      return "has queues=\(queues), but 1 to \(Self.queueCountMax) are supported"
     }
     return nil
   }
@@ -140,8 +140,9 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   private var memifProblem: String? {
     let isServer: Bool = arguments.contains { $0.key == "role" && !$0.value.contains("client") }
     guard name.hasPrefix("net_memif"), isServer else { return nil }
-    return "is DPDK's server of memif, which trusts its client and crashes when that leaves; use "
-      + "Weft's own, by the key memif"
+    return
+      "is DPDK's memif server, which trusts its client and crashes when it disconnects; use Weft's "
+      + "memif key instead"
   }
 }
 

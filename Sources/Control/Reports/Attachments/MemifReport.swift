@@ -51,14 +51,14 @@ package enum MemifName {
     let bytes: String.UTF8View = name.utf8
     if bytes.first == UInt8(ascii: "@") {
       if !hasNamespace { return "is abstract, and there is no network namespace for it" }
-      if bytes.count == 1 { return "is empty behind the @" }
+      if bytes.count == 1 { return "is empty after the @" }
     } else {
       if bytes.first != UInt8(ascii: "/") { return "is not an absolute path" }
-      if bytes.last == UInt8(ascii: "/") { return "names a folder" }
+      if bytes.last == UInt8(ascii: "/") { return "names a directory" }
     }
     if bytes.count > lengthMax { return "is \(bytes.count) bytes long" }
     // A comma would end the value in DPDK's arguments.
     let isPlain: Bool = bytes.allSatisfy { 0x21...0x7E ~= $0 && $0 != UInt8(ascii: ",") }
-    return isPlain ? nil : "holds a blank, a comma, or what is not printable ASCII"
+    return isPlain ? nil : "contains a space, a comma or a character that is not printable ASCII"
   }
 }

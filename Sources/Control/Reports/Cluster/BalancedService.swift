@@ -57,9 +57,12 @@ package struct BalancedService: StrictRequest {
     ("ports", "1 to \(countMax) different ports like 80, 80:8080 or 53/udp"),
     ("replicas", "up to \(countMax) like web, app=web,tier=a or 10.32.0.7, with a weight web@3"),
     ("balance", "round-robin, random, maglev or affinity"),
-    ("publish", "up to \(countMax) different ports of hosts, each to one of its own, like 8080:80"),
+    (
+      "publish",
+      "up to \(countMax) distinct host ports, each mapped to a service port, like 8080:80"
+    ),
     ("mode", "ingress or host"),
-    ("check", "tcp or http/PATH, and with a port like tcp:81 if the service has none of TCP"),
+    ("check", "tcp or http/PATH, and with a port like tcp:81 if the service has no TCP port"),
     ("interval", "1 to 3600 seconds"),
     ("failures", "1 to 100"),
   ]
@@ -111,11 +114,14 @@ package struct BalancedService: StrictRequest {
       }
     }
     for one in publish {
-      try demand(port(behind: one) != nil, "publish", "\(one.rawValue) leads to none of its ports")
+      try demand(
+        port(behind: one) != nil, "publish", "\(one.rawValue) does not map to a service port")
     }
     try demand(check == nil || checkedPort != nil, "check", "the check has no port")
-    try demand(1...3600 ~= interval, "interval", "checks cannot be \(interval) seconds apart")
-    try demand(1...100 ~= failures, "failures", "\(failures) failures cannot be waited for")
+    try demand(
+      1...3600 ~= interval, "interval", "a check interval of \(interval) seconds is out of range")
+    try demand(
+      1...100 ~= failures, "failures", "a failure threshold of \(failures) is out of range")
   }
 }
 

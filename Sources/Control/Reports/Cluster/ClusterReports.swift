@@ -76,8 +76,9 @@ package struct ClusterReport: Codable, Equatable, Sendable {
     /// What is wrong, and what to do.
     package var problem: String? {
       guard let ageSeconds, ageSeconds > Self.ageSecondsMax else { return nil }
-      return "pods, policies and Services are as they were when weft-kube last reached the API"
-        + " server; see its log"
+      return
+        "pods, policies and Services may be stale because weft-kube has lost the API server; see "
+        + "its log"
     }
 
     private enum CodingKeys: String, CodingKey {

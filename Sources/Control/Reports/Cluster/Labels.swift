@@ -48,7 +48,7 @@ package enum Labels {
 
   private static func mistake(_ text: String) -> RequestError {
     let shown = text.unicodeScalars.prefix(128).map { $0.escaped(asASCII: true) }.joined()
-    return RequestError("'\(shown)' is no label", field: "labels", accepted: accepted)
+    return RequestError("'\(shown)' is not a valid label", field: "labels", accepted: accepted)
   }
 }
 

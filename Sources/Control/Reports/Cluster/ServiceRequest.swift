@@ -49,7 +49,7 @@ package struct ServiceRequest: StrictRequest {
 
   /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] = [
-    (name: "name", accepted: "1 to 63 small letters, digits and hyphens"),
+    (name: "name", accepted: "1 to 63 lowercase letters, digits and hyphens"),
     (name: "direction", accepted: "export or import"),
     (name: "transport", accepted: "tcp or udp"),
     (name: "port", accepted: "a port from 1 to 65535"),
@@ -72,7 +72,7 @@ package struct ServiceRequest: StrictRequest {
     let isLabel = name.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 || $0 == 45 }
     guard isLabel, 1...63 ~= name.utf8.count else {
       throw RequestError(
-        "a service cannot have that name", field: "name", accepted: Self.accepted("name"))
+        "invalid service name", field: "name", accepted: Self.accepted("name"))
     }
   }
 
@@ -80,7 +80,7 @@ package struct ServiceRequest: StrictRequest {
   package func check() throws(RequestError) {
     try Self.check(name: name)
     guard port > 0 else {
-      throw RequestError("there is no port 0", field: "port", accepted: Self.accepted("port"))
+      throw RequestError("port 0 is invalid", field: "port", accepted: Self.accepted("port"))
     }
   }
 }
@@ -115,7 +115,7 @@ package struct ServiceTarget: RawRepresentable, Codable, Hashable, Sendable {
 
   /// What can be typed.
   package static let accepted: String =
-    "a name, or an address of IPv4 that is no loopback, with a port like db:5432 or 192.0.2.3:80"
+    "a name or non-loopback IPv4 address with a port, like db:5432 or 192.0.2.3:80"
 
   /// As it is typed.
   package var rawValue: String { "\(host):\(port)" }

@@ -63,13 +63,13 @@ package struct DockerAttachRequest: StrictRequest {
   package func check() throws(RequestError) {
     guard pid == nil ? DockerName.isName(container) : DockerName.isIdentifier(container) else {
       throw RequestError(
-        "no container of Docker can be called so", field: "container",
+        "invalid Docker container name", field: "container",
         accepted: Self.accepted("container"))
     }
     let lines: [String] = hosts ?? []
     guard lines.count <= 256, lines.allSatisfy({ $0.utf8.count <= 512 && !$0.utf8.contains(10) })
     else {
-      throw RequestError("these are no lines", field: "hosts", accepted: Self.accepted("hosts"))
+      throw RequestError("invalid hosts entries", field: "hosts", accepted: Self.accepted("hosts"))
     }
     try Labels.check(labels ?? [:])
     _ = try AttachRequest(pid: pid ?? 1, addresses: addresses, names: names).validated()

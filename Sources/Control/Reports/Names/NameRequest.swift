@@ -47,7 +47,7 @@ package struct NameRequest: StrictRequest {
   package func check() throws(RequestError) {
     guard hostname != nil || container != nil || !addresses.isEmpty else {
       throw RequestError(
-        "the request says nothing", accepted: "a hostname, a container or addresses")
+        "the request is empty", accepted: "a hostname, a container or addresses")
     }
     guard addresses.count <= Self.countMax else {
       throw RequestError(
@@ -56,7 +56,7 @@ package struct NameRequest: StrictRequest {
     }
     if let address = addresses.first(where: { !$0.isUnicast }) {
       throw RequestError(
-        "\(address) is not the address of one machine", field: "addresses",
+        "\(address) is not a unicast address", field: "addresses",
         accepted: Self.accepted("addresses"))
     }
   }
@@ -127,7 +127,7 @@ package struct BalanceRequest: StrictRequest {
     if let word = try container.decodeIfPresent(String.self, forKey: .balancing) {
       guard let balancing = NameBalancing(rawValue: word) else {
         throw RequestError(
-          "there is no balancing '\(word.prefix(64))'", field: "balancing",
+          "unknown balancing mode '\(word.prefix(64))'", field: "balancing",
           accepted: Self.accepted("balancing"))
       }
       self.balancing = balancing
@@ -137,7 +137,8 @@ package struct BalanceRequest: StrictRequest {
     for (text, number) in typed {
       guard let address = IPv4Address(text), let weight = UInt16(exactly: number) else {
         throw RequestError(
-          "'\(text.prefix(64))' with \(number) is no weight of an address", field: "weights",
+          "'\(text.prefix(64))' with \(number) is not a valid weight for an address",
+          field: "weights",
           accepted: Self.accepted("weights"))
       }
       weights[address] = weight
@@ -151,7 +152,7 @@ package struct BalanceRequest: StrictRequest {
         "the name is empty", field: "hostname", accepted: Self.accepted("hostname"))
     }
     guard balancing != nil || !weights.isEmpty else {
-      throw RequestError("nothing is to be changed", accepted: "a balancing or weights")
+      throw RequestError("nothing is to be changed", accepted: "a balancing mode or weights")
     }
     guard weights.count <= NameRequest.countMax else {
       throw RequestError(

@@ -42,7 +42,7 @@ package struct ResolverOptions: StrictRequest, Hashable {
   package func check() throws(RequestError) {
     guard servers.count <= Self.serverCountMax, servers.allSatisfy(\.isUnicast) else {
       throw RequestError(
-        "these name servers cannot be asked", field: "resolver.servers",
+        "invalid DNS servers", field: "resolver.servers",
         accepted: Self.accepted("servers"))
     }
   }

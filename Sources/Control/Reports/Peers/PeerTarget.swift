@@ -11,8 +11,7 @@ package struct PeerTarget: Hashable, Sendable, LosslessStringConvertible {
 
   /// What `init(_:)` reads, for people.
   package static let accepted =
-    "a host's name or address, with its port if it is another than ours, like host-b,"
-    + " 192.0.2.2:6783 or [2001:db8::2]:6783"
+    "a hostname or address with an optional port, like host-b, 192.0.2.2:6783 or [2001:db8::2]:6783"
 
   /// Reads a host's name or address and, after a colon, a port; anything else is nil.
   ///

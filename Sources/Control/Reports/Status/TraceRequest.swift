@@ -38,7 +38,7 @@ package struct TraceRequest: StrictRequest {
       accepted: "the interface of a port as in `weft status`, or a container's namespace as in"
         + " `weft ps`"
     ),
-    (name: "mac", accepted: "the MAC address of one station like 02:00:00:00:00:0a"),
+    (name: "mac", accepted: "a unicast MAC address like 02:00:00:00:00:0a"),
     (name: "seconds", accepted: "a number of seconds, 1 to 60"),
   ]
 
@@ -86,7 +86,7 @@ extension TraceRequest {
     }
     if let mac, !mac.isStation {
       throw RequestError(
-        "\(mac) is not one station's address", field: "mac", accepted: Self.accepted("mac"))
+        "\(mac) is not a unicast MAC address", field: "mac", accepted: Self.accepted("mac"))
     }
     let seconds = seconds ?? Self.secondsUsual
     guard Self.secondsRange.contains(seconds) else {

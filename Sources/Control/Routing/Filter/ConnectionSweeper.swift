@@ -97,11 +97,12 @@ struct ConnectionSweeper {
       sender?.addresses.first?.address
       ?? (holder.acceptor == 0 ? sample.key.local : sample.key.remote).address
     let isOutside: Bool = sample.key.isIPv6 && address.bits >= ConnectionTable.aliasBase
-    let opener: String = isOutside ? "a network of IPv6 outside" : "\(address)"
+    let opener: String = isOutside ? "an external IPv6 network" : "\(address)"
     let whose: String =
       account == holder.acceptor ? "to \(sample.key.local.address)" : "that \(opener) has opened"
-    return "connections \(whose) have \(shares.count(of: account)) entries of the conntrack table,"
-      + " all of their share, so more of them are dropped: close some, or stop that container"
+    return
+      "connections \(whose) have reached their quota of \(shares.count(of: account)) conntrack "
+      + "entries, so new ones are dropped: close some, or stop that container"
   }
 
   // MARK: Ageing

@@ -83,7 +83,7 @@ public final class ConnectionTracker {
 
   /// What is not as it should be, after a commit.
   public var problem: String? {
-    isPending ? "changes of policies and services do not hold yet: free some memory" : placeProblem
+    isPending ? "policy and service changes are not applied yet: free some memory" : placeProblem
   }
 
   /// Says who is behind a port; connections of addresses that have left it end.
@@ -145,8 +145,8 @@ public final class ConnectionTracker {
       // Without a table no rule would hold. The kernel finds nothing in its own one, and leaves
       // all frames of ports with rules to the workers.
       placeProblem =
-        "the conntrack table is in this process alone, so services may fail and connections will"
-        + " not outlast a restart: \(error); free some memory or disk, and restart weftd"
+        "the conntrack table cannot be shared, so services may fail and connections will not "
+        + "survive a restart: \(error); free some memory or disk space, and restart weftd"
       memory = spare
     }
     spare = nil

@@ -195,13 +195,12 @@ extension ConnectionTracker {
   /// What workers do not have as it was asked for, and what to do.
   public var imageProblems: [String] {
     let closed: String =
-      "containers that policies restrict are closed, as there is no memory for their rules; free"
-      + " some, or raise the limit of weftd"
+      "containers restricted by policies are blocked because there is no memory for their rules; "
+      + "free some, or raise weftd's memory limit"
     let plain: String? = image.targets.withoutTable.first.map {
-      "\(image.targets.withoutTable.count) ports of services, such as \($0), move more clients"
-        + " than needed when replicas change, as tables of Maglev have"
-        + " \(image.maglevWordCountMax >> 17) MiB together;"
-        + " remove services, or balance them by round-robin"
+      "\(image.targets.withoutTable.count) service ports, such as \($0), remap more clients than "
+        + "necessary when replicas change, because Maglev tables are limited to "
+        + "\(image.maglevWordCountMax >> 17) MiB in total; remove services or use round-robin"
     }
     return [image.isMakeshift ? closed : nil, plain].compactMap(\.self)
   }

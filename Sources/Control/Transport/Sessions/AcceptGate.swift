@@ -55,7 +55,7 @@ final class AcceptGate: ChannelInboundHandler {
     if !isFailing {
       isFailing = true
       logger.warning(
-        "cannot let a peer connect; trying again", metadata: ["reason": "\(error)"])
+        "cannot accept a peer connection; retrying", metadata: ["reason": "\(error)"])
     }
     // The listening socket stays readable, so that without a rest this would come again at once.
     rest(Self.pauseAfterFailure, context)

@@ -51,13 +51,13 @@ package struct Examination {
     }
     tryFeatures(needsFilter: configuration.firewall.isEnabled)
     if configuration.datapath != .engine { tryFastPath() }
-    guard !HostClaim.isTaken else { return add(.ports, .ok, "weftd has them") }
+    guard !HostClaim.isTaken else { return add(.ports, .ok, "bound by weftd") }
     if let link = machine.links.first(where: { $0.isNamed(underlay.interface) }),
       link.program != nil
     {
       add(
-        .interface, .note, "\(link.name) has another XDP program, so frames take the sockets",
-        "end its owner; `ip link show \(link.name)` names the program")
+        .interface, .note, "\(link.name) has another XDP program, so kernel sockets are used",
+        "stop its owner; `ip link show \(link.name)` shows the program")
     }
     if configuration.datapath != .engine { lookForEarlierPrograms(at: facts.interface?.name) }
     for port in facts.ports { lookForOwner(of: port, at: configuration.mesh.listenAddress) }
@@ -94,7 +94,7 @@ package struct Examination {
         try work()
         working.append(name)
       } catch {
-        add(.kernel, .problem, "no \(name): \(error)", "it takes a kernel with \(option)")
+        add(.kernel, .problem, "no \(name): \(error)", "use a kernel with \(option)")
       }
     }
     attempt("AF_XDP", "CONFIG_XDP_SOCKETS") { try KernelSurvey.tryXDPSocket() }
@@ -118,8 +118,8 @@ package struct Examination {
     guard let lack = TrafficPrograms.lack else { return }
     add(
       .kernel, .note,
-      "no fast path, as \(lack): all frames pass the workers, and wait while weftd"
-        + " does not run", "boot Linux 5.19 or newer for it")
+      "no fast path, as \(lack): all frames go through the workers, and forwarding stops while "
+        + "weftd is down", "upgrade to Linux 5.19 or newer")
   }
 
   /// A daemon that runs names them itself, also those at containers' pairs.
@@ -135,12 +135,14 @@ package struct Examination {
     guard let socket = port.socket(at: address) else { return add(.ports, .ok, "\(port) is free") }
     if let process = Processes.owner(ofSocket: socket) {
       let owner: String = "\(Processes.name(of: process)), process \(process)"
-      add(.ports, .problem, "\(port) is in use by \(owner)", "end it, or give Weft another port")
+      add(
+        .ports, .problem, "\(port) is in use by \(owner)",
+        "stop that process, or configure another port")
     } else {
       add(
         .ports, .problem, "\(port) is in use",
         MachineFacts.leftover(at: port.number, among: machine.links.map(\.name))
-          ?? "give Weft another port; `ip -d link show type vxlan` may show who has this one")
+          ?? "configure another port; `ip -d link show type vxlan` may show the owner")
     }
   }
 
@@ -166,10 +168,10 @@ package struct Examination {
     {
       add(
         .limits, .problem, "/proc/sys/net is read-only, so weftd cannot set its interfaces up",
-        "have it mounted writable: in Docker by --privileged, in systemd-nspawn by"
-          + " SYSTEMD_NSPAWN_API_VFS_WRITABLE=network")
+        "mount it read-write: in Docker with --privileged, in systemd-nspawn with "
+          + "SYSTEMD_NSPAWN_API_VFS_WRITABLE=network")
     }
-    let need: String = "frames take \(bytes >> 20) MiB"
+    let need: String = "frame buffers need \(bytes >> 20) MiB"
     if held >> Self.lockingCapability & 1 == 0,
       let locked = Int(value("/proc/self/limits", "Max", "locked", "memory")), locked < bytes
     {

@@ -47,7 +47,7 @@ extension HostFacts {
     if !takesFramesInPieces, interface?.mtu ?? 0 > 3500 {
       return HostFinding(
         .kernel, .note, "Linux \(release) gives containers no jumbo frames",
-        advice: "boot Linux 6.6 or newer for them")
+        advice: "upgrade to Linux 6.6 or newer")
     }
     return HostFinding(.kernel, .ok, "Linux \(release)")
   }
@@ -64,32 +64,32 @@ extension HostFacts {
     }
     let reason: String = interface.map { "\($0.name) is a \($0.kind ?? "")" } ?? "there is none"
     return HostFinding(
-      .interface, .note, "\(reason), so frames take the kernel's sockets",
-      advice: "name a network card in underlay.interface, which is faster for small frames")
+      .interface, .note, "\(reason), so kernel sockets are used",
+      advice: "set underlay.interface to a NIC, which is faster for small frames")
   }
 
   private func queues(of card: Interface) -> HostFinding {
     let text: String =
-      "\(card.receiveQueues) to receive and \(card.transmitQueues) to send; workers: \(workerCount)"
+      "\(card.receiveQueues) RX and \(card.transmitQueues) TX; workers: \(workerCount)"
     guard usesXDP, card.transmitQueues < card.receiveQueues || card.receiveQueues < workerCount
     else { return HostFinding(.queues, .ok, text) }
     return HostFinding(
       .queues, .note, "\(text), which have to hand frames to each other",
-      advice: "give it \(workerCount) of each by `ethtool -L \(card.name)`")
+      advice: "configure \(workerCount) of each with `ethtool -L \(card.name)`")
   }
 
   private func offloads(of card: Interface) -> HostFinding {
     if card.kind == "veth", card.leavesChecksums, usesXDP || usesSockets {
       return HostFinding(
-        .offloads, .note, "\(card.name) is a veth that leaves checksums to the receiver",
+        .offloads, .note, "\(card.name) is a veth with TX checksum offload",
         advice: "if ping works and TCP does not, run on all hosts: ethtool -K \(card.name) tx off")
     }
     if card.driver == "virtio_net", usesXDP {
       return HostFinding(
-        .offloads, .note, "under XDP \(card.name) joins no packets for the host's own TCP",
-        advice: "where that matters more than the overlay, set underlay.mode = \"socket\"")
+        .offloads, .note, "XDP disables receive coalescing on \(card.name) for the host's own TCP",
+        advice: "if that matters more than the overlay, set underlay.mode = \"socket\"")
     }
-    return HostFinding(.offloads, .ok, "none of \(card.name) is in the way")
+    return HostFinding(.offloads, .ok, "no conflicting offloads on \(card.name)")
   }
 
   private var paths: [HostFinding] {
@@ -102,7 +102,9 @@ extension HostFacts {
         ways.append(("the route to \(host)", route.mtu))
       } else {
         found.append(
-          HostFinding(.mtu, .note, "no route leads to \(host)", advice: "add one, or mend the file")
+          HostFinding(
+            .mtu, .note, "no route leads to \(host)",
+            advice: "add a route, or correct the configuration")
         )
       }
     }
@@ -121,8 +123,8 @@ extension HostFacts {
       let list: String = ports.map(\.description).joined(separator: ", ")
       return [
         HostFinding(
-          .firewall, .note, "rules of nftables were not read",
-          advice: "see that they accept \(list)")
+          .firewall, .note, "nftables rules were not checked",
+          advice: "check that they accept \(list)")
       ]
     }
     let found: [HostFinding] =
@@ -133,7 +135,8 @@ extension HostFacts {
         }
       }
       + obstaclesToNames.map { HostFinding(.firewall, .problem, $0) }
-    return found.isEmpty ? [HostFinding(.firewall, .ok, "no rule here closes Weft's ports")] : found
+    return found.isEmpty
+      ? [HostFinding(.firewall, .ok, "no local rule blocks Weft's ports")] : found
   }
 
   /// The chains that keep a port closed in one direction.
@@ -169,10 +172,10 @@ extension HostFacts {
     guard isReversePathStrict else { return HostFinding(.reversePath, .ok, "not strict") }
     let ways: Set<String> = Set(routes.compactMap(\.route?.interface) + [interface?.name ?? "lo"])
     guard uplinkCount > 1 || ways.subtracting(["lo"]).count > 1 else {
-      return HostFinding(.reversePath, .ok, "strict, with one way to other hosts")
+      return HostFinding(.reversePath, .ok, "strict, with a single path to other hosts")
     }
     return HostFinding(
-      .reversePath, .note, "strict: what a peer sends by another way than we answer by is dropped",
+      .reversePath, .note, "strict: asymmetrically routed packets from peers are dropped",
       advice: "run: sysctl net.ipv4.conf.all.rp_filter=2")
   }
 
@@ -180,13 +183,14 @@ extension HostFacts {
     let advice: String = "run: timedatectl set-ntp true"
     guard wallClock >= Self.wallClockMin else {
       return HostFinding(
-        .clock, .problem, "the clock is years behind, and peers date names by it", advice: advice)
+        .clock, .problem, "the clock is years behind, and DNS records are timestamped with it",
+        advice: advice)
     }
     guard isClockKept == false else {
       return HostFinding(.clock, .ok, isClockKept == nil ? "set" : "synchronised")
     }
     return HostFinding(
-      .clock, .note, "not synchronised; routers of Weave Net refuse a host that is far off",
+      .clock, .note, "not synchronised; Weave Net routers reject peers with a large clock skew",
       advice: advice)
   }
 

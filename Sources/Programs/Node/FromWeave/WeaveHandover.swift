@@ -26,8 +26,12 @@ package struct WeaveHandover {
     guard let step = WeaveRemains.Step(rawValue: step),
       let bytes = FileManager.default.contents(atPath: path),
       var remains = try? JSONForm.decode(WeaveRemains.self, from: bytes)
-    else { throw DaemonError(.usage, "\(path) is not as 'weft launch' writes it: remove it") }
-    guard !HostClaim.isTaken else { throw DaemonError(.unavailable, "weftd runs: run 'weft stop'") }
+    else {
+      throw DaemonError(.usage, "\(path) is not in the format that 'weft launch' writes: remove it")
+    }
+    guard !HostClaim.isTaken else {
+      throw DaemonError(.unavailable, "weftd is running: run 'weft stop'")
+    }
     let configuration: Configuration =
       try file.map { try .load(path: $0) } ?? .parse(text: "[mesh]", file: path)
     let handover: WeaveHandover = WeaveHandover(remains: remains, configuration: configuration)
@@ -46,7 +50,7 @@ package struct WeaveHandover {
     guard FileManager.default.fileExists(atPath: configuration.storePath) else { return }
     throw DaemonError(
       .unavailable,
-      "Weft has run here before: move \(configuration.storePath) away, which has its data")
+      "Weft has run here before: move its store \(configuration.storePath) away")
   }
 
   // MARK: To Weft

@@ -18,7 +18,7 @@ extension WeaveRemains {
     let machine: Machine = try Machine()
     guard !isRouterRunning(on: machine) else {
       throw DaemonError(
-        .unavailable, "Weave Net runs, or UDP port \(port) is taken: run 'weave stop'")
+        .unavailable, "Weave Net is running, or UDP port \(port) is in use: run 'weave stop'")
     }
     if let data = try data() { (name, peers, range) = (data.name, data.peers, data.range) }
     let datapath: InterfaceIndex? = machine.links.first { $0.name == "datapath" }?.index
@@ -32,7 +32,10 @@ extension WeaveRemains {
     guard bridge.kind == "bridge" else {
       throw DaemonError(
         .unavailable,
-        "weave is no bridge, as with --no-bridged-fastdp: run 'weave reset', and attach anew")
+        """
+        weave is not a bridge, as with --no-bridged-fastdp: run 'weave reset' and reattach the \
+        containers
+        """)
     }
     var netlink: NetlinkSocket = try NetlinkSocket()
     name = name ?? bridge.mac.map { PeerName(bits: $0.bits) }
@@ -52,7 +55,7 @@ extension WeaveRemains {
   func data() throws(DaemonError) -> WeaveData? {
     guard let dataPath else { return nil }
     let path: String = URL(filePath: dataPath).resolvingSymlinksInPath().path
-    var reason: String = "it is no plain file of up to 64 MiB"
+    var reason: String = "not a regular file of at most 64 MiB"
     if let facts = try? FileManager.default.attributesOfItem(atPath: path),
       facts[.type] as? FileAttributeType == .typeRegular,
       UInt64("\(facts[.size] ?? 0)") ?? .max <= Self.dataLengthMax,
@@ -62,8 +65,8 @@ extension WeaveRemains {
     }
     throw DaemonError(
       .configuration,
-      "\(dataPath) cannot be read: \(reason); name the router's file by --weave-data, or move this"
-        + " one away and name a peer, who knows the ranges")
+      "\(dataPath) cannot be read: \(reason); pass the router's data file with --weave-data, or "
+        + "move this file away and specify a peer to recover the ranges from")
   }
 
   private func isRouterRunning(on machine: Machine) -> Bool {

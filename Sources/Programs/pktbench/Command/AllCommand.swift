@@ -6,27 +6,28 @@ import HostNetwork
 /// `pktbench all`: the standard set, with the competitors that are there.
 struct AllCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "all", abstract: "Runs the standard set, in under ten minutes.",
+    commandName: "all", abstract: "Run the standard benchmark set (under ten minutes).",
     discussion: """
       \(StandardSet.usualSteps.map { "  " + $0.title }.joined(separator: "\n"))
 
       With --full also:
       \(StandardSet.furtherSteps.map { "  " + $0.title }.joined(separator: "\n"))
 
-      A competitor that is not on this machine is left out, and named with how to get it. If a \
-      step fails the others are still measured and written, and the status is 1. It needs root and \
-      two cores, and sends only within namespaces of its own.
+      Competitors that are not installed are skipped, with installation instructions. If a step \
+      fails, the others still run and are reported, and the exit status is 1. Requires root and \
+      two cores. Traffic stays inside private network namespaces.
 
       \(ExitStatus.help)
       """)
 
-  @Option(help: ArgumentHelp("Pairs of ours and theirs in each step.", valueName: "count"))
+  @Option(
+    help: ArgumentHelp("Number of Weft/competitor sample pairs per step.", valueName: "count"))
   var pairs: Int = 5
 
-  @Option(help: ArgumentHelp("How long each side of a pair is measured.", valueName: "seconds"))
+  @Option(help: ArgumentHelp("Duration of each sample, in seconds.", valueName: "seconds"))
   var seconds: Double = 0.5
 
-  @Flag(help: "Measure more, which takes twice as long.")
+  @Flag(help: "Run the extended set, which takes twice as long.")
   var full: Bool = false
 
   @OptionGroup(title: "Results") var results: ResultOptions

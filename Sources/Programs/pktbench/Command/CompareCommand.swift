@@ -8,31 +8,30 @@ import Reports
 struct CompareCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
     commandName: "compare",
-    abstract: "Says what has changed between two result files beyond noise.",
+    abstract: "Report significant differences between two result files.",
     discussion: """
-      Where both runs have a competitor, the ratios to it are compared, as what else the machine \
-      did cancels in them; otherwise our own figures. A measure has changed if its median differs \
-      by more than the threshold, and its rounds lie so far apart that chance would do that less \
-      than once in 100 times (Mann-Whitney). That takes 5 rounds in each run; with fewer the \
-      verdict is "unknown". CHANGE is positive where it has become better.
+      If both runs include a competitor, the ratios to it are compared, which cancels out \
+      background load; otherwise Weft's absolute results are. A difference is significant if the \
+      medians differ by more than the threshold and a Mann-Whitney test gives p < 0.01. This needs \
+      5 rounds per run; with fewer, the verdict is "unknown". A positive CHANGE is an improvement.
 
       EXIT STATUS
-        0    nothing has become worse
-        1    something has become worse, or the later run is void or has failed
-        64   the command line is wrong
-        78   a file is no result of pktbench, or no measure of the two can be judged
+        0    no regression
+        1    a regression, or the later run is void or failed
+        64   usage error
+        78   a file is not a pktbench result, or no measurement is comparable
       """)
 
-  @Argument(help: ArgumentHelp("The earlier results, as --json wrote them.", valueName: "before"))
+  @Argument(help: ArgumentHelp("The baseline results, written by --json.", valueName: "before"))
   var before: String
 
-  @Argument(help: ArgumentHelp("The later ones.", valueName: "after"))
+  @Argument(help: ArgumentHelp("The new results.", valueName: "after"))
   var after: String
 
-  @Option(help: ArgumentHelp("The least change that counts.", valueName: "percent"))
+  @Option(help: ArgumentHelp("The smallest change to report, in percent.", valueName: "percent"))
   var threshold: Double = 5
 
-  @Flag(help: "Compare our own figures, also where there is a competitor.")
+  @Flag(help: "Compare absolute results even if there is a competitor.")
   var absolute: Bool = false
 
   func validate() throws {
@@ -81,7 +80,7 @@ struct RunComparison {
       partner.name = String(lossless.name.dropLast(".none".count))
       return lossless.name.hasSuffix(".none") && !shared.contains(lossless.subject)
         && shared.contains(partner.subject)
-    }.map { "\($0.subject): no rate is without loss any more" }
+    }.map { "\($0.subject): no lossless rate any more" }
     failures = (after.failures ?? []) + gone + (after.lost == 0 ? [] : ["the later run is void"])
     self.notes = notes + failures.map { "Failed: \($0)" }
   }
@@ -114,7 +113,7 @@ struct RunComparison {
     if let first = failures.first { throw ScenarioError(.failed, TextTable.printable(first)) }
     guard differences.contains(where: { $0.verdict != .unknown }) else {
       throw ScenarioError(
-        .file, "no measure can be judged; give two runs of the same scenario, with 5 rounds each")
+        .file, "no measurement is comparable; use two runs of the same scenario with 5 rounds each")
     }
   }
 }

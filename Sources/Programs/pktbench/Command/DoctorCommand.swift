@@ -9,14 +9,14 @@ import Tuning
 /// `pktbench doctor`: what limits the figures of this machine.
 struct DoctorCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "doctor", abstract: "Says what limits this machine, and what to do.",
+    commandName: "doctor", abstract: "Check this machine's tuning and suggest improvements.",
     discussion: """
-      It looks at the two cores that scenarios take, which are the first that this process may \
-      use, and with --interface at a NIC. It changes nothing, and ends with 0 whatever it finds. \
-      `weft doctor` gives the same advice for a file whose workers spin.
+      Checks the two cores that scenarios use (the first two in this process's affinity mask) and, \
+      with --interface, a NIC. Changes nothing, and exits with 0 regardless of the findings. `weft \
+      doctor` gives the same advice if workers are configured to spin.
       """)
 
-  @Option(help: ArgumentHelp("A NIC that is to carry the load.", valueName: "name"))
+  @Option(help: ArgumentHelp("The NIC that will carry the load.", valueName: "name"))
   var interface: String?
 
   @Flag(help: "Print JSON.")

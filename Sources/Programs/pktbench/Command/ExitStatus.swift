@@ -24,12 +24,12 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
     EXIT STATUS
       0    everything was measured, and every frame is accounted for
       1    something failed, or the run is void: frames are not accounted for
-      64   the command line is wrong
-      69   something the scenario needs is missing on this machine
+      64   usage error
+      69   a prerequisite of the scenario is missing
       73   the result file cannot be written
       77   the scenario needs root
-      78   the scenario file is wrong
-      130  interrupted; everything the scenario made has been removed
+      78   the scenario file is invalid
+      130  interrupted; everything the scenario created has been removed
     """
 }
 

@@ -9,14 +9,14 @@ import HostNetwork
 struct LoadCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
     commandName: "load",
-    abstract: "Sends frames through a running weftd, from a memif port into VXLAN on another.",
+    abstract: "Send load through a running weftd, from a memif port to a VXLAN underlay.",
     discussion: """
-      It is the client of both sockets, from the first core and without DPDK: a container with \
-      \(LoadProcess.sender.address) and \(LoadProcess.sender.mac), and on the underlay the VXLAN \
-      endpoint \(LoadProcess.farHost.address) with \(LoadProcess.farHost.mac) and network \
-      \(LoadProcess.network), which answers no ARP. The daemon's underlay has to have \
-      \(LoadProcess.nearHost.address) and \(LoadProcess.nearHost.mac), as in \
-      configs/memif-vxlan.toml. A frame that is lost or wrong fails the run.
+      Connects to both memif sockets from the first core, without DPDK. Emulates a container \
+      (\(LoadProcess.sender.address), \(LoadProcess.sender.mac)) and a remote VXLAN endpoint \
+      (\(LoadProcess.farHost.address), \(LoadProcess.farHost.mac), VNI \(LoadProcess.network)) \
+      that does not answer ARP. The daemon's underlay must use \(LoadProcess.nearHost.address) and \
+      \(LoadProcess.nearHost.mac), as in configs/memif-vxlan.toml. A lost or corrupted frame fails \
+      the run.
 
       \(ExitStatus.help)
       """)
@@ -27,10 +27,10 @@ struct LoadCommand: ParsableCommand {
   @Argument(help: ArgumentHelp("The socket of the underlay.", valueName: "underlay"))
   var underlay: String
 
-  @Option(help: ArgumentHelp("Bytes of a frame, without frame check sequence.", valueName: "bytes"))
+  @Option(help: ArgumentHelp("Frame size in bytes, excluding the FCS.", valueName: "bytes"))
   var size: Int = 64
 
-  @Option(help: ArgumentHelp("How long it sends.", valueName: "seconds"))
+  @Option(help: ArgumentHelp("Duration in seconds.", valueName: "seconds"))
   var seconds: Double = 2
 
   func validate() throws {
@@ -50,7 +50,7 @@ struct LoadCommand: ParsableCommand {
   }
 
   private func send(in run: ScenarioRun) throws -> String {
-    guard Machine.isRoot else { throw ScenarioError(.permission, "load needs to be root") }
+    guard Machine.isRoot else { throw ScenarioError(.permission, "load requires root") }
     // The load program has a /run of its own.
     let root: String = "/proc/\(ProcessInfo.processInfo.processIdentifier)/root"
     let sockets: [PortSocket] = [port, underlay].map {

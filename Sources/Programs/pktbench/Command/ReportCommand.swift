@@ -6,24 +6,25 @@ import Foundation
 /// `pktbench report`: shows results that were measured before.
 struct ReportCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "report", abstract: "Shows a result file as a table, or makes a page of it.",
+    commandName: "report", abstract: "Render a result file as a table or an HTML page.",
     discussion: ExitStatus.help)
 
-  @Argument(help: ArgumentHelp("Results, as --json wrote them.", valueName: "file"))
+  @Argument(help: ArgumentHelp("A result file written by --json.", valueName: "file"))
   var file: String
 
-  @Option(help: ArgumentHelp("Write a page with plots to this file.", valueName: "file"))
+  @Option(help: ArgumentHelp("Write an HTML page with plots to this file.", valueName: "file"))
   var html: String?
 
-  @Option(help: ArgumentHelp("Write the page's first curve to this file.", valueName: "file"))
+  @Option(help: ArgumentHelp("Write the page's first plot to this SVG file.", valueName: "file"))
   var svg: String?
 
   @Option(
     parsing: .upToNextOption,
     help: ArgumentHelp(
       """
-      Rewrite tables in these files: between a line <!-- pktbench: PATTERN --> and a line \
-      <!-- /pktbench -->, the measures that begin with that regular expression.
+      Update the tables in these Markdown files. Lines between <!-- pktbench: PATTERN --> and <!-- \
+      /pktbench --> are replaced by the measurements whose names start with that regular \
+      expression.
       """, valueName: "file"))
   var markdown: [String] = []
 

@@ -7,10 +7,10 @@ import TOML
 struct RunFile: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "run",
-    abstract: "Runs the scenario that a file describes.",
+    abstract: "Run a scenario from a file.",
     discussion: """
-      A scenario file is TOML and holds what the options of a scenario's command hold. Every key \
-      but the first may be left out; a list of one value is still a list.
+      A scenario file is TOML with one key for each command-line option. Only scenario is \
+      required; list keys need brackets even for one value.
 
         scenario = "pipeline"        # a scenario's name
         size = [64, 512, 1350]       # --size
@@ -38,12 +38,12 @@ struct RunFile: ParsableCommand {
         client = "own"               # --client
         weftd = "other/weftd"        # --weftd
         hold = 10                    # --hold
-        against = []                 # --against; an empty list measures ours alone
+        against = []                 # --against; an empty list measures only Weft
         pairs = 5                    # --pairs
         seconds = 0.2                # --seconds
 
-      Everything that is wrong is told at once, with its line and what is accepted. Files to start \
-      from are in Benchmarks/scenarios.
+      All errors are reported together, with line numbers and accepted values. Examples are in \
+      Benchmarks/scenarios.
 
       \(ExitStatus.help)
       """)

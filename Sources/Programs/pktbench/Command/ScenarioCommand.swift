@@ -10,142 +10,143 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   @Option(
     name: .customLong("size"), parsing: .upToNextOption,
     help: Self.help(
-      "Bytes of a frame, without frame check sequence; each is measured.", "bytes",
+      "Frame sizes to measure, in bytes excluding the FCS.", "bytes",
       if: Measured.description.sizes != nil))
   var sizes: [Int] = []
 
   @Option(
     parsing: .upToNextOption,
     help: Self.help(
-      "\(Measured.description.entriesMeaning); each is measured.", "count",
+      "\(Measured.description.entriesMeaning); each value is measured.", "count",
       if: Measured.description.entries != nil))
   var entries: [Int] = []
 
   @Option(
     name: .customLong("batch"), parsing: .upToNextOption,
     help: Self.help(
-      "Packets dealt with together; each is measured.", "count",
+      "Batch sizes to measure.", "count",
       if: Measured.description.batches != nil))
   var batches: [Int] = []
 
   @Option(
     parsing: .upToNextOption,
     help: Self.help(
-      "Peers that packets go to; each is measured.", "count", if: Measured.description.peers != nil)
+      "Peer counts to measure.", "count", if: Measured.description.peers != nil)
   )
   var peers: [Int] = []
 
   @Option(
     name: .customLong("wire-mtu"),
     help: Self.help(
-      "The MTU of the wire between the hosts.", "bytes", if: Measured.description.wireMTU != nil))
+      "The MTU of the link between the hosts.", "bytes", if: Measured.description.wireMTU != nil))
   var wireMTU: Int?
 
   @Flag(
     help: Self.help(
-      "Ours encrypts what goes between hosts.", nil,
+      "Enable Weft's encryption between hosts.", nil,
       if: Measured.description.competitorsOfEncrypted != nil))
   var encrypted = false
 
   @Option(
     help: Self.help(
-      "Whole daemons with offloads, or the bare engine without.", "on|off",
+      "Run full daemons with offloads, or the data plane alone without.", "on|off",
       if: Measured.description.hasStreams))
   var offloads: OnOrOff?
 
   @Option(
     help: Self.help(
-      "Hosts that the containers are on.", "count", if: Measured.description.hasStreams))
+      "Number of hosts.", "count", if: Measured.description.hasStreams))
   var hosts: Int?
 
   @Option(
     name: .customLong("path"), parsing: .upToNextOption,
     help: Self.help(
-      "From whom to whom streams go; each is measured.", "name",
+      "Traffic paths to measure.", "name",
       if: Measured.description.hasStreams))
   var paths: [StreamPath] = []
 
   @Option(
     parsing: .upToNextOption,
     help: Self.help(
-      "Streams at a time; each is measured.", "count", if: Measured.description.hasStreams))
+      "Parallel stream counts to measure.", "count", if: Measured.description.hasStreams))
   var streams: [Int] = []
 
   @Flag(
     help: Self.help(
-      "As many streams go back at the same time.", nil, if: Measured.description.hasStreams))
+      "Run streams in both directions at once.", nil, if: Measured.description.hasStreams))
   var bothWays = false
 
   @Option(
     help: Self.help(
-      "Whether the wire takes a tunnel's GSO packets whole.", "on|off",
+      "Whether the link supports tunnel segmentation offload.", "on|off",
       if: Measured.description.hasStreams))
   var tunnelSegmentation: OnOrOff?
 
   @Flag(
     help: Self.help(
-      "The link takes no GSO packets, and its receiver has GRO.", nil,
+      "Emulate a physical link: no GSO, and GRO on the receiver.", nil,
       if: Measured.description.hasStreams))
   var wire = false
 
   @Flag(
     help: Self.help(
-      "Time requests and responses of 64 bytes instead of a stream.", nil,
+      "Measure 64-byte request/response latency instead of throughput.", nil,
       if: Measured.description.hasStreams))
   var roundTrip = false
 
   @Flag(
-    help: Self.help("Our containers are isolated.", nil, if: Measured.description.hasStreams))
+    help: Self.help(
+      "Enable isolation for Weft's containers.", nil, if: Measured.description.hasStreams))
   var isolation = false
 
   @Option(
     name: .customLong("datapath"), parsing: .upToNextOption,
     help: Self.help(
-      "Ours on both hosts, or the sender's and the receiver's.", "name",
+      "Weft's datapath: one for both hosts, or the sender's and the receiver's.", "name",
       if: Measured.description.hasStreams))
   var datapaths: [StreamDatapath] = []
 
   @Option(
     name: .customLong("ipv6"),
     help: Self.help(
-      "The containers' packets, the hosts' or both are IPv6.", "inside|outside|both",
+      "Use IPv6 in the overlay, the underlay or both.", "inside|outside|both",
       if: Measured.description.hasStreams))
   var ipv6: StreamIPv6?
 
   @Option(
     help: Self.help(
-      "The bare engine on veths, or a whole weftd in shared memory.", "veth|memif|dpdk",
+      "The port type: veths (data plane only) or shared memory (a full weftd).", "veth|memif|dpdk",
       if: Measured.description.hasSharedMemory))
   var ports: PortChoice?
 
   @Option(
     help: Self.help(
-      "With memif or dpdk: the underlay's kind, if it differs.", "memif|dpdk",
+      "With memif or dpdk: the underlay's port type, if different.", "memif|dpdk",
       if: Measured.description.hasSharedMemory))
   var underlay: SharedPort?
 
   @Option(
     parsing: .upToNextOption,
     help: Self.help(
-      "With memif or dpdk: flows that take turns; each is measured.", "count",
+      "With memif or dpdk: flow counts to measure.", "count",
       if: Measured.description.hasSharedMemory))
   var flows: [Int] = []
 
   @Flag(
     help: Self.help(
-      "With memif or dpdk: a policy has each flow tracked.", nil,
+      "With memif or dpdk: apply a policy, so that every flow is tracked.", nil,
       if: Measured.description.hasSharedMemory))
   var policy = false
 
   @Option(
     help: Self.help(
-      "With memif or dpdk: further ports whose clients send nothing.", "count",
+      "With memif or dpdk: number of additional idle ports.", "count",
       if: Measured.description.hasSharedMemory))
   var silent: Int?
 
   @Option(
     help: Self.help(
-      "With memif or dpdk: whose driver sends and counts.", "dpdk|own",
+      "With memif or dpdk: the load generator's driver.", "dpdk|own",
       if: Measured.description.hasSharedMemory))
   var client: ClientChoice?
 
@@ -158,21 +159,24 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
 
   @Option(
     help: Self.help(
-      "With memif or dpdk: keep ours busy alone for so long, for a profiler.", "seconds",
+      "With memif or dpdk: keep Weft under load for this many seconds, for profiling.", "seconds",
       if: Measured.description.hasSharedMemory))
   var hold: Double?
 
   @Option(
     parsing: .upToNextOption,
     help: Self.help(
-      "Whom to compare with, in turn; none measures ours alone.", "name",
+      "Competitors to compare with, or none.", "name",
       if: !Measured.description.competitors.isEmpty))
   var against: [String] = []
 
-  @Option(help: ArgumentHelp("Pairs of ours and theirs; rounds, alone.", valueName: "count"))
+  @Option(
+    help: ArgumentHelp(
+      "Number of Weft/competitor sample pairs, or of rounds without a competitor.",
+      valueName: "count"))
   var pairs: Int?
 
-  @Option(help: ArgumentHelp("How long each side of a pair is measured.", valueName: "seconds"))
+  @Option(help: ArgumentHelp("Duration of each sample, in seconds.", valueName: "seconds"))
   var seconds: Double?
 
   /// The help of an option that only some scenarios have.
@@ -220,10 +224,10 @@ struct ResultOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "Write a page with plots to this file, which needs no network.", valueName: "file"))
+      "Write a self-contained HTML page with plots to this file.", valueName: "file"))
   var html: String?
 
-  @Flag(help: "Write no progress to standard error.")
+  @Flag(help: "Do not print progress to standard error.")
   var quiet = false
 }
 
@@ -270,30 +274,30 @@ extension ScenarioDescription {
       ("size   ", sizes), ("entries", entries), ("batch  ", batches), ("peers  ", peers),
     ] {
       guard let setting else { continue }
-      lines.append("  --\(option)  \(setting.accepted); usual: \(numbers(setting.fallback))")
+      lines.append("  --\(option)  \(setting.accepted); default: \(numbers(setting.fallback))")
     }
     if let wireMTU {
       lines.append(
-        "  --wire-mtu \(accepted("wire-mtu")); usual: \(numbers(wireMTU.fallback))")
+        "  --wire-mtu \(accepted("wire-mtu")); default: \(numbers(wireMTU.fallback))")
     }
     if hasStreams {
       lines += [
-        "  --offloads on or off; usual: off", "  --hosts    \(accepted("hosts")); usual: 2",
-        "  --streams  \(accepted("streams")); usual: 1",
-        "  --tunnel-segmentation on or off; usual: on",
-        "  --path     overlay, local, outward, inward or host; usual: overlay",
-        "  --datapath automatic, engine or xdp-underlay; usual: automatic",
+        "  --offloads on or off; default: off", "  --hosts    \(accepted("hosts")); default: 2",
+        "  --streams  \(accepted("streams")); default: 1",
+        "  --tunnel-segmentation on or off; default: on",
+        "  --path     overlay, local, outward, inward or host; default: overlay",
+        "  --datapath automatic, engine or xdp-underlay; default: automatic",
       ]
     } else if competitorsOfEncrypted != nil {
-      lines.append("  --encrypted  ours is VXLAN in ESP; usual: plain VXLAN")
+      lines.append("  --encrypted  Weft uses VXLAN in ESP; default: plain VXLAN")
     }
     let usual = usualCompetitors.isEmpty ? "none" : usualCompetitors.joined(separator: " ")
     if !competitors.isEmpty {
-      lines.append("  --against  \(accepted("against")); usual: \(usual)")
+      lines.append("  --against  \(accepted("against")); default: \(usual)")
     }
     lines += [
-      "  --pairs    \(accepted("pairs")); usual: \(pairs)",
-      "  --seconds  \(accepted("seconds")); usual: \(seconds)",
+      "  --pairs    \(accepted("pairs")); default: \(pairs)",
+      "  --seconds  \(accepted("seconds")); default: \(seconds)",
     ]
     if hasSharedMemory { lines += [""] + Self.sharedMemoryValues }
     let method = hasSharedMemory ? method + "\n\n" + Self.sharedMemoryMethod : method

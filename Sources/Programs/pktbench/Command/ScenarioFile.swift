@@ -69,7 +69,7 @@ private struct ScenarioFileReader {
     }
     guard case .text(let name) = node.content else {
       issues.add(
-        line: node.line, key: "scenario", "\(node.kind), not a word in quotes", accepted: accepted)
+        line: node.line, key: "scenario", "\(node.kind), not a quoted string", accepted: accepted)
       return nil
     }
     if let scenario = scenarios.first(where: { $0.description.name == name }) { return scenario }

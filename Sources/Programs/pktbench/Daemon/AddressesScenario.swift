@@ -10,21 +10,22 @@ enum AddressesScenario: Scenario {
   static let bareWrite: String = "sqlite"
 
   static let description: ScenarioDescription = ScenarioDescription(
-    name: "addresses", abstract: "An allocation of an address, beside a bare durable write.",
+    name: "addresses",
+    abstract: "Address allocation latency, compared with a durable SQLite write.",
     method: """
       METHOD
-        A weftd that holds --entries addresses is asked for one more by its API, with a new \
-      connection each time, as weft and weft-cni do. A sample is the median of the requests within \
-      --seconds. sqlite is one row that SQLite writes durably, with the store's settings and on \
-      the same disk, which is that of TMPDIR; few is a weftd that holds \(LoneDaemon.fewCount).
+        Requests one more address from a weftd that has allocated --entries, over a new API \
+      connection each time, as weft and weft-cni do. A sample is the median request time within \
+      --seconds. sqlite is a durable one-row write with the store's settings on the same disk \
+      (TMPDIR); few is a weftd with \(LoneDaemon.fewCount) allocations.
 
-        addresses        what a caller waits
-        addresses.net    the same, less a request that writes nothing
-        addresses.crowd  allocations a second for \(callerCount) callers at a time. An address \
-      that is given twice, or is still held after its release, fails the run.
+        addresses        request latency
+        addresses.net    the same, minus the latency of a read-only request
+        addresses.crowd  allocations per second with \(callerCount) concurrent clients. A \
+      duplicate or leaked address fails the run.
       """,
     entries: NumberSetting(range: 2...100_000, fallback: [100_000], unit: "addresses"),
-    entriesMeaning: "Addresses that are held", competitors: [bareWrite, LoneDaemon.few],
+    entriesMeaning: "Allocated addresses", competitors: [bareWrite, LoneDaemon.few],
     usualCompetitors: [bareWrite, LoneDaemon.few], pairs: 7, seconds: 0.2, needsRoot: true)
 
   private static let callerCount: Int = 64

@@ -12,23 +12,25 @@ enum ConnectionsScenario: Scenario {
   }
 
   static let description: ScenarioDescription = ScenarioDescription(
-    name: "connections", abstract: "Policies and services, beside iptables and nftables.",
+    name: "connections",
+    abstract: "Policy and service performance, compared with iptables and nftables.",
     method: """
       METHOD
-        A client on one host reaches 16 replicas on another, all isolated, through whole daemons.
+        A client on one host connects to 16 replicas on another, through full daemons with \
+      isolation.
 
-        connections.service         connections a second to a service: 32 are under way, and each \
-      gets one byte. Against iptables the same daemons carry them to rules of DNAT as kube-proxy \
-      writes them, and against kernel-vxlan the kernel's bridge and VXLAN do. The rules are in the \
-      middle of those of --entries services; Weft has the one.
-        connections.policy          a stream under a policy, against plain: without one
-        connections.service-stream  a stream through a service, against plain: directly
-        connections.decision        against nftables, which needs the program microbenchmarks \
-      beside this one: what it adds to a connection's first frame to be decided by 1,000 rules, \
-      and to a datagram to be looked up in a set of as many
+        connections.service         connections per second to a service, 32 in flight, each \
+      receiving one byte. iptables uses kube-proxy-style DNAT rules over the same daemons; \
+      kernel-vxlan uses them over a kernel bridge and VXLAN. The matching rules are in the middle \
+      of --entries services; Weft has one service.
+        connections.policy          a stream with a policy; plain has none
+        connections.service-stream  a stream through a service; plain connects directly
+        connections.decision        the cost of evaluating 1,000 rules for a connection's first \
+      frame, against an nftables lookup in a set of that size. Needs the microbenchmarks binary \
+      next to pktbench.
       """,
     entries: NumberSetting(range: 1...50_000, fallback: [1, 5000], unit: "services"),
-    entriesMeaning: "Services that iptables has rules for",
+    entriesMeaning: "Services in the iptables ruleset",
     competitors: Rival.allCases.map(\.rawValue),
     usualCompetitors: [Rival.plain, .iptables, .kernel].map(\.rawValue), pairs: 5, seconds: 1,
     needsRoot: true)

@@ -11,23 +11,22 @@ import Synchronization
 /// `pktbench crowd`: a daemon with hundreds of containers ends and starts under a stream.
 enum CrowdScenario: Scenario {
   static let description: ScenarioDescription = ScenarioDescription(
-    name: "crowd", abstract: "The pause of a stream while a weftd with many containers restarts.",
+    name: "crowd", abstract: "Traffic interruption while a weftd with many containers restarts.",
     method: """
       METHOD
-        Twice --entries containers are attached with two addresses each, and every other one is \
-      detached again. The last sends 20 kB every 2 ms by TCP to another host. Their weftd is ended \
-      and started anew, and the figure is the longest time in which nothing arrived, until \
-      --seconds after it is ready. TCP tries again after about 0.2, 0.6 and 1.4 s, so it comes in \
-      steps.
+        Attaches twice --entries containers with two addresses each, then detaches every second \
+      one. The last container sends 20 kB over TCP to another host every 2 ms while its weftd is \
+      restarted. The result is the longest gap in reception, up to --seconds after weftd is ready. \
+      TCP retransmits after about 0.2, 0.6 and 1.4 s, so results are quantised.
 
-        crowd.stop  the daemon ends by SIGTERM, and keeps its containers
-        crowd.kill  by SIGKILL
+        crowd.stop  SIGTERM, with containers left attached
+        crowd.kill  SIGKILL
 
-        In the end its attachments, the host's interfaces and rules, the kernel's tables of its \
-      ports and its store have to hold just the containers that stayed, or the run fails.
+        The run fails unless the attachments, host interfaces, rules, BPF port maps and store end \
+      up with exactly the remaining containers.
       """,
     entries: NumberSetting(range: 1...250, fallback: [250], unit: "containers"),
-    entriesMeaning: "Containers that stay", competitors: [], usualCompetitors: [], pairs: 3,
+    entriesMeaning: "Remaining containers", competitors: [], usualCompetitors: [], pairs: 3,
     seconds: 2, needsRoot: true)
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
@@ -109,7 +108,7 @@ private final class CrowdedHost {
         let arrived: Int64 = claboratory_trickle(sockets.0, sockets.1)
         let now: UInt64 = Stopwatch.now
         guard arrived >= 0, now - last < 60_000_000_000 else {
-          throw ScenarioError(.failed, "crowd: the stream does not go on")
+          throw ScenarioError(.failed, "crowd: the stream did not resume")
         }
         if arrived > 0 { (last, longest) = (now, max(longest, now - last)) }
       }

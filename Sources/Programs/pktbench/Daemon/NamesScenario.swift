@@ -8,19 +8,19 @@ enum NamesScenario: Scenario {
   static let unbound: String = "unbound"
 
   static let description: ScenarioDescription = ScenarioDescription(
-    name: "names", abstract: "Queries for containers' names, beside unbound.",
+    name: "names", abstract: "DNS query rate and latency, compared with unbound.",
     method: """
       METHOD
-        dnsperf asks for all --entries names in no order, from the first core, and each server \
-      answers with one thread on the second. unbound has the same names as local data; few is a \
-      weftd with \(LoneDaemon.fewCount). A query without its answer fails the run. It needs dnsperf.
+        dnsperf (required) queries all --entries names in random order from the first core; each \
+      server runs one thread on the second. unbound serves the same names as local data; few is a \
+      weftd with \(LoneDaemon.fewCount) names. An unanswered query fails the run.
 
-        names      queries a second. Where dnsperf is slower than the servers their rates look \
-      alike; PER CPU SECOND, which is of the server alone, still tells them apart.
-        names.p99  the time within which 99 of 100 are answered, at half the slower side's rate
+        names      queries per second. If dnsperf is the bottleneck, compare PER CPU SECOND, which \
+      counts only the server.
+        names.p99  99th percentile latency, at half the slower server's rate
       """,
     entries: NumberSetting(range: 1...100_000, fallback: [1000, 100_000], unit: "names"),
-    entriesMeaning: "Names that a server has", competitors: [unbound, LoneDaemon.few],
+    entriesMeaning: "DNS records per server", competitors: [unbound, LoneDaemon.few],
     usualCompetitors: [unbound, LoneDaemon.few], pairs: 5, seconds: 1, needsRoot: true)
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {

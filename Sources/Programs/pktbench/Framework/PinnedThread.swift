@@ -46,7 +46,7 @@ final class Errand<Value: Sendable>: Sendable {
     isDone.wait()
     isDone.signal()
     guard let result = outcome.withLock({ $0 }) else {
-      throw ScenarioError(.failed, "an errand in a network namespace came to no end")
+      throw ScenarioError(.failed, "a task in a network namespace did not finish")
     }
     return try result.get()
   }

@@ -38,7 +38,7 @@ struct ScenarioDescription: Sendable {
   /// Sizes of the forwarding table, or of another; nil if the scenario has no use for them.
   let entries: NumberSetting?
   /// What they count, for the help.
-  var entriesMeaning: String = "Entries of the forwarding table"
+  var entriesMeaning: String = "Forwarding table entries"
   /// How many packets are dealt with together; nil if the scenario has no use for it.
   var batches: NumberSetting?
   /// To how many peers they go; nil if the scenario has no use for it.

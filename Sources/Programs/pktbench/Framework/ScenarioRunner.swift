@@ -29,7 +29,7 @@ struct ScenarioRunner {
       try output.write(report)
       guard report.lost == 0 else {
         throw ScenarioError(
-          .failed, "the run is void: nobody can say where \(report.lost) frames went")
+          .failed, "the run is void: \(report.lost) frames are unaccounted for")
       }
       if let failures = report.failures {
         throw ScenarioError(.failed, "\(failures.count) steps have failed; the results say why")
@@ -43,7 +43,8 @@ struct ScenarioRunner {
       try output.check()
       guard !needsRoot || Machine.isRoot else {
         throw ScenarioError(
-          .permission, "\(name) needs to be root, for interfaces and namespaces; start it as root")
+          .permission, "\(name) requires root to create interfaces and namespaces; start it as root"
+        )
       }
       let run: ScenarioRun = ScenarioRun { [isQuiet] line in
         if !isQuiet { ScenarioRunner.complain(line) }

@@ -114,7 +114,7 @@ final class Bench: Sendable {
         }
         let frame = reader.map { $0.frame(in: bytes) ?? [] }
         guard let flow = frame.map(flows.flow(ofInner:)) ?? flows.flow(of: bytes) else {
-          throw ScenarioError(.failed, "\(name): what arrives is not what was sent: \(bytes)")
+          throw ScenarioError(.failed, "\(name): received data differs from sent data: \(bytes)")
         }
         seen.insert(flow)
       }

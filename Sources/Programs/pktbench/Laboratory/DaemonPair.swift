@@ -32,7 +32,7 @@ final class DaemonPair: Sendable {
   /// The path of such a program; throws if it is not there.
   static func path(of name: String) throws(ScenarioError) -> String {
     guard let program = program(name) else {
-      throw ScenarioError(.unavailable, "\(name) is not beside pktbench; build it, too")
+      throw ScenarioError(.unavailable, "\(name) not found next to pktbench; build it too")
     }
     return program.path
   }

@@ -96,7 +96,7 @@ final class RoomDaemon: Sendable {
   /// Sends it a signal, and waits until it has ended; its files stay.
   func stop(by signal: Int32) throws(ScenarioError) {
     guard process.end(by: signal, seconds: 60) else {
-      throw ScenarioError(.failed, "weftd does not end; it said last: \(process.lastLines)")
+      throw ScenarioError(.failed, "weftd did not exit; last output: \(process.lastLines)")
     }
   }
 

@@ -78,7 +78,7 @@ final class RoomProcess: Sendable {
     }
     throw ScenarioError(
       .unavailable,
-      "\(name) \(process.isRunning ? "does not answer" : "has ended"); it said last: \(lastLines)")
+      "\(name) \(process.isRunning ? "does not answer" : "has ended"); last output: \(lastLines)")
   }
 
   /// Waits for so many seconds at least, or until it ends; `deed` is what it should have done.
@@ -91,7 +91,7 @@ final class RoomProcess: Sendable {
       try run.wait(seconds: 0.05)
       guard isRunning else { break }
     }
-    throw ScenarioError(status, "\(name) never \(deed); it said last: \(lastLines)")
+    throw ScenarioError(status, "\(name) never \(deed); last output: \(lastLines)")
   }
 
   /// What it said last.

@@ -65,7 +65,8 @@ struct WeftTransport: Sendable {
     // Any key will do: it is not secret here.
     guard suite.isAvailable, let base = SessionKey(bytes: (0..<32).map { UInt8($0) }) else {
       throw ScenarioError(
-        .unavailable, "\(suite.name) is not to be had on this machine, or no memory for its keys")
+        .unavailable,
+        "\(suite.name) is unavailable on this machine, or there is no memory for its keys")
     }
     let key = { (isFromFirst: Bool, isSealing: Bool) in
       let direction: UInt8 = isFromFirst ? 1 : 2

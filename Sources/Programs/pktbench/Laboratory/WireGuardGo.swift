@@ -25,7 +25,7 @@ struct WireGuardGo: Equatable, Sendable {
       throw ScenarioError(
         .unavailable,
         "\"wireguard-go\" is NOT MEASURED: "
-          + (named.map { "\($0) is no program" } ?? "it is not in PATH")
+          + (named.map { "\($0) is not executable" } ?? "it is not in PATH")
           + "; set \(variable) to the path of a current one, as Debian sid has it")
     }
     let beside: String = program.deletingLastPathComponent().path

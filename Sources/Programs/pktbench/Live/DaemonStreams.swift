@@ -22,7 +22,7 @@ struct DaemonStreams {
     let rivals: [StreamRival] = plan.against.compactMap { StreamRival(rawValue: $0) }
     // What is missing is told before anything has taken its time.
     if let program = setting.program, !FileManager.default.isExecutableFile(atPath: program) {
-      throw ScenarioError(.unavailable, "--weftd: \(program) is no program; accepted: a weftd")
+      throw ScenarioError(.unavailable, "--weftd: \(program) is not executable; accepted: a weftd")
     }
     if rivals.contains(.otherBuild) { _ = try otherProgram() }
     let version: String? = rivals.contains(.wireGuard) ? try WireGuardGo.find().version() : nil

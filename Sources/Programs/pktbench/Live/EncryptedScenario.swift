@@ -12,26 +12,25 @@ enum EncryptedScenario: Scenario {
   }()
 
   private static let base = ScenarioDescription(
-    name: "encrypted", abstract: "Encrypted VXLAN between containers of two hosts.",
+    name: "encrypted", abstract: "Encrypted VXLAN between containers on two hosts.",
     method: """
-      The same rooms as of `sleeve`, but frames travel as VXLAN in ESP with AES-256-GCM, as \
-      between peers with a password and fast datapath. A size of 64 is single frames, a larger one \
-      is one TCP stream, both as in `sleeve`. For a stream, the containers' MTU is what the tunnel \
-      in question fits into the wire: over 1500 bytes in frames 1430 for ESP, 1464 for plain \
-      VXLAN, 1428 for sealed sleeve and 1434 for the others, if --size is not less. --wire-mtu \
-      makes the wire's packets longer, and with them the longest --size, which is then the usual \
-      one of the stream.
+      Uses the topology of `sleeve`, with VXLAN in ESP (AES-256-GCM), as between fastdp peers with \
+      a password. Size 64 sends individual frames; larger sizes send one TCP stream. For a stream, \
+      the container MTU is the largest that the tunnel allows. On a 1500-byte link, frames are \
+      1430 bytes for ESP, 1464 for plain VXLAN, 1428 for encrypted sleeve and 1434 for the others, \
+      or --size if smaller. --wire-mtu raises the link MTU and the maximum --size, which becomes \
+      the stream's default.
 
-      FORWARDER NS is what the workers of both hosts together worked for a frame; of a stream, for \
-      as many bytes as fill a packet, acknowledgements included. PER CPU SECOND is frames or bytes \
-      for each second of processor time of the whole machine, sender and receiver included.
+      FORWARDER NS is the worker time per frame, summed over both hosts; for a stream, per full \
+      packet, including ACKs. PER CPU SECOND is frames or bytes per second of machine-wide CPU \
+      time, including sender and receiver.
 
-      "vxlan" is our own VXLAN in clear. "sleeve" is our own sleeve sealed with secretbox, \
-      "sleeve-aes256gcm" and "sleeve-chacha20poly1305" are the same with other suites. \
-      "wireguard-go" and "nebula" are Debian's programs of these names, in TCP only; they route \
-      packets, where we switch frames.
+      "vxlan" is Weft's unencrypted VXLAN. "sleeve" is Weft's sleeve with secretbox; \
+      "sleeve-aes256gcm" and "sleeve-chacha20poly1305" use those ciphers. "wireguard-go" and \
+      "nebula" are the Debian packages, measured with TCP only; they route packets, whereas Weft \
+      switches frames.
 
-      Workers' frames must add up. What was dropped where stands in the progress.
+      The workers' frame accounting must balance. Drops are shown in the progress output.
       """,
     sizes: NumberSetting(range: 60...1464, fallback: [64, 1464], unit: "bytes"), entries: nil,
     competitors: [

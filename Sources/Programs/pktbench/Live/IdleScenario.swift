@@ -5,17 +5,15 @@ import TOML
 /// What an idle worker costs, and what an idle daemon does.
 enum IdleScenario: Scenario {
   static let description = ScenarioDescription(
-    name: "idle", abstract: "Processor time of a worker and of a daemon with nothing to do.",
+    name: "idle", abstract: "CPU usage of an idle worker and an idle daemon.",
     method: """
-      Two measures, each the processor time within --seconds as a share of one core, in percent.
+      Both results are CPU time over --seconds, as a percentage of one core.
 
-      "idle" is the worker's thread: the data plane of weftd with one adaptive worker and two \
-      ports, as in the scenario encap. Frames of --size are sent through it once; then nothing.
+      "idle" is one adaptive worker thread with two ports, as in the encap scenario, after one \
+      initial burst of frames of --size.
 
-      "idle.daemon" is a whole process, all of its threads: the weftd beside this program, a peer \
-      of a mesh with a second one on another host, to which \(containerCount) containers are \
-      attached that say nothing (ENTRIES is their number). The daemons keep their connection, and \
-      nothing else happens. Without weftd and weft at this program's side it is left out.
+      "idle.daemon" is a whole weftd process with \(containerCount) idle containers (ENTRIES), \
+      connected to one peer. It is skipped unless weftd and weft are next to pktbench.
       """,
     sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
     competitors: [], usualCompetitors: [], pairs: 3, seconds: 3, needsRoot: true)
@@ -81,7 +79,7 @@ enum IdleScenario: Scenario {
       try run.wait(seconds: plan.seconds)
       let after = ThreadTimes(ofProcess: process)
       guard !before.entries.isEmpty, !after.entries.isEmpty else {
-        throw ScenarioError(.failed, "\(name): weftd has ended; it said last: \(daemon.lastLines)")
+        throw ScenarioError(.failed, "\(name): weftd exited; last output: \(daemon.lastLines)")
       }
       return after.seconds(since: before)
     }
@@ -111,7 +109,7 @@ enum IdleScenario: Scenario {
     let seconds = ThreadTimes.own().seconds(named: "weft-worker-")
     guard let seconds else {
       throw ScenarioError(
-        .unavailable, "idle: the kernel does not tell the processor time of threads (schedstat)")
+        .unavailable, "idle: the kernel does not report per-thread CPU time (schedstat)")
     }
     return seconds
   }

@@ -6,19 +6,18 @@ import Forwarding
 /// How long a small datagram takes between containers of two hosts, there and back.
 enum LatencyScenario: Scenario {
   static let description = ScenarioDescription(
-    name: "latency", abstract: "A small datagram between containers of two hosts, and back.",
+    name: "latency", abstract: "UDP round-trip time between containers on two hosts.",
     method: """
-      The hosts are those of the scenario stream. A datagram goes from the first container to the \
-      second, which sends it back; then the next one. --size is the frame's, 106 that of 64 bytes \
-      of payload. "latency" sends one after the other, so that workers have no time to fall \
-      asleep; "latency.pause" waits for 2 ms before each, so that adaptive workers sleep.
+      Uses the topology of the stream scenario. The second container echoes one datagram at a \
+      time. --size is the frame size; 106 carries 64 bytes of payload. "latency" sends back to \
+      back, so workers stay awake; "latency.pause" waits 2 ms before each datagram, so adaptive \
+      workers sleep.
 
-      The figure is the median of the times of one sample, in microseconds; the ratio is theirs \
-      over ours, so that more is better. Ours is adaptive; "spin" is the same data plane with \
-      workers that never sleep, which run during their own samples only. Each end of the datagrams \
-      shares a core with its host's worker and goes before all ordinary threads (SCHED_FIFO), so \
-      that a worker that spins does not keep it waiting. LOST counts datagrams that did not \
-      come back within half a second.
+      The result is a sample's median in microseconds. The ratio is competitor over Weft, so \
+      higher is better. Weft's workers are adaptive; "spin" uses busy-polling workers, which run \
+      only during their own samples. Client and server each share a core with their host's worker \
+      and use SCHED_FIFO, so a spinning worker cannot delay them. LOST counts datagrams not echoed \
+      within half a second.
       """,
     sizes: NumberSetting(range: 60...1464, fallback: [106], unit: "bytes"), entries: nil,
     competitors: ["spin", "kernel-vxlan"], usualCompetitors: ["spin", "kernel-vxlan"], pairs: 5,

@@ -157,37 +157,35 @@ extension ScenarioDescription {
   }
 
   private static let sidesMethod = """
-    Three network namespaces without a name are made for each side: a sender, a host, a far end. \
-    The sender puts 512 flows to 16 stations on its veth through an AF_XDP socket, as fast as the \
-    kernel takes them, from the first core. An XDP program counts and drops them at the far end. \
-    Ours is the data plane of weftd with one worker on the second core; it is adaptive, so that \
-    it sleeps while the competitor is measured. The kernel's switch runs in the sender's softirq \
-    on the first core; with -rps, packets are handed to the second core on arrival. Stations, \
-    endpoint and next hop are known beforehand on both sides, and neither checksums the outer \
-    packet.
+    Each side gets three anonymous network namespaces: sender, host and receiver. From the first \
+    core, the sender transmits 512 flows to 16 MAC addresses through an AF_XDP socket on its veth, \
+    as fast as the kernel accepts them. An XDP program counts and drops them at the receiver. \
+    Weft's data plane runs one adaptive worker on the second core, which sleeps while the \
+    competitor is measured. The kernel forwards in the sender's softirq on the first core; the \
+    -rps variants steer packets to the second. On both sides, MAC addresses, endpoint and next hop \
+    are preconfigured, and the outer packet has no checksum.
     """
 
   private static let spinMethod = """
-    More can be asked for. "spin" is the same data plane with a worker that never sleeps; it runs \
-    during its own samples only.
+    Other competitors are optional. "spin" is Weft with a busy-polling worker, which runs only \
+    during its own samples.
     """
 
   private static let testpmdMethod = """
     "testpmd" is DPDK's forwarder over the same kind of sockets, on the worker's core (Debian: \
-    dpdk-dev and librte-net-af-xdp23). It hands frames from one port to the other unread: what the \
-    sockets alone cost.
+    dpdk-dev and librte-net-af-xdp23). It forwards frames without reading them, which shows the \
+    cost of the sockets alone.
     """
 
   private static let timeMethod = """
-    FORWARDER NS is what the forwarding core worked for a frame, turns that found nothing left \
-    out; unlike the rate it means something when the generator was the limit.
+    FORWARDER NS is the forwarding core's time per frame, excluding idle iterations. Unlike the \
+    rate, it stays meaningful when the generator is the bottleneck.
     """
 
   private static let booksMethod = """
-    Before anything is measured, one frame of each flow is received at the far end on both sides \
-    and compared with what it must be. The rate is what arrives. Every frame the kernel took from \
-    the generator has arrived or was counted as dropped by a veth, a socket or the worker; others \
-    are "lost", and a run with lost frames fails. If more than 5 % of the worker's breaths were \
-    empty the generator was the limit, and the ratio is a lower bound.
+    Before measuring, one frame of each flow is verified at the receiver on both sides. The rate \
+    counts received frames. Every transmitted frame must arrive or be counted as dropped by a \
+    veth, a socket or the worker; any other is "lost" and fails the run. If more than 5 % of the \
+    worker's iterations were idle, the generator was the bottleneck and the ratio is a lower bound.
     """
 }

@@ -3,24 +3,23 @@
 /// The highest rates that go from a container into VXLAN without loss, and latency below them.
 enum LossScenario: Scenario {
   static let description = ScenarioDescription(
-    name: "loss", abstract: "The highest rate into VXLAN without loss, and with 0.5 %.",
+    name: "loss", abstract: "Highest VXLAN encapsulation rate with no loss and with 0.5 % loss.",
     method: """
-      The bench and both sides are those of the scenario encap, and the generator keeps a pace. \
-      "loss" is the highest rate at which at most 0.5 % of its frames do not arrive, and \
-      "loss.none" that at which all do (RFC 2544). The latter is left out if a side has none \
-      above 1 % of its full rate.
+      Uses the encap scenario's setup with a rate-limited generator. "loss" is the highest rate \
+      with at most 0.5 % loss, and "loss.none" the highest with none (RFC 2544). The latter is \
+      omitted if a side has no lossless rate above 1 % of its maximum.
 
-      They are searched to 2 % as MLRsearch does. Trials of a tenth of --seconds narrow the \
-      interval, and a rate holds if two of three trials of --seconds meet the goal. RFC 2544 asks \
-      for 60 s. The lowest rate that did not hold is tried once more in the end. Both sides are \
-      searched at the same time, trial by trial. If the generator is the limit, its rate is the \
-      figure. A measure whose rounds differ by more than 10 % from their median is called noisy.
+      Rates are found to within 2 %, as in MLRsearch. Trials of a tenth of --seconds narrow the \
+      interval, and a rate passes if two of three trials of --seconds meet the goal (RFC 2544 \
+      requires 60 s). The lowest failing rate is retried at the end. Trials of the two sides are \
+      interleaved. If the generator is the bottleneck, its rate is the result. A measurement is \
+      marked noisy if its rounds deviate from their median by more than 10 %.
 
-      With --ports memif or dpdk a frame is lost if 768 are under way when it is due, as at a NIC \
-      whose ring is full. There "latency.LOAD.PERCENTILE" follows: the way through the switch at \
-      10, 50 and 90 % of each side's own rate with 0.5 % lost. No frame is dropped then, and its \
-      time counts from when it was due, so that a stall counts for all the frames that it holds up \
-      (no coordinated omission). The generator's own stalls count, too.
+      With --ports memif or dpdk, a frame is lost if 768 are in flight at its send time, as with a \
+      full NIC ring. "latency.LOAD.PERCENTILE" then reports the latency through the switch at 10, \
+      50 and 90 % of each side's 0.5 % loss rate. In that phase no frame is dropped, and latency \
+      counts from the scheduled send time, which avoids coordinated omission. Generator stalls are \
+      included.
       """,
     sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
     hasSharedMemory: true,

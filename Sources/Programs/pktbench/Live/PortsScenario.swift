@@ -8,30 +8,28 @@ import HostNetwork
 enum PortsScenario: Scenario {
   static let description = ScenarioDescription(
     name: "ports",
-    abstract: "Very many ports on one host: their memory, and the rate of two among them.",
+    abstract: "Memory use and forwarding rate with many ports on one host.",
     method: """
       METHOD
-        On a host as in the scenario bridge, --entries ports are open, with one worker on the \
-      second core and 16384 chunks: the two that a sender and a sink are behind, and veths of \
-      containers that are silent once each has announced itself. All interfaces are in network \
-      namespaces without a name, which go with this program.
+        Opens --entries ports on a host as in the bridge scenario, with one worker on the second \
+      core and 16384 chunks. Two ports carry traffic; the rest are veths that announce themselves \
+      once and stay idle. All interfaces are in anonymous network namespaces, which are removed on \
+      exit.
 
       MEASURES
-        ports.rate            frames that arrive in a second; against alone, the same on a host \
-      with only the two busy ports, in alternating pairs
-        ports.memory          bytes of the kernel for that host, pairs included: all of the \
-      machine's memory that is neither free, nor a process's, nor a cache
-        ports.memory.counted  what the kernel counts of it as slab, vmalloc, page tables, memory \
-      for each core and stacks; without the pages for packets that each queue keeps
-        ports.memory.budget   the same as the sum in docs/drivers.md predicts it
-        ports.memory.process  how much more memory of its own, shared with the kernel or not, \
-      this process has
+        ports.rate            frames received per second; alone is a host with only the two busy \
+      ports, measured alternately
+        ports.memory          kernel memory for the host, including veth pairs: all memory that is \
+      not free, process memory or cache
+        ports.memory.counted  the part reported as slab, vmalloc, page tables, per-CPU memory and \
+      stacks; excludes each queue's packet pages
+        ports.memory.budget   the prediction of the formula in docs/drivers.md
+        ports.memory.process  growth of this process's memory, private or shared with the kernel
         ports.open, ports.status, ports.close
-                              microseconds for opening a port, asking for its state, closing it
+                              microseconds to open, query and close a port
 
-        The range of ports.open, ports.status and ports.close is from the quickest to the slowest \
-      port. What other programs have the kernel keep meanwhile spoils the memory by some tens of \
-      MiB; --size matters for the rate only.
+        The ranges of the last three span the fastest and the slowest port. Other processes can \
+      skew the memory results by tens of MiB. --size affects only the rate.
       """,
     sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"),
     entries: NumberSetting(range: 2...2000, fallback: [1000], unit: "ports"),

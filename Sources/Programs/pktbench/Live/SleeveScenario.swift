@@ -6,30 +6,28 @@ import Sealing
 /// Sleeve between two hosts, plain and sealed, beside Weave Net's own and other tunnels.
 enum SleeveScenario: Scenario {
   static let description = ScenarioDescription(
-    name: "sleeve", abstract: "Weave Net's sleeve between containers of two hosts.",
+    name: "sleeve", abstract: "Weave Net's sleeve overlay between containers on two hosts.",
     method: """
-      The same rooms as of `stream`, but both hosts are peers and frames travel by sleeve, in the \
-      datagrams of Weave Net's wire: plain ("sleeve") and sealed with NaCl's secretbox \
-      ("sleeve.sealed"). TX checksums, TSO, GSO and GRO are off at the containers and on the wire.
+      Uses the topology of `stream`, with the hosts connected by Weave Net's sleeve protocol: \
+      unencrypted ("sleeve") and with NaCl secretbox ("sleeve.sealed"). TX checksum offload, TSO, \
+      GSO and GRO are off in the containers and on the link.
 
-      A size of 64 has 512 flows of frames sent from the first core, through an AF_XDP socket at \
-      the first container; an XDP program counts them at the second one. Each side is sent to at \
-      the pace at which the most arrives: 5,000 in a second, doubled as long as more arrives, up \
-      to 160,000 and then as fast as goes. Both hosts' workers have the second core. A larger \
-      size is one TCP stream whose MTU is --size without its 14 bytes of Ethernet, as in `stream`.
+      Size 64 sends 512 flows from the first core through an AF_XDP socket in the first container; \
+      an XDP program counts them in the second. Each side is offered the rate that maximises its \
+      throughput: starting at 5,000 frames/s, doubled while throughput grows, and unlimited beyond \
+      160,000. Both hosts' workers share the second core. Larger sizes send one TCP stream with an \
+      MTU of --size minus 14, as in `stream`.
 
-      "vxlan" is our own VXLAN, beside the plain one only. "weave" are two real Weave Net routers, \
-      with the same encryption, in the hosts' rooms: WEAVE_ROUTER names the program. Beside the \
-      sealed ones there is also what two hosts of ours agree on, sleeve sealed with AES-256-GCM \
-      ("sleeve.aes256gcm"), if this processor has it. "xdp" sets VXLAN through the kernel's UDP \
-      sockets with segmentation ("sockets") beside VXLAN through AF_XDP, in TCP; for this one, on \
-      both sides alike, the wire's offloads are on and the containers' ends are as `weft attach` \
-      makes them, without checksums and TSO but with GSO and GRO. "wireguard-go" and "nebula" are \
-      Debian's programs of these names beside the sealed one, in TCP; they route packets, where we \
-      switch frames.
+      "vxlan" is Weft's VXLAN, compared with unencrypted sleeve only. "weave" is a pair of Weave \
+      Net routers with the same encryption; set WEAVE_ROUTER to the binary. Encrypted runs also \
+      include AES-256-GCM ("sleeve.aes256gcm"), which Weft peers negotiate if the CPU supports it. \
+      "xdp" compares TCP over VXLAN through UDP sockets with segmentation ("sockets") and through \
+      AF_XDP; there, link offloads are on for both sides, and containers have GSO and GRO but no \
+      checksum offload or TSO. "wireguard-go" and "nebula" are the Debian packages, compared with \
+      encrypted sleeve using TCP; they route packets, whereas Weft switches frames.
 
-      FORWARDER NS and PER CPU SECOND are those of `encrypted`. Workers' frames must add up. What \
-      was dropped where stands in the progress.
+      See `encrypted` for FORWARDER NS and PER CPU SECOND. The workers' frame accounting must \
+      balance. Drops are shown in the progress output.
       """,
     sizes: NumberSetting(range: 60...1428, fallback: [64, 1428], unit: "bytes"), entries: nil,
     competitors: ["weave", "vxlan", "xdp", "wireguard-go", "nebula"],

@@ -7,32 +7,32 @@ import Foundation
 /// TCP between containers: through the bare engine, or with offloads through whole daemons.
 enum StreamScenario: Scenario {
   static let description = ScenarioDescription(
-    name: "stream", abstract: "TCP streams between containers, their host and the world.",
+    name: "stream",
+    abstract: "TCP throughput between containers, their host and external machines.",
     method: """
       WITH --offloads off
 
-      For each side four network namespaces are made: two hosts, joined by a veth with an MTU of \
-      1500, and a container on each. Checksums, segmentation and reassembly (TX, TSO, GSO, GRO) \
-      are switched off at the containers' ends, at both ends of the wire, and at the kernel's \
-      VXLAN devices. The containers' MTU is --size without its 14 bytes of Ethernet.
+      Each side gets four network namespaces: two hosts, joined by a veth with an MTU of 1500, and \
+      a container on each. Checksums, segmentation and reassembly (TX, TSO, GSO, GRO) are switched \
+      off at the containers' ends, at both ends of the wire, and at the kernel's VXLAN devices. \
+      The containers' MTU is --size minus the 14-byte Ethernet header.
 
       One stream is sent from the first core and received on the second, for both sides alike. \
-      Ours is the data plane of weftd with one adaptive worker on each host, on the core that its \
-      container uses, as if each host had one core. The competitor is a bridge with a VXLAN device \
-      on both hosts, which works wherever the stack hands it a packet.
+      Weft's data plane runs one adaptive worker on each host, on the core that its container \
+      uses, as if each host had one core. The competitor is a bridge with a VXLAN device on both \
+      hosts, which runs on whichever core the stack uses.
 
-      The figure is payload received in a second, once the stream has run for a while. Every byte \
-      is compared with what it must be. PER CPU SECOND is bytes for each second of processor time \
-      of the whole machine, sender and receiver included. Retransmissions and what was dropped \
-      where stand in the progress. Workers' frames must add up.
+      The result is goodput after a warm-up. Every byte is verified. PER CPU SECOND is bytes per \
+      second of machine-wide CPU time, sender and receiver included. Retransmissions and drops are \
+      shown in the progress output. The workers' frame accounting must balance.
 
       WITH --offloads on
 
-      What users see. Ours is the weftd beside this program, or that of --weftd with the weft \
-      beside it, with one worker on each host: the sender's on the first core, the receiver's on \
-      the second. Containers are attached by weft, and all offloads are as they come. TCP is \
-      cubic. A single stream is sent on the first core and received on the second; for several the \
-      kernel chooses. The figure is the sum of all streams. --path says where they go:
+      This is the production setup. It runs the weftd and weft next to pktbench (or at --weftd), \
+      with one worker on each host: the sender's on the first core, the receiver's on the second. \
+      Containers are attached by weft, and all offloads keep their defaults. TCP is cubic. A \
+      single stream is sent on the first core and received on the second; for several the kernel \
+      chooses. The result is the sum of all streams. --path selects the path:
 
         overlay        between containers of two hosts; also --hosts 2
         local          between containers of one host; also --hosts 1
@@ -41,29 +41,29 @@ enum StreamScenario: Scenario {
         host           from the host to its own container
 
       The machine outside is on a link of its own, not on the underlay. Each path is compared with \
-      those competitors that have it, and with the kernel if none is named:
+      the competitors that support it, and with the kernel if none is named:
 
         kernel-vxlan   bridges and VXLAN devices, never encrypted; overlay
         kernel-bridge  a bridge, and NAT by nftables; all other paths
-        wireguard-go   \(WireGuardGo.variable), or that of PATH; overlay, ours encrypted
+        wireguard-go   \(WireGuardGo.variable), or from PATH; overlay, with Weft encrypted
         engine         the same weftd with datapath = "engine"
-        other-build    the weftd at \(DaemonStreams.otherBuild), set up as ours
+        other-build    the weftd at \(DaemonStreams.otherBuild), configured identically
 
-      A veth hands 64 KiB over in one piece. With --wire the link between two machines does not, \
-      for both sides: GSO, TSO and the segmentation of UDP and tunnels are off, and GRO is on. \
-      LONGEST PACKET is then the longest frame that a packet socket sees at the receiving host's \
-      underlay, ours and theirs, in a stream before the pairs; above 1514 bytes GRO has joined the \
-      tunnel's packets.
+      A veth passes 64 KiB GSO packets unsegmented. With --wire the link between two machines does \
+      not, for both sides: GSO, TSO and the segmentation of UDP and tunnels are off, and GRO is \
+      on. LONGEST PACKET is then the longest frame that a packet socket sees at the receiving \
+      host's underlay, for each side, in a preliminary stream; above 1514 bytes GRO has coalesced \
+      the tunnel's packets.
 
       With --round-trip one TCP connection carries a request of 64 bytes and its response at a \
-      time. The figure is the median in microseconds, and the ratio is theirs over ours, so that \
-      more is better. --datapath xdp-underlay is "automatic" with underlay.mode = "xdp".
+      time. The result is the median in microseconds, and the ratio is competitor over Weft, so \
+      higher is better. --datapath xdp-underlay is "automatic" with underlay.mode = "xdp".
 
-      With --ipv6 outside the hosts have addresses of IPv6 alone, and both sides send checksums of \
-      UDP; with inside the streams go between addresses of IPv6 that the containers are given.
+      With --ipv6 outside the hosts have only IPv6 addresses, and both sides send UDP checksums; \
+      with inside, the streams use the containers' IPv6 addresses.
 
-      Offloads are on without being named if another option or a competitor needs them. How the \
-      frames of each weftd have travelled stands in the progress; they must add up.
+      Offloads are enabled automatically if another option or a competitor needs them. The \
+      progress output shows each weftd's frame accounting, which must balance.
       """,
     sizes: NumberSetting(range: 590...1464, fallback: [1464], unit: "bytes"), entries: nil,
     competitorsOfEncrypted: [], hasStreams: true,

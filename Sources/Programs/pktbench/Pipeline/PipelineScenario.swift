@@ -4,50 +4,44 @@
 enum PipelineScenario: Scenario {
   static let description = ScenarioDescription(
     name: "pipeline",
-    abstract: "The way of a frame through one worker, without any kernel.",
+    abstract: "Per-frame cost of one worker, without the kernel.",
     method: """
       METHOD
-        One worker serves two ports whose rings are in memory. This program plays the kernel: it \
-      copies a burst of 512 frames into the worker's chunks and puts them on the RX ring, lets the \
-      worker breathe until it has drawn them all, and takes them off the TX ring. Only breaths are \
-      inside the measured time; playing the kernel happens between them and is not counted. So the \
-      figures hold everything that the worker does, rings and chunks included, and nothing of what \
-      the kernel does: no system call, no copy, no driver. The frames' bytes are in the \
-      processor's cache, as they are after a copying receive.
+        One worker serves two in-memory ports. pktbench simulates the kernel: it copies a burst of \
+      512 frames into the worker's chunks, puts them on the RX ring, runs the worker loop until \
+      all are processed, and drains the TX ring. Only the worker loop is timed. Results include \
+      ring and buffer management, but no system calls, copies or drivers. Frame data is in the CPU \
+      cache, as after a copy-mode receive.
 
-        Ours is nanoseconds for each frame. The thread is pinned to the last core it may run on, \
-      each measure is warmed up once, and --pairs rounds of --seconds measured time each follow. \
-      A round's figure is that of the burst in the middle, so that bursts during which other \
-      programs had the core do not count; the result is the median of the rounds.
+        The result is nanoseconds per frame. The thread is pinned to the last available core. \
+      After one warm-up, --pairs rounds of --seconds are timed. Each round reports its median \
+      burst, which excludes preempted bursts; the result is the median of the rounds.
 
-      WHOLE WAYS, from the RX ring to the TX ring
-        pipeline.encapsulate  16 stations at a port to stations behind 64 endpoints
-        pipeline.decapsulate  stations behind 64 endpoints to 16 stations at a port
-        pipeline.local        16 stations at a port to stations at another
+      FULL PATHS, from the RX ring to the TX ring
+        pipeline.encapsulate  16 local MAC addresses to addresses behind 64 endpoints
+        pipeline.decapsulate  addresses behind 64 endpoints to 16 local ones
+        pipeline.local        16 local MAC addresses to addresses on another port
 
-        --entries is how many stations are on the far side, in the table besides the 16. Each \
-      frame goes to, or comes from, a random one of them, and belongs to a random flow. --size is \
-      the inner frame's. All stations are known, so nothing is flooded and nobody learns anything.
+        --entries is the number of far-side MAC addresses, in addition to the 16. Each frame uses \
+      a random one and a random flow. --size is the inner frame size. All addresses are known, so \
+      there is no flooding or learning.
 
-        With --against c-probe the way of encapsulate alternates with plain C that does only the \
-      two things nobody can leave out: for 4,096 frames, 32 at a time, it reads the address out of \
-      the frame, looks it up in a table in one piece, and copies 50 bytes of headers in front of \
-      it. It has no rings, no chunks, no sender to check, no outer checksum and no flow. The ratio \
-      is theirs over ours in time: 0.20 is 5 times the time of c-probe.
+        --against c-probe alternates the encapsulate path with a minimal C loop: for 4,096 frames \
+      in batches of 32, it looks up the destination in a flat table and prepends 50 bytes of \
+      headers. It has no rings, buffer management, source check, outer checksum or flow hash. The \
+      ratio is c-probe's time over Weft's: 0.20 means that Weft takes 5 times as long.
 
       SINGLE STAGES
         pipeline.stage.NAME   receive, open, parse, learn, lookup, encapsulate, send
 
-        Each stage runs over eight batches before the next one begins, with the clock read in \
-      between, whose cost is subtracted. The batches then lie further apart in the cache than the \
-      one batch of a worker, and calls are not merged, so the sum is not exactly a whole way. Open \
-      is measured on the way of decapsulate, the others on that of encapsulate. Send includes \
-      taking chunks back and filling the fill ring.
+        Each stage processes eight batches before the next starts; the cost of reading the clock \
+      is subtracted. Cache locality and inlining differ from a real worker, so the stages do not \
+      add up exactly to a full path. open is measured on the decapsulate path, the others on \
+      encapsulate. send includes reclaiming chunks and refilling the fill ring.
 
       VALIDITY
-        After each measure the books are checked: frames that arrived, were received, sent and \
-      left, and every chunk. What they do not explain is LOST. A run that drops or floods ends \
-      with an error, as it would measure something else.
+        Frame and chunk accounting is checked after each measurement; any discrepancy is reported \
+      as LOST. A run that drops or floods frames fails.
       """,
     sizes: NumberSetting(range: 64...3790, fallback: [64, 512, 1350], unit: "bytes"),
     entries: NumberSetting(range: 16...65_536, fallback: [16, 1024, 65_536], unit: "entries"),

@@ -90,7 +90,7 @@ final class PipelineSwitch {
     for _ in 0..<PipelineSwitch.burst {
       traffic.advance()
       guard input.arrive(traffic.bytes.span) else {
-        throw ScenarioError(.failed, "the memory port has no free chunk; this is a mistake in it")
+        throw ScenarioError(.failed, "the memory port has no free chunk; this is a bug")
       }
       arrivedCount += 1
     }

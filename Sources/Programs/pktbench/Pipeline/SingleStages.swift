@@ -113,7 +113,7 @@ struct SingleStages: ~Copyable {
     _ = ports.exhale(memory: &memory)
     note(.send, since: started)
     guard isSent else {
-      throw ScenarioError(.failed, "a frame went astray in the stages; this is a mistake in them")
+      throw ScenarioError(.failed, "a frame was lost between stages; this is a bug")
     }
   }
 

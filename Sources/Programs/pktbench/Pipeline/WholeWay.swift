@@ -57,7 +57,7 @@ struct WholeWay: ~Copyable {
     for _ in 0..<64 where drawn < PipelineSwitch.burst { drawn += worker.breathe() }
     let took = Stopwatch.now - started
     guard drawn == PipelineSwitch.burst else {
-      throw ScenarioError(.failed, "the worker drew \(drawn) frames of \(PipelineSwitch.burst)")
+      throw ScenarioError(.failed, "the worker received \(drawn) frames of \(PipelineSwitch.burst)")
     }
     pipeline.drain()
     return took

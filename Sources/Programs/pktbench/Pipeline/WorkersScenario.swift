@@ -10,28 +10,25 @@ enum WorkersScenario: Scenario {
 
   static let description = ScenarioDescription(
     name: "workers",
-    abstract: "Two workers that read the same tables, beside one of them alone.",
+    abstract: "Scaling of two workers that share tables, compared with one.",
     method: """
       METHOD
-        Two workers as in the scenario pipeline, each on a thread that is pinned to a core of its \
-      own, with frames, rings and ports of its own, encapsulate frames from 16 stations to \
-      --entries stations behind 64 endpoints. They read one snapshot, in the same memory, and set \
-      the same seen marks. Both begin at the same moment, and none stops before the other has \
-      finished, so that neither ever has the machine to itself.
+        Two workers as in the pipeline scenario, each with its own core, buffers, rings and ports, \
+      encapsulate frames from 16 MAC addresses to --entries addresses behind 64 endpoints. They \
+      share one snapshot and its activity marks. Both start together and run until both have \
+      finished.
 
-        A rate is frames over the time spent in breaths; playing the kernel, on the same cores at \
-      the same time, is not in it. That of two workers is the sum of theirs. Against one-worker \
-      only one of them runs, the first and the second in turn. The ratio would be 2 if they did \
-      not disturb each other at all; it is less where they share caches, memory or a physical core.
+        A rate is frames divided by the time in the worker loop, excluding the simulated kernel, \
+      summed over the workers. one-worker runs each of the two alone, in turn. Perfect scaling \
+      gives a ratio of 2; shared caches, memory or a shared physical core reduce it.
 
-        workers         all frames, all breaths; other programs' turns on the cores are in it
-        workers.middle  as if each burst of a worker took what its burst in the middle did, so \
-      that those that other programs interrupted do not count
-        workers.curve   as workers, for 1, 2, 4, … workers and for one on each core that this \
-      process may use, up to \(SnapshotMemory.workerCountMax)
+        workers         all bursts, including time lost to preemption
+        workers.middle  based on each worker's median burst, which excludes preemption
+        workers.curve   as workers, for 1, 2, 4, … workers and for one per available core, up to \
+      \(SnapshotMemory.workerCountMax)
 
-        It needs two cores. After the last pair the books of both are checked; what they do not \
-      explain is LOST.
+        Requires two cores. Frame accounting is checked after the last pair; any discrepancy is \
+      reported as LOST.
       """,
     sizes: NumberSetting(range: 64...3790, fallback: [64], unit: "bytes"),
     entries: NumberSetting(range: 16...65_536, fallback: [65_536], unit: "entries"),

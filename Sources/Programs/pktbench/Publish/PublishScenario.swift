@@ -4,32 +4,28 @@
 enum PublishScenario: Scenario {
   static let description = ScenarioDescription(
     name: "publish",
-    abstract: "Publishing changes of the forwarding table, beside copying it and beside silence.",
+    abstract: "Cost of publishing forwarding table updates, for the writer and for workers.",
     method: """
       PUBLISHING, against copy
-        --entries random MAC addresses are in a published snapshot. One change is: a random one of \
-      them moves, the change is published, and the pages that nobody reads any more are taken \
-      back. A reader on the first core refreshes and looks stations up all the time; the writer is \
-      on the second. copy is what a table without pages would have to do for a change: memcpy of \
-      as many bytes as the snapshot's pages have, directories included, from one block of memory \
-      to another, on the same core.
+        A published snapshot holds --entries random MAC addresses. Each update moves a random \
+      address, publishes the snapshot and reclaims unused pages. A reader on the first core \
+      refreshes and looks up addresses continuously; the writer is on the second. copy is the cost \
+      without copy-on-write pages: a memcpy of the whole snapshot, including its directories, on \
+      the same core.
 
-        The figure is nanoseconds for each change; each side works for --seconds, and of all \
-      times, those of 64 changes or of one copy, the one in the middle counts. The ratio is theirs \
-      over ours in time: 100 is a hundredth of the time of copy.
+        The result is nanoseconds per update: the median over --seconds, timed per 64 updates or \
+      per copy. The ratio is copy's time over Weft's: 100 means 100 times faster than copying.
 
-      WHAT WORKERS PAY, against quiet
-        One worker between two memory ports encapsulates frames of --size to --entries stations on \
-      the second core, as in `pipeline`. For each millisecond of breathing the control plane on \
-      the first core moves one random station to another endpoint and publishes that, so 1,000 a \
-      second, while the worker goes on. quiet is the same worker with the same table, while \
-      the other thread is woken as often and does nothing.
+      COST TO WORKERS, against quiet
+        One worker on the second core encapsulates frames of --size to --entries MAC addresses \
+      between two in-memory ports, as in `pipeline`. For each millisecond of worker time, the \
+      control plane on the first core moves a random address to another endpoint and publishes the \
+      change. In quiet, that thread wakes equally often but does nothing.
 
-        The figure, publish.cost, is frames a second of breathing, over all bursts but those that \
-      took eight times as long as the one in the middle, during which other programs had the core. \
-      The ratio is ours over theirs: 0.99 is a cost of 1 %.
+        publish.cost is frames per second of worker time, excluding preempted bursts (eight times \
+      the median or longer). The ratio is relative to quiet: 0.99 is a cost of 1 %.
 
-        --against copy or quiet measures only that; none measures both without a competitor.
+        --against copy or quiet runs only that part; none runs both without a baseline.
       """,
     sizes: NumberSetting(range: 64...3790, fallback: [64], unit: "bytes"),
     entries: NumberSetting(range: 16...2_000_000, fallback: [1_000_000], unit: "entries"),

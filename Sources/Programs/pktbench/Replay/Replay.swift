@@ -10,10 +10,10 @@ struct Replay: ParsableCommand {
     commandName: "replay",
     abstract: "Run captured frames through the switch and write what it sends.",
     discussion: """
-      One worker forwards the frames of all files in the order of their times, each before the \
-      next is received, and learns as weftd does. The same files and options give the same result. \
-      Each port has a file of what comes from it, IN, and one for what is sent through it, OUT; \
-      either may be left out, the comma before OUT stays. Files are classic pcap with Ethernet.
+      One worker forwards the frames of all input files one at a time, in timestamp order, and \
+      learns MAC addresses as weftd does. The result is deterministic. Each port has an input \
+      file, IN, and an output file, OUT; either may be omitted, but OUT keeps its leading comma. \
+      Files are classic Ethernet pcap.
 
       EXAMPLES
         pktbench replay --station a.pcap,a-out.pcap --station ,b-out.pcap
@@ -23,13 +23,14 @@ struct Replay: ParsableCommand {
       EXIT CODES
         0     every frame is accounted for
         1     some are not, or a file cannot be read or written
-        64    the command line is wrong
+        64    usage error
       """)
 
   @Option(help: ArgumentHelp("The underlay's files.", valueName: "IN[,OUT]"))
   var underlay: ReplayFiles?
 
-  @Option(help: ArgumentHelp("A station's files; once for each port.", valueName: "IN[,OUT]"))
+  @Option(
+    help: ArgumentHelp("The files of an access port; repeat for each port.", valueName: "IN[,OUT]"))
   var station: [ReplayFiles] = []
 
   @Option(help: ArgumentHelp("A remote VXLAN endpoint.", valueName: "ADDRESS:VNI"))
@@ -37,14 +38,14 @@ struct Replay: ParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "Our address in the underlay, the source of what is encapsulated (default: 192.0.2.1).",
+      "The local underlay address, used as the outer source (default: 192.0.2.1).",
       valueName: "ADDRESS"))
   var address: ReplayAddress?
 
   @Option(
     help: ArgumentHelp(
       """
-      Make every port bad: seed=N and any of loss, duplication, reordering, corruption and \
+      Inject faults on every port: seed=N and any of loss, duplication, reordering, corruption and \
       truncation in percent.
       """, valueName: "KIND=PERCENT,..."))
   var fault: ReplayFaults?
@@ -54,7 +55,7 @@ struct Replay: ParsableCommand {
       throw ValidationError("There is no port; give --underlay or --station.")
     }
     guard vtep.isEmpty || underlay != nil else {
-      throw ValidationError("--vtep needs --underlay, which leads to it.")
+      throw ValidationError("--vtep needs --underlay.")
     }
     guard station.count <= ReplaySwitch.stationPortCountMax else {
       throw ValidationError("At most \(ReplaySwitch.stationPortCountMax) stations.")

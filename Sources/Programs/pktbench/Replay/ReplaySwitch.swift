@@ -171,7 +171,7 @@ enum ReplayError: Error, CustomStringConvertible {
     case .tablesFull: "the files hold more stations than the tables do; split them"
     case .endpointTwice(let endpoint):
       "--vtep \(endpoint.address):\(endpoint.network) is there twice, or there are too many"
-    case .stuck: "the worker takes no more frames; this is a mistake in pktbench"
+    case .stuck: "the worker takes no more frames; this is a bug in pktbench"
     }
   }
 }

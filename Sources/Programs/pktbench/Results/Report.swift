@@ -39,7 +39,7 @@ extension Report {
 
   /// Reads a result file.
   init(file path: String) throws(ScenarioError) {
-    let advice: String = "accepted: a file that pktbench has written by --json"
+    let advice: String = "accepted: a file written by pktbench --json"
     var bytes: Data
     do {
       let file: FileHandle = try FileHandle(forReadingFrom: URL(filePath: path))
@@ -49,10 +49,12 @@ extension Report {
     }
     if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { bytes.removeFirst(3) }
     guard bytes.count <= Self.fileLengthMax, let read = try? JSONForm.decode(Self.self, from: bytes)
-    else { throw ScenarioError(.file, "\(path) is no JSON of results, of up to 8 MiB; \(advice)") }
+    else {
+      throw ScenarioError(.file, "\(path) is not a JSON result file of at most 8 MiB; \(advice)")
+    }
     guard read.schema == Self.schema else {
       throw ScenarioError(
-        .file, "\(path) has the schema \(read.schema), not \(Self.schema); take a newer pktbench")
+        .file, "\(path) has the schema \(read.schema), not \(Self.schema); use a newer pktbench")
     }
     self = read
   }

@@ -22,14 +22,14 @@ struct ReportOutput: Equatable {
       var isFolder = false
       if manager.fileExists(atPath: path, isDirectory: &isFolder), isFolder {
         throw ScenarioError(
-          .cannotWrite, "\(option): \(path) is a folder; accepted: a file's path or -")
+          .cannotWrite, "\(option): \(path) is a directory; accepted: a file's path or -")
       }
       let folder = URL(filePath: path).deletingLastPathComponent().path
       guard manager.isWritableFile(atPath: folder) else {
         throw ScenarioError(
           .cannotWrite,
-          "\(option): no file can be made in \(folder); accepted: a path in a folder that exists "
-            + "and may be written, or - for standard output")
+          "\(option): cannot create a file in \(folder); accepted: a path in a writable directory, "
+            + "or - for standard output")
       }
     }
   }

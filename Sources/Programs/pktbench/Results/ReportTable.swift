@@ -15,7 +15,7 @@ extension Report {
   /// Why figures are missing or not to be trusted.
   var warnings: [String] {
     var warnings: [String] = (failures ?? []).map { "Failed: \($0)" }
-    if lost != 0 { warnings.append("VOID: nobody can say where \(lost) frames went.") }
+    if lost != 0 { warnings.append("VOID: \(lost) frames are unaccounted for.") }
     let noisy: Int = measures.count(where: \.isNoisy)
     if noisy > 0 {
       warnings.append(

@@ -7,31 +7,28 @@ enum SealScenario: Scenario {
   static let description: ScenarioDescription = {
     var description = ScenarioDescription(
       name: "seal",
-      abstract: "Sealing frames and opening packets, beside libsodium.",
+      abstract: "Encryption and decryption cost, compared with libsodium.",
       method: """
         METHOD
-          1024 frames of --size lie in chunks of 4 KiB of frame memory and go to --peers peers in \
-        turn, each with a key of its own. Ours seals --batch of them together, as a worker does: \
-        it writes the sender's name and a record's header (sleeve), or all headers, outer ones \
-        too, and the trailer (ESP), notes the packet, and has the batch sealed: grouped by key, \
-        with numbers, nonces and tags. Opening is the way back: by key, with authentication and \
-        replay window, and then the record or the trailer is looked at. Before the first pair \
-        every frame has to come back as it was.
+          1024 frames of --size, in 4 KiB chunks, go round-robin to --peers peers, each with its \
+        own key. Weft encrypts them in batches of --batch, as a worker does: it writes the sleeve \
+        headers, or the outer and ESP headers and trailer, then encrypts the batch grouped by key, \
+        with sequence numbers, nonces and tags. Decryption includes authentication, the replay \
+        window and parsing the record or trailer. Every frame must survive a round trip before \
+        timing starts.
 
-          libsodium is one call for each text with a key in hand and nothing else: \
-        crypto_secretbox_easy, crypto_aead_aes256gcm_encrypt, \
-        crypto_aead_chacha20poly1305_ietf_encrypt or what opens them. Its texts have the length of \
-        ours (a frame with the headers above), lie at the same places in as many chunks, and have \
-        as many keys.
+          libsodium is one bare call per message: crypto_secretbox_easy, \
+        crypto_aead_aes256gcm_encrypt, crypto_aead_chacha20poly1305_ietf_encrypt or their \
+        inverses. Message lengths, memory layout and the number of keys match Weft's.
 
-          "seal-" and "open-" with secretbox, aes256gcm and chacha20poly1305 are sleeve's \
-        datagrams, with esp VXLAN in ESP, which is beside AES-256-GCM. A suite that the processor \
-        is not made for is left out.
+          "seal-" (encrypt) and "open-" (decrypt) with secretbox, aes256gcm and chacha20poly1305 \
+        are sleeve datagrams; with esp they are VXLAN in ESP, compared with AES-256-GCM. Ciphers \
+        that the CPU does not support are skipped.
 
-          The thread is pinned to the last core it may run on. Each side makes passes over all \
-        packets for --seconds, 128 at a time, of which the time in the middle counts; sides \
-        alternate. For opening, all packets are sealed anew before each pass, outside of the \
-        measured time. Every packet must be sealed, or open, each time.
+          The thread is pinned to the last available core. The sides alternate, each looping over \
+        all packets for --seconds; the result is the median time over groups of 128. For \
+        decryption, packets are re-encrypted before each pass, outside the timed section. Any \
+        failed operation fails the run.
         """,
       sizes: NumberSetting(range: 14...3000, fallback: [64, 1400], unit: "bytes"), entries: nil,
       competitors: [SodiumTexts.name], usualCompetitors: [SodiumTexts.name], pairs: 7,
@@ -47,7 +44,7 @@ enum SealScenario: Scenario {
       var measures: [Measure] = []
       for form in SealedForm.allCases {
         guard form.suite.isAvailable else {
-          run.report("seal: \(form.rawValue) is left out; the processor is not made for it")
+          run.report("seal: skipping \(form.rawValue), which this CPU does not support")
           continue
         }
         for size in plan.sizes {

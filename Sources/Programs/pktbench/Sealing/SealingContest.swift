@@ -27,7 +27,7 @@ struct SealingContest {
       if let theirs { try prove(theirs.seal, open: theirs.open) }
     }
     guard ours.hasItsFrames() else {
-      throw ScenarioError(.failed, "\(title): frames come back changed; this is a mistake in it")
+      throw ScenarioError(.failed, "\(title): frames come back changed; this is a bug")
     }
     return try [sealing(&ours, theirs), opening(&ours, theirs)]
   }
@@ -102,7 +102,7 @@ struct SealingContest {
     guard count != packets.count else { return }
     throw ScenarioError(
       .failed,
-      "\(title): \(count) of \(packets.count) packets were \(what); this is a mistake in it")
+      "\(title): \(count) of \(packets.count) packets were \(what); this is a bug")
   }
 
   private func pairs(_ verb: String) -> AlternatingPairs {

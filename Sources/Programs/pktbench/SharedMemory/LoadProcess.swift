@@ -105,7 +105,7 @@ struct LoadProcess: Sendable {
   func latencies(_ order: RateSearch.Order) throws -> LatencyHistogram {
     let lines: [[Int]] = try paced("time", order)
     guard lines[0][3] == 0 else {
-      throw ScenarioError(.failed, "\(name): nobody can say where \(lines[0][3]) frames went")
+      throw ScenarioError(.failed, "\(name): \(lines[0][3]) frames are unaccounted for")
     }
     var histogram: LatencyHistogram = LatencyHistogram()
     for line in lines[1...] where line.count == 2 { histogram.add(line[1], upTo: line[0]) }

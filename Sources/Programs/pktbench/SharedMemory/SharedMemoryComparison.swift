@@ -24,7 +24,7 @@ struct SharedMemoryComparison {
     let rivals: [SharedMemoryRival] = plan.against.compactMap { SharedMemoryRival(rawValue: $0) }
     let program: String = try setting.program ?? DaemonPair.path(of: "weftd")
     guard FileManager.default.isExecutableFile(atPath: program) else {
-      throw ScenarioError(.unavailable, "--weftd: \(program) is no program; accepted: a weftd")
+      throw ScenarioError(.unavailable, "--weftd: \(program) is not executable; accepted: a weftd")
     }
     if rivals.contains(.openVSwitch) { _ = try OpenVSwitch.root() }
     if rivals.contains(.testpmd) { try TestpmdSwitch.check() }

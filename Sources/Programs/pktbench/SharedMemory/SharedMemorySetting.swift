@@ -171,41 +171,39 @@ extension ScenarioDescription {
   /// The lines of the help about values with `--ports memif` or `dpdk`.
   static let sharedMemoryValues: [String] = [
     "VALUES WITH --ports memif OR dpdk",
-    "  --underlay memif or dpdk, but not with bridge; usual: as --ports",
-    "  --size     \(SharedMemorySetting.sizes.accepted); usual: 64 1400",
-    "  --flows    \(SharedMemorySetting.flowCounts.accepted); usual: 1",
-    "  --silent   a number of ports \(SharedMemorySetting.silentCounts.interval); usual: 0",
-    "  --client   dpdk, or own with memif alone; usual: dpdk if it is installed",
-    "  --against  ovs-dpdk, testpmd, plain, ipv4, other-build or none; usual:",
+    "  --underlay memif or dpdk, but not with bridge; default: as --ports",
+    "  --size     \(SharedMemorySetting.sizes.accepted); default: 64 1400",
+    "  --flows    \(SharedMemorySetting.flowCounts.accepted); default: 1",
+    "  --silent   a number of ports \(SharedMemorySetting.silentCounts.interval); default: 0",
+    "  --client   dpdk, or own with memif alone; default: dpdk if it is installed",
+    "  --against  ovs-dpdk, testpmd, plain, ipv4, other-build or none; default:",
     "             ovs-dpdk testpmd, or plain with --encrypted, --policy or --silent",
   ]
 
   /// How ports in shared memory are measured.
   static let sharedMemoryMethod: String = """
-    With --ports memif or dpdk ours is a whole weftd, started from a file in a namespace of its \
-    own, with learning and isolation on and one worker on the second core. One program on the \
-    first core sends and counts, by DPDK's drivers (Debian: libdpdk-dev, gcc, pkg-config): memif \
-    with zero-copy, or virtio-user. It is built from Benchmarks/dpdk-load.c at each run. It writes \
-    each frame's headers anew and keeps 768 frames under way. Before and after a comparison all \
-    bytes of frames of all flows are compared; meanwhile every length, and a frame in 64 bursts. A \
-    frame that is lost or wrong fails the run.
+    With --ports memif or dpdk, a full weftd runs in its own namespace, with learning and \
+    isolation enabled and one worker on the second core. A generator on the first core sends and \
+    counts frames with DPDK's zero-copy memif or virtio-user driver (Debian: libdpdk-dev, gcc, \
+    pkg-config). It is built from Benchmarks/dpdk-load.c for each run, rewrites each frame's \
+    headers and keeps 768 frames in flight. Frames of all flows are fully verified before and \
+    after a comparison; during it, every length and one frame per 64 bursts. A lost or corrupted \
+    frame fails the run.
 
-    With --ports dpdk its ports and its underlay are DPDK's vhost-user, which stands for a NIC and \
-    gets the same client as Open vSwitch; weftd needs libweft-dpdk.so beside it. With \
-    --underlay the underlay is of another kind than the containers' ports. A switch that never \
-    sleeps is stopped while another one is measured.
+    With --ports dpdk, the ports and the underlay use DPDK's vhost-user in place of a NIC, with \
+    the same client as Open vSwitch; libweft-dpdk.so must be next to weftd. --underlay selects a \
+    different type for the underlay. A busy-polling switch is paused while another is measured.
 
-    "ovs-dpdk" is Open vSwitch on vhost-user, doing the same, at the best of four settings of its \
-    caches; \(OpenVSwitch.variable) names the folder into which its packages are unpacked. \
-    "testpmd" hands plain frames from port to port unread, over the same kinds as ours. "plain" is \
-    our own daemon without what --encrypted, --policy and --silent add; "other-build" is the weftd \
-    of \(DaemonStreams.otherBuild) with them. Silent ports are memif; without DPDK's ports the \
-    idle daemon's share of a core is then measured, too. Against "ipv4", which is our own daemon, \
-    ours has an underlay of IPv6.
+    "ovs-dpdk" is Open vSwitch doing the same work on vhost-user, with the best of four cache \
+    settings; set \(OpenVSwitch.variable) to the directory of its unpacked packages. "testpmd" \
+    forwards plain frames without reading them, over the same port types. "plain" is weftd without \
+    --encrypted, --policy and --silent; "other-build" is the weftd at \(DaemonStreams.otherBuild) \
+    with them. Silent ports use memif; without DPDK ports, idle CPU usage is then also measured. \
+    "ipv4" compares weftd on an IPv6 underlay with weftd on IPv4.
 
-    A side is measured in slices of 0.1 s, and between them the time that a cache line takes from \
-    core to core. If those times form two heaps, CORES says near or far, and only like slices are \
-    compared; up to twice as many pairs are measured until one heap has enough. WAITING is the \
-    share of its time in which the generator had nothing to do, for ours and for theirs.
+    Each side is measured in 0.1 s slices, with the core-to-core cache line latency sampled in \
+    between. If that latency is bimodal, CORES shows near or far and only slices of the same mode \
+    are compared; up to twice as many pairs run until one mode has enough. WAITING is the \
+    generator's idle share for each side.
     """
 }

@@ -44,7 +44,7 @@ struct PublishedStations: ~Copyable {
     return try Passes.measure(seconds: seconds, items: wanted.count, in: run) {
       let sum = PublishedStations.lookUp(wanted.span, in: reader.refresh().stations)
       guard sum == expected else {
-        throw ScenarioError(.failed, "the table lost a station; this is a mistake in it")
+        throw ScenarioError(.failed, "the table lost an entry; this is a bug")
       }
     }
   }

@@ -78,7 +78,7 @@ final class FlatTable {
   private static func value(_ number: Int) -> UInt64 { UInt64(number & 63) }
 
   private static let isWrong = ScenarioError(
-    .failed, "the C probe found something else than was stored; this is a mistake in it")
+    .failed, "the C probe returned a wrong value; this is a bug")
 }
 
 /// The same work over and over, of which the time in the middle is taken.

@@ -4,21 +4,20 @@
 enum TableScenario: Scenario {
   static let description = ScenarioDescription(
     name: "table",
-    abstract: "Looking stations up in the forwarding table, beside plain C.",
+    abstract: "Forwarding table lookup cost, compared with plain C.",
     method: """
       METHOD
-        --entries random MAC addresses are stored in a snapshot and published. Then 262,144 random \
-      ones of them are looked up, 64 at a time with the calls of the data plane's stage: hash and \
-      prefetch each, then probe each. Every look-up finds what it should; the sum of what was \
-      found is checked after each pass.
+        Publishes a snapshot of --entries random MAC addresses, then performs 262,144 random \
+      lookups in batches of 64, as the data plane does: hash and prefetch, then probe. Every \
+      lookup hits; a checksum of the results is verified after each pass.
 
-        c-probe is plain C that does the same and has no more to do: a table in one piece of \
-      memory that is never changed, linear probing at a load of one half at most, 8-byte keys and \
-      values, 32 at a time. Stations, their order and the core are the same.
+        c-probe is a minimal C equivalent: a flat, immutable table with linear probing, a load \
+      factor of at most 0.5, 8-byte keys and values, and batches of 32. Addresses, order and core \
+      are the same.
 
-        A figure is nanoseconds for each key. The thread is pinned to the last core it may run on. \
-      Each side makes passes for --seconds, of which the one in the middle counts; sides \
-      alternate. The ratio is theirs over ours in time: 0.77 is 1.3 times the time of c-probe.
+        The result is nanoseconds per key, from the median pass within --seconds. The sides \
+      alternate on the last available core. The ratio is c-probe's time over Weft's: 0.77 means \
+      that Weft takes 1.3 times as long.
       """,
     sizes: nil,
     entries: NumberSetting(range: 16...2_000_000, fallback: [1024, 65_536], unit: "entries"),

@@ -24,7 +24,7 @@ struct InterfaceSurvey {
       let names: [String] = links.filter(\.isEthernet).map(\.name)
       throw ScenarioError(
         .usage,
-        "\(Quoted.text(name)) is no interface of Ethernet here; accepted: "
+        "\(Quoted.text(name)) is not an Ethernet interface here; accepted: "
           + (names.isEmpty ? "one, and there is none" : listed(names, "or")))
     }
     var holders: [(address: Session.Address, interface: InterfaceIndex)] =

@@ -7,12 +7,12 @@ import Inet
 /// `pktbench send`: load on a real port, accounted for with the tester at the other end.
 struct SendCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "send", abstract: "Sends frames by a port, and says where each one went.",
+    commandName: "send", abstract: "Generate traffic on a port and account for every frame.",
     discussion: """
-      The other end is `pktbench sink`, `pktbench reflect`, or anything that swaps MAC addresses \
-      and sends frames back. Frames are numbered datagrams of UDP. Each is RECEIVED, among the \
-      TX DROPS of the sending port or the RX DROPS of the receiving one, DAMAGED, or LOST between \
-      the two. Of frames that come back the round trip is timed, from when each was due.
+      The remote end is `pktbench sink`, `pktbench reflect`, or any MAC-swapping reflector. Frames \
+      are UDP datagrams with sequence numbers. Each is counted as RECEIVED, TX DROPS (sending \
+      port), RX DROPS (receiving port), DAMAGED, or LOST in transit. For reflected frames, the \
+      round-trip time counts from the scheduled send time.
 
       EXAMPLES
         pktbench send eth1                                to `pktbench sink eth1` on the same link
@@ -28,53 +28,56 @@ struct SendCommand: ParsableCommand {
 
   @OptionGroup(title: "Port") var port: TesterPortOptions
 
-  @Option(help: ArgumentHelp("The other end's address.", valueName: "address"))
+  @Option(help: ArgumentHelp("The destination IP address.", valueName: "address"))
   var to: String = "\(TesterPort.usualReceiver)"
 
-  @Option(help: ArgumentHelp("The router to it; else as the routes say.", valueName: "address"))
+  @Option(
+    help: ArgumentHelp("The gateway (default: from the routing table).", valueName: "address"))
   var gateway: String?
 
   @Option(help: ArgumentHelp("The next hop's MAC address, instead of ARP.", valueName: "mac"))
   var toMac: String?
 
-  @Flag(help: "Send the load alone and expect no answer, as to a counter of another make.")
+  @Flag(help: "Send only the load and expect no reply, for third-party receivers.")
   var oneWay: Bool = false
 
   @Option(
     name: .customLong("size"), parsing: .upToNextOption,
     help: ArgumentHelp(
-      "Bytes of a frame without check sequence, 60 to 1514; several take turns (default: 64).",
+      "Frame size in bytes excluding the FCS, 60 to 1514; multiple sizes alternate (default: 64).",
       valueName: "bytes"))
   var sizes: [Int] = []
 
-  @Flag(help: "Frames of 60, 590 and 1514 bytes, as 7 to 4 to 1.")
+  @Flag(help: "Send IMIX: 60, 590 and 1514 bytes in the ratio 7:4:1.")
   var imix: Bool = false
 
   @Option(
     help: ArgumentHelp(
-      "The frames of a capture, with our MAC addresses and at our pace; once, unless --count or"
-        + " --seconds is given.", valueName: "file"))
+      "Replay a capture with rewritten MAC addresses, ignoring its timing; once, unless --count or "
+        + "--seconds is given.", valueName: "file"))
   var pcap: String?
 
-  @Option(help: ArgumentHelp("Flows, by ports of UDP; up to 1M (default: 1).", valueName: "count"))
+  @Option(help: ArgumentHelp("Number of UDP flows, up to 1M (default: 1).", valueName: "count"))
   var flows: Quantity?
 
   @Option(
     help: ArgumentHelp(
-      "Frames a second, like 250k or 1.5M; else as many as the port takes.", valueName: "rate"))
+      "Frames per second, like 250k or 1.5M (default: unlimited).", valueName: "rate"))
   var rate: Quantity?
 
-  @Option(help: ArgumentHelp("End after so many frames.", valueName: "count"))
+  @Option(help: ArgumentHelp("Stop after this many frames.", valueName: "count"))
   var count: Quantity?
 
   @Option(
     help: ArgumentHelp(
-      "End after so long (default: 5 without --count); of --search, a trial (default: 1).",
+      """
+      Duration in seconds (default: 5 without --count); with --search, of each trial (default: 1).
+      """,
       valueName: "seconds"))
   var seconds: Double?
 
   @Option(
-    help: ArgumentHelp("End with 1 if more than this share does not arrive.", valueName: "percent"))
+    help: ArgumentHelp("Exit with 1 if loss exceeds this percentage.", valueName: "percent"))
   var lossMax: Double?
 
   @Flag(

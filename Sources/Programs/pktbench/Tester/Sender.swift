@@ -64,8 +64,8 @@ struct Sender {
       guard Stopwatch.now < end else {
         throw ScenarioError(
           .unavailable,
-          "nobody answers ARP for \(nextHop); start pktbench sink or reflect at the other end and"
-            + " give its address by --to, or give --to-mac")
+          "no ARP reply from \(nextHop); start pktbench sink or reflect on the remote end and pass "
+            + "its address with --to, or use --to-mac")
       }
       port.tester.resolve(nextHop)
       port.tester.listen(seconds: 0.2)
@@ -133,7 +133,7 @@ struct Sender {
       if showsProgress { run.report("\(total) frames, \(figure(rate)) a second") }
       (shown, sent, stalls) = (now, total, total == sent ? stalls + 1 : 0)
       guard Double(stalls) < Self.patience else {
-        throw ScenarioError(.failed, "the port has taken no frame for 10 s; see to its link")
+        throw ScenarioError(.failed, "the port has accepted no frames for 10 s; check its link")
       }
     }
   }
@@ -177,7 +177,7 @@ struct Sender {
     if state.peer == TESTER_LOOP {
       account.back = .init(sent: state.sent, unsent: state.unsent, state.tally)
     } else if state.report_count == 0 {
-      account.void = "\(target.address) has not said what it received"
+      account.void = "\(target.address) did not report its receive counters"
     } else {
       account.forth = .init(sent: state.sent, unsent: state.unsent, told)
       if state.peer == TESTER_REFLECTOR {

@@ -8,7 +8,7 @@ import Inet
 /// `pktbench sink`: the other end of `send`.
 struct SinkCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "sink", abstract: "Counts the frames that come to a port.",
+    commandName: "sink", abstract: "Count the frames received on a port.",
     discussion: ReceivingOptions.help)
 
   @OptionGroup var options: ReceivingOptions
@@ -19,10 +19,10 @@ struct SinkCommand: ParsableCommand {
 /// `pktbench reflect`: a sink that sends frames back.
 struct ReflectCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "reflect", abstract: "Counts the frames that come to a port, and sends them back.",
+    commandName: "reflect", abstract: "Count the frames received on a port and send them back.",
     discussion: """
-      It swaps the addresses and ports of a sender's load, and of any datagram of UDP over IPv4 \
-      for its MAC address. \(ReceivingOptions.help)
+      Swaps the addresses and ports of pktbench traffic, and of any IPv4 UDP datagram sent to its \
+      MAC address. \(ReceivingOptions.help)
       """)
 
   @OptionGroup var options: ReceivingOptions
@@ -33,9 +33,9 @@ struct ReflectCommand: ParsableCommand {
 /// What `sink` and `reflect` take, and do.
 struct ReceivingOptions: ParsableArguments {
   static let help: String = """
-    It answers ARP for its address, serves one `pktbench send` after the other, and says of each \
-    run where its frames went. Frames of other senders are in the port's counters. ^C ends it \
-    with 0, unless a run was void.
+    Answers ARP for its address, serves one `pktbench send` at a time, and prints the frame \
+    accounting of each run. Other traffic appears only in the port counters. Ctrl-C exits with 0, \
+    unless a run was void.
 
     \(TesterPortOptions.help)
 
@@ -49,19 +49,19 @@ struct ReceivingOptions: ParsableArguments {
 
   @OptionGroup(title: "Port") var port: TesterPortOptions
 
-  @Option(help: ArgumentHelp("End after so long.", valueName: "seconds"))
+  @Option(help: ArgumentHelp("Stop after this many seconds.", valueName: "seconds"))
   var seconds: Double?
 
-  @Flag(help: "End after the first run.")
+  @Flag(help: "Exit after the first run.")
   var once: Bool = false
 
   @Option(
     help: ArgumentHelp(
-      "Write the results to this file as JSON, in the end; - is standard output.",
+      "Write the results to this file as JSON on exit; - is standard output.",
       valueName: "file"))
   var json: String?
 
-  @Flag(help: "Write no progress to standard error.")
+  @Flag(help: "Do not print progress to standard error.")
   var quiet: Bool = false
 
   func validate() throws {

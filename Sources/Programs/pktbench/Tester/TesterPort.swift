@@ -12,44 +12,45 @@ import TOML
 
 /// Which port `send`, `sink` and `reflect` take, and who they are on it.
 struct TesterPortOptions: ParsableArguments {
-  @Argument(help: ArgumentHelp("An interface to take over by AF_XDP.", valueName: "interface"))
+  @Argument(help: ArgumentHelp("An interface to take over with AF_XDP.", valueName: "interface"))
   var interface: String?
 
   @Option(
     help: ArgumentHelp(
-      "Instead: a device of DPDK, like 0000:01:00.0; needs weft-dpdk.", valueName: "device"))
+      "Use a DPDK device, like 0000:01:00.0; needs weft-dpdk.", valueName: "device"))
   var dpdk: String?
 
-  @Flag(help: "Instead: a new memif port of the running weftd, with an address of its network.")
+  @Flag(help: "Use a new memif port on the running weftd, with an overlay address.")
   var attach: Bool = false
 
-  @Option(help: ArgumentHelp("Instead: the socket of a memif server.", valueName: "socket"))
+  @Option(help: ArgumentHelp("Use the memif server at this socket.", valueName: "socket"))
   var memif: String?
 
   @Option(
     help: ArgumentHelp(
-      "With --attach: weftd's socket; else WEFT_SOCKET, else the usual one.", valueName: "path"))
+      "With --attach: weftd's socket (default: WEFT_SOCKET, or the standard path).",
+      valueName: "path"))
   var socket: String?
 
   @Option(
     help: ArgumentHelp(
-      "Our address; else the port's, else 198.18.0.1 to send and 198.18.0.2 to receive. With"
-        + " --attach it needs its prefix length.", valueName: "address"))
+      "The local IP address (default: the port's, or 198.18.0.1 for a sender and 198.18.0.2 for a "
+        + "receiver). With --attach, include the prefix length.", valueName: "address"))
   var address: String?
 
-  @Option(help: ArgumentHelp("Our MAC address; else the port's.", valueName: "mac"))
+  @Option(help: ArgumentHelp("The local MAC address (default: the port's).", valueName: "mac"))
   var mac: String?
 
-  @Flag(help: "Take over an interface that the host has in use without asking.")
+  @Flag(help: "Do not ask before taking over an interface that is in use.")
   var yes: Bool = false
 
   /// What the help of all three says about ports.
   static let help: String = """
     PORTS
-      While it runs, the host gets no frame from an interface that was taken over; afterwards, \
-    also after kill -9, the interface is as it was. It asks before it takes one that has an \
-    address or is under a bridge, a bond or a VLAN, and refuses one that a session of SSH or \
-    this terminal comes by. It polls with one core, which taskset chooses.
+      The host receives no traffic on an interface while pktbench uses it. The interface is \
+    restored on exit, even after kill -9. pktbench asks before taking an interface that has an \
+    address or belongs to a bridge, bond or VLAN, and refuses one that carries an SSH session or \
+    this terminal. It polls on one core; select the core with taskset.
     """
 
   func validate() throws {
@@ -78,7 +79,7 @@ struct TesterPortOptions: ParsableArguments {
 func option(_ name: String, address text: String?) throws -> IPv4Address? {
   guard let text else { return nil }
   if let address = IPv4Address(text), address.isUnicast { return address }
-  throw ValidationError("\(name): \(Quoted.text(text)) is no host's address; accepted: 198.18.0.2")
+  throw ValidationError("\(name): \(Quoted.text(text)) is not a host address; accepted: 198.18.0.2")
 }
 
 /// The value of an option that is a station's MAC address.
@@ -86,7 +87,7 @@ func option(_ name: String, mac text: String?) throws -> MACAddress? {
   guard let text else { return nil }
   if let mac = MACAddress(text), mac.isStation { return mac }
   throw ValidationError(
-    "\(name): \(Quoted.text(text)) is no unicast MAC address; accepted: 02:00:00:00:00:0a")
+    "\(name): \(Quoted.text(text)) is not a unicast MAC address; accepted: 02:00:00:00:00:0a")
 }
 
 /// A port that was taken, and what is known of it.
@@ -223,6 +224,6 @@ struct TesterPort {
       try run.wait(seconds: 0.05)
     }
     throw ScenarioError(
-      .unavailable, "the link stays down for 30 s: \(tester.description); see to its other end")
+      .unavailable, "the link stays down for 30 s: \(tester.description); check the link partner")
   }
 }

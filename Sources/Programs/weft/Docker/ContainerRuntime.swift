@@ -29,7 +29,9 @@ enum ContainerRuntime {
 
   /// Becomes the runtime that the second argument names.
   static func run(_ arguments: [String]) -> Never {
-    guard arguments.count >= 2 else { fail("Docker starts this; 'weft env' says how", code: 64) }
+    guard arguments.count >= 2 else {
+      fail("this command is run by Docker; see 'weft env --help'", code: 64)
+    }
     let flag = arguments.firstIndex { $0 == "--bundle" || $0 == "-b" }
     if let flag, flag + 1 < arguments.count {
       do { try addHook(to: arguments[flag + 1] + "/config.json", socket: arguments[0]) } catch {
@@ -87,7 +89,11 @@ enum ContainerRuntime {
   static func runHook(_ arguments: [String]) -> Never {
     let input = sequence(state: ()) { _ in UInt8(exactly: getchar()) }.prefix(1 << 20)
     guard isatty(STDIN_FILENO) == 0, let state = try? JSONForm.decode(State.self, from: Data(input))
-    else { fail("a runtime starts this, with a container's state on standard input", code: 64) }
+    else {
+      fail(
+        "this hook is run by a container runtime, with the container's state on standard input",
+        code: 64)
+    }
     do {
       let bundle = try JSONValue(file: state.bundle + "/config.json")
       let hasOwnNetwork = bundle["linux"]["namespaces"].elements.contains {

@@ -10,16 +10,16 @@ import Reports
 struct Environment: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "env",
-    abstract: "Have plain 'docker run' put containers on the overlay.",
+    abstract: "Make 'docker run' attach containers to the overlay.",
     discussion: """
-      Without options it prints the command by which this shell's docker goes through the proxy, \
-      for eval. Containers that are created so have an address and a name on the overlay at each \
-      start. WEAVE_CIDR in a container's environment chooses its addresses, or is none. Docker's \
-      files are not changed, and other containers are not touched.
+      Without options, prints shell commands for eval that point the docker client at Weft's \
+      proxy. Containers created through the proxy get an overlay address and a DNS name on every \
+      start. Set WEAVE_CIDR in a container's environment to choose its addresses, or to none to \
+      opt out. Docker's configuration and other containers are not affected.
 
-      --install exposes this host and changes Docker's settings, for all its clients: every \
-      container asks weftd for names, and those with WEAVE_CIDR join the overlay. All other \
-      settings stay, and the file as it was is kept beside it with the ending .before-weft. \
+      --install exposes this host and changes the Docker daemon's configuration for all clients: \
+      every container uses weftd for DNS, and containers with WEAVE_CIDR join the overlay. Other \
+      settings are preserved, and the original file is backed up with the suffix .before-weft. \
       Restart Docker afterwards.
 
       EXAMPLES
@@ -30,11 +30,11 @@ struct Environment: ParsableCommand {
         weft env --install && systemctl restart docker
 
       EXIT CODES
-        0     done
+        0     success
         1     the file cannot be read or written, or Docker would not work with it
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   /// What is done with Docker's settings.
@@ -43,16 +43,16 @@ struct Environment: ParsableCommand {
 
     static func help(for value: Change) -> ArgumentHelp? {
       switch value {
-      case .install: "Enter Weft into Docker's settings."
-      case .uninstall: "Take it out of them."
-      case .restore: "Print the command by which this shell's docker leaves the proxy again."
+      case .install: "Add Weft to the Docker daemon's configuration."
+      case .uninstall: "Remove Weft from the Docker daemon's configuration."
+      case .restore: "Print shell commands that stop the docker client from using the proxy."
       }
     }
   }
 
   @Flag var change: Change?
 
-  @Option(help: ArgumentHelp("Docker's settings.", valueName: "file"))
+  @Option(help: ArgumentHelp("The Docker daemon's configuration file.", valueName: "file"))
   var settings: String = usualSettings
 
   @OptionGroup var daemon: SocketOptions
@@ -81,7 +81,7 @@ struct Environment: ParsableCommand {
     }
     print("\(settings) is changed; restart Docker: systemctl restart docker")
     guard change == .install else { return }
-    print("All its containers need weftd for names then, until: weft env --uninstall")
+    print("All Docker containers will then need weftd for DNS. To undo: weft env --uninstall")
   }
 
   private static func isInstalled(in file: JSONValue) -> Bool {
@@ -121,12 +121,15 @@ struct Environment: ParsableCommand {
     var found = InstallationCheck(settings: settings, after: after, commands: commands).obstacles
     if status.docker == false {
       found.append(
-        "weftd does not work with Docker: add the line [docker] to its file, and restart it"
+        """
+        Docker integration is disabled: add a [docker] section to weftd's configuration and \
+        restart weftd
+        """
       )
     }
     guard !found.isEmpty else { return }
     StandardError.write(
-      "weft: \(settings) is not changed, as" + found.map { "\n  \($0)" }.joined())
+      "weft: \(settings) was not changed:" + found.map { "\n  \($0)" }.joined())
     throw ExitCode.failure
   }
 
@@ -158,7 +161,7 @@ struct Environment: ParsableCommand {
     }
     guard entry["path"].string != nil else {
       throw RequestError(
-        "Docker's default runtime \(name) is no program like runc",
+        "Docker's default runtime \(name) is not a runc-compatible binary",
         accepted: "one with a path in \(settings), or use `docker network create -d weft`")
     }
     return [entry["path"]] + entry["runtimeArgs"].elements
@@ -175,7 +178,7 @@ struct Environment: ParsableCommand {
       }
       try Data((JSONForm.pretty(value) + "\n").utf8).write(to: file, options: .atomic)
     } catch {
-      throw RequestError("\(path) cannot be written", accepted: "this command root's rights")
+      throw RequestError("\(path) cannot be written", accepted: "this command root privileges")
     }
   }
 }

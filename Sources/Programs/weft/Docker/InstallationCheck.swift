@@ -24,7 +24,7 @@ struct InstallationCheck {
     let running: [Substring] =
       id.isEmpty ? [] : WholeFile.text("/proc/\(id)/cmdline").split { $0 == "\0" }
     if running.first?.hasSuffix("dockerd") == true {
-      found.append(("the dockerd that runs", running.map(String.init)))
+      found.append(("the running dockerd", running.map(String.init)))
     }
     let question: [String] = ["show", "--property=ExecStart", "--value", "docker.service"]
     if let unit = try? DaemonService.manager(of: "docker.service")?.run(question).output {
@@ -48,8 +48,8 @@ struct InstallationCheck {
       for (key, flag) in Self.flags
       where after[key] != .null && Self.value(of: flag, in: words) != nil {
         found.append(
-          "\(place) has \(flag), and Docker does not start with \"\(key)\" in its file beside that:"
-            + " move the flag's value into \(settings)")
+          "\(place) has \(flag), which conflicts with \"\(key)\" in Docker's configuration file: "
+            + "move the flag's value into \(settings)")
       }
     }
     return found

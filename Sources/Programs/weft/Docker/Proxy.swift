@@ -7,29 +7,29 @@ import Reports
 /// `weft proxy`.
 struct Proxy: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    abstract: "Serve the socket before Docker's that 'weft env' names; 'weft launch' starts it.",
+    abstract: "Run the Docker API proxy used by 'weft env' (started by 'weft launch').",
     usage: "weft proxy [--listen <path>] [--config <file>]",
     discussion: """
-      Passes all on to Docker as it is, except for the request that creates a container: that \
-      container joins the overlay. Only those are let in who may open Docker's own socket.
+      Forwards all requests to Docker unchanged, except container creation, which is modified so \
+      that the container joins the overlay. Clients need permission to open Docker's own socket.
 
-      It takes its settings from the section [docker] of weftd's file, and ends at once if there \
-      is none or it has proxy = false. Else it runs until it gets a signal; connections that are \
-      open then go on.
+      Settings come from the [docker] section of weftd's configuration. The proxy exits \
+      immediately if that section is missing or sets proxy = false. Otherwise it runs until it \
+      receives a signal; open connections then continue.
 
       EXAMPLES
         weft proxy --config /etc/weft/other.toml --listen /run/other-docker.sock
 
       EXIT CODES
-        0     the file wants no proxy
-        1     it cannot read the file, or listen
-        64    the command line is wrong
+        0     the proxy is disabled in the configuration
+        1     cannot read the configuration, or cannot listen
+        64    usage error
       """)
 
-  @Option(help: ArgumentHelp("Its own socket.", valueName: "path"))
+  @Option(help: ArgumentHelp("The socket to listen on.", valueName: "path"))
   var listen: String = ProxyServer.usualSocketPath
 
-  @Option(help: ArgumentHelp("weftd's file.", valueName: "file"), completion: .file())
+  @Option(help: ArgumentHelp("weftd's configuration file.", valueName: "file"), completion: .file())
   var config: String = LaunchFile.path
 
   func run() throws {
@@ -37,7 +37,9 @@ struct Proxy: ParsableCommand {
       guard let file = try LaunchFile.read(config) else {
         throw LaunchFailure("there is no \(config): run 'weft launch', or give --config")
       }
-      guard let settings = file.proxySettings else { return print("\(config) wants no proxy") }
+      guard let settings = file.proxySettings else {
+        return print("the proxy is disabled in \(config)")
+      }
       var server: ProxyServer = ProxyServer(socketPath: listen, settings)
       do throws(RequestError) { try server.run() } catch { throw LaunchFailure("\(error)") }
     }

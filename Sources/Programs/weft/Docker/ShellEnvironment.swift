@@ -20,7 +20,7 @@ enum ShellEnvironment {
   static func enter() {
     guard isProxyThere() else { return }
     if let other = ownDockerHost, !other.hasPrefix("unix://") {
-      StandardError.write("weft: docker talks to this host's Docker now, and no more to \(other)")
+      StandardError.write("weft: docker now uses this host's daemon instead of \(other)")
     }
     print("export DOCKER_HOST=\(ProxyService.address) \(memory)=\(quoted(ownDockerHost ?? ""))")
   }
@@ -46,7 +46,7 @@ enum ShellEnvironment {
     if let file, ControlClient(socketPath: file.socketPath).isServed() {
       if file.proxySettings == nil {
         advice =
-          "\(file.hasDocker ? "take proxy = false out of" : "add the line [docker] to")"
+          "\(file.hasDocker ? "remove proxy = false from" : "add the line [docker] to")"
           + " \(LaunchFile.path), and run 'weft stop && weft launch'"
       } else if geteuid() == 0, (try? ProxyService.start()) != nil {
         return true
@@ -57,7 +57,7 @@ enum ShellEnvironment {
       advice = "run 'weft launch' first"
     }
     StandardError.write(
-      "weft: the proxy for Docker does not run, so containers will not join the overlay: \(advice)")
+      "weft: the Docker proxy is not running, so containers will not join the overlay: \(advice)")
     return false
   }
 

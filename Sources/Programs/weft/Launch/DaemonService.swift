@@ -32,7 +32,7 @@ struct DaemonService {
   /// Waits until no other `weft` starts or stops the daemon; throws unless we are root.
   static func takeTurn() throws {
     guard geteuid() == 0 else {
-      throw LaunchFailure("only root starts and stops Weft: run it with sudo", code: .permission)
+      throw LaunchFailure("starting and stopping Weft requires root: use sudo", code: .permission)
     }
     try WholeFile.lockUntilExit(folder: "/run/weft")
   }
@@ -42,7 +42,7 @@ struct DaemonService {
     let own = link("/proc/self/exe")?.split(separator: "/").dropLast() ?? []
     let folders = [own, own.dropLast() + ["sbin"]].map { "/" + $0.joined(separator: "/") }
     if let program = ChildProgram("weftd", preferring: folders) { return program }
-    throw LaunchFailure("weftd is neither beside weft nor in PATH: install it", code: .unavailable)
+    throw LaunchFailure("weftd not found next to weft or in PATH: install it", code: .unavailable)
   }
 
   /// Whether something came true in time.
@@ -64,8 +64,8 @@ struct DaemonService {
     if isOver, !Self.hasEnded(id) { return }
     kill(id, SIGKILL)
     throw LaunchFailure(
-      "weftd \(isOver ? "did not start" : "did not answer at \(client.socketPath)"); mend what"
-        + " \(Self.logPath) says, and launch again:",
+      "weftd \(isOver ? "did not start" : "did not answer at \(client.socketPath)"); fix the error "
+        + "in \(Self.logPath) and launch again:",
       code: .unavailable, quoting: WholeFile.text(Self.logPath))
   }
 
@@ -79,7 +79,7 @@ struct DaemonService {
       }
       guard isOver else {
         throw LaunchFailure(
-          "weftd runs, but does not answer at \(client.socketPath): 'kill \(id)' ends it",
+          "weftd is running but not responding on \(client.socketPath): stop it with 'kill \(id)'",
           code: .unavailable)
       }
       didRun = try stopServing() || didRun
@@ -103,13 +103,13 @@ struct DaemonService {
     guard let id = SocketQuestions.listener(at: client.socketPath) else { return didRun }
     guard id > 0, WholeFile.text("/proc/\(id)/comm") == "weftd\n", kill(id, SIGTERM) == 0 else {
       throw LaunchFailure(
-        "what listens at \(client.socketPath) is no weftd among this host's processes: stop it"
-          + " where it was started")
+        "the process listening on \(client.socketPath) is not a weftd visible from here: stop it "
+          + "where it was started")
     }
     guard Self.wait(seconds: Self.secondsMax, until: { Self.hasEnded(id) }) else {
       throw LaunchFailure(
-        "weftd did not end within \(Self.secondsMax) s: 'kill -9 \(id)' ends it, and containers"
-          + " stay attached", code: .unavailable)
+        "weftd did not exit within \(Self.secondsMax) s: run 'kill -9 \(id)'; containers stay "
+          + "attached", code: .unavailable)
     }
     return true
   }
@@ -129,7 +129,7 @@ struct DaemonService {
     _ = try? journal?.run(["--sync"])
     let log = (try? journal?.run(["-qu", Self.unit, "-ocat", "--since=@\(since)"]))?.output ?? ""
     throw LaunchFailure(
-      "\(Self.unit) did not start; mend what its log says, and launch again:", code: .unavailable,
+      "\(Self.unit) did not start; fix the error in its log and launch again:", code: .unavailable,
       quoting: log.isEmpty ? outcome.output : log)
   }
 

@@ -8,29 +8,30 @@ import Reports
 /// `weft doctor`.
 struct Doctor: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    abstract: "Say what on this host is in Weft's way, and what to do.",
+    abstract: "Check this host for problems and suggest fixes.",
     usage: "weft doctor [--config <file>] [--socket <path>] [--json]",
     discussion: """
-      Looks at the configuration, the kernel, the interface with its queues and offloads, routes, \
-      ports, the firewall, rp_filter, the clock and limits. If weftd runs, it adds its problems \
-      and what it has measured of the paths to its peers. Nothing is changed.
+      Checks the configuration, kernel, underlay interface (queues and offloads), routes, ports, \
+      firewall, rp_filter, clock and resource limits. If weftd is running, also reports its \
+      problems and the state of the paths to its peers. Changes nothing.
 
-      A problem keeps something from working. A note costs speed, or may matter one day.
+      A problem breaks functionality. A note affects performance or may matter later.
 
       EXAMPLES
         weft doctor
         weft doctor --config weft.toml --json
 
       EXIT CODES
-        0     there is no problem
-        1     there is one
-        64    the command line is wrong
+        0     no problems found
+        1     problems found
+        64    usage error
         69    weftd is not installed
-        77    no permission: run it as root
+        77    permission denied: run as root
       """)
 
   @Option(
-    help: ArgumentHelp("The configuration; else that of 'weft launch'.", valueName: "file"),
+    help: ArgumentHelp(
+      "The configuration file (default: the one written by 'weft launch').", valueName: "file"),
     completion: .file())
   var config: String?
 
@@ -42,7 +43,7 @@ struct Doctor: ParsableCommand {
   func run() throws {
     try LaunchFailure.told {
       guard geteuid() == 0 else {
-        throw LaunchFailure("only root sees all of the host: run it with sudo", code: .permission)
+        throw LaunchFailure("checking the host requires root: use sudo", code: .permission)
       }
       let file: LaunchFile? = try LaunchFile.read(config ?? LaunchFile.path)
       let client: ControlClient = ControlClient(
@@ -58,7 +59,7 @@ struct Doctor: ParsableCommand {
   }
 
   private func ofHost(_ file: LaunchFile?) throws -> [HostFinding] {
-    let errand: Errand = Errand(name: "doctor", failure: "the host cannot be looked at:")
+    let errand: Errand = Errand(name: "doctor", failure: "cannot check the host:")
     if config != nil || file?.isStarter == false {
       return try errand.answer(about: config ?? LaunchFile.path)
     }
@@ -74,7 +75,7 @@ struct Doctor: ParsableCommand {
 
   private func ofDaemon(_ client: ControlClient) -> [HostFinding] {
     guard client.isServed() else {
-      let text: String = "weftd does not run, so the paths to peers are not measured"
+      let text: String = "weftd is not running, so the paths to peers are not measured"
       return [HostFinding(.daemon, .note, text, advice: "run: weft launch")]
     }
     let status: StatusReport
@@ -93,7 +94,7 @@ struct Doctor: ParsableCommand {
     guard connection.problem.isEmpty else {
       return HostFinding(
         .daemon, connection.state == .established ? .problem : .note,
-        "\(peer): \(connection.problem)", advice: "run 'weft doctor' there, too")
+        "\(peer): \(connection.problem)", advice: "also run 'weft doctor' on that host")
     }
     guard connection.state == .established else { return nil }
     if let mtu = connection.mtu, mtu < overlayMTU {
@@ -105,8 +106,8 @@ struct Doctor: ParsableCommand {
       return nil
     }
     return HostFinding(
-      .firewall, .note, "frames to \(peer) go by sleeve: \(connection.overlayReason)",
-      advice: "for VXLAN let the UDP port above mesh.port pass, or with a password ESP")
+      .firewall, .note, "traffic to \(peer) uses sleeve: \(connection.overlayReason)",
+      advice: "to use VXLAN, allow UDP port mesh.port + 1, or ESP if a password is set")
   }
 
   private static func text(_ findings: [HostFinding]) -> String {

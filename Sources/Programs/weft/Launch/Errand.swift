@@ -25,7 +25,7 @@ struct Errand {
     // Libraries may have warned before.
     let last: Data = Data((output.split(separator: "\n").last ?? "").utf8)
     if let answer = try? JSONForm.decode(Answer.self, from: last) { return answer }
-    throw LaunchFailure("weftd is not understood: install the same version of weft and weftd")
+    throw LaunchFailure("cannot parse weftd's output: install the same version of weft and weftd")
   }
 
   /// The same about bytes that are in no file.

@@ -15,18 +15,18 @@ import Reports
 /// `weft launch`.
 struct Launch: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    abstract: "Start Weft on this host, and join other hosts.",
+    abstract: "Start Weft on this host and connect to other hosts.",
     usage: "weft launch [<options>] [<peer> ...]",
     discussion: """
-      Writes the configuration, has weftd check it, starts weftd and waits until it answers. With \
-      systemd it starts weft.service, now and at each boot. The flags are those of 'weave launch'.
+      Writes and validates the configuration, starts weftd and waits until it responds. With \
+      systemd, enables and starts weft.service. Accepts the flags of 'weave launch'.
 
-      Without peers and settings it starts with the file as it is. With any, the file is written \
-      anew and only the password is kept. A file that you have edited is not replaced without \
+      Without peers or settings, the existing configuration is used. With any, the file is \
+      regenerated and only the password is kept. Replacing a file that you have edited requires \
       --force.
 
-      The first launch takes over a Weave Net that 'weave stop' has ended: its flags, password, \
-      name, addresses and running containers. 'weft stop --to-weave' is the way back.
+      The first launch migrates a Weave Net installation stopped with 'weave stop': its flags, \
+      password, peer name, addresses and running containers. 'weft stop --to-weave' rolls back.
 
       EXAMPLES
         weft launch
@@ -34,55 +34,56 @@ struct Launch: ParsableCommand {
         weft launch --password-file secret --ipalloc-range 10.2.0.0/16 host-a
 
       ENVIRONMENT
-        WEFT_PASSWORD, WEAVE_PASSWORD    as --password
-        WEFT_PORT, WEAVE_PORT            as --port
-        WEFT_MTU, WEAVE_MTU              as --mtu
-        WEAVE_HTTP_ADDR                  as --http-addr
-        WEAVE_STATUS_ADDR                as --status-addr
-        DOCKER_HOST                      as --docker-api, if it is a unix socket
+        WEFT_PASSWORD, WEAVE_PASSWORD    same as --password
+        WEFT_PORT, WEAVE_PORT            same as --port
+        WEFT_MTU, WEAVE_MTU              same as --mtu
+        WEAVE_HTTP_ADDR                  same as --http-addr
+        WEAVE_STATUS_ADDR                same as --status-addr
+        DOCKER_HOST                      same as --docker-api, if it is a unix socket
 
       FILES
         /etc/weft/weft.toml          the configuration
-        /etc/weft/launch.password    the password, for root alone
+        /etc/weft/launch.password    the password, readable only by root
         /var/lib/weft/weftd.log      weftd's log, without systemd
 
       EXIT CODES
-        0     weftd runs and answers
-        1     weftd runs with other settings, or the file is edited or unusable
-        64    the command line is wrong
+        0     success
+        1     weftd is running with other settings, or the file is edited or unusable
+        64    usage error
         69    weftd is not installed, or did not start
-        77    no permission: run it as root
-        78    weftd refuses the settings; nothing was changed
+        77    permission denied: run as root
+        78    invalid settings; nothing was changed
       """)
 
   @Argument(
     parsing: .allUnrecognized,
     help: ArgumentHelp(
-      "Names or addresses of other hosts; one is enough to find all.", valueName: "peer"))
+      "Names or addresses of other hosts; one is enough to discover the rest.", valueName: "peer"))
   var words: [String] = []
 
   @OptionGroup(title: "Settings") var options: LaunchOptions
 
-  @Flag(help: "Keep the peers that the file names.")
+  @Flag(help: "Keep the peers in the existing configuration.")
   var resume: Bool = false
 
-  @Flag(help: "Write the file anew even if it was edited; a copy of it is kept.")
+  @Flag(help: "Overwrite an edited configuration, keeping a backup.")
   var force: Bool = false
 
   @Flag(help: "Do not start Weft when the host boots.")
   var noRestart: Bool = false
 
-  @Flag(help: "Print the file that weftd would get, and change nothing.")
+  @Flag(help: "Print the configuration without changing anything.")
   var dryRun: Bool = false
 
   @Option(
     help: ArgumentHelp(
-      "Take over the Weave Net with this data file; its flags are yours to give.", valueName: "path"
+      "Migrate from this Weave Net data file; pass Weave's launch flags yourself.",
+      valueName: "path"
     ),
     completion: .file())
   var weaveData: String?
 
-  @Flag(help: "Take nothing over from Weave Net.")
+  @Flag(help: "Do not migrate from Weave Net.")
   var noWeave: Bool = false
 
   func run() throws {
@@ -94,7 +95,7 @@ struct Launch: ParsableCommand {
     var options = options
     var peers = try RetiredFlags.peers(among: words, options: &options)
     guard !resume || peers.isEmpty else {
-      throw ValidationError("--resume keeps the peers of the file: give it or peers, not both")
+      throw ValidationError("--resume keeps the configured peers: specify either --resume or peers")
     }
     try options.takeEnvironment()
     var settings = try options.settings()
@@ -124,8 +125,8 @@ struct Launch: ParsableCommand {
     guard !dryRun else { return print(file.text, terminator: "") }
     guard force || old?.isEdited != true else {
       throw LaunchFailure(
-        "\(LaunchFile.path) was edited by hand: run 'weft launch' without peers and settings, in"
-          + " the environment too, to start with it, or add --force to replace it and keep a copy")
+        "\(LaunchFile.path) was edited by hand: to use it, run 'weft launch' without peers or "
+          + "settings (check the environment too); to replace it and keep a backup, add --force")
     }
     // Earlier versions wrote no section for Docker unless they were asked to.
     let earlier = LaunchFile(all.filter { $0.section != "docker" })
@@ -146,13 +147,14 @@ struct Launch: ParsableCommand {
     let isFirst = old?.isStarter != false
     // Without its file weftd would serve those containers without their password.
     if WeaveMove.hasBegun, isFirst {
-      throw LaunchFailure("a take-over was cut short: run 'weft stop --to-weave', and launch again")
+      throw LaunchFailure(
+        "a migration from Weave Net was interrupted: run 'weft stop --to-weave' and launch again")
     }
     guard !noWeave, isFirst || weaveData != nil else { return nil }
     if WeaveMove.hasBegun {
       throw LaunchFailure(
-        "an earlier launch has taken Weave Net over: go on with --no-weave, or go back"
-          + " by 'weft stop --to-weave'")
+        "an earlier launch already migrated Weave Net: continue with --no-weave, or roll back with "
+          + "'weft stop --to-weave'")
     }
     return try WeaveMove(dataPath: weaveData, options: &options)
   }
@@ -173,10 +175,10 @@ struct Launch: ParsableCommand {
     if ControlClient(socketPath: (draft?.old ?? file).socketPath).isServed() {
       guard draft == nil else {
         throw LaunchFailure(
-          "weftd runs already, with other settings: run 'weft stop' first, or add a peer by 'weft"
-            + " connect'")
+          "weftd is already running with different settings: run 'weft stop' first, or add a peer "
+            + "with 'weft connect'")
       }
-      print("weftd runs already.")
+      print("weftd is already running.")
     } else if let move {
       try move.carryOut(for: service) {
         try draft?.putInPlace()

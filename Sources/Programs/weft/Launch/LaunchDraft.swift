@@ -39,7 +39,7 @@ struct LaunchDraft {
     var copy: String { "\(LaunchFile.path).~\(number)~" }
     while FileManager.default.fileExists(atPath: copy) { number += 1 }
     try WholeFile.replace(copy, by: try WholeFile.read(LaunchFile.path) ?? [], mode: 0o600)
-    print("Your file is kept as \(copy).")
+    print("Your configuration was backed up to \(copy).")
   }
 
   private func check() throws {
@@ -59,7 +59,7 @@ struct LaunchDraft {
     }
     guard outcome.isSuccess else {
       throw LaunchFailure(
-        "weftd does not accept these settings, and nothing was changed:", code: .configuration,
+        "weftd rejected these settings, and nothing was changed:", code: .configuration,
         quoting: remarks.joined(separator: "\n"))
     }
     for remark in remarks { StandardError.write("weft: \(remark)") }

@@ -8,119 +8,135 @@ import FoundationEssentials
 /// Only their form is looked at here. What values are right is known to weftd alone.
 struct LaunchOptions: ParsableArguments {
   @Option(
-    help: ArgumentHelp("Encrypt with this secret; --password-file is safer.", valueName: "text"))
+    help: ArgumentHelp(
+      "Encrypt traffic with this password; --password-file is safer.", valueName: "text"))
   var password: String?
 
   @Option(
-    help: ArgumentHelp("Encrypt with the secret in this file, which is copied.", valueName: "path"),
+    help: ArgumentHelp(
+      "Encrypt traffic with the password in this file, which is copied.", valueName: "path"),
     completion: .file())
   var passwordFile: String?
 
-  @Flag(help: "Do not keep the password of the last launch.")
+  @Flag(help: "Discard the password of the previous launch.")
   var noPassword: Bool = false
 
-  @Option(help: ArgumentHelp("Networks in which frames need no encryption.", valueName: "cidr,..."))
+  @Option(
+    help: ArgumentHelp(
+      "Underlay subnets in which data traffic is not encrypted.", valueName: "cidr,..."))
   var trustedSubnets: String?
 
   @Option(
-    help: ArgumentHelp("The interface to other hosts; else found by the routes.", valueName: "name")
+    help: ArgumentHelp(
+      "The underlay interface (default: chosen from the routing table).", valueName: "name")
   )
   var interface: String?
 
-  @Option(help: ArgumentHelp("Receive at this address only.", valueName: "address"))
+  @Option(help: ArgumentHelp("Listen on this address only.", valueName: "address"))
   var host: String?
 
   @Option(
     help: ArgumentHelp(
-      "The port of TCP and UDP, else 6783; UDP takes the next, too.", valueName: "number"))
+      "The TCP and UDP port (default: 6783); the next UDP port is also used.", valueName: "number"))
   var port: Int?
 
   @Option(
     help: ArgumentHelp(
-      "This host's name in the mesh; else made of its machine-id.", valueName: "mac"))
+      "This host's peer name (default: derived from the machine ID).", valueName: "mac"))
   var name: String?
 
-  @Option(help: ArgumentHelp("What people call this host; else its host name.", valueName: "text"))
+  @Option(
+    help: ArgumentHelp("This host's display name (default: the hostname).", valueName: "text"))
   var nickname: String?
 
-  @Option(help: ArgumentHelp("Connections at most, else 200; 0 for no limit.", valueName: "number"))
+  @Option(
+    help: ArgumentHelp(
+      "Maximum number of peer connections, or 0 for no limit (default: 200).", valueName: "number"))
   var connLimit: Int?
 
-  @Flag(help: "Dial only the peers that are named.")
+  @Flag(help: "Connect only to the listed peers.")
   var noDiscovery: Bool = false
 
   @Option(
     help: ArgumentHelp(
-      "The MTU of containers; else what the interface carries.", valueName: "bytes"))
+      "The container MTU (default: derived from the underlay's).", valueName: "bytes"))
   var mtu: Int?
 
   @Option(
-    help: ArgumentHelp("Containers' addresses, else 10.32.0.0/12; '' for none.", valueName: "cidr"))
+    help: ArgumentHelp(
+      "The container address range, or '' to disable IPAM (default: 10.32.0.0/12).",
+      valueName: "cidr"))
   var ipallocRange: String?
 
-  @Option(help: ArgumentHelp("The subnet of containers that ask for none.", valueName: "cidr"))
+  @Option(help: ArgumentHelp("The default subnet for containers.", valueName: "cidr"))
   var ipallocDefaultSubnet: String?
 
-  @Flag(name: .customLong("ipv6"), help: "Give containers unique local addresses of IPv6, too.")
+  @Flag(name: .customLong("ipv6"), help: "Also give containers IPv6 unique local addresses.")
   var hasIPv6: Bool = false
 
   @Option(
     name: .customLong("ipv6-prefix"),
-    help: ArgumentHelp("The same with a prefix of your own.", valueName: "cidr"))
+    help: ArgumentHelp("Like --ipv6, with your own prefix.", valueName: "cidr"))
   var ipv6Prefix: String?
 
   @Option(
     help: ArgumentHelp(
-      "Who divides the range: consensus[=N], seed=MAC,... or observer.", valueName: "mode"))
+      "How IPAM is initialised: consensus[=N], seed=MAC,... or observer.", valueName: "mode"))
   var ipallocInit: String?
 
-  @Flag(help: "Keep no names, and answer no queries.")
+  @Flag(help: "Disable DNS.")
   var noDns: Bool = false
 
   @Option(
-    help: ArgumentHelp("The domain of containers' names; else weave.local.", valueName: "domain"))
+    help: ArgumentHelp("The DNS domain of containers (default: weave.local).", valueName: "domain"))
   var dnsDomain: String?
 
-  @Option(help: ArgumentHelp("Answer queries here, too.", valueName: "address[:port]"))
+  @Option(help: ArgumentHelp("Also serve DNS on this address.", valueName: "address[:port]"))
   var dnsListenAddress: String?
 
-  @Option(help: ArgumentHelp("How long an answer may be kept; else 1.", valueName: "seconds"))
+  @Option(
+    help: ArgumentHelp("The TTL of DNS records, in seconds (default: 1).", valueName: "seconds"))
   var dnsTtl: Int?
 
   @Option(
-    help: ArgumentHelp("The file that names the servers for other names.", valueName: "path"),
+    help: ArgumentHelp("The resolv.conf file that lists upstream DNS servers.", valueName: "path"),
     completion: .file())
   var resolvConf: String?
 
   @Option(
     help: ArgumentHelp(
-      "Docker's socket, else the usual one; '' for no Docker.", valueName: "socket"))
+      "Docker's socket, if not the default, or '' to disable Docker integration.",
+      valueName: "socket"))
   var dockerApi: String?
 
-  @Flag(help: "Start no proxy for Docker.")
+  @Flag(help: "Do not start the Docker proxy.")
   var noProxy: Bool = false
 
-  @Flag(help: "Have the proxy attach only containers with WEAVE_CIDR.")
+  @Flag(help: "Make the proxy attach only containers that set WEAVE_CIDR.")
   var noDefaultIpalloc: Bool = false
 
-  @Flag(help: "Have the proxy leave containers' resolver and host name alone.")
+  @Flag(help: "Stop the proxy from setting containers' DNS server and hostname.")
   var withoutDns: Bool = false
 
   @Flag(
     inversion: .prefixedNo,
-    help: "Have policies judge the clients of published ports; else as before, and at first so.")
+    help: """
+      Apply policies to the clients of published ports (default: as in the previous launch, \
+      initially on).
+      """)
   var keepSource: Bool?
 
   @Option(
-    help: ArgumentHelp("Serve the API on loopback, to every user.", valueName: "address:port"))
+    help: ArgumentHelp(
+      "Serve the API on this loopback address, to all local users.", valueName: "address:port"))
   var httpAddr: String?
 
   @Option(
     name: [.long, .customLong("metrics-addr")],
-    help: ArgumentHelp("Serve status and metrics here.", valueName: "address:port"))
+    help: ArgumentHelp("Serve status and metrics on this address.", valueName: "address:port"))
   var statusAddr: String?
 
-  @Option(help: ArgumentHelp("debug, info, warning or error; else info.", valueName: "level"))
+  @Option(help: ArgumentHelp("debug, info, warning or error (default: info).", valueName: "level"))
   var logLevel: String?
 
   /// Whether something is asked for that is neither in `settings()` nor a password.
@@ -149,7 +165,7 @@ struct LaunchOptions: ParsableArguments {
       for name in ["WEFT_\(suffix)", "WEAVE_\(suffix)"] {
         guard let text = Self.variable(name) else { continue }
         if let number = Int(text) { return number }
-        throw ValidationError("\(name) is '\(text)': set it to a whole number, or unset it")
+        throw ValidationError("\(name) is '\(text)': set it to an integer, or unset it")
       }
       return nil
     }
@@ -169,7 +185,8 @@ struct LaunchOptions: ParsableArguments {
     }
     if let passwordFile {
       if let bytes = try WholeFile.read(passwordFile), !bytes.isEmpty { return bytes }
-      throw ValidationError("\(passwordFile) is missing or empty: name a file with the password")
+      throw ValidationError(
+        "\(passwordFile) is missing or empty: specify a file that contains the password")
     }
     guard let password else { return nil }
     guard !password.isEmpty else {

@@ -26,15 +26,15 @@ struct LaunchSummary {
     let status: StatusReport
     do { status = try service.client.call(API.status) } catch { throw Failure.exit(error) }
     let way = status.underlay.interface.map { "on \($0)" } ?? "through the kernel's sockets"
-    print("Weft \(status.version) runs \(way), \(isSealed ? "encrypted" : "not encrypted").")
-    print("Its log: \(service.logPlace)")
+    print("Weft \(status.version) is running \(way), \(isSealed ? "encrypted" : "not encrypted").")
+    print("Log: \(service.logPlace)")
     for problem in status.problems { print("Problem: \(TextTable.printable(problem))") }
     if file.socketPath != LaunchOptions.variable("WEFT_SOCKET") ?? ControlClient.defaultSocketPath {
-      print("Other commands find it with WEFT_SOCKET=\(file.socketPath).")
+      print("For other commands, set WEFT_SOCKET=\(file.socketPath).")
     }
     if let docker = file.proxySettings?.engineSocket, FileManager.default.fileExists(atPath: docker)
     {
-      print("Containers of 'docker run' join the overlay after: eval $(weft env)")
+      print("To put 'docker run' containers on the overlay: eval $(weft env)")
     }
     guard status.mesh != nil, !RangeOverlap.warn(of: status.allocation) else { return }
     if !file.peers.isEmpty { showConnections() }

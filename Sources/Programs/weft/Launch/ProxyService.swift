@@ -27,7 +27,7 @@ enum ProxyService {
     }
     guard DaemonService.wait(seconds: 20, until: { isRunning }) else {
       throw LaunchFailure(
-        "the proxy for Docker did not start; mend what \(logPlace) says, and launch again",
+        "the Docker proxy did not start; fix the error in \(logPlace) and launch again",
         code: .unavailable)
     }
   }

@@ -19,9 +19,9 @@ enum RangeOverlap {
       !taken.contains { $0.contains(range.network) || range.contains($0.network) }
     }
     StandardError.write(
-      "weft: WARNING: the default range \(allocation.range) overlaps a route of this host, so"
-        + " containers get no addresses. Run 'weft stop', and launch all hosts with a range that"
-        + " none has a route to, like --ipalloc-range \(free?.description ?? "NETWORK/LENGTH")")
+      "weft: WARNING: the default range \(allocation.range) overlaps a route of this host, so "
+        + "containers get no addresses. Run 'weft stop', and launch all hosts with an unused "
+        + "range, like --ipalloc-range \(free?.description ?? "NETWORK/LENGTH")")
     return true
   }
 

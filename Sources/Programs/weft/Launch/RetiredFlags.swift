@@ -15,37 +15,39 @@ struct RetiredFlags {
   private static let all: [RetiredFlags] = [
     RetiredFlags(
       names: "--no-fastdp --no-bridged-fastdp WEAVE_NO_FASTDP WEAVE_NO_BRIDGED_FASTDP",
-      reason: "Weft needs no Open vSwitch, and takes sleeve where VXLAN does not get through"),
+      reason: "Weft does not use Open vSwitch, and falls back to sleeve if VXLAN is blocked"),
     RetiredFlags(
       names: "--weave-bridge= --docker-bridge= --datapath= --bufsz= --no-masq-local DOCKER_BRIDGE",
-      reason: "weftd moves frames itself, without a bridge"),
+      reason: "weftd forwards frames itself, without a bridge"),
     RetiredFlags(
       names: """
         --proxy -H= --hostname-from-label= --hostname-match= --hostname-replacement= \
         --rewrite-inspect --no-rewrite-hosts --no-multicast-route \
         --tls --tlsverify --tlscacert= --tlscert= --tlskey= --no-detect-tls
         """,
-      reason: "the proxy has one unix socket, and WEAVE_CIDR chooses for each container"),
+      reason: "the proxy listens on one unix socket, and WEAVE_CIDR configures each container"),
     RetiredFlags(
       names: "--plugin --plugin-v2 --plugin-v2-multicast --plugin-socket= --plugin-mesh-socket=",
-      reason: "Docker gets the driver 'weft' wherever it is installed"),
+      reason: "the 'weft' driver is available whenever Docker is installed"),
     RetiredFlags(
       names: """
         --host-root= --proc-path= --log-driver= --log-opt= WEAVE_DOCKER_ARGS WEAVE_CONTAINER_NAME
         """,
       reason: "weftd runs on the host, not in a container"),
-    RetiredFlags(names: "--db-prefix=", reason: "data is kept where store.path of the file says"),
-    RetiredFlags(names: "--pkt-debug --profile=", reason: "'weft trace' follows frames"),
-    RetiredFlags(names: "--min-protocol-version=", reason: "the protocol's version is no setting"),
-    RetiredFlags(names: "--dns-fallback-timeout=", reason: "weftd has a time limit of its own"),
+    RetiredFlags(
+      names: "--db-prefix=", reason: "store.path in the configuration sets where data is stored"),
+    RetiredFlags(names: "--pkt-debug --profile=", reason: "use 'weft trace'"),
+    RetiredFlags(
+      names: "--min-protocol-version=", reason: "the protocol version is not configurable"),
+    RetiredFlags(names: "--dns-fallback-timeout=", reason: "weftd has its own timeout"),
     RetiredFlags(
       names: "--token= --peer-discovery-url= --advertise-address=",
-      reason: "Weave Cloud is gone; name a peer instead", isRefused: true),
+      reason: "Weave Cloud has shut down; specify a peer instead", isRefused: true),
     RetiredFlags(
-      names: "--awsvpc AWSVPC", reason: "Weft writes no routes of AWS; leave it out on all hosts",
+      names: "--awsvpc AWSVPC", reason: "Weft does not manage AWS VPC routes; omit it on all hosts",
       isRefused: true),
     RetiredFlags(
-      names: "--expect-npc", reason: "weave-npc does not see Weft's frames; leave it out",
+      names: "--expect-npc", reason: "weave-npc does not see Weft's traffic; omit it",
       isRefused: true),
     RetiredFlags(
       names: "--print-peer-name", reason: "'weft status' shows the name", isRefused: true),
@@ -62,7 +64,7 @@ struct RetiredFlags {
       let value = name == word ? nil : String(word.dropFirst(name.count + 1))
       if !word.hasPrefix("-") {
         guard let peer = PeerTarget(word) else {
-          throw ValidationError("'\(word)' is no peer: give \(PeerTarget.accepted)")
+          throw ValidationError("invalid peer '\(word)': specify \(PeerTarget.accepted)")
         }
         if !peers.contains(peer) { peers.append(peer) }
       } else if word == "--plugin=false" {
@@ -75,7 +77,7 @@ struct RetiredFlags {
         if value == nil, flags.has(name + "=") { rest = rest.dropFirst() }
         if value != "false", flags.isRefused || !isQuiet { try flags.tell(of: name) }
       } else if word != "--" {
-        throw ValidationError("there is no option \(name): 'weft launch --help' lists them")
+        throw ValidationError("unknown option \(name): see 'weft launch --help'")
       }
     }
     for flags in all where !isQuiet {
@@ -89,7 +91,7 @@ struct RetiredFlags {
   private func has(_ name: String) -> Bool { list.contains(name) }
 
   private func tell(of name: String) throws {
-    guard !isRefused else { throw ValidationError("\(name) is not possible: \(reason)") }
+    guard !isRefused else { throw ValidationError("\(name) is not supported: \(reason)") }
     StandardError.write("weft: \(name) is ignored: \(reason)")
   }
 }

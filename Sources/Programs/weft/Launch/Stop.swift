@@ -9,33 +9,33 @@ struct Stop: ParsableCommand {
     abstract: "Stop Weft on this host, until the next 'weft launch'.",
     usage: "weft stop [--socket <path>] [--to-weave]",
     discussion: """
-      Ends weftd and the proxy for Docker, whose open connections go on. \
-      It is not started at boot any more. With the file \
-      that 'weft launch' writes, containers keep their interfaces and addresses; their frames are \
-      dropped until weftd is back. To leave the cluster for good, run 'weft reset' first.
+      Stops weftd and the Docker proxy, and disables start at boot. Open proxy connections \
+      continue. With the configuration written by 'weft launch', containers keep their interfaces \
+      and addresses, but their traffic is dropped until weftd is back. To leave the cluster \
+      permanently, run 'weft reset' first.
 
       EXAMPLES
         weft stop
         weft stop && weft launch
 
       EXIT CODES
-        0     weftd has ended, or did not run
-        1     weftd cannot be ended from here
-        64    the command line is wrong
-        69    weftd did not end in time
-        77    no permission: run it as root
+        0     weftd stopped, or was not running
+        1     weftd cannot be stopped from here
+        64    usage error
+        69    weftd did not exit in time
+        77    permission denied: run as root
       """)
 
   @OptionGroup var daemon: SocketOptions
 
-  @Flag(help: "Give back to Weave Net what 'weft launch' has taken over, and delete Weft's data.")
+  @Flag(help: "Roll back the migration from Weave Net and delete Weft's data.")
   var toWeave: Bool = false
 
   func run() throws {
     try LaunchFailure.told {
       try DaemonService.takeTurn()
       guard !toWeave || WeaveMove.hasBegun else {
-        throw LaunchFailure("nothing here is taken over from Weave Net: leave --to-weave out")
+        throw LaunchFailure("this host was not migrated from Weave Net: omit --to-weave")
       }
       let own = (try LaunchFile.read() ?? LaunchFile([])).socketPath
       let path = daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? own
@@ -49,9 +49,10 @@ struct Stop: ParsableCommand {
       print(
         didRun
           ? "Weft has stopped; 'weft launch' starts it again."
-          : "Weft does not run; nothing is forwarded any more.")
+          : "Weft is not running; nothing is forwarded any more.")
       if path == own, LaunchOptions.variable("DOCKER_HOST") == ProxyService.address {
-        StandardError.write("weft: for docker in this shell until then: eval $(weft env --restore)")
+        StandardError.write(
+          "weft: to use docker in this shell meanwhile: eval $(weft env --restore)")
       }
     }
   }

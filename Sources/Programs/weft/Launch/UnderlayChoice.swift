@@ -23,8 +23,8 @@ enum UnderlayChoice {
     if names.count == 1 { return names.first }
     if isQuiet { return nil }
     StandardError.write(
-      "weft: no route says which interface leads to other hosts, so frames take the kernel's"
-        + " sockets; --interface names one, which is faster")
+      "weft: cannot determine the underlay interface from the routes, so kernel sockets are used; "
+        + "set --interface for better performance")
     return nil
   }
 

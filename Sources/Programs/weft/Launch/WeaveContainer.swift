@@ -19,7 +19,8 @@ struct WeaveContainer {
     var words: [String] = container["Args"].elements.compactMap(\.string)
     guard container["Path"].string?.hasSuffix("weaver") == true else { return nil }
     guard container["State"]["Running"] != .flag(true) else {
-      throw LaunchFailure("Weave Net runs on this host: run 'weave stop' first, or add --no-weave")
+      throw LaunchFailure(
+        "Weave Net is running on this host: run 'weave stop' first, or add --no-weave")
     }
     // Before anything is parsed, so that no complaint has it.
     let password: String? =
@@ -41,7 +42,7 @@ struct WeaveContainer {
       peers = try RetiredFlags.peers(among: launch.words, options: &options, isQuiet: true)
     } catch {
       throw LaunchFailure(
-        "the flags of Weave Net cannot be taken over; give your own, and --weave-data:",
+        "cannot migrate Weave Net's flags; pass your own, with --weave-data:",
         code: .configuration, quoting: Launch.message(for: error))
     }
     options.password = password?.isEmpty == false ? password : nil
@@ -98,7 +99,7 @@ struct DockerQuestions {
     guard let answer, answer.status == 200,
       let value = try? JSONForm.decode(JSONValue.self, from: Data(answer.body))
     else {
-      throw LaunchFailure("Docker does not tell of its containers: launch when `docker ps` works")
+      throw LaunchFailure("cannot list Docker's containers: launch again when `docker ps` works")
     }
     return value
   }

@@ -49,8 +49,8 @@ struct WeaveMove {
     remains = try Self.errand(.survey).answer(about: Array(try JSONForm.compact(remains)))
     guard router != nil || isChosen else {
       throw ValidationError(
-        "this host has a stopped Weave Net whose flags are not known: give those that it had, with"
-          + " --password-file or --no-password; or --no-weave")
+        "this host has a stopped Weave Net whose flags are not known: pass its original flags with "
+          + "--password-file or --no-password, or pass --no-weave")
     }
     if let typed = options.ipallocRange, let range = remains.range, IPv4Prefix(typed) != range {
       throw ValidationError("Weave Net has divided \(range): give that as --ipalloc-range")
@@ -79,7 +79,9 @@ struct WeaveMove {
     }
     var lines: [String] = ["Taking over from Weave Net:"] + taken.map { "  \($0)" }
     if !remains.strays.isEmpty { lines.append("Left on its bridge: \(list(remains.strays)).") }
-    if remains.dataPath == nil { lines.append("Its file was not found; peers know its share.") }
+    if remains.dataPath == nil {
+      lines.append("Its data file was not found; its address ranges will be recovered from peers.")
+    }
     return lines.map { TextTable.printable($0) }
   }
 
@@ -135,8 +137,8 @@ struct WeaveMove {
     Errand(
       name: step.rawValue,
       failure: step == .giveBack
-        ? "not all is given back to Weave Net; mend this, and run 'weft stop --to-weave':"
-        : "Weave Net cannot be taken over (--no-weave leaves it alone):")
+        ? "the rollback to Weave Net is incomplete; fix this error and run 'weft stop --to-weave':"
+        : "cannot migrate from Weave Net (--no-weave skips the migration):")
   }
 
   private static func exists(_ path: String) -> Bool {

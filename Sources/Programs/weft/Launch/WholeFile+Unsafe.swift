@@ -71,7 +71,7 @@ enum WholeFile {
   static func failure(_ verb: String, _ path: String, code: Int32 = errno) -> LaunchFailure {
     let reason = unsafe String(cString: strerror(code))
     return LaunchFailure(
-      "cannot \(verb) \(path): \(reason); mend that, and try again",
+      "cannot \(verb) \(path): \(reason); fix that and try again",
       code: code == EACCES ? .permission : .failed)
   }
 }

@@ -37,7 +37,7 @@ struct NetavarkEndpoint {
     fixedIPv6 = typed.compactMap { IPv6Address($0.string ?? "") }
     fixed = Set(
       try typed.filter { IPv6Address($0.string ?? "") == nil }.map { (one) throws(RequestError) in
-        try one.read("--ip", like: "an address of IPv4 like 10.40.0.5") as IPv4Address?
+        try one.read("--ip", like: "an IPv4 address like 10.40.0.5") as IPv4Address?
       }.compactMap(\.self) + fixedIPv6.map { IPv4Address(bits: UInt32(truncatingIfNeeded: $0.low)) }
     )
     holder = HolderReport.attachment(netns: netns, interface: interface)
@@ -186,7 +186,7 @@ extension PortBinding {
     func number(_ key: String) throws(RequestError) -> UInt16 {
       if mapping[key] == .null { return 0 }
       guard case .integer(let given) = mapping[key], let number = UInt16(exactly: given) else {
-        throw RequestError("\(key) of a published port is not usable", accepted: "0 to 65535")
+        throw RequestError("invalid \(key) in a published port", accepted: "0 to 65535")
       }
       return number
     }
@@ -198,7 +198,7 @@ extension PortBinding {
     return try (words.isEmpty ? ["tcp"] : words).map { (word) throws(RequestError) in
       guard let transport = Transport(rawValue: String(word)) else {
         throw RequestError(
-          "there is no protocol '\(word.prefix(16))'", accepted: "tcp, udp or sctp")
+          "unknown protocol '\(word.prefix(16))'", accepted: "tcp, udp or sctp")
       }
       return PortBinding(
         hostAddress: address?.bits == 0 ? nil : address, hostPort: hostPort, port: port,

@@ -36,7 +36,7 @@ struct NetavarkNetwork {
   private static let labelStart: String = "label."
   /// Options of podman's bridge, which files that were written for it may have.
   private static let bridgeOptions: Set<String> = ["isolate", "metric", "mtu"]
-  private static let addressExample: String = "an address of IPv4 like 10.40.0.1"
+  private static let addressExample: String = "an IPv4 address like 10.40.0.1"
 
   /// Reads one; throws for a value that Weft cannot obey.
   init(_ network: JSONValue) throws(RequestError) {
@@ -108,7 +108,7 @@ struct NetavarkNetwork {
   ) throws(RequestError) {
     guard let prefix: ClusterPrefix = allocation.ipv6Prefix else {
       throw RequestError(
-        "this weftd gives out no addresses of IPv6", accepted: "--ipv6 to `weft launch` first")
+        "IPv6 is not enabled in weftd", accepted: "--ipv6 to `weft launch` first")
     }
     let listed: [JSONValue] = network["subnets"].elements.filter { $0.ipv6Subnet == nil }
     let own: [IPv6Prefix] = listed.compactMap { IPv4Prefix($0["subnet"].string ?? "") }.map {
@@ -116,7 +116,7 @@ struct NetavarkNetwork {
     }
     for other in typed where !own.contains(other) {
       throw RequestError(
-        "a subnet of IPv6 follows from that of IPv4, and is not \(other)",
+        "the IPv6 subnet is derived from the IPv4 subnet and cannot be \(other)",
         accepted:
           "--ipv6 without such a --subnet, or \(own.map(\.description).joined(separator: " and "))")
     }
@@ -127,11 +127,11 @@ struct NetavarkNetwork {
   private static func checkFeatures(of network: JSONValue) throws(RequestError) {
     guard network["routes"].elements.isEmpty else {
       throw RequestError(
-        "Weft's networks have no route but the default one",
+        "Weft networks support only a default route",
         accepted: "no --route; -o gateway=ADDRESS chooses the router")
     }
     guard ["", "host-local", "weft"].contains(network["ipam_options"]["driver"].string ?? "") else {
-      throw RequestError("Weft gives out the addresses itself", accepted: "no --ipam-driver")
+      throw RequestError("Weft allocates the addresses itself", accepted: "no --ipam-driver")
     }
     for name in network["options"].texts.keys.sorted()
     where !options.contains(name) && !name.hasPrefix(labelStart) {
@@ -140,7 +140,7 @@ struct NetavarkNetwork {
           "there is no option '\(name.prefix(64))'",
           accepted: "\(options.joined(separator: ", ")) or \(labelStart)KEY")
       }
-      StandardError.write("weft: the option \(name) is one of a bridge, and has no effect here")
+      StandardError.write("weft: the option \(name) applies only to bridges and is ignored")
     }
     if network["subnets"].elements.contains(where: { $0["gateway"] != .null }) {
       StandardError.write(
@@ -165,21 +165,22 @@ struct NetavarkNetwork {
       guard let other = others.first(where: { $0 != usual && $0.covers(own) != own.covers($0) })
       else { continue }
       throw RequestError(
-        "\(own) has addresses of \(other), which is another network",
-        accepted: "one of the two, or a subnet beside it")
+        "\(own) overlaps \(other), which is another network",
+        accepted: "one of the two, or a subnet that does not overlap")
     }
   }
 
   private func checkSubnets(within allocation: AllocationReport) throws(RequestError) {
     guard allocation.phase != .off else {
       throw RequestError(
-        allocation.problems.joined(separator: "; "), accepted: "weftd a range of addresses first")
+        allocation.problems.joined(separator: "; "),
+        accepted: "weftd an address range (ipam.range) first")
     }
     let whole: IPv4Prefix = allocation.range
     for one in subnets.map(\.prefix) where !whole.contains(one.network) || one.length < whole.length
     {
       throw RequestError(
-        "\(one) is not within \(whole), of which Weft gives out addresses",
+        "\(one) is not within \(whole), Weft's allocation range",
         accepted: "a --subnet of that range, or none")
     }
   }
@@ -192,7 +193,7 @@ extension JSONValue {
 
 extension NetavarkNetwork.Subnet {
   fileprivate init(_ subnet: JSONValue) throws(RequestError) {
-    let example = "a subnet of IPv4 like 10.40.0.0/24"
+    let example = "an IPv4 subnet like 10.40.0.0/24"
     guard let typed: IPv4Prefix = try subnet["subnet"].read("--subnet", like: example) else {
       throw RequestError("a subnet is empty", accepted: example)
     }

@@ -39,7 +39,7 @@ enum NetavarkPlugin {
     } catch {
       var text: String = "\(error)"
       if case ControlClientError.permissionDenied(let path) = error {
-        text = "no permission to open \(path): Weft's networks are for a podman that root runs"
+        text = "no permission to open \(path): Weft networks require rootful podman"
       }
       write(.object(["error": .text(Terminal.line(text))]))
       exit(1)
@@ -66,7 +66,7 @@ enum NetavarkPlugin {
     guard let bytes = try? WholeFile.rest(of: STDIN_FILENO, named: "standard input"),
       let value = try? JSONForm.decode(JSONValue.self, from: Data(bytes)), case .object = value
     else {
-      throw RequestError("standard input is no JSON object of up to 2 MiB", accepted: accepted)
+      throw RequestError("standard input is not a JSON object of at most 2 MiB", accepted: accepted)
     }
     return value
   }

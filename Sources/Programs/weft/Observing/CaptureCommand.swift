@@ -9,18 +9,20 @@ import Reports
 /// `weft capture`.
 struct CaptureCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "capture", abstract: "Write frames as pcapng, for Wireshark, tshark or tcpdump.",
+    commandName: "capture",
+    abstract: "Capture traffic as pcapng, for Wireshark, tshark or tcpdump.",
     usage: """
       weft capture [--port <name>] [--peer <name>] [-w <file>] [-c <count>]
         [-s <bytes>] [--seconds <n>] [--socket <path>] [<filter> ...]
       """,
     discussion: """
-      Captures what workers and the kernel carry, on every kind of port, in clear and without \
-      outer headers. No frame takes another way for it. Each has its port or peer as interface, \
-      and its direction; one that was dropped has the reason as a comment.
+      Captures frames on any type of port, from the workers and the kernel fast path, decrypted \
+      and without outer headers. Capturing does not change a frame's path. Each frame records its \
+      port or peer (as the interface) and its direction; a dropped frame has the drop reason as a \
+      comment.
 
-      Without --port or --peer each frame of the host is there once, as it came in. With them \
-      frames are there as they came in at those and as they left. One capture runs at a time.
+      By default, every frame is captured once, on ingress. With --port or --peer, both ingress \
+      and egress of those are captured. Only one capture can run at a time.
 
       EXAMPLES
         weft capture --port web -w web.pcapng
@@ -28,11 +30,11 @@ struct CaptureCommand: ParsableCommand {
         weft capture | tshark -r - -Y frame.comment -T fields -e ip.src -e frame.comment
 
       EXIT CODES
-        0     it has ended as asked, or was interrupted
-        1     weftd refused or failed, or the file cannot be written
-        64    the command line or the filter is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     the capture finished or was interrupted
+        1     weftd rejected the request or failed, or the file cannot be written
+        64    usage error or invalid filter
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @Option(
@@ -46,23 +48,23 @@ struct CaptureCommand: ParsableCommand {
 
   @Option(
     name: [.customShort("w"), .customLong("write")],
-    help: ArgumentHelp("The file; - is standard output.", valueName: "file"))
+    help: ArgumentHelp("The output file, or - for standard output.", valueName: "file"))
   var file: String = "-"
 
-  @Option(name: .shortAndLong, help: "End after so many frames.")
+  @Option(name: .shortAndLong, help: "Stop after this many frames.")
   var count: Int?
 
   @Option(
     name: [.customShort("s"), .long],
-    help: ArgumentHelp("Keep only the beginning of each frame.", valueName: "bytes"))
+    help: ArgumentHelp("Truncate each frame to this length.", valueName: "bytes"))
   var snapLength: Int?
 
-  @Option(help: ArgumentHelp("End after so long.", valueName: "n"))
+  @Option(help: ArgumentHelp("Stop after this many seconds.", valueName: "n"))
   var seconds: UInt32?
 
   @OptionGroup var daemon: SocketOptions
 
-  @Argument(help: "Which frames, in the words of tcpdump (pcap-filter(7)).")
+  @Argument(help: "A filter in tcpdump syntax; see pcap-filter(7).")
   var filter: [String] = []
 
   private func request() throws -> CaptureRequest {
@@ -80,7 +82,8 @@ struct CaptureCommand: ParsableCommand {
   func run() throws {
     let request: CaptureRequest = try request()
     guard file != "-" || !CaptureOutput.isTerminal else {
-      throw ValidationError("pcapng is not for a terminal: give -w FILE, or add | tcpdump -n -r -")
+      throw ValidationError(
+        "cannot write pcapng to a terminal: use -w FILE, or add | tcpdump -n -r -")
     }
     let interruption: Interruption = Interruption()
     var report: CaptureReport = try daemon.call(API.startCapture, request)
@@ -103,7 +106,7 @@ struct CaptureCommand: ParsableCommand {
       StandardError.write("weft: \(problem)")
       throw ExitCode.failure
     }
-    let advice: String = report.lost == 0 ? "" : "; choose fewer by a filter, or cut them by -s"
+    let advice: String = report.lost == 0 ? "" : "; add a filter, or truncate frames with -s"
     StandardError.write("weft: \(report.frames) frames captured, \(report.lost) lost\(advice)")
   }
 }

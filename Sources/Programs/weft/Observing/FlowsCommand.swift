@@ -11,23 +11,23 @@ import Reports
 struct FlowConditions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Only those of this container, pod, host or service.",
-      discussion: "A name may end with *; an address or a subnet will do, too."))
+      "Only flows of this container, pod, host or service.",
+      discussion: "Also accepts a name prefix ending in *, an address or a subnet."))
   var name: [String] = []
 
-  @Option(help: ArgumentHelp("Only those that it has opened.", valueName: "name"))
+  @Option(help: ArgumentHelp("Only flows from this client.", valueName: "name"))
   var from: [String] = []
 
-  @Option(help: ArgumentHelp("Only those that go to it.", valueName: "name"))
+  @Option(help: ArgumentHelp("Only flows to this server.", valueName: "name"))
   var to: [String] = []
 
-  @Option(help: ArgumentHelp("Only those of which one end has this label.", valueName: "key=value"))
+  @Option(help: ArgumentHelp("Only flows with this label at either end.", valueName: "key=value"))
   var label: [String] = []
 
-  @Option(help: "Only those to this port of a server or service: 80, 53/udp, icmp.")
+  @Option(help: "Only flows to this server or service port: 80, 53/udp, icmp.")
   var port: [String] = []
 
-  @Option(help: "Only those that are forwarded, refused, dropped, or would-refuse.")
+  @Option(help: "Only flows with this verdict: forwarded, refused, dropped or would-refuse.")
   var verdict: [String] = []
 
   /// As the API takes them.
@@ -43,7 +43,7 @@ struct FlowConditions: ParsableArguments {
 /// `weft flows`.
 struct FlowsCommand: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "flows", abstract: "Show the connections of this host: who talks to whom.",
+    commandName: "flows", abstract: "Show the network flows on this host.",
     usage: """
       weft flows [--follow | --summary] [-n <count>] [--name <name>] [--from <name>]
         [--to <name>] [--label <key=value>] [--port <port>] [--verdict <verdict>]
@@ -51,12 +51,12 @@ struct FlowsCommand: ParsableCommand {
       weft flows --stop
       """,
     discussion: """
-      Prints the last connections that have an end on this host, whether workers or the kernel \
-      carried them. They are recorded for an hour after each use of this command, or all the time \
-      with flows.enabled in weftd's file. FRAMES and BYTES are the client's and the server's.
+      Prints recent connections with an endpoint on this host, from the workers and the kernel \
+      fast path. Flows are recorded for an hour after each use of this command, or permanently if \
+      flows.enabled is set. FRAMES and BYTES show the client's and the server's counts.
 
-      Each option that chooses may be given several times: a flow has to have all labels, and one \
-      of the values of each other option.
+      Filter options are repeatable: a flow must match every label, and at least one value of each \
+      other option.
 
       EXAMPLES
         weft flows --name db
@@ -65,32 +65,33 @@ struct FlowsCommand: ParsableCommand {
         weft flows --follow --json | jq 'select(.ended) | .server.name'
 
       EXIT CODES
-        0     printed, also if there is no flow
-        1     weftd refused or failed
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success, even if no flow matched
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
-  @Flag(name: .shortAndLong, help: "Print those that come from now on, until interrupted.")
+  @Flag(name: .shortAndLong, help: "Stream new flows until interrupted.")
   var follow: Bool = false
 
-  @Flag(help: "Print one line for all connections between two ends and to one port.")
+  @Flag(help: "Aggregate flows by client, server and port.")
   var summary: Bool = false
 
   @Option(
     name: [.customShort("n"), .customLong("count")],
-    help: ArgumentHelp("Lines at most; else 50, and of a summary all.", valueName: "count"))
+    help: ArgumentHelp(
+      "Maximum number of lines (default: 50, or all with --summary).", valueName: "count"))
   var count: Int?
 
   @OptionGroup var conditions: FlowConditions
 
-  @Flag(help: "End the recording that a command has begun, and forget what it has seen.")
+  @Flag(help: "Stop on-demand recording and discard the recorded flows.")
   var stop: Bool = false
 
   @OptionGroup var daemon: SocketOptions
 
-  @Flag(help: "Print a line of JSON for each.")
+  @Flag(help: "Print one JSON object per line.")
   var json: Bool = false
 
   private var parameters: [(name: String, value: String)] {
@@ -110,7 +111,8 @@ struct FlowsCommand: ParsableCommand {
     let start: FlowPage = try daemon.call(API.startRecording)
     if follow { return try follow(from: start) }
     if start.recordingSeconds == 0 {
-      StandardError.write("weft: connections are recorded from now on; these are the first")
+      StandardError.write(
+        "weft: flow recording has just started; earlier connections are not shown")
       sleep(2)
     }
     let page: FlowPage = try daemon.call(
@@ -124,7 +126,7 @@ struct FlowsCommand: ParsableCommand {
     let page: FlowPage = try daemon.call(API.stopRecording)
     guard page.recordingSeconds != nil else { return }
     StandardError.write(
-      "weft: still recording, for [flows] in the file or a policy that only reports")
+      "weft: still recording, because of [flows] in the configuration or a report-only policy")
   }
 
   private func follow(from start: FlowPage) throws {
@@ -152,6 +154,6 @@ struct FlowsCommand: ParsableCommand {
   /// Says that what is printed is not all.
   static func warn(missing count: UInt64) {
     guard count > 0 else { return }
-    StandardError.write("weft: \(count) connections are missing, as there was no room for them")
+    StandardError.write("weft: \(count) connections are missing because the flow table was full")
   }
 }

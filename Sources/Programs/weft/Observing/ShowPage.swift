@@ -7,21 +7,21 @@ import Reports
 /// `weft ui`.
 struct ShowPage: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "ui", abstract: "Print the address of the live page, with its token.",
+    commandName: "ui", abstract: "Print the URL of the web UI, with its access token.",
     discussion: """
-      weftd serves the page if its file has the section [ui]. It shows the mesh, who talks to \
-      whom, rates, drops and problems, and changes nothing. The token is new at each start of weftd.
+      weftd serves a read-only web UI if its configuration has a [ui] section. The UI shows the \
+      mesh, flows, rates, drops and problems. The token changes whenever weftd starts.
 
       EXAMPLES
         weft ui
-        ssh -L 6785:127.0.0.1:6785 host-a    # where the browser is
+        ssh -L 6785:127.0.0.1:6785 host-a    # on the browser's machine
 
       EXIT CODES
-        0     printed
-        1     no page is served
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     success
+        1     the web UI is disabled
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
   @OptionGroup var connection: ConnectionOptions

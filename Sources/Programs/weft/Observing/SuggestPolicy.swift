@@ -13,11 +13,11 @@ struct SuggestPolicy: ParsableCommand {
   private static let fileLengthMax: Int = 256 << 20
 
   static let configuration: CommandConfiguration = CommandConfiguration(
-    commandName: "suggest", abstract: "Print the policies that admit just what was seen.",
+    commandName: "suggest", abstract: "Generate policies that allow only the observed traffic.",
     discussion: """
-      Makes a policy for each group of containers that has had connections since flows are \
-      recorded. A host sees only those of its own containers: give it the files of all hosts \
-      that have containers of a group.
+      Generates one policy for each group of containers with recorded flows. A host records only \
+      its own containers' flows, so pass the flow files of every host that runs a member of the \
+      group.
 
       EXAMPLES
         weft policy suggest > seen.yaml
@@ -27,14 +27,14 @@ struct SuggestPolicy: ParsableCommand {
 
   @Argument(
     help: ArgumentHelp(
-      "Files of 'weft flows --json' or of flows.file, in the place of this host's flows; - is"
-        + " standard input.", valueName: "file"))
+      "Read flows from these files ('weft flows --json' or flows.file) instead of this host; - is "
+        + "standard input.", valueName: "file"))
   var files: [String] = []
 
-  @Option(help: ArgumentHelp("Choose containers that have this label by it.", valueName: "key"))
+  @Option(help: ArgumentHelp("Select containers by this label, if they have it.", valueName: "key"))
   var by: [String] = []
 
-  @Flag(help: "Leave open whom containers connect to.")
+  @Flag(help: "Do not restrict egress.")
   var ingressOnly: Bool = false
 
   @OptionGroup var daemon: SocketOptions
@@ -60,12 +60,12 @@ struct SuggestPolicy: ParsableCommand {
     guard !suggestion.isEmpty else {
       StandardError.write(
         "weft: no connection of a container has been seen"
-          + (files.isEmpty ? "; they are being recorded, so ask again after some traffic" : ""))
+          + (files.isEmpty ? "; flows are being recorded, so try again after some traffic" : ""))
       throw ExitCode.failure
     }
     print(
-      "# Admits \(suggestion.connectionCount) connections that were seen;"
-        + " \(suggestion.failedCount) that did not come about are left out.")
+      "# Allows \(suggestion.connectionCount) observed connections; \(suggestion.failedCount) "
+        + "failed connections are omitted.")
     print(suggestion.text, terminator: "")
   }
 
@@ -83,7 +83,7 @@ struct SuggestPolicy: ParsableCommand {
         FlowsCommand.warn(missing: loss.lost)
       } else {
         throw RequestError(
-          "\(file):\(index + 1): that is no flow", accepted: "the lines of 'weft flows --json'")
+          "\(file):\(index + 1): not a flow record", accepted: "the output of 'weft flows --json'")
       }
     }
   }

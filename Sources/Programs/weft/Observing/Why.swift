@@ -8,32 +8,32 @@ import Reports
 /// `weft why`.
 struct Why: ParsableCommand {
   static let configuration: CommandConfiguration = CommandConfiguration(
-    abstract: "Say why one container does not reach another one.",
+    abstract: "Diagnose why one container cannot reach another.",
     discussion: """
-      Looks at the service and its replicas, the subnets, the policies at both ends, the way to \
-      the other host, and what became of the last such connection. Nothing is sent. Ask on the \
-      host of one of the two.
+      Checks the service and its replicas, the subnets, the policies at both ends, the path to the \
+      other host, and the outcome of the last matching connection. Sends no traffic. Run it on the \
+      host of either container.
 
       EXAMPLES
         weft why web db 5432
         weft why web 10.32.0.7 icmp
 
       EXIT CODES
-        0     nothing is known to be in the way
-        1     weftd refused or failed
-        2     something is in the way
-        64    the command line is wrong
-        69    weftd does not answer
-        77    no permission to open weftd's socket
+        0     no problem found
+        1     weftd rejected the request or failed
+        2     a problem was found
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
       """)
 
-  @Argument(help: "An address, a container's name, or a pod as namespace/name.")
+  @Argument(help: "The source: an address, a container name, or a pod as namespace/name.")
   var from: String
 
-  @Argument(help: "The same, or a service.")
+  @Argument(help: "The destination: an address, container, pod or service.")
   var to: String
 
-  @Argument(help: "Like 80, 53/udp, 9/sctp or icmp.")
+  @Argument(help: "The destination port, like 80, 53/udp, 9/sctp or icmp.")
   var port: String
 
   @OptionGroup var connection: ConnectionOptions

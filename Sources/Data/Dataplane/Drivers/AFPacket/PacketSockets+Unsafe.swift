@@ -84,8 +84,8 @@ final class PacketSockets: @unchecked Sendable {
   /// What is said if the kernel refuses something with this errno.
   static func failure(_ number: CInt) -> EngineFailure {
     EngineFailure(
-      "no packet socket can be had: \(unsafe String(cString: strerror(number))); it needs"
-        + " CAP_NET_RAW, CAP_NET_ADMIN and AF_PACKET")
+      "cannot open a packet socket: \(unsafe String(cString: strerror(number))); it needs "
+        + "CAP_NET_RAW, CAP_NET_ADMIN and AF_PACKET")
   }
 
   /// The worker's side.

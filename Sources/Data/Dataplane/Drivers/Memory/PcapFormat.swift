@@ -133,7 +133,10 @@ public struct PcapError: Error, Equatable, CustomStringConvertible {
     switch problem {
     case .refused(let call, _, let text): "\(call) failed: \(text)"
     case .notPcap(let magic):
-      "begins with 0x\(String(magic, radix: 16)), which is no pcap file; write one with tcpdump -w"
+      """
+      begins with 0x\(String(magic, radix: 16)), which is not a pcap magic number; write one with \
+      tcpdump -w
+      """
     case .pcapng: "is a pcapng file; convert it with editcap -F nsecpcap IN OUT"
     case .version(let number): "has version \(number) of the format; accepted: 2"
     case .linkType(let number):

@@ -14,7 +14,7 @@ extension DPDKExamination {
       let others: [String] = all.filter { PCIDevice($0, in: files)?.isNIC == true }
       return [
         problem(
-          all.contains(address) ? "\(address) is no NIC" : "there is no PCI device \(address)",
+          all.contains(address) ? "\(address) is not a NIC" : "there is no PCI device \(address)",
           others.isEmpty
             ? "this host has no NIC on the PCI bus"
             : "name one of \(others.prefix(12).joined(separator: ", ")); `lspci -D` describes them")
@@ -46,8 +46,8 @@ extension DPDKExamination {
     for other in nic.obstaclesInGroup {
       guard let reason = use.of(other) else { continue }
       return problem(
-        "vfio takes IOMMU group \(group) only as a whole, and \(nic.address) shares it with"
-          + " \(other.address), without which this host may be cut off: \(reason)",
+        "vfio needs all of IOMMU group \(group), and \(nic.address) shares it with "
+          + "\(other.address), without which this host may be cut off: \(reason)",
         "give DPDK a NIC in another slot, or a virtual function with a group of its own")
     }
     return nil
@@ -64,7 +64,7 @@ extension DPDKExamination {
     guard files.entries(of: "\(nic.folder)/infiniband_verbs").isEmpty else { return [] }
     return [
       problem(
-        "\(nic.address) has no device of the verbs, by which DPDK reaches it",
+        "\(nic.address) has no verbs device, which DPDK needs",
         "run: modprobe -a ib_uverbs \(driver.replacing("_core", with: "_ib"))")
     ]
   }
@@ -74,7 +74,7 @@ extension DPDKExamination {
       return [
         note(
           "\(nic.address) is used without an IOMMU: frames are copied, and it can write all memory",
-          "where the host has an IOMMU, bind it to vfio-pci with that")
+          "if the host has an IOMMU, enable it and bind the NIC to vfio-pci")
       ]
     }
     var found: [HostFinding] = []
@@ -82,8 +82,8 @@ extension DPDKExamination {
       found.append(
         problem(
           "no IOMMU serves \(nic.address), and vfio-pci needs one",
-          "\(adviceForIOMMU); or do without, at a copy of each frame: driverctl set-override"
-            + " \(nic.address) uio_pci_generic"))
+          "\(adviceForIOMMU); or run without one, at the cost of one copy per frame: driverctl "
+            + "set-override \(nic.address) uio_pci_generic"))
     }
     if !nic.isOnVFIO {
       found.append(
@@ -95,8 +95,8 @@ extension DPDKExamination {
     for other in nic.obstaclesInGroup {
       found.append(
         problem(
-          "vfio takes IOMMU group \(nic.group ?? "") only as a whole, and \(other.address) in it is"
-            + " bound to \(other.driver ?? "")",
+          "vfio needs all of IOMMU group \(nic.group ?? ""), and \(other.address) in it is bound "
+            + "to \(other.driver ?? "")",
           other.isNIC
             ? "run: \(installingDriverctl)driverctl set-override \(other.address) vfio-pci"
             : "put \(nic.address) into another slot; `lspci -s \(other.address)` says what that is")
@@ -119,7 +119,7 @@ extension DPDKExamination {
     let words: [String] = files.lines(of: "/proc/cmdline").first ?? []
     let place: String = "GRUB_CMDLINE_LINUX in /etc/default/grub, run update-grub, and reboot"
     if let word = words.first(where: { $0.hasSuffix("iommu=off") }) {
-      return "take \(word) out of \(place)"
+      return "remove \(word) from \(place)"
     }
     if tables.contains("DMAR"), !words.contains(where: { $0.hasPrefix("intel_iommu=on") }) {
       return "add `intel_iommu=on iommu=pt` to \(place)"

@@ -17,7 +17,7 @@ extension DPDKExamination {
       return [
         problem(
           "without an IOMMU \(physical.address) needs huge pages",
-          "take dpdk.huge_pages = false out"
+          "remove dpdk.huge_pages = false"
         )
       ]
     }
@@ -29,18 +29,18 @@ extension DPDKExamination {
     let near: [String] =
       hasSeveralNodes ? Set(nics.compactMap(\.node)).sorted().map { "\($0)" } : []
     guard free >= memory else {
-      let text: String = "\(free) MiB of huge pages are free, and DPDK takes \(memory) MiB"
+      let text: String = "\(free) MiB of huge pages are free, and DPDK needs \(memory) MiB"
       let advice: String = reservation(below: near.first.map { "\(Self.nodes)/node\($0)" })
       if isNeeded { return [problem(text, advice)] }
-      return nics.isEmpty ? [] : [note("\(text); small pages cost the NIC speed", advice)]
+      return nics.isEmpty ? [] : [note("\(text); small pages reduce NIC throughput", advice)]
     }
     let far: [HostFinding] = near.compactMap { node in
       let folder: String = "\(Self.nodes)/node\(node)"
       let free: Int = freeMebibytes(below: folder)
       guard free < memory else { return nil }
       return note(
-        "NUMA node \(node), which has a NIC, has \(free) MiB of free huge pages, and DPDK takes"
-          + " \(memory) MiB", reservation(below: folder))
+        "NUMA node \(node), which has a NIC, has \(free) MiB of free huge pages, and DPDK needs "
+          + "\(memory) MiB", reservation(below: folder))
     }
     return far.isEmpty ? [HostFinding(.dpdk, .ok, "\(free) MiB of huge pages are free")] : far
   }

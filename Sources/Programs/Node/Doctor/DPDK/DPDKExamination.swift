@@ -63,7 +63,7 @@ package struct DPDKExamination {
     if files.exists(libraryPath) { return HostFinding(.dpdk, .ok, libraryPath) }
     return problem(
       "the library for DPDK is not installed: there is no \(libraryPath)",
-      "run: apt install weft-dpdk, or its file of `make deb`")
+      "run: apt install weft-dpdk, or the package built by `make deb`")
   }
 
   private func findings(ofVirtual device: DPDKDevice) -> [HostFinding] {
@@ -82,10 +82,10 @@ package struct DPDKExamination {
   private func obstacles(toServingAt socket: String) -> [HostFinding] {
     let folder: String = "/" + socket.split(separator: "/").dropLast().joined(separator: "/")
     if !files.exists(folder) {
-      return [problem("the folder of \(socket) is missing", "run: mkdir -p \(folder)")]
+      return [problem("the directory of \(socket) is missing", "run: mkdir -p \(folder)")]
     }
     guard files.exists(socket), !files.isSocket(socket) else { return [] }
-    return [problem("\(socket) is there and is no socket", "name another path")]
+    return [problem("\(socket) exists and is not a socket", "choose another path")]
   }
 }
 

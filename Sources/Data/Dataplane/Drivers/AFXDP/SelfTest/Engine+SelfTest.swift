@@ -47,7 +47,7 @@ extension Engine {
   private func presentMode(
     of request: PortRequest, _ wanted: XDPMode
   ) throws(EngineFailure) -> SettledMode {
-    let remark = "not tested, as frames of others may be under way"
+    let remark = "not tested, because the interface may have live traffic"
     guard wanted == .automatic else { return SettledMode(mode: wanted, remark: remark) }
     let found: AttachMode?
     do { found = try Attachment.ownMode(interfaceIndex: request.interfaceIndex) } catch {
