@@ -23,11 +23,11 @@ check: ## all that CI runs: make test, Debian's own kernel, sanitizers, make dem
 demo: ## two hosts with two containers each, on this machine
 	@.ci/run install demo
 
-bench: build ## measure this machine: .build/bench.html, and the tables of docs/performance.md
+bench: build ## measure this machine: .build/bench.html and docs/reference/performance.md
 	@.build/release/pktbench all --full --seconds 0.3 --json .build/bench.json \
 		--html .build/bench.html
-	@.build/release/pktbench report .build/bench.json --svg docs/performance.svg \
-		--markdown docs/performance.md README.md
+	@.build/release/pktbench report .build/bench.json --svg docs/reference/performance.svg \
+		--markdown docs/reference/performance.md README.md
 
 soak: ## make check with full counts, the fuzzer, all real clients and the package
 	@WEFT_SOAK=1 .ci/run install format bpf compile test clients vm sanitize fuzz hostile bench

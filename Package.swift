@@ -138,8 +138,8 @@ func shim(_ name: String, linking libraries: [String] = []) -> Target {
     name: name, path: "Sources/C/\(name)", linkerSettings: libraries.map { .linkedLibrary($0) })
 }
 
-/// Modules in the order of `docs/architecture.md`; a module imports only from layers below it, or
-/// from its own layer where the architecture allows it.
+/// Modules in the order of `docs/internals/architecture.md`; a module imports only from layers
+/// below it, or from its own layer where the architecture allows it.
 func module(
   _ name: String, _ dependencies: [Target.Dependency] = [], settings: [SwiftSetting] = []
 ) -> Target {

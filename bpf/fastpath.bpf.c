@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
 // The fast path: frames between stations that the engine has found are carried by the kernel, with
-// all their offloads (docs/dataplane.md).
+// all their offloads (docs/internals/dataplane.md).
 //
 // Each frame has one judge, the program at the ingress of its port. What that does not carry it
 // punts: it sends it to an interface that the workers read, marked with the port's number. So

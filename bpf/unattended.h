@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
 // What the programs do in the workers' place while no daemon runs and the lease holds: they switch
-// ARP, and answer neighbours who ask whether frames are still carried (docs/restarts.md).
+// ARP, and answer neighbours who ask whether forwarding works (docs/how-to/restarts.md).
 #pragma once
 
 #include "connections.h"

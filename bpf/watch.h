@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// Flows and captures of what the kernel carries (docs/observing.md). The table and the ring exist
-// only while somebody watches; until then a frame pays for finding their places empty.
+// Flows and captures of what the kernel carries (docs/how-to/observing.md). The table and the ring
+// exist only while somebody watches; until then a frame pays for finding their places empty.
 #pragma once
 
 #include "connections.h"

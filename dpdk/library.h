@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// libweft-dpdk.so: DPDK's devices as ports of weftd, behind `struct weft_dpdk` (docs/drivers.md).
+// libweft-dpdk.so: DPDK's devices as ports of weftd, behind `struct weft_dpdk`
+// (docs/internals/drivers.md).
 //
 //   eal.c      starts DPDK, and turns its log into sentences
 //   pci.c      whether a NIC may be taken, and how it reaches memory

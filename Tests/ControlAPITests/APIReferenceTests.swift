@@ -7,7 +7,7 @@ import Testing
 @testable import ControlAPI
 @testable import Node
 
-/// Holds the declarations, the daemon's routes and docs/api.md against each other.
+/// Holds the declarations, the daemon's routes and docs/reference/api.md against each other.
 @Suite struct APIReferenceTests {
   private let repository = URL(filePath: #filePath).appending(path: "../../..").standardized
   private let served: [RequestMetadata] =
@@ -34,7 +34,7 @@ import Testing
   }
 
   @Test func tablesAreTheGeneratedOnes() throws {
-    let page = repository.appending(path: "docs/api.md")
+    let page = repository.appending(path: "docs/reference/api.md")
     let written = try String(contentsOf: page, encoding: .utf8)
     var expected = written
     for (name, isWeave) in [("weft", false), ("weave", true)] {

@@ -9,7 +9,7 @@ enum SafetyRules {
   ]
 
   /// The one other file: a serial executor cannot be written without the word
-  /// (docs/decisions/003-where-unsafe-code-is.md).
+  /// (docs/internals/decisions/003-where-unsafe-code-is.md).
   static let executorFile = "Sources/Control/ControlPlane/SerialQueueExecutor+Unsafe.swift"
 
   /// Whether unsafe code is at home in this file.

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Weft as the network of a cluster's pods; see docs/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 336502540
+# Weft as the network of a cluster's pods; see docs/how-to/kubernetes.md.
+# 'make manifests' renders this from charts/weft. Checksum of both: 1040478113
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1

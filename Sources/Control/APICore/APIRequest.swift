@@ -5,8 +5,8 @@ package enum API {}
 
 /// The declaration of one request of weftd's HTTP API.
 ///
-/// `ControlClient.call` sends the request, an `APIRoute` serves it, and its row in docs/api.md is
-/// generated from `metadata`.
+/// `ControlClient.call` sends the request, an `APIRoute` serves it, and its row in
+/// docs/reference/api.md is generated from `metadata`.
 package struct APIRequest<Input, Output>: Sendable {
   package let metadata: RequestMetadata
   package let input: InputFormat<Input>
@@ -52,7 +52,7 @@ package struct RequestMetadata: Sendable {
   /// A template with placeholders, like `/ip/{id}`.
   package let path: String
   package let traits: [Trait]
-  /// Markdown for docs/api.md.
+  /// Markdown for docs/reference/api.md.
   package let summary: String
   /// The keys of the JSON body.
   package let fields: [String]

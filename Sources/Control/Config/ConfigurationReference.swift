@@ -48,7 +48,7 @@ package struct ConfigurationTable: Equatable, Sendable {
 
 /// Generates the reference of all keys.
 package enum ConfigurationReference {
-  /// The page `docs/configuration.md`.
+  /// The page `docs/reference/configuration.md`.
   package static var markdown: String {
     introduction + ConfigurationTable.all.map(markdown(of:)).joined(separator: "\n")
   }

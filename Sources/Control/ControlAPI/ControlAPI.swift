@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The server side of weftd's HTTP API (docs/api.md); `ControlClient` is the other end.
+// The server side of weftd's HTTP API (docs/reference/api.md); `ControlClient` is the other end.
 //
 // An `APIRoute` pairs a declared `APIRequest` with its handler. The daemon, a `ControlService`,
 // supplies the routes of Weft's own requests; `WeaveAPI` and `HealthProbes` add theirs.

@@ -7,7 +7,7 @@ import Forwarding
 package import Inet
 import Synchronization
 
-// How the kernel goes on carrying frames from one daemon to the next (docs/restarts.md).
+// How the kernel goes on carrying frames from one daemon to the next (docs/how-to/restarts.md).
 //
 // Each daemon has programs and maps of its own; only the table of connections is shared. A
 // successor fills its maps while the predecessor's filters work, and then replaces those one by

@@ -9,7 +9,8 @@ package import Sealing
 import Synchronization
 package import Watching
 
-// Has the kernel carry frames between stations that the engine has found (docs/dataplane.md).
+// Has the kernel carry frames between stations that the engine has found
+// (docs/internals/dataplane.md).
 //
 // `FastPath` stands where the engine would, and hands on to it all that is not about ports. A port
 // gets one of the `TrafficPrograms`, which sends what it does not carry on the `PuntPath`.

@@ -5,7 +5,7 @@ import Forwarding
 import HostNetwork
 import Inet
 
-/// Sockets of the kernel's VXLAN at the host's own UDP ports (docs/dataplane.md).
+/// Sockets of the kernel's VXLAN at the host's own UDP ports (docs/internals/dataplane.md).
 ///
 /// Only for a port that has one does GRO join packets by the stream in them, and only such a port
 /// is announced to NICs, of which some offload no other. The engine's sockets cannot have the port

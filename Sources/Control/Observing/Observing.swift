@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Shows people what the data plane records (docs/observing.md).
+// Shows people what the data plane records (docs/how-to/observing.md).
 //
 // The `FlowRecorder` has flows counted while somebody wants them, and sweeps them into a
 // `FlowJournal`, which keeps the last ones in a `SharedLog`. A `FlowInterpreter` says who their

@@ -3,8 +3,8 @@
 /// Reads TOML 1.0, strictly, and notes the line of every value.
 ///
 /// Any text is read in time proportional to its length; nesting ends at `depthMax`. Why there is a
-/// reader of our own is told in `docs/decisions/001-toml-reader.md`. Its parts: sections and keys
-/// here, strings and plain values in two extensions, the cursor below.
+/// reader of our own is told in `docs/internals/decisions/001-toml-reader.md`. Its parts: sections
+/// and keys here, strings and plain values in two extensions, the cursor below.
 struct TOMLParser {
   /// The deepest nesting of values and the longest dotted key; ours need three levels.
   static let depthMax = 32

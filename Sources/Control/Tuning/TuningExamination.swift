@@ -3,8 +3,8 @@
 package import HostNetwork
 package import Reports
 
-/// What costs threads that poll their speed on this machine (docs/tuning.md), for `weft doctor`
-/// and `pktbench doctor`.
+/// What costs threads that poll their speed on this machine (docs/how-to/tuning.md), for `weft
+/// doctor` and `pktbench doctor`.
 package struct TuningExamination {
   private let placement: CoreExamination
   /// The NIC that they serve by AF_XDP, and its queues.

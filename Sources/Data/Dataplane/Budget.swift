@@ -102,7 +102,7 @@ public struct FrameBudget: Sendable, Equatable {
 ///
 /// The large figures follow from the kernel's structures. `bytesPerPort` and
 /// `bytesPerQueueItself` were measured and differ by a few KiB with the kernel's configuration; see
-/// docs/drivers.md.
+/// docs/internals/drivers.md.
 public struct KernelMemoryBudget: Sendable, Equatable {
   /// Chunks of each worker; the kernel describes all of them anew for each queue.
   public var chunkCount: Int

@@ -5,7 +5,7 @@ internal import Forwarding
 internal import Inet
 internal import HostNetwork
 
-/// What two daemons say to each other when one takes the other's place (docs/restarts.md).
+/// What two daemons say to each other when one takes the other's place (docs/how-to/restarts.md).
 ///
 /// Later versions have to understand these; a first word that is not known is ignored.
 enum HandoverWord: String {

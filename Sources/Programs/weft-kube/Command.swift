@@ -17,7 +17,7 @@ enum Command {
       rest      sleep until stopped
 
     Runs in the pods defined in configs/kubernetes. It is configured by environment
-    variables, which docs/kubernetes.md lists.
+    variables, which docs/how-to/kubernetes.md lists.
     """
 
   /// Does what the arguments say; returns the exit code.

@@ -7,7 +7,10 @@ enum FormerCommand {
   /// Those that scripts may go on calling end with 0, and print nothing to standard output.
   private static let answers: [(commands: [String], code: Int32, sentence: String)] = [
     (["setup"], 0, "there are no images to pull; all is installed with this program"),
-    (["setup-cni"], 0, "weft-cni is installed with this program; docs/containers.md has its file"),
+    (
+      ["setup-cni"], 0,
+      "weft-cni is installed with this program; docs/how-to/containers.md has its file"
+    ),
     (["config"], 0, "prints the option by which docker goes through the proxy; see 'weft env'"),
     (["bridge-type"], 0, "there is no bridge; 'weft status' says at Mode how frames travel"),
     (["attach-bridge"], 1, "there is no bridge to join; 'weft expose' has this host route instead"),

@@ -26,7 +26,8 @@ struct Weftd: ParsableCommand {
       If weftd is killed, containers stay attached, host networking is unaffected, the kernel fast \
       path keeps forwarding for attachments.lease_seconds, and the next start recovers the state.
 
-      SIGHUP reloads the configuration and the password files. Keys that docs/configuration.md \
+      SIGHUP reloads the configuration and the password files. Keys that \
+      docs/reference/configuration.md \
       marks "reload" are applied without packet loss; changed keys that need a restart are logged. \
       If the configuration is invalid, the errors are logged and nothing changes.
 
@@ -53,7 +54,7 @@ struct Weftd: ParsableCommand {
             missing interface or address, as at boot, unless it is replacing another weftd
 
       SEE ALSO
-        weft(1) attaches containers and shows status. docs/configuration.md lists every key.
+        weft(1) attaches containers and shows status. All keys: docs/reference/configuration.md.
       """,
     version: version)
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What the planes share while somebody watches connections or captures frames (docs/observing.md).
+// What the planes share while somebody watches connections or captures frames
+// (docs/how-to/observing.md).
 //
 // A `Watch` says what is wanted: a `FlowTable`, in which workers and the kernel count each `Flow`,
 // and `CaptureBuffers`, through which they hand over each `CapturedFrame`. A worker gets it at its

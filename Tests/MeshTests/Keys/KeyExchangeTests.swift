@@ -18,7 +18,7 @@ import Testing
     return pair
   }
 
-  /// HKDF-SHA256 as routers of Weave Net use it (docs/wire.md).
+  /// HKDF-SHA256 as routers of Weave Net use it (docs/internals/wire.md).
   @Test func keysAreThoseOfWeave() throws {
     let terms = try sealingTerms(suites: nil)
     var exchange = KeyExchange(

@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct ConfigurationReferenceTests {
   @Test func configurationPageIsTheGeneratedOne() throws {
-    let page = repository.appending(path: "docs/configuration.md")
+    let page = repository.appending(path: "docs/reference/configuration.md")
     if ProcessInfo.processInfo.environment["WEFT_UPDATE_DOCS"] != nil {
       try Data(ConfigurationReference.markdown.utf8).write(to: page)
     }
@@ -16,7 +16,7 @@ import Testing
     #expect(
       written == ConfigurationReference.markdown,
       """
-      docs/configuration.md differs from the key table; write it anew with
+      docs/reference/configuration.md differs from the key table; write it anew with
       WEFT_UPDATE_DOCS=1 swift test --filter ConfigurationReferenceTests
       """)
   }

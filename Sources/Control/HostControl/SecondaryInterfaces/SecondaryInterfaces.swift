@@ -14,7 +14,7 @@ internal import Routing
 /// one on Docker's bridge, with an nftables table in the container's network namespace.
 ///
 /// Events only mark work. `reconcile` does it once they have settled, so that a table never holds
-/// an intermediate state (docs/decisions/036-secondary-interfaces.md).
+/// an intermediate state (docs/internals/decisions/036-secondary-interfaces.md).
 package final class SecondaryInterfaces: Part {
   /// Namespaces checked each second for changes that cause no event.
   private static let auditsPerSecond: Int = 4

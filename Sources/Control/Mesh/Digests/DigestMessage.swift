@@ -2,7 +2,8 @@
 
 import Inet
 
-/// What neighbours that both have digests say in the place of whole states (docs/wire.md).
+/// What neighbours that both have digests say in the place of whole states
+/// (docs/internals/wire.md).
 ///
 /// Lists are in the order of names, and have each name once.
 enum DigestMessage: Sendable, Equatable {

@@ -2,7 +2,7 @@
 
 public import Inet
 
-/// A hash of one item of a channel's state, the same on every host (docs/wire.md).
+/// A hash of one item of a channel's state, the same on every host (docs/internals/wire.md).
 ///
 /// It tells states apart that differ by accident. It does not stand up to a peer that lies, which
 /// could as well say what it likes.

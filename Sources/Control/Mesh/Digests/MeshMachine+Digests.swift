@@ -3,7 +3,7 @@
 import Inet
 
 // Gossip between neighbours that compare digests, and tell each other only where they differ
-// (docs/gossip.md).
+// (docs/internals/gossip.md).
 extension MeshMachine {
   /// Neighbours with which each channel is compared in a round, whatever the size of the mesh.
   private static let comparedCount: Int = 4

@@ -3,7 +3,7 @@
 import Gob
 import Inet
 
-// How gossip travels, whoever owns its channel (`GossipChannel`, docs/gossip.md).
+// How gossip travels, whoever owns its channel (`GossipChannel`, docs/internals/gossip.md).
 extension MeshMachine {
   // MARK: Receiving
 

@@ -4,7 +4,7 @@ import Inet
 public import Sealing
 
 /// All overlays of one connection, side by side; the best one that works carries frames
-/// (docs/wire.md).
+/// (docs/internals/wire.md).
 ///
 /// The connection is established as soon as an overlay works, and fails when none does any more, or
 /// none ever did for a minute.

@@ -4,7 +4,7 @@ internal import ControlTypes
 internal import Inet
 internal import Mesh
 
-/// What a heartbeat says in the place of a connection's number (docs/wire.md).
+/// What a heartbeat says in the place of a connection's number (docs/internals/wire.md).
 enum RestartSignal: UInt64 {
   /// Asks whether the receiver's kernel carries frames without a daemon.
   case probe = 0x7765_6674_0000_0001

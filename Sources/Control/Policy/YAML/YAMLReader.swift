@@ -2,7 +2,8 @@
 
 import APICore
 
-/// Makes the documents of a file of libyaml's events (`docs/decisions/020-yaml-reader.md`).
+/// Makes the documents of a file of libyaml's events
+/// (`docs/internals/decisions/020-yaml-reader.md`).
 ///
 /// An alias counts against the limits with all that it stands for.
 struct YAMLReader: ~Copyable {

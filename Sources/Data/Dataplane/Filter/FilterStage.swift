@@ -13,8 +13,8 @@ private struct FilterRow: BitwiseCopyable {
   var marks: UInt64 = 0
 }
 
-/// The filter stage (docs/filter.md). Most frames are of a connection that has its entry and is not
-/// translated. Those are passed here; a `Conntrack` sees to all others.
+/// The filter stage (docs/internals/filter.md). Most frames are of a connection that has its entry
+/// and is not translated. Those are passed here; a `Conntrack` sees to all others.
 struct FilterStage: ~Copyable {
   private var filterRows = [64 of FilterRow](repeating: FilterRow())
 

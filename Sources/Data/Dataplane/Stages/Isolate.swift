@@ -5,7 +5,7 @@ internal import Inet
 internal import Tables
 internal import Wire
 
-/// Keeps isolated containers to their own addresses and subnets (docs/host.md).
+/// Keeps isolated containers to their own addresses and subnets (docs/how-to/host.md).
 ///
 /// `bpf/isolation.h` lets the kernel carry only what this would pass.
 public enum IsolateStage {

@@ -5,7 +5,7 @@ internal import Inet
 internal import Wire
 
 /// Finds where frames of a VLAN go, in the place of all stages that know the overlay
-/// (docs/vlan.md).
+/// (docs/how-to/vlan.md).
 ///
 /// They have no tag here: an uplink's driver takes it off and puts it in.
 enum VLANStage {

@@ -46,7 +46,7 @@ struct StandardSet {
       title: "by workers", scenario: WorkersScenario.self, wishes: .init(against: []), samples: 4),
   ]
 
-  /// What `--full` adds, for the tables of `docs/performance.md`.
+  /// What `--full` adds, for the tables of `docs/reference/performance.md`.
   static let furtherSteps: [Step] = [
     stream("TCP, four streams", .init(counts: [4]), against: ["kernel-vxlan"], samples: 4),
     memif("VXLAN into memif", DecapScenario.self, against: ["ovs-dpdk", "testpmd"], samples: 8),

@@ -23,7 +23,7 @@ enum PortsScenario: Scenario {
       not free, process memory or cache
         ports.memory.counted  the part reported as slab, vmalloc, page tables, per-CPU memory and \
       stacks; excludes each queue's packet pages
-        ports.memory.budget   the prediction of the formula in docs/drivers.md
+        ports.memory.budget   the prediction of the formula in docs/internals/drivers.md
         ports.memory.process  growth of this process's memory, private or shared with the kernel
         ports.open, ports.status, ports.close
                               microseconds to open, query and close a port

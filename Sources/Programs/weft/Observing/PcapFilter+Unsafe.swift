@@ -5,7 +5,7 @@ import Glibc
 import Reports
 
 /// Has libpcap compile a filter; the library is loaded only for that
-/// (docs/decisions/033-flows-and-captures.md).
+/// (docs/internals/decisions/033-flows-and-captures.md).
 ///
 /// Sound: the three functions have had these signatures since libpcap 0.8, and `struct bpf_program`
 /// is a count and a pointer to as many instructions of 8 bytes. What libpcap allocates goes with

@@ -4,8 +4,8 @@ public import Inet
 
 // A key has 32 bits for an address. For IPv6 with the cluster's prefix these are its last ones. Any
 // other address gets an entry of its own, an alias, and is known by that one's slot
-// (docs/decisions/035-ipv6-from-ipv4.md). The key of an alias has the address's second half and a
-// hash of the first, and its translation has the first half itself.
+// (docs/internals/decisions/035-ipv6-from-ipv4.md). The key of an alias has the address's second
+// half and a hash of the first, and its translation has the first half itself.
 extension ConnectionTable {
   /// What stands for the alias in the first slot: 240.0.0.0, from which on no host has an address.
   public static var aliasBase: UInt32 { 0xF000_0000 }

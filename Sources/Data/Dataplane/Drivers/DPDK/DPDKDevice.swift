@@ -5,7 +5,7 @@ internal import Forwarding
 internal import Inet
 
 // DPDK: NICs without the kernel, guests by vhost-user, and whatever else it has a driver for
-// (docs/dpdk.md).
+// (docs/how-to/dpdk.md).
 //
 // DPDK itself is behind libweft-dpdk.so (dpdk/), which is loaded with the first such port. A
 // `DPDKHandle` is one of its devices, and a `DPDKQueue` a pair of that one's rings in a worker.

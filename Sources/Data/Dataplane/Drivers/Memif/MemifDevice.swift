@@ -4,7 +4,7 @@ internal import Forwarding
 internal import Glibc
 internal import XDP
 
-// memif: frames in memory that a client shares with us, without the kernel (docs/memif.md).
+// memif: frames in memory that a client shares with us, without the kernel (docs/how-to/memif.md).
 //
 // `MemifServer` is the port's thread, and `MemifSession` the handshake of one client, in
 // `MemifMessage`s. What that hands over is its `MemifMemory`. A `MemifQueue` is a pair of its
