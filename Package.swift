@@ -15,7 +15,7 @@ let strict: [SwiftSetting] = [
 ]
 
 /// With `WEFT_STAMPS=1` readers of snapshots check every page that they touch
-/// (`Sources/Shared/Tables/PageStamps+Unsafe.swift`).
+/// (`Sources/Shared/Tables/PageGenerations+Unsafe.swift`).
 let stamps: [SwiftSetting] =
   Context.environment["WEFT_STAMPS"] == "1" ? [.define("WEFT_STAMPS")] : []
 
@@ -48,10 +48,10 @@ enum Part: String {
   private static let threadTests = [
     "TablesTests": ["BareRing.swift", "RingTests.swift"],
     "SealingTests": [
-      "BatchPlay.swift", "FrameKeysConcurrencyTests.swift", "Hexadecimal.swift", "PacketEnds.swift",
-      "PacketKind.swift",
+      "BatchFixture.swift", "FrameKeysConcurrencyTests.swift", "Hexadecimal.swift",
+      "PacketEnds.swift", "PacketKind.swift",
     ],
-    "ForwardingTests": ["Author.swift", "PublicationLoadTests.swift"],
+    "ForwardingTests": ["SnapshotGenerator.swift", "PublicationLoadTests.swift"],
     "DataplaneTests": ["EngineStartTests.swift", "HandOverTests.swift", "MemifEngineTests.swift"],
   ]
 }

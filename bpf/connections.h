@@ -151,7 +151,7 @@ static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start
                           (frames->traffic_class >> 2 == RETURN_CODEPOINT ? ASKS_RETURN : 0)};
   if (!is_icmp)
     return flow;
-  // As `FlowEnds`: who asks for an echo has its identifier as port, who answers the complement.
+  // As `FlowTuple`: who asks for an echo has its identifier as port, who answers the complement.
   __u32 type = flow.ports >> 24, identifier = bpf_ntohs(words[12]);
   if (type & ~8 || bpf_ntohs(words[1]) < sizeof words)
     return (struct flow){.flags = UNREAD};

@@ -35,7 +35,7 @@ static __always_inline __u32 embedded_in(const struct cprograms_cluster_prefix* 
   return has_prefix(prefix, half_at(words), half_at(&words[4])) ? half_at(&words[4]) : 0;
 }
 
-/// As `NeighbourMessage.advertise`, in the place of a solicitation of a frontend's address.
+/// As `NDPMessage.advertise`, in the place of a solicitation of a frontend's address.
 static __always_inline int advertise_frontend(struct __sk_buff* buffer, struct discovery* frame) {
   for (int index = 0; index < 3; index++) {
     __u16 word = FRONTEND_STATION >> (32 - 16 * index);

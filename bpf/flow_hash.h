@@ -7,7 +7,7 @@
 
 #include "segments.h"
 
-// As `FlowKey`.
+// As `FlowHashConstants`.
 #define KEY_FRAME 0x6a09e667f3bcc909
 #define KEY_ADDRESSES 0xbb67ae8584caa73b
 #define KEY_MORE_ADDRESSES 0x3c6ef372fe94f82b

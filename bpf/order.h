@@ -32,7 +32,7 @@ static __always_inline struct punted* last_of(__u32 flow) {
   return find(&last_punted, (flow * 0x9e3779b1 >> 16) % FLOW_COUNT);
 }
 
-/// Whether a worker has sent the frame with this mark, as `PuntBacklogs.noteSent` tells.
+/// Whether a worker has sent the frame with this mark, as `PuntBacklogs.recordSent` tells.
 static __always_inline int is_sent(__u32 mark) {
   __u32 slot = ((mark >> POSITION_SHIFT) + (mark & 0xfff) * 613) % CPROGRAMS_SENT_MARK_COUNT;
   volatile __u64* words = find(&backlogs, CPROGRAMS_PORT_COUNT + slot / BACKLOG_WORDS);

@@ -27,14 +27,14 @@ public struct Capture: Sendable {
   ]
 
   /// Where the recordings are.
-  public static var folder: URL {
+  public static var directory: URL {
     URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
       .appending(path: "Fixtures/captures")
   }
 
   /// Opens one of the recordings, by its name without suffix.
   public init(named name: String) throws {
-    try self.init(pcap: Array(Data(contentsOf: Capture.folder.appending(path: "\(name).pcap"))))
+    try self.init(pcap: Array(Data(contentsOf: Capture.directory.appending(path: "\(name).pcap"))))
   }
 
   /// Takes apart a little-endian pcap file of Ethernet frames.

@@ -109,7 +109,7 @@ import Testing
   @Test func allocationIsShownAndBegun() async throws {
     try await expect([
       ("prime", 0, ""), ("status ipam", 0, TextReport.text(Samples.allocation)),
-      ("status ipam --json", 0, try JSONForm.pretty(Samples.allocation) + "\n"),
+      ("status ipam --json", 0, try JSONCoding.pretty(Samples.allocation) + "\n"),
     ])
   }
 

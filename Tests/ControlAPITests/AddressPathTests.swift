@@ -29,7 +29,7 @@ import Testing
   }
 
   /// A request like `POST /ip/c1`, and what came back: the status and the text.
-  private func ask(
+  private func sendQuery(
     _ request: String, _ server: RunningServer, accept: String = "*/*"
   ) async throws -> String {
     let words = request.split(separator: " ").map(String.init)
@@ -59,7 +59,7 @@ import Testing
         ("DELETE /ip/c1", "204 "), ("DELETE /ip/c1", "400 Delete: no addresses for c1\n"),
         ("GET /ip/c1/10.32.0.0/12", "200 "),
       ] {
-        #expect(try await ask(request, server) == answer, "\(request)")
+        #expect(try await sendQuery(request, server) == answer, "\(request)")
       }
     }
   }
@@ -72,7 +72,7 @@ import Testing
         ("GET /ip/10.40.0.9", "200 10.40.0.9/16"), ("DELETE /ip/10.40.0.9", "204 "),
         ("DELETE /ip/10.40.0.2", "204 "), ("DELETE /ip/_", "400 Delete: no addresses for _\n"),
       ] {
-        #expect(try await ask(request, server) == answer, "\(request)")
+        #expect(try await sendQuery(request, server) == answer, "\(request)")
       }
     }
   }
@@ -88,24 +88,25 @@ import Testing
         ),
         ("PUT /ip/%2Frun%2Fnetns%2Fc+3/192.0.2.1/24", "204 "),
       ] {
-        #expect(try await ask(request, server) == answer, "\(request)")
+        #expect(try await sendQuery(request, server) == answer, "\(request)")
       }
-      #expect(try await ask("GET /ip", server).contains(#""containerid":"/run/netns/c+3""#))
+      #expect(try await sendQuery("GET /ip", server).contains(#""containerid":"/run/netns/c+3""#))
     }
   }
 
   @Test func theHostIsOneHolderUnderBothNames() async throws {
     let service = Self.service()
     try await serve(service) { server async throws in
-      #expect(try await ask("POST /ip/weave:expose", server) == "200 10.40.0.1/16")
-      #expect(try await ask("POST /expose/10.40.0.1/16 skipNAT=true", server) == "204 ")
-      #expect(try await ask("GET /ip", server).contains(#""containerid":"weave:expose""#))
+      #expect(try await sendQuery("POST /ip/weave:expose", server) == "200 10.40.0.1/16")
+      #expect(try await sendQuery("POST /expose/10.40.0.1/16 skipNAT=true", server) == "204 ")
+      #expect(try await sendQuery("GET /ip", server).contains(#""containerid":"weave:expose""#))
       let addresses = [Samples.prefix("10.40.0.1/16")]
-      let report = HolderReport(holder: "weft:expose", addresses: addresses)
-      #expect(try await server.ask { try $0.call(API.expose, ExposeRequest()) } == report)
+      let report = AddressOwnerReport(holder: "weft:expose", addresses: addresses)
+      #expect(try await server.sendQuery { try $0.call(API.expose, ExposeRequest()) } == report)
       #expect(
-        try await server.ask { try $0.call(API.hide, HideRequest(addresses: addresses)) } == report)
-      #expect(try await server.ask { try $0.call(API.hide, HideRequest()) }.addresses.isEmpty)
+        try await server.sendQuery { try $0.call(API.hide, HideRequest(addresses: addresses)) }
+          == report)
+      #expect(try await server.sendQuery { try $0.call(API.hide, HideRequest()) }.addresses.isEmpty)
     }
     #expect(await service.holders().isEmpty)
   }
@@ -113,33 +114,34 @@ import Testing
   @Test func theRangeAndItsOwnersAreTold() async throws {
     try await serve { server async throws in
       let shares = WeaveText.shares(Samples.allocation)
-      #expect(try await ask("GET /status/ipam", server) == "200 \(shares)")
-      #expect(try await ask("GET /ipinfo/defaultsubnet", server) == "200 10.40.0.0/16")
-      #expect(try await ask("GET /ipinfo/tracker", server) == "200 ")
-      #expect(try await ask("GET /ring", server) == "200 ")
-      #expect(try await ask("GET /status", server).contains("\n        Service: ipam\n"))
-      #expect(try await server.ask { try $0.call(API.allocation) } == Samples.allocation)
-      try await server.ask { try $0.call(API.prime) }
+      #expect(try await sendQuery("GET /status/ipam", server) == "200 \(shares)")
+      #expect(try await sendQuery("GET /ipinfo/defaultsubnet", server) == "200 10.40.0.0/16")
+      #expect(try await sendQuery("GET /ipinfo/tracker", server) == "200 ")
+      #expect(try await sendQuery("GET /ring", server) == "200 ")
+      #expect(try await sendQuery("GET /status", server).contains("\n        Service: ipam\n"))
+      #expect(try await server.sendQuery { try $0.call(API.allocation) } == Samples.allocation)
+      try await server.sendQuery { try $0.call(API.prime) }
     }
   }
 
   @Test func addressesOfHostsChangeHands() async throws {
     try await serve { server async throws in
       #expect(
-        try await ask("DELETE /peer/hostc", server) == "200 65536 IPs taken over from hostc\n")
+        try await sendQuery("DELETE /peer/hostc", server) == "200 65536 IPs taken over from hostc\n"
+      )
       #expect(
-        try await ask("DELETE /peer/02:00:00:00:00:0c", server)
+        try await sendQuery("DELETE /peer/02:00:00:00:00:0c", server)
           == "200 65536 IPs taken over from 02:00:00:00:00:0c\n")
-      #expect(try await ask("DELETE /peer/x", server) == "200 0 IPs taken over from x\n")
-      #expect(try await ask("DELETE /peer", server) == "204 ")
+      #expect(try await sendQuery("DELETE /peer/x", server) == "200 0 IPs taken over from x\n")
+      #expect(try await sendQuery("DELETE /peer", server) == "204 ")
       let report = TakeoverReport(peer: Samples.hosts[2], count: 65_536)
-      #expect(try await server.ask { try $0.call(API.takeOver, "hostc") } == report)
+      #expect(try await server.sendQuery { try $0.call(API.takeOver, "hostc") } == report)
       await #expect(
         throws: ControlClientError.refused(
           status: 404, ErrorReport(error: "nobody knows a host a /?%"))
-      ) { try await server.ask { try $0.call(API.takeOver, "a /?%") } }
+      ) { try await server.sendQuery { try $0.call(API.takeOver, "a /?%") } }
       #expect(
-        try await server.ask { try $0.call(API.leave, false) }
+        try await server.sendQuery { try $0.call(API.leave, false) }
           == LeaveReport(heir: Samples.hosts[1]))
     }
   }
@@ -151,7 +153,8 @@ import Testing
         ("GET /ipinfo/defaultsubnet", #"200 "10.40.0.0/16""#), ("DELETE /ip/c1", "204 "),
         ("DELETE /ip/c1", #"400 {"error":"Delete: no addresses for c1"}"#),
       ] {
-        #expect(try await ask(request, server, accept: "application/json") == answer, "\(request)")
+        #expect(
+          try await sendQuery(request, server, accept: "application/json") == answer, "\(request)")
       }
     }
   }
@@ -174,7 +177,7 @@ import Testing
   func malformedRequestsAreRefusedWithASentence(request: String, sentence: String) async throws {
     let service = Self.service()
     try await serve(service) { server async throws in
-      let answer = try await ask(request, server)
+      let answer = try await sendQuery(request, server)
       #expect(answer.hasPrefix("400 ") && answer.contains(sentence), "\(answer)")
     }
     #expect(await service.addresses.isEmpty)
@@ -187,7 +190,7 @@ import Testing
   ])
   func otherPathsAndMethodsAreNotGuessedAt(request: String, status: Int) async throws {
     try await serve { server async throws in
-      #expect(try await ask(request, server).hasPrefix("\(status) "))
+      #expect(try await sendQuery(request, server).hasPrefix("\(status) "))
     }
   }
 
@@ -200,16 +203,17 @@ import Testing
   func withoutAnAllocationTheReasonIsTold(request: String) async throws {
     try await serve(FakeControlService()) { server async throws in
       let reason = ControlPlaneError.noMesh.description
-      #expect(try await ask(request, server) == "404 \(reason)\n")
+      #expect(try await sendQuery(request, server) == "404 \(reason)\n")
     }
     try await serve(FakeControlService(mesh: Samples.mesh)) { server async throws in
-      #expect(try await ask(request, server).hasPrefix("404 this weftd gives out no addresses; "))
+      #expect(
+        try await sendQuery(request, server).hasPrefix("404 this weftd gives out no addresses; "))
     }
     var off = Samples.allocation
     off.phase = .off
     off.problems = ["eth0 has 10.32.0.1/8"]
     try await serve(FakeControlService(allocation: off)) { server async throws in
-      let answer = try await ask(request, server)
+      let answer = try await sendQuery(request, server)
       #expect(
         request == "GET /status/ipam"
           ? answer.hasPrefix("200 ") : answer == "404 eth0 has 10.32.0.1/8\n")
@@ -225,7 +229,7 @@ import Testing
     let service = Self.service(delay: .seconds(60))
     try await serve(service) { server in
       let exchange = HTTPExchange(
-        socketPath: server.path, timeout: .seconds(1), answerLengthMax: 1000)
+        socketPath: server.path, timeout: .seconds(1), responseLengthMax: 1000)
       await #expect(throws: HTTPExchange.Failure.timedOut) {
         try await blocking { try exchange.send(method, path, body: body.map { Array($0.utf8) }) }
       }
@@ -241,7 +245,7 @@ import Testing
   @Test func aStopOfTheServerEndsTheWait() async throws {
     let service = Self.service(delay: .seconds(60))
     try await serve(service) { server async throws in
-      async let answer = ask("POST /ip/c1", server)
+      async let answer = sendQuery("POST /ip/c1", server)
       while await service.waits == 0 { try await Task.sleep(for: .milliseconds(5)) }
       await server.stop()
       #expect(try await answer == "503 weftd is stopping\n")

@@ -65,7 +65,7 @@ import Testing
   }
 
   @Test func bothStatusesHaveAPartAboutThem() {
-    let report = RouterReport(Samples.mesh, status: Self.status, macs: [], now: Samples.now)
+    let report = WeaveRouterReport(Samples.mesh, status: Self.status, macs: [], now: Samples.now)
     #expect(
       WeaveText.status(report, version: "v").hasSuffix(
         """
@@ -92,7 +92,7 @@ import Testing
 
   @Test func weavesReportHasThePartIPAM() throws {
     func report(_ status: StatusReport) throws -> [String: Any]? {
-      let report = RouterReport(Samples.mesh, status: status, macs: [], now: Samples.now)
+      let report = WeaveRouterReport(Samples.mesh, status: status, macs: [], now: Samples.now)
       let json = try JSONSerialization.jsonObject(with: Data(report.weaveReport.written.utf8))
       return (json as? [String: Any])?["IPAM"] as? [String: Any]
     }

@@ -110,13 +110,13 @@ import Testing
       let macs = try await Self.run(["status", "macs"], socket: server.path)
       #expect(macs.code == 0 && macs.output == TextReport.text(Samples.macs))
       let json = try await Self.run(["status", "--json"], socket: server.path)
-      #expect(try JSONForm.pretty(Samples.status) + "\n" == json.output)
+      #expect(try JSONCoding.pretty(Samples.status) + "\n" == json.output)
       let table = try await Self.run(["status", "macs", "--json"], socket: server.path)
-      #expect(try JSONForm.pretty(Samples.macs) + "\n" == table.output)
+      #expect(try JSONCoding.pretty(Samples.macs) + "\n" == table.output)
       #expect(try await Self.run(["ps", "--json"], socket: server.path).output == "[\n\n]\n")
       let attach = try await Self.run(
         ["attach", "--pid", "1", "10.32.0.1/12", "--json"], socket: server.path)
-      let report = try JSONForm.decode(AttachmentReport.self, from: Data(attach.output.utf8))
+      let report = try JSONCoding.decode(AttachmentReport.self, from: Data(attach.output.utf8))
       #expect(report.netns == "pid 1")
     }
   }
@@ -131,7 +131,7 @@ import Testing
           "trace", "-n", "1000", "--port", "c1", "--mac", "02:00:00:00:00:0a", "--seconds", "60",
           "--json",
         ], socket: server.path)
-      #expect(try JSONForm.pretty(Samples.trace) + "\n" == json.output)
+      #expect(try JSONCoding.pretty(Samples.trace) + "\n" == json.output)
     }
     #expect(
       await service.traces == [
@@ -165,7 +165,7 @@ import Testing
       let table = try await Self.run(["status", "connections"], socket: server.path)
       #expect(table.code == 0 && table.output == TextReport.text(connections))
       let json = try await Self.run(["status", "connections", "--json"], socket: server.path)
-      #expect(try JSONForm.pretty(connections) + "\n" == json.output)
+      #expect(try JSONCoding.pretty(connections) + "\n" == json.output)
       let peers = try await Self.run(["status", "peers"], socket: server.path)
       #expect(peers.output == WeaveText.peers(MeshPeerReport.all(in: Samples.mesh)))
       let targets = try await Self.run(["status", "targets"], socket: server.path)

@@ -28,7 +28,7 @@ import Testing
       let request = AttachRequest(
         netns: "/run/netns/c1", addresses: [.address(Samples.prefix)], mac: Samples.mac,
         interface: "eth1")
-      let report = try await server.ask { try $0.call(API.attach, request) }
+      let report = try await server.sendQuery { try $0.call(API.attach, request) }
       #expect(report.netns == "/run/netns/c1" && report.addresses == [Samples.prefix])
       #expect(report.mac == Samples.mac && report.interface == "eth1")
       #expect(await service.requests == [request])
@@ -36,14 +36,14 @@ import Testing
       var listed = report
       listed.granted = nil
       let expected = listed
-      #expect(try await server.ask { try $0.call(API.listAttachments) } == [expected])
-      #expect(try await server.ask { try $0.call(API.status) } == Samples.status)
-      #expect(try await server.ask { try $0.call(API.listMACs) } == Samples.macs)
-      let detached = try await server.ask {
+      #expect(try await server.sendQuery { try $0.call(API.listAttachments) } == [expected])
+      #expect(try await server.sendQuery { try $0.call(API.status) } == Samples.status)
+      #expect(try await server.sendQuery { try $0.call(API.listMACs) } == Samples.macs)
+      let detached = try await server.sendQuery {
         try $0.call(API.detach, DetachRequest(netns: "/run/netns/c1"))
       }
       #expect(detached == [expected])
-      #expect(try await server.ask { try $0.call(API.listAttachments) } == [])
+      #expect(try await server.sendQuery { try $0.call(API.listAttachments) } == [])
     }
   }
 
@@ -56,7 +56,7 @@ import Testing
           status: UInt(kind.rawValue),
           ErrorReport(error: "no", field: "pid", accepted: "another"))
       ) {
-        try await server.ask {
+        try await server.sendQuery {
           try $0.call(API.attach, AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
         }
       }
@@ -68,7 +68,7 @@ import Testing
       await #expect(
         throws: ControlClientError.refused(
           status: 404, ErrorReport(error: "pid 1 is not attached"))
-      ) { try await server.ask { try $0.call(API.detach, DetachRequest(pid: 1)) } }
+      ) { try await server.sendQuery { try $0.call(API.detach, DetachRequest(pid: 1)) } }
     }
   }
 
@@ -108,7 +108,7 @@ import Testing
     let service = FakeControlService()
     try await serve(service) { server in
       let (status, answer) = try await Exchange.send("POST", "/attachments", body, server.path)
-      let report = try JSONForm.decode(ErrorReport.self, from: answer)
+      let report = try JSONCoding.decode(ErrorReport.self, from: answer)
       #expect(status == 400)
       #expect(report.field == field, "\(report)")
       #expect(report.accepted?.isEmpty == false && !report.error.isEmpty)
@@ -122,7 +122,7 @@ import Testing
         "DELETE", "/attachments", #"{"pid":1,"mac":"02:00:00:00:00:0a"}"#, server.path)
       #expect(status == 400)
       #expect(
-        try JSONForm.decode(ErrorReport.self, from: answer)
+        try JSONCoding.decode(ErrorReport.self, from: answer)
           == ErrorReport(
             error: "there is no field 'mac'", field: "mac",
             accepted: "only the fields netns, pid, addresses, interface, memif"))
@@ -135,9 +135,9 @@ import Testing
       let body = #"{"netns":""# + String(repeating: "a", count: length) + #"""#
       let (status, answer) = try await Exchange.send("POST", "/attachments", body, server.path)
       #expect(status == 413)
-      let report = try JSONForm.decode(ErrorReport.self, from: answer)
+      let report = try JSONCoding.decode(ErrorReport.self, from: answer)
       #expect(report.accepted == "at most 65536 bytes")
-      #expect(try await server.ask { try $0.call(API.listAttachments) } == [])
+      #expect(try await server.sendQuery { try $0.call(API.listAttachments) } == [])
     }
   }
 
@@ -155,7 +155,7 @@ import Testing
         method, path, nil, server.path, accept: "application/json")
       #expect(status == expected)
       guard expected != 200 else { return }
-      let accepted = try JSONForm.decode(ErrorReport.self, from: answer).accepted ?? ""
+      let accepted = try JSONCoding.decode(ErrorReport.self, from: answer).accepted ?? ""
       #expect(accepted.contains(expected == 404 ? "/attachments/host, /status" : "GET"))
     }
   }
@@ -166,7 +166,7 @@ import Testing
       try await withThrowingTaskGroup(of: Void.self) { group in
         for number in 1...50 {
           group.addTask {
-            let report = try await server.ask {
+            let report = try await server.sendQuery {
               try $0.call(
                 API.attach, AttachRequest(pid: Int32(number), addresses: [.address(Samples.prefix)])
               )
@@ -176,14 +176,14 @@ import Testing
         }
         try await group.waitForAll()
       }
-      #expect(try await server.ask { try $0.call(API.listAttachments) }.count == 50)
+      #expect(try await server.sendQuery { try $0.call(API.listAttachments) }.count == 50)
     }
   }
 
   @Test func aRequestInProgressIsAnsweredDuringShutdown() async throws {
     let service = FakeControlService(delay: .milliseconds(500))
     try await serve(service) { server in
-      async let report = server.ask {
+      async let report = server.sendQuery {
         try $0.call(API.attach, AttachRequest(pid: 1, addresses: [.address(Samples.prefix)]))
       }
       while await service.requests.isEmpty { try await Task.sleep(for: .milliseconds(5)) }
@@ -227,7 +227,7 @@ enum Exchange {
     accept: String? = nil
   ) async throws -> (UInt, Data) {
     let exchange = HTTPExchange(
-      socketPath: socketPath, timeout: .seconds(20), answerLengthMax: 1 << 20)
+      socketPath: socketPath, timeout: .seconds(20), responseLengthMax: 1 << 20)
     let answer = try await blocking {
       try exchange.send(
         method, path, accept.map { [("Accept", $0)] } ?? [], body: body.map { Array($0.utf8) })

@@ -8,17 +8,18 @@ import Testing
 
 /// What `weft` does to Docker's files; `Tests/Clients/docker` has a real Docker read them.
 @Suite final class DockerCommandTests {
-  private let folder = FileManager.default.temporaryDirectory.appending(path: "weft-\(UUID())").path
+  private let directory = FileManager.default.temporaryDirectory.appending(path: "weft-\(UUID())")
+    .path
 
   init() throws {
-    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
+    try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: false)
   }
 
-  deinit { try? FileManager.default.removeItem(atPath: folder) }
+  deinit { try? FileManager.default.removeItem(atPath: directory) }
 
   private func file(_ name: String, _ text: String) throws -> String {
-    try Data(text.utf8).write(to: URL(filePath: "\(folder)/\(name)"))
-    return "\(folder)/\(name)"
+    try Data(text.utf8).write(to: URL(filePath: "\(directory)/\(name)"))
+    return "\(directory)/\(name)"
   }
 
   @Test(arguments: ["WEAVE_CIDR=", "OTHER=1"])
@@ -27,9 +28,9 @@ import Testing
       "config.json", #"{"process":{"env":["\#(variable)"],"limit":18446744073709551615,"a":0.5}}"#)
     let before = try JSONValue(file: path)
     let outcome = try await CommandTests.run([
-      "runtime", "/s", "echo", "create", "--bundle", folder,
+      "runtime", "/s", "echo", "create", "--bundle", directory,
     ])
-    #expect(outcome.output == "create --bundle \(folder)\n")
+    #expect(outcome.output == "create --bundle \(directory)\n")
     let after = try JSONValue(file: path)
     #expect(after["hooks"]["createRuntime"].elements.count == (variable == "OTHER=1" ? 0 : 1))
     #expect(after["process"] == before["process"])
@@ -40,7 +41,7 @@ import Testing
     let path = try file(
       "daemon.json",
       "\u{FEFF}{\r\n" + #""mtu":1400,"default-runtime":"gpu","runtimes":{"gpu":{"path":"g"}}}"#)
-    try await RunningServer.run(FakeControlService(), at: "\(folder)/s") { server in
+    try await RunningServer.run(FakeControlService(), at: "\(directory)/s") { server in
       for expected in ["is changed", "needs no change"] {
         let outcome = try await CommandTests.run(
           ["env", "--install", "--settings", path], socket: server.path)
@@ -77,16 +78,16 @@ import Testing
 
   @Test func flagsThatWouldKeepDockerFromStartingAreNamed() {
     let after = JSONValue.object(["dns": .list([]), "default-runtime": .text("weft")])
-    func obstacles(_ line: String) -> [String] {
+    func blockers(_ line: String) -> [String] {
       let words = line.split(separator: " ").map(String.init)
       return InstallationCheck(
         settings: "/etc/docker/daemon.json", after: after, commands: [("it", words)]
-      ).obstacles
+      ).blockers
     }
-    #expect(obstacles("dockerd -H fd:// --dns-search a --add-runtime a=b").isEmpty)
-    #expect(obstacles("dockerd --dns 192.0.2.53 --default-runtime=gpu").count == 2)
+    #expect(blockers("dockerd -H fd:// --dns-search a --add-runtime a=b").isEmpty)
+    #expect(blockers("dockerd --dns 192.0.2.53 --default-runtime=gpu").count == 2)
     #expect(
-      obstacles("dockerd --config-file=/d.json").first?.hasSuffix("--settings /d.json") == true)
+      blockers("dockerd --config-file=/d.json").first?.hasSuffix("--settings /d.json") == true)
   }
 
   @Test(arguments: [("env", 0), ("config", 0), ("setup", 0), ("run", 1), ("launch-proxy", 1)])

@@ -13,12 +13,14 @@ extension FakeControlService {
   func hostAttachment() -> AttachmentReport? {
     AttachmentReport(
       hostInterface: "weft0-sw", interface: "weft0", netns: AttachmentReport.host,
-      mac: MACAddress(bits: 0x02_00_00_00_00_01), addresses: addresses(of: HolderReport.host),
+      mac: MACAddress(bits: 0x02_00_00_00_00_01), addresses: addresses(of: AddressOwnerReport.host),
       state: .attached)
   }
 
-  func holders() async -> [HolderReport] {
-    addresses.sorted { $0.key < $1.key }.map { HolderReport(holder: $0.key, addresses: $0.value) }
+  func holders() async -> [AddressOwnerReport] {
+    addresses.sorted { $0.key < $1.key }.map {
+      AddressOwnerReport(holder: $0.key, addresses: $0.value)
+    }
   }
 
   func allocate(
@@ -33,7 +35,8 @@ extension FakeControlService {
     guard report.range.contains(subnet.network), let free,
       let prefix = IPv4Prefix(free, length: Int(subnet.length))
     else { throw ServiceError(.invalidRequest, "range \(subnet) out of bounds: \(report.range)") }
-    addresses[holder == HolderReport.nameless ? "\(free)" : holder, default: []].append(prefix)
+    addresses[holder == AddressOwnerReport.nameless ? "\(free)" : holder, default: []].append(
+      prefix)
     return prefix
   }
 
@@ -74,19 +77,19 @@ extension FakeControlService {
   func expose(_ request: ExposeRequest) async throws(ServiceError) -> [IPv4Prefix] {
     let addresses = request.addresses
     if let hostname = request.hostname {
-      nameRequests.append(NameRequest(hostname: hostname, container: HolderReport.host))
+      nameRequests.append(NameRequest(hostname: hostname, container: AddressOwnerReport.host))
     }
     for argument in addresses.isEmpty ? [.defaultSubnet] : addresses {
-      _ = try await grant(argument, to: HolderReport.host)
+      _ = try await grant(argument, to: AddressOwnerReport.host)
     }
-    return self.addresses[HolderReport.host] ?? []
+    return self.addresses[AddressOwnerReport.host] ?? []
   }
 
   func hide(_ addresses: [IPv4Prefix]) async throws(ServiceError) -> [IPv4Prefix] {
-    guard !addresses.isEmpty else { return try await release(nil, of: HolderReport.host) }
+    guard !addresses.isEmpty else { return try await release(nil, of: AddressOwnerReport.host) }
     var hidden: [IPv4Prefix] = []
     for address in addresses {
-      hidden += try await release(address.address, of: HolderReport.host)
+      hidden += try await release(address.address, of: AddressOwnerReport.host)
     }
     return hidden
   }

@@ -6,25 +6,25 @@ import Reports
 
 /// Names as they were asked for, without a rule.
 extension FakeControlService {
-  private func kept() throws(ServiceError) -> NamesReport {
+  private func kept() throws(ServiceError) -> DNSStatusReport {
     if let refusal { throw refusal }
     guard let namesReport else { throw ServiceError(.notFound, "there are no names") }
     return namesReport
   }
 
-  func namesOverview() -> NamesReport? { namesReport }
+  func namesOverview() -> DNSStatusReport? { namesReport }
 
-  func names(withRemoved: Bool) async -> NamesReport? {
+  func names(withRemoved: Bool) async -> DNSStatusReport? {
     var report = namesReport
     report?.entries?.removeAll { !withRemoved && $0.removedAt > 0 }
     return report
   }
 
-  func addNames(_ request: NameRequest) async throws(ServiceError) -> [NameReport] {
+  func addNames(_ request: NameRequest) async throws(ServiceError) -> [DNSEntryReport] {
     let report = try kept()
     nameRequests.append(request)
     let added = request.addresses.map {
-      NameReport(
+      DNSEntryReport(
         hostname: request.hostname ?? "", address: $0,
         container: request.container ?? "weave:extern", origin: Samples.hosts[0])
     }

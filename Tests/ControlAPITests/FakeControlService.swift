@@ -26,7 +26,7 @@ actor FakeControlService: ControlService {
   private(set) var connects: [ConnectRequest] = []
   private(set) var forgets: [ForgetRequest] = []
   private let mesh: MeshReport?
-  private let secured: [PeerName: SecurityReport]
+  private let secured: [PeerName: EncryptionReport]
 
   /// How addresses are given out; nil if they are not.
   let allocationReport: AllocationReport?
@@ -37,7 +37,7 @@ actor FakeControlService: ControlService {
   var waitsGivenUp = 0
 
   /// The names that there are; nil if none are kept.
-  var namesReport: NamesReport?
+  var namesReport: DNSStatusReport?
   /// Every request about names that arrived, in order.
   var nameRequests: [NameRequest] = []
   /// Every request about balancing.
@@ -46,8 +46,8 @@ actor FakeControlService: ControlService {
   /// Refuses every change with `refusal` if there is one; answers after `delay`.
   init(
     refusal: ServiceError? = nil, delay: Duration = .zero, mesh: MeshReport? = nil,
-    security: [PeerName: SecurityReport] = [:], allocation: AllocationReport? = nil,
-    names: NamesReport? = nil
+    security: [PeerName: EncryptionReport] = [:], allocation: AllocationReport? = nil,
+    names: DNSStatusReport? = nil
   ) {
     namesReport = names
     self.allocationReport = allocation
@@ -116,7 +116,7 @@ actor FakeControlService: ControlService {
 
   func meshReport() async -> MeshReport? { mesh }
 
-  func security() async -> [PeerName: SecurityReport] { secured }
+  func security() async -> [PeerName: EncryptionReport] { secured }
 
   func connect(_ request: ConnectRequest) async throws(ServiceError) {
     connects.append(request)
@@ -147,9 +147,12 @@ extension FakeControlService {
     .on(API.detach) { try await $0.detach($1) },
     .on(API.listMACs) { fake, _ in await fake.macs() },
     .on(API.trace) { try await $0.trace($1) },
-    .on(API.expose) { HolderReport(holder: HolderReport.host, addresses: try await $0.expose($1)) },
+    .on(API.expose) {
+      AddressOwnerReport(holder: AddressOwnerReport.host, addresses: try await $0.expose($1))
+    },
     .on(API.hide) {
-      HolderReport(holder: HolderReport.host, addresses: try await $0.hide($1.addresses))
+      AddressOwnerReport(
+        holder: AddressOwnerReport.host, addresses: try await $0.hide($1.addresses))
     },
     .metrics,
     .on(API.addNames) { try await $0.addNames($1) },

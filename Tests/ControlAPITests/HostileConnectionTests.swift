@@ -23,7 +23,7 @@ import Testing
           let answer = await RawConnection.exchange(input, path: server.path)
           #expect(answer != nil, "the server refuses connections")
         }
-        let status = try await server.ask { try $0.call(API.status) }
+        let status = try await server.sendQuery { try $0.call(API.status) }
         #expect(status == Samples.status)
       }
     }
@@ -98,14 +98,14 @@ import Testing
       ].map { Array($0.utf8) })
   }
 
-  @Test(arguments: [100, ClientShares.shareMax + 20])
+  @Test(arguments: [100, ConnectionLimiter.quotaMax + 20])
   func silentConnectionsDoNotKeepOthersOutForLong(count: Int) async throws {
     try await TemporaryDirectory.with { directory in
       try await RunningServer.run(at: "\(directory)/weft.sock", idleTimeout: .seconds(1)) {
         server in
         try await Self.holding(count, of: server.path, saying: "POST /attachments HTTP/1.1\r\nCon")
         {
-          let status = try await server.ask { try $0.call(API.status) }
+          let status = try await server.sendQuery { try $0.call(API.status) }
           #expect(status == Samples.status)
         }
       }
@@ -115,17 +115,17 @@ import Testing
   @Test(arguments: ["", "POST /attachments HTTP/1.1\r\nContent-Length: 44\r\n\r\n{"])
   func everyRequestIsAnsweredWhileIdleConnectionsAreHeld(text: String) async throws {
     try await TemporaryDirectory.with { directory in
-      let crowding = Crowding()
+      let limitLog = ConnectionLimitLog()
       try await RunningServer.run(
-        at: "\(directory)/weft.sock", idleTimeout: .seconds(600), crowding: crowding
+        at: "\(directory)/weft.sock", idleTimeout: .seconds(600), limitLog: limitLog
       ) { server in
-        try await Self.holding(ClientShares.shareMax + 20, of: server.path, saying: text) {
+        try await Self.holding(ConnectionLimiter.quotaMax + 20, of: server.path, saying: text) {
           for _ in 0..<100 {
-            let status = try await server.ask { try $0.call(API.status) }
+            let status = try await server.sendQuery { try $0.call(API.status) }
             #expect(status == Samples.status)
           }
         }
-        #expect(crowding.problems.map { $0.hasPrefix("process \(getpid()) (") } == [true])
+        #expect(limitLog.problems.map { $0.hasPrefix("process \(getpid()) (") } == [true])
       }
     }
   }
@@ -150,7 +150,7 @@ import Testing
         try? await holding(1, of: path, saying: text) { for await _ in stopped { break } }
       }
       try await Task.sleep(for: .milliseconds(300))
-      _ = try await server.ask { try $0.call(API.status) }
+      _ = try await server.sendQuery { try $0.call(API.status) }
     }
     try await served
     announce.finish()

@@ -51,13 +51,13 @@ extension Samples {
   }()
 
   /// How frames from and to b are encrypted.
-  static let security: [PeerName: SecurityReport] = {
+  static let security: [PeerName: EncryptionReport] = {
     var counts = KeyCounts()
     counts.sealed = 70
     counts.opened = 80
     counts.notAuthentic = 9
     counts.replayed = 11
-    let report = SecurityReport(
+    let report = EncryptionReport(
       suite: .aes256gcm, layout: .sleeve, keyAgeSeconds: 723, counts: counts)
     return [name(11): report]
   }()

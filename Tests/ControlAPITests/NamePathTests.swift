@@ -10,17 +10,17 @@ import Testing
 
 /// Names as Weave's programs and `weft` ask for them.
 @Suite struct NamePathTests {
-  private static var names: NamesReport {
-    var report = NamesReport(domain: "weave.local.", isComplete: true, timeToLive: 1, port: 53)
+  private static var names: DNSStatusReport {
+    var report = DNSStatusReport(domain: "weave.local.", isComplete: true, timeToLive: 1, port: 53)
     report.addresses = [read("10.32.0.1")]
     report.servers = [read("192.0.2.53")]
     report.count = 2
     report.ownCount = 1
     report.entries = [
-      NameReport(
+      DNSEntryReport(
         hostname: "c1.weave.local.", address: read("10.32.0.7"), container: "/run/netns/c1",
         origin: Samples.hosts[0], version: 2),
-      NameReport(
+      DNSEntryReport(
         hostname: "old.weave.local.", address: read("10.32.0.8"), container: "c1abcdef01234567",
         origin: Samples.hosts[1], version: 1, removedAt: 1_700_000_000),
     ]
@@ -40,7 +40,7 @@ import Testing
     }
   }
 
-  private func ask(_ request: String, _ server: RunningServer) async throws -> String {
+  private func sendQuery(_ request: String, _ server: RunningServer) async throws -> String {
     let words = request.split(separator: " ").map(String.init)
     let (status, answer) = try await Exchange.send(
       words[0], words[1], words.count > 2 ? words[2] : nil, server.path, accept: "*/*")
@@ -60,7 +60,7 @@ import Testing
         ("DELETE /name/c2/10.32.0.9 fqdn=db.weave.local", "204 "), ("DELETE /name/c2", "204 "),
         ("DELETE /name", "204 "), ("GET /name", "200 []"),
       ] {
-        #expect(try await ask(request, server) == answer, "\(request)")
+        #expect(try await sendQuery(request, server) == answer, "\(request)")
       }
     }
   }
@@ -70,14 +70,14 @@ import Testing
       let first =
         #"{"Addr":"10.32.0.7","ContainerID":"/run/netns/c1","Hostname":"c1.weave.local.","#
         + #""Origin":2199023255562,"Tombstone":0,"Version":2}"#
-      #expect(try await ask("GET /name", server).hasPrefix("200 [\(first),"))
+      #expect(try await sendQuery("GET /name", server).hasPrefix("200 [\(first),"))
     }
   }
 
   @Test func withoutNamesThePathsSayWhatIsMissing() async throws {
     try await serve(FakeControlService(mesh: Samples.mesh)) { server async throws in
       for path in ["/domain", "/name", "/status/dns", "/dns-address"] {
-        let answer = try await ask("GET \(path)", server)
+        let answer = try await sendQuery("GET \(path)", server)
         #expect(answer.hasPrefix("404 ") && answer.contains("[dns]"), "\(path)")
       }
     }

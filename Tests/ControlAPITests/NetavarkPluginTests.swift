@@ -29,7 +29,7 @@ import Testing
   }
 
   private func json(_ outcome: CommandTests.Outcome) throws -> JSONValue {
-    try JSONForm.decode(JSONValue.self, from: Data(outcome.output.utf8))
+    try JSONCoding.decode(JSONValue.self, from: Data(outcome.output.utf8))
   }
 
   private func expectRefusals(of arguments: [String], _ cases: [(String, String)]) async throws {
@@ -133,7 +133,7 @@ import Testing
   }
 
   @Test func namesThatDNSCannotHaveAreLeftOut() {
-    let names = NamesReport(domain: "weave.local.", isComplete: true, timeToLive: 1, port: 53)
+    let names = DNSStatusReport(domain: "weave.local.", isComplete: true, timeToLive: 1, port: 53)
     let words = ["db", "DB", "0123456789ab", "api.v2", "a.weave.local", "a..b", "a b", ""]
     #expect(
       names.names(
@@ -142,9 +142,10 @@ import Testing
   }
 
   @Test func eachOfFourInterfacesHasAServerOfItsOwn() {
-    var names = NamesReport(domain: "weave.local.", isComplete: true, timeToLive: 1, port: 53)
-    names.resolver = NamesReport.resolverAddress
+    var names = DNSStatusReport(domain: "weave.local.", isComplete: true, timeToLive: 1, port: 53)
+    names.resolver = DNSStatusReport.resolverAddress
     let servers = ["eth0", "eth1", "eth2", "eth3", "net"].compactMap(names.server)
-    #expect(Set(servers).count == 4 && servers.allSatisfy(NamesReport.resolverAddresses.contains))
+    #expect(
+      Set(servers).count == 4 && servers.allSatisfy(DNSStatusReport.resolverAddresses.contains))
   }
 }

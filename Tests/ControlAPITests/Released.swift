@@ -9,14 +9,14 @@ enum Released {
   /// The commit whose lists these are.
   static let commit = "c5c16a0"
 
-  private static var folder: URL {
+  private static var directory: URL {
     URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
       .appending(path: "Fixtures/released/\(commit)")
   }
 
   /// The lines of a list without its heading.
   static func lines(_ name: String) throws -> Set<String> {
-    let text = try String(contentsOf: folder.appending(path: "\(name).txt"), encoding: .utf8)
+    let text = try String(contentsOf: directory.appending(path: "\(name).txt"), encoding: .utf8)
     return Set(text.split(separator: "\n").filter { !$0.hasPrefix("# ") }.map(String.init))
   }
 

@@ -22,23 +22,23 @@ import Testing
   }
 
   @Test func fieldsOfAnswers() throws {
-    let router = RouterReport(
+    let router = WeaveRouterReport(
       Samples.mesh, status: Samples.status, macs: Samples.macs, now: Samples.now)
     let answers = [
-      ("GET /status", try JSONForm.compact(Self.status)),
-      ("GET /status/macs", try JSONForm.compact(Samples.macs)),
-      ("GET /status/connections", try JSONForm.compact(Self.connections)),
-      ("GET /status/peers", try JSONForm.compact(MeshPeerReport.all(in: Samples.mesh))),
-      ("GET /status/targets", try JSONForm.compact(Samples.mesh.targets)),
-      ("GET /attachments", try JSONForm.compact(Samples.attachments)),
-      ("POST /attachments", try JSONForm.compact(Samples.attachments[0])),
-      ("DELETE /attachments", try JSONForm.compact(Samples.attachments)),
-      ("POST /trace", try JSONForm.compact(Samples.trace)),
+      ("GET /status", try JSONCoding.compact(Self.status)),
+      ("GET /status/macs", try JSONCoding.compact(Samples.macs)),
+      ("GET /status/connections", try JSONCoding.compact(Self.connections)),
+      ("GET /status/peers", try JSONCoding.compact(MeshPeerReport.all(in: Samples.mesh))),
+      ("GET /status/targets", try JSONCoding.compact(Samples.mesh.targets)),
+      ("GET /attachments", try JSONCoding.compact(Samples.attachments)),
+      ("POST /attachments", try JSONCoding.compact(Samples.attachments[0])),
+      ("DELETE /attachments", try JSONCoding.compact(Samples.attachments)),
+      ("POST /trace", try JSONCoding.compact(Samples.trace)),
       ("GET /report", Data(router.weaveReport.written.utf8)),
-      ("refusal", try JSONForm.compact(ErrorReport(error: "e", field: "f", accepted: "a"))),
+      ("refusal", try JSONCoding.compact(ErrorReport(error: "e", field: "f", accepted: "a"))),
     ]
     let now = try answers.flatMap { name, json in
-      try JSONForm.decode(JSONFields.self, from: json).lines.map { "\(name) \($0)" }
+      try JSONCoding.decode(JSONFields.self, from: json).lines.map { "\(name) \($0)" }
     }
     try Released.expectAll(of: "answers", in: Set(now))
   }

@@ -10,10 +10,10 @@ import Testing
 
 @Suite struct ReportTests {
   private func survives<Value: Codable & Equatable>(_ value: Value) throws {
-    let data = try JSONForm.compact(value)
-    #expect(try JSONForm.decode(Value.self, from: data) == value)
-    let pretty = Data(try JSONForm.pretty(value).utf8)
-    #expect(try JSONForm.decode(Value.self, from: pretty) == value)
+    let data = try JSONCoding.compact(value)
+    #expect(try JSONCoding.decode(Value.self, from: data) == value)
+    let pretty = Data(try JSONCoding.pretty(value).utf8)
+    #expect(try JSONCoding.decode(Value.self, from: pretty) == value)
   }
 
   @Test func everyReportSurvivesJSON() throws {
@@ -58,7 +58,7 @@ import Testing
   }
 
   @Test func keysAreSnakeCaseAndValuesText() throws {
-    let text = String(decoding: try JSONForm.compact(Samples.status), as: UTF8.self)
+    let text = String(decoding: try JSONCoding.compact(Samples.status), as: UTF8.self)
     for fragment in [
       #""host_name":"hosta""#, #""uptime_seconds":93784"#, #""overlay_mtu":1450"#,
       #""zero_copy":false"#, #""vxlan_port":4789"#, #""mode":"generic""#, #""load_percent":12.5"#,
@@ -74,9 +74,9 @@ import Testing
     }
     let keys = text.matches(of: /"([^"]*)":/).map { String($0.1) }
     #expect(keys.allSatisfy { $0 == $0.lowercased() }, "a key has capitals: \(keys)")
-    let attachment = String(decoding: try JSONForm.compact(Samples.attachments), as: UTF8.self)
+    let attachment = String(decoding: try JSONCoding.compact(Samples.attachments), as: UTF8.self)
     #expect(attachment.contains(#""host_interface":"vw1""#))
-    let macs = String(decoding: try JSONForm.compact(Samples.macs), as: UTF8.self)
+    let macs = String(decoding: try JSONCoding.compact(Samples.macs), as: UTF8.self)
     #expect(macs.contains(#""age_seconds":61,"location":"port vw1""#))
     #expect(macs.contains(#""location":"vtep 192.0.2.1 vni 42""#))
   }
@@ -84,7 +84,7 @@ import Testing
   @Test func encryptionIsToldOfConnectionsThatHaveIt() throws {
     let connections = ConnectionReport.all(in: Samples.mesh, security: Samples.security)
     #expect(connections.map { $0.security != nil } == [true, false, false, false, false])
-    let text = String(decoding: try JSONForm.compact(connections), as: UTF8.self)
+    let text = String(decoding: try JSONCoding.compact(connections), as: UTF8.self)
     #expect(
       text.contains(
         #""security":{"key_age_seconds":723,"opened":80,"protocol":"sleeve","#
@@ -95,13 +95,13 @@ import Testing
     mesh.connections[1].peer = Samples.name(11)
     let reports = ConnectionReport.all(in: mesh, security: Samples.security)
     #expect(reports.map { $0.security != nil } == [true, false, false, false, false])
-    let esp = SecurityReport(
+    let esp = EncryptionReport(
       suite: .aes256gcm, layout: .esp, keyAgeSeconds: -1, counts: KeyCounts())
     #expect(esp.packets == .esp && esp.keyAgeSeconds == 0 && esp.refused.total == 0)
   }
 
   @Test func reasonsWithoutFramesStayInTheJSON() throws {
-    let text = String(decoding: try JSONForm.compact(Samples.status), as: UTF8.self)
+    let text = String(decoding: try JSONCoding.compact(Samples.status), as: UTF8.self)
     #expect(text.contains("noRoute"))
   }
 

@@ -96,7 +96,7 @@ import Testing
     ).validated()
     #expect(order.addresses == [Samples.prefix])
     #expect(order.subnets == [nil, Samples.prefix("10.40.0.0/24")])
-    #expect(order.patience == .seconds(20))
+    #expect(order.timeout == .seconds(20))
     #expect(try attach([]).validated().subnets == [nil])
     #expect(try attach(["10.32.0.1/12"]).validated().subnets.isEmpty)
   }

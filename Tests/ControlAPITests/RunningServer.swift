@@ -15,7 +15,7 @@ struct RunningServer: Sendable {
 
   /// Asks the server as programs do, with a short timeout, so that a hanging server fails the test
   /// and not the machine.
-  func ask<Answer: Sendable>(
+  func sendQuery<Answer: Sendable>(
     _ question: @Sendable @escaping (ControlClient) throws -> Answer
   ) async throws -> Answer {
     let client = ControlClient(socketPath: path, timeout: .seconds(20))
@@ -32,13 +32,14 @@ struct RunningServer: Sendable {
   static func run<Value: Sendable>(
     _ service: FakeControlService = FakeControlService(), at path: String,
     logger: Logger = .silent, idleTimeout: TimeAmount = .seconds(10),
-    crowding: Crowding = Crowding(), shutdown: ShutdownDeadline = ShutdownDeadline(),
+    limitLog: ConnectionLimitLog = ConnectionLimitLog(),
+    shutdown: ShutdownDeadline = ShutdownDeadline(),
     _ body: @Sendable @escaping (RunningServer) async throws -> Value
   ) async throws -> Value {
     let (running, announce) = AsyncStream<Void>.makeStream()
     var server = ControlServer(service, socketPath: path, logger: logger) { announce.yield() }
     server.idleTimeout = idleTimeout
-    server.crowding = crowding
+    server.limitLog = limitLog
     server.shutdown = shutdown
     let task = Task { [server] in try await server.run() }
     return try await withThrowingTaskGroup(of: Value?.self) { tasks in

@@ -45,7 +45,7 @@ enum Samples {
     PortReport(
       index: 12, interface: "weft0", kind: .host, mode: .native, zeroCopy: true, queues: 1,
       receivedFrames: 3, receivedBytes: 180, sentFrames: 4, sentBytes: 240,
-      faults: FaultReport(FaultSettings(seed: 7, loss: 100_000, duplication: 5000))),
+      faults: FaultInjectionReport(FaultSettings(seed: 7, loss: 100_000, duplication: 5000))),
   ]
 
   static let endpoints = [
@@ -62,7 +62,7 @@ enum Samples {
     problems: ["eth0 has no carrier; check the cable and the link partner"], underlay: underlay,
     overlayMTU: 1450, workers: workers, ports: ports, endpoints: endpoints,
     macs: MACCountReport(count: 3, limit: 65_536, learned: 5, moved: 1, aged: 2, refused: 4),
-    budget: BudgetReport(
+    budget: MemoryBudgetReport(
       frames: .init(
         perWorker: 16_384, fillRings: 768, batch: 64, left: 15_552),
       kernel: .init(
@@ -71,7 +71,7 @@ enum Samples {
       process: .init(
         chunks: 128 << 20, rings: 458_752, counters: 262_144, tables: 393_216,
         handOver: 4 << 20, snapshots: 256 << 20)),
-    losses: LossReport(attachments: 21, addresses: 22, underlay: 23),
+    losses: ResourceLossReport(attachments: 21, addresses: 22, underlay: 23),
     frames: FrameReport(
       received: 100, generated: 10, copied: 1, sent: 90, punted: 11, dropped: 7, merged: 2,
       held: 1),

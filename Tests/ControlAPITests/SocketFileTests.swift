@@ -22,7 +22,7 @@ import Testing
       try await RunningServer.run(at: path) { server in
         #expect(try mode(path) == 0o600)
         #expect(try mode("\(directory)/a/b") == 0o755)
-        _ = try await server.ask { try $0.call(API.status) }
+        _ = try await server.sendQuery { try $0.call(API.status) }
       }
       #expect(try files("\(directory)/a/b") == [])
     }
@@ -72,7 +72,7 @@ import Testing
         try await blocking { try ControlClient(socketPath: path).call(API.status) }
       }
       try await RunningServer.run(at: path) { server in
-        _ = try await server.ask { try $0.call(API.status) }
+        _ = try await server.sendQuery { try $0.call(API.status) }
         #expect(try mode(path) == 0o600)
       }
     }
@@ -92,7 +92,7 @@ import Testing
             FakeControlService(), socketPath: path, logger: .silent
           ).prepare()
         }
-        _ = try await first.ask { try $0.call(API.status) }
+        _ = try await first.sendQuery { try $0.call(API.status) }
       }
     }
     let text = "\(ControlServerError.anotherServer("/run/weft/weft.sock"))"
@@ -159,10 +159,10 @@ import Testing
       let room = ControlClient.pathLengthMax - directory.utf8.count - 1
       let name = String(repeating: "a", count: room)
       try await RunningServer.run(at: "\(directory)/\(name)") { server in
-        _ = try await server.ask { try $0.call(API.status) }
+        _ = try await server.sendQuery { try $0.call(API.status) }
       }
       try await RunningServer.run(at: "\(directory)/with %2F space?#") { server in
-        _ = try await server.ask { try $0.call(API.status) }
+        _ = try await server.sendQuery { try $0.call(API.status) }
       }
       let tooLong = "\(directory)/\(name)a"
       await #expect(throws: ControlClientError.unusablePath(tooLong)) {

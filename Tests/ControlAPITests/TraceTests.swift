@@ -24,8 +24,8 @@ import Testing
     let service = FakeControlService()
     try await serve(service) { server in
       let request = TraceRequest(count: 3, port: "eth0", mac: Samples.mac, seconds: 4)
-      let first = try await server.ask { try $0.call(API.trace, request) }
-      let second = try await server.ask { try $0.call(API.trace, TraceRequest(count: 1)) }
+      let first = try await server.sendQuery { try $0.call(API.trace, request) }
+      let second = try await server.sendQuery { try $0.call(API.trace, TraceRequest(count: 1)) }
       #expect(first == Samples.trace && second == Samples.trace)
       #expect(await service.traces == [request, TraceRequest(count: 1)])
     }
@@ -47,7 +47,7 @@ import Testing
     let service = FakeControlService()
     try await serve(service) { server in
       let (status, answer) = try await Exchange.send("POST", "/trace", body, server.path)
-      let report = try JSONForm.decode(ErrorReport.self, from: answer)
+      let report = try JSONCoding.decode(ErrorReport.self, from: answer)
       #expect(status == 400 && report.field == field, "\(report)")
       #expect(report.accepted?.isEmpty == false && !report.error.isEmpty)
     }
@@ -60,7 +60,7 @@ import Testing
       await #expect(
         throws: ControlClientError.refused(
           status: 409, ErrorReport(error: "another trace is under way"))
-      ) { try await server.ask { try $0.call(API.trace, TraceRequest(count: 1)) } }
+      ) { try await server.sendQuery { try $0.call(API.trace, TraceRequest(count: 1)) } }
     }
   }
 
@@ -79,7 +79,9 @@ import Testing
   @Test func stopOfTheServerEndsATraceWithWhatThereIs() async throws {
     let service = FakeControlService(delay: .seconds(60))
     try await serve(service) { server in
-      async let report = server.ask { try $0.call(API.trace, TraceRequest(count: 1, seconds: 60)) }
+      async let report = server.sendQuery {
+        try $0.call(API.trace, TraceRequest(count: 1, seconds: 60))
+      }
       try await Self.eventually { await service.traces.count == 1 }
       await server.stop()
       let answer = try await report
@@ -121,8 +123,8 @@ import Testing
   }
 
   @Test func traceSurvivesJSONAndHasTheDocumentedKeys() throws {
-    let data = try JSONForm.compact(Samples.trace)
-    #expect(try JSONForm.decode(TraceReport.self, from: data) == Samples.trace)
+    let data = try JSONCoding.compact(Samples.trace)
+    #expect(try JSONCoding.decode(TraceReport.self, from: data) == Samples.trace)
     let text = String(decoding: data, as: UTF8.self)
     #expect(text.contains(#""drop_reason":"endpointUnknown""#) && text.contains(#""lost":0"#))
   }

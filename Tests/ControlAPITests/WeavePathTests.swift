@@ -23,7 +23,7 @@ import Testing
   }
 
   /// Without `accept` the request is one of curl's.
-  private func ask(
+  private func sendQuery(
     _ server: RunningServer, _ method: String, _ path: String, _ body: String? = nil,
     accept: String = "*/*"
   ) async throws -> String {
@@ -34,18 +34,18 @@ import Testing
 
   @Test func curlGetsWeavesText() async throws {
     try await serve { server async throws in
-      let status = try await ask(server, "GET", "/status")
+      let status = try await sendQuery(server, "GET", "/status")
       #expect(status.hasPrefix("200         Version: 0.1.0 (version check update disabled)\n\n"))
       #expect(status.contains("\n           Name: 02:00:00:00:00:0a(hosta)\n"))
-      let connections = try await ask(server, "GET", "/status/connections")
+      let connections = try await sendQuery(server, "GET", "/status/connections")
       #expect(
         connections.hasPrefix(
           "200 <- 10.97.0.2:50155       established encrypted   sleeve 02:00:00:00:00:0b(hostb) "
             + "encrypted=truemtu=1414\n-> 10.97.0.77:6783       connecting   \n"))
       let peers = WeaveText.peers(MeshPeerReport.all(in: Samples.mesh))
-      #expect(try await ask(server, "GET", "/status/peers") == "200 \(peers)")
+      #expect(try await sendQuery(server, "GET", "/status/peers") == "200 \(peers)")
       #expect(
-        try await ask(server, "GET", "/status/targets") == "200 192.0.2.2\nhost-c:6784\n")
+        try await sendQuery(server, "GET", "/status/targets") == "200 192.0.2.2\nhost-c:6784\n")
     }
   }
 
@@ -53,15 +53,15 @@ import Testing
   func whoAsksForJSONGetsIt(accept: String) async throws {
     try await serve { server async throws in
       for (path, expected) in [
-        ("/status", try JSONForm.compact(Samples.status)),
-        ("/status/connections", try JSONForm.compact(ConnectionReport.all(in: Samples.mesh))),
-        ("/status/peers", try JSONForm.compact(MeshPeerReport.all(in: Samples.mesh))),
-        ("/status/targets", try JSONForm.compact(Samples.mesh.targets)),
+        ("/status", try JSONCoding.compact(Samples.status)),
+        ("/status/connections", try JSONCoding.compact(ConnectionReport.all(in: Samples.mesh))),
+        ("/status/peers", try JSONCoding.compact(MeshPeerReport.all(in: Samples.mesh))),
+        ("/status/targets", try JSONCoding.compact(Samples.mesh.targets)),
       ] {
-        let answer = try await ask(server, "GET", path, accept: accept)
+        let answer = try await sendQuery(server, "GET", path, accept: accept)
         #expect(answer == "200 \(String(decoding: expected, as: UTF8.self))")
       }
-      let report = try await ask(server, "GET", "/report", accept: accept)
+      let report = try await sendQuery(server, "GET", "/report", accept: accept)
       #expect(report.hasPrefix("200 {\n    \"Ready\": true,\n") && report.hasSuffix("}\n"))
       #expect(report.contains("\n        \"NickName\": \"hosta\",\n"))
       #expect(report.contains("\"Mac\": \"\(Samples.mac)\""))
@@ -72,20 +72,21 @@ import Testing
     let service = FakeControlService(mesh: Samples.mesh, security: Samples.security)
     try await serve(service) { server async throws in
       #expect(
-        try await server.ask { try $0.call(API.listConnections) }
+        try await server.sendQuery { try $0.call(API.listConnections) }
           == ConnectionReport.all(in: Samples.mesh, security: Samples.security))
     }
   }
 
   @Test func theClientUnderstandsEachOfThem() async throws {
     try await serve { server async throws in
-      let connections = try await server.ask { try $0.call(API.listConnections) }
+      let connections = try await server.sendQuery { try $0.call(API.listConnections) }
       #expect(connections == ConnectionReport.all(in: Samples.mesh))
-      let peers = try await server.ask { try $0.call(API.listPeers) }
+      let peers = try await server.sendQuery { try $0.call(API.listPeers) }
       #expect(peers == MeshPeerReport.all(in: Samples.mesh))
-      #expect(try await server.ask { try $0.call(API.listTargets) } == Samples.mesh.targets)
-      #expect(try await server.ask { try $0.call(API.report, []) }.hasPrefix("{\n    \"Ready\""))
-      #expect(try await server.ask { try $0.call(API.status) } == Samples.status)
+      #expect(try await server.sendQuery { try $0.call(API.listTargets) } == Samples.mesh.targets)
+      #expect(
+        try await server.sendQuery { try $0.call(API.report, []) }.hasPrefix("{\n    \"Ready\""))
+      #expect(try await server.sendQuery { try $0.call(API.status) } == Samples.status)
     }
   }
 
@@ -100,7 +101,7 @@ import Testing
     ])
   func aReportThatIsNoJSONNeedsOneTemplate(path: String, expected: String) async throws {
     try await serve { server async throws in
-      #expect(try await ask(server, "GET", path) == expected)
+      #expect(try await sendQuery(server, "GET", path) == expected)
     }
   }
 
@@ -119,7 +120,7 @@ import Testing
   ) async throws {
     let service = FakeControlService(mesh: Samples.mesh)
     try await serve(service) { server async throws in
-      #expect(try await ask(server, "POST", path, body.isEmpty ? nil : body) == "200 ")
+      #expect(try await sendQuery(server, "POST", path, body.isEmpty ? nil : body) == "200 ")
     }
     #expect(
       await service.connects == [ConnectRequest(targets: targets, isReplacing: isReplacing)])
@@ -128,7 +129,7 @@ import Testing
   @Test func forgottenPeersAreNamedTheSameWay() async throws {
     let service = FakeControlService(mesh: Samples.mesh)
     try await serve(service) { server async throws in
-      #expect(try await ask(server, "POST", "/forget?peer=b", "peer=a") == "200 ")
+      #expect(try await sendQuery(server, "POST", "/forget?peer=b", "peer=a") == "200 ")
     }
     #expect(await service.forgets == [ForgetRequest(targets: ["a", "b"])])
   }
@@ -153,10 +154,10 @@ import Testing
   ) async throws {
     let service = FakeControlService(mesh: Samples.mesh)
     try await serve(service) { server async throws in
-      #expect(try await ask(server, "POST", path, body) == "400 \(sentence)\n")
+      #expect(try await sendQuery(server, "POST", path, body) == "400 \(sentence)\n")
       let (status, answer) = try await Exchange.send(
         "POST", path, body, server.path, accept: "application/json")
-      let report = try JSONForm.decode(ErrorReport.self, from: answer)
+      let report = try JSONCoding.decode(ErrorReport.self, from: answer)
       #expect(status == 400 && report.error == sentence)
       #expect(report.accepted?.isEmpty == false)
     }
@@ -167,7 +168,7 @@ import Testing
   @Test func tooLongFormsAreRefused() async throws {
     try await serve { server async throws in
       let body = "peer=" + String(repeating: "a", count: 70_000)
-      #expect(try await ask(server, "POST", "/connect", body) == "413 the body is too long\n")
+      #expect(try await sendQuery(server, "POST", "/connect", body) == "413 the body is too long\n")
     }
   }
 
@@ -175,12 +176,12 @@ import Testing
     let refusal = ServiceError(.unavailable, "weftd is stopping")
     try await serve(FakeControlService(refusal: refusal)) { server async throws in
       #expect(
-        try await ask(server, "POST", "/connect", "peer=a") == "503 weftd is stopping\n")
-      #expect(try await ask(server, "POST", "/forget", "peer=a") == "503 weftd is stopping\n")
+        try await sendQuery(server, "POST", "/connect", "peer=a") == "503 weftd is stopping\n")
+      #expect(try await sendQuery(server, "POST", "/forget", "peer=a") == "503 weftd is stopping\n")
       await #expect(
         throws: ControlClientError.refused(
           status: 503, ErrorReport(error: "weftd is stopping"))
-      ) { try await server.ask { try $0.call(API.connect, ConnectRequest(targets: ["a"])) } }
+      ) { try await server.sendQuery { try $0.call(API.connect, ConnectRequest(targets: ["a"])) } }
     }
   }
 
@@ -189,16 +190,17 @@ import Testing
       let sentence = ControlPlaneError.noMesh.description
       #expect(sentence.contains("add a [mesh] section"))
       for path in ["/status/connections", "/status/peers", "/status/targets"] {
-        #expect(try await ask(server, "GET", path) == "404 \(sentence)\n")
+        #expect(try await sendQuery(server, "GET", path) == "404 \(sentence)\n")
         let (status, answer) = try await Exchange.send(
           "GET", path, nil, server.path, accept: "application/json")
         #expect(status == 404)
-        #expect(try JSONForm.decode(ErrorReport.self, from: answer).error == sentence)
+        #expect(try JSONCoding.decode(ErrorReport.self, from: answer).error == sentence)
       }
       #expect(
-        try await ask(server, "GET", "/report", accept: "application/json").hasPrefix("404 {"))
+        try await sendQuery(server, "GET", "/report", accept: "application/json").hasPrefix("404 {")
+      )
       #expect(
-        try await ask(server, "GET", "/status") == "200 \(TextReport.text(Samples.status))")
+        try await sendQuery(server, "GET", "/status") == "200 \(TextReport.text(Samples.status))")
     }
   }
 
@@ -209,7 +211,7 @@ import Testing
   func otherMethodsAreRefused(method: String, path: String) async throws {
     try await serve { server async throws in
       #expect(
-        try await ask(server, method, path) == "405 \(path) does not support this method\n")
+        try await sendQuery(server, method, path) == "405 \(path) does not support this method\n")
     }
   }
 }

@@ -39,7 +39,7 @@ import Testing
     return mesh
   }()
 
-  private static let report = RouterReport(
+  private static let report = WeaveRouterReport(
     mesh, status: Samples.status,
     macs: [
       MACReport(mac: Samples.mac, port: "vw1", ageSeconds: 61),
@@ -105,7 +105,7 @@ import Testing
   }
 
   @Test func emptyListsAreWhatWeaveMakesOfThem() {
-    let text = RouterReport(
+    let text = WeaveRouterReport(
       MeshReport(), status: Samples.status, macs: [], now: Samples.now
     ).json.written
     for fragment in [
@@ -115,7 +115,7 @@ import Testing
     ] {
       #expect(text.contains(fragment), "\(fragment) is missing")
     }
-    let filled = RouterReport(Samples.mesh, status: Samples.status, macs: [], now: Samples.now)
+    let filled = WeaveRouterReport(Samples.mesh, status: Samples.status, macs: [], now: Samples.now)
     #expect(filled.json.written.contains("\"Via\": null"))
     #expect(filled.json.written.contains("\"Attrs\": null"))
     #expect(filled.json.written.contains("\"encrypted\": true"))
@@ -127,7 +127,7 @@ import Testing
     let hostile = "\"\\\u{0}\u{1}\u{8}\n\r\t\u{1F}\u{7F}</script>&\u{2028}\u{2029}\u{FFFF}é🧵"
     mesh.peers[0].nickname = hostile
     mesh.targets = [hostile]
-    let text = RouterReport(
+    let text = WeaveRouterReport(
       mesh, status: Samples.status, macs: [], now: Samples.now
     ).json.written
     #expect(!text.contains("<") && !text.contains("&") && !text.contains("\u{2028}"))

@@ -12,8 +12,8 @@ import Testing
 
 /// The forms that scripts of Weave's users read.
 @Suite struct WeaveTextTests {
-  private func report(_ mesh: MeshReport = Samples.mesh) -> RouterReport {
-    RouterReport(mesh, status: Samples.status, macs: [], now: Samples.now)
+  private func report(_ mesh: MeshReport = Samples.mesh) -> WeaveRouterReport {
+    WeaveRouterReport(mesh, status: Samples.status, macs: [], now: Samples.now)
   }
 
   @Test func statusLooksLikeThis() {

@@ -12,7 +12,7 @@ import Testing
   }
 
   @Test func answerEndsWithItsLengthWhateverTheServerDoesThen() throws {
-    let (targets, request) = try SpeakingServer.saying(
+    let (targets, request) = try ScriptedServer.saying(
       "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n[\"a\"]", isPatient: true
     ) { try Self.client($0).call(API.listTargets) }
     #expect(targets == ["a"])
@@ -21,7 +21,7 @@ import Testing
   }
 
   @Test func answerWithoutLengthEndsWithTheConnection() throws {
-    let (targets, _) = try SpeakingServer.saying("HTTP/1.0 200 OK\r\n\r\n[\"a\", \"b\"]") {
+    let (targets, _) = try ScriptedServer.saying("HTTP/1.0 200 OK\r\n\r\n[\"a\", \"b\"]") {
       try Self.client($0).call(API.listTargets)
     }
     #expect(targets == ["a", "b"])
@@ -38,7 +38,7 @@ import Testing
     ("HTTP/1.1 200 OK\r\n\r\n{}", "unexpected response format"),
   ])
   func whatBreaksAConversationIsNamed(answer: String, reason: String) throws {
-    _ = try SpeakingServer.saying(answer) { path in
+    _ = try ScriptedServer.saying(answer) { path in
       #expect(throws: ControlClientError.broken(path: path, reason: reason)) {
         try Self.client(path).call(API.listTargets)
       }
@@ -46,7 +46,7 @@ import Testing
   }
 
   @Test func refusalWithoutAReportHasItsStatus() throws {
-    _ = try SpeakingServer.saying("HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n") { path in
+    _ = try ScriptedServer.saying("HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n") { path in
       #expect(
         throws: ControlClientError.refused(
           status: 503, ErrorReport(error: "weftd answered with status 503"))
@@ -55,7 +55,7 @@ import Testing
   }
 
   @Test func silenceEndsWithTheTime() throws {
-    _ = try SpeakingServer.saying("HTTP/1.1 200 OK\r\n", isPatient: true) { path in
+    _ = try ScriptedServer.saying("HTTP/1.1 200 OK\r\n", isPatient: true) { path in
       let client = ControlClient(socketPath: path, timeout: .milliseconds(200))
       #expect(throws: ControlClientError.timedOut(path: path, seconds: 0)) {
         try client.call(API.listTargets)
@@ -72,7 +72,7 @@ import Testing
 
   @Test func nobodyServesWhereNothingIs() throws {
     #expect(!Self.client("/nonexistent/weft.sock").isServed())
-    let (isServed, _) = try SpeakingServer.saying("") { Self.client($0).isServed() }
+    let (isServed, _) = try ScriptedServer.saying("") { Self.client($0).isServed() }
     #expect(isServed)
   }
 }

@@ -10,13 +10,13 @@ package import Watching
 package protocol IdleEngine: ForwardingEngine {}
 
 extension IdleEngine {
-  package var hintEvent: Int32 { -1 }
+  package var learnEventFD: Int32 { -1 }
   package var workerCount: Int { 1 }
   package var frameLengthMax: Int { 3840 }
-  package func clearHintEvent() {}
-  package func takeHints(_ body: (Hint) -> Void) {}
+  package func clearLearnEventFD() {}
+  package func takeLearnEvents(_ body: (MACLearnEvent) -> Void) {}
   package func takeControlFrames(_ body: (ControlFrame) -> Void) {}
-  package func order(_ orders: [ControlOrder]) -> Bool { true }
+  package func order(_ orders: [ControlFrameRequest]) -> Bool { true }
   package func setSecurityAssociations(
     _ associations: Set<SecurityAssociation>, port: PortIndex
   ) throws(EngineFailure) {}
@@ -37,7 +37,7 @@ extension IdleEngine {
   package func budget() -> MemoryBudget { MemoryBudget() }
   package var ticks: UInt64 { 0 }
   package func startTrace(_ filter: TraceFilter, count: Int) throws(EngineFailure) {}
-  package func watch(_ watch: Watch) throws(EngineFailure) {}
+  package func watch(_ watch: MonitorTargets) throws(EngineFailure) {}
   package func takeTrace(_ body: (TraceRecord) -> Void) {}
   package var traceLostCount: UInt64 { 0 }
   package func stopTrace() {}

@@ -5,7 +5,7 @@ package import HostNetwork
 package import Inet
 
 /// A host without interfaces, on which nothing happens, for tests to replace a part of.
-package protocol IdleHost: Host {}
+package protocol IdleHost: HostNetworking {}
 
 extension IdleHost {
   private var absent: HostNetworkError { .noReply(call: "a host that is not there") }
@@ -24,7 +24,7 @@ extension IdleHost {
   package func setOtherName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex
   ) throws(HostNetworkError) {}
-  package func receive(vlan: UInt16, on link: Link) throws(HostNetworkError) -> VLANReception {
+  package func receive(vlan: UInt16, on link: Link) throws(HostNetworkError) -> VLANReceiveFilter {
     throw absent
   }
   package func nextHop(
@@ -38,12 +38,14 @@ extension IdleHost {
   package func forgetNeighbours(
     except wanted: Set<UnderlayAddress>, on index: InterfaceIndex?
   ) throws(HostNetworkError) {}
-  package func makeHostPair(_ options: HostPair.Options) throws(HostNetworkError) -> HostPair {
+  package func makeHostPair(
+    _ options: HostVethPair.Options
+  ) throws(HostNetworkError) -> HostVethPair {
     throw absent
   }
   package func runningConnections(
     of interface: ContainerInterface
-  ) throws(HostNetworkError) -> [RunningConnection] { [] }
+  ) throws(HostNetworkError) -> [ExistingConnection] { [] }
   package func routes(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> ContainerRoutes { ContainerRoutes() }
@@ -56,17 +58,17 @@ extension IdleHost {
   package func removeHostPair() throws(HostNetworkError) {}
   package func give(_ address: IPv4Prefix, to link: Link) throws(HostNetworkError) {}
   package func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError) {}
-  package func testFrameSender(of pair: HostPair) throws(HostNetworkError) -> TestFrameSender? {
+  package func testFrameSender(of pair: HostVethPair) throws(HostNetworkError) -> TestFrameSender? {
     nil
   }
-  package func listenToAddresses(on link: Link) throws(HostNetworkError) -> any AddressListener {
+  package func listenToAddresses(on link: Link) throws(HostNetworkError) -> any ARPListener {
     throw absent
   }
   package func makeResolverInterface(
     at addresses: IPv4Prefix
   ) throws(HostNetworkError) -> ResolverInterface? { nil }
   package func setResolverRoute(
-    to address: IPv4Address, on link: Link, isThere: Bool
+    to address: IPv4Address, on link: Link, exists: Bool
   ) throws(HostNetworkError) {}
   package func addresses(inNamespace number: Int32) throws(HostNetworkError) -> [IPv4Address] { [] }
   package func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64 {
@@ -80,11 +82,11 @@ extension IdleHost {
   ) throws(HostNetworkError) -> any PreparedContainer { throw absent }
   package func inspect(
     _ interface: ContainerInterface
-  ) throws(HostNetworkError) -> ContainerCondition? {
+  ) throws(HostNetworkError) -> ContainerLinkState? {
     .gone
   }
   package func adopt(
-    _ interface: ContainerInterface, _ presence: ContainerCondition.Presence
+    _ interface: ContainerInterface, _ presence: ContainerLinkState.LinkDetails
   ) throws(HostNetworkError) -> ContainerInterface { interface }
   package func wasMoved(_ interface: ContainerInterface) throws(HostNetworkError) -> Bool { false }
   package func change(

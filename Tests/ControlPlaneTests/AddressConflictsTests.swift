@@ -8,30 +8,30 @@ import Testing
 
 /// How long somebody else with a container's address is remembered.
 @Suite struct AddressConflictsTests {
-  private func rival(_ mac: UInt64, at seconds: UInt64) -> AddressConflicts.Rival {
-    AddressConflicts.Rival(mac: MACAddress(bits: mac), seenAt: seconds)
+  private func rival(_ mac: UInt64, at seconds: UInt64) -> AddressConflicts.ConflictingOwner {
+    AddressConflicts.ConflictingOwner(mac: MACAddress(bits: mac), seenAt: seconds)
   }
 
   @Test func conflictLastsAsLongAsSomebodyAnswers() {
     let address = IPv4Address(bits: 0x0A20_0001)
     var conflicts = AddressConflicts()
-    #expect(conflicts.follow(held: { _ in true }, now: 100) == [])
-    #expect(conflicts.note(address, rival(1, at: 100)) == true)
-    #expect(conflicts.note(address, rival(1, at: 101)) == false)
-    #expect(conflicts.note(address, rival(2, at: 102)) == true)
-    #expect(conflicts.follow(held: { _ in true }, now: 103) == [address])
-    #expect(conflicts.follow(held: { _ in true }, now: 104) == [])
-    #expect(conflicts.follow(held: { _ in true }, now: 123) == [address])
+    #expect(conflicts.track(held: { _ in true }, now: 100) == [])
+    #expect(conflicts.record(address, rival(1, at: 100)) == true)
+    #expect(conflicts.record(address, rival(1, at: 101)) == false)
+    #expect(conflicts.record(address, rival(2, at: 102)) == true)
+    #expect(conflicts.track(held: { _ in true }, now: 103) == [address])
+    #expect(conflicts.track(held: { _ in true }, now: 104) == [])
+    #expect(conflicts.track(held: { _ in true }, now: 123) == [address])
     #expect(conflicts.rivals.count == 1)
-    #expect(conflicts.follow(held: { _ in true }, now: 162) == [])
+    #expect(conflicts.track(held: { _ in true }, now: 162) == [])
     #expect(conflicts.rivals.isEmpty)
   }
 
   @Test func addressThatIsGivenBackIsNoConflict() {
     let address = IPv4Address(bits: 0x0A20_0001)
     var conflicts = AddressConflicts()
-    _ = conflicts.note(address, rival(1, at: 100))
-    #expect(conflicts.follow(held: { $0 != address }, now: 101) == [])
+    _ = conflicts.record(address, rival(1, at: 100))
+    #expect(conflicts.track(held: { $0 != address }, now: 101) == [])
     #expect(conflicts.rivals.isEmpty)
   }
 }

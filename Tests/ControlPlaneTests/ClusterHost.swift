@@ -23,13 +23,13 @@ final class ClusterHost {
   private struct Engine: IdleEngine {}
 
   let name: PeerName
-  let clock: PlayedClock = PlayedClock()
-  let parts: ClusterParts
+  let clock = FakeClock()
+  let parts: ClusterComponents
   var disk: StoredState
   var said: [[UInt8]] = []
   var filters: [[PortIndex: PortFilter]] = []
   var frontends: [[Frontend]] = []
-  var entrances: [Entrance] = []
+  var hostFrontends: [ServiceFrontend] = []
   var probes: [String] = []
   var refusalCount: Int = 0
 
@@ -43,18 +43,18 @@ final class ClusterHost {
     var options = ControlPlaneOptions.plain
     options.mesh = Configuration.Mesh(nickname: "h")
     options.mesh?.name = name
-    options.names = NameOptions()
+    options.names = DNSOptions()
     options.config.ipam.ipv6 = prefix.map { .prefix($0) }
-    let saved = try ControlPlane.Saved(disk, from: "disk")
-    parts = ClusterParts(
+    let saved = try ControlPlane.SavedState(disk, from: "disk")
+    parts = ClusterComponents(
       options, saved: saved.cluster, names: saved.names.names,
-      Surroundings(engine: Engine(), clock: clock, log: log))
+      Dependencies(engine: Engine(), clock: clock, log: log))
     pass(.hostStation(MACAddress(bits: 0xFF)), .overlayAddresses([read("10.32.9.\(number)")]))
     for number in finding { arrive(number) }
     pass(.configured(options))
   }
 
-  func pass(_ events: Event...) { run { for event in events { $0.tell(event) } } }
+  func pass(_ events: Event...) { run { for event in events { $0.emit(event) } } }
 
   func send(_ messages: Message...) { run { for message in messages { $0.send(message) } } }
 
@@ -62,20 +62,20 @@ final class ClusterHost {
     run { parts.checks.checkFinished(probes[0], hasPassed: hasPassed, &$0) }
   }
 
-  private func run(_ body: (inout Outbox) throws -> Void) rethrows {
-    var outbox = Outbox()
+  private func run(_ body: (inout EventOutbox) throws -> Void) rethrows {
+    var outbox = EventOutbox()
     try body(&outbox)
     while let message = outbox.next() {
       switch message {
-      case .peers(.say(_, let payload, _)): said.append(payload)
+      case .peers(.sendGossip(_, let payload, _)): said.append(payload)
       case .peers(.refuse): refusalCount += 1
       case .effect(.save(let all, isAwaited: false)):
         for case .record(let key, let json) in all { disk.records[key] = json }
       case .effect(.check(let key, _)): probes.append(key)
       case .tables(.frontends(let all)): frontends.append(all)
-      case .firewall(.entrances(let all)): entrances = all
+      case .firewall(.hostFrontends(let all)): hostFrontends = all
       case .event(.filters(let all)): filters.append(all)
-      case .event(let event): parts.hear(event, at: clock.now, &outbox)
+      case .event(let event): parts.handle(event, at: clock.now, &outbox)
       case .restrictions(let request): parts.restrictions.handle(request, &outbox)
       case .directory(let request): parts.directory.handle(request, at: clock.now, &outbox)
       case .clusterViewChanged: parts.applyView(at: clock.now, &outbox)
@@ -87,14 +87,16 @@ final class ClusterHost {
 
   /// A container whose port and addresses end in a number.
   func arrive(_ number: UInt16, labels: [String: String]? = nil, pod: String? = nil) {
-    let occupant = PortOccupant(
+    let occupant = AttachedContainer(
       mac: MACAddress(bits: UInt64(number)), addresses: [read("10.32.0.\(number)/12")],
       isIsolated: nil)
     pass(.occupant(PortIndex(number), occupant))
-    if let labels { pass(.introduced(PortIndex(number), Badge(labels: labels, pod: pod))) }
+    if let labels {
+      pass(.introduced(PortIndex(number), ContainerIdentity(labels: labels, pod: pod)))
+    }
   }
 
-  func write(_ kind: Document.Kind, _ name: String, _ body: String) throws {
+  func write(_ kind: ReplicatedRecord.Kind, _ name: String, _ body: String) throws {
     try run { try parts.directory.write(kind, [name: body], &$0) }
   }
 
@@ -103,9 +105,10 @@ final class ClusterHost {
     pass(.second)
   }
 
-  func hear(_ payload: [UInt8]) {
+  func handle(_ payload: [UInt8]) {
     let message = GossipMessage(
-      payload, on: ClusterDirectory.channel, by: .gossip, source: .unknown, neighbour: .unknown)
+      payload, on: ClusterStateReplicator.channel, by: .gossip, source: .unknown,
+      neighbour: .unknown)
     pass(.heard(message))
   }
 
@@ -114,8 +117,9 @@ final class ClusterHost {
     for (from, to) in [(self, other), (other, self), (self, other)] {
       from.wait()
       from.said = []
-      from.pass(.peersFound([to.name]), .stateWanted(ClusterDirectory.channel, by: .neighbours))
-      for payload in from.said { to.hear(payload) }
+      from.pass(
+        .peersFound([to.name]), .stateWanted(ClusterStateReplicator.channel, by: .neighbours))
+      for payload in from.said { to.handle(payload) }
       to.wait()
     }
   }

@@ -125,19 +125,20 @@ import Testing
   @Test func podThatIsHeldGetsItsRulesBackFromKubernetes() throws {
     let host = try ClusterHost(1, finding: [2])
     host.send(
-      .event(.introduced(PortIndex(2), Badge())), .directory(.held([PortIndex(2): [.ingress]])))
+      .event(.introduced(PortIndex(2), ContainerIdentity())),
+      .directory(.held([PortIndex(2): [.ingress]])))
     #expect(host.rules(2) == ["own host", "rules not known"])
-    var state = ClusterState()
+    var state = KubernetesState()
     state.pods = [Workload(names: ["db"], labels: ["app": "db"], addresses: [read("10.32.0.2")])]
     state.policies = try PolicyFile.read(policy.utf8, name: "test")
     host.send(.directory(.kubernetes(state)))
     #expect(host.rules(2).last == "ingress isolated by default/db")
-    #expect(host.parts.directory.badge(at: PortIndex(2)).pod == "default/db")
+    #expect(host.parts.directory.containerIdentity(at: PortIndex(2)).pod == "default/db")
   }
 
   @Test func podIsKnownByItsNameAndNotByAnAddressThatAnotherOneHad() throws {
     let host = try ClusterHost(1)
-    var state = ClusterState()
+    var state = KubernetesState()
     state.policies = try PolicyFile.read(policy.utf8, name: "test")
     state.pods = [Workload(names: ["old"], addresses: [read("10.32.0.2")])]
     host.send(.directory(.kubernetes(state)))
@@ -145,16 +146,16 @@ import Testing
     host.arrive(3, labels: [:], pod: "other/new")
     #expect(host.rules(2).last == "labels not yet known" && host.rules(3).isEmpty)
     state.pods.append(Workload(names: ["new"], labels: ["app": "db"]))
-    let endpoints = ["10.32.0.2:81", "192.0.2.1:81"].map { ClusterService.Endpoint(read($0)) }
-    let port = ClusterService.Port(transport: .tcp, port: 80, nodePort: 99, endpoints: endpoints)
-    state.services = [ClusterService(name: "a/b", clusterIP: read("10.96.0.1"), ports: [port])]
+    let endpoints = ["10.32.0.2:81", "192.0.2.1:81"].map { KubernetesService.Endpoint(read($0)) }
+    let port = KubernetesService.Port(transport: .tcp, port: 80, nodePort: 99, endpoints: endpoints)
+    state.services = [KubernetesService(name: "a/b", clusterIP: read("10.96.0.1"), ports: [port])]
     host.send(.directory(.kubernetes(state)))
     #expect(host.rules(2).last == "ingress isolated by default/db")
     #expect(host.frontends.last?[0].replicas.map(\.mac.bits) == [2, 0xFF])
-    #expect(host.entrances.isEmpty)
+    #expect(host.hostFrontends.isEmpty)
     state.replacesProxy = true
     host.send(.directory(.kubernetes(state)))
-    #expect(host.entrances.map(\.key.port) == [80, 99])
+    #expect(host.hostFrontends.map(\.key.port) == [80, 99])
   }
 
   @Test func podIsNoContainerOfTheDefaultNamespaceToAHostOutside() throws {
@@ -162,7 +163,7 @@ import Testing
     let own = #"{"metadata":{"name":"own"},"spec":{"ingress":[{"from":[{"podSelector":{}}]}]}}"#
     try outside.write(.policy, "default/own", own)
     outside.arrive(2, labels: [:], pod: "podman/podman")
-    node.send(.directory(.kubernetes(ClusterState())))
+    node.send(.directory(.kubernetes(KubernetesState())))
     node.arrive(3, labels: [:])
     node.arrive(4, labels: [:], pod: "other/job")
     node.meet(outside)
@@ -171,9 +172,9 @@ import Testing
   }
 
   @Test func hostWithoutNamesSaysThatAPolicyNeedsThem() throws {
-    var (view, outbox) = (ClusterView(), Outbox())
-    let policies = Policies(.plain)
-    let now = PlayedClock().now
+    var (view, outbox) = (ClusterView(), EventOutbox())
+    let policies = PolicyController(.plain)
+    let now = FakeClock().now
     for (selector, count) in [("", 0), ("matchNames: [db]", 1)] {
       view.policies = try PolicyFile.read(
         "{metadata: {name: p}, spec: {podSelector: {\(selector)}}}".utf8, name: "test")
@@ -185,12 +186,12 @@ import Testing
   @Test func badGossipIsRefusedOrBounded() throws {
     let (host, peer) = (try ClusterHost(1), PeerName(bits: 2))
     for text in ["x", "\n", "policy a -1 \(peer) \n", "host a 1 \(peer) {}\n", "policy a 1 b \n"] {
-      host.hear(Array(text.utf8))
+      host.handle(Array(text.utf8))
     }
-    host.hear(Array("later a 1 \(peer) {}\nservice web \(Int.max) \(peer) {}\n".utf8))
+    host.handle(Array("later a 1 \(peer) {}\nservice web \(Int.max) \(peer) {}\n".utf8))
     #expect(host.refusalCount == 5 && host.parts.directory.problems.count == 1)
     try host.write(.service, "web", "")
-    let long = String(repeating: "x", count: Documents.ruleSizeMax)
+    let long = String(repeating: "x", count: ReplicatedRecords.ruleSizeMax)
     #expect(throws: ControlPlaneError.self) { try host.write(.policy, "a/b", long) }
     #expect(host.disk.records.count == 1)
   }
@@ -200,7 +201,7 @@ import Testing
       #expect(PortMapping(rawValue: text) == nil)
     }
     for text in ["", "@", "a@", "a@-1", "a@65536", "=a", "a=b c", "10.32.0", "127.0.0.1", ","] {
-      #expect(ReplicaChoice(rawValue: text) == nil)
+      #expect(ReplicaSelector(rawValue: text) == nil)
     }
     for text in ["", "/", "tcp/a", "tcp:0", "http:", "https", "http/a\r\nb", "http://a/b"] {
       #expect(HealthCheck(rawValue: text) == nil)

@@ -25,7 +25,7 @@ import Testing
     var ports = ConfiguredPorts()
     ports.adopt([request], host: "a")
     let port = try #require(ports.plan([:]).attach.first)
-    ports.note(port, failure: nil)
+    ports.record(port, failure: nil)
     var record = AttachmentRecord(
       containerInterface: "memif0", mac: try #require(port.valid.mac),
       addresses: [try #require(IPv4Prefix("10.32.0.5/12"))], namespaceInode: 2,
@@ -84,9 +84,9 @@ import Testing
     let port = try #require(ports.plan([:]).attach.first)
     let missing = ControlPlaneError.host(.namespaceMissing(path: "/x"))
     #expect(
-      [ports.note(port, failure: missing), ports.note(port, failure: missing)] == [true, false])
+      [ports.record(port, failure: missing), ports.record(port, failure: missing)] == [true, false])
     #expect(ports.plan([:]).attach == [port] && ports.problems.count == 1)
-    ports.note(port, failure: .host(.socketInUse(name: "/run/a.sock")))
+    ports.record(port, failure: .host(.socketInUse(name: "/run/a.sock")))
     #expect((0..<10).map { _ in ports.plan([:]).attach.count } == [0, 0, 0, 0, 0, 0, 0, 0, 0, 1])
     ports.adopt([], host: "a")
     #expect(ports.problems.isEmpty)

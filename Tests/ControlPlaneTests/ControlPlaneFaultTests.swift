@@ -23,22 +23,22 @@ import Testing
   private func dispatcher() throws -> Dispatcher {
     var options = ControlPlaneOptions.plain
     options.config.underlay.interface = "wan"
-    return try Dispatcher(options, Surroundings(engine: engine, log: log))
+    return try Dispatcher(options, Dependencies(engine: engine, log: log))
   }
 
   @Test func onlyThePortThatIsNamedIsMadeBad() throws {
     let dispatcher = try dispatcher()
-    dispatcher.pass(.faults([PortFault(interface: "weft0", settings: settings)]))
+    dispatcher.pass(.faults([FaultInjectionRule(interface: "weft0", settings: settings)]))
     #expect(engine.faults == [PortIndex(0): settings])
-    dispatcher.pass(.faults([PortFault(interface: "wan", settings: settings)]))
+    dispatcher.pass(.faults([FaultInjectionRule(interface: "wan", settings: settings)]))
     #expect(engine.faults == [PortIndex(1): settings])
-    dispatcher.pass(.faults([PortFault(interface: "containers", settings: settings)]))
+    dispatcher.pass(.faults([FaultInjectionRule(interface: "containers", settings: settings)]))
     #expect(engine.faults == [:])
   }
 
   @Test func whatIsOnIsWarnedOfAndWhatStaysIsNotSetAgain() throws {
     let dispatcher = try dispatcher()
-    let faults = [PortFault(interface: "wan", settings: settings)]
+    let faults = [FaultInjectionRule(interface: "wan", settings: settings)]
     dispatcher.pass(.faults(faults))
     dispatcher.pass(.faults(faults))
     #expect(engine.callCount == 1)
@@ -50,14 +50,15 @@ import Testing
 
   @Test func ratesOfZeroAreNoFaults() throws {
     let dispatcher = try dispatcher()
-    dispatcher.pass(.faults([PortFault(interface: "wan", settings: FaultSettings(seed: 7))]))
+    dispatcher.pass(
+      .faults([FaultInjectionRule(interface: "wan", settings: FaultSettings(seed: 7))]))
     #expect(engine.callCount == 0 && log.lines.isEmpty)
   }
 
   @Test func refusalIsLogged() throws {
     engine.refuse()
     let dispatcher = try dispatcher()
-    dispatcher.pass(.faults([PortFault(interface: "wan", settings: settings)]))
+    dispatcher.pass(.faults([FaultInjectionRule(interface: "wan", settings: settings)]))
     #expect(log.lines == ["error faults wan worker 0 does not answer"])
     #expect(engine.faults == [:])
   }

@@ -14,27 +14,27 @@ import Testing
 /// The digests of the directory and of names, and what is told where two of them differ.
 @Suite struct DigestOwnerTests {
   private func document(
-    _ kind: Document.Kind, _ number: UInt64, version: Int = 1, body: String = "{}"
-  ) -> Document {
+    _ kind: ReplicatedRecord.Kind, _ number: UInt64, version: Int = 1, body: String = "{}"
+  ) -> ReplicatedRecord {
     let writer = PeerName(bits: number)
-    return Document(
+    return ReplicatedRecord(
       kind: kind, name: kind == .host ? "\(writer)" : "default/p\(number)", version: version,
       writer: writer, body: body)
   }
 
-  private func audience(_ ours: GossipDigest, _ theirs: GossipDigest) -> GossipAudience {
-    GossipAudience(.nobody, buckets: ours.buckets(differingFrom: theirs))
+  private func audience(_ ours: GossipDigest, _ theirs: GossipDigest) -> GossipRecipients {
+    GossipRecipients(.nobody, buckets: ours.buckets(differingFrom: theirs))
   }
 
   @Test func ofAThousandPoliciesOnlyThoseBesideTheChangedOneAreTold() {
     let all = (1...1000).map { document(.policy, $0) }
-    var (ours, theirs) = (Documents(all), Documents(all.reversed()))
+    var (ours, theirs) = (ReplicatedRecords(all), ReplicatedRecords(all.reversed()))
     #expect(ours.digest { _ in true } == theirs.digest { _ in true })
     let removal = document(.policy, 7, version: 2, body: "")
     _ = ours.put(removal)
     let lacking = audience(ours.digest { _ in true }, theirs.digest { _ in true })
-    let told = ours.lacked(by: lacking, withHosts: { _ in true }, turn: 0)
-    #expect(told.contains(removal) && told.count < 15)
+    let lastEmitted = ours.lacked(by: lacking, withHosts: { _ in true }, turn: 0)
+    #expect(lastEmitted.contains(removal) && lastEmitted.count < 15)
     _ = theirs.put(removal)
     #expect(ours.digest { _ in true } == theirs.digest { _ in true })
   }
@@ -42,25 +42,26 @@ import Testing
   @Test func hostsThatKeptDifferentOnesOfTooManyRemovalsAgreeAndTellThemToANewcomer() {
     let removals = (1...30_000).map { document(.policy, $0, body: "") }
     let live = document(.policy, 30_001)
-    func keep(_ heard: [Document]) -> Documents {
-      var documents = Documents()
+    func keep(_ heard: [ReplicatedRecord]) -> ReplicatedRecords {
+      var documents = ReplicatedRecords()
       for one in heard {
         _ = documents.put(one)
         for key in documents.removals.takeSurplus() { documents.drop(key) }
       }
       return documents
     }
-    func digest(_ documents: Documents) -> GossipDigest { documents.digest { _ in true } }
-    func told(by ours: Documents, to theirs: Documents) -> [Document] {
+    func digest(_ documents: ReplicatedRecords) -> GossipDigest { documents.digest { _ in true } }
+    func lastEmitted(by ours: ReplicatedRecords, to theirs: ReplicatedRecords) -> [ReplicatedRecord]
+    {
       ours.lacked(by: audience(digest(ours), digest(theirs)), withHosts: { _ in true }, turn: 0)
     }
     var (ours, theirs) = (keep(removals + [live]), keep(removals.reversed() + [live]))
     #expect(Set(ours.all.keys) != Set(theirs.all.keys) && digest(ours) == digest(theirs))
-    let newcomer = keep(told(by: ours, to: Documents()))
+    let newcomer = keep(lastEmitted(by: ours, to: ReplicatedRecords()))
     #expect(newcomer.all.count == ours.all.count && digest(newcomer) == digest(ours))
     let removal = document(.policy, 30_001, version: 2, body: "")
     _ = ours.put(removal)
-    #expect(told(by: ours, to: theirs).contains(removal))
+    #expect(lastEmitted(by: ours, to: theirs).contains(removal))
     _ = theirs.put(removal)
     #expect(digest(ours) == digest(theirs))
   }
@@ -75,19 +76,19 @@ import Testing
       try hosts[number < 20_000 ? 0 : 1].add(
         "c\(number).weave.local", IPv4Address(bits: number), for: String(repeating: "c", count: 64))
     }
-    for saying in hosts[1].takeSayings(wallClock: time) {
-      _ = try hosts[0].hear(saying.payload, on: .names, by: .gossip, wallClock: time)
+    for saying in hosts[1].takeGossipPayloads(wallClock: time) {
+      _ = try hosts[0].handle(saying.payload, on: .names, by: .gossip, wallClock: time)
     }
-    var (ours, theirs, counts) = (NameDigests(), NameDigests(), [Int]())
+    var (ours, theirs, counts) = (DNSGossipDigests(), DNSGossipDigests(), [Int]())
     for _ in 0..<4 {
       let buckets = ours.digest(of: .names, in: hosts[0], wallClock: time)
         .buckets(differingFrom: theirs.digest(of: .names, in: hosts[2], wallClock: time))
-      let puller = GossipAudience(.these([hosts[2].name]), buckets: buckets)
+      let puller = GossipRecipients(.these([hosts[2].name]), buckets: buckets)
       let answer = ours.state(of: .names, in: hosts[0], for: puller, wallClock: time)
-      #expect(answer.joined().count <= NameDigests.answerLengthMax)
+      #expect(answer.joined().count <= DNSGossipDigests.responseLengthMax)
       #expect(answer.isEmpty == (hosts[2].count == 24_000))
       for payload in answer {
-        _ = try hosts[2].hear(payload, on: .names, by: .gossip, wallClock: time)
+        _ = try hosts[2].handle(payload, on: .names, by: .gossip, wallClock: time)
       }
       counts.append(hosts[2].count)
     }
@@ -95,20 +96,21 @@ import Testing
   }
 
   @Test func rosterOfAHostThatIsGoneMakesNoDifference() {
-    let ours = Documents([document(.host, 1), document(.host, 2)])
-    #expect(ours.digest { $0.bits == 1 } == Documents([document(.host, 1)]).digest { _ in true })
+    let ours = ReplicatedRecords([document(.host, 1), document(.host, 2)])
+    #expect(
+      ours.digest { $0.bits == 1 } == ReplicatedRecords([document(.host, 1)]).digest { _ in true })
   }
 
   @Test func rostersOfThreeHundredFullHostsFitAndAreToldInMessagesThatPass() {
     let body = String(repeating: "x", count: 110 * 500)
-    let ours = Documents((1...300).map { document(.host, $0, body: body) })
-    var theirs = Documents()
+    let ours = ReplicatedRecords((1...300).map { document(.host, $0, body: body) })
+    var theirs = ReplicatedRecords()
     #expect(ours.all.count == 300)
     for _ in 0..<3 {
       let lacking = audience(ours.digest { _ in true }, theirs.digest { _ in true })
-      let told = ours.lacked(by: lacking, withHosts: { _ in true }, turn: 9)
-      #expect(Document.payload(told).count < 7 << 20)
-      for one in told { _ = theirs.put(one) }
+      let lastEmitted = ours.lacked(by: lacking, withHosts: { _ in true }, turn: 9)
+      #expect(ReplicatedRecord.payload(lastEmitted).count < 7 << 20)
+      for one in lastEmitted { _ = theirs.put(one) }
     }
     #expect(theirs.all.count == 300)
   }
@@ -118,7 +120,7 @@ import Testing
     var hosts = (1...4).map {
       NameRegistry(name: PeerName(bits: $0), random: SeededGenerator(seed: $0))
     }
-    var (digests, totals, time) = (NameDigests(), Set<[UInt64]>(), Int64(1_700_000_000))
+    var (digests, totals, time) = (DNSGossipDigests(), Set<[UInt64]>(), Int64(1_700_000_000))
     for step in 0..<600 {
       let number = Int.random(in: hosts.indices, using: &random)
       let (name, peer) = ("n\(random.next() % 5).weave.local", hosts[number].name)
@@ -130,11 +132,11 @@ import Testing
         hosts[0].peersFound([peer])
         try hosts[number].add(name, IPv4Address(bits: 5), for: "c\(random.next() % 2)")
       }
-      for saying in hosts[number].takeSayings(wallClock: time) where number != 0 {
-        _ = try hosts[0].hear(saying.payload, on: saying.channel, by: .gossip, wallClock: time)
+      for saying in hosts[number].takeGossipPayloads(wallClock: time) where number != 0 {
+        _ = try hosts[0].handle(saying.payload, on: saying.channel, by: .gossip, wallClock: time)
       }
       time += step % 20 == 0 ? 400 : 1
-      var fresh = NameDigests()
+      var fresh = DNSGossipDigests()
       let digest = digests.digest(of: .names, in: hosts[0], wallClock: time)
       try #require(digest == fresh.digest(of: .names, in: hosts[0], wallClock: time), "\(step)")
       let byHost = hosts[0].changeCountOfHost.keys.map(hosts[0].entries(ofHost:))
@@ -149,7 +151,7 @@ import Testing
     let begin: Int64 = 1_700_000_000
     var ours = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: 1))
     var theirs = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: 2))
-    var (own, other) = (NameDigests(), NameDigests())
+    var (own, other) = (DNSGossipDigests(), DNSGossipDigests())
     func agree(at time: Int64) -> Bool {
       own.digest(of: .names, in: ours, wallClock: time)
         == other.digest(of: .names, in: theirs, wallClock: time)
@@ -159,8 +161,8 @@ import Testing
     ours.remove(container: "c", wallClock: begin)
     // A host that is back has to hear of its removals, or their versions would beat its new names.
     #expect(!agree(at: begin))
-    for saying in ours.takeSayings(wallClock: begin) {
-      _ = try theirs.hear(saying.payload, on: saying.channel, by: .gossip, wallClock: begin)
+    for saying in ours.takeGossipPayloads(wallClock: begin) {
+      _ = try theirs.handle(saying.payload, on: saying.channel, by: .gossip, wallClock: begin)
     }
     for time in begin + 1700..<begin + 1900 {
       ours.sweep(wallClock: time)

@@ -22,20 +22,20 @@ import Testing
 
   @Test func removalsTakeNoRoomOfPoliciesAndTheOldestGoes() throws {
     let (host, padding) = (try ClusterHost(1), String(repeating: "x", count: 500))
-    host.hear(Array((0..<7500).map { "policy \($0)\(padding) 1 \(peer) \n" }.joined().utf8))
+    host.handle(Array((0..<7500).map { "policy \($0)\(padding) 1 \(peer) \n" }.joined().utf8))
     try host.write(.policy, "a/b", String(repeating: " ", count: 1 << 20))
     let names = Set(host.disk.records.keys.map(\.name))
     #expect(!names.contains("policy 0\(padding)") && names.contains("policy 7499\(padding)"))
-    host.hear(Array("policy 0\(padding) 1 \(peer) \n".utf8))
+    host.handle(Array("policy 0\(padding) 1 \(peer) \n".utf8))
     #expect(host.disk.records.count == names.count, "it does not come back")
   }
 
   @Test func removalAgesFromWhenItWasHeardAndNotAnewOnEachHost() throws {
     let (a, b) = (try ClusterHost(1), try ClusterHost(2))
-    a.hear(line(1000, policy) + line(1001, ""))
+    a.handle(line(1000, policy) + line(1001, ""))
     a.wait(89 * 86_400)
     a.pass(.minute)
-    a.hear(line(1000, policy))
+    a.handle(line(1000, policy))
     #expect(a.parts.policies.reports.isEmpty)
     let again = try ClusterHost(1, disk: a.disk)
     again.meet(b)
@@ -48,16 +48,17 @@ import Testing
   }
 
   @Test func noVersionKeepsAPolicyFromBeingRemoved() throws {
-    for version in [Document.versionMax, .max] {
+    for version in [ReplicatedRecord.versionMax, .max] {
       var disk = StoredState()
-      disk.records[RecordKey(kind: "document", name: "policy default/p")] = Document.body(
-        Document(kind: .policy, name: "default/p", version: version, writer: peer, body: policy))
+      disk.records[RecordKey(kind: "document", name: "policy default/p")] = ReplicatedRecord.body(
+        ReplicatedRecord(
+          kind: .policy, name: "default/p", version: version, writer: peer, body: policy))
       let (a, b) = (try ClusterHost(1, disk: disk), try ClusterHost(2))
       a.meet(b)
       #expect(b.parts.policies.count == 1)
       try b.write(.policy, "default/p", "")
       b.meet(a)
-      a.hear(line(version, policy))
+      a.handle(line(version, policy))
       a.wait()
       #expect(a.parts.policies.count == 0 && a.refusalCount == 0)
     }

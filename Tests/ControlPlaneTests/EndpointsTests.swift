@@ -41,12 +41,12 @@ import Testing
   ) {
     var options = ControlPlaneOptions.plain
     options.config.vteps = first
-    let dispatcher = try Dispatcher(options, Surroundings(engine: Engine(), host: Host()))
+    let dispatcher = try Dispatcher(options, Dependencies(engine: Engine(), host: Host()))
     dispatcher.pass(.configured(options))
     let before = Dictionary(dispatcher.tables.names.endpoints.map { ($0.value, $0.key) }) { $1 }
     options.config.vteps = second
     dispatcher.reload(options)
-    let reports = dispatcher.statusReport(startedAt: PlayedClock().now).endpoints
+    let reports = dispatcher.statusReport(startedAt: FakeClock().now).endpoints
     #expect(reports.map(\.address) == second.map(\.address), "in the file's order")
     #expect(reports.map(\.port) == second.map(\.port))
     #expect(reports.allSatisfy { $0.state == .resolved })

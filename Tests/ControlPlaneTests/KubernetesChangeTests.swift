@@ -29,15 +29,15 @@ import Testing
     return try PolicyFile.read(text.utf8, name: "test")[0]
   }
 
-  private func service(_ number: Int, _ endpoints: [Int]) -> ClusterService {
-    let all = endpoints.map { ClusterService.Endpoint(read("10.32.0.\($0):80")) }
-    return ClusterService(
+  private func service(_ number: Int, _ endpoints: [Int]) -> KubernetesService {
+    let all = endpoints.map { KubernetesService.Endpoint(read("10.32.0.\($0):80")) }
+    return KubernetesService(
       name: "x/s\(number)", clusterIP: read("10.96.0.\(number)"),
       ports: [.init(transport: .tcp, port: 80, nodePort: UInt16(3000 + number), endpoints: all)])
   }
 
-  private func shop() throws -> ClusterState {
-    var state = ClusterState()
+  private func shop() throws -> KubernetesState {
+    var state = KubernetesState()
     state.namespaces = ["x": [:]]
     state.pods = [(2, "db"), (3, "web")].map { number, name in
       Workload(
@@ -64,14 +64,14 @@ import Testing
       "{namespaceSelector: {}, podSelector: {matchLabels: {app: a1}}}",
     ]
     let (host, other) = (try ClusterHost(1), try ClusterHost(2))
-    var state = ClusterState()
+    var state = KubernetesState()
     state.replacesProxy = seed % 2 == 0
     for node in [host, other] { node.send(.directory(.kubernetes(state))) }
     host.arrive(2, labels: [:], pod: "x/p2")
     host.arrive(3, labels: [:], pod: "y/p3")
     var sizes: Set<Int> = []
     for _ in 0..<80 {
-      var change = ClusterChange()
+      var change = KubernetesDelta()
       let (number, isGone) = (2 + draw(6), draw(5) == 0)
       let namespace = ["x", "y"][number % 2]
       switch draw(6) {
@@ -97,7 +97,7 @@ import Testing
       let fresh = try ClusterHost(1, disk: host.disk, finding: [2, 3])
       try #require(host.filters.last ?? [:] == fresh.filters.last ?? [:])
       try #require(Set(host.frontends.last ?? []) == Set(fresh.frontends.last ?? []))
-      try #require(host.entrances == fresh.entrances)
+      try #require(host.hostFrontends == fresh.hostFrontends)
       sizes.insert((host.filters.last ?? [:]).hashValue)
     }
     #expect(sizes.count > 5)
@@ -109,20 +109,20 @@ import Testing
     let block = "{ipBlock: {cidr: 192.0.2.0/24, except: [192.0.2.3/32]}}"
     state.policies = [try policy("p", in: "x", from: block)]
     for (index, host) in hosts.enumerated() {
-      state.node = ClusterState.Node(addresses: [read("192.0.2.\(index + 1)")])
+      state.node = KubernetesState.Node(addresses: [read("192.0.2.\(index + 1)")])
       host.send(.directory(.kubernetes(state)))
     }
     hosts[0].arrive(2, labels: [:], pod: "x/db")
     for host in hosts.dropFirst() { host.meet(hosts[0]) }
     let verdicts = try ["10.32.9.2", "10.32.9.3", "192.0.2.2"].map {
-      try hosts[0].parts.answers(to: PolicyQuestion(from: $0, to: "x/db", port: "80"))[0].verdict
+      try hosts[0].parts.answers(to: PolicyTestRequest(from: $0, to: "x/db", port: "80"))[0].verdict
     }
     #expect(verdicts.map(\.admits) == [true, false, true])
     state.policies = [try policy("p", in: "x", from: "{ipBlock: {cidr: 203.0.113.0/24}}")]
-    state.node = ClusterState.Node(addresses: [read("192.0.2.1")])
+    state.node = KubernetesState.Node(addresses: [read("192.0.2.1")])
     hosts[0].send(.directory(.kubernetes(state)))
     func admits(_ from: String, _ to: String, _ port: String) throws -> Bool {
-      try hosts[0].parts.answers(to: PolicyQuestion(from: from, to: to, port: port))[0].verdict
+      try hosts[0].parts.answers(to: PolicyTestRequest(from: from, to: to, port: port))[0].verdict
         .admits
     }
     #expect(try admits("192.0.2.1", "x/db", "80") && !admits("192.0.2.2", "x/db", "80"))
@@ -135,22 +135,22 @@ import Testing
     var state = try shop()
     let block = "{ipBlock: {cidr: '2001:db8::/64', except: ['2001:db8::3/128']}}"
     state.policies = [try policy("p", in: "x", from: block)]
-    var endpoint = ClusterService.Endpoint(SocketAddress(IPv4Address(bits: 0), port: 80))
+    var endpoint = KubernetesService.Endpoint(SocketAddress(IPv4Address(bits: 0), port: 80))
     endpoint.ipv6 = IPv6Address("fd00:77::a20:2")
-    var six = ClusterService(name: "x/six", clusterIP: IPv4Address(bits: 0), ports: [])
-    six.ipv6 = ClusterService.IPv6Part(
+    var six = KubernetesService(name: "x/six", clusterIP: IPv4Address(bits: 0), ports: [])
+    six.ipv6 = KubernetesService.IPv6Settings(
       clusterIP: try #require(IPv6Address("fd00:96::6")),
       ports: [.init(transport: .tcp, port: 8, nodePort: nil, endpoints: [endpoint])])
     state.services.append(six)
     for (index, host) in hosts.enumerated() {
-      state.node = ClusterState.Node(addresses: [read("192.0.2.\(index + 1)")])
+      state.node = KubernetesState.Node(addresses: [read("192.0.2.\(index + 1)")])
       state.node?.ipv6Addresses = [try #require(IPv6Address("2001:db8::\(index + 1)"))]
       host.send(.directory(.kubernetes(state)))
     }
     hosts[0].arrive(2, labels: [:], pod: "x/db")
     for host in hosts.dropFirst() { host.meet(hosts[0]) }
     func admits(_ from: String, _ to: String, _ port: String = "8") throws -> [Bool] {
-      try hosts[0].parts.answers(to: PolicyQuestion(from: from, to: to, port: port))
+      try hosts[0].parts.answers(to: PolicyTestRequest(from: from, to: to, port: port))
         .map(\.verdict.admits)
     }
     // The second node by its address on the overlay, the third, and the second as it is known.
@@ -173,7 +173,7 @@ import Testing
     let host = try ClusterHost(1)
     host.send(.directory(.kubernetes(try shop())))
     let before = host.disk.records
-    var change = ClusterChange()
+    var change = KubernetesDelta()
     change.services = ["x/s1": service(1, [2, 3])]
     host.send(.directory(.kubernetesChanged(change, length: 1)))
     let changed = host.disk.records.filter { before[$0.key] != $0.value }.keys
@@ -184,7 +184,8 @@ import Testing
     let key = RecordKey(kind: "kubernetes", name: "state")
     let first = try ClusterHost(1)
     first.send(.directory(.kubernetes(try shop())))
-    let head = try JSONForm.decode(ClusterState.self, from: Data(first.disk.records[key]!.utf8))
+    let head = try JSONCoding.decode(
+      KubernetesState.self, from: Data(first.disk.records[key]!.utf8))
     #expect(head.pods.isEmpty && head.policies == [NetworkPolicy(closing: .ingress, in: "x")])
     var disk = first.disk
     disk.records[key] = """
@@ -200,18 +201,19 @@ import Testing
     #expect(names(upgraded) == ["x/old"] && upgraded.parts.policies.count == 0)
     upgraded.send(
       .directory(
-        .kubernetes(try JSONForm.decode(ClusterState.self, from: Data(disk.records[key]!.utf8)))))
+        .kubernetes(
+          try JSONCoding.decode(KubernetesState.self, from: Data(disk.records[key]!.utf8)))))
     #expect(names(try ClusterHost(1, disk: upgraded.disk)) == ["x/old"])
   }
 
   @Test func wholeStateIsAskedForAfterAsManyBytesOfChanges() throws {
     let host = try ClusterHost(1)
-    var (state, change) = (try shop(), ClusterChange())
+    var (state, change) = (try shop(), KubernetesDelta())
     state.revision = 7
     change.namespaces = ["y": [:]]
     host.send(.directory(.kubernetes(state)), .directory(.kubernetesChanged(change, length: 100)))
     #expect(host.parts.directory.kubernetesRevision == 8)
-    host.send(.directory(.kubernetesChanged(change, length: ClusterState.lengthMax)))
+    host.send(.directory(.kubernetesChanged(change, length: KubernetesState.lengthMax)))
     #expect(host.parts.directory.kubernetesRevision == nil)
     change.services = ["x/s2": service(1, [])]
     #expect(throws: RequestError.self) { try change.check() }
@@ -226,7 +228,7 @@ import Testing
       host.wait(61)
       #expect(host.parts.directory.problems.count == (revision == nil ? 0 : 1))
     }
-    host.send(.directory(.kubernetesChanged(ClusterChange(), length: 1)))
+    host.send(.directory(.kubernetesChanged(KubernetesDelta(), length: 1)))
     #expect(host.parts.directory.problems.isEmpty)
   }
 
@@ -236,12 +238,13 @@ import Testing
     host.arrive(2, labels: [:], pod: "x/db")
     #expect(host.parts.directory.pod(at: PortIndex(2)) == "x/db")
     for name in ["x/s1", "svc/x/s1", "10.96.0.1"] {
-      let answers = try host.parts.answers(to: PolicyQuestion(from: "x/web", to: name, port: "80"))
+      let answers = try host.parts.answers(
+        to: PolicyTestRequest(from: "x/web", to: name, port: "80"))
       let text = TextReport.text(ofAnswers: answers)
       #expect(text.contains("10.32.0.3 (x/web)  10.32.0.2:80 (x/db)  admitted"), "\(text)")
     }
     #expect(throws: ControlPlaneError.self) {
-      try host.parts.answers(to: PolicyQuestion(from: "x/web", to: "x/s1", port: "81"))
+      try host.parts.answers(to: PolicyTestRequest(from: "x/web", to: "x/s1", port: "81"))
     }
     let names = host.parts.directory.kubernetesNames
     #expect(names.title(of: read("10.96.0.2")) == "Service x/s2")

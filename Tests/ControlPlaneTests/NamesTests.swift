@@ -19,7 +19,7 @@ import Testing
 @Suite struct NamesTests {
   private struct Engine: IdleEngine {}
 
-  private let clock = PlayedClock()
+  private let clock = FakeClock()
   private let peer = PeerName(bits: 0x0200_0000_000B)
 
   private func dispatcher(
@@ -30,12 +30,12 @@ import Testing
     mesh.setPeers(targets)
     var options = ControlPlaneOptions.plain
     options.mesh = mesh
-    options.names = NameOptions()
+    options.names = DNSOptions()
     var state = StoredState()
     state.names = saved
     return try Dispatcher(
-      options, saved: ControlPlane.Saved(state, from: "store"),
-      Surroundings(engine: Engine(), clock: clock))
+      options, saved: ControlPlane.SavedState(state, from: "store"),
+      Dependencies(engine: Engine(), clock: clock))
   }
 
   private func report(
@@ -135,7 +135,7 @@ import Testing
     let dispatcher = try dispatcher(targets: ["host-b"])
     #expect(dispatcher.namesReport(withRemoved: false)?.isComplete == false)
     dispatcher.pass(.peersFound([peer]))
-    let now = Int64(dispatcher.surroundings.wallClock())
+    let now = Int64(dispatcher.dependencies.wallClock())
     for payload in other.state(of: .names, wallClock: now) {
       dispatcher.pass(
         .heard(
@@ -157,13 +157,13 @@ import Testing
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
     let channel = GossipChannel("nameserver")
     func digest() -> GossipDigest? {
-      var outbox = Outbox()
-      dispatcher.names?.hear(.digestWanted(channel), at: MeshInstant(nanoseconds: 0), &outbox)
+      var outbox = EventOutbox()
+      dispatcher.names?.handle(.digestWanted(channel), at: MeshInstant(nanoseconds: 0), &outbox)
       guard case .peers(.digest(_, let digest))? = outbox.next() else { return nil }
       return digest
     }
     let before = try #require(digest())
-    let later = Int64(dispatcher.surroundings.wallClock()) + 3600
+    let later = Int64(dispatcher.dependencies.wallClock()) + 3600
     for payload in other.state(of: .names, wallClock: later) {
       dispatcher.pass(
         .heard(GossipMessage(payload, on: channel, by: .gossip, source: peer, neighbour: peer)))
@@ -197,7 +197,7 @@ extension Dispatcher {
     try run { try requireNames().balance(request, &$0) }
   }
 
-  fileprivate func namesReport(withRemoved: Bool) -> NamesReport? {
+  fileprivate func namesReport(withRemoved: Bool) -> DNSStatusReport? {
     names?.report(withRemoved: withRemoved, origin: reference(to:))
   }
 }

@@ -17,8 +17,8 @@ import Testing
   func statusIsGivenWhateverIsLeft(mtu: Int, reported: UInt32) throws {
     var options = ControlPlaneOptions.plain
     options.config.overlay.mtu = mtu
-    let dispatcher = try Dispatcher(options, Surroundings(engine: Engine()))
+    let dispatcher = try Dispatcher(options, Dependencies(engine: Engine()))
     _ = try dispatcher.underlay.find()
-    #expect(dispatcher.statusReport(startedAt: PlayedClock().now).overlayMTU == reported)
+    #expect(dispatcher.statusReport(startedAt: FakeClock().now).overlayMTU == reported)
   }
 }

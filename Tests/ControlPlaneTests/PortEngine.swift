@@ -17,7 +17,7 @@ final class PortEngine: IdleEngine {
     var refusal: EngineFailure?
     var opened: PortRequest?
     var tries = 0
-    var told: [UnderlaySocketAddress]?
+    var lastEmitted: [UnderlaySocketAddress]?
     var refusedUDP: Set<UInt16> = []
     var udpPorts: [UInt16] = []
     var queues: QueueCounts?
@@ -42,7 +42,7 @@ final class PortEngine: IdleEngine {
   var tries: Int { state.withLock { $0.tries } }
 
   /// Where packets are taken from the underlay, if that was said since it was opened.
-  var told: [UnderlaySocketAddress]? { state.withLock { $0.told } }
+  var lastEmitted: [UnderlaySocketAddress]? { state.withLock { $0.lastEmitted } }
   /// The UDP ports that have sockets.
   var udpPorts: [UInt16] { state.withLock { $0.udpPorts } }
 
@@ -54,7 +54,7 @@ final class PortEngine: IdleEngine {
   func setOverlayAddresses(
     _ addresses: [UnderlaySocketAddress], port: PortIndex
   ) throws(EngineFailure) {
-    state.withLock { $0.told = addresses }
+    state.withLock { $0.lastEmitted = addresses }
   }
 
   func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {

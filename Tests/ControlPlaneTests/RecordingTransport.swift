@@ -16,13 +16,13 @@ import Transport
 
 /// A network that nothing comes through; it notes who was dialled.
 final class RecordingTransport: MeshTransport {
-  private let dialled = Mutex<[PeerNames.Dial]>([])
+  private let dialled = Mutex<[PeerHostnameCache.PendingDial]>([])
 
   /// The links that were dialled, in order.
-  var dials: [PeerNames.Dial] { dialled.withLock { $0 } }
+  var dials: [PeerHostnameCache.PendingDial] { dialled.withLock { $0 } }
 
   func dial(_ link: SessionIdentifier, _ remote: UnderlaySocketAddress) {
-    dialled.withLock { $0.append(PeerNames.Dial(link: link, remote: remote)) }
+    dialled.withLock { $0.append(PeerHostnameCache.PendingDial(link: link, remote: remote)) }
   }
   func send(_ bytes: [UInt8], on link: SessionIdentifier) {}
   func consumed(_ count: Int, on link: SessionIdentifier) {}

@@ -23,7 +23,7 @@ import Testing
     var neighbour = MeshForwarding.Neighbour(
       name: peer, connectionUID: uid,
       local: UnderlaySocketAddress(UnderlayAddress(bits: 0xC000_0201), port: 1),
-      isSealed: false, fastdp: link, sleeve: nil, chosen: .fastdp)
+      isEncrypted: false, fastdp: link, sleeve: nil, chosen: .fastdp)
     neighbour.outlivesDaemon = true
     change(&neighbour)
     let hop = neighbour.isEstablished ? peer : nil
@@ -38,8 +38,8 @@ import Testing
   }
 
   private static func after(_ states: MeshForwarding...) -> RestartingNeighbours {
-    var all = RestartingNeighbours(inheriting: [], patience: .seconds(30), at: at(0))
-    for state in states { all.follow(state, at: at(0)) }
+    var all = RestartingNeighbours(inheriting: [], timeout: .seconds(30), at: at(0))
+    for state in states { all.track(state, at: at(0)) }
     return all
   }
 
@@ -48,7 +48,7 @@ import Testing
     var all = after(connected(), alone)
     for step in 0..<200 {
       if all.advance(to: at(step)).hasEnded { return step }
-      if let signal { _ = all.hear(signal, from: peer, at: at(step)) }
+      if let signal { _ = all.handle(signal, from: peer, at: at(step)) }
     }
     return 200
   }
@@ -64,7 +64,7 @@ import Testing
 
   @Test func noPathIsKeptThatNoKernelCarries() {
     let changes: [(inout MeshForwarding.Neighbour) -> Void] = [
-      { $0.isSealed = true }, { $0.outlivesDaemon = false }, { $0.chosen = .sleeve },
+      { $0.isEncrypted = true }, { $0.outlivesDaemon = false }, { $0.chosen = .sleeve },
     ]
     for change in changes {
       #expect(
@@ -75,18 +75,18 @@ import Testing
 
   @Test func goodbyeEndsItWhetherItComesBeforeOrAfterTheSessionsEnd() {
     var (early, late) = (Self.after(Self.connected()), Self.after(Self.connected(), Self.alone))
-    _ = early.hear(.goodbye, from: Self.peer, at: Self.at(0))
-    early.follow(Self.alone, at: Self.at(0))
-    let hasEnded = late.hear(.goodbye, from: Self.peer, at: Self.at(0))
+    _ = early.handle(.goodbye, from: Self.peer, at: Self.at(0))
+    early.track(Self.alone, at: Self.at(0))
+    let hasEnded = late.handle(.goodbye, from: Self.peer, at: Self.at(0))
     #expect(hasEnded && !early.contains(Self.peer) && !late.contains(Self.peer))
   }
 
   @Test func encryptedNeighbourIsExpectedForAMomentIfItHasAnnouncedAnUpgrade() {
-    let sealed = Self.connected(uid: 7, shortID: 2) { $0.isSealed = true }
+    let sealed = Self.connected(uid: 7, shortID: 2) { $0.isEncrypted = true }
     #expect(!Self.after(sealed, Self.alone).isExpected(Self.peer))
     var all = Self.after(sealed)
     all.expectUpgrade(of: sealed.neighbours[0])
-    all.follow(Self.alone, at: Self.at(0))
+    all.track(Self.alone, at: Self.at(0))
     #expect(all.isExpected(Self.peer) && all.added(to: Self.alone) == Self.alone)
     let end = (0..<20).first { all.advance(to: Self.at($0)).hasEnded }
     #expect(end == 8 && !all.isExpected(Self.peer))
@@ -94,7 +94,7 @@ import Testing
 
   @Test func peersOfAPredecessorAreAwaitedForAMoment() {
     var all = RestartingNeighbours(
-      inheriting: [], peers: [Self.peer], patience: .seconds(30), at: Self.at(0))
+      inheriting: [], peers: [Self.peer], timeout: .seconds(30), at: Self.at(0))
     #expect(all.awaitedPeers == [Self.peer] && all.added(to: Self.alone) == Self.alone)
     let end = (0..<20).first { all.advance(to: Self.at($0)).hasEnded }
     #expect(end == 8 && all.awaitedPeers.isEmpty)
@@ -112,7 +112,7 @@ import Testing
     rival.peers = [.init(name: PeerName(bits: 9), shortID: ShortID(2), nextHop: nil, broadcast: [])]
     let others = [
       Self.connected(uid: 8, shortID: 3) { $0.chosen = nil },
-      Self.connected(uid: 8) { ($0.chosen, $0.isSealed) = (nil, true) },
+      Self.connected(uid: 8) { ($0.chosen, $0.isEncrypted) = (nil, true) },
       Self.connected(uid: 8) { ($0.chosen, $0.outlivesDaemon) = (nil, false) }, rival,
     ]
     for other in others {

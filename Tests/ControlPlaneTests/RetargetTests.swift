@@ -24,7 +24,7 @@ import Testing
 
   @Test func peersAreDialledAtOnceWhenTheHostGetsAnAddress() throws {
     let transport = RecordingTransport()
-    let dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine()))
+    let dispatcher = try Dispatcher(.plain, Dependencies(engine: Engine()))
     try dispatcher.startMesh(with: transport, targets: ["192.0.2.1"])
     let first = try #require(transport.dials.first)
     dispatcher.send(.peers(.mesh(.closed(first.link, reason: "no route"))))
@@ -35,16 +35,16 @@ import Testing
   }
 
   @Test func peersThatWereNamedSinceStayUnlessTheFileNamesOthers() throws {
-    let dispatcher = try Dispatcher(.plain, Surroundings(engine: Engine()))
+    let dispatcher = try Dispatcher(.plain, Dependencies(engine: Engine()))
     try dispatcher.startMesh(with: RecordingTransport(), targets: ["192.0.2.1"])
     dispatcher.run {
       dispatcher.peers?.connect(
-        ["192.0.2.9"], isReplacing: false, at: dispatcher.surroundings.clock(), &$0)
+        ["192.0.2.9"], isReplacing: false, at: dispatcher.dependencies.clock(), &$0)
     }
     dispatcher.reload(options(["192.0.2.1"]))
     #expect(dispatcher.meshReport()?.targets.sorted() == ["192.0.2.1", "192.0.2.9"])
     dispatcher.run {
-      dispatcher.peers?.forget(["192.0.2.1"], at: dispatcher.surroundings.clock(), &$0)
+      dispatcher.peers?.forget(["192.0.2.1"], at: dispatcher.dependencies.clock(), &$0)
     }
     dispatcher.reload(options(["192.0.2.1"]))
     #expect(dispatcher.meshReport()?.targets == ["192.0.2.9"])

@@ -40,8 +40,8 @@ import Testing
 
   private final class Machine: IdleHost, @unchecked Sendable {
     let containers = (0..<8).map { _ in Container() }
-    var attachments: [PortIndex: HostControl.Attachment] = [:]
-    lazy var part = SecondaryInterfaces(Surroundings(engine: Engine(), host: self))
+    var attachments: [PortIndex: HostControl.ContainerAttachment] = [:]
+    lazy var part = SecondaryInterfaces(Dependencies(engine: Engine(), host: self))
 
     func addresses(of index: InterfaceIndex?) -> [IPv4Prefix] { [read("172.17.0.1/16")] }
 
@@ -54,8 +54,8 @@ import Testing
     }
 
     func pass(_ event: Event) {
-      var outbox = Outbox()
-      part.hear(event, at: MeshInstant(nanoseconds: 1), &outbox)
+      var outbox = EventOutbox()
+      part.handle(event, at: MeshInstant(nanoseconds: 1), &outbox)
       part.reconcile(attachments)
     }
 
@@ -73,7 +73,7 @@ import Testing
         containerInterface: "ethwe", mac: MACAddress(bits: UInt64(number)),
         addresses: [read("10.40.\(subnet).\(number)/24")], namespaceInode: UInt64(number),
         namespacePath: "/run/netns/c\(number)")
-      let attachment = HostControl.Attachment(
+      let attachment = HostControl.ContainerAttachment(
         ContainerInterface(hostEnd: link, record: record), at: PortIndex(UInt16(number)))
       let container = containers[Int(number)]
       if isBridged { container.addresses = [read("172.17.0.\(number)"), read("fe80::\(number)")] }

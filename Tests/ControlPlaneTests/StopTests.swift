@@ -22,7 +22,7 @@ import Testing
       logger: Logger(label: "test") { _ in log }, random: SystemRandomNumberGenerator(),
       openTransport: noSockets
     ) {
-      PlayedClock().now
+      FakeClock().now
     } wallClock: {
       0
     }

@@ -19,9 +19,9 @@ import Testing
     var options = ControlPlaneOptions.plain
     options.allocation = AllocationOptions(
       settings: .init(range: range, start: .consensus(peerCount: 1)))
-    options.allocation?.obstacle = "the store cannot be written"
-    var outbox = Outbox()
-    Isolation(options).updateRules(&outbox)
+    options.allocation?.blocker = "the store cannot be written"
+    var outbox = EventOutbox()
+    IsolationController(options).updateRules(&outbox)
     var subnets: [IPv4Prefix] = []
     if case .event(.isolation(let rules))? = outbox.next() { subnets = rules.subnets }
     #expect(subnets == [range])

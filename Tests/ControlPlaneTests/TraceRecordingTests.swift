@@ -11,7 +11,7 @@ import Testing
 /// Records of several workers become one list, and names become ports.
 struct TraceRecordingTests {
   private func record(ticks: UInt64, worker: UInt16) -> TraceRecord {
-    var record = TraceStoryTests.record(FrameBuilder().arpRequest())
+    var record = TraceFormatterTests.record(FrameBuilder().arpRequest())
     record.ticks = ticks
     record.worker = worker
     return record
@@ -22,7 +22,7 @@ struct TraceRecordingTests {
     for (ticks, worker) in [(1500, 0), (2500, 0), (2000, 1), (3000, 1)] {
       #expect(!recording.isComplete || ticks == 3000)
       recording.add(
-        record(ticks: UInt64(ticks), worker: UInt16(worker)), names: TraceStoryTests.names)
+        record(ticks: UInt64(ticks), worker: UInt16(worker)), names: TraceFormatterTests.names)
     }
     #expect(recording.isComplete)
     // 10,000 ticks in 20 ms: 500 a millisecond.
@@ -34,14 +34,14 @@ struct TraceRecordingTests {
 
   @Test func clockThatDoesNotTickGivesNoTimes() {
     var recording = TraceRecording(count: 3, ticks: 1000, lostBefore: 0)
-    recording.add(record(ticks: 900, worker: 0), names: TraceStoryTests.names)
-    recording.add(record(ticks: 1000, worker: 0), names: TraceStoryTests.names)
+    recording.add(record(ticks: 900, worker: 0), names: TraceFormatterTests.names)
+    recording.add(record(ticks: 1000, worker: 0), names: TraceFormatterTests.names)
     let report = recording.report(ticks: 1000, after: .zero, lost: 0)
     #expect(report.frames.map(\.milliseconds) == [0, 0] && report.lost == 0)
   }
 
   @Test func portsAreFoundByInterfaceAndByNamespace() throws {
-    let names = TraceStoryTests.names
+    let names = TraceFormatterTests.names
     for (name, port) in [
       ("weft0", 0), ("eth0", 1), ("weft-1a", 2), ("c1", 2), ("/run/netns/c1", 2), ("pid 42", 3),
     ] {
@@ -54,11 +54,11 @@ struct TraceRecordingTests {
       throws: RequestError(
         "there is no port 'eth1'", field: "port",
         accepted: "one of the interfaces weft0 (host), eth0, weft-1a (c1), weft-2b (pid 42)")
-    ) { try TraceStoryTests.names.port(named: "eth1") }
+    ) { try TraceFormatterTests.names.port(named: "eth1") }
   }
 
   @Test func namespaceWithTwoPortsIsRefused() {
-    var names = TraceStoryTests.names
+    var names = TraceFormatterTests.names
     names.ports[PortIndex(4)] = .init(
       interface: "weft-3c", kind: .container, netns: "/run/netns/c1")
     let error = #expect(throws: RequestError.self) { try names.port(named: "c1") }

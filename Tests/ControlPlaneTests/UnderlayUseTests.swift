@@ -85,9 +85,9 @@ struct UnderlayUseTests {
       #expect(engine.opened?.overlayAddresses == [] && engine.udpPorts == [])
       for _ in 0..<2 {
         lab.reload(host.options(underlay: "eth0") { $0.config.vteps = [endpoint] })
-        #expect(engine.told?.map(\.port) == [4789] && engine.udpPorts == [4789])
+        #expect(engine.lastEmitted?.map(\.port) == [4789] && engine.udpPorts == [4789])
         lab.reload(host.options(underlay: "eth0"))
-        #expect(engine.told == [] && engine.udpPorts == [])
+        #expect(engine.lastEmitted == [] && engine.udpPorts == [])
       }
     }
   }
@@ -101,10 +101,10 @@ struct UnderlayUseTests {
       lab.reload(
         host.options(underlay: "eth0", mesh: 6783) { $0.config.vteps = [endpoint] })
       #expect(engine.udpPorts == [6784, 6783])
-      lab.follow()
+      lab.track()
       #expect(lab.underlay.socketPorts == [6784, 6783])
       engine.refuseUDP([])
-      lab.follow()
+      lab.track()
       #expect(engine.udpPorts == [6784, 6783, 4789])
       #expect(lab.underlay.socketPorts == [6784, 6783, 4789])
     }
@@ -115,7 +115,7 @@ struct UnderlayUseTests {
       var lab = try host.underlay(PortEngine(), "eth0")
       try lab.begin()
       try host.ip("link set eth0 mtu 1400")
-      lab.follow()
+      lab.track()
       lab.reload(host.options(underlay: "eth0"))
       let problems = lab.report.problems
       #expect(lab.underlay.overlayMTU == 1450)
@@ -171,12 +171,12 @@ struct UnderlayUseTests {
       try lab.begin()
       let reason = "AF_XDP cannot be used on eth0: another XDP program is there"
       #expect(lab.underlay.refusalReason == reason)
-      lab.follow()
+      lab.track()
       #expect(lab.underlay.refusalReason == reason)
       #expect(lab.report.underlay.addresses.count == 1)
       #expect(engine.tries == 2)
       engine.refuse(nil)
-      lab.follow()
+      lab.track()
       #expect(lab.underlay.refusalReason == nil)
       #expect(lab.report.underlay.method == .xdp)
     }
@@ -188,11 +188,11 @@ struct UnderlayUseTests {
       var lab = try host.underlay(engine, "eth0")
       try lab.begin()
       try host.ip("link del eth0")
-      lab.follow()
+      lab.track()
       #expect(lab.underlay.refusalReason == "interface eth0 is gone; waiting for it")
       #expect(lab.report.underlay.state == .missing)
       try host.addInterface()
-      lab.follow()
+      lab.track()
       #expect(lab.underlay.refusalReason == nil)
     }
   }
@@ -208,12 +208,12 @@ struct UnderlayUseTests {
       try lab.begin()
       #expect(lab.underlay.refusalReason == nil)
       #expect(engine.opened?.queues == QueueCounts(receive: 2, transmit: 2))
-      for _ in 0..<3 { lab.follow() }
+      for _ in 0..<3 { lab.track() }
       #expect(engine.tries == 1)
       #expect(engine.status(of: .underlay)?.queueCount == 4)
       // Somebody changed it: then it is opened once more, and no more than that.
       try host.setQueues(receive: 4, transmit: 1)
-      for _ in 0..<3 { lab.follow() }
+      for _ in 0..<3 { lab.track() }
       #expect(engine.tries == 2)
     }
   }
@@ -226,8 +226,8 @@ struct UnderlayUseTests {
       let engine = PortEngine(program: 7)
       var lab = try host.underlay(engine, "eth0", mode: mode)
       try lab.begin()
-      for _ in 0..<9 { lab.follow() }
-      #expect(engine.tries == 1 + ReopenPause.soonCountMax)
+      for _ in 0..<9 { lab.track() }
+      #expect(engine.tries == 1 + ReopenBackoff.soonCountMax)
       let reason = "AF_XDP on eth0 repeatedly failed right after starting"
       #expect(lab.underlay.refusalReason == reason)
       let report = lab.report.underlay
@@ -260,32 +260,32 @@ struct UnderlayUseTests {
       #expect(
         lab.report.problems == ["interface eth0 is not there yet; waiting for it"]
       )
-      lab.follow()
+      lab.track()
       #expect(lab.underlay.refusalReason?.contains("not there yet") == true)
       #expect(lab.report.underlay.state == .missing && engine.tries == 0)
       #expect(!lab.isReachable)
 
       // As udev does it.
       try host.ip("link set early0 name eth0")
-      lab.follow()
+      lab.track()
       #expect(lab.report.problems.first?.hasPrefix("eth0 is down") == true)
       #expect(engine.tries == 0)
       try host.ip("link set eth0 up")
-      lab.follow()
+      lab.track()
       let problems = lab.report.problems
       #expect(problems.count == 1 && problems[0].hasPrefix("eth0 has no address"))
       #expect(engine.opened?.overlayAddresses == [])
 
       try host.ip("link set eth0 mtu 1400")
       try host.ip("addr add 192.0.2.129/26 dev eth0")
-      lab.follow()
+      lab.track()
       #expect(lab.report.problems == [])
       #expect(lab.underlay.overlayMTU == 1350)
-      #expect(engine.told?.map(\.port).sorted() == [6783, 6784])
+      #expect(engine.lastEmitted?.map(\.port).sorted() == [6783, 6784])
       #expect(lab.isReachable)
 
       try host.ip("link set eth0 mtu 1300")
-      lab.follow()
+      lab.track()
       #expect(lab.underlay.overlayMTU == 1350, "settled once")
     }
   }
@@ -305,8 +305,8 @@ struct UnderlayUseTests {
         problems.first
           == "192.0.2.1, which mesh.listen names, is no address of this host; waiting for it")
       try host.ip("addr add 192.0.2.1/26 dev eth0")
-      lab.follow()
-      #expect(engine.told?.count == 2)
+      lab.track()
+      #expect(engine.lastEmitted?.count == 2)
       #expect(lab.report.problems == [])
     }
   }
@@ -330,7 +330,7 @@ struct UnderlayUseTests {
       try lab.begin()
       try host.ip("addr flush dev eth0")
       try host.ip("link set eth0 master br0")
-      lab.follow()
+      lab.track()
       #expect(
         lab.report.problems == [
           "eth0 is a port of the bridge br0, which has its address and its traffic; give br0 under"
@@ -398,48 +398,48 @@ private struct Host {
     let host = try NetworkNamespace(path: lab.path).run(make)
     return UnderlayLab(
       options(underlay: name, mode: mode, mesh: mesh, change),
-      Surroundings(engine: engine, host: host))
+      Dependencies(engine: engine, host: host))
   }
 }
 
 /// The underlay by itself, with all that it has to say.
 private struct UnderlayLab {
-  let underlay: Underlay
-  private let surroundings: Surroundings
+  let underlay: UnderlayController
+  private let dependencies: Dependencies
   /// Whether it said that hosts may be reached that were not.
   private(set) var isReachable = false
 
-  init(_ options: ControlPlaneOptions, _ surroundings: Surroundings) {
-    underlay = Underlay(options, surroundings)
-    self.surroundings = surroundings
+  init(_ options: ControlPlaneOptions, _ dependencies: Dependencies) {
+    underlay = UnderlayController(options, dependencies)
+    self.dependencies = dependencies
   }
 
   var report: (underlay: UnderlayReport, problems: [String]) { underlay.report(longestMTU: 0) }
 
   mutating func begin() throws(ControlPlaneError) {
-    var outbox = Outbox()
+    var outbox = EventOutbox()
     let found = try underlay.find()
-    try underlay.begin(on: found, at: surroundings.clock(), &outbox)
+    try underlay.begin(on: found, at: dependencies.clock(), &outbox)
     pass(&outbox)
   }
 
   /// A second passes.
-  mutating func follow() { pass(.second) }
+  mutating func track() { pass(.second) }
 
   mutating func reload(_ options: ControlPlaneOptions) { pass(.configured(options)) }
 
   private mutating func pass(_ event: Event) {
-    var outbox = Outbox()
-    outbox.tell(event)
+    var outbox = EventOutbox()
+    outbox.emit(event)
     pass(&outbox)
   }
 
-  private mutating func pass(_ outbox: inout Outbox) {
+  private mutating func pass(_ outbox: inout EventOutbox) {
     repeat {
       while let message = outbox.next() {
         if case .peers(.reachable) = message { isReachable = true }
         guard case .event(let event) = message else { continue }
-        underlay.hear(event, at: surroundings.clock(), &outbox)
+        underlay.handle(event, at: dependencies.clock(), &outbox)
       }
     } while outbox.published()
   }

@@ -14,13 +14,13 @@ import Testing
 @Suite struct WithdrawTests {
   /// A worker of it sees stations.
   private final class BusyEngine: IdleEngine {
-    private let hints = Mutex<[Hint]>([])
+    private let hints = Mutex<[MACLearnEvent]>([])
 
     func see(_ station: MACAddress, behind port: PortIndex) {
-      hints.withLock { $0.append(Hint(mac: station.bits, location: Location(port))) }
+      hints.withLock { $0.append(MACLearnEvent(mac: station.bits, location: Location(port))) }
     }
 
-    func takeHints(_ body: (Hint) -> Void) {
+    func takeLearnEvents(_ body: (MACLearnEvent) -> Void) {
       let taken = hints.withLock { hints in
         defer { hints = [] }
         return hints
@@ -33,12 +33,12 @@ import Testing
     let engine = BusyEngine()
     let station = MACAddress(bits: 0x0200_0000_0001)
     let port = PortIndex(2)
-    let dispatcher = try Dispatcher(.plain, Surroundings(engine: engine))
+    let dispatcher = try Dispatcher(.plain, Dependencies(engine: engine))
     dispatcher.pass(.portOpened(port, receivesFloods: true))
     engine.see(station, behind: port)
     dispatcher.pass(.workersReported)
     #expect(dispatcher.macReports().map(\.mac) == [station])
-    var outbox = Outbox()
+    var outbox = EventOutbox()
     outbox.send(.tables(.portLeft(port)))
     outbox.sendOncePublished(.event(.portClosing(port)))
     engine.see(station, behind: port)

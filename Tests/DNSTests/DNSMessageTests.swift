@@ -24,7 +24,7 @@ import Testing
         "org", .soa, name("ns.org").wire + name("x.org").wire + [UInt8](repeating: 1, count: 20))
     ],
     additionals: [record("ns.org", .aaaa, [UInt8](repeating: 7, count: 16))],
-    extensions: DNSExtensions(
+    extensions: EDNSRecord(
       udpSize: 1232, isSecurityWanted: true, options: [.init(code: 10, data: [1, 2, 3])]))
 
   @Test func messagesAreReadAsTheyWereWritten() throws {

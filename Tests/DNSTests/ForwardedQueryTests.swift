@@ -12,7 +12,7 @@ import Testing
     let message = DNSMessage(
       identifier: 7, flags: [.recursionDesired, .checkingDisabled], questions: [question],
       extensions: size.map {
-        DNSExtensions(udpSize: $0, isSecurityWanted: true, options: [.init(code: 10, data: [1])])
+        EDNSRecord(udpSize: $0, isSecurityWanted: true, options: [.init(code: 10, data: [1])])
       })
     return try ForwardedQuery(message.bytes().span, over: transport)
   }
@@ -32,7 +32,7 @@ import Testing
     let sent = try DNSMessage(Self.query(size: 4096).bytes(identifier: 99))
     #expect(sent.identifier == 99 && sent.questions == [Self.question])
     #expect(sent.flags == [.recursionDesired, .checkingDisabled])
-    #expect(sent.extensions == DNSExtensions(udpSize: 1232, isSecurityWanted: true))
+    #expect(sent.extensions == EDNSRecord(udpSize: 1232, isSecurityWanted: true))
     #expect(try DNSMessage(Self.query().bytes(identifier: 99)).extensions == nil)
   }
 
@@ -42,7 +42,7 @@ import Testing
     expected.identifier = 7
     // Some servers send more than the message.
     let bytes = answer.bytes() + [0, 0, 0]
-    guard case .answer(let reply, .noError) = try Self.query().judge(bytes.span, identifier: 99)
+    guard case .answer(let reply, .noError) = try Self.query().evaluate(bytes.span, identifier: 99)
     else {
       Issue.record("no answer")
       return
@@ -62,31 +62,32 @@ import Testing
     notAnAnswer.flags = []
     for message in [other, otherType, noQuestion, notAnAnswer, Self.answer(identifier: 98)] {
       let bytes = message.bytes()
-      #expect(query.judge(bytes.span, identifier: 99) == .unrelated)
+      #expect(query.evaluate(bytes.span, identifier: 99) == .unrelated)
     }
     var inCapitals = Self.answer()
     inCapitals.questions = [DNSQuestion(name("WWW.example.ORG"), .a)]
     let bytes = inCapitals.bytes()
-    #expect(query.judge(bytes.span, identifier: 99) != .unrelated)
+    #expect(query.evaluate(bytes.span, identifier: 99) != .unrelated)
   }
 
   @Test func serverThatCannotHelpIsAFailure() throws {
     let query = try Self.query()
     for code in [ResponseCode.serverFailure, .refused, .notImplemented, .formatError] {
       let bytes = Self.answer(0, code: code).bytes()
-      #expect(query.judge(bytes.span, identifier: 99) == .failure(query.failure(code), code))
+      #expect(query.evaluate(bytes.span, identifier: 99) == .failure(query.failure(code), code))
       // It may not even repeat the question.
       var short = Self.answer(0, code: code)
       short.questions = []
       let shortBytes = short.bytes()
-      #expect(query.judge(shortBytes.span, identifier: 99) == .failure(query.failure(code), code))
+      #expect(
+        query.evaluate(shortBytes.span, identifier: 99) == .failure(query.failure(code), code))
     }
     let cut = Array(Self.answer().bytes().dropLast())
     #expect(
-      query.judge(cut.span, identifier: 99)
+      query.evaluate(cut.span, identifier: 99)
         == .failure(query.failure(.serverFailure), .serverFailure))
     let unknown = Self.answer(0, code: .nameError).bytes()
-    guard case .answer(_, .nameError) = query.judge(unknown.span, identifier: 99) else {
+    guard case .answer(_, .nameError) = query.evaluate(unknown.span, identifier: 99) else {
       Issue.record("a name that does not exist is an answer")
       return
     }
@@ -98,7 +99,7 @@ import Testing
     let whole = answer.bytes()
     for length in [12] + (33..<whole.count) {
       let cut = Array(whole[..<length])
-      guard case .answer(let reply, .noError) = try Self.query().judge(cut.span, identifier: 99)
+      guard case .answer(let reply, .noError) = try Self.query().evaluate(cut.span, identifier: 99)
       else {
         Issue.record("no answer for \(length) bytes")
         return
@@ -110,14 +111,14 @@ import Testing
 
   @Test func clientNeverGetsMoreThanItTakes() throws {
     let bytes = Self.answer(60).bytes()
-    guard case .answer(let reply, .noError) = try Self.query().judge(bytes.span, identifier: 99)
+    guard case .answer(let reply, .noError) = try Self.query().evaluate(bytes.span, identifier: 99)
     else {
       Issue.record("no answer")
       return
     }
     let message = try DNSMessage(reply)
     #expect(reply.count <= 512 && message.flags.contains(.truncated) && message.answers.isEmpty)
-    let byTCP = try Self.query(over: .tcp).judge(bytes.span, identifier: 99)
+    let byTCP = try Self.query(over: .tcp).evaluate(bytes.span, identifier: 99)
     guard case .answer(let whole, _) = byTCP else {
       Issue.record("no answer by TCP")
       return

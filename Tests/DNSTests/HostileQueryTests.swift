@@ -15,16 +15,16 @@ import Testing
     ProcessInfo.processInfo.environment["WEFT_HOSTILE_QUERIES"].flatMap { Int($0) }
     ?? (ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 10_000_000 : 20_000)
 
-  private static func asking() throws -> Asking {
+  private static func asking() throws -> QueryFixture {
     var registry = NameRegistry(
-      name: here, zone: NameZone(ranges: [IPv4Prefix("10.32.0.0/12")].compactMap { $0 }),
+      name: here, zone: DNSZone(ranges: [IPv4Prefix("10.32.0.0/12")].compactMap { $0 }),
       random: SeededGenerator(seed: 1))
     for index in 0..<200 {
       let address = IPv4Address(bits: 0x0A20_0000 + UInt32(index))
       try registry.add("many.weave.local", address, for: "c\(index)")
       try registry.add("c\(index).sub.weave.local", address, for: "c\(index)")
     }
-    return Asking(registry.table)
+    return QueryFixture(registry.table)
   }
 
   /// Well-formed messages, to be changed.
@@ -39,7 +39,7 @@ import Testing
       [nil, 512, 1400, 65_535].map { (size: UInt16?) in
         DNSMessage(
           identifier: 7, flags: .recursionDesired, questions: [question],
-          extensions: size.map { DNSExtensions(udpSize: $0, options: [.init(code: 10, data: [1])]) }
+          extensions: size.map { EDNSRecord(udpSize: $0, options: [.init(code: 10, data: [1])]) }
         ).bytes()
       }
     }
@@ -135,7 +135,7 @@ import Testing
         let place = generator.number(below: answer.count)
         answer[place] = UInt8(generator.number(below: 256))
       }
-      let verdict = forwarded.judge(answer.span, identifier: 9)
+      let verdict = forwarded.evaluate(answer.span, identifier: 9)
       guard case .answer(let bytes, _) = verdict else { continue }
       answerCount += 1
       guard bytes.count <= 512, try DNSMessage(bytes).questions == [question] else {

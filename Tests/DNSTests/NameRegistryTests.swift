@@ -11,12 +11,14 @@ import Testing
   }
 
   /// Tells one registry what another one says now.
-  private static func tell(
-    _ sayings: [NameSaying], to registry: inout NameRegistry, at wallClock: Int64 = noon
+  private static func emit(
+    _ gossipPayloads: [NameGossipPayload], to registry: inout NameRegistry,
+    at wallClock: Int64 = noon
   ) throws -> Int {
-    try sayings.reduce(0) { count, saying in
+    try gossipPayloads.reduce(0) { count, saying in
       try count
-        + registry.hear(saying.payload, on: saying.channel, by: .gossip, wallClock: wallClock).count
+        + registry.handle(saying.payload, on: saying.channel, by: .gossip, wallClock: wallClock)
+        .count
     }
   }
 
@@ -40,7 +42,7 @@ import Testing
   @Test func namesOutsideTheDomainAreLeftAlone() throws {
     var registry = Self.registry()
     #expect(try !registry.add("c1.example.org", address("10.32.0.1"), for: "c1"))
-    #expect(registry.count == 0 && registry.takeSayings(wallClock: noon).isEmpty)
+    #expect(registry.count == 0 && registry.takeGossipPayloads(wallClock: noon).isEmpty)
   }
 
   @Test(arguments: [
@@ -74,12 +76,12 @@ import Testing
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
     try registry.add("c2.weave.local", address("10.32.0.2"), for: "c2")
     registry.remove(container: "c2", wallClock: noon)
-    let sayings = registry.takeSayings(wallClock: noon)
-    #expect(sayings.count == 1 && registry.takeSayings(wallClock: noon).isEmpty)
-    #expect(try Self.tell(sayings, to: &other) == 1)
+    let gossipPayloads = registry.takeGossipPayloads(wallClock: noon)
+    #expect(gossipPayloads.count == 1 && registry.takeGossipPayloads(wallClock: noon).isEmpty)
+    #expect(try Self.emit(gossipPayloads, to: &other) == 1)
     #expect(other.entries == registry.entries)
     // What is known is no news.
-    #expect(try Self.tell(sayings, to: &other) == 0)
+    #expect(try Self.emit(gossipPayloads, to: &other) == 0)
   }
 
   @Test func broadcastsArePassedOnThoughTheyAreNoNews() throws {
@@ -87,10 +89,10 @@ import Testing
     var other = Self.registry(there)
     other.peersFound([here])
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
-    let payload = try #require(registry.takeSayings(wallClock: noon).first?.payload)
+    let payload = try #require(registry.takeGossipPayloads(wallClock: noon).first?.payload)
     for _ in 0..<2 {
       #expect(
-        try other.hear(payload, on: .names, by: .broadcast, wallClock: noon) == [payload])
+        try other.handle(payload, on: .names, by: .broadcast, wallClock: noon) == [payload])
     }
   }
 
@@ -98,8 +100,8 @@ import Testing
     var registry = Self.registry()
     var other = Self.registry(there)
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
-    let sayings = registry.takeSayings(wallClock: noon)
-    #expect(try Self.tell(sayings, to: &other) == 0 && other.count == 0)
+    let gossipPayloads = registry.takeGossipPayloads(wallClock: noon)
+    #expect(try Self.emit(gossipPayloads, to: &other) == 0 && other.count == 0)
     other.peersFound([here])
     #expect(other.count == 1 && other.table.count == 1)
     other.peersForgotten([here])
@@ -110,12 +112,16 @@ import Testing
   @Test func clocksThatDifferByMoreThanAQuarterOfAnHourEndTheConnection() throws {
     var registry = Self.registry()
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
-    let sayings = registry.takeSayings(wallClock: noon)
+    let gossipPayloads = registry.takeGossipPayloads(wallClock: noon)
     var other = Self.registry(there)
     other.peersFound([here])
-    #expect(try Self.tell(sayings, to: &other, at: noon - 900) == 1)
-    #expect(throws: NameError.clock(901)) { try Self.tell(sayings, to: &other, at: noon - 901) }
-    #expect(throws: NameError.clock(-901)) { try Self.tell(sayings, to: &other, at: noon + 901) }
+    #expect(try Self.emit(gossipPayloads, to: &other, at: noon - 900) == 1)
+    #expect(throws: NameError.clock(901)) {
+      try Self.emit(gossipPayloads, to: &other, at: noon - 901)
+    }
+    #expect(throws: NameError.clock(-901)) {
+      try Self.emit(gossipPayloads, to: &other, at: noon + 901)
+    }
   }
 
   @Test func olderNewsReviveNothing() throws {
@@ -123,11 +129,11 @@ import Testing
     var other = Self.registry(there)
     other.peersFound([here])
     try registry.add("c1.weave.local", address("10.32.0.1"), for: "c1")
-    let added = registry.takeSayings(wallClock: noon)
+    let added = registry.takeGossipPayloads(wallClock: noon)
     registry.remove(container: "c1", wallClock: noon)
-    let removed = registry.takeSayings(wallClock: noon)
-    #expect(try Self.tell(removed, to: &other) == 1)
-    #expect(try Self.tell(added, to: &other) == 0 && other.table.count == 0)
+    let removed = registry.takeGossipPayloads(wallClock: noon)
+    #expect(try Self.emit(removed, to: &other) == 1)
+    #expect(try Self.emit(added, to: &other) == 0 && other.table.count == 0)
   }
 
   @Test func tombstonesStayHalfAnHourAndDoNotComeBack() throws {
@@ -142,8 +148,8 @@ import Testing
     registry.sweep(wallClock: noon + 1801)
     #expect(registry.count == 0 && registry.state(of: .names, wallClock: noon).isEmpty)
     for payload in late {
-      #expect(try other.hear(payload, on: .names, by: .gossip, wallClock: noon + 1801).isEmpty)
-      #expect(try registry.hear(payload, on: .names, by: .gossip, wallClock: noon + 1801).isEmpty)
+      #expect(try other.handle(payload, on: .names, by: .gossip, wallClock: noon + 1801).isEmpty)
+      #expect(try registry.handle(payload, on: .names, by: .gossip, wallClock: noon + 1801).isEmpty)
     }
     #expect(other.count == 0 && registry.count == 0)
   }
@@ -155,23 +161,23 @@ import Testing
     try before.add("gone.weave.local", address("10.32.0.1"), for: "old")
     try before.add("stays.weave.local", address("10.32.0.2"), for: "same")
     before.remove(container: "same", wallClock: noon)
-    #expect(try Self.tell(before.takeSayings(wallClock: noon), to: &other) == 1)
+    #expect(try Self.emit(before.takeGossipPayloads(wallClock: noon), to: &other) == 1)
 
     var restarted = Self.registry()
     restarted.peersFound([there])
     try restarted.add("stays.weave.local", address("10.32.0.2"), for: "same")
     let state = other.state(of: .names, wallClock: noon).map {
-      NameSaying(channel: .names, payload: $0)
+      NameGossipPayload(channel: .names, payload: $0)
     }
-    _ = restarted.takeSayings(wallClock: noon)
-    #expect(try Self.tell(state, to: &restarted) == 0)
+    _ = restarted.takeGossipPayloads(wallClock: noon)
+    #expect(try Self.emit(state, to: &restarted) == 0)
     #expect(restarted.table.addresses(of: name("gone.weave.local")) == nil)
-    #expect(try Self.tell(restarted.takeSayings(wallClock: noon), to: &other) == 1)
+    #expect(try Self.emit(restarted.takeGossipPayloads(wallClock: noon), to: &other) == 1)
     #expect(other.table.addresses(of: name("gone.weave.local")) == nil)
     #expect(other.table.addresses(of: name("stays.weave.local")) == [address("10.32.0.2")])
     // Now both say the same, and nothing more is to be told.
-    #expect(try Self.tell(state, to: &restarted) == 0)
-    #expect(restarted.takeSayings(wallClock: noon).isEmpty)
+    #expect(try Self.emit(state, to: &restarted) == 0)
+    #expect(restarted.takeGossipPayloads(wallClock: noon).isEmpty)
   }
 
   @Test func savedNamesAreThereAfterARestart() throws {
@@ -193,7 +199,7 @@ import Testing
     for index in 0..<5 {
       try other.add("c\(index).weave.local", address("10.32.0.1"), for: "c")
     }
-    #expect(try Self.tell(other.takeSayings(wallClock: noon), to: &registry) == 1)
+    #expect(try Self.emit(other.takeGossipPayloads(wallClock: noon), to: &registry) == 1)
     #expect(registry.count == 3 && registry.refusedCount == 2)
     // Peers leave room for as many of our own.
     for index in 0..<3 {
@@ -210,9 +216,9 @@ import Testing
     for isForgetful in [true, false] {
       var after = NameRegistry(
         name: here, isForgetful: isForgetful, random: SeededGenerator(seed: 1))
-      _ = try Self.tell(
+      _ = try Self.emit(
         before.state(of: .names, wallClock: noon).map {
-          NameSaying(channel: .names, payload: $0)
+          NameGossipPayload(channel: .names, payload: $0)
         }, to: &after)
       #expect(after.table.count == (isForgetful ? 1 : 0))
     }
@@ -222,7 +228,7 @@ import Testing
     var registry = Self.registry()
     let payload: [UInt8] = [1, 0xF8] + [UInt8](repeating: 0xFF, count: 8)
     #expect(throws: NameError.self) {
-      try registry.hear(payload, on: .names, by: .gossip, wallClock: noon)
+      try registry.handle(payload, on: .names, by: .gossip, wallClock: noon)
     }
   }
 

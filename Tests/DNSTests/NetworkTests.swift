@@ -27,20 +27,20 @@ import Testing
     return registry
   }
 
-  private func asking(_ registry: NameRegistry, from source: String) -> Asking {
-    func client(_ subnets: String...) -> NameClient {
-      NameClient(networks: subnets.compactMap { IPv4Prefix($0) })
+  private func asking(_ registry: NameRegistry, from source: String) -> QueryFixture {
+    func client(_ subnets: String...) -> DNSClientProfile {
+      DNSClientProfile(networks: subnets.compactMap { IPv4Prefix($0) })
     }
-    var asking = Asking(registry.table)
+    var asking = QueryFixture(registry.table)
     asking.source = address(source)
-    asking.table.clients.others = NameClient()
+    asking.table.clients.others = DNSClientProfile()
     asking.table.clients.containers = [
       address(shop): client("10.40.0.2/24"), address(blog): client("10.41.0.2/24"),
       address(both): client("10.40.0.12/24", "10.41.0.12/24"),
       address(usual): client("10.32.0.2/12"),
     ]
     asking.table.clients.containers[address(usual)]?.enclosingNetwork = IPv4Prefix("10.32.0.2/12")
-    asking.table.clients.containers[address(usual)]?.hearsAllNetworks = true
+    asking.table.clients.containers[address(usual)]?.seesAllNetworks = true
     asking.table.clients.containers[address(blog)]?.isForwarded = false
     return asking
   }
@@ -49,7 +49,7 @@ import Testing
     _ text: String, from source: String, in given: NameRegistry? = nil
   ) throws -> String {
     var asking = asking(try given ?? registry(), from: source)
-    let answer = try asking.ask(text)
+    let answer = try asking.sendQuery(text)
     return answer.code == .nameError
       ? "none" : answer.addresses.sorted().map(\.description).joined(separator: " ")
   }
@@ -62,7 +62,7 @@ import Testing
     #expect(try hears("db", from: outsider) == "none")
     #expect(try hears("db", from: usual) == "10.41.0.13")
     var asking = asking(try registry(), from: shop)
-    #expect(try asking.ask("db", .aaaa).code == .nameError)
+    #expect(try asking.sendQuery("db", .aaaa).code == .nameError)
   }
 
   @Test func podmansDomainStandsForShortNames() throws {
@@ -95,7 +95,7 @@ import Testing
   @Test func dottedNameHidesOneOfTheInternetOnlyOnItsOwnNetwork() throws {
     #expect(try hears("API.v2", from: shop) == "10.40.0.14")
     var near = asking(try registry(), from: shop)
-    let other = try near.ask("api.v2", .aaaa)
+    let other = try near.sendQuery("api.v2", .aaaa)
     #expect(other.code == .noError && other.answers.isEmpty)
     #expect(near.outcome(of: "api.v2", .mx) == .forward(type: .mx))
     #expect(near.outcome(of: "www.v2") == .forward(type: .a))
@@ -109,16 +109,16 @@ import Testing
 
   @Test func nobodyElseIsAskedForAnInternalNetwork() throws {
     var asking = asking(try registry(), from: blog)
-    #expect(try asking.ask("www.example.org").code == .refused)
+    #expect(try asking.sendQuery("www.example.org").code == .refused)
   }
 
-  @Test(arguments: Balancing.allCases)
-  func balancingChoosesAmongWhatIsReached(_ balancing: Balancing) throws {
+  @Test(arguments: BalancingPolicy.allCases)
+  func balancingChoosesAmongWhatIsReached(_ balancing: BalancingPolicy) throws {
     var registry = try registry()
     try registry.add("cache.weave.local", address("10.41.0.21"), for: "second")
     try registry.setBalancing(balancing, of: "cache.weave.local", wallClock: noon)
     var asking = asking(registry, from: blog)
-    let answers = try (0..<64).map { _ in try asking.ask("cache").addresses }
+    let answers = try (0..<64).map { _ in try asking.sendQuery("cache").addresses }
     let own: Set = [address("10.41.0.11"), address("10.41.0.21")]
     #expect(Set(answers.joined()) == own && Set(answers.compactMap(\.first)) == own)
   }
@@ -129,8 +129,8 @@ import Testing
     other.peersFound([here])
     for (isCommon, expected) in [(true, "10.41.0.13"), (false, "none")] {
       try origin.setCommon(isCommon, "DB.weave.local", at: address("10.41.0.13"), wallClock: noon)
-      for saying in origin.takeSayings(wallClock: noon) {
-        _ = try other.hear(saying.payload, on: saying.channel, by: .broadcast, wallClock: noon)
+      for saying in origin.takeGossipPayloads(wallClock: noon) {
+        _ = try other.handle(saying.payload, on: saying.channel, by: .broadcast, wallClock: noon)
       }
       #expect(try hears("db", from: shop, in: origin) == expected)
       #expect(try hears("db", from: shop, in: other) == expected)

@@ -7,7 +7,9 @@ import Testing
 @Suite struct QueryRuleTests {
   private static let question = "02 6331 05 7765617665 05 6C6F63616C 00 0001 0001"
 
-  private static func asking() throws -> Asking { try Asking(["c1.weave.local": "10.32.0.1"]) }
+  private static func asking() throws -> QueryFixture {
+    try QueryFixture(["c1.weave.local": "10.32.0.1"])
+  }
 
   @Test(arguments: [
     ("two questions", "0100 0002 0000 0000 0000" + question + question, ResponseCode.formatError),
@@ -75,13 +77,13 @@ import Testing
 
   @Test func flagsThatConcernTheClientComeBack() throws {
     var asking = try Self.asking()
-    let answer = try asking.ask(
+    let answer = try asking.sendQuery(
       "c1", size: 4096, flags: [.recursionDesired, .checkingDisabled, .authentic])
     #expect(answer.flags.contains([.recursionDesired, .checkingDisabled]))
     #expect(!answer.flags.contains(.authentic) && answer.extensions?.udpSize == 1232)
     let query = DNSMessage(
       identifier: 1, questions: [DNSQuestion(name("c1"), .a)],
-      extensions: DNSExtensions(udpSize: 512, isSecurityWanted: true))
+      extensions: EDNSRecord(udpSize: 512, isSecurityWanted: true))
     let secured = try DNSMessage(asking.outcome(query.bytes()).answer)
     #expect(secured.extensions?.isSecurityWanted == true)
   }
@@ -134,7 +136,7 @@ import Testing
     ]
 
   @Test func queriesOfAllProgramsAreAnswered() throws {
-    var asking = try Asking(["c1.weave.local": "10.32.0.1"])
+    var asking = try QueryFixture(["c1.weave.local": "10.32.0.1"])
     for (program, hexadecimal, type, size) in Self.queries {
       let query = bytes(hexadecimal)
       let message = try DNSMessage(query)
@@ -147,14 +149,14 @@ import Testing
   }
 
   @Test func queryByTCPIsAnsweredWhole() throws {
-    var stream = MessageStream()
+    var stream = TCPMessageFramer()
     stream.append(
       bytes(
         """
         0037a5da01200001000000000001024331055765617665054c6f63616c00000100010000
         2904d000000000000c000a00086a7f69de36de28c3
         """))
-    var asking = try Asking(["c1.weave.local": "10.32.0.1"])
+    var asking = try QueryFixture(["c1.weave.local": "10.32.0.1"])
     let query = try #require(try stream.next())
     let answer = try DNSMessage(asking.outcome(query, over: .tcp).answer)
     #expect(answer.questions.first?.name.wire == name("C1.Weave.Local").wire)

@@ -23,8 +23,8 @@ import Testing
 private struct NamedWorld {
   private struct Message {
     let payload: [UInt8]
-    let channel: NameChannel
-    let way: NameWay
+    let channel: NameGossipChannel
+    let way: NameDeliveryMode
     let source: PeerName
     let target: PeerName
     let time: Int64
@@ -143,23 +143,24 @@ private struct NamedWorld {
 
   // MARK: Messages
 
-  private func state(of host: PeerName) -> [NameSaying] {
+  private func state(of host: PeerName) -> [NameGossipPayload] {
     hosts[host]?.state(of: .names, wallClock: clock(host)).map {
-      NameSaying(channel: .names, payload: $0)
+      NameGossipPayload(channel: .names, payload: $0)
     } ?? []
   }
 
   private mutating func tellChanges(_ host: PeerName) {
     let now = clock(host)
-    let sayings = hosts[host]?.takeSayings(wallClock: now) ?? []
-    say(sayings, from: host, to: hosts.keys.sorted(), .broadcast)
+    let gossipPayloads = hosts[host]?.takeGossipPayloads(wallClock: now) ?? []
+    say(gossipPayloads, from: host, to: hosts.keys.sorted(), .broadcast)
   }
 
   private mutating func say(
-    _ sayings: [NameSaying], from host: PeerName, to targets: [PeerName], _ way: NameWay
+    _ gossipPayloads: [NameGossipPayload], from host: PeerName, to targets: [PeerName],
+    _ way: NameDeliveryMode
   ) {
     for target in targets where target != host {
-      for saying in sayings {
+      for saying in gossipPayloads {
         messages.append(
           Message(
             payload: saying.payload, channel: saying.channel, way: way, source: host,
@@ -185,11 +186,13 @@ private struct NamedWorld {
       cutOff.contains(target) == cutOff.contains(message.source)
     else { return }
     let now = clock(target)
-    let onward = try hosts[target]?.hear(
+    let onward = try hosts[target]?.handle(
       message.payload, on: message.channel, by: message.way, wallClock: now)
     heardCount += 1
-    let sayings = (onward ?? []).map { NameSaying(channel: message.channel, payload: $0) }
-    if message.way == .gossip { say(sayings, from: target, to: [pick()], .gossip) }
+    let gossipPayloads = (onward ?? []).map {
+      NameGossipPayload(channel: message.channel, payload: $0)
+    }
+    if message.way == .gossip { say(gossipPayloads, from: target, to: [pick()], .gossip) }
     tellChanges(target)
   }
 

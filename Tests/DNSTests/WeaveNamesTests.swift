@@ -42,13 +42,13 @@ import Testing
   @Test func messagesOfWeaveAreRead() throws {
     var registry = NameRegistry(name: there, random: SeededGenerator(seed: 1))
     registry.peersFound([here])
-    _ = try registry.hear(
+    _ = try registry.handle(
       Self.definitions + Self.live, on: .names, by: .gossip, wallClock: noon)
     #expect(registry.table.addresses(of: name("c1.weave.local")) == [address("10.32.0.1")])
     // A host without names says so.
     let empty = Self.definitions + bytes("09 ff82 01 fccaa7e200 00")
-    #expect(try registry.hear(empty, on: .names, by: .gossip, wallClock: noon).isEmpty)
-    _ = try registry.hear(
+    #expect(try registry.handle(empty, on: .names, by: .gossip, wallClock: noon).isEmpty)
+    _ = try registry.handle(
       Self.definitions + Self.removed, on: .names, by: .gossip, wallClock: noon)
     #expect(registry.table.count == 0 && registry.count == 1)
   }
@@ -75,7 +75,7 @@ import Testing
     for message in messages {
       var decoder = GobDecoder(message)
       let time = try #require(try decoder.next()).structure(at: 0).int("Timestamp")
-      _ = try registry.hear(message, on: .names, by: .gossip, wallClock: time)
+      _ = try registry.handle(message, on: .names, by: .gossip, wallClock: time)
     }
     // What weave-v2-plain.report-B.json says.
     let entries = registry.entries
@@ -87,7 +87,7 @@ import Testing
     other.peersFound([here, there])
     let time = try #require(entries.map(\.tombstone).max())
     for message in registry.state(of: .names, wallClock: time) {
-      _ = try other.hear(message, on: .names, by: .gossip, wallClock: time)
+      _ = try other.handle(message, on: .names, by: .gossip, wallClock: time)
     }
     #expect(other.entries == entries)
   }
@@ -108,8 +108,8 @@ import Testing
         tombstone: version % 2 == 0 ? 0 : noon)
     }
     let message = Self.message(entries)
-    let gossip = try registry.hear(message, on: .names, by: .gossip, wallClock: noon)
-    let broadcast = try registry.hear(message, on: .names, by: .broadcast, wallClock: noon)
+    let gossip = try registry.handle(message, on: .names, by: .gossip, wallClock: noon)
+    let broadcast = try registry.handle(message, on: .names, by: .broadcast, wallClock: noon)
     for said in [gossip, broadcast, registry.state(of: .names, wallClock: noon)] {
       let keys = try said.flatMap(Self.keys)
       #expect(keys.count > 10 && keys == keys.sorted { $0.lexicographicallyPrecedes($1) })
@@ -176,7 +176,7 @@ import Testing
     var registry = NameRegistry(name: there, random: SeededGenerator(seed: 1))
     registry.peersFound([here])
     let message = Self.message([entry])
-    #expect(try registry.hear(message, on: .names, by: .broadcast, wallClock: noon).isEmpty)
+    #expect(try registry.handle(message, on: .names, by: .broadcast, wallClock: noon).isEmpty)
     #expect(registry.count == 0 && registry.refusedCount == 1)
   }
 
@@ -187,7 +187,7 @@ import Testing
       NameEntry(hostname: $0, container: "c", origin: here, address: address("10.32.0.1"))
     }
     let message = Self.message(entries)
-    #expect(try registry.hear(message, on: .names, by: .gossip, wallClock: noon).count == 1)
+    #expect(try registry.handle(message, on: .names, by: .gossip, wallClock: noon).count == 1)
     #expect(registry.count == 2 && registry.table.count == 0)
     #expect(registry.table.name(of: address("10.32.0.1")) == nil)
   }
@@ -197,7 +197,7 @@ import Testing
     let cut = Array((Self.definitions + Self.live).dropLast(3))
     for payload in [[], [1], cut, bytes("0306 0005")] {
       let error = #expect(throws: NameError.self) {
-        try registry.hear(payload, on: .names, by: .gossip, wallClock: noon)
+        try registry.handle(payload, on: .names, by: .gossip, wallClock: noon)
       }
       #expect(error?.description.hasPrefix("cannot decode DNS gossip") == true)
     }

@@ -10,7 +10,7 @@ import Routing
 /// Station 5 is behind it, and station 1 behind port 1.
 package final class MemifBench {
   /// The client's port.
-  package static let port: PortIndex = PortIndex(5)
+  package static let port = PortIndex(5)
 
   /// The switch.
   package let bridge: MemorySwitch
@@ -31,10 +31,10 @@ package final class MemifBench {
 
   /// Hears messages, and serves the client's queues once it is connected; returns why it was
   /// refused, if it was.
-  package func hear(_ messages: [MemifClient.Message]) -> String? {
+  package func handle(_ messages: [MemifClient.Message]) -> String? {
     do {
       for (bytes, descriptor) in messages {
-        guard try session.hear(MemifMessage(bytes), descriptor: descriptor) != nil else {
+        guard try session.handle(MemifMessage(bytes), descriptor: descriptor) != nil else {
           return "it left"
         }
       }
@@ -55,7 +55,7 @@ package final class MemifBench {
   }
 
   /// Why the client would be cut off now; nil if it would not.
-  package var trouble: String? {
-    MemifClient.isSignalled(session.memory.alarm) ? session.trouble.sentence : nil
+  package var problem: String? {
+    MemifClient.isSignalled(session.memory.alarm) ? session.problem.sentence : nil
   }
 }

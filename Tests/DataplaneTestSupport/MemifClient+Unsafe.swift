@@ -180,16 +180,16 @@ package final class MemifClient: @unchecked Sendable {
     connection = socket(AF_UNIX, CInt(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue), 0)
     precondition(unsafe getsockname(listener, &name, &length) == 0)
     precondition(unsafe Glibc.connect(connection, &name, length) == 0)
-    if let refusal = hear() { return refusal }
+    if let refusal = handle() { return refusal }
     for (bytes, descriptor) in messages ?? handshake {
       _ = unsafe cmemif_send(connection, bytes, bytes.count, descriptor ?? -1)
-      if let refusal = hear() { return refusal }
+      if let refusal = handle() { return refusal }
     }
     return nil
   }
 
   /// Waits for a message; returns its sentence if it is a DISCONNECT.
-  package func hear() -> String? {
+  package func handle() -> String? {
     var bytes = [UInt8](repeating: 0, count: 128)
     var waiting = pollfd(fd: connection, events: Int16(POLLIN), revents: 0)
     guard unsafe poll(&waiting, 1, 60_000) == 1, unsafe recv(connection, &bytes, 128, 0) == 128

@@ -36,7 +36,7 @@ package final class MemoryMesh {
       for other in 0..<count where other != peer {
         indices[peer][other] = try switches[peer].addPeer(shortID: nil, nextHop: nil)
       }
-      tell(peer)
+      emit(peer)
     }
   }
 
@@ -49,11 +49,11 @@ package final class MemoryMesh {
   /// A peer takes another short number, and all hear of it.
   package func renumber(_ peer: Int, _ shortID: UInt16) {
     shortIDs[peer] = shortID
-    for other in switches.indices { tell(other) }
+    for other in switches.indices { emit(other) }
   }
 
   /// A switch learns the routes and the numbers.
-  private func tell(_ peer: Int) {
+  private func emit(_ peer: Int) {
     let bridge = switches[peer]
     bridge.model.setMesh(shortID: ShortID(shortIDs[peer]), port: MemorySwitch.meshPort)
     for (other, index) in indices[peer] {
@@ -95,9 +95,9 @@ package final class MemoryMesh {
   private func step() throws -> Bool {
     var packets: [(from: Int, bytes: [UInt8])] = []
     for (peer, bridge) in switches.enumerated() {
-      _ = bridge.worker.breathe()
+      _ = bridge.worker.runIteration()
       guard try bridge.account.isBalanced else { throw MemoryMeshError.unbalanced(peer) }
-      for hint in bridge.takeHints() { bridge.model.learn(hint, nowSeconds: 0) }
+      for hint in bridge.takeLearnEvents() { bridge.model.learn(hint, nowSeconds: 0) }
       _ = bridge.model.commit()
       for (port, sent) in bridge.drain() {
         if port == MemorySwitch.underlay {

@@ -30,14 +30,14 @@ extension MemorySwitch {
       flags: header.flags, kind: header.kind, header_length: 0, size: header.size,
       checksum_start: header.start, checksum_offset: header.offset)
     let slot = ends.ports.slot(for: port)
-    var inbox = PacketInbox(descriptor: -1, isUnderlay: port == Self.underlay)
+    var inbox = PacketReceiver(descriptor: -1, isUnderlay: port == Self.underlay)
     var left: [PortIndex: [[UInt8]]] = [:]
     var isDrawn = false
     while !isDrawn {
       isDrawn = worker.serve(bytes, told, from: &inbox, at: slot)
-      worker.breathe(times: 1)
+      worker.runIteration(times: 1)
       left.merge(drain(), uniquingKeysWith: +)
-      worker.breathe(times: 1)
+      worker.runIteration(times: 1)
     }
     return left
   }
@@ -45,15 +45,15 @@ extension MemorySwitch {
 
 extension Worker {
   fileprivate mutating func serve(
-    _ bytes: [UInt8], _ header: clinux_offloads, from inbox: inout PacketInbox, at slot: UInt16
+    _ bytes: [UInt8], _ header: clinux_offloads, from inbox: inout PacketReceiver, at slot: UInt16
   ) -> Bool {
     batch.count = 0
     let losses = io.ports.losses(of: slot)
-    var buffer = [UInt8](repeating: 0xEE, count: LentBytes.headroom) + bytes
+    var buffer = [UInt8](repeating: 0xEE, count: BorrowedBuffer.headroom) + bytes
     return unsafe buffer.withUnsafeMutableBufferPointer { buffer in
-      let lent = unsafe LentBytes(
-        start: buffer.baseAddress.unsafelyUnwrapped + LentBytes.headroom, count: bytes.count)
-      let isDrawn = inbox.draw(lent, header, &batch, &io.memory, losses)
+      let borrowed = unsafe BorrowedBuffer(
+        start: buffer.baseAddress.unsafelyUnwrapped + BorrowedBuffer.headroom, count: bytes.count)
+      let isDrawn = inbox.draw(borrowed, header, &batch, &io.memory, losses)
       _ = serve(slot, snapshot: reader.refresh())
       return isDrawn
     }

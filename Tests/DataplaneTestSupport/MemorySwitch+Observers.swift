@@ -19,7 +19,7 @@ extension MemorySwitch {
   }
 
   /// Orders flows or a capture; the worker has them when this returns.
-  package func watch(_ watch: Watch) {
+  package func watch(_ watch: MonitorTargets) {
     ends.watch.post(watch, for: 0)
     command(WorkerCommand(.watch))
   }

@@ -131,7 +131,7 @@ extension MemorySwitch {
     model.setLink(
       link, shortID: ShortID(MemorySwitch.peerShortID(neighbour)),
       path: try path(to: neighbour, security, mesh),
-      receives: LinkReception(
+      receives: LinkReceiveState(
         isReceiving: true, opening: mesh.opening[neighbour],
         identifiers: way == .sealedVXLAN
           ? [MemorySwitch.identifier(from: neighbour, way.overlay)] : []))
@@ -188,29 +188,29 @@ extension MemorySwitch {
   ) throws {
     let way = try found(security.ways[neighbour])
     guard let suite = way.suite else { return }
-    func key(isFromSwitch: Bool, isSealing: Bool) throws -> FrameKey {
+    func key(isFromSwitch: Bool, isEncrypting: Bool) throws -> FrameKey {
       let base = try found(SessionKey(bytes: MemorySwitch.keyBytes(neighbour)))
       guard suite != .secretbox else {
         return FrameKey(
           secretbox: base, isSenderOutbound: security.isOutbound == isFromSwitch,
-          isSealing: isSealing)
+          isEncrypting: isEncrypting)
       }
       let identifier =
         isFromSwitch
         ? MemorySwitch.identifier(to: neighbour, way.overlay, generation: generation)
         : MemorySwitch.identifier(from: neighbour, way.overlay, generation: generation)
       return FrameKey(
-        suite, layout: way.overlay == .vxlan ? .esp : .sleeve, isSealing: isSealing,
+        suite, layout: way.overlay == .vxlan ? .esp : .sleeve, isEncrypting: isEncrypting,
         identifier: identifier, from: base,
         nonce: [UInt8](repeating: UInt8(truncatingIfNeeded: identifier), count: 32),
         info: isFromSwitch ? [1] : [2])
     }
-    mesh.sealing[neighbour] = try found(keys.add(key(isFromSwitch: true, isSealing: true)))
-    mesh.opening[neighbour] = try found(keys.add(key(isFromSwitch: false, isSealing: false)))
+    mesh.sealing[neighbour] = try found(keys.add(key(isFromSwitch: true, isEncrypting: true)))
+    mesh.opening[neighbour] = try found(keys.add(key(isFromSwitch: false, isEncrypting: false)))
     mesh.othersSealing[neighbour] = try found(
-      mesh.others.add(key(isFromSwitch: false, isSealing: true)))
+      mesh.others.add(key(isFromSwitch: false, isEncrypting: true)))
     mesh.othersOpening[neighbour] = try found(
-      mesh.others.add(key(isFromSwitch: true, isSealing: false)))
+      mesh.others.add(key(isFromSwitch: true, isEncrypting: false)))
   }
 
   /// The key of the connection to a neighbour.

@@ -89,10 +89,10 @@ extension MemorySwitch {
       let key = try found(SessionKey(bytes: bytes))
       mesh.sealing[neighbour] = try found(
         keys.add(
-          FrameKey(secretbox: key, isSenderOutbound: sleeve.isOutbound, isSealing: true)))
+          FrameKey(secretbox: key, isSenderOutbound: sleeve.isOutbound, isEncrypting: true)))
       mesh.opening[neighbour] = try found(
         keys.add(
-          FrameKey(secretbox: key, isSenderOutbound: !sleeve.isOutbound, isSealing: false)))
+          FrameKey(secretbox: key, isSenderOutbound: !sleeve.isOutbound, isEncrypting: false)))
     }
     let name = MemorySwitch.peerNames[neighbour]
     let shortID = ShortID(MemorySwitch.meshShortIDs[neighbour])
@@ -100,7 +100,7 @@ extension MemorySwitch {
       model.addLink(to: name, by: .sleeve, underlayPort: MemorySwitch.underlay))
     model.setLink(
       link, shortID: shortID, path: sleevePath(to: neighbour, sleeve, mesh),
-      receives: LinkReception(isReceiving: true, opening: mesh.opening[neighbour]))
+      receives: LinkReceiveState(isReceiving: true, opening: mesh.opening[neighbour]))
     mesh.sleeveLinks[neighbour] = link
     let other = try found(
       model.addLink(to: name, by: .vxlan, underlayPort: MemorySwitch.underlay))
@@ -142,9 +142,9 @@ extension MemorySwitch {
   }
 
   /// Orders a frame; the worker sends it with its next breath.
-  package func order(_ order: ControlOrder) {
-    precondition(orders.append(order), "the ring of orders has room")
-    orders.publish()
+  package func order(_ order: ControlFrameRequest) {
+    precondition(controlRequests.append(order), "the ring of orders has room")
+    controlRequests.publish()
   }
 }
 

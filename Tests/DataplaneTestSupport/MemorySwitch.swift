@@ -29,7 +29,7 @@ package final class MemorySwitch {
     /// Whether the next hops to the endpoints are known.
     package var areEndpointsResolved = true
     /// The ways to a second worker, which nobody plays; the switch's worker is number 0.
-    package var handOver: HandOverMemory?
+    package var handOver: HandoffMemory?
 
     /// Whether endpoints and peers are at the addresses of IPv6 that stand for theirs.
     package var isOverIPv6 = false
@@ -55,7 +55,7 @@ package final class MemorySwitch {
   /// What the switch was made of.
   package let options: Options
   /// What the worker was made of.
-  package let ends: WorkerEnds
+  package let ends: WorkerResources
   /// Does nothing until a test lets it breathe.
   package var worker: Worker
   /// Where the worker's snapshots come from.
@@ -67,25 +67,25 @@ package final class MemorySwitch {
   /// The worker's reports of neighbours' frames.
   package var controlFrames: ConsumerRing<ControlFrame>
   /// Frames that the worker is to send to neighbours.
-  package var orders: ProducerRing<ControlOrder>
+  package var controlRequests: ProducerRing<ControlFrameRequest>
   /// What the worker reads.
   package let snapshots: SnapshotMemory
   private var commands: ProducerRing<WorkerCommand>
-  private var hints: ConsumerRing<Hint>
+  private var hints: ConsumerRing<MACLearnEvent>
 
   /// Starts every port, but lets nothing arrive.
   package init(_ options: Options = Options()) throws {
     self.options = options
     snapshots = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
     model = try ForwardingModel(memory: snapshots, seed: 1, options: .init())
-    ends = try WorkerEnds(frameCount: options.frameCount)
+    ends = try WorkerResources(frameCount: options.frameCount)
     worker = ends.makeWorker(
-      snapshot: snapshots, index: 0, hintEvent: -1, keys: keys, handOver: options.handOver,
+      snapshot: snapshots, index: 0, learnEventFD: -1, keys: keys, handOver: options.handOver,
       wakeEvents: [-1, -1])
     commands = ends.commandEnd()
-    hints = ends.hintEnd()
+    hints = ends.learnConsumer()
     controlFrames = ends.controlFrameEnd()
-    orders = ends.orderEnd()
+    controlRequests = ends.controlRequestProducer()
     for number in 0..<options.stationPortCount {
       model.addPort(PortIndex(UInt16(number)), receivesFloods: true)
       try start(PortIndex(UInt16(number)), kind: .station)
@@ -94,7 +94,7 @@ package final class MemorySwitch {
     try start(MemorySwitch.underlay, kind: .underlay)
     for number in 0..<options.endpointCount { try addEndpoint(number) }
     _ = model.commit()
-    worker.breathe(times: 2)
+    worker.runIteration(times: 2)
   }
 
   // MARK: Ports
@@ -135,7 +135,7 @@ package final class MemorySwitch {
   package func command(_ command: WorkerCommand) {
     precondition(commands.append(command), "the command ring has room")
     commands.publish()
-    worker.breathe(times: 1)
+    worker.runIteration(times: 1)
   }
 
   // MARK: Endpoints and stations
@@ -164,13 +164,13 @@ package final class MemorySwitch {
 
   /// The station is there, and the worker knows it with its next breath.
   package func learn(_ station: Int, at location: Location) {
-    model.learn(Hint(mac: stationMAC(station).bits, location: location), nowSeconds: 0)
+    model.learn(MACLearnEvent(mac: stationMAC(station).bits, location: location), nowSeconds: 0)
     _ = model.commit()
   }
 
   /// Every hint since the last call.
-  package func takeHints() -> [Hint] {
-    var taken: [Hint] = []
+  package func takeLearnEvents() -> [MACLearnEvent] {
+    var taken: [MACLearnEvent] = []
     while let hint = hints.next() { taken.append(hint) }
     hints.release()
     return taken
@@ -184,7 +184,7 @@ package final class MemorySwitch {
   @discardableResult
   package func pass(_ bytes: [UInt8], into port: PortIndex) throws -> [PortIndex: [[UInt8]]] {
     guard try present(ports[port]).arrive(bytes) else { throw MemorySwitchError.portIsFull }
-    _ = worker.breathe()
+    _ = worker.runIteration()
     return drain()
   }
 
@@ -199,8 +199,8 @@ package final class MemorySwitch {
   }
 
   /// The worker's account, between two breaths.
-  package var account: FrameAccount {
-    get throws { FrameAccount(values: try present(ends.counters.values())) }
+  package var account: FrameAccounting {
+    get throws { FrameAccounting(values: try present(ends.counters.values())) }
   }
 
   /// Chunks that are free, on a ring or kept; all of them unless one leaked.
@@ -212,8 +212,8 @@ package final class MemorySwitch {
 
 extension Worker {
   /// That many breaths.
-  package mutating func breathe(times: Int) {
-    for _ in 0..<times { _ = breathe() }
+  package mutating func runIteration(times: Int) {
+    for _ in 0..<times { _ = runIteration() }
   }
 }
 

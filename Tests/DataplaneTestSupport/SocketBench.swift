@@ -29,7 +29,7 @@ package final class SocketBench {
   package let port: UDPQueueOwner
   /// The worker's frames.
   package var memory: FrameMemory
-  private let ends: WorkerEnds
+  private let ends: WorkerResources
   private var batch = Batch()
 
   /// Binds the sockets and serves the queue.
@@ -37,7 +37,7 @@ package final class SocketBench {
     var options = options
     if options.udpPorts.isEmpty { options.udpPorts = [try PlainSocket.freePort()] }
     self.options = options
-    ends = try WorkerEnds(frameCount: options.frameCount)
+    ends = try WorkerResources(frameCount: options.frameCount)
     memory = FrameMemory(memory: ends.frames)
     var wanted = UDPQueueOwner.Options(port: PortIndex(3), address: .init(options.address))
     wanted.hasSegmentation = options.hasSegmentation
@@ -45,7 +45,7 @@ package final class SocketBench {
     for udpPort in options.udpPorts { try port.open(udpPort) }
     ends.ports.fill(0, with: port.queue(for: 0, of: ends))
     ends.ports.start(0, memory: &memory)
-    _ = exhale()
+    _ = flushQueues()
   }
 
   deinit { ends.ports.empty(0) }
@@ -66,13 +66,13 @@ package final class SocketBench {
   }
 
   /// What a worker does at the end of a breath.
-  package func exhale() -> Exhalation { ends.ports.exhale(memory: &memory) }
+  package func flushQueues() -> FlushSummary { ends.ports.flushQueues(memory: &memory) }
 
   /// Draws a batch and gives its chunks back without a look at it; returns how many frames.
-  package func breathe() -> Int {
+  package func runIteration() -> Int {
     ends.ports.receive(0, into: &batch, memory: &memory)
     for row in 0..<batch.count { memory.give(batch.frames[row]) }
-    _ = exhale()
+    _ = flushQueues()
     return batch.count
   }
 
@@ -81,7 +81,7 @@ package final class SocketBench {
     ends.ports.receive(0, into: &batch, memory: &memory)
     let frames = (0..<batch.count).map { bytes(of: batch.frames[$0]) }
     for row in 0..<batch.count { memory.give(batch.frames[row]) }
-    _ = exhale()
+    _ = flushQueues()
     return frames
   }
 
@@ -118,12 +118,12 @@ package final class SocketBench {
     for frame in frames {
       var attempts = 0
       while !put(frame), attempts < 10_000 {
-        calls += exhale().wakeups
+        calls += flushQueues().wakeups
         attempts += 1
       }
     }
     for _ in 0..<10_000 {
-      let exhalation = exhale()
+      let exhalation = flushQueues()
       calls += exhalation.wakeups
       guard exhalation.isOwing else { break }
     }

@@ -40,7 +40,7 @@ struct AccountingTests {
     var arrived = 0
     for _ in 0..<AccountingTests.frameCount {
       arrived += try arrive(bridge, &frames, &random) ? 1 : 0
-      if random.number(below: 4) == 0 { try breathe(bridge, random) }
+      if random.number(below: 4) == 0 { try runIteration(bridge, random) }
       if random.number(below: 60) == 0 { _ = bridge.drain() }
       if random.number(below: 200) == 0 { try replacePort(bridge, &random) }
     }
@@ -61,7 +61,7 @@ struct AccountingTests {
     var arrived: UInt64 = 0
     for _ in 0..<500 {
       arrived += try arrive(bridge, &frames, &random) ? 1 : 0
-      if random.number(below: 8) == 0 { try breathe(bridge, random) }
+      if random.number(below: 8) == 0 { try runIteration(bridge, random) }
       if random.number(below: 8) == 0 { _ = bridge.drain() }
     }
     try settle(bridge, random)
@@ -73,20 +73,20 @@ struct AccountingTests {
     station < 4 ? behind(port: station / 2) : behind(endpoint: 0)
   }
 
-  private func breathe(_ bridge: MemorySwitch, _ random: SeededGenerator) throws {
-    _ = bridge.worker.breathe()
+  private func runIteration(_ bridge: MemorySwitch, _ random: SeededGenerator) throws {
+    _ = bridge.worker.runIteration()
     let account = try bridge.account
     // Nothing after the first wrong breath is worth a look.
     try #require(account.isBalanced, "\(random): \(account)")
     let known = bridge.knownChunkCount
     try #require(known == bridge.options.frameCount, "\(random)")
-    _ = bridge.takeHints()
+    _ = bridge.takeLearnEvents()
   }
 
   private func settle(_ bridge: MemorySwitch, _ random: SeededGenerator) throws {
     for _ in 0..<8 {
       _ = bridge.drain()
-      try breathe(bridge, random)
+      try runIteration(bridge, random)
     }
   }
 
@@ -95,7 +95,7 @@ struct AccountingTests {
     let chosen = random.number(below: 4)
     let port = chosen == 3 ? MemorySwitch.underlay : port(chosen)
     try bridge.stop(port)
-    try breathe(bridge, random)
+    try runIteration(bridge, random)
     try bridge.start(port, kind: chosen == 3 ? .underlay : .station)
   }
 

@@ -66,12 +66,12 @@ struct AllocationTests {
     #expect(underlay.arrive(outer(from: 0, longFrame(from: 5, to: 2, length: 9000))))
     #expect(underlay.arrive(outer(from: 77, longFrame(from: 5, to: 2, length: 9000))))
     cac_begin()
-    let drawn = bridge.worker.breathe()
+    let drawn = bridge.worker.runIteration()
     let count = cac_end()
     #expect(drawn == 5)
     _ = bridge.discard()
-    bridge.worker.breathe(times: 2)
-    _ = bridge.takeHints()
+    bridge.worker.runIteration(times: 2)
+    _ = bridge.takeLearnEvents()
     return count
   }
 
@@ -107,7 +107,8 @@ struct AllocationTests {
     bridge.learn(2, at: behind(port: 2))
     bridge.learn(3, at: behind(endpoint: 1))
     let capture = try CaptureBuffers.ofAllFrames(ringLength: 1 << 17)
-    bridge.watch(Watch(flows: try FlowTable(isForKernel: false, seed: 1), capture: capture))
+    bridge.watch(
+      MonitorTargets(flows: try FlowTable(isForKernel: false, seed: 1), capture: capture))
     for _ in 0..<3 { _ = try countedBreath(bridge) }
     // The ring runs full on the way.
     for _ in 0..<50 { #expect(try countedBreath(bridge) == 0) }
@@ -176,13 +177,13 @@ struct AllocationTests {
       #expect(underlay.arrive(sleeveOuter(fromPeer: 2, datagram)))
     }
     cac_begin()
-    let drawn = bench.bridge.worker.breathe()
+    let drawn = bench.bridge.worker.runIteration()
     let count = cac_end()
     #expect(drawn == 6)
     _ = bench.bridge.drain()
     _ = bench.bridge.takeControlFrames()
-    _ = bench.bridge.worker.breathe()
-    _ = bench.bridge.takeHints()
+    _ = bench.bridge.worker.runIteration()
+    _ = bench.bridge.takeLearnEvents()
     return count
   }
 
@@ -196,15 +197,15 @@ struct AllocationTests {
     }
     for length in [600, 9000] {
       bench.bridge.order(
-        ControlOrder(name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: length))
+        ControlFrameRequest(name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: length))
     }
     cac_begin()
-    let drawn = bench.bridge.worker.breathe()
+    let drawn = bench.bridge.worker.runIteration()
     let count = cac_end()
     #expect(drawn == 18)
     _ = bench.bridge.drain()
-    _ = bench.bridge.worker.breathe()
-    _ = bench.bridge.takeHints()
+    _ = bench.bridge.worker.runIteration()
+    _ = bench.bridge.takeLearnEvents()
     return count
   }
 
@@ -220,7 +221,7 @@ struct AllocationTests {
       }
       cac_begin()
       var drawn = 0
-      while drawn < 4 { drawn += bench.breathe() }
+      while drawn < 4 { drawn += bench.runIteration() }
       let count = cac_end()
       #expect(count == 0 || round < 3, "what the runtime makes once is made by the first rounds")
       #expect(plain.receive(count: 4).count == 4)
@@ -244,12 +245,12 @@ struct AllocationTests {
       }
     }
     cac_begin()
-    let drawn = bench.bridge.worker.breathe()
+    let drawn = bench.bridge.worker.runIteration()
     let count = cac_end()
     #expect(drawn == 40)
     _ = bench.bridge.drain()
-    _ = bench.bridge.worker.breathe()
-    _ = bench.bridge.takeHints()
+    _ = bench.bridge.worker.runIteration()
+    _ = bench.bridge.takeLearnEvents()
     return count
   }
 
@@ -267,12 +268,12 @@ struct AllocationTests {
       #expect(underlay.arrive(outer(from: 77, frame(from: 5, to: 2))))
     }
     cac_begin()
-    let drawn = bridge.worker.breathe()
+    let drawn = bridge.worker.runIteration()
     let count = cac_end()
     #expect(drawn == 56)
     _ = bridge.drain()
-    _ = bridge.worker.breathe()
-    _ = bridge.takeHints()
+    _ = bridge.worker.runIteration()
+    _ = bridge.takeLearnEvents()
     return count
   }
 }

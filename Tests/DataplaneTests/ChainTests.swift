@@ -87,7 +87,7 @@ struct ChainTests {
     let short = frame(from: 1, to: 2)
     for bytes in [long, long, short] {
       #expect(memory.arrive(bytes))
-      bridge.worker.breathe(times: 1)
+      bridge.worker.runIteration(times: 1)
     }
     #expect(bridge.drain() == [port(1): [long, short]])
     #expect(try bridge.account.dropped(.transmitRingFull) == 1)
@@ -110,7 +110,7 @@ struct ChainTests {
       }
       var left: [[UInt8]] = []
       for _ in 0..<20 {
-        bridge.worker.breathe(times: 1)
+        bridge.worker.runIteration(times: 1)
         left += bridge.drain()[port(1)] ?? []
       }
       #expect(left == arrived, "\(random)")
@@ -124,12 +124,12 @@ struct ChainTests {
     bridge.learn(2, at: behind(port: 1))
     let memory = try #require(bridge.ports[port(0)])
     for _ in 0..<3 { #expect(memory.arrive(longFrame(from: 1, to: 2, length: 50_000))) }
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     // Two are on the TX ring of one port, and some more on the RX ring of the other.
     #expect(memory.arrive(longFrame(from: 1, to: 2, length: 50_000)))
     try bridge.stop(port(1))
     try bridge.stop(port(0))
-    bridge.worker.breathe(times: 2)
+    bridge.worker.runIteration(times: 2)
     #expect(bridge.knownChunkCount == bridge.options.frameCount)
     #expect(try bridge.account.isBalanced)
   }
@@ -145,13 +145,13 @@ struct ChainTests {
     let memory = try #require(bridge.ports[port(0)])
     for _ in 0..<60 {
       _ = memory.arrive(longFrame(from: 1, to: 2, length: 60 + random.number(below: 65_490)))
-      bridge.worker.breathe(times: 1)
+      bridge.worker.runIteration(times: 1)
       #expect(try bridge.account.isBalanced, "\(random)")
       if random.number(below: 3) == 0 { _ = bridge.discard() }
     }
-    bridge.worker.breathe(times: 300)
+    bridge.worker.runIteration(times: 300)
     _ = bridge.discard()
-    bridge.worker.breathe(times: 2)
+    bridge.worker.runIteration(times: 2)
     let account = try bridge.account
     #expect(account.held == 0 && account.copied > 0 && account.dropped(.faultInjected) > 0)
     #expect(bridge.knownChunkCount == bridge.options.frameCount, "\(random)")
@@ -168,7 +168,7 @@ struct ChainTests {
   }
 
   private func expectRest(_ bridge: MemorySwitch, sent: UInt64) throws {
-    bridge.worker.breathe(times: 2)
+    bridge.worker.runIteration(times: 2)
     let account = try bridge.account
     #expect(account.isBalanced && account.sent == sent)
     #expect(bridge.knownChunkCount == bridge.options.frameCount)

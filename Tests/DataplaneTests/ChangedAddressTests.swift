@@ -49,7 +49,7 @@ struct ChangedAddressTests {
     let bench = try bench()
     bench.bridge.model.setLink(
       try #require(bench.mesh.links[1]), shortID: ShortID(MemorySwitch.peerShortID(1)), path: nil,
-      receives: LinkReception(isReceiving: true))
+      receives: LinkReceiveState(isReceiving: true))
     bench.bridge.publish()
     for address in [1, 7] {
       try bench.pass(beat(from: address, of: 1))
@@ -104,7 +104,7 @@ struct ChangedAddressTests {
       bench.bridge.model.setLink(
         try #require(bench.mesh.links[1]), shortID: ShortID(MemorySwitch.peerShortID(1)),
         path: nil,
-        receives: LinkReception(
+        receives: LinkReceiveState(
           isReceiving: true, opening: bench.mesh.opening[1],
           identifiers: [MemorySwitch.identifier(from: 1, .vxlan)]))
       bench.bridge.publish()

@@ -11,7 +11,7 @@ import Testing
 struct ConnectionShareTests {
   private typealias Bed = FilterBed
   private let bed: FilterBed
-  private var table: ConnectionTable { bed.tables.connections }
+  private var table: ConntrackTable { bed.tables.connections }
 
   init() throws {
     bed = try FilterBed()
@@ -22,15 +22,15 @@ struct ConnectionShareTests {
   }
 
   /// Enters established connections as a worker does, for as long as the holder has room.
-  private func flood(from station: Int, as holder: ConnectionShares.Holder) {
+  private func flood(from station: Int, as holder: ConntrackQuotas.ChargedAccounts) {
     let table = table
-    let flags = Connection.Flag.passes(.egress) | Connection.Flag.passes(.ingress)
+    let flags = ConntrackEntry.Flag.passes(.egress) | ConntrackEntry.Flag.passes(.ingress)
     let ends = UInt64(Bed.address(2).bits) << 32 | UInt64(Bed.address(station).bits)
     for number in UInt64(1000)..<300_000 where table.shares.hasRoom(for: holder) {
       let key = ConnectionKey(addresses: ends, ports: number << 32 | 6 << 24)
       let entered = table.insert(
-        Connection(key, as: key, flags: flags, receiver: .zero), for: holder)
-      if let entered { table.mark(entered.slot, Connection.Mark.answered) }
+        ConntrackEntry(key, as: key, flags: flags, receiver: .zero), for: holder)
+      if let entered { table.mark(entered.slot, ConntrackEntry.Mark.answered) }
     }
   }
 
@@ -40,7 +40,7 @@ struct ConnectionShareTests {
     #expect(try bed.bridge.account.dropped(.connectionTableFull) == 1)
     for number in UInt16(1)...100 { #expect(try bed.passes((3, number), (2, 80), 2)) }
     bed.bridge.model.tracker.sweep()
-    let problems = bed.bridge.model.tracker.shareProblems
+    let problems = bed.bridge.model.tracker.quotaProblems
     #expect(problems.count == 1 && problems[0].hasPrefix("connections that 10.32.0.1 has opened"))
   }
 
@@ -50,7 +50,7 @@ struct ConnectionShareTests {
     for hog in 10..<24 { flood(from: hog, as: .init(openedAt: port(hog))) }
     #expect(table.shares.freeCount < 10)
     bed.bridge.model.tracker.sweep()
-    #expect(table.shares.freeCount == ConnectionShares.capacity / 16)
+    #expect(table.shares.freeCount == ConntrackQuotas.capacity / 16)
     for number in UInt16(2)...101 { #expect(try bed.passes((3, number), (2, 80), 2)) }
     let quiet = ConnectionKey(local: Bed.socket((2, 80)), remote: Bed.socket((3, 1)), transport: 6)
     #expect(table.find(quiet, .ingress) != nil)
@@ -58,13 +58,13 @@ struct ConnectionShareTests {
 
   @Test func entriesOfAPredecessorGetAHolderAndGiveTheirRoomBack() throws {
     let key = ConnectionKey(local: Bed.socket((2, 9)), remote: Bed.socket((3, 9)), transport: 17)
-    let flags = Connection.Flag.passes(.egress) | Connection.Flag.openedHere
+    let flags = ConntrackEntry.Flag.passes(.egress) | ConntrackEntry.Flag.openedHere
     let entry = try #require(
-      table.insert(Connection(key, as: key, flags: flags, receiver: .zero), for: .nobody))
+      table.insert(ConntrackEntry(key, as: key, flags: flags, receiver: .zero), for: .nobody))
     bed.bridge.model.tracker.sweep()
     #expect(table.shares.holder(of: entry.slot) == .init(openedAt: port(2)))
-    #expect(table.shares.freeCount == ConnectionShares.capacity - 1)
+    #expect(table.shares.freeCount == ConntrackQuotas.capacity - 1)
     bed.wait(30)
-    #expect(table.shares.freeCount == ConnectionShares.capacity)
+    #expect(table.shares.freeCount == ConntrackQuotas.capacity)
   }
 }

@@ -108,7 +108,7 @@ struct DecryptBench {
   func pass(all outers: [[UInt8]]) throws -> [PortIndex: [[UInt8]]] {
     let memory = try #require(bridge.ports[MemorySwitch.underlay])
     for bytes in outers { try #require(memory.arrive(bytes)) }
-    #expect(bridge.worker.breathe() == outers.count)
+    #expect(bridge.worker.runIteration() == outers.count)
     return bridge.drain()
   }
 
@@ -128,8 +128,8 @@ struct DecryptBench {
     bridge.model.setLink(
       try #require(mesh.links[neighbour]), shortID: ShortID(MemorySwitch.peerShortID(neighbour)),
       path: try bridge.path(to: neighbour, security, mesh),
-      receives: LinkReception(
-        isReceiving: true, opening: mesh.opening[neighbour], formerOpening: former,
+      receives: LinkReceiveState(
+        isReceiving: true, opening: mesh.opening[neighbour], previousReceiveKey: former,
         identifiers: way.overlay == .vxlan
           ? generations.map {
             MemorySwitch.identifier(from: neighbour, way.overlay, generation: $0)
@@ -140,7 +140,7 @@ struct DecryptBench {
   /// Whether the books balance and no chunk is lost, with everything sent.
   func isInOrder() throws -> Bool {
     _ = bridge.drain()
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     let account = try bridge.account
     return account.isBalanced && account.held == 0
       && bridge.knownChunkCount == bridge.options.frameCount

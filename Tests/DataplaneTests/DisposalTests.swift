@@ -24,7 +24,7 @@ struct DisposalTests {
   private func pass(_ frames: [[UInt8]], _ bridge: MemorySwitch) throws -> [PortIndex: [[UInt8]]] {
     let memory = try #require(bridge.ports[port(0)])
     for bytes in frames { #expect(memory.arrive(bytes)) }
-    #expect(bridge.worker.breathe() == frames.count)
+    #expect(bridge.worker.runIteration() == frames.count)
     return bridge.drain()
   }
 
@@ -78,7 +78,7 @@ struct DisposalTests {
     let memory = try #require(bridge.ports[port(0)])
     for round in 0..<2 {
       for bytes in frames { #expect(memory.arrive(bytes)) }
-      #expect(bridge.worker.breathe() == 30, "round \(round)")
+      #expect(bridge.worker.runIteration() == 30, "round \(round)")
     }
     #expect(bridge.drain() == [port(1): frames + frames.prefix(2)])
     #expect(try bridge.account.dropped(.transmitRingFull) == 28)

@@ -23,7 +23,7 @@ struct DropReasonTests {
     }
     #expect(account.isBalanced)
     _ = bridge.drain()
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     #expect(bridge.knownChunkCount == bridge.options.frameCount)
   }
 
@@ -154,12 +154,12 @@ struct DropReasonTests {
   /// Another worker that never takes what it is handed.
   private func unwanted() throws -> (MemorySwitch, UInt64) {
     var options = MemorySwitch.Options()
-    options.handOver = try HandOverMemory(workerCount: 2)
+    options.handOver = try HandoffMemory(workerCount: 2)
     let bridge = try MemorySwitch(options)
     bridge.model.addPort(port(7), receivesFloods: false)
     bridge.learn(2, at: behind(port: 7))
     bridge.command(WorkerCommand(.startHandingOver, slot: 1, port: port(7)))
-    for _ in 0..<(HandOverMemory.capacity + 5) {
+    for _ in 0..<(HandoffMemory.capacity + 5) {
       #expect(try bridge.pass(frame(from: 1, to: 2), into: port(0)).isEmpty)
     }
     return (bridge, 5)
@@ -206,7 +206,7 @@ struct DropReasonTests {
     let memory = try #require(bridge.ports[port(0)])
     for _ in 0..<11 {
       #expect(memory.arrive(frame(from: 1, to: 2)))
-      _ = bridge.worker.breathe()
+      _ = bridge.worker.runIteration()
     }
     return (bridge, 3)
   }

@@ -12,14 +12,14 @@ import Testing
 final class FaultBench {
   static var chunkCount: Int { 256 }
 
-  private let ends: WorkerEnds
+  private let ends: WorkerResources
   private var memory: FrameMemory
   private var batch = Batch()
   private var takenCount = 0
   var injector: FaultInjector
 
   init(_ settings: FaultSettings) throws {
-    ends = try WorkerEnds(frameCount: FaultBench.chunkCount)
+    ends = try WorkerResources(frameCount: FaultBench.chunkCount)
     memory = FrameMemory(memory: ends.frames)
     injector = FaultInjector(settings)
   }
@@ -36,7 +36,7 @@ final class FaultBench {
   }
 
   /// One breath with these frames, at most 64; returns what goes on.
-  func breathe(_ frames: [[UInt8]]) throws -> [[UInt8]] {
+  func runIteration(_ frames: [[UInt8]]) throws -> [[UInt8]] {
     batch.count = 0
     for bytes in frames {
       let placed = memory.place(bytes)
@@ -58,7 +58,7 @@ final class FaultBench {
   func settle() throws -> [[UInt8]] {
     var given: [[UInt8]] = []
     for _ in 0...FaultInjector.quietBreathsMax where injector.heldCount > 0 {
-      given += try breathe([])
+      given += try runIteration([])
     }
     try #require(injector.heldCount == 0)
     return given
@@ -72,7 +72,7 @@ final class FaultBench {
     var next = 0
     while next < frames.count {
       let end = min(frames.count, next + 1 + random.number(below: Batch.capacity))
-      given += try breathe(Array(frames[next..<end]))
+      given += try runIteration(Array(frames[next..<end]))
       next = end
     }
     return try given + settle()

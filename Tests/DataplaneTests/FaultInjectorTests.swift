@@ -111,7 +111,7 @@ struct FaultInjectorTests {
     var most = 0
     var given: [[UInt8]] = []
     for frame in frames.prefix(500) {
-      given += try bench.breathe([frame])
+      given += try bench.runIteration([frame])
       most = max(most, bench.injector.heldCount)
     }
     given += try bench.settle()
@@ -119,7 +119,7 @@ struct FaultInjectorTests {
     #expect(given.count == 1000)
     given.removeAll()
     for start in stride(from: 500, to: 1500, by: 64) {
-      given += try bench.breathe(Array(frames[start..<min(start + 64, 1500)]))
+      given += try bench.runIteration(Array(frames[start..<min(start + 64, 1500)]))
     }
     given += try bench.settle()
     #expect(given.count == 2000)
@@ -127,27 +127,27 @@ struct FaultInjectorTests {
 
   @Test func lastFrameGoesOnWhenNoOtherComes() throws {
     let bench = try FaultBench(FaultSettings(seed: 1, reordering: 1_000_000))
-    #expect(try bench.breathe([frames[0]]) == [])
+    #expect(try bench.runIteration([frames[0]]) == [])
     for _ in 1..<FaultInjector.quietBreathsMax {
-      #expect(try bench.breathe([]) == [])
+      #expect(try bench.runIteration([]) == [])
     }
-    #expect(try bench.breathe([]) == [frames[0]])
+    #expect(try bench.runIteration([]) == [frames[0]])
     #expect(bench.injector.heldCount == 0)
   }
 
   @Test func whatIsKeptGoesOnWhenFaultsAreTakenAway() throws {
     let bench = try FaultBench(FaultSettings(seed: 1, reordering: 1_000_000))
-    #expect(try bench.breathe([frames[0]]) == [])
+    #expect(try bench.runIteration([frames[0]]) == [])
     #expect(!bench.injector.isDone)
     bench.injector.change(to: FaultSettings(seed: 0))
-    #expect(try bench.breathe([frames[1]]) == [frames[0], frames[1]])
+    #expect(try bench.runIteration([frames[1]]) == [frames[0], frames[1]])
     #expect(bench.injector.isDone)
   }
 
   @Test func duplicateWithoutAFreeChunkIsCounted() throws {
     let bench = try FaultBench(FaultSettings(seed: 1, duplication: 1_000_000))
     try bench.takeAllBut(3)
-    #expect(try bench.breathe(Array(frames[..<2])) == [frames[0], frames[0], frames[1]])
+    #expect(try bench.runIteration(Array(frames[..<2])) == [frames[0], frames[0], frames[1]])
     #expect(bench.count(.copied) == 2 && bench.count(.noFrameForCopy) == 1)
   }
 
@@ -156,7 +156,7 @@ struct FaultInjectorTests {
       FaultSettings(
         seed: 3, duplication: 1_000_000, reordering: 0, corruption: 1_000_000,
         truncation: 1_000_000))
-    #expect(try bench.breathe([[], []]) == [[], [], [], []])
+    #expect(try bench.runIteration([[], []]) == [[], [], [], []])
   }
 
   @Test func queuesAndPortsOfOneSeedDiffer() {

@@ -27,7 +27,7 @@ struct FaultTests {
     makeBad(bridge, seed)
     for round in 0..<2000 {
       try arrive(bridge, &random)
-      if random.number(below: 8) == 0 { try breathe(bridge, random) }
+      if random.number(below: 8) == 0 { try runIteration(bridge, random) }
       if random.number(below: 30) == 0 { _ = bridge.drain() }
       if round % 500 == 499 { try replacePort(bridge, &random) }
     }
@@ -48,7 +48,7 @@ struct FaultTests {
       var sent: [PortIndex: [[UInt8]]] = [:]
       for _ in 0..<300 {
         try arrive(bridge, &random)
-        try breathe(bridge, random)
+        try runIteration(bridge, random)
         sent.merge(bridge.drain()) { $0 + $1 }
       }
       results.append(sent)
@@ -63,13 +63,14 @@ struct FaultTests {
     bridge.setFaults(FaultSettings(seed: 1, reordering: FaultSettings.scale), port(0))
     let memory = try #require(bridge.ports[port(0)])
     #expect(memory.arrive(frame(from: 1, to: 2)))
-    #expect(bridge.worker.breathe() == 1)
+    #expect(bridge.worker.runIteration() == 1)
     #expect(try bridge.account.held == 1)
     for _ in 1..<FaultInjector.quietBreathsMax {
-      #expect(bridge.worker.breathe() == 1, "an empty breath that may not be followed by sleep")
+      #expect(
+        bridge.worker.runIteration() == 1, "an empty breath that may not be followed by sleep")
     }
     #expect(bridge.drain().isEmpty)
-    #expect(bridge.worker.breathe() == 0)
+    #expect(bridge.worker.runIteration() == 0)
     #expect(bridge.drain() == [port(2): [frame(from: 1, to: 2)]])
     #expect(try bridge.account.held == 0 && bridge.account.isBalanced)
   }
@@ -79,12 +80,12 @@ struct FaultTests {
     bridge.setFaults(FaultSettings(seed: 1, reordering: FaultSettings.scale), port(0))
     let memory = try #require(bridge.ports[port(0)])
     for _ in 0..<5 { #expect(memory.arrive(frame(from: 1, to: 2))) }
-    _ = bridge.worker.breathe()
+    _ = bridge.worker.runIteration()
     let kept = try bridge.account.held
     #expect(kept > 0)
     try bridge.stop(port(0))
     _ = bridge.drain()
-    #expect(bridge.worker.breathe() == 0)
+    #expect(bridge.worker.runIteration() == 0)
     let account = try bridge.account
     #expect(account.held == 0 && account.dropped(.faultInjected) == kept && account.isBalanced)
     #expect(bridge.knownChunkCount == bridge.options.frameCount)
@@ -96,7 +97,7 @@ struct FaultTests {
     bridge.setFaults(FaultSettings(seed: 1, loss: FaultSettings.scale), port(0))
     try bridge.stop(port(0))
     try bridge.start(port(0), kind: .station)
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     #expect(try bridge.pass(frame(from: 1, to: 2), into: port(0)).count == 1)
   }
 
@@ -109,7 +110,7 @@ struct FaultTests {
     bridge.setFaults(FaultSettings(seed: 1, duplication: FaultSettings.scale), port(0))
     #expect(try bridge.pass(sent, into: port(0)) == [port(2): [sent, sent]])
     bridge.setFaults(FaultSettings(seed: 0), port(0))
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     #expect(!bridge.ends.ports.hasFaults(port(0).number))
     #expect(try bridge.pass(sent, into: port(0)) == [port(2): [sent]])
   }
@@ -129,7 +130,7 @@ struct FaultTests {
     bridge.setFaults(FaultSettings(seed: 1, duplication: FaultSettings.scale), port(0))
     let memory = try #require(bridge.ports[port(0)])
     for _ in 0..<Batch.capacity { #expect(memory.arrive(frame(from: 1, to: 2))) }
-    #expect(bridge.worker.breathe() == Batch.capacity)
+    #expect(bridge.worker.runIteration() == Batch.capacity)
     #expect(bridge.drain()[port(2)]?.count == 2 * Batch.capacity)
     let account = try bridge.account
     #expect(account.received == 64 && account.copied == 64 && account.sent == 128)
@@ -159,23 +160,23 @@ struct FaultTests {
   private func replacePort(_ bridge: MemorySwitch, _ random: inout SeededGenerator) throws {
     let chosen = port(random.number(below: 3))
     try bridge.stop(chosen)
-    try breathe(bridge, random)
+    try runIteration(bridge, random)
     try bridge.start(chosen, kind: .station)
     bridge.setFaults(everything(random.next()), chosen)
   }
 
-  private func breathe(_ bridge: MemorySwitch, _ random: SeededGenerator) throws {
-    _ = bridge.worker.breathe()
+  private func runIteration(_ bridge: MemorySwitch, _ random: SeededGenerator) throws {
+    _ = bridge.worker.runIteration()
     let account = try bridge.account
     try #require(account.isBalanced, "\(random): \(account)")
     try #require(bridge.knownChunkCount == bridge.options.frameCount, "\(random)")
-    _ = bridge.takeHints()
+    _ = bridge.takeLearnEvents()
   }
 
   private func settle(_ bridge: MemorySwitch, _ random: SeededGenerator) throws {
     for _ in 0..<(FaultInjector.quietBreathsMax + 8) {
       _ = bridge.drain()
-      try breathe(bridge, random)
+      try runIteration(bridge, random)
     }
   }
 }

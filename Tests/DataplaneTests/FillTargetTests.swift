@@ -11,7 +11,7 @@ import Testing
 struct FillTargetTests {
   @Test func ringBeginsWithItsTargetAndDoublesOnlyAfterABurst() throws {
     let bridge = try bridge(frameCount: 4096)
-    bridge.worker.breathe(times: 10)
+    bridge.worker.runIteration(times: 10)
     #expect(try chunks(bridge) == 16)
     try burst(bridge, of: 7)
     #expect(try chunks(bridge) == 16)
@@ -36,7 +36,7 @@ struct FillTargetTests {
     #expect(try chunks(bridge) == 128)
     // Three times as many breaths as pass between two looks, in which nothing is used; the first
     // look sees the bursts.
-    bridge.worker.breathe(times: 4 * (1 << 18))
+    bridge.worker.runIteration(times: 4 * (1 << 18))
     #expect(try chunks(bridge) == 128, "the kernel gives no chunk back")
     for _ in 0..<200 { try burst(bridge, of: 1) }
     #expect(try chunks(bridge) == 16)
@@ -91,7 +91,7 @@ struct FillTargetTests {
   func targetNeitherLeavesTheRingNorItsBeginning(first: Int) throws {
     let bridge = try wideBridge(fillTarget: UInt32(first))
     for step in 0..<6 { try burst(bridge, of: min(first << step, 1024) / 2) }
-    bridge.worker.breathe(times: 2)
+    bridge.worker.runIteration(times: 2)
     #expect(try chunks(bridge) == 1024)
     #expect(bridge.ends.ports.pendingCount == 0, "a ring that can be full is finished")
     for _ in 0..<6 { bridge.ends.ports.age(memory: &bridge.worker.io.memory) }
@@ -100,7 +100,7 @@ struct FillTargetTests {
   }
 
   @Test func startedQueueHasItsChunksBeforeTheBreathEnds() throws {
-    let ends = try WorkerEnds(frameCount: 256)
+    let ends = try WorkerResources(frameCount: 256)
     var memory = FrameMemory(memory: ends.frames)
     let started = try MemoryPort(
       port: port(0), kind: .station, slot: 0, ringCapacity: 64, frames: ends.frames)
@@ -147,7 +147,7 @@ struct FillTargetTests {
     let bytes = frame(from: 1, to: 2)
     for _ in 0..<breaths {
       while memory.arrive(bytes) {}
-      bridge.worker.breathe(times: 1)
+      bridge.worker.runIteration(times: 1)
       _ = bridge.discard()
     }
   }
@@ -156,10 +156,10 @@ struct FillTargetTests {
   private func drain(_ bridge: MemorySwitch) throws {
     let memory = try #require(bridge.ports[port(0)])
     repeat {
-      bridge.worker.breathe(times: 1)
+      bridge.worker.runIteration(times: 1)
       _ = bridge.discard()
     } while !memory.isQuiet
-    bridge.worker.breathe(times: 3)
+    bridge.worker.runIteration(times: 3)
   }
 
   /// That many frames arrive at port 0, between two breaths, and leave.
@@ -168,11 +168,11 @@ struct FillTargetTests {
     for _ in 0..<count { #expect(memory.arrive(frame(from: 1, to: 2))) }
     var left = 0
     for _ in 0..<(count + Batch.capacity - 1) / Batch.capacity {
-      bridge.worker.breathe(times: 1)
+      bridge.worker.runIteration(times: 1)
       left += bridge.discard()
     }
     #expect(left == count)
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
   }
 
   /// Chunks that port 0 wants on its fill ring.

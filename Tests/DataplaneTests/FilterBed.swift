@@ -20,7 +20,7 @@ struct FilterBed {
 
   let bridge: MemorySwitch
 
-  init(keepingConnectionsIn place: WordMemory.Place = .process) throws {
+  init(keepingConnectionsIn place: WordMemory.Backing = .process) throws {
     var options = MemorySwitch.Options()
     (options.stationPortCount, options.endpointCount) = (5, 1)
     bridge = try MemorySwitch(options)
@@ -76,7 +76,7 @@ struct FilterBed {
 
   /// Has port 80 of two services lead to port 8080 of stations with these weights.
   func serve(
-    _ weights: [Int: UInt16], _ choice: Frontend.Choice = .roundRobin, affinity: Int = 0,
+    _ weights: [Int: UInt16], _ choice: Frontend.Algorithm = .roundRobin, affinity: Int = 0,
     clients: [IPv4Prefix] = []
   ) {
     let replicas = weights.map {
@@ -118,7 +118,7 @@ struct FilterBed {
   /// Takes all slots that are free.
   func fillTable() {
     let words = tables.connections.words
-    for slot in 0..<ConnectionTable.slotCount { _ = words.replace(0, with: 1, at: slot * 4) }
+    for slot in 0..<ConntrackTable.slotCount { _ = words.replace(0, with: 1, at: slot * 4) }
   }
 
   /// A switch that has dropped one frame for a reason.

@@ -29,10 +29,10 @@ struct FilterTests {
     #expect(try !bed.passes(server, (1, 998), flags))
     #expect(try !bed.passes(client, (2, 81), flags) && !bed.passes((3, 999), server, flags))
     #expect(try bed.passes(client, (3, 81), flags))
-    let refusals = bed.bridge.model.tracker.takeRefusals()
+    let refusals = bed.bridge.model.tracker.takeDenials()
     #expect(
       refusals.map { "\($0.rule) \($0.count) \($0.sample.remote)" } == ["the rest 4 10.32.0.1:999"])
-    #expect(bed.bridge.model.tracker.takeRefusals().isEmpty)
+    #expect(bed.bridge.model.tracker.takeDenials().isEmpty)
   }
 
   @Test func aConnectionLeavesWithItsRuleAndNeitherEndRevivesIt() throws {
@@ -110,7 +110,7 @@ struct FilterTests {
     tracker.setOccupant(Bed.identity(3), of: port(3))
     tracker.adopt(
       [opened, accepted].map {
-        RunningConnection(
+        ExistingConnection(
           ConnectionKey(local: Bed.socket($0), remote: Bed.socket(client), transport: 6),
           isOpenedHere: $0 == opened)
       }, at: port(3))

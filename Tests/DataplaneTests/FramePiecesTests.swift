@@ -156,7 +156,7 @@ private func memory(chunks: Int) throws -> FrameMemory {
   FrameMemory(memory: try MappedMemory(length: chunks * 4096, name: "weft-test"))
 }
 
-private func pieces(of frame: Frame, in memory: borrowing FrameMemory) -> [FramePiece] {
+private func pieces(of frame: Frame, in memory: borrowing FrameMemory) -> [FrameBufferCursor] {
   var piece = memory.firstPiece(of: frame)
   var all = [piece]
   while memory.advance(&piece) { all.append(piece) }

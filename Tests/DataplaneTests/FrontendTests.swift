@@ -27,7 +27,7 @@ struct FrontendTests {
     for number in 0..<UInt16(60) {
       #expect(bed.bridge.ports[port(1)]?.arrive(Bed.frame((1, 2000 + number), front)) == true)
     }
-    bed.bridge.worker.breathe(times: 1)
+    bed.bridge.worker.runIteration(times: 1)
     let left = bed.bridge.drain()
     #expect(Set(left.keys) == [port(2), port(3)] && left.values.joined().count == 60)
     for (port, frames) in left { #expect(frames.allSatisfy { $0[33] == port.number }) }
@@ -104,8 +104,8 @@ struct FrontendTests {
     #expect(try bed.send(Bed.frame((1, 5), front)).map(\.key) == [3])
   }
 
-  @Test(arguments: [.random, .clientHash] as [Frontend.Choice])
-  func aFrontendForSomeClientsIsNoneForOthers(choice: Frontend.Choice) throws {
+  @Test(arguments: [.random, .clientHash] as [Frontend.Algorithm])
+  func aFrontendForSomeClientsIsNoneForOthers(choice: Frontend.Algorithm) throws {
     func served(_ clients: IPv4Prefix...) throws -> [Int] {
       bed.serve([2: 1, 4: 1], choice, affinity: 9, clients: clients)
       return try [0, 1, 3].filter {
@@ -181,7 +181,7 @@ struct FrontendTests {
   }
 
   /// The station that each flow gets; they are 1,000 ports of each of as many clients.
-  private func choices(_ weights: [Int: UInt16], _ choice: Frontend.Choice) -> [Int] {
+  private func choices(_ weights: [Int: UInt16], _ choice: Frontend.Algorithm) -> [Int] {
     bed.serve(weights, choice)
     let (tables, remote) = (bed.tables, Bed.socket(front))
     let frontend = tables.target(remote, transport: 6)
@@ -194,8 +194,8 @@ struct FrontendTests {
 
   private let sixteen = Dictionary(uniqueKeysWithValues: (1...16).map { ($0, UInt16($0 % 4 + 1)) })
 
-  @Test(arguments: [.roundRobin, .random, .connectionHash] as [Frontend.Choice])
-  func aMillionFlowsGoByWeights(choice: Frontend.Choice) {
+  @Test(arguments: [.roundRobin, .random, .connectionHash] as [Frontend.Algorithm])
+  func aMillionFlowsGoByWeights(choice: Frontend.Algorithm) {
     var counts = [Double](repeating: 0, count: 17)
     for station in choices(sixteen, choice) { counts[station] += 1 }
     let worst = sixteen.map { abs(counts[$0.key] / Double($0.value) / 25_000 - 1) }.max() ?? 1

@@ -21,14 +21,14 @@ struct HandOverTests {
     for payloadLength in [3798, 3799, 4054, 4055, 8150, 8151, 20_000, 65_507] {
       let bytes = frame(from: 1, to: 2, payloadLength: payloadLength)
       #expect(pair.entrance.arrive(bytes))
-      _ = pair.first.breathe()
-      _ = pair.second.breathe()
+      _ = pair.first.runIteration()
+      _ = pair.second.runIteration()
       #expect(pair.exit.takeSent() == [bytes])
       handed += 1
       try pair.expectBalance(handedOver: handed, sent: handed)
     }
-    _ = pair.first.breathe()
-    _ = pair.second.breathe()
+    _ = pair.first.runIteration()
+    _ = pair.second.runIteration()
     #expect(pair.first.framesFree + pair.entrance.chunkCount == 1024)
     #expect(pair.second.framesFree + pair.exit.chunkCount == 1024)
   }
@@ -38,7 +38,7 @@ struct HandOverTests {
     let bytes = frame(from: 1, to: 2, payloadLength: 65_507)
     for _ in 0..<20 {
       #expect(pair.entrance.arrive(bytes))
-      _ = pair.first.breathe()
+      _ = pair.first.runIteration()
     }
     // 17 of 256 places each.
     let account = try pair.account(pair.firstEnds)
@@ -46,7 +46,7 @@ struct HandOverTests {
     #expect(account.dropped(.handOverRingFull) == 5)
     var sent: [[UInt8]] = []
     for _ in 0..<4 {
-      _ = pair.second.breathe()
+      _ = pair.second.runIteration()
       sent += pair.exit.takeSent()
     }
     #expect(sent == [[UInt8]](repeating: bytes, count: 15))
@@ -57,8 +57,8 @@ struct HandOverTests {
     let pair = try WorkerPair(secondFrameCount: 136)
     #expect(pair.entrance.arrive(frame(from: 1, to: 2, payloadLength: 65_507)))
     #expect(pair.entrance.arrive(frame(from: 1, to: 2)))
-    _ = pair.first.breathe()
-    _ = pair.second.breathe()
+    _ = pair.first.runIteration()
+    _ = pair.second.runIteration()
     #expect(pair.exit.takeSent() == [frame(from: 1, to: 2)])
     let account = try pair.account(pair.secondEnds)
     #expect(account.isBalanced && account.dropped(.noFrameForCopy) == 1)
@@ -68,9 +68,9 @@ struct HandOverTests {
     let pair = try WorkerPair()
     let bytes = frame(from: 1, to: 2, payloadLength: 900)
     #expect(pair.entrance.arrive(bytes))
-    _ = pair.first.breathe()
+    _ = pair.first.runIteration()
     #expect(pair.exit.takeSent().isEmpty)
-    let drawn = pair.second.breathe()
+    let drawn = pair.second.runIteration()
     #expect(drawn == 1)
     #expect(pair.exit.takeSent() == [bytes])
     try pair.expectBalance(handedOver: 1, sent: 1)
@@ -84,12 +84,12 @@ struct HandOverTests {
     for number in 0..<600 {
       let bytes = frame(from: 1, to: 2, payloadLength: number)
       if pair.entrance.arrive(bytes) { expected.append(bytes) }
-      _ = pair.first.breathe()
-      if Bool.random(using: &generator) { _ = pair.second.breathe() }
+      _ = pair.first.runIteration()
+      if Bool.random(using: &generator) { _ = pair.second.runIteration() }
       seen += pair.exit.takeSent()
     }
     for _ in 0..<16 {
-      _ = pair.second.breathe()
+      _ = pair.second.runIteration()
       seen += pair.exit.takeSent()
     }
     #expect(seen == expected)
@@ -99,7 +99,7 @@ struct HandOverTests {
   @Test func frameForAPortThatLeftMeanwhileIsDroppedAtTheOtherWorker() throws {
     let pair = try WorkerPair()
     #expect(pair.entrance.arrive(frame(from: 1, to: 2)))
-    _ = pair.first.breathe()
+    _ = pair.first.runIteration()
     // The command comes first in the breath that takes the frame.
     pair.commandSecond(WorkerCommand(.stopQueue, slot: pair.exit.slot))
     #expect(try pair.account(pair.secondEnds).dropped(.portGone) == 1)
@@ -109,7 +109,7 @@ struct HandOverTests {
     let pair = try WorkerPair()
     pair.commandFirst(WorkerCommand(.stopHandingOver, port: port(1)))
     #expect(pair.entrance.arrive(frame(from: 1, to: 2)))
-    _ = pair.first.breathe()
+    _ = pair.first.runIteration()
     #expect(try pair.account(pair.firstEnds).dropped(.portGone) == 1)
   }
 
@@ -119,17 +119,17 @@ struct HandOverTests {
     try #require(unsafe pipe(&ends) == 0)
     defer { for end in ends { close(end) } }
     let pair = try WorkerPair(wakeEvent: ends[1])
-    let mayFall = pair.second.io.desk.fallAsleep()
+    let mayFall = pair.second.io.handoff.enterSleep()
     #expect(mayFall)
     #expect(pair.entrance.arrive(frame(from: 1, to: 2)))
-    _ = pair.first.breathe()
+    _ = pair.first.runIteration()
     var count: UInt64 = 0
     #expect(unsafe read(ends[0], &count, 8) == 8 && count == 1)
-    let mayFallWithFrames = pair.second.io.desk.fallAsleep()
+    let mayFallWithFrames = pair.second.io.handoff.enterSleep()
     #expect(!mayFallWithFrames)
-    pair.second.io.desk.wakeUp()
-    _ = pair.second.breathe()
-    let mayFallAgain = pair.second.io.desk.fallAsleep()
+    pair.second.io.handoff.wakeUp()
+    _ = pair.second.runIteration()
+    let mayFallAgain = pair.second.io.handoff.enterSleep()
     #expect(mayFallAgain)
   }
 
@@ -145,8 +145,8 @@ struct HandOverTests {
     }.value
     let bytes = frame(from: 1, to: 2)
     for _ in 0..<frames {
-      while !pair.entrance.arrive(bytes) { _ = pair.first.breathe() }
-      _ = pair.first.breathe()
+      while !pair.entrance.arrive(bytes) { _ = pair.first.runIteration() }
+      _ = pair.first.runIteration()
     }
     isDone.store(true, ordering: .releasing)
     let sent = UInt64(await left)
@@ -165,8 +165,8 @@ struct HandOverTests {
 ///
 /// Unchecked because tests keep to one thread for each worker.
 private final class WorkerPair: @unchecked Sendable {
-  let firstEnds: WorkerEnds
-  let secondEnds: WorkerEnds
+  let firstEnds: WorkerResources
+  let secondEnds: WorkerResources
   let entrance: MemoryPort
   let exit: MemoryPort
   var first: Worker
@@ -178,17 +178,17 @@ private final class WorkerPair: @unchecked Sendable {
     let snapshots = try SnapshotMemory(pageCount: 256, entryCountMax: 64)
     var model = try ForwardingModel(memory: snapshots, seed: 1, options: .init())
     for number in 0...1 { model.addPort(port(number), receivesFloods: true) }
-    model.learn(Hint(mac: stationMAC(2).bits, location: behind(port: 1)), nowSeconds: 0)
+    model.learn(MACLearnEvent(mac: stationMAC(2).bits, location: behind(port: 1)), nowSeconds: 0)
     let isCommitted = model.commit()
     #expect(isCommitted)
-    let handOver = try HandOverMemory(workerCount: 2)
-    firstEnds = try WorkerEnds(frameCount: 1024)
-    secondEnds = try WorkerEnds(frameCount: secondFrameCount)
+    let handOver = try HandoffMemory(workerCount: 2)
+    firstEnds = try WorkerResources(frameCount: 1024)
+    secondEnds = try WorkerResources(frameCount: secondFrameCount)
     let events: [CInt] = [-1, wakeEvent]
     first = firstEnds.makeWorker(
-      snapshot: snapshots, index: 0, hintEvent: -1, handOver: handOver, wakeEvents: events)
+      snapshot: snapshots, index: 0, learnEventFD: -1, handOver: handOver, wakeEvents: events)
     second = secondEnds.makeWorker(
-      snapshot: snapshots, index: 1, hintEvent: -1, handOver: handOver, wakeEvents: events)
+      snapshot: snapshots, index: 1, learnEventFD: -1, handOver: handOver, wakeEvents: events)
     firstCommands = firstEnds.commandEnd()
     secondCommands = secondEnds.commandEnd()
     entrance = try WorkerPair.makePort(0, firstEnds)
@@ -198,7 +198,7 @@ private final class WorkerPair: @unchecked Sendable {
     commandSecond(WorkerCommand(.startQueue, slot: exit.slot))
   }
 
-  private static func makePort(_ number: Int, _ ends: WorkerEnds) throws -> MemoryPort {
+  private static func makePort(_ number: Int, _ ends: WorkerResources) throws -> MemoryPort {
     let made = try MemoryPort(
       port: port(number), kind: .station, slot: UInt16(number), ringCapacity: 512,
       frames: ends.frames)
@@ -211,24 +211,24 @@ private final class WorkerPair: @unchecked Sendable {
     let isTaken = firstCommands.append(command)
     #expect(isTaken)
     firstCommands.publish()
-    _ = first.breathe()
+    _ = first.runIteration()
   }
 
   func commandSecond(_ command: WorkerCommand) {
     let isTaken = secondCommands.append(command)
     #expect(isTaken)
     secondCommands.publish()
-    _ = second.breathe()
+    _ = second.runIteration()
   }
 
   /// A breath of the second worker; returns how many frames left its port.
   func breatheSecond() -> Int {
-    _ = second.breathe()
+    _ = second.runIteration()
     return exit.transmit()
   }
 
-  func account(_ ends: WorkerEnds) throws -> FrameAccount {
-    FrameAccount(values: try #require(ends.counters.values()))
+  func account(_ ends: WorkerResources) throws -> FrameAccounting {
+    FrameAccounting(values: try #require(ends.counters.values()))
   }
 
   func expectBalance(handedOver: UInt64, sent: UInt64) throws {

@@ -76,7 +76,7 @@ private struct HostileFlood: CustomStringConvertible {
     let memory = try #require(bridge.ports[MemorySwitch.underlay])
     for _ in 0..<80 {
       if memory.arrive(sleeveOuter(fromPeer: 1, datagram)) { arrived += 1 }
-      try breathe()
+      try runIteration()
     }
   }
 
@@ -88,7 +88,7 @@ private struct HostileFlood: CustomStringConvertible {
       let memory = try #require(bridge.ports[chosenPort])
       if memory.arrive(frames.next(isOuter: chosen > 2)) { arrived += 1 }
     }
-    try breathe()
+    try runIteration()
     if frames.random.number(below: 6) == 0 { left += bridge.discard() }
     if frames.random.number(below: 100) == 0 { _ = bridge.takeControlFrames() }
   }
@@ -98,17 +98,17 @@ private struct HostileFlood: CustomStringConvertible {
     try fillReports()
     for _ in 0..<8 {
       left += bridge.discard()
-      try breathe()
+      try runIteration()
     }
   }
 
-  private func breathe() throws {
-    _ = bridge.worker.breathe()
+  private func runIteration() throws {
+    _ = bridge.worker.runIteration()
     let account = try bridge.account
     // Nothing after the first wrong breath is worth a look.
     try #require(account.isBalanced && account.held == 0, "\(self)")
     try #require(bridge.knownChunkCount == bridge.options.frameCount, "\(self)")
-    _ = bridge.takeHints()
+    _ = bridge.takeLearnEvents()
   }
 
   var description: String {

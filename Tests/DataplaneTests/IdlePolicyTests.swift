@@ -16,7 +16,7 @@ struct IdlePolicyTests {
   @Test(arguments: IdleMode.allCases)
   func pausesGrowUpToTheirLimit(mode: IdleMode) {
     var policy = IdlePolicy(mode: mode)
-    for empty in 1...IdlePolicy.emptyBreathsMax {
+    for empty in 1...IdlePolicy.emptyPollsMax {
       #expect(policy.step(after: 0) == .pause(min(empty, IdlePolicy.pausesMax)))
     }
   }
@@ -24,7 +24,7 @@ struct IdlePolicyTests {
   @Test func adaptiveWorkerSleepsAfterItsEmptyBreathsAndThenStartsOver() {
     var policy = IdlePolicy(mode: .adaptive)
     for _ in 0..<3 {
-      for _ in 0..<IdlePolicy.emptyBreathsMax { #expect(policy.step(after: 0) != .sleep) }
+      for _ in 0..<IdlePolicy.emptyPollsMax { #expect(policy.step(after: 0) != .sleep) }
       #expect(policy.step(after: 0) == .sleep)
     }
     #expect(policy.step(after: 0) == .pause(1))
@@ -33,7 +33,7 @@ struct IdlePolicyTests {
   @Test func workerSleepsSoonerAfterAStreamsPacketAndOnlyThen() {
     var policy = IdlePolicy(mode: .adaptive)
     #expect(policy.step(after: 45, isStream: true) == .again)
-    for limit in [IdlePolicy.emptyBreathsAfterStreamMax, IdlePolicy.emptyBreathsMax] {
+    for limit in [IdlePolicy.emptyPollsAfterStreamMax, IdlePolicy.emptyPollsMax] {
       for _ in 0..<limit { #expect(policy.step(after: 0) != .sleep) }
       #expect(policy.step(after: 0) == .sleep)
     }
@@ -41,12 +41,12 @@ struct IdlePolicyTests {
 
   @Test func spinningWorkerNeverSleeps() {
     var policy = IdlePolicy(mode: .spin)
-    for _ in 0..<(10 * IdlePolicy.emptyBreathsMax) { #expect(policy.step(after: 0) != .sleep) }
+    for _ in 0..<(10 * IdlePolicy.emptyPollsMax) { #expect(policy.step(after: 0) != .sleep) }
   }
 
   @Test func oneFrameStartsTheCountOver() {
     var policy = IdlePolicy(mode: .adaptive)
-    for _ in 0..<IdlePolicy.emptyBreathsMax { _ = policy.step(after: 0) }
+    for _ in 0..<IdlePolicy.emptyPollsMax { _ = policy.step(after: 0) }
     #expect(policy.step(after: 1) == .again)
     #expect(policy.step(after: 0) == .pause(1))
   }

@@ -47,7 +47,7 @@ struct IsolateTests {
       Self.from(1, $0 == row ? "10.40.1.3" : "10.40.1.1").echoRequest(sequence: UInt16($0))
     }
     for frame in frames { #expect(bridge.ports[port(1)]?.arrive(frame) == true) }
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     #expect(bridge.drain() == [port(4): Array(frames[..<row] + frames[(row + 1)...])])
     #expect(try bridge.account.dropped(.addressSpoofed) == 1)
   }
@@ -113,7 +113,7 @@ struct IsolateTests {
       let grown = DropReason.allCases.filter { after.dropped($0) > before.dropped($0) }
       #expect(grown == [reason].compactMap(\.self), "\(name)")
     }
-    #expect(bridge.takeHints().isEmpty)
+    #expect(bridge.takeLearnEvents().isEmpty)
   }
 
   @Test func framesAndFloodsReachThoseWhoShareASubnetWithTheirSender() throws {

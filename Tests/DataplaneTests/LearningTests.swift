@@ -14,15 +14,18 @@ struct LearningTests {
   @Test func newStationBringsOneHintHoweverManyFramesItSends() throws {
     let bridge = try MemorySwitch()
     for _ in 0..<5 { try bridge.pass(frame(from: 1, to: 2), into: port(0)) }
-    #expect(bridge.takeHints() == [Hint(mac: stationMAC(1).bits, location: behind(port: 0))])
+    #expect(
+      bridge.takeLearnEvents() == [
+        MACLearnEvent(mac: stationMAC(1).bits, location: behind(port: 0))
+      ])
   }
 
   @Test func hintIsRepeatedOnceUnderEverySnapshotThatIgnoresIt() throws {
     let bridge = try MemorySwitch()
-    let hint = Hint(mac: stationMAC(1).bits, location: behind(port: 0))
+    let hint = MACLearnEvent(mac: stationMAC(1).bits, location: behind(port: 0))
     for other in 100..<104 {
       for _ in 0..<3 { try bridge.pass(frame(from: 1, to: 2), into: port(0)) }
-      #expect(bridge.takeHints() == [hint])
+      #expect(bridge.takeLearnEvents() == [hint])
       bridge.learn(other, at: behind(port: 2))
     }
   }
@@ -33,7 +36,7 @@ struct LearningTests {
     bridge.learn(2, at: behind(endpoint: 0))
     try bridge.pass(frame(from: 1, to: 2), into: port(0))
     try bridge.pass(outer(from: 0, frame(from: 2, to: 1)), into: MemorySwitch.underlay)
-    #expect(bridge.takeHints().isEmpty)
+    #expect(bridge.takeLearnEvents().isEmpty)
   }
 
   @Test func stationSeenElsewhereIsReportedThereAndReachedThereAfterwards() throws {
@@ -42,7 +45,7 @@ struct LearningTests {
     bridge.learn(2, at: behind(port: 2))
     try bridge.pass(frame(from: 1, to: 2), into: port(1))
     try bridge.pass(outer(from: 1, frame(from: 1, to: 2)), into: MemorySwitch.underlay)
-    let hints = bridge.takeHints()
+    let hints = bridge.takeLearnEvents()
     #expect(hints.map(\.mac) == [stationMAC(1).bits, stationMAC(1).bits])
     #expect(hints.map(\.location) == [behind(port: 1), behind(endpoint: 1)])
     bridge.learn(1, at: behind(port: 1))
@@ -55,7 +58,7 @@ struct LearningTests {
     try bridge.pass([2, 2, 2], into: port(0))
     let unknown = outer(from: 77, frame(from: 1, to: 2))
     try bridge.pass(unknown, into: MemorySwitch.underlay)
-    #expect(bridge.takeHints().isEmpty)
+    #expect(bridge.takeLearnEvents().isEmpty)
   }
 
   @Test func seenStationsOutliveTheSweep() throws {
@@ -73,12 +76,12 @@ struct LearningTests {
     let memory = try #require(bridge.ports[port(0)])
     for station in 0..<5000 {
       #expect(memory.arrive(frame(from: 10_000 + station, to: 2)))
-      _ = bridge.worker.breathe()
+      _ = bridge.worker.runIteration()
       _ = bridge.drain()
-      _ = bridge.worker.breathe()
+      _ = bridge.worker.runIteration()
     }
     let values = try #require(bridge.ends.counters.values())
-    #expect(bridge.takeHints().count == 4096)
+    #expect(bridge.takeLearnEvents().count == 4096)
     #expect(values[WorkerCounter.hints.rawValue] == 4096)
     #expect(values[WorkerCounter.hintsLost.rawValue] == 5000 - 4096)
   }

@@ -29,13 +29,13 @@ struct MachineCodeTests {
   @Test func breathNeitherCountsReferencesNorAllocates() throws {
     let binary = try ReleaseBinary()
     let graph = try CallGraph(
-      from: try binary.function(containing: "9Dataplane6WorkerV7breatheSiyF"),
+      from: try binary.function(containing: "9Dataplane6WorkerV12runIterationSiyF"),
       isOurs: MachineCodeTests.isOurs, allowed: MachineCodeTests.allowed,
       disassembly: binary.disassembly(of:))
     #expect(graph.reached.count > 3, "walked \(graph.reached)")
     #expect(graph.findings.isEmpty)
     // The observed way is walked too, and is not mixed into the other.
-    #expect(graph.reached.contains { $0.contains("carryObserved") }, "walked \(graph.reached)")
+    #expect(graph.reached.contains { $0.contains("forwardObserved") }, "walked \(graph.reached)")
   }
 
   /// Control: where an array is made, the walker does find an allocation in the same binary.

@@ -29,7 +29,7 @@ import Testing
       #expect(bench.status(1)?.counters[PortCounter.sentFrames.rawValue] == UInt64(round))
     }
     #expect(bench.engine.closePort(port(0)).isEmpty)
-    #expect(sender.hear() == "the port is closed")
+    #expect(sender.handle() == "the port is closed")
   }
 
   @Test func clientThatStallsInItsHandshakeMakesRoom() throws {
@@ -37,7 +37,7 @@ import Testing
     let stalled = try MemifClient()
     #expect(stalled.connect(to: bench.listeners[0], saying: Array(stalled.handshake[..<2])) == nil)
     _ = try bench.connect(0)
-    #expect(stalled.hear() == "another one came before it had connected")
+    #expect(stalled.handle() == "another one came before it had connected")
   }
 
   @Test func allQueuesAreServedByFewerWorkersAndReachOneRing() throws {
@@ -82,7 +82,7 @@ import Testing
     }
     harmful.shrink()
     sender.send(frame(from: 10, to: 12))
-    #expect(harmful.hear()?.hasPrefix("its memory shrank") == true)
+    #expect(harmful.handle()?.hasPrefix("its memory shrank") == true)
     #expect(bench.status(2)?.reason.contains("was cut off: its memory shrank") == true)
     bench.expectPassing(from: sender, 10, to: receiver, 11)
     bench.expectPassing(from: sender, 10, to: try bench.connect(2), 12)
@@ -133,7 +133,8 @@ private final class Bench {
     for number in 0..<portCount {
       model.addPort(port(number), receivesFloods: true)
       model.learn(
-        Hint(mac: stationMAC(10 + number).bits, location: behind(port: number)), nowSeconds: 0)
+        MACLearnEvent(mac: stationMAC(10 + number).bits, location: behind(port: number)),
+        nowSeconds: 0)
     }
     model.addPort(port(portCount), receivesFloods: false)
     _ = model.addEndpoint(
@@ -171,9 +172,9 @@ private final class Bench {
 
   func status(_ number: Int) -> PortStatus? { engine.status(of: port(number)) }
 
-  var account: FrameAccount {
-    let none = FrameAccount(values: Array(repeating: 0, count: WorkerCounter.blockCount))
-    return engine.workers().reduce(none) { $0 + FrameAccount(values: $1.counters) }
+  var account: FrameAccounting {
+    let none = FrameAccounting(values: Array(repeating: 0, count: WorkerCounter.blockCount))
+    return engine.workers().reduce(none) { $0 + FrameAccounting(values: $1.counters) }
   }
 
   func dropped(_ reason: DropReason) -> Int { Int(account.dropped(reason)) }

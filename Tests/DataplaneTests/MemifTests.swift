@@ -9,19 +9,19 @@ import Testing
 struct MemifTests {
   private func connect(_ client: MemifClient) throws -> MemifBench {
     let bench = try MemifBench()
-    #expect(bench.hear(client.handshake) == nil)
+    #expect(bench.handle(client.handshake) == nil)
     client.receive()
     return bench
   }
 
   /// What leaves by port 1 in a breath.
-  private func breathe(_ bench: MemifBench) -> [[UInt8]] {
-    bench.bridge.worker.breathe(times: 1)
+  private func runIteration(_ bench: MemifBench) -> [[UInt8]] {
+    bench.bridge.worker.runIteration(times: 1)
     return bench.bridge.drain()[port(1)] ?? []
   }
 
   private func expectNothingLost(_ bench: MemifBench) throws {
-    bench.bridge.worker.breathe(times: 2)
+    bench.bridge.worker.runIteration(times: 2)
     #expect(try bench.bridge.account.isBalanced)
     #expect(bench.bridge.knownChunkCount == bench.bridge.options.frameCount)
   }
@@ -36,7 +36,7 @@ struct MemifTests {
       )
       let short = opaqueFrame(from: 5, to: 1, length: 60)
       for frame in [short, out, short] { client.send(frame) }
-      #expect(breathe(bench) + breathe(bench) == [short, out, short], "\(length)")
+      #expect(runIteration(bench) + runIteration(bench) == [short, out, short], "\(length)")
       try bench.bridge.pass(back, into: port(1))
       #expect(client.receive() == [back], "\(length)")
     }
@@ -49,7 +49,7 @@ struct MemifTests {
     let frames = (0..<100).map { opaqueFrame(from: 5, to: 1, length: 14 + $0 % 7) }
     for _ in 0..<660 {
       for frame in frames { client.send(frame) }
-      guard breathe(bench) + breathe(bench) != frames else { continue }
+      guard runIteration(bench) + runIteration(bench) != frames else { continue }
       Issue.record("frames were lost or changed places")
       break
     }
@@ -64,7 +64,7 @@ struct MemifTests {
       try bench.bridge.pass(frame, into: port(1))
     }
     #expect(client.receive() == [short, short, short, long, short, short])
-    #expect(try bench.bridge.account.dropped(.transmitRingFull) == 2 && bench.trouble == nil)
+    #expect(try bench.bridge.account.dropped(.transmitRingFull) == 2 && bench.problem == nil)
     try expectNothingLost(bench)
   }
 
@@ -84,8 +84,8 @@ struct MemifTests {
     client.send(region: 3, length: 60, offset: 0, flags: 1)
     client.send(length: 60, offset: 0)
     client.send(good)
-    #expect(breathe(bench) == Array(repeating: good, count: 8))
-    #expect(try bench.bridge.account.dropped(.descriptorInvalid) == 8 && bench.trouble == nil)
+    #expect(runIteration(bench) == Array(repeating: good, count: 8))
+    #expect(try bench.bridge.account.dropped(.descriptorInvalid) == 8 && bench.problem == nil)
     try expectNothingLost(bench)
   }
 
@@ -101,12 +101,12 @@ struct MemifTests {
     case "shrunk": client.shrink()
     default:
       client.send(frame(from: 5, to: 1))
-      _ = breathe(bench)
+      _ = runIteration(bench)
       client.shrink()
     }
     try bench.bridge.pass(frame(from: 1, to: 5), into: port(1))
     let wanted = harm.hasPrefix("shrunk") ? "its memory shrank" : "a ring makes no sense"
-    #expect(bench.trouble?.hasPrefix(wanted) == true)
+    #expect(bench.problem?.hasPrefix(wanted) == true)
     #expect(try bench.bridge.pass(frame(from: 2, to: 1), into: port(0))[port(1)]?.count == 1)
     try expectNothingLost(bench)
   }
@@ -120,7 +120,7 @@ struct MemifTests {
     #expect(!MemifClient.isSignalled(client.events[1]))
     // It asks too late to be seen, and goes to sleep.
     client.write([0, 0], at: flags)
-    _ = breathe(bench)
+    _ = runIteration(bench)
     #expect(MemifClient.isSignalled(client.events[1]))
     // A write to this counter would wait for ever.
     var count: UInt64 = 0
@@ -148,7 +148,7 @@ struct MemifTests {
     let client = try MemifClient()
     var messages = client.handshake
     messages[message].bytes[place] = byte
-    let refusal = try #require(try MemifBench().hear(messages))
+    let refusal = try #require(try MemifBench().handle(messages))
     #expect(refusal.contains(sentence), "\(refusal)")
     #expect(refusal.utf8.count < 96, "the client is told all of it")
   }
@@ -161,7 +161,7 @@ struct MemifTests {
     ] {
       var messages = client.handshake
       messages[message].descriptor = descriptor
-      #expect(try MemifBench().hear(messages)?.contains(sentence) == true)
+      #expect(try MemifBench().handle(messages)?.contains(sentence) == true)
     }
   }
 }

@@ -16,7 +16,7 @@ struct MemoryPortTests {
     for _ in 0..<8 { #expect(port.arrive(frame(from: 0, to: 1))) }
     #expect(!port.arrive(frame(from: 0, to: 1)))
     #expect(port.chunkCount == 8)
-    memory.worker.breathe(times: 1)
+    memory.worker.runIteration(times: 1)
     #expect(port.arrive(frame(from: 0, to: 1)), "a breath fills the fill ring again")
     #expect(try memory.account.received == 8)
   }
@@ -29,10 +29,10 @@ struct MemoryPortTests {
     )
     let bytes = frame(from: 0, to: 1)
     #expect(source.arrive(bytes))
-    memory.worker.breathe(times: 1)
+    memory.worker.runIteration(times: 1)
     #expect(target.takeSent() == [bytes])
     #expect(target.transmit() == 0)
-    memory.worker.breathe(times: 1)
+    memory.worker.runIteration(times: 1)
     #expect(memory.knownChunkCount == memory.options.frameCount)
   }
 }

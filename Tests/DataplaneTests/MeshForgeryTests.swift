@@ -21,7 +21,7 @@ struct MeshForgeryTests {
       FrameBuilder(source: peerAddress(1)).vxlan(network: 0, inner: inner),
       into: MemorySwitch.underlay)
     #expect(try bench.bridge.account.dropped(.endpointUnknown) == 3)
-    #expect(bench.bridge.takeHints().isEmpty)
+    #expect(bench.bridge.takeLearnEvents().isEmpty)
   }
 
   @Test func numbersThatNobodyHasAreRefused() throws {
@@ -36,7 +36,7 @@ struct MeshForgeryTests {
       #expect(try bench.bridge.pass(packet, into: MemorySwitch.underlay).isEmpty)
     }
     #expect(try bench.bridge.account.dropped(.peerUnknown) == UInt64(networks.count))
-    #expect(bench.bridge.takeHints().isEmpty)
+    #expect(bench.bridge.takeLearnEvents().isEmpty)
   }
 
   @Test func ownFrameThatComesBackIsRefused() throws {
@@ -45,7 +45,7 @@ struct MeshForgeryTests {
       #expect(try bench.pass(frame(from: 1, to: 8), via: 2, from: 0, to: destination).isEmpty)
     }
     #expect(try bench.bridge.account.dropped(.meshLoop) == 3)
-    #expect(bench.bridge.takeHints().isEmpty)
+    #expect(bench.bridge.takeLearnEvents().isEmpty)
   }
 
   @Test func withoutAShortNumberNothingIsSentAndNothingTaken() throws {
@@ -119,9 +119,9 @@ struct MeshForgeryTests {
       let account = try bench.bridge.account
       try #require(account.isBalanced && account.held == 0, "\(random)")
       try #require(sent.values.allSatisfy { $0.count <= 2 }, "\(random)")
-      _ = bench.bridge.takeHints()
+      _ = bench.bridge.takeLearnEvents()
     }
-    bench.bridge.worker.breathe(times: 2)
+    bench.bridge.worker.runIteration(times: 2)
     #expect(bench.bridge.knownChunkCount == bench.bridge.options.frameCount, "\(random)")
     let account = try bench.bridge.account
     for reason in [DropReason.peerUnknown, .meshLoop, .endpointUnknown] {

@@ -44,7 +44,7 @@ struct MeshTests {
     bench.bridge.learn(2, at: behind(port: 1))
     let inner = frame(from: 9, to: 2)
     #expect(try bench.pass(inner, via: 2, from: 3) == [port(1): [inner]])
-    let hints = bench.bridge.takeHints()
+    let hints = bench.bridge.takeLearnEvents()
     #expect(hints.map(\.location) == [try bench.behind(3)])
     #expect(hints.map(\.mac) == [stationMAC(9).bits])
   }
@@ -53,7 +53,7 @@ struct MeshTests {
     let bench = try MeshBench()
     bench.bridge.learn(9, at: behind(port: 0))
     try bench.pass(frame(from: 9, to: 2), via: 2, from: 3)
-    for hint in bench.bridge.takeHints() { bench.bridge.model.learn(hint, nowSeconds: 0) }
+    for hint in bench.bridge.takeLearnEvents() { bench.bridge.model.learn(hint, nowSeconds: 0) }
     #expect(bench.bridge.model.counts.moved == 1)
     let stations = bench.bridge.model.stations(nowSeconds: 0)
     #expect(stations.map(\.location) == [try bench.behind(3)])
@@ -108,7 +108,7 @@ struct MeshTests {
       #expect(packets.count == 1)
       #expect(isPacket(packets.first, inner, via: 2, from: 1, to: 3))
     }
-    #expect(bench.bridge.takeHints().isEmpty)
+    #expect(bench.bridge.takeLearnEvents().isEmpty)
     let account = try bench.bridge.account
     #expect(account.sent == 3 && account.copied == 0 && account.isBalanced)
   }
@@ -125,7 +125,7 @@ struct MeshTests {
       #expect(underlay.arrive(meshOuter(fromPeer: 1, inner, network: here)))
       #expect(underlay.arrive(outer(from: 0, inner)))
     }
-    let drawn = bench.bridge.worker.breathe()
+    let drawn = bench.bridge.worker.runIteration()
     #expect(drawn == 30)
     let sent = bench.bridge.drain()
     #expect(sent[port(1)] == Array(repeating: inner, count: 20))
@@ -201,13 +201,13 @@ struct MeshTests {
         into: MemorySwitch.underlay)
     }
     #expect(
-      bench.bridge.takeHints().map(\.location) == [Location(endpoint), try bench.behind(1)])
+      bench.bridge.takeLearnEvents().map(\.location) == [Location(endpoint), try bench.behind(1)])
     // And without a mesh there is no second kind.
     bench.bridge.model.setMesh(shortID: nil, port: 0)
     bench.bridge.publish()
     try bench.bridge.pass(
       builder.vxlan(network: network, inner: inner, destinationPort: MemorySwitch.meshPort),
       into: MemorySwitch.underlay)
-    #expect(bench.bridge.takeHints().map(\.location) == [Location(endpoint)])
+    #expect(bench.bridge.takeLearnEvents().map(\.location) == [Location(endpoint)])
   }
 }

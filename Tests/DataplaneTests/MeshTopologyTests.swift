@@ -133,7 +133,7 @@ struct MeshTopologyTests {
     for bridge in mesh.switches {
       let account = try bridge.account
       #expect(account.isBalanced && account.dropped.allSatisfy { $0 == 0 })
-      bridge.worker.breathe(times: 2)
+      bridge.worker.runIteration(times: 2)
       #expect(bridge.knownChunkCount == bridge.options.frameCount)
     }
   }

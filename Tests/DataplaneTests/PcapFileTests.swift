@@ -9,12 +9,12 @@ import Testing
 
 /// Capture files as others write them, as we do, and as nobody should.
 struct PcapFileTests {
-  private let folder: PcapFolder
+  private let directory: PcapFolder
   private let frames = [
     frame(from: 1, to: 2), frame(from: 2, to: 1, payloadLength: 1400), [], frame(from: 3, to: 4),
   ]
 
-  init() throws { folder = try PcapFolder() }
+  init() throws { directory = try PcapFolder() }
 
   static let formats = PcapFormat.ByteOrder.allCases.flatMap { order in
     PcapFormat.Resolution.allCases.map { PcapFormat(order: order, resolution: $0) }
@@ -25,7 +25,7 @@ struct PcapFileTests {
   }
 
   @Test func fileByHandIsRead() throws {
-    let found = try records(of: folder.file(captureFile(frames)))
+    let found = try records(of: directory.file(captureFile(frames)))
     #expect(found.map(\.bytes) == frames)
     let seconds = found.map { $0.nanoseconds / 1_000_000_000 }
     #expect(seconds == [1000, 1001, 1002, 1003])
@@ -35,10 +35,10 @@ struct PcapFileTests {
 
   @Test func fileWithTheLeastSignificantByteFirstIsWrittenLikeThis() throws {
     let record = PcapRecord(nanoseconds: 0x0102_0304 * 1_000_000_000 + 5, bytes: [6, 7, 8])
-    try write([record], to: folder.path("out.pcap"))
+    try write([record], to: directory.path("out.pcap"))
     let header = hexadecimal("4d3cb2a1 0200 0400 00000000 00000000 00000400 01000000")
     let body = hexadecimal("04030201 05000000 03000000 03000000 060708")
-    #expect(try folder.bytes(of: "out.pcap") == header + body)
+    #expect(try directory.bytes(of: "out.pcap") == header + body)
   }
 
   @Test(arguments: formats)
@@ -49,9 +49,9 @@ struct PcapFileTests {
         nanoseconds: 1_700_000_000_999_999_000 + UInt64(index) * step, bytes: bytes,
         originalLength: UInt32(bytes.count + index))
     }
-    try write(written, to: folder.path("out.pcap"), format)
-    #expect(try records(of: folder.path("out.pcap")) == written)
-    let reader = try PcapReader(path: folder.path("out.pcap"))
+    try write(written, to: directory.path("out.pcap"), format)
+    #expect(try records(of: directory.path("out.pcap")) == written)
+    let reader = try PcapReader(path: directory.path("out.pcap"))
     #expect(reader.format == format)
   }
 
@@ -61,8 +61,8 @@ struct PcapFileTests {
       PcapRecord(nanoseconds: UInt64(index), bytes: random.bytes(random.number(below: 300)))
     }
     let largest = PcapRecord(nanoseconds: 0, bytes: random.bytes(262_144))
-    try write(written + [largest] + written, to: folder.path("out.pcap"))
-    #expect(try records(of: folder.path("out.pcap")) == written + [largest] + written)
+    try write(written + [largest] + written, to: directory.path("out.pcap"))
+    #expect(try records(of: directory.path("out.pcap")) == written + [largest] + written)
   }
 
   @Test(.enabled(if: hasTshark, "install tshark"), arguments: formats)
@@ -70,8 +70,8 @@ struct PcapFileTests {
     let written = frames.filter { !$0.isEmpty }.enumerated().map { index, bytes in
       PcapRecord(nanoseconds: 1_700_000_000_123_456_000 + UInt64(index), bytes: bytes)
     }
-    try write(written, to: folder.path("out.pcap"), format)
-    let lines = try tshark(folder.path("out.pcap"))
+    try write(written, to: directory.path("out.pcap"), format)
+    let lines = try tshark(directory.path("out.pcap"))
     let second = format.resolution == .nano ? "123456001" : "123456000"
     try #require(lines.count == 3, "\(lines)")
     #expect(lines[0].hasPrefix("\(written[0].bytes.count)\t1700000000.123456000\t"))
@@ -85,7 +85,7 @@ struct PcapFileTests {
     let file = captureFile([frames[0], frames[3]])
     let ends = [24, 40 + frames[0].count, file.count]
     for length in 0..<file.count {
-      let path = try folder.file(Array(file.prefix(length)))
+      let path = try directory.file(Array(file.prefix(length)))
       var whole = 0
       do throws(PcapError) {
         var reader = try PcapReader(path: path)
@@ -118,7 +118,7 @@ struct PcapFileTests {
   func whatIsNoCaptureOfEthernetIsRefusedWithItsPlace(
     _ file: [UInt8], _ offset: UInt64, _ problem: PcapError.Problem, _ advice: String
   ) throws {
-    let path = try folder.file(file)
+    let path = try directory.file(file)
     let error = #expect(throws: PcapError.self) { _ = try records(of: path) }
     #expect(error?.offset == offset && error?.problem == problem)
     let text = error?.description ?? ""
@@ -127,15 +127,15 @@ struct PcapFileTests {
 
   @Test func filesThatCannotBeOpenedAreRefusedWithTheSystemsReason() throws {
     let absent = #expect(throws: PcapError.self) {
-      _ = try PcapReader(path: folder.path("absent.pcap"))
+      _ = try PcapReader(path: directory.path("absent.pcap"))
     }
     #expect(absent?.description.contains("opening it failed: No such file") == true)
     let nowhere = #expect(throws: PcapError.self) {
-      _ = try PcapWriter(path: folder.path("absent/out.pcap"))
+      _ = try PcapWriter(path: directory.path("absent/out.pcap"))
     }
     #expect(nowhere?.description.contains("creating it failed: No such file") == true)
     let folderItself = #expect(throws: PcapError.self) {
-      _ = try PcapReader(path: folder.path(""))
+      _ = try PcapReader(path: directory.path(""))
     }
     #expect(folderItself?.description.contains("reading it failed: Is a directory") == true)
   }
@@ -152,7 +152,7 @@ struct PcapFileTests {
       }
       if round % 10 == 0 { file = random.bytes(random.number(below: 200)) }
       if round % 10 == 1 { file = captureFile([]) + random.bytes(random.number(below: 200)) }
-      let path = try folder.file(file)
+      let path = try directory.file(file)
       do {
         let found = try records(of: path)
         read += 1

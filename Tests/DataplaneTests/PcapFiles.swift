@@ -8,16 +8,16 @@ import TestSupport
 
 /// A folder for one test's files, removed with this value.
 final class PcapFolder {
-  private let folder: URL
+  private let directory: URL
 
   init() throws {
-    folder = FileManager.default.temporaryDirectory.appending(path: "weft-pcap-\(UUID())")
-    try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+    directory = FileManager.default.temporaryDirectory.appending(path: "weft-pcap-\(UUID())")
+    try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
   }
 
-  deinit { try? FileManager.default.removeItem(at: folder) }
+  deinit { try? FileManager.default.removeItem(at: directory) }
 
-  func path(_ name: String) -> String { folder.appending(path: name).path }
+  func path(_ name: String) -> String { directory.appending(path: name).path }
 
   /// A file with these bytes.
   func file(_ bytes: [UInt8], _ name: String = "in.pcap") throws -> String {

@@ -9,20 +9,20 @@ import Testing
 
 /// A port that plays a file: how it meets a worker that is not always ready.
 struct PcapPortTests {
-  private let folder: PcapFolder
+  private let directory: PcapFolder
 
-  init() throws { folder = try PcapFolder() }
+  init() throws { directory = try PcapFolder() }
 
-  private func port(_ frames: [[UInt8]], _ ends: WorkerEnds) throws -> PcapPort {
-    let input = try folder.file(captureFile(frames))
+  private func port(_ frames: [[UInt8]], _ ends: WorkerResources) throws -> PcapPort {
+    let input = try directory.file(captureFile(frames))
     return try PcapPort(
       .init(
-        port: PortIndex(0), kind: .station, input: input, output: folder.path("out.pcap")),
+        port: PortIndex(0), kind: .station, input: input, output: directory.path("out.pcap")),
       frames: ends.frames, ringCapacity: 64)
   }
 
   @Test func frameWaitsForAChunkAndIsNotLost() throws {
-    let ends = try WorkerEnds(frameCount: 64)
+    let ends = try WorkerResources(frameCount: 64)
     let port = try port([frame(from: 1, to: 2)], ends)
     #expect(try !port.deliver(), "the fill ring is empty")
     #expect(port.upcoming?.bytes == frame(from: 1, to: 2) && port.counts == .init())
@@ -39,7 +39,7 @@ struct PcapPortTests {
   }
 
   @Test func whatIsSentIsInTheFileAndItsChunkComesBack() throws {
-    let ends = try WorkerEnds(frameCount: 64)
+    let ends = try WorkerResources(frameCount: 64)
     let port = try port([frame(from: 1, to: 2)], ends)
     var memory = FrameMemory(memory: ends.frames)
     let queue = port.queue(counters: ends)
@@ -53,12 +53,12 @@ struct PcapPortTests {
     _ = queue.driver.flush(memory: &memory)
     #expect(memory.freeCount + port.chunkCount == 64 && port.counts.sent == 1)
     try port.finish()
-    let written = try records(of: folder.path("out.pcap"))
+    let written = try records(of: directory.path("out.pcap"))
     #expect(written == [PcapRecord(nanoseconds: 42, bytes: frame(from: 1, to: 2))])
   }
 
   @Test func frameOfSeveralPiecesComesInAndLeavesWhole() throws {
-    let ends = try WorkerEnds(frameCount: 64)
+    let ends = try WorkerResources(frameCount: 64)
     let long = frame(from: 1, to: 2, payloadLength: 65_507)
     let port = try port([long], ends)
     var memory = FrameMemory(memory: ends.frames)
@@ -74,19 +74,19 @@ struct PcapPortTests {
     _ = queue.driver.flush(memory: &memory)
     #expect(memory.freeCount + port.chunkCount == 64 && port.counts.sent == 1)
     try port.finish()
-    let written = try records(of: folder.path("out.pcap"))
+    let written = try records(of: directory.path("out.pcap"))
     #expect(written == [PcapRecord(nanoseconds: 42, bytes: long)])
   }
 
   @Test func frameLongerThanAnyPacketIsLeftOutAndCounted() throws {
-    let ends = try WorkerEnds(frameCount: 64)
+    let ends = try WorkerResources(frameCount: 64)
     let port = try port([[UInt8](repeating: 2, count: 65_550)], ends)
     #expect(try port.deliver())
     #expect(port.upcoming == nil && port.counts.tooLong == 1 && port.counts.delivered == 0)
   }
 
   @Test func portWithoutFilesIsSilent() throws {
-    let ends = try WorkerEnds(frameCount: 64)
+    let ends = try WorkerResources(frameCount: 64)
     let port = try PcapPort(
       .init(port: PortIndex(0), kind: .station, input: nil, output: nil), frames: ends.frames)
     #expect(port.upcoming == nil)

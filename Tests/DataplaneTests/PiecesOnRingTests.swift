@@ -91,7 +91,7 @@ struct PiecesOnRingTests {
 private final class Bench {
   var memory: FrameMemory
   private var queue: AFXDPQueue
-  private let ends: WorkerEnds
+  private let ends: WorkerResources
   private let rings: MemoryRings
   private var kernel: KernelRings
   private var nextChunk = 0
@@ -99,7 +99,7 @@ private final class Bench {
   private static let chunkCount = 256
 
   init() throws {
-    let ends = try WorkerEnds(frameCount: Bench.chunkCount)
+    let ends = try WorkerResources(frameCount: Bench.chunkCount)
     let rings = try MemoryRings(capacity: 256)
     self.ends = ends
     self.rings = rings
@@ -134,9 +134,9 @@ private final class Bench {
   func giveOutside(isContinued: Bool) { append(1 << 40, 100, isContinued) }
 
   private func append(_ address: UInt64, _ length: Int, _ isContinued: Bool) {
-    let isThere = kernel.receive.append(
+    let exists = kernel.receive.append(
       XDPDescriptor(address: address, length: UInt32(length), isContinued: isContinued))
-    #expect(isThere)
+    #expect(exists)
     kernel.receive.publish()
   }
 

@@ -117,7 +117,7 @@ struct SealedForgeryTests {
     bench.bridge.model.setLink(
       try #require(bench.mesh.links[1]), shortID: ShortID(MemorySwitch.meshShortIDs[1]),
       path: try bench.bridge.path(to: 1, bench.security, bench.mesh),
-      receives: LinkReception(
+      receives: LinkReceiveState(
         isReceiving: false, opening: bench.mesh.opening[1],
         identifiers: [MemorySwitch.identifier(from: 1, .vxlan)]))
     bench.bridge.publish()
@@ -130,7 +130,7 @@ struct SealedForgeryTests {
     let bench = try DecryptBench()
     bench.bridge.model.setLink(
       try #require(bench.mesh.links[1]), shortID: ShortID(MemorySwitch.meshShortIDs[1]), path: nil,
-      receives: LinkReception(
+      receives: LinkReceiveState(
         isReceiving: true, opening: bench.mesh.opening[1],
         identifiers: [MemorySwitch.identifier(from: 1, .vxlan)]))
     bench.bridge.publish()
@@ -211,7 +211,7 @@ struct SealedForgeryTests {
     #expect(try bench.pass(inner, via: 1, from: 1, to: 5).isEmpty)
     #expect(try bench.bridge.account.dropped(.meshLoop) == 1)
     #expect(try bench.bridge.account.dropped(.peerUnknown) == 2)
-    #expect(bench.bridge.takeHints().isEmpty)
+    #expect(bench.bridge.takeLearnEvents().isEmpty)
     #expect(try bench.isInOrder())
   }
 

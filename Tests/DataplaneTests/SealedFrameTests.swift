@@ -63,7 +63,7 @@ struct SealedFrameTests {
     let bytes = (0..<Int(record.byteCount)).map { record.bytes[$0] }
     #expect(Array(bytes.prefix(50)) == Array(outer.prefix(50)))
     #expect(Array(bytes.dropFirst(66)) == Array(inner.prefix(TraceRecord.byteCountMax - 66)))
-    #expect(try record.origin == bench.behind(1) && record.acquaintance == .unknown)
+    #expect(try record.origin == bench.behind(1) && record.learnResult == .unknown)
     #expect(record.finding == .station && record.exit == port(1) && record.sentCount == 1)
     #expect(record.drop == nil)
   }
@@ -71,7 +71,7 @@ struct SealedFrameTests {
   @Test func captureHasWhatWasInsideOrOnlyOuterHeaders() throws {
     let bench = try DecryptBench()
     let capture = try CaptureBuffers.ofAllFrames()
-    bench.bridge.watch(Watch(capture: capture))
+    bench.bridge.watch(MonitorTargets(capture: capture))
     let inner = frame(from: 1, to: 2, payloadLength: 300)
     var forged = DecryptBench.outer(try bench.packet(inner, via: 1, from: 1), from: 1)
     forged[80] ^= 1
@@ -80,7 +80,7 @@ struct SealedFrameTests {
     }
     let taken = capture.takeAll()
     #expect(taken.map(\.bytes) == [Array(forged.prefix(42)), inner])
-    #expect(taken.map(\.frame.drop) == [Drop(.notAuthentic), nil])
+    #expect(taken.map(\.frame.drop) == [DropCause(.notAuthentic), nil])
     #expect(try taken.last?.frame.location == bench.behind(1))
   }
 
@@ -152,12 +152,12 @@ struct SealedFrameTests {
     let memory = try #require(bench.bridge.ports[MemorySwitch.underlay])
     for outer in try Self.mixed(bench) { #expect(memory.arrive(outer)) }
     cac_begin()
-    let drawn = bench.bridge.worker.breathe()
+    let drawn = bench.bridge.worker.runIteration()
     let count = cac_end()
     #expect(drawn == 6)
     _ = bench.bridge.discard()
-    bench.bridge.worker.breathe(times: 2)
-    _ = bench.bridge.takeHints()
+    bench.bridge.worker.runIteration(times: 2)
+    _ = bench.bridge.takeLearnEvents()
     return count
   }
 }

@@ -17,14 +17,14 @@ struct SealedPairTests {
     let bench = try DecryptBench()
     let identifier = MemorySwitch.identifier(to: 1, .vxlan)
     let key = FrameKey(
-      .aes256gcm, layout: .esp, isSealing: false, identifier: identifier,
+      .aes256gcm, layout: .esp, isEncrypting: false, identifier: identifier,
       from: try #require(SessionKey(bytes: MemorySwitch.keyBytes(1))),
       nonce: [UInt8](repeating: UInt8(truncatingIfNeeded: identifier), count: 32), info: [1])
     let opening = try #require(bench.bridge.keys.add(key))
     let path = try bench.bridge.path(to: 1, bench.security, bench.mesh)
     bench.bridge.model.setLink(
       try #require(bench.mesh.links[1]), shortID: ShortID(MeshBench.own), path: path,
-      receives: LinkReception(isReceiving: true, opening: opening, identifiers: [identifier]))
+      receives: LinkReceiveState(isReceiving: true, opening: opening, identifiers: [identifier]))
     bench.bridge.model.setPeer(
       try #require(bench.mesh.peers[1]), shortID: ShortID(MeshBench.own), path: path,
       broadcast: [])
@@ -53,7 +53,7 @@ struct SealedPairTests {
       #expect(try carry(sent, to: receiver) == frames)
     }
     let index = try #require(receiver.mesh.peers[1])
-    #expect(receiver.bridge.takeHints().allSatisfy { $0.location == Location(peer: index) })
+    #expect(receiver.bridge.takeLearnEvents().allSatisfy { $0.location == Location(peer: index) })
     try sender.check()
     #expect(try receiver.isInOrder())
   }
@@ -62,9 +62,9 @@ struct SealedPairTests {
     let sender = try SecureBench()
     let receiver = try receiver()
     sender.bridge.order(
-      ControlOrder(
+      ControlFrameRequest(
         name: MemorySwitch.peerNames[1], overlay: .vxlan, frameLength: 1390, connectionUID: 7))
-    sender.bridge.worker.breathe(times: 1)
+    sender.bridge.worker.runIteration(times: 1)
     let sent = sender.bridge.drain()[MemorySwitch.underlay] ?? []
     #expect(sent.count == 1 && sent.first?[23] == 50)
     #expect(try carry(sent, to: receiver).isEmpty)

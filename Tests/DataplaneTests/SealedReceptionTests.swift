@@ -16,7 +16,7 @@ struct SealedReceptionTests {
     let bench = try DecryptBench()
     let inner = frame(from: 1, to: 2, payloadLength: 100)
     #expect(try bench.pass(inner, via: neighbour, from: neighbour) == [port(1): [inner]])
-    let hints = bench.bridge.takeHints()
+    let hints = bench.bridge.takeLearnEvents()
     #expect(hints.map(\.mac) == [stationMAC(1).bits])
     #expect(try hints.map(\.location) == [bench.behind(neighbour)])
     let account = try bench.bridge.account
@@ -92,7 +92,7 @@ struct SealedReceptionTests {
     let sent = try bench.pass(inner, via: 1, from: 1, to: 3)
     #expect(Array(sent.keys) == [MemorySwitch.underlay])
     #expect(isPacket(sent[MemorySwitch.underlay]?.first, inner, via: 2, from: 1, to: 3))
-    #expect(bench.bridge.takeHints().isEmpty)
+    #expect(bench.bridge.takeLearnEvents().isEmpty)
     // Back to where it came from it does not go.
     #expect(try bench.pass(inner, via: 1, from: 3, to: 1).isEmpty)
     #expect(try bench.bridge.account.dropped(.meshLoop) == 1)
@@ -180,7 +180,8 @@ struct SealedReceptionTests {
     let first = try #require(
       bench.mesh.others.add(
         try Self.key(from: 1),
-        firstNumbers: FrameKeys.FirstNumbers(unfragmentable: 6 << 14 | 40, fragmentable: 0)))
+        firstNumbers: FrameKeys.InitialSequenceNumbers(
+          unfragmentable: 6 << 14 | 40, fragmentable: 0)))
     let text = DecryptBench.text(inner[3], network: DecryptBench.network(from: 1, to: 0))
     let ahead = try bench.seal(text, from: 1, key: first)
     #expect(try bench.pass(DecryptBench.outer(ahead, from: 1)) == [port(1): [inner[3]]])
@@ -195,7 +196,8 @@ struct SealedReceptionTests {
     let place = try #require(
       bench.mesh.others.add(
         try Self.key(from: 1),
-        firstNumbers: FrameKeys.FirstNumbers(unfragmentable: border - 20, fragmentable: 0)))
+        firstNumbers: FrameKeys.InitialSequenceNumbers(unfragmentable: border - 20, fragmentable: 0)
+      ))
     let inner = (0..<40).map { frame(from: 1, to: 2, payloadLength: $0) }
     let network = DecryptBench.network(from: 1, to: 0)
     let outers = try inner.map {
@@ -217,7 +219,7 @@ struct SealedReceptionTests {
   private static func key(from neighbour: Int) throws -> FrameKey {
     let identifier = MemorySwitch.identifier(from: neighbour, .vxlan)
     return FrameKey(
-      .aes256gcm, layout: .esp, isSealing: true, identifier: identifier,
+      .aes256gcm, layout: .esp, isEncrypting: true, identifier: identifier,
       from: try #require(SessionKey(bytes: MemorySwitch.keyBytes(neighbour))),
       nonce: [UInt8](repeating: UInt8(truncatingIfNeeded: identifier), count: 32), info: [2])
   }

@@ -238,7 +238,7 @@ struct SealedVXLANTests {
     let memory = try #require(bench.bridge.ports[port(0)])
     for _ in 0..<2 {
       for bytes in frames { #expect(memory.arrive(bytes)) }
-      #expect(bench.bridge.worker.breathe() == 20)
+      #expect(bench.bridge.worker.runIteration() == 20)
     }
     let sent = bench.bridge.drain()[MemorySwitch.underlay] ?? []
     #expect(
@@ -250,7 +250,7 @@ struct SealedVXLANTests {
   }
 
   @Test func packetForAnotherWorkersPortIsHandedOverSealed() throws {
-    let paths = try HandOverMemory(workerCount: 2)
+    let paths = try HandoffMemory(workerCount: 2)
     let bench = try SecureBench { $0.handOver = paths }
     try bench.bridge.stop(MemorySwitch.underlay)
     bench.bridge.command(
@@ -265,11 +265,11 @@ struct SealedVXLANTests {
     let lengths = [24, 600, 1400, 3840, 9000]
     for length in lengths {
       bench.bridge.order(
-        ControlOrder(
+        ControlFrameRequest(
           name: MemorySwitch.peerNames[2], overlay: .vxlan, frameLength: length,
           connectionUID: 0xABC))
     }
-    _ = bench.bridge.worker.breathe()
+    _ = bench.bridge.worker.runIteration()
     let sent = bench.bridge.drain()[MemorySwitch.underlay] ?? []
     #expect(
       try bench.deliveries(sent) == [

@@ -38,15 +38,15 @@ struct SealingAllocationTests {
     }
     for length in [600, 9000] {
       bench.bridge.order(
-        ControlOrder(name: MemorySwitch.peerNames[1], overlay: .vxlan, frameLength: length))
+        ControlFrameRequest(name: MemorySwitch.peerNames[1], overlay: .vxlan, frameLength: length))
     }
     cac_begin()
-    let drawn = bench.bridge.worker.breathe()
+    let drawn = bench.bridge.worker.runIteration()
     let count = cac_end()
     #expect(drawn == 22)
     _ = bench.bridge.drain()
-    _ = bench.bridge.worker.breathe()
-    _ = bench.bridge.takeHints()
+    _ = bench.bridge.worker.runIteration()
+    _ = bench.bridge.takeLearnEvents()
     return count
   }
 }

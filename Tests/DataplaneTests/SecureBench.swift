@@ -44,7 +44,7 @@ struct SecureBench {
     mesh = try bridge.joinSecurely(security)
     self.security = security
     for (number, index) in mesh.peers { bridge.learn(10 + number, at: behind(peer: index)) }
-    bridge.worker.breathe(times: 2)
+    bridge.worker.runIteration(times: 2)
   }
 
   init(
@@ -60,14 +60,14 @@ struct SecureBench {
   func pass(_ frames: [[UInt8]], into port: PortIndex = port(0)) throws -> [[UInt8]] {
     let memory = try #require(bridge.ports[port])
     for bytes in frames { try #require(memory.arrive(bytes)) }
-    #expect(bridge.worker.breathe() == frames.count)
+    #expect(bridge.worker.runIteration() == frames.count)
     return bridge.drain()[MemorySwitch.underlay] ?? []
   }
 
   /// Every frame has its end and every chunk is known.
   func check() throws {
     _ = bridge.drain()
-    bridge.worker.breathe(times: 2)
+    bridge.worker.runIteration(times: 2)
     let account = try bridge.account
     #expect(account.isBalanced)
     #expect(account.held == 0)

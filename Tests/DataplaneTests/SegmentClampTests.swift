@@ -15,7 +15,7 @@ struct SegmentClampTests {
     try bridge.start(port(2), kind: .station, frameLengthMax: 600)
     for station in 0...2 { bridge.learn(station, at: behind(port: station)) }
     bridge.learn(3, at: behind(endpoint: 0))
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     return bridge
   }
 

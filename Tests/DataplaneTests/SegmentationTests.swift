@@ -20,7 +20,8 @@ private func open(
 
 /// The pieces that the product makes, with their checksums finished.
 private func pieces(_ frame: [UInt8], mtu: Int) -> [[UInt8]]? {
-  guard let offload = Offload(unfinished: frame.span, frameLength: frame.count, limit: mtu + 14),
+  guard
+    let offload = GSOMetadata(unfinished: frame.span, frameLength: frame.count, limit: mtu + 14),
     let mapped = try? MappedMemory(length: 8 * 4096, name: "weft-test")
   else { return nil }
   var memory = FrameMemory(memory: mapped)

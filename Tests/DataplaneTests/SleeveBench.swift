@@ -36,20 +36,20 @@ struct SleeveBench {
     for peer in 1...3 {
       bridge.learn(10 + peer, at: behind(peer: try #require(mesh.peers[peer])))
     }
-    bridge.worker.breathe(times: 2)
+    bridge.worker.runIteration(times: 2)
   }
 
   /// All of the frames arrive at a port and are dealt with in one breath; returns what left.
   func pass(_ frames: [[UInt8]], into port: PortIndex = port(0)) throws -> [PortIndex: [[UInt8]]] {
     let memory = try #require(bridge.ports[port])
     for bytes in frames { try #require(memory.arrive(bytes)) }
-    #expect(bridge.worker.breathe() == frames.count)
+    #expect(bridge.worker.runIteration() == frames.count)
     return bridge.drain()
   }
 
   /// Every frame has its end and every chunk is known.
   func check() throws {
-    bridge.worker.breathe(times: 2)
+    bridge.worker.runIteration(times: 2)
     let account = try bridge.account
     #expect(account.isBalanced)
     #expect(account.held == 0)

@@ -12,24 +12,24 @@ import Testing
 struct SleeveOrderTests {
   private static let key = (0..<32).map { UInt8($0) }
 
-  private func bench(isSealed: Bool = false) throws -> SleeveBench {
+  private func bench(isEncrypted: Bool = false) throws -> SleeveBench {
     var sleeve = SleeveOptions()
-    if isSealed { sleeve.keys = [1: SleeveOrderTests.key] }
+    if isEncrypted { sleeve.keys = [1: SleeveOrderTests.key] }
     return try SleeveBench(sleeve)
   }
 
-  private func carryOut(
-    _ orders: [ControlOrder], _ bench: SleeveBench
+  private func execute(
+    _ controlRequests: [ControlFrameRequest], _ bench: SleeveBench
   ) -> [PortIndex: [[UInt8]]] {
-    for order in orders { bench.bridge.order(order) }
-    _ = bench.bridge.worker.breathe()
+    for order in controlRequests { bench.bridge.order(order) }
+    _ = bench.bridge.worker.runIteration()
     return bench.bridge.drain()
   }
 
   /// The vectors of the protocol notes, between peers that are called as in them.
   @Test(arguments: [false, true])
-  func heartbeatHasTheBytesThatWereRecorded(isSealed: Bool) throws {
-    let bench = try bench(isSealed: isSealed)
+  func heartbeatHasTheBytesThatWereRecorded(isEncrypted: Bool) throws {
+    let bench = try bench(isEncrypted: isEncrypted)
     let (own, neighbour) = (PeerName(bits: 0x0200_0000_000A), PeerName(bits: 0x0200_0000_000B))
     bench.bridge.model.setMesh(
       shortID: nil, port: MemorySwitch.meshPort, sleevePort: MemorySwitch.sleevePort, name: own)
@@ -39,13 +39,13 @@ struct SleeveOrderTests {
     bench.bridge.model.setLink(
       link, shortID: nil, path: bench.bridge.sleevePath(to: 1, bench.sleeve, bench.mesh))
     bench.bridge.publish()
-    let sent = carryOut(
+    let sent = execute(
       [
-        ControlOrder(
+        ControlFrameRequest(
           name: neighbour, overlay: .sleeve, frameLength: 22, connectionUID: 0x1122_3344_5566_7788)
       ], bench)
     let golden =
-      isSealed
+      isEncrypted
       ? """
       02000000000a 8000000000000000 3cf25877519930702e82a4810943a2171df248f80a905e73e11fe0172e887170
       cc5106609f1b0ab72099ced458857646c9b651ee
@@ -61,9 +61,9 @@ struct SleeveOrderTests {
 
   @Test func heartbeatOfVXLANSaysItsLengthAndBothShortNumbers() throws {
     let bench = try bench()
-    let sent = carryOut(
+    let sent = execute(
       [
-        ControlOrder(
+        ControlFrameRequest(
           name: MemorySwitch.peerNames[2], overlay: .vxlan, frameLength: 1390, connectionUID: 0xABC)
       ], bench)
     let outer = try #require(sent[MemorySwitch.underlay]?.first)
@@ -79,14 +79,14 @@ struct SleeveOrderTests {
   }
 
   @Test func testsTravelAloneAndMayBeLongerThanWhatIsBelievedToFit() throws {
-    let bench = try bench(isSealed: true)
+    let bench = try bench(isEncrypted: true)
     let lengths = [600, 1428, 1470]
     let memory = try #require(bench.bridge.ports[port(0)])
     #expect(memory.arrive(frame(from: 1, to: 11)))
     let sent =
-      carryOut(
+      execute(
         lengths.map {
-          ControlOrder(
+          ControlFrameRequest(
             name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: $0)
         }, bench)[MemorySwitch.underlay] ?? []
     try #require(sent.count == 4)
@@ -99,12 +99,12 @@ struct SleeveOrderTests {
   }
 
   @Test func fragmentableTestLeavesThroughTheSocketsWithAnIdentification() throws {
-    let bench = try bench(isSealed: true)
+    let bench = try bench(isEncrypted: true)
     var identifications: Set<[UInt8]> = []
     for number in 0..<3 {
-      let sent = carryOut(
+      let sent = execute(
         [
-          ControlOrder(
+          ControlFrameRequest(
             name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: 2000,
             isFragmentable: true)
         ], bench)
@@ -124,37 +124,37 @@ struct SleeveOrderTests {
 
   /// In as many chunks as it needs, sealed and plain.
   @Test(arguments: [false, true])
-  func fragmentationTestOfFullLengthLeavesWhole(isSealed: Bool) throws {
+  func fragmentationTestOfFullLengthLeavesWhole(isEncrypted: Bool) throws {
     var sleeve = SleeveOptions()
     sleeve.socketFrameLengthMax = Frame.lengthMax
-    if isSealed { sleeve.keys = [1: SleeveOrderTests.key] }
+    if isEncrypted { sleeve.keys = [1: SleeveOrderTests.key] }
     let bench = try SleeveBench(sleeve)
-    let order = ControlOrder(
+    let order = ControlFrameRequest(
       name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: 60_001, isFragmentable: true)
     for _ in 0..<3 {
-      let sent = carryOut([order], bench)
+      let sent = execute([order], bench)
       let outer = try #require(sent[MemorySwitch.sockets]?.first)
       #expect(Array(outer[16..<18]) == octets(UInt16(outer.count - 14)))
       #expect(internetChecksum(Array(outer[14..<34])) == 0)
       let payload = Array(outer[42...])
       let record = sleeveRecord(from: 0, to: 1, zeroFrame(60_001))
-      if isSealed {
+      if isEncrypted {
         let opened = openedDatagram(payload, key: SleeveOrderTests.key, isOutbound: true)
         #expect(try #require(opened).records == record)
       } else {
         #expect(payload == sleeveDatagram(from: MemorySwitch.peerNames[0], [record]))
       }
-      bench.bridge.worker.breathe(times: 1)
+      bench.bridge.worker.runIteration(times: 1)
     }
     try bench.check()
   }
 
   @Test(arguments: [false, true])
   func testThatNoPortCarriesIsDroppedAndItsChunksAreFree(isFragmentable: Bool) throws {
-    let bench = try bench(isSealed: true)
-    let sent = carryOut(
+    let bench = try bench(isEncrypted: true)
+    let sent = execute(
       [60_000, 60_001, 65_535].map {
-        ControlOrder(
+        ControlFrameRequest(
           name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: $0,
           isFragmentable: isFragmentable)
       }, bench)
@@ -169,9 +169,9 @@ struct SleeveOrderTests {
     let link = try #require(bench.mesh.sleeveLinks[1])
     bench.bridge.model.setLink(link, shortID: nil, path: nil)
     bench.bridge.publish()
-    let sent = carryOut(
+    let sent = execute(
       [MemorySwitch.peerNames[1], MemorySwitch.peerNames[3], PeerName.unknown].map {
-        ControlOrder(name: $0, overlay: .sleeve, frameLength: 22, connectionUID: 1)
+        ControlFrameRequest(name: $0, overlay: .sleeve, frameLength: 22, connectionUID: 1)
       }, bench)
     #expect(sent.isEmpty)
     #expect(try bench.bridge.account.generated == 0)
@@ -182,13 +182,13 @@ struct SleeveOrderTests {
     let bench = try SleeveBench { $0.ringCapacity = 1024 }
     for number in 0..<300 {
       bench.bridge.order(
-        ControlOrder(
+        ControlFrameRequest(
           name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: 22,
           connectionUID: UInt64(number)))
     }
     var sent: [[UInt8]] = []
     for expected in [256, 44, 0] {
-      #expect(bench.bridge.worker.breathe() == expected)
+      #expect(bench.bridge.worker.runIteration() == expected)
       sent += bench.bridge.drain()[MemorySwitch.underlay] ?? []
     }
     let records = try sent.map { try bench.records($0, toPeer: 1) }
@@ -202,8 +202,8 @@ struct SleeveOrderTests {
     let bench = try SleeveBench { $0.frameCount = 512 + 4 }
     // Five rings have 128 each on their fill rings, but for what was not there any more.
     #expect(bench.bridge.worker.framesFree < 18)
-    let sent = carryOut(
-      [ControlOrder(name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: 60_001)],
+    let sent = execute(
+      [ControlFrameRequest(name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: 60_001)],
       bench)
     #expect(sent.isEmpty)
     #expect(try bench.bridge.account.dropped(.noFrameForCopy) == 1)

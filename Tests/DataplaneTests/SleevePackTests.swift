@@ -149,7 +149,7 @@ struct SleevePackTests {
     let memory = try #require(bench.bridge.ports[port(0)])
     for _ in 0..<2 {
       for bytes in frames { #expect(memory.arrive(bytes)) }
-      #expect(bench.bridge.worker.breathe() == 20)
+      #expect(bench.bridge.worker.runIteration() == 20)
     }
     #expect(bench.bridge.drain()[MemorySwitch.underlay]?.count == 32)
     let account = try bench.bridge.account
@@ -168,7 +168,7 @@ struct SleevePackTests {
         broadcast: [])
       bench.bridge.learn(peer, at: behind(peer: index))
     }
-    bench.bridge.worker.breathe(times: 2)
+    bench.bridge.worker.runIteration(times: 2)
     // First so that datagrams give way to each other, then so that they need not.
     for order in [(0..<64).map { 20 + $0 % 21 }, (0..<64).map { 20 + $0 % 16 }] {
       let frames = order.enumerated().map {
@@ -187,7 +187,7 @@ struct SleevePackTests {
   }
 
   @Test func handedOverDatagramIsWhole() throws {
-    let paths = try HandOverMemory(workerCount: 2)
+    let paths = try HandoffMemory(workerCount: 2)
     let bench = try SleeveBench(sealedOptions()) { $0.handOver = paths }
     try bench.bridge.stop(MemorySwitch.underlay)
     bench.bridge.command(

@@ -16,7 +16,7 @@ struct SleeveReceptionTests {
     let inner = frame(from: 1, to: 2, payloadLength: 100)
     let sent = try bench.pass([(neighbour, 0, inner)], via: neighbour)
     #expect(sent == [port(1): [inner]])
-    let hints = bench.bridge.takeHints()
+    let hints = bench.bridge.takeLearnEvents()
     #expect(hints.map(\.mac) == [stationMAC(1).bits])
     #expect(try hints.map(\.location) == [bench.behind(neighbour)])
     let account = try bench.bridge.account
@@ -49,7 +49,7 @@ struct SleeveReceptionTests {
       #expect(underlay.arrive(sleeveOuter(fromPeer: 2, bytes)))
       all += inner
     }
-    #expect(bench.bridge.worker.breathe() == 8)
+    #expect(bench.bridge.worker.runIteration() == 8)
     #expect(bench.bridge.drain() == [port(1): all])
     #expect(try bench.bridge.account.copied == 8 * 24)
     #expect(try bench.isInOrder())
@@ -69,7 +69,7 @@ struct SleeveReceptionTests {
       ]
       #expect(underlay.arrive(packets[index % 3]))
     }
-    #expect(bench.bridge.worker.breathe() == 9)
+    #expect(bench.bridge.worker.runIteration() == 9)
     let sent = try #require(bench.bridge.drain()[port(1)])
     let late = inner.indices.filter { $0 % 3 == 2 }.flatMap { [inner[$0], inner[$0]] }
     #expect(sent == inner.indices.filter { $0 % 3 != 2 }.map { inner[$0] } + late)
@@ -100,7 +100,7 @@ struct SleeveReceptionTests {
     #expect(records.map(\.frame) == inner)
     #expect(records.allSatisfy { $0.source == UnpackBench.names[1] })
     #expect(records.allSatisfy { $0.destination == UnpackBench.names[3] })
-    #expect(bench.bridge.takeHints().isEmpty)
+    #expect(bench.bridge.takeLearnEvents().isEmpty)
     #expect(try bench.isInOrder())
   }
 
@@ -128,7 +128,7 @@ struct SleeveReceptionTests {
     bench.bridge.publish()
     let inner = frame(from: 9, to: 7)
     #expect(try bench.pass([(1, 0, inner)], via: 1)[port(0)] == [inner])
-    #expect(bench.bridge.takeHints().map(\.location) == [try bench.behind(1)])
+    #expect(bench.bridge.takeLearnEvents().map(\.location) == [try bench.behind(1)])
     // A flood is for our stations; VXLAN could not say whose it is, as of a frame for another peer.
     let flood = FrameBuilder(sourceMAC: stationMAC(1)).arpRequest()
     let sent = try bench.pass([(1, 0, flood)], via: 1)
@@ -156,7 +156,7 @@ struct SleeveReceptionTests {
       #expect(try bench.pass(bytes, via: 1).isEmpty)
     }
     #expect(try bench.bridge.account.dropped(.endpointUnknown) == 4)
-    #expect(bench.bridge.takeHints().isEmpty)
+    #expect(bench.bridge.takeLearnEvents().isEmpty)
     #expect(try bench.isInOrder())
   }
 

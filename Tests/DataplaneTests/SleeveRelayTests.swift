@@ -78,7 +78,7 @@ struct SleeveRelayTests {
     let memory = try #require(bench.bridge.ports[port(0)])
     for _ in 0..<4 {
       for _ in 0..<60 where memory.arrive(frame(from: 1, to: 99, payloadLength: 1300)) {}
-      _ = bench.bridge.worker.breathe()
+      _ = bench.bridge.worker.runIteration()
     }
     let account = try bench.bridge.account
     #expect(account.dropped(.noFrameForCopy) > 0 && account.isBalanced)

@@ -43,8 +43,8 @@ struct SocketPortTroubleTests {
     options.frameCount = 12
     let bench = try SocketBench(options)
     #expect(try PlainSocket().send([UInt8](repeating: 7, count: 60_000), to: bench.udpPort))
-    for _ in 0..<200 { #expect(bench.breathe() == 0) }
-    #expect(bench.exhale().isOwing)
+    for _ in 0..<200 { #expect(bench.runIteration() == 0) }
+    #expect(bench.flushQueues().isOwing)
   }
 
   @Test func whatIsNoDatagramIsRefusedAndItsChunksComeBack() throws {
@@ -103,7 +103,7 @@ struct SocketPortTroubleTests {
     _ = bench.send((0..<200).map { _ in nobody.bytes([1]) })
     #expect(plain.send([3], to: bench.udpPort))
     #expect(bench.receive(count: 1).map { Array($0.dropFirst(42)) } == [[3]])
-    for _ in 0..<100 where bench.port.wouldWake { _ = bench.breathe() }
+    for _ in 0..<100 where bench.port.wouldWake { _ = bench.runIteration() }
     #expect(!bench.port.wouldWake && bench.losses == (0, 0, 0) && bench.isAtRest)
   }
 
@@ -115,7 +115,7 @@ struct SocketPortTroubleTests {
     var received = 0
     var empty = 0
     while empty < 100 {
-      let drawn = bench.breathe()
+      let drawn = bench.runIteration()
       received += drawn
       empty = drawn == 0 ? empty + 1 : 0
     }

@@ -26,7 +26,7 @@ import Testing
       #expect(burst.allSatisfy { $0.count == length })
       #expect(burst[0].prefix(14) == [2, 0, 0, 0, 0, 2, 2, 0, 0, 0, 0, 1, 0x88, 0xB5])
       #expect(frames.arrivedCount == 0)
-      for frame in burst.reversed() + burst { frames.note(frame) }
+      for frame in burst.reversed() + burst { frames.record(frame) }
       #expect(frames.arrivedCount == 32)
     }
   }
@@ -37,9 +37,9 @@ import Testing
     let burst = split(frames.next(8), 64)
     var others = makeFrames(cookie: 0x0123_4567_89AB_CDF0, length: 64)
     _ = others.next(8)
-    for frame in early + split(others.next(8), 64) { frames.note(frame) }
+    for frame in early + split(others.next(8), 64) { frames.record(frame) }
     #expect(frames.arrivedCount == 0)
-    frames.note(burst[3])
+    frames.record(burst[3])
     #expect(frames.arrivedCount == 1)
   }
 
@@ -52,9 +52,9 @@ import Testing
       // Anywhere but in the number, with another of which it is another frame of the burst.
       let place = (Array(0..<22) + Array(30..<200)).randomElement(using: &generator) ?? 0
       damaged[place] ^= UInt8.random(in: 1...255, using: &generator)
-      frames.note(damaged)
-      frames.note(Array(frame.prefix(Int.random(in: 0..<200, using: &generator))))
-      frames.note(frame + [0])
+      frames.record(damaged)
+      frames.record(Array(frame.prefix(Int.random(in: 0..<200, using: &generator))))
+      frames.record(frame + [0])
     }
     #expect(frames.arrivedCount == 0, "seed \(seed)")
   }

@@ -35,10 +35,10 @@ struct TooLongAllocationTests {
       #expect(station.arrive(builder.tcp(sourcePort: 1, destinationPort: 2)))
     }
     cac_begin()
-    _ = bridge.worker.breathe()
+    _ = bridge.worker.runIteration()
     let count = cac_end()
     #expect(bridge.discard() > 0)
-    _ = bridge.worker.breathe()
+    _ = bridge.worker.runIteration()
     return count
   }
 }

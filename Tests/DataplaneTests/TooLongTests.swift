@@ -18,13 +18,13 @@ struct TooLongTests {
     try bridge.start(port(2), kind: .station, frameLengthMax: 600)
     for station in 0...2 { bridge.learn(station, at: behind(port: station)) }
     bridge.learn(3, at: behind(endpoint: 0))
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     return bridge
   }
 
   /// Checks that nothing is lost, and returns the account.
-  private func settled(_ bridge: MemorySwitch) throws -> FrameAccount {
-    bridge.worker.breathe(times: 2)
+  private func settled(_ bridge: MemorySwitch) throws -> FrameAccounting {
+    bridge.worker.runIteration(times: 2)
     let account = try bridge.account
     #expect(account.isBalanced, "\(account)")
     #expect(bridge.knownChunkCount == bridge.options.frameCount)
@@ -130,7 +130,7 @@ struct TooLongTests {
     let memory = try #require(bridge.ports[port(0)])
     var arrived = 0
     for _ in 0..<100 { arrived += memory.arrive(sent) ? 1 : 0 }
-    bridge.worker.breathe(times: 4)
+    bridge.worker.runIteration(times: 4)
     let told = bridge.drain()[port(0)]?.count ?? 0
     let account = try settled(bridge)
     #expect(arrived == 100 && account.dropped(.tooLongForPort) == 100)
@@ -225,7 +225,7 @@ struct TooLongTests {
     let sent = long(from: 0, to: 2, dontFragment: false)
     let memory = try #require(bridge.ports[port(0)])
     // What was sent keeps its chunks until it is drained.
-    for _ in 0..<40 where memory.arrive(sent) { _ = bridge.worker.breathe() }
+    for _ in 0..<40 where memory.arrive(sent) { _ = bridge.worker.runIteration() }
     let pieces = bridge.drain()[port(2)] ?? []
     let account = try settled(bridge)
     #expect(account.dropped(.noFrameForCopy) > 0 && pieces.count % 4 == 0 && !pieces.isEmpty)
@@ -312,7 +312,7 @@ struct TooLongTests {
       let (bytes, target) = hostile(&random)
       _ = bridge.ports[target]?.arrive(bytes)
       guard random.number(below: 3) == 0 else { continue }
-      _ = bridge.worker.breathe()
+      _ = bridge.worker.runIteration()
       if random.number(below: 4) == 0 { _ = bridge.drain() }
       let account = try bridge.account
       try #require(account.isBalanced, "\(random), round \(round): \(account)")
@@ -359,7 +359,7 @@ private func long(
     sourcePort: 1000, destinationPort: 2000, payload: generator.bytes(payloadLength))
 }
 
-/// What the sender of a frame is told; `TooBigAnswerTests` says whether that is right.
+/// What the sender of a frame is told; `PacketTooBigTests` says whether that is right.
 private func answer(to frame: [UInt8], mtu: Int) -> [UInt8] {
   var bytes = [UInt8](repeating: 0, count: 1298)
   var span = bytes.mutableSpan

@@ -20,7 +20,7 @@ struct TraceSelectionTests {
     bridge.startTrace(count: 3)
     let memory = try #require(bridge.ports[port(0)])
     for number in 0..<5 { #expect(memory.arrive(frame(from: 1, to: 2, payloadLength: number))) }
-    _ = bridge.worker.breathe()
+    _ = bridge.worker.runIteration()
     try bridge.pass(frame(from: 1, to: 2), into: port(0))
     #expect(bridge.takeTrace().map(\.receivedLength) == [42, 43, 44])
   }
@@ -79,9 +79,9 @@ struct TraceSelectionTests {
         for _ in 0..<random.number(below: 12) {
           try arrive(&random, &frames, plain, traced)
         }
-        #expect(plain.worker.breathe() == traced.worker.breathe())
+        #expect(plain.worker.runIteration() == traced.worker.runIteration())
         if random.number(below: 8) == 0 { #expect(plain.drain() == traced.drain(), "\(random)") }
-        #expect(plain.takeHints() == traced.takeHints())
+        #expect(plain.takeLearnEvents() == traced.takeLearnEvents())
         #expect(plain.takeControlFrames() == traced.takeControlFrames())
         recorded += traced.takeTrace().count
         try #require(try plain.account == traced.account, "\(random)")

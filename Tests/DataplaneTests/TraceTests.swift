@@ -18,7 +18,7 @@ struct TraceTests {
     #expect(record.port == port(0) && !record.isUnderlay && record.worker == 0)
     #expect(record.receivedLength == inner.count && record.innerOffset == 0)
     #expect(beginning(record) == inner)
-    #expect(record.origin == behind(port: 0) && record.acquaintance == .inPlace)
+    #expect(record.origin == behind(port: 0) && record.learnResult == .inPlace)
     #expect(record.finding == .station && record.destination == behind(endpoint: 1))
     #expect(record.isForEndpoint && record.exit == MemorySwitch.underlay)
     #expect(record.sentLength == inner.count + 50)
@@ -36,7 +36,7 @@ struct TraceTests {
     #expect(record.receivedLength == outer.count)
     #expect(record.innerOffset == 50 && record.innerLength == inner.count)
     #expect(beginning(record) == Array(outer.prefix(TraceRecord.byteCountMax)))
-    #expect(record.origin == behind(endpoint: 0) && record.acquaintance == .unknown)
+    #expect(record.origin == behind(endpoint: 0) && record.learnResult == .unknown)
     #expect(record.finding == .station && record.destination == behind(port: 1))
     #expect(!record.isForEndpoint && record.exit == port(1) && record.sentCount == 1)
     #expect(record.sentLength == inner.count && record.drop == nil)
@@ -46,7 +46,7 @@ struct TraceTests {
     let bridge = try MemorySwitch()
     bridge.learn(1, at: behind(endpoint: 1))
     let record = try bridge.traced(frame(from: 1, to: 2), into: port(0))
-    #expect(record.acquaintance == .elsewhere && record.home == behind(endpoint: 1))
+    #expect(record.learnResult == .elsewhere && record.home == behind(endpoint: 1))
   }
 
   @Test func floodSaysToHowManyItWent() throws {
@@ -112,7 +112,7 @@ struct TraceTests {
     try #require(records.count == 2)
     let relayed = records[0]
     #expect(try relayed.origin == bench.behind(1) && relayed.destination == bench.behind(3))
-    #expect(relayed.finding == .relay && relayed.acquaintance == .notAsked)
+    #expect(relayed.finding == .relay && relayed.learnResult == .notAsked)
     #expect(relayed.isForEndpoint && relayed.exit == MemorySwitch.underlay)
     #expect(relayed.innerOffset == 50 && relayed.innerLength == inner.count)
     #expect(relayed.sentLength == inner.count + 50)
@@ -140,7 +140,7 @@ struct TraceTests {
     bridge.startTrace(count: 100)
     for _ in 0..<8 {
       #expect(try #require(bridge.ports[port(0)]).arrive(frame(from: 1, to: 2)))
-      _ = bridge.worker.breathe()
+      _ = bridge.worker.runIteration()
     }
     let records = bridge.takeTrace()
     #expect(records.count == 8)

@@ -18,7 +18,7 @@ struct UnfinishedChecksumTests {
     let bridge = try MemorySwitch(options)
     for station in 0...1 { bridge.learn(station, at: behind(port: station)) }
     bridge.learn(3, at: behind(endpoint: 0))
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     return bridge
   }
 
@@ -97,10 +97,10 @@ struct UnfinishedChecksumTests {
     for frame in [plain, late.open, opening.open, late.open] {
       #expect(memory.arrive(outer(from: 0, frame)))
     }
-    _ = bridge.worker.breathe()
+    _ = bridge.worker.runIteration()
     #expect(bridge.drain() == [port(0): [plain, late.whole, opening.whole, late.whole]])
     for frame in [plain, late.open] { #expect(memory.arrive(outer(from: 0, frame))) }
-    _ = bridge.worker.breathe()
+    _ = bridge.worker.runIteration()
     #expect(bridge.drain() == [port(0): [plain, late.whole]])
   }
 

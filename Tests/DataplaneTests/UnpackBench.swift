@@ -74,7 +74,7 @@ struct UnpackBench {
   /// Whether the books balance and no chunk is lost, with everything sent.
   func isInOrder() throws -> Bool {
     _ = bridge.drain()
-    bridge.worker.breathe(times: 1)
+    bridge.worker.runIteration(times: 1)
     let account = try bridge.account
     return account.isBalanced && account.held == 0
       && bridge.knownChunkCount == bridge.options.frameCount

@@ -48,7 +48,7 @@ struct VLANSwitchTests {
       (1, 21, [0, 2]), (23, 0, []), (23, 1, []),
     ]
     for one in cases { #expect(try exits(bridge, at: one.at, to: one.to) == one.exits, "\(one)") }
-    #expect(bridge.takeHints().isEmpty)
+    #expect(bridge.takeLearnEvents().isEmpty)
     #expect(try bridge.account.isBalanced)
   }
 

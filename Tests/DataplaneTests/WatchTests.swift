@@ -20,7 +20,7 @@ struct WatchTests {
     table = try FlowTable(isForKernel: false, seed: 7)
     for station in 1...2 { bridge.learn(station, at: behind(port: station - 1)) }
     bridge.learn(3, at: behind(endpoint: 0))
-    bridge.watch(Watch(flows: table))
+    bridge.watch(MonitorTargets(flows: table))
   }
 
   private func builder(from: Int, to: Int) -> FrameBuilder {
@@ -92,14 +92,14 @@ struct WatchTests {
   }
 
   @Test func floodOfConnectionsIsCountedAndLeavesRoomForOthers() throws {
-    let desk = WatchDesk()
-    desk.post(Watch(flows: table), for: 0)
+    let desk = CaptureControl()
+    desk.post(MonitorTargets(flows: table), for: 0)
     func open(_ count: Int, at place: UInt32) {
       for number in 0..<UInt64(count) {
         var seen = cwatch_sighting()
         (seen.source, seen.destination) = (UInt64(place) << 40 | number, 1 << 47 | 80)
         (seen.protocol, seen.flags, seen.frames, seen.from) = (6, 2, 1, place)
-        desk.slot.handles.note(&seen)
+        desk.slot.handles.record(&seen)
       }
     }
     open(200_000, at: 1)
@@ -120,7 +120,7 @@ struct WatchTests {
   {
     let capture = try CaptureBuffers.ofAllFrames(program)
     capture.choose(locations)
-    bridge.watch(Watch(flows: table, capture: capture))
+    bridge.watch(MonitorTargets(flows: table, capture: capture))
     return capture
   }
 
@@ -142,7 +142,7 @@ struct WatchTests {
     _ = try bridge.pass(frame(from: 2, to: 1), into: port(0))
     try bridge.stop(port(1))
     _ = try bridge.pass(frame(from: 1, to: 2), into: port(0))
-    #expect(capture.takeAll().map(\.frame.drop) == [Drop(.samePort), Drop(.portGone)])
+    #expect(capture.takeAll().map(\.frame.drop) == [DropCause(.samePort), DropCause(.portGone)])
   }
 
   @Test func packetOfGSOIsCapturedWholeAndCountedAsItsSegments() throws {
@@ -157,7 +157,7 @@ struct WatchTests {
 
   @Test func ringThatIsFullLosesFramesAndGoesOnAroundItsEnd() throws {
     let capture = try CaptureBuffers.ofAllFrames(ringLength: 1 << 17)
-    bridge.watch(Watch(capture: capture))
+    bridge.watch(MonitorTargets(capture: capture))
     var takenCount: UInt64 = 0
     for round in 0..<4 {
       let bytes = frame(from: 1, to: 2, payloadLength: 1001 + round)

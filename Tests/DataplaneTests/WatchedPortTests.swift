@@ -14,13 +14,13 @@ struct WatchedPortTests {
     let bench = try WatchedPorts(count: 10)
     let table = bench.ends.ports
     // The worker looks by itself every 256 breaths, of which these are not as many.
-    bench.breathe(times: 8)
+    bench.runIteration(times: 8)
     var now = PortTable.settleTicks
     table.settle(at: now, memory: &bench.worker.io.memory)
     #expect(table.watchedCount == 2 && !bench.isPolled(9))
     for round in 1...3 {
       try bench.arrive(at: 9)
-      bench.breathe(times: 8)
+      bench.runIteration(times: 8)
       #expect(bench.isPolled(9) && bench.receivedCount == UInt64(round))
       bench.clear(9)
       table.settle(at: now + 1, memory: &bench.worker.io.memory)
@@ -36,7 +36,7 @@ struct WatchedPortTests {
 /// A worker with ports whose rings are memory, and for which a pipe stands for the socket that the
 /// kernel watches.
 private final class WatchedPorts {
-  let ends: WorkerEnds
+  let ends: WorkerResources
   private let snapshots: SnapshotMemory
   private let ports: [WatchedPort]
   var worker: Worker
@@ -45,10 +45,10 @@ private final class WatchedPorts {
     snapshots = try SnapshotMemory(pageCount: 64, entryCountMax: 64)
     let writer = try SnapshotWriter(memory: snapshots, seed: 1)
     #expect(writer.generation > 0)
-    ends = try WorkerEnds(frameCount: 1024)
+    ends = try WorkerResources(frameCount: 1024)
     let frames = ends.frames
     ports = try (0..<count).map { try WatchedPort(slot: UInt16($0), frames: frames) }
-    worker = ends.makeWorker(snapshot: snapshots, index: 0, hintEvent: -1)
+    worker = ends.makeWorker(snapshot: snapshots, index: 0, learnEventFD: -1)
     for port in ports.map(\.memory) {
       ends.ports.fill(
         port.slot, with: port.queue(frameLengthMax: 1514, fillTarget: 8, counters: ends))
@@ -58,7 +58,7 @@ private final class WatchedPorts {
 
   var receivedCount: UInt64 { ends.counters.value(at: WorkerCounter.received.rawValue) }
 
-  func breathe(times: Int) { for _ in 0..<times { _ = worker.breathe() } }
+  func runIteration(times: Int) { for _ in 0..<times { _ = worker.runIteration() } }
 
   func isPolled(_ slot: Int) -> Bool {
     (0..<ends.ports.polledCount).contains { Int(ends.ports.polledSlot($0)) == slot }

@@ -94,7 +94,7 @@ struct WorkerTests {
     let second = frame(from: 3, to: 4, payloadLength: 21)
     let memory = try #require(bridge.ports[port(0)])
     #expect(memory.arrive(first) && memory.arrive(second))
-    _ = bridge.worker.breathe()
+    _ = bridge.worker.runIteration()
     let sent = bridge.drain()
     #expect(sent[port(1)] == [first, second])
     #expect(sent[port(2)] == [first, second])
@@ -106,9 +106,9 @@ struct WorkerTests {
     let frames = (0..<100).map { frame(from: 1, to: 2, payloadLength: $0) }
     let memory = try #require(bridge.ports[port(0)])
     for bytes in frames { #expect(memory.arrive(bytes)) }
-    #expect(bridge.worker.breathe() == Batch.capacity)
-    #expect(bridge.worker.breathe() == 100 - Batch.capacity)
-    #expect(bridge.worker.breathe() == 0)
+    #expect(bridge.worker.runIteration() == Batch.capacity)
+    #expect(bridge.worker.runIteration() == 100 - Batch.capacity)
+    #expect(bridge.worker.runIteration() == 0)
     #expect(bridge.drain()[port(2)] == frames)
   }
 

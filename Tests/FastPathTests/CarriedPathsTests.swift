@@ -77,7 +77,7 @@ extension LoadedPrograms {
           _ = try bench.fate(of: packet, at: .underlay, isQueueLosing: true)
           #expect(bench.usedDecapDevice)
           bench.fastPath.renew()
-          #expect((bench.fastPath.obstacle?.contains("does not deliver") == true) == isLeft)
+          #expect((bench.fastPath.blocker?.contains("does not deliver") == true) == isLeft)
         }
         for _ in 1..<60 { bench.fastPath.renew() }
         #expect(try bench.fate(of: packet, at: .underlay) == .punted(packet, from: .underlay))
@@ -85,7 +85,7 @@ extension LoadedPrograms {
         #expect(bench.fastPath.status(of: .underlay)?.kernelDrops.receiveDropped == 2)
         bench.fastPath.renew()
         #expect(try bench.carries(from: 5, to: 0))
-        #expect(bench.fastPath.obstacle == nil)
+        #expect(bench.fastPath.blocker == nil)
       }
     }
 

@@ -22,7 +22,7 @@ extension LoadedPrograms {
         #expect(try bench.fate(of: forth, at: port(4)) == .dropped)
         #expect(try bench.fate(of: back, at: port(5)) == .punted(back, from: port(5)))
         // Or the host would get the container's frames.
-        #expect(try TrafficPrograms.isAttached(to: bench.index(of: port(4))))
+        #expect(try TCPrograms.isAttached(to: bench.index(of: port(4))))
       }
     }
 
@@ -38,10 +38,10 @@ extension LoadedPrograms {
         let backlogs = PuntBacklogs(bench.programs.backlogs.words)
         #expect(marks.count >= 1024 && backlogs.refusedCount(of: port(4)) == 3000 - marks.count)
         bench.fastPath.renew()
-        #expect(bench.fastPath.shareProblems.map { $0.contains("at own4 ") } == [true])
+        #expect(bench.fastPath.quotaProblems.map { $0.contains("at own4 ") } == [true])
         let other = Site.builder(from: 1, to: 0).arpRequest()
         #expect(try bench.fate(of: other, at: port(5)) == .punted(other, from: port(5)))
-        backlogs.noteDrawn(try #require(marks.last))
+        backlogs.recordConsumed(try #require(marks.last))
         for _ in 0..<3 {
           #expect(try bench.fate(of: request, at: port(4)) == .punted(request, from: port(4)))
         }
@@ -50,11 +50,11 @@ extension LoadedPrograms {
 
     @Test func closedUnderlayIsTheHostsAgain() throws {
       try FastPathBench.run { bench throws in
-        #expect(try TrafficPrograms.isAttached(to: bench.index(of: .underlay)))
+        #expect(try TCPrograms.isAttached(to: bench.index(of: .underlay)))
         _ = bench.fastPath.closePort(.underlay, keepsProgram: true)
-        #expect(try !TrafficPrograms.isAttached(to: bench.index(of: .underlay)))
+        #expect(try !TCPrograms.isAttached(to: bench.index(of: .underlay)))
         #expect(try !bench.carries(from: 0, to: 5))
-        #expect(bench.fastPath.obstacle != nil)
+        #expect(bench.fastPath.blocker != nil)
       }
     }
 
@@ -107,7 +107,7 @@ extension LoadedPrograms {
     @Test func portWithoutItsFilterAsksToBeOpenedAgain() throws {
       try FastPathBench.run { bench in
         #expect(bench.fastPath.status(of: port(4))?.programIdentifier == 0)
-        TrafficPrograms.detach(from: try bench.index(of: port(4)))
+        TCPrograms.detach(from: try bench.index(of: port(4)))
         #expect(bench.fastPath.status(of: port(4))?.programIdentifier == .max)
       }
     }

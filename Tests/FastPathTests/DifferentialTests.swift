@@ -34,7 +34,7 @@ extension LoadedPrograms {
         var comparison = try Comparison(bench)
         for round in 0..<roundCount {
           // Connections outlive the rules that they were admitted by.
-          comparison.follow(
+          comparison.track(
             round & 1 == 0 ? IsolationRules() : traffic.isolation(),
             round & 2 == 0 ? [:] : traffic.filters(), round & 4 == 0 ? [] : traffic.frontends())
           bench.sendStreamsByDecapDevice(round % 3 == 0)
@@ -65,7 +65,8 @@ extension LoadedPrograms {
         let watches = try [true, false].map { isKernel in
           let capture = try CaptureBuffers.ofAllFrames(program, isForKernel: isKernel)
           capture.choose((4...7).map { behind(port: $0) })
-          return Watch(flows: try FlowTable(isForKernel: isKernel, seed: 1), capture: capture)
+          return MonitorTargets(
+            flows: try FlowTable(isForKernel: isKernel, seed: 1), capture: capture)
         }
         // For its first 2 s a table guesses otherwise who is the client, and one is the younger.
         Thread.sleep(forTimeInterval: 2.1)
@@ -73,7 +74,7 @@ extension LoadedPrograms {
         bench.worker.watch(watches[1])
         var (capturedCount, countedCount) = (0, 0)
         for step in 0..<600 {
-          if step == 200 { comparison.follow(IsolationRules(), [:], traffic.frontends()) }
+          if step == 200 { comparison.track(IsolationRules(), [:], traffic.frontends()) }
           let (frame, port) = traffic.next()
           let before = comparison.carriedCount
           for sent in try comparison.pass(frame, into: port) { traffic.answer(sent) }
@@ -118,7 +119,7 @@ extension LoadedPrograms {
         let own = Site.stations[0]
         rules.ports[port(4)] = .init(
           mac: own.mac, addresses: [IPv4Prefix(own.address, clamping: 24)])
-        comparison.follow(rules, [:], [])
+        comparison.track(rules, [:], [])
         let frame = Site.builder(from: 0, to: 1).ipv4(protocolNumber: 253, payload: [])
         for length in 29...34 { try comparison.pass(Array(frame[..<length]), into: port(4)) }
         #expect(comparison.carriedCount == 1)
@@ -127,7 +128,7 @@ extension LoadedPrograms {
 
     @Test func frameForAGroupIsNotCarriedToAReplica() throws {
       try compare { comparison in
-        comparison.follow(IsolationRules(), [:], [Self.frontend])
+        comparison.track(IsolationRules(), [:], [Self.frontend])
         var frame = Self.datagram(to: Self.frontend.address)
         for _ in 0..<2 { try comparison.pass(frame, into: port(4)) }
         frame[0] |= 1
@@ -138,7 +139,7 @@ extension LoadedPrograms {
 
     @Test func containerWithTheMACOfServicesGetsNoFramesForIt() throws {
       try compare { comparison in
-        comparison.follow(IsolationRules(), [:], [Self.frontend])
+        comparison.track(IsolationRules(), [:], [Self.frontend])
         let closed = SocketAddress(Self.frontend.address.address, port: 54)
         try comparison.pass(Self.datagram(to: closed), into: port(4))
         #expect(comparison.carriedCount == 0)
@@ -152,10 +153,10 @@ extension LoadedPrograms {
         let frontend = Frontend(
           service, isUDP: false, choice: .roundRobin,
           replicas: [.init(SocketAddress(remote.address, port: 80), mac: remote.mac)])
-        comparison.follow(IsolationRules(), filters, [frontend])
+        comparison.track(IsolationRules(), filters, [frontend])
         let opening = Self.builder(to: service).tcp(sourcePort: 1000, destinationPort: service.port)
         try comparison.pass(opening, into: port(4))
-        comparison.follow(IsolationRules(), filters, [])
+        comparison.track(IsolationRules(), filters, [])
         let answer = Site.builder(from: 5, to: 0).tcp(
           sourcePort: 80, destinationPort: 1000, flags: 0x10,
           payload: [UInt8](repeating: 7, count: 1000))
@@ -186,7 +187,7 @@ extension LoadedPrograms {
             let (packet, entry) = host == 1 ? (frame, port(5)) : (outer(from: 0, frame), .underlay)
             arrived = try #require(comparison.pass(packet, into: entry).first)
           }
-          let ends = FlowEnds(arrived.span, at: 14)
+          let ends = FlowTuple(arrived.span, at: 14)
           let seen = try #require(ends).source
           builder = Site.builder(from: 0, to: 2)
           builder.destination = seen.address
@@ -202,7 +203,7 @@ extension LoadedPrograms {
     @Test func echoesAreCarriedBesideAServiceAndUnderAPolicyThatHasAdmittedThem() throws {
       try compare { comparison throws in
         let filters = [port(5): PortFilter(ingress: [FilterRule("none", admits: false)])]
-        comparison.follow(IsolationRules(), filters, [Self.frontend])
+        comparison.track(IsolationRules(), filters, [Self.frontend])
         func echo(from: Int, to: Int, isReply: Bool = false) throws -> Bool {
           var frame = Site.builder(from: from, to: to).echoRequest()
           if isReply { frame[34] = 0 }
@@ -265,7 +266,7 @@ private struct Comparison {
 
   init(_ bench: FastPathBench) throws {
     self.bench = bench
-    connections = try ConnectionTable.memory(in: bench.fastPath.connectionPlace)
+    connections = try ConntrackTable.memory(in: bench.fastPath.connectionPlace)
     // As a container that is not isolated can have it.
     bench.learn(FilterTables.frontendMAC, at: .port(port(7)))
   }
@@ -277,7 +278,7 @@ private struct Comparison {
       + Kind.allCases.map { "\($0) \(carried[$0, default: 0])" }.joined(separator: ", ")
   }
 
-  mutating func follow(
+  mutating func track(
     _ isolation: IsolationRules, _ filters: [PortIndex: PortFilter], _ frontends: [Frontend]
   ) {
     bench.send(
@@ -291,15 +292,15 @@ private struct Comparison {
   mutating func pass(_ frame: [UInt8], into port: PortIndex) throws -> [[UInt8]] {
     let inner = Self.inner(frame, at: port)
     // The kernel is told beside a frame that its checksum is unfinished; a worker has to guess.
-    guard UnfinishedChecksum(inner.span) == nil else { return [] }
+    guard PartialChecksum(inner.span) == nil else { return [] }
     frameCount += 1
     let fate = try bench.fate(of: frame, at: port)
     var ends = [inner]
     if case .carried(let result, let exit) = fate { ends.append(Self.inner(result, at: exit)) }
     let before = entries(of: ends)
     let sent = try bench.worker.pass(frame, into: port)
-    let hints = bench.worker.takeHints()
-    var objection: String?
+    let hints = bench.worker.takeLearnEvents()
+    var rejectionReason: String?
     switch fate {
     case .carried(var result, let exit):
       // The encap device, which does not run here, gives some frames their outer headers of IPv6.
@@ -310,25 +311,31 @@ private struct Comparison {
       }
       carriedCount += 1
       for kind in kinds(frame, from: port, result, to: exit) { carried[kind, default: 0] += 1 }
-      if !hints.isEmpty { objection = "the worker learns a station" }
-      if entries(of: ends) != before { objection = "the worker changes a connection" }
-      if sent != [exit: [result]] { objection = "the kernel sends \(Self.text(result, exit))" }
+      if !hints.isEmpty { rejectionReason = "the worker learns a station" }
+      if entries(of: ends) != before { rejectionReason = "the worker changes a connection" }
+      if sent != [exit: [result]] {
+        rejectionReason = "the kernel sends \(Self.text(result, exit))"
+      }
     default:
       let isUnchanged =
         fate == .punted(frame, from: port) || port == .underlay && fate == .passed(frame)
-      if !isUnchanged { objection = "the kernel: \(fate)" }
+      if !isUnchanged { rejectionReason = "the kernel: \(fate)" }
     }
-    if let objection {
+    if let rejectionReason {
       let all = sent.flatMap { exit, frames in frames.map { Self.text($0, exit) } }
       differences.append(
-        "frame \(frameCount), \(Self.text(frame, port))\n  \(objection)\n  the worker sends \(all)")
+        """
+        frame \(frameCount), \(Self.text(frame, port))\n  \(rejectionReason)\n  the worker \
+        sends \(all)
+        """
+      )
     }
     return sent.count == 1 ? sent.flatMap { exit, all in all.map { Self.inner($0, at: exit) } } : []
   }
 
   /// Flags and marks of the connections that these frames may belong to.
   private func entries(of frames: [[UInt8]]) -> [UInt64?] {
-    let table = ConnectionTable(connections.words)
+    let table = ConntrackTable(connections.words)
     return frames.flatMap { frame -> [UInt64?] in
       guard let ends = Traffic.ends(of: frame, by: { table.shorten($0, testPrefix) }) else {
         return []

@@ -38,10 +38,10 @@ enum Fate: Equatable {
 
 /// Both datapaths of one host: the tc programs on veths, and a worker on memory ports.
 ///
-/// The control plane's own `Tables` writes what both go by, and they share the table of
-/// connections, as in weftd.
+/// The control plane's own `ForwardingController` writes what both go by, and they share the table
+/// of connections, as in weftd.
 final class FastPathBench {
-  let programs: TrafficPrograms
+  let programs: TCPrograms
   let fastPath: FastPath
   let worker: MemorySwitch
   /// Our end of each port's pair, and the other.
@@ -53,7 +53,7 @@ final class FastPathBench {
 
   private let engine: StubEngine
   private let sender = RawSender()
-  private var tables: Tables
+  private var tables: ForwardingController
 
   /// Runs a test on the host of `Site`, where every station is known.
   static func run(
@@ -66,16 +66,16 @@ final class FastPathBench {
       bench.send(
         .event(.configured(Site.options)),
         .tables(.endpoints(Site.endpoints(isOverIPv6: isOverIPv6))),
-        .tables(.picture(Site.mesh(isOverIPv6: isOverIPv6))))
+        .tables(.meshState(Site.mesh(isOverIPv6: isOverIPv6))))
       for station in Site.stations { bench.learn(station.mac, at: station.place) }
-      bench.tell(.second)
+      bench.emit(.second)
       try test(bench)
     }
   }
 
   private static func make(_ prefix: ClusterPrefix?) throws -> FastPathBench {
     let engine = StubEngine()
-    let fastPath = try FastPath(TrafficPrograms(), beside: engine, isUnderlayOnXDP: false)
+    let fastPath = try FastPath(TCPrograms(), beside: engine, isUnderlayOnXDP: false)
     var options = MemorySwitch.Options()
     (options.stationPortCount, options.endpointCount, options.fillTarget) = (0, 0, 32)
     let worker = try MemorySwitch(options)
@@ -95,11 +95,11 @@ final class FastPathBench {
     self.fastPath = fastPath
     self.engine = engine
     self.worker = worker
-    let surroundings = Surroundings(
+    let dependencies = Dependencies(
       host: NoHost(), engine: fastPath,
       logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
       clock: { MeshInstant(nanoseconds: 0) }, wallClock: { 0 }, prefix: prefix)
-    tables = Tables(model, surroundings)
+    tables = ForwardingController(model, dependencies)
   }
 
   /// Has segments of TCP from other hosts take the decap device, as they do behind a GSO packet
@@ -125,7 +125,7 @@ final class FastPathBench {
     let request = try request(for: port)
     try fastPath.openPort(request)
     try worker.start(port, kind: request.kind, frameLengthMax: frameLengthMax)
-    tell(.portOpened(port, receivesFloods: port != .underlay))
+    emit(.portOpened(port, receivesFloods: port != .underlay))
   }
 
   /// What a port was opened with.
@@ -139,16 +139,16 @@ final class FastPathBench {
 
   /// Delivers messages to the tables, and publishes.
   func send(_ messages: Message...) {
-    var outbox = Outbox()
+    var outbox = EventOutbox()
     let now = MeshInstant(nanoseconds: 0)
     for message in messages {
-      if case .event(let event) = message { tables.hear(event, at: now, &outbox) }
+      if case .event(let event) = message { tables.handle(event, at: now, &outbox) }
       if case .tables(let request) = message { tables.handle(request, at: now, &outbox) }
     }
     tables.publish()
   }
 
-  func tell(_ event: Event) { send(.event(event)) }
+  func emit(_ event: Event) { send(.event(event)) }
 
   /// The tables hear of a station as they do from a worker.
   func learn(_ mac: MACAddress, at place: Site.Place) {
@@ -162,8 +162,8 @@ final class FastPathBench {
         names.peers.first { $1 == Site.name(number) }.map { Location(peer: $0.key) }
       }
     guard let location else { preconditionFailure("the site has \(place)") }
-    engine.hints.withLock { $0.append(Hint(mac: mac.bits, location: location)) }
-    tell(.workersReported)
+    engine.hints.withLock { $0.append(MACLearnEvent(mac: mac.bits, location: location)) }
+    emit(.workersReported)
   }
 
   // MARK: Frames
@@ -205,14 +205,14 @@ final class FastPathBench {
     case .drop: return .dropped
     case .stolen: return .copied
     case .redirect where run.mark != 0:
-      if unsentMarks?.append(run.mark) == nil { noteSent(run.mark) }
+      if unsentMarks?.append(run.mark) == nil { recordSent(run.mark) }
       return .punted(run.frame, from: PortIndex(mark: run.mark))
     case .redirect: return .carried(run.frame, to: try #require(exit(since: before)))
     }
   }
 
   /// As a worker does after its breath.
-  func noteSent(_ mark: UInt32) { PuntBacklogs(programs.backlogs.words).noteSent(mark) }
+  func recordSent(_ mark: UInt32) { PuntBacklogs(programs.backlogs.words).recordSent(mark) }
 
   /// Whether the kernel carries a datagram from one station to another.
   func carries(from: Int, to: Int) throws -> Bool {
@@ -241,7 +241,7 @@ private struct NoHost: IdleHost {}
 
 /// Stands for the engine's sockets, which no frame reaches here.
 private final class StubEngine: IdleEngine, PuntPathEngine {
-  let hints = Mutex<[Hint]>([])
+  let hints = Mutex<[MACLearnEvent]>([])
 
   var puntPathClosers: [@Sendable () -> Void] { [] }
 
@@ -254,7 +254,7 @@ private final class StubEngine: IdleEngine, PuntPathEngine {
   func cedeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) -> Bool { true }
   func reclaimUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {}
 
-  func takeHints(_ body: (Hint) -> Void) {
+  func takeLearnEvents(_ body: (MACLearnEvent) -> Void) {
     for hint in hints.withLock({ $0 }) { body(hint) }
     hints.withLock { $0 = [] }
   }

@@ -27,7 +27,7 @@ extension LoadedPrograms {
         )
         #expect(try bench.fate(of: frame, at: port(4)) == .punted(frame, from: port(4)))
         #expect(try bench.fate(of: packet, at: .underlay) == .passed(packet))
-        bench.tell(.second)
+        bench.emit(.second)
         #expect(try bench.carries(from: 0, to: 1))
         #expect(try bench.carries(from: 5, to: 0))
       }
@@ -38,7 +38,7 @@ extension LoadedPrograms {
         var options = Site.options
         options.config.attachments.leaseSeconds = 5000
         let before = DispatchTime.now().uptimeNanoseconds
-        bench.tell(.configured(options))
+        bench.emit(.configured(options))
         let begin = try #require(bench.programs.lease[0]).end - 5_000_000_000_000
         #expect(before...DispatchTime.now().uptimeNanoseconds ~= begin)
       }
@@ -48,13 +48,13 @@ extension LoadedPrograms {
       try FastPathBench.run { bench in
         let packet = outer(from: 0, Site.datagram(from: 5, to: 0))
         try bench.fastPath.startTrace(TraceFilter(), count: 1)
-        bench.tell(.second)
+        bench.emit(.second)
         #expect(try bench.fate(of: packet, at: .underlay) == .punted(packet, from: .underlay))
         #expect(try !bench.carries(from: 0, to: 1))
         bench.fastPath.setCarrying(false)
         bench.fastPath.stopTrace()
         #expect(try !bench.carries(from: 0, to: 1))
-        #expect(bench.fastPath.obstacle == FastPath.offReason)
+        #expect(bench.fastPath.blocker == FastPath.offReason)
         bench.fastPath.setCarrying(true)
         #expect(try bench.carries(from: 0, to: 1))
         #expect(try bench.carries(from: 5, to: 0))

@@ -28,7 +28,7 @@ extension LoadedPrograms {
           for _ in 0..<3 {
             // The first time one is left, then none.
             for mark in bench.unsentMarks?.dropLast(carried.count == 1 ? 1 : 0) ?? [] {
-              bench.noteSent(mark)
+              bench.recordSent(mark)
             }
             carried.append(try bench.carries(from: from, to: to))
           }

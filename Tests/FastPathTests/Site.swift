@@ -68,17 +68,17 @@ enum Site {
     }
   }
 
-  static var mesh: MeshPicture { mesh(isOverIPv6: false) }
+  static var mesh: MeshTableState { mesh(isOverIPv6: false) }
 
-  static func mesh(isOverIPv6: Bool) -> MeshPicture {
+  static func mesh(isOverIPv6: Bool) -> MeshTableState {
     let (one, three) = (underlay(peerAddress(1), isOverIPv6), underlay(peerAddress(3), isOverIPv6))
     let first = path(to: one, by: peerMAC(1), port: MemorySwitch.meshPort, length: 1390)
-    return MeshPicture(
+    return MeshTableState(
       name: name(0), shortID: ShortID(MemorySwitch.meshShortIDs[0]),
       vxlanPort: MemorySwitch.meshPort, sleevePort: 6783, otherPorts: [],
       sources: [one: false, three: true], links: [],
       peers: (1...3).map {
-        MeshPicture.Peer(
+        MeshTableState.Peer(
           name: name($0), shortID: ShortID(MemorySwitch.meshShortIDs[$0]),
           path: $0 == 3 ? nil : first, broadcast: [], hasRoute: true, isNeighbour: $0 != 2)
       }, flood: [name(1)])

@@ -150,10 +150,12 @@ struct Traffic {
   }
 
   /// Those of a frame of either family.
-  static func ends(of frame: [UInt8], by shorten: (IPv6Address) -> IPv4Address) -> FlowEnds? {
-    guard let packet = IPv6Chain(frame.span, at: 14) else { return FlowEnds(frame.span, at: 14) }
+  static func ends(of frame: [UInt8], by shorten: (IPv6Address) -> IPv4Address) -> FlowTuple? {
+    guard let packet = IPv6HeaderChain(frame.span, at: 14) else {
+      return FlowTuple(frame.span, at: 14)
+    }
     let addresses = (shorten(packet.source), shorten(packet.destination))
-    return FlowEnds(packet, in: frame.span, at: 14, as: addresses)
+    return FlowTuple(packet, in: frame.span, at: 14, as: addresses)
   }
 
   private mutating func remember(_ flow: Flow) { flows = flows.suffix(11) + [flow] }

@@ -41,7 +41,7 @@ extension LoadedPrograms {
         bench.lapse()
         #expect(try bench.fate(of: outer(from: 0, Self.request(from: 1)), at: .underlay) == .copied)
         #expect(try exit() == .underlay)
-        bench.tell(.second)
+        bench.emit(.second)
         #expect(try exit() == port(5))
         bench.lapse(since: 2)
         #expect(try exit() == port(5))
@@ -54,7 +54,7 @@ extension LoadedPrograms {
         let own = Site.stations[0]
         rules.ports[port(4)] = .init(
           mac: own.mac, addresses: [IPv4Prefix(own.address, clamping: 24)])
-        bench.tell(.isolation(rules))
+        bench.emit(.isolation(rules))
         bench.lapse()
         #expect(try bench.fate(of: Self.request(from: 0), at: port(4)) == .copied)
         // The frame's source, and both addresses of its sender.
@@ -76,7 +76,7 @@ extension LoadedPrograms {
         rules.ports[port(4)] = .init(
           mac: own.mac, addresses: [IPv4Prefix(own.address, clamping: 24)])
         rules.prefix = testPrefix
-        bench.tell(.isolation(rules))
+        bench.emit(.isolation(rules))
         bench.lapse()
         let builder = Site.builder(from: 0, to: 1)
         let asking = builder.neighbour(135, of: other.address)
@@ -100,7 +100,7 @@ extension LoadedPrograms {
       try FastPathBench.run { bench throws in
         var mesh = Site.mesh
         mesh.peers[0].outlivesDaemon = true
-        bench.send(.tables(.picture(mesh)))
+        bench.send(.tables(.meshState(mesh)))
         func heartbeat(_ signal: RestartSignal) -> [UInt8] {
           [UInt8](repeating: 0, count: 14) + Self.bytes(signal.rawValue, 8) + [0, 64]
             + [UInt8](repeating: 0, count: 40)

@@ -33,9 +33,9 @@ struct CounterTests {
     values[WorkerCounter.sent.rawValue] = 11
     values[WorkerCounter.breaths.rawValue] = 1000
     values[WorkerCounter.index(of: .samePort)] = 1
-    #expect(!FrameAccount(values: values).isBalanced)
+    #expect(!FrameAccounting(values: values).isBalanced)
     values[WorkerCounter.index(of: .noFrameForCopy)] = 1
-    let account = FrameAccount(values: values)
+    let account = FrameAccounting(values: values)
     #expect(account.isBalanced)
     #expect(account.dropped(.samePort) == 1)
     #expect(account.dropped(.portGone) == 0)

@@ -30,8 +30,8 @@ struct LocationTests {
     for location in [
       Location(PortIndex(.max)), Location(EndpointIndex(3)), Location(peer: EndpointIndex(.max)),
     ] {
-      let station = Station(location: location, entry: entry)
-      #expect(Station(value: station.value) == station)
+      let station = MACTableEntry(location: location, entry: entry)
+      #expect(MACTableEntry(value: station.value) == station)
       #expect(station.value != PagedTableReader.missing)
     }
   }

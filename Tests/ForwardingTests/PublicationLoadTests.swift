@@ -14,11 +14,12 @@ import Testing
 struct PublicationLoadTests {
   /// A hundred thousand with stamps, which are about this, or with `WEFT_SOAK=1`.
   private static let publicationCount =
-    PageStamps.areKept || ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 100_000 : 1000
+    PageGenerations.areKept || ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1"
+    ? 100_000 : 1000
 
   @Test func everySnapshotIsWholeHoweverManyArePublished() throws {
     let memory = try SnapshotMemory(pageCount: 8192, entryCountMax: 16)
-    var author = try Author(memory: memory)
+    var author = try SnapshotGenerator(memory: memory)
     author.publish()
     let watch = Watch()
     let readers = (0..<3).map { number in
@@ -36,7 +37,7 @@ struct PublicationLoadTests {
     author.reclaim()
     #expect(author.publishedCount >= Self.publicationCount)
     #expect(watch.problemCount == 0, "things in one snapshot did not fit together")
-    #expect(PageStamps.violationCount(in: memory.pages) == 0)
+    #expect(PageGenerations.violationCount(in: memory.pages) == 0)
     #expect(author.retiredPageCount == 0, "nobody reads any more, so every page came back")
     for reader in readers { #expect(!reader.hasSeenLittle) }
   }
@@ -45,18 +46,18 @@ struct PublicationLoadTests {
   /// Control: a reader that says it sleeps while it still reads is caught.
   @Test func readingWhileOfflineIsAViolation() throws {
     let memory = try SnapshotMemory(pageCount: 8192, entryCountMax: 16)
-    var author = try Author(memory: memory)
+    var author = try SnapshotGenerator(memory: memory)
     author.publish()
     let reader = SnapshotReader(memory: memory, worker: 0)
     reader.goOnline()
     let held = reader.refresh()
     var random = SeededGenerator(seed: 1)
-    #expect(Author.problemCount(in: held, random: &random) == 0)
-    #expect(PageStamps.violationCount(in: memory.pages) == 0)
+    #expect(SnapshotGenerator.problemCount(in: held, random: &random) == 0)
+    #expect(PageGenerations.violationCount(in: memory.pages) == 0)
     reader.goOffline()
     for _ in 0..<100 { author.publish() }
-    #expect(Author.problemCount(in: held, random: &random) > 0)
-    #expect(PageStamps.violationCount(in: memory.pages) > 0)
+    #expect(SnapshotGenerator.problemCount(in: held, random: &random) > 0)
+    #expect(PageGenerations.violationCount(in: memory.pages) > 0)
   }
   #endif
 }
@@ -95,7 +96,7 @@ private final class ReaderThread: Sendable {
         if snapshot.generation > last { seenCount.add(1, ordering: .relaxed) }
         if snapshot.generation < max(oldest, last) { watch.add(1) }
         last = snapshot.generation
-        watch.add(Author.problemCount(in: snapshot, random: &random))
+        watch.add(SnapshotGenerator.problemCount(in: snapshot, random: &random))
         if isSleeper {
           reader.goOffline()
           usleep(100)

@@ -8,7 +8,7 @@ import Testing
 /// One writer, and readers that pick up what it publishes.
 struct PublicationTests {
   private let mac = MACAddress(bits: 0x0200_0000_000A)
-  private let station = Station(location: Location(PortIndex(3)), entry: 7)
+  private let station = MACTableEntry(location: Location(PortIndex(3)), entry: 7)
 
   @Test func changesAreSeenAfterThePublicationAndNotBefore() throws {
     let memory = try SnapshotMemory(pageCount: 64, entryCountMax: 16)
@@ -37,7 +37,7 @@ struct PublicationTests {
       _ = writer.removeStation(mac)
       _ = writer.publish()
       writer.reclaim()
-      _ = writer.setStation(mac, Station(location: Location(PortIndex(4)), entry: 8))
+      _ = writer.setStation(mac, MACTableEntry(location: Location(PortIndex(4)), entry: 8))
       _ = writer.publish()
       writer.reclaim()
     }
@@ -80,8 +80,8 @@ struct PublicationTests {
     #expect(!memory.takeMark(entry: 14))
   }
 
-  private func lookUp(_ snapshot: ForwardingSnapshot) -> Station? {
+  private func lookUp(_ snapshot: ForwardingSnapshot) -> MACTableEntry? {
     let value = snapshot.stations.value(for: SnapshotKey.station(mac))
-    return value == PagedTableReader.missing ? nil : Station(value: value)
+    return value == PagedTableReader.missing ? nil : MACTableEntry(value: value)
   }
 }

@@ -39,8 +39,8 @@ struct SnapshotLayoutTests {
   }
 
   @Test func hintIsSixteenBytes() {
-    #expect(MemoryLayout<Hint>.stride == 16)
-    #expect(MemoryLayout<Hint>.size == 16)
+    #expect(MemoryLayout<MACLearnEvent>.stride == 16)
+    #expect(MemoryLayout<MACLearnEvent>.size == 16)
   }
 
   @Test func workersWordsFitTheFirstPage() {

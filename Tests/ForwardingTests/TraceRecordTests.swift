@@ -11,14 +11,14 @@ struct TraceRecordTests {
 
   @Test func newRecordSaysNothing() {
     let record = TraceRecord()
-    #expect(record.acquaintance == .notAsked && record.finding == .notAsked && !record.isFlood)
+    #expect(record.learnResult == .notAsked && record.finding == .notAsked && !record.isFlood)
     #expect(record.drop == nil && record.byteCount == 0 && record.sentCount == 0)
     #expect(record.bytes.count == TraceRecord.byteCountMax)
   }
 
   @Test func framesForGroupsAndForStationsThatAreNotKnownAreFloods() {
     var record = TraceRecord()
-    let findings: [TraceRecord.Finding] = [.notAsked, .station, .group, .unknown]
+    let findings: [TraceRecord.LookupResult] = [.notAsked, .station, .group, .unknown]
     let floods = findings.filter { finding in
       record.finding = finding
       return record.isFlood

@@ -41,11 +41,12 @@ extension KernelTests {
         for link in [inside, outside] {
           #expect(link.mtu == 1376 && link.num_rx_queues == 2 && link.num_tx_queues == 2)
         }
-        let addresses = try container.ask("-4 addr show dev ethwe", as: [JudgedAddresses].self)
+        let addresses = try container.sendQuery(
+          "-4 addr show dev ethwe", as: [JudgedAddresses].self)
         let found = addresses.flatMap(\.addr_info)
         #expect(found.map { "\($0.local)/\($0.prefixlen)" } == ["10.32.0.1/12", "10.80.0.1/16"])
         #expect(found.map(\.broadcast) == ["10.47.255.255", "10.80.255.255"])
-        let routes = try container.ask("route show", as: [JudgedRoute].self)
+        let routes = try container.sendQuery("route show", as: [JudgedRoute].self)
         #expect(Set(routes.map(\.dst)) == ["10.32.0.0/12", "10.80.0.0/16", "224.0.0.0/4"])
       }
     }
@@ -93,10 +94,10 @@ extension KernelTests {
         }
         let path = NetworkNamespace.path(ofProcess: process.processIdentifier)
         let inode = try NetworkNamespace(path: namespaces[1].path).identity.inode
-        let isThere = try eventually {
+        let exists = try eventually {
           try NetworkNamespace(path: path).identity.inode == inode ? true : nil
         }
-        #expect(isThere == true)
+        #expect(exists == true)
         let attached = try attach(try specification(path), on: namespaces[0])
         #expect(attached.record.namespacePath == path)
         #expect(attached.record.namespaceInode == inode)
@@ -136,7 +137,7 @@ extension KernelTests {
           return attached
         }
         #expect(changed.record.addresses == [second])
-        let judged = try container.ask("-4 addr show dev ethwe", as: [JudgedAddresses].self)
+        let judged = try container.sendQuery("-4 addr show dev ethwe", as: [JudgedAddresses].self)
         #expect(judged.flatMap(\.addr_info).map(\.local) == ["10.32.0.2"])
         let listing = try host.run { () throws(HostNetworkError) in
           try AttachmentListing.read()
@@ -168,7 +169,7 @@ extension KernelTests {
           return attached
         }
         #expect(full.record.addresses.count > 9)
-        let judged = try container.ask("-4 addr show dev ethwe", as: [JudgedAddresses].self)
+        let judged = try container.sendQuery("-4 addr show dev ethwe", as: [JudgedAddresses].self)
         #expect(judged.flatMap(\.addr_info).count == full.record.addresses.count)
       }
     }

@@ -109,7 +109,7 @@ extension KernelTests {
         #expect(judged.inet6_addr_gen_mode == "none")
         let disabled = try namespaces[0].execute("cat /proc/sys/net/ipv6/conf/a/disable_ipv6")
         #expect(disabled == "1\n")
-        let found = try namespaces[0].ask("addr show dev a", as: [JudgedAddresses].self)
+        let found = try namespaces[0].sendQuery("addr show dev a", as: [JudgedAddresses].self)
         #expect(found.first?.addr_info.isEmpty == true)
       }
     }

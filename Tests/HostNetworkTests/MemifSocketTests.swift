@@ -8,14 +8,14 @@ import Testing
 
 @Suite struct MemifSocketTests {
   private func inFolder(_ body: (String) throws -> Void) rethrows {
-    let folder = "/tmp/weft-\(UUID())"
-    defer { try? FileManager.default.removeItem(atPath: folder) }
-    try body(folder)
+    let directory = "/tmp/weft-\(UUID())"
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    try body(directory)
   }
 
   @Test func aLiveSocketIsRefusedAndAStaleOneReplaced() throws {
-    try inFolder { folder in
-      let path = "\(folder)/below/a.sock"
+    try inFolder { directory in
+      let path = "\(directory)/below/a.sock"
       var first: MemifSocket? = try MemifSocket(listeningAt: path)
       #expect(try shell("stat -c %a \(path)").hasPrefix("660"))
       #expect(throws: HostNetworkError.socketInUse(name: path)) {
@@ -31,12 +31,12 @@ import Testing
   }
 
   @Test func whatIsNoSocketStays() throws {
-    try inFolder { folder in
-      _ = try MemifSocket(listeningAt: "\(folder)/stale")
-      try Data("text".utf8).write(to: URL(filePath: "\(folder)/file"))
+    try inFolder { directory in
+      _ = try MemifSocket(listeningAt: "\(directory)/stale")
+      try Data("text".utf8).write(to: URL(filePath: "\(directory)/file"))
       try FileManager.default.createSymbolicLink(
-        atPath: "\(folder)/link", withDestinationPath: "stale")
-      for path in ["\(folder)/file", "\(folder)/link", folder] {
+        atPath: "\(directory)/link", withDestinationPath: "stale")
+      for path in ["\(directory)/file", "\(directory)/link", directory] {
         #expect(throws: HostNetworkError.notASocket(path: path)) {
           try MemifSocket(listeningAt: path)
         }

@@ -21,7 +21,7 @@ extension KernelTests {
         let neighbour = try #require(found)
         #expect(neighbour.isManaged)
         #expect(try neighbour.mac?.description == peer.judgedLink("p0").address)
-        let judged = try host.ask("neigh show dev h0", as: [JudgedNeighbour].self)
+        let judged = try host.sendQuery("neigh show dev h0", as: [JudgedNeighbour].self)
         #expect(judged.map(\.dst) == ["10.77.0.2"])
         #expect(judged.first?.lladdr == neighbour.mac?.description)
         #expect(try host.ip("neigh show").contains("managed"))
@@ -52,7 +52,7 @@ extension KernelTests {
         }
         #expect(known?.state == .permanent && known?.isManaged == false)
         #expect(known?.usableMAC?.description == "02:00:00:00:00:99")
-        let judged = try host.ask("neigh show dev h0", as: [JudgedNeighbour].self)
+        let judged = try host.sendQuery("neigh show dev h0", as: [JudgedNeighbour].self)
         #expect(judged.map(\.state) == [["PERMANENT"]])
       }
     }

@@ -135,7 +135,7 @@ private enum Sample: CaseIterable {
     let expected = SystemError(
       call: "RTM_NEWLINK", errno: 17, subject: "weft0", detail: "Name taken")
     #expect(throws: HostNetworkError.system(expected)) {
-      _ = try NetlinkAnswer(reply(.acknowledgement), call: "RTM_NEWLINK", subject: "weft0")
+      _ = try NetlinkReplyKind(reply(.acknowledgement), call: "RTM_NEWLINK", subject: "weft0")
     }
     #expect(expected.description.contains("File exists (Name taken)"))
   }
@@ -206,7 +206,7 @@ private enum Sample: CaseIterable {
     var count = 0
     for reply in replies {
       if (try? NetworkEvent(reply)) != nil { count += 1 }
-      if (try? NetlinkAnswer(reply, call: "test", subject: "test")) != nil { count += 1 }
+      if (try? NetlinkReplyKind(reply, call: "test", subject: "test")) != nil { count += 1 }
       for attribute in (try? reply.attributes(after: ifinfomsg.self, call: "test")) ?? [] {
         _ = attribute.text
         _ = try? attribute.nested(call: "test")

@@ -20,9 +20,9 @@ extension KernelTests {
       }
     }
 
-    private func enforce(in host: TestNamespace) throws -> FirewallFindings {
+    private func enforce(in host: TestNamespace) throws -> FirewallSyncResult {
       try host.run { () throws(HostNetworkError) in
-        var (keeper, rules) = (RuleKeeper(isIPv6: false), FirewallRules())
+        var (keeper, rules) = (RuleReconciler(isIPv6: false), FirewallRules())
         rules.exposures = [.init(Self.subnet, masquerades: true)]
         rules.nameServer = .init(port: 53, addresses: [])
         return keeper.enforce(rules)
@@ -111,7 +111,7 @@ extension KernelTests {
         let host = made[0]
         try host.execute("iptables-nft -A INPUT -j REJECT")
         try host.execute("iptables-nft -P FORWARD DROP")
-        #expect(try enforce(in: host) == FirewallFindings())
+        #expect(try enforce(in: host) == FirewallSyncResult())
         let saved = try host.execute("iptables-nft-save -t filter").split(separator: "\n")
         let accept = "-m comment --comment weft -j ACCEPT"
         let expected = [
@@ -122,7 +122,7 @@ extension KernelTests {
         ]
         #expect(saved.filter { $0.hasPrefix("-A") }.map(String.init) == expected)
         let handles = try host.execute("nft -a list table ip filter")
-        #expect(try enforce(in: host) == FirewallFindings())
+        #expect(try enforce(in: host) == FirewallSyncResult())
         #expect(try host.execute("nft -a list table ip filter") == handles)
       }
     }
@@ -149,12 +149,12 @@ extension KernelTests {
         let rule = NFTRule(.ipVersion(.ip), .lookup([.destination], in: "blocked"), .drop)
         let chain = NFTChain("in", .filter(.input, priority: 0), rules: [rule])
         try commit(NFTCommand.add([chain]), .inet, in: host)
-        #expect(try enforce(in: host) == FirewallFindings())
+        #expect(try enforce(in: host) == FirewallSyncResult())
         let set = NFTSet("blocked", key: [.destination], ipVersion: .ip)
         try commit(
           [.addElements(set, [NFTElement([.address(Self.subnet.address)])])], .inet, in: host)
         #expect(
-          try enforce(in: host).obstacles.first?.hasPrefix("the chain inet t in drops") == true)
+          try enforce(in: host).blockers.first?.hasPrefix("the chain inet t in drops") == true)
       }
     }
   }

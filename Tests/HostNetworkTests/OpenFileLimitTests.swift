@@ -6,8 +6,8 @@ import Testing
 /// How many files may be open.
 @Suite struct OpenFileLimitTests {
   @Test func limitIsRaisedOnceAndStays() {
-    let raised = Machine.raiseOpenFileLimit()
+    let raised = SystemInfo.raiseOpenFileLimit()
     #expect(raised >= 1024)
-    #expect(Machine.raiseOpenFileLimit() == raised)
+    #expect(SystemInfo.raiseOpenFileLimit() == raised)
   }
 }

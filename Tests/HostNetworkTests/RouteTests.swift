@@ -18,7 +18,7 @@ extension KernelTests {
           try netlink.addAddress(single, to: link.index)
           return try netlink.addresses(of: link.index)
         }
-        let judged = try host.ask("addr show dev h0", as: [JudgedAddresses].self)
+        let judged = try host.sendQuery("addr show dev h0", as: [JudgedAddresses].self)
         let found = try #require(judged.first).addr_info.filter { !$0.local.contains(":") }
         #expect(found.map { "\($0.local)/\($0.prefixlen)" } == listed.map(\.prefix.description))
         #expect(found.map(\.broadcast) == [nil, "10.47.255.255", nil])
@@ -58,7 +58,7 @@ extension KernelTests {
           ]
         }
         #expect(added == [true, false, true])
-        let judged = try host.ask("route show 224.0.0.0/4", as: [JudgedRoute].self)
+        let judged = try host.sendQuery("route show 224.0.0.0/4", as: [JudgedRoute].self)
         #expect(judged.map(\.dev) == ["h0"])
         let removed = try host.run { () throws(HostNetworkError) in
           var netlink = try NetlinkSocket()
@@ -69,7 +69,7 @@ extension KernelTests {
           ]
         }
         #expect(removed == [true, false])
-        #expect(try host.ask("route show 224.0.0.0/4", as: [JudgedRoute].self).isEmpty)
+        #expect(try host.sendQuery("route show 224.0.0.0/4", as: [JudgedRoute].self).isEmpty)
       }
     }
 

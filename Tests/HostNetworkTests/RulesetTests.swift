@@ -11,7 +11,8 @@ extension KernelTests {
     private func states(of ports: [UInt16], in host: TestNamespace) throws -> String {
       let ruleset = try host.run { () throws(HostNetworkError) in try Ruleset.read() }
       return ports.map { port in
-        let found = ruleset.obstacles(to: FirstPacket(.input, by: "eth0", isUDP: false, port: port))
+        let found = ruleset.blockers(
+          to: SimulatedPacket(.input, by: "eth0", isUDP: false, port: port))
         return found.first.map { $0.isCertain ? "x" : "?" } ?? "o"
       }.joined()
     }

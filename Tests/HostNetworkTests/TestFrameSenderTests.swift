@@ -56,7 +56,8 @@ extension KernelTests {
     @Test func frameThatIsTooLongIsRefused() throws {
       try withNamespaces(1) { namespaces in
         let sender = try namespaces[0].run { () throws(HostNetworkError) in
-          try TestFrameSender(of: HostPair.create(HostPair.Options(queueCount: 1, mtu: 1400)))
+          try TestFrameSender(
+            of: HostVethPair.create(HostVethPair.Options(queueCount: 1, mtu: 1400)))
         }
         #expect(throws: HostNetworkError.self) {
           try sender.send(frames(1, 1415, sender), length: 1415)
@@ -70,7 +71,7 @@ extension KernelTests {
         let host = namespaces[0]
         try host.run { () throws(HostNetworkError) in
           let sender = try TestFrameSender(
-            of: HostPair.create(HostPair.Options(queueCount: 1, mtu: 1400)))
+            of: HostVethPair.create(HostVethPair.Options(queueCount: 1, mtu: 1400)))
           try sender.begin()
           sender.end()
         }

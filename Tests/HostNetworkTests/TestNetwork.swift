@@ -33,14 +33,15 @@ struct TestNamespace: Sendable {
   func execute(_ command: String) throws -> String { try host.execute(command) }
 
   /// Asks `ip -j`.
-  func ask<Value: Decodable>(_ arguments: String, as: Value.Type = Value.self) throws -> Value {
+  func sendQuery<Value: Decodable>(_ arguments: String, as: Value.Type = Value.self) throws -> Value
+  {
     let text = try ip("-j -d \(arguments)")
     return try JSONDecoder().decode(Value.self, from: Data(text.utf8))
   }
 
   /// The links as `ip` sees them, without the loopback.
   func judgedLinks() throws -> [JudgedLink] {
-    try ask("link show", as: [JudgedLink].self).filter { $0.ifname != "lo" }
+    try sendQuery("link show", as: [JudgedLink].self).filter { $0.ifname != "lo" }
   }
 
   func judgedLink(_ name: String) throws -> JudgedLink {

@@ -11,7 +11,7 @@ import Testing
   private let file: [UInt8]
 
   init() throws {
-    file = Array(try Data(contentsOf: Capture.folder.appending(path: "weavedata.db")))
+    file = Array(try Data(contentsOf: Capture.directory.appending(path: "weavedata.db")))
   }
 
   @Test func nameRingPeersAndAddressesAreRead() throws {

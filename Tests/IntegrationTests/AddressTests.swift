@@ -19,8 +19,8 @@ extension RealHosts {
         #expect(containers[2].address.hasPrefix("10.40.0."))
         try containers[0].pingEventually(containers[1])
         try containers[1].ping(containers[3], count: 10)
-        #expect(try a.ask(["status", "ipam"]).output.contains("host2"))
-        let detached = try b.ask(["detach", "--netns", containers[1].namespace.path])
+        #expect(try a.sendQuery(["status", "ipam"]).output.contains("host2"))
+        let detached = try b.sendQuery(["detach", "--netns", containers[1].namespace.path])
         #expect(detached.output == containers[1].address + "\n")
         #expect(try bed.attachByItself(5, to: b).address == containers[1].address)
         try refusals(at: a, containers)
@@ -30,9 +30,9 @@ extension RealHosts {
 
     private func resetByForce(_ host: TestHost, of container: TestContainer) throws {
       #expect(try host.call("POST", "/ip/somebody").hasPrefix("200"))
-      #expect(try host.ask(["reset"]).errors.contains("weft reset --force"))
+      #expect(try host.sendQuery(["reset"]).errors.contains("weft reset --force"))
       #expect(try host.attachments().count == 2)
-      let reset = try host.ask(["reset", "--force"])
+      let reset = try host.sendQuery(["reset", "--force"])
       #expect(reset.output.contains("handed over"), "\(reset)")
       #expect(try host.attachments().isEmpty)
       #expect(try !container.namespace.run("ip address").contains(container.address))
@@ -44,7 +44,7 @@ extension RealHosts {
         (containers[3].address + "/12", "has it"), ("net:10.40.0.1/24", "bits set"),
         ("net:10.40.0.0/31", "fewer than 4"), ("net:192.168.0.0/24", "outside"),
       ] {
-        let outcome = try host.ask(["attach", "--netns", path, argument])
+        let outcome = try host.sendQuery(["attach", "--netns", path, argument])
         #expect(outcome.status != 0 && outcome.errors.contains(reason), "\(outcome)")
       }
     }
@@ -54,7 +54,7 @@ extension RealHosts {
         let host = try bed.addHost(1)
         try host.writeConfig(host.config(peers: []))
         try host.start()
-        let outcome = try host.ask(["attach", "--netns", host.namespace.path])
+        let outcome = try host.sendQuery(["attach", "--netns", host.namespace.path])
         #expect(outcome.status == 1 && outcome.errors.contains("[mesh]"), "\(outcome)")
       }
     }
@@ -100,8 +100,9 @@ extension RealHosts {
       try MeshBed.run { bed in
         let host = try bed.addHost(1)
         try host.start()
-        let exposed = try host.ask(["expose"]).output.trimmingCharacters(in: .newlines)
-        #expect(try host.ask(["expose"]).output == exposed + "\n", "once more changes nothing")
+        let exposed = try host.sendQuery(["expose"]).output.trimmingCharacters(in: .newlines)
+        #expect(
+          try host.sendQuery(["expose"]).output == exposed + "\n", "once more changes nothing")
         // An address that somebody gave the host by hand is passed over as well.
         try host.namespace.ip("address add 10.32.0.2/12 dev weft0")
         let container = try bed.attachByItself(1, to: host)
@@ -113,10 +114,11 @@ extension RealHosts {
         try eventually("weft0 has its address again", within: .seconds(10)) {
           try host.namespace.run("ip -4 address show dev weft0").contains("\(exposed)/")
         }
-        #expect(try host.ask(["hide", "10.32.9.9"]).output == "", "it does not have that one")
-        #expect(try host.ask(["hide", exposed]).output == exposed + "\n")
+        #expect(
+          try host.sendQuery(["hide", "10.32.9.9"]).output == "", "it does not have that one")
+        #expect(try host.sendQuery(["hide", exposed]).output == exposed + "\n")
         #expect(try !host.namespace.run("ip -4 address show dev weft0").contains(exposed))
-        #expect(try host.ask(["hide", exposed]).status == 0, "a second time is no error")
+        #expect(try host.sendQuery(["hide", exposed]).status == 0, "a second time is no error")
       }
     }
   }

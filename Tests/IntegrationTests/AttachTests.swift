@@ -17,8 +17,8 @@ extension RealHosts {
           #expect(try container.namespace.run("getent -s files hosts \(host)").hasPrefix(address))
         }
         #expect(try !container.namespace.ip("route").contains("224."))
-        #expect(try bed.a.ask(words("attach --netns \(name) --add-host db")).status == 64)
-        let other = try bed.a.ask(words("attach --netns \(name) --isolation 10.32.0.2/24"))
+        #expect(try bed.a.sendQuery(words("attach --netns \(name) --add-host db")).status == 64)
+        let other = try bed.a.sendQuery(words("attach --netns \(name) --isolation 10.32.0.2/24"))
         #expect(other.errors.contains("detach it first"))
       }
     }
@@ -49,7 +49,7 @@ extension RealHosts {
             atPath: "/proc/\(process.id)/ns/net")
           return own != its
         }
-        let attached = try bed.a.ask(["attach", "--pid", "\(process.id)", container.prefix])
+        let attached = try bed.a.sendQuery(["attach", "--pid", "\(process.id)", container.prefix])
         #expect(attached.status == 0, "\(attached)")
         try container.ping(bed.containersOfA[0])
         try container.ping(bed.containersOfB[0])
@@ -57,7 +57,7 @@ extension RealHosts {
         #expect(listed?.state == "attached")
         #expect(listed?.netns.contains("\(process.id)") == true, "\(String(describing: listed))")
 
-        let detached = try bed.a.ask(["detach", "--pid", "\(process.id)"])
+        let detached = try bed.a.sendQuery(["detach", "--pid", "\(process.id)"])
         #expect(detached.status == 0, "\(detached)")
         #expect(detached.output.contains(container.address))
         #expect(try container.namespace.interfaces() == [])
@@ -71,11 +71,11 @@ extension RealHosts {
         let container = bed.containersOfA[0]
         let interface = try #require(container.interface)
         let path = container.namespace.path
-        let added = try bed.a.ask(["attach", "--netns", path, "10.33.0.1/24"])
+        let added = try bed.a.sendQuery(["attach", "--netns", path, "10.33.0.1/24"])
         #expect(added.status == 0, "\(added)")
         let both = try container.namespace.addresses(of: interface).sorted()
         #expect(both == [container.prefix, "10.33.0.1/24"])
-        let taken = try bed.a.ask(["detach", "--netns", path, "10.33.0.1/24"])
+        let taken = try bed.a.sendQuery(["detach", "--netns", path, "10.33.0.1/24"])
         #expect(taken.status == 0, "\(taken)")
         #expect(try container.namespace.addresses(of: interface) == [container.prefix])
         try container.ping(bed.containersOfB[0])
@@ -141,7 +141,7 @@ extension RealHosts {
     private func expectRefusal(
       _ host: TestHost, _ arguments: [String], naming text: String, status: Int32 = 1
     ) throws {
-      let outcome = try host.ask(arguments)
+      let outcome = try host.sendQuery(arguments)
       #expect(outcome.status == status, "\(outcome)")
       #expect(outcome.errors.contains(text), "\(outcome)")
       // A wrong command line is answered with the usage as well.

@@ -10,7 +10,7 @@ extension RealHosts {
     ///
     /// Policies let only `web` reach `db`, and `other` reach nobody but `web`; none selects `web`.
     private struct Scene {
-      let talk: Talk = Talk()
+      let talk = TestServers()
       let host: TestHost
       let disk: String
       let db, web, other: TestContainer
@@ -18,7 +18,7 @@ extension RealHosts {
 
       init(_ bed: MeshBed) throws {
         host = try bed.addHost(1)
-        disk = host.folder.appendingPathComponent("disk").path
+        disk = host.directory.appendingPathComponent("disk").path
         usual = bed.meshConfig(host, 1)
         try run("mkdir \(disk)")
         try host.writeConfig(usual + "\n[store]\npath = \"\(disk)/weft.db\"\n")
@@ -67,8 +67,10 @@ extension RealHosts {
       /// What one container hears of another; silence is not waited for, so none may come first.
       func expect(_ answer: String, _ client: TestContainer, _ server: TestContainer) throws {
         let target = "tcp \(server.address) 80"
-        guard answer == "silence" else { return try Talk.expect(answer, client.namespace, target) }
-        #expect(try Talk.ask(client.namespace, target, patience: 0.3) == [answer: 1])
+        guard answer == "silence" else {
+          return try TestServers.expect(answer, client.namespace, target)
+        }
+        #expect(try TestServers.sendQuery(client.namespace, target, timeout: 0.3) == [answer: 1])
       }
 
       func expectPolicies() throws {
@@ -99,7 +101,7 @@ extension RealHosts {
           try scene.expectHeld()
         }
         #expect(
-          try scene.host.ask(words("policy test \(scene.web.address) \(scene.db.address) 80"))
+          try scene.host.sendQuery(words("policy test \(scene.web.address) \(scene.db.address) 80"))
             .status == 2)
         try scene.restart(with: "weft.db")
         try scene.expectPolicies()

@@ -21,7 +21,7 @@ extension RealHosts {
         environment: [
           "CNI_COMMAND": command, "CNI_CONTAINERID": container?.namespace.name ?? "",
           "CNI_NETNS": container?.namespace.path ?? "", "CNI_IFNAME": "eth0",
-          "CNI_ARGS": arguments, "CNI_PATH": host.folder.path,
+          "CNI_ARGS": arguments, "CNI_PATH": host.directory.path,
         ].merging(environment) { $1 })
     }
 
@@ -40,7 +40,7 @@ extension RealHosts {
         #expect(second.output.contains("10.32.7.7"), "\(second)")
         other.address = "10.32.7.7"
         try one.pingEventually(other)
-        #expect(try host.ask(["dns-lookup", "pod"]).output == "10.32.7.7\n")
+        #expect(try host.sendQuery(["dns-lookup", "pod"]).output == "10.32.7.7\n")
         #expect(try one.namespace.run("ip route").contains("default via "))
         #expect(try call("CHECK", one, at: host).status == 0)
         let earlier = #","prevResult":\#(added.output)"#
@@ -102,7 +102,7 @@ extension RealHosts {
         #expect(asked.status == 0 && !asked.output.contains("interfaces"), "\(asked)")
         #expect(try host.call("GET", "/ip").contains("cni \(container.namespace.name) eth0"))
         // And the other way round.
-        let file = host.folder.appendingPathComponent("fixed")
+        let file = host.directory.appendingPathComponent("fixed")
         let answer = #"{"cniVersion":"1.0.0","ips":[{"address":"10.32.9.9/12"}]}"#
         try Data("#!/bin/sh\ncat >/dev/null\necho '\(answer)'\n".utf8).write(to: file)
         try FileManager.default.setAttributes([.posixPermissions: 0o755], ofItemAtPath: file.path)
@@ -134,7 +134,7 @@ extension RealHosts {
         #expect(try call("DEL", one, at: host, environment: ["CNI_NETNS": ""]).status == 0)
         #expect(try host.attachments().isEmpty)
         // Another plugin that fails is told to take back, and its code is handed on.
-        let file = host.folder.appendingPathComponent("busy")
+        let file = host.directory.appendingPathComponent("busy")
         let script = #"echo $CNI_COMMAND >>"$0.log"; echo '{"code":11,"msg":"no"}'; exit 1"#
         try Data("#!/bin/sh\n\(script)\n".utf8).write(to: file)
         try FileManager.default.setAttributes([.posixPermissions: 0o755], ofItemAtPath: file.path)

@@ -8,7 +8,7 @@ extension RealHosts {
   @Suite struct ClusterTests {
     /// `db` and `one` on host a, `two` and `web` on host b; `one` and `two` are replicas.
     private struct Scene {
-      let talk: Talk = Talk()
+      let talk = TestServers()
       let a, b: TestHost
       let db, one, two, web: TestContainer
       let serverOfOne: RunningProcess
@@ -40,7 +40,7 @@ extension RealHosts {
         try restrict(scene)
         try crash(scene)
         try scene.a.order("policy rm db")
-        try Talk.expect("db", scene.two.namespace, "tcp \(scene.db.address) 81")
+        try TestServers.expect("db", scene.two.namespace, "tcp \(scene.db.address) 81")
       }
     }
 
@@ -50,29 +50,29 @@ extension RealHosts {
       let cut = try scene.talk.start("stream \(db) 80 1 2", in: two)
       try scene.b.apply(policy: "db", toDatabase)
       for kind in ["tcp", "udp"] {
-        try Talk.expect("silence", two, "\(kind) \(db) 80")
-        try Talk.expect("silence", web, "\(kind) \(db) 81")
-        try Talk.expect("db", web, "\(kind) \(db) 80")
-        try Talk.expect("two", scene.db.namespace, "\(kind) \(scene.two.address) 80")
+        try TestServers.expect("silence", two, "\(kind) \(db) 80")
+        try TestServers.expect("silence", web, "\(kind) \(db) 81")
+        try TestServers.expect("db", web, "\(kind) \(db) 80")
+        try TestServers.expect("two", scene.db.namespace, "\(kind) \(scene.two.address) 80")
       }
-      try Talk.expect("silence", scene.one.namespace, "tcp \(db) 80")
+      try TestServers.expect("silence", scene.one.namespace, "tcp \(db) 80")
       try scene.a.order("label one app=web")
-      #expect(try Talk.ask(scene.one.namespace, "tcp \(db) 80") == ["db": 1])
+      #expect(try TestServers.sendQuery(scene.one.namespace, "tcp \(db) 80") == ["db": 1])
       try scene.a.order("expose")
-      try Talk.expect("db", scene.a.namespace, "tcp \(db) 81")
-      try Talk.expect("silence", scene.b.namespace, "tcp \(db) 81")
+      try TestServers.expect("db", scene.a.namespace, "tcp \(db) 81")
+      try TestServers.expect("silence", scene.b.namespace, "tcp \(db) 81")
       #expect(try scene.b.order("policy test web db 80/udp").contains("default/db ingress[0]"))
-      #expect(try scene.a.ask(words("policy test two db 80")).status == 2)
+      #expect(try scene.a.sendQuery(words("policy test two db 80")).status == 2)
       #expect(try scene.a.statusText().contains("Policies: 1, restricting 1"))
 
       try scene.a.apply(
         policy: "out",
         "podSelector: {matchSubnets: [\(scene.web.address)/32]}, policyTypes: [Egress],"
           + " egress: [{to: [{ipBlock: {cidr: \(db)/32}}]}]")
-      try Talk.expect("silence", web, "udp \(scene.two.address) 80")
-      try Talk.expect("db", web, "tcp db 80")
+      try TestServers.expect("silence", web, "udp \(scene.two.address) 80")
+      try TestServers.expect("db", web, "tcp db 80")
       try cut.expect("silence")
-      try Talk.expectProgress(kept)
+      try TestServers.expectProgress(kept)
     }
 
     /// In both connections the server speaks next.
@@ -118,7 +118,7 @@ extension RealHosts {
       for host in [scene.a, scene.b] {
         host.kill()
         try host.start()
-        try Talk.expectProgress(stream)
+        try TestServers.expectProgress(stream)
       }
       #expect(Set(knocks.output.split(separator: "\n").dropLast()) == ["silence"])
       let further = try scene.a.order("attach --netns \(scene.one.namespace.path) --interface e1")
@@ -141,7 +141,7 @@ extension RealHosts {
 
     @Test(.timeLimit(.minutes(5))) func hostTakesThePlaceOfKubeProxy() throws {
       try MeshBed.run { bed in
-        let (host, outside, talk) = (try bed.addHost(1), try bed.addStranger(3), Talk())
+        let (host, outside, talk) = (try bed.addHost(1), try bed.addStranger(3), TestServers())
         try host.start()
         let pod = try bed.attachByItself(1, to: host)
         try pod.namespace.ip("route add default via \(try host.order("expose"))")
@@ -160,16 +160,16 @@ extension RealHosts {
           """
         let put = "curl -fsS --noproxy * --unix-socket \(host.socket) -X PUT weft/kubernetes -d"
         try host.namespace.run(words(put) + [state])
-        try Talk.expect("far pod", host.namespace, "tcp 10.96.0.1 8", count: 20)
-        try Talk.expect("refused", host.namespace, "tcp 10.96.0.1 9")
+        try TestServers.expect("far pod", host.namespace, "tcp 10.96.0.1 8", count: 20)
+        try TestServers.expect("refused", host.namespace, "tcp 10.96.0.1 9")
         host.kill()
         try host.start()
-        try Talk.expect("far pod", pod.namespace, "tcp 10.96.0.1 8", count: 20)
+        try TestServers.expect("far pod", pod.namespace, "tcp 10.96.0.1 8", count: 20)
         // The pod sees who comes from outside, so its policy holds for them.
         for (block, answer, count) in [("192.0.2.3/32", "pod", 9), ("192.0.2.4/32", "silence", 1)] {
           try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: \(block)}}]}]")
           for target in ["tcp 192.0.2.1 88", "tcp 10.97.0.1 8"] {
-            try Talk.expect(answer, outside, target, count: count)
+            try TestServers.expect(answer, outside, target, count: count)
           }
         }
         withExtendedLifetime(talk) {}
@@ -180,15 +180,15 @@ extension RealHosts {
       let (b, web) = (scene.b, scene.web.namespace)
       try b.order("service create shop --port 8:80 --port 8:81/udp --replica app=shop")
       #expect(try b.call("GET", "/ip").contains("service:shop"))
-      try Talk.expect("one two", web, "udp shop 8", count: 8)
-      #expect(try Talk.ask(web, "tcp shop 8", count: 8) == ["one": 4, "two": 4])
+      try TestServers.expect("one two", web, "udp shop 8", count: 8)
+      #expect(try TestServers.sendQuery(web, "tcp shop 8", count: 8) == ["one": 4, "two": 4])
       let address = try b.order("dns-lookup shop")
-      try Talk.expect("one two", scene.one.namespace, "tcp \(address) 8", count: 8)
+      try TestServers.expect("one two", scene.one.namespace, "tcp \(address) 8", count: 8)
       try b.order("service update shop --replica one@3 --replica \(scene.two.address)")
-      #expect(try 28...32 ~= Talk.ask(web, "tcp shop 8", count: 40)["one", default: 0])
+      #expect(try 28...32 ~= TestServers.sendQuery(web, "tcp shop 8", count: 40)["one", default: 0])
       for (way, count) in [("random", 2), ("maglev", 2), ("affinity", 1)] {
         try b.order("service update shop --replica app=shop --balance \(way)")
-        let answers = Set(try Talk.ask(web, "tcp shop 8", count: 40).keys)
+        let answers = Set(try TestServers.sendQuery(web, "tcp shop 8", count: 40).keys)
         #expect(answers.count == count && answers.isSubset(of: ["one", "two"]), "\(way)")
       }
       for (line, reason) in [
@@ -196,25 +196,25 @@ extension RealHosts {
         ("create x --port 9 --publish 6783:9", "another process"), ("create x", "no port"),
         ("create x --port 9 --address \(address)/12", "shop has"), ("export shop a:1", "that name"),
       ] {
-        #expect(try b.ask(words("service \(line)")).errors.contains(reason), "\(line)")
+        #expect(try b.sendQuery(words("service \(line)")).errors.contains(reason), "\(line)")
       }
     }
 
     private func publish(_ scene: Scene, to outside: TestNamespace) throws {
       try scene.b.order("service update shop --replica two --publish 88:8 --publish 88:8/udp")
       for target in ["tcp 192.0.2.1 88", "udp 192.0.2.1 88", "tcp 192.0.2.2 88"] {
-        try Talk.expect("two", outside, target)
+        try TestServers.expect("two", outside, target)
       }
-      try Talk.expect("two", scene.a.namespace, "tcp 192.0.2.1 88")
+      try TestServers.expect("two", scene.a.namespace, "tcp 192.0.2.1 88")
       try scene.b.order("service update shop --mode host")
-      try Talk.expect("refused", outside, "tcp 192.0.2.1 88")
-      try Talk.expect("two", outside, "tcp 192.0.2.2 88")
+      try TestServers.expect("refused", outside, "tcp 192.0.2.1 88")
+      try TestServers.expect("two", outside, "tcp 192.0.2.2 88")
 
       try scene.talk.serve("far", in: outside)
       try scene.b.order(
         "service update shop --mode ingress --balance maglev --replica 192.0.2.3 --replica two")
-      try Talk.expect("far two", scene.web.namespace, "tcp shop 8", count: 20)
-      try Talk.expect("far two", outside, "tcp 192.0.2.1 88", count: 20)
+      try TestServers.expect("far two", scene.web.namespace, "tcp shop 8", count: 20)
+      try TestServers.expect("far two", outside, "tcp 192.0.2.1 88", count: 20)
     }
 
     private func fail(_ scene: Scene) throws {
@@ -224,16 +224,16 @@ extension RealHosts {
       try b.order(
         "service update shop --replica app=shop --replica db --check http/ok --interval 1"
           + " --failures 1")
-      try Talk.expect("db one two", web, "tcp shop 8", count: 9)
+      try TestServers.expect("db one two", web, "tcp shop 8", count: 9)
       scene.serverOfOne.send(SIGUSR1)
       try scene.a.detach(scene.db)
-      try Talk.expect("two", web, "tcp shop 8", count: 9)
+      try TestServers.expect("two", web, "tcp shop 8", count: 9)
       #expect(try b.order("service ls").contains("\(scene.one.address) failing"))
       try b.order("service update shop --check tcp")
-      try Talk.expect("one two", web, "tcp shop 8", count: 9)
+      try TestServers.expect("one two", web, "tcp shop 8", count: 9)
       try b.order("service update shop --check tcp:9")
-      try Talk.expect("refused", web, "tcp shop 8")
-      try Talk.expectProgress(stream)
+      try TestServers.expect("refused", web, "tcp shop 8")
+      try TestServers.expectProgress(stream)
     }
   }
 }

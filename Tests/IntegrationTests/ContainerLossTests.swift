@@ -63,7 +63,7 @@ extension RealHosts {
         let (container, other) = (bed.containersOfA[0], bed.containersOfB[0])
         let interface = try #require(container.interface)
         let path = container.namespace.path
-        #expect(try bed.a.ask(["attach", "--netns", path, "10.33.0.1/24"]).status == 0)
+        #expect(try bed.a.sendQuery(["attach", "--netns", path, "10.33.0.1/24"]).status == 0)
         try container.namespace.ip("address del \(container.prefix) dev \(interface)")
         try eventually("one address is missed", within: .seconds(10)) {
           try bed.a.attachments().map(\.addresses) == [["10.33.0.1/24"]]
@@ -76,7 +76,7 @@ extension RealHosts {
         let alias = try bed.a.namespace.links().compactMap { $0["ifalias"] as? String }
         #expect(alias.contains { $0.contains(" ip= ") }, "\(alias)")
 
-        let again = try bed.a.ask(["attach", "--netns", path, container.prefix])
+        let again = try bed.a.sendQuery(["attach", "--netns", path, container.prefix])
         #expect(again.status == 0, "\(again)")
         try container.pingEventually(other)
         try container.namespace.ip("address flush dev \(interface)")
@@ -102,7 +102,7 @@ extension RealHosts {
           try bed.a.attachments().map(\.state) == ["down"]
         }
         #expect(try bed.a.attachments()[0].detail.contains("\(interface) is down"))
-        let listed = try bed.a.ask(["ps"]).output
+        let listed = try bed.a.sendQuery(["ps"]).output
         #expect(listed.contains("down: \(interface) is down"), "\(listed)")
         try namespace.ip("link set \(interface) up")
         try eventually("the interface is known to be up", within: .seconds(10)) {
@@ -124,7 +124,9 @@ extension RealHosts {
           try bed.a.attachments().map(\.interface) == ["renamed0"]
         }
         try container.pingEventually(other)
-        let more = try bed.a.ask(["attach", "--netns", container.namespace.path, "10.33.0.1/24"])
+        let more = try bed.a.sendQuery([
+          "attach", "--netns", container.namespace.path, "10.33.0.1/24",
+        ])
         #expect(more.status == 0, "\(more)")
         #expect(try container.namespace.addresses(of: "renamed0").contains("10.33.0.1/24"))
 
@@ -170,7 +172,7 @@ extension RealHosts {
         }
         let free = (0...).first { !used.contains("\($0)") } ?? 0
         try run("prlimit --pid \(weftd.id) --nofile=\(free + 1):")
-        let refused = try bed.a.ask(detach)
+        let refused = try bed.a.sendQuery(detach)
         try run("prlimit --pid \(weftd.id) --nofile=\(limit):")
         #expect(refused.status != 0 && refused.errors.contains("ulimit -n"), "\(refused)")
         let link = try bed.a.namespace.links().first { $0["ifname"] as? String == port }

@@ -11,7 +11,7 @@ private final class PlayedGuest {
 
   init(_ number: Int, on host: TestHost) throws {
     stack = try TestContainer(number)
-    socket = host.folder.appendingPathComponent("vm\(number).sock").path
+    socket = host.directory.appendingPathComponent("vm\(number).sock").path
     let mac = "02:00:00:00:00:1\(number)"
     section = """
 
@@ -164,7 +164,7 @@ extension RealHosts {
       try MeshBed.run(datapath: "automatic") { bed in
         let host = try bed.addHost(1)
         try host.start()
-        let socket = host.folder.appendingPathComponent("vm.sock").path
+        let socket = host.directory.appendingPathComponent("vm.sock").path
         let port = """
 
           [[port]]
@@ -237,7 +237,7 @@ extension RealHosts {
     @Test(.timeLimit(.minutes(5))) func twoHostsShareACableOfVhostUserWithJumboFrames() throws {
       try MeshBed.run(datapath: "automatic") { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2))
-        let socket = a.folder.appendingPathComponent("wire.sock").path
+        let socket = a.directory.appendingPathComponent("wire.sock").path
         let devices = ["net_vhost0,iface=\(socket)", "net_virtio_user0,path=\(socket)"]
         for (number, host) in bed.hosts.enumerated() {
           try host.namespace.ip("link delete eth0")

@@ -18,11 +18,11 @@ import Testing
     first: UInt64
   ) throws {
     let keys = FrameKeys()
-    let numbers = FrameKeys.FirstNumbers(unfragmentable: first, fragmentable: 0)
-    let key = try #require(keys.add(try Self.key(isSealing: true), firstNumbers: numbers))
+    let numbers = FrameKeys.InitialSequenceNumbers(unfragmentable: first, fragmentable: 0)
+    let key = try #require(keys.add(try Self.key(isEncrypting: true), firstNumbers: numbers))
     let inner = (0..<70).map { Self.datagram(payloadLength: 20 * $0 + $0 % 7) }
     let sealed = inner.map { Self.sealed($0, keys, key) }
-    let answer = try Self.ask(
+    let answer = try Self.sendQuery(
       open: sealed.enumerated().map { ((first + UInt64($0)) >> 32, $1) })
     #expect(answer.opened.count == inner.count)
     for (opened, datagram) in zip(answer.opened, inner) {
@@ -34,20 +34,20 @@ import Testing
       packet[20 + Int.random(in: 16..<packet.count - 20)] ^= 0x10
       return packet
     }
-    let refused = try Self.ask(
+    let refused = try Self.sendQuery(
       open: changed.enumerated().map { ((first + UInt64($0)) >> 32, $1) })
     #expect(refused.opened.allSatisfy { $0 == nil })
   }
 
   @Test func weOpenWhatScapySealsAcrossTheWrapOfTheLowerHalf() throws {
     let keys = FrameKeys()
-    let key = try #require(keys.add(try Self.key(isSealing: false)))
+    let key = try #require(keys.add(try Self.key(isEncrypting: false)))
     // Forward over two wraps in steps that a window can follow, with some out of order.
     var numbers = Array(UInt64(1)...20)
     numbers += stride(from: Self.wrap / 4, to: 2 * Self.wrap + 1000, by: 1 << 30).map { $0 }
     numbers += [2 * Self.wrap + 5, 2 * Self.wrap - 2, 2 * Self.wrap + 6, 2 * Self.wrap - 1]
     let inner = numbers.indices.map { Self.datagram(payloadLength: 31 * $0 % 1400) }
-    let answer = try Self.ask(seal: zip(numbers, inner).map { ($0, Self.packet(17, $1)) })
+    let answer = try Self.sendQuery(seal: zip(numbers, inner).map { ($0, Self.packet(17, $1)) })
     for (index, packet) in answer.sealed.enumerated() {
       var bytes = Array(packet.dropFirst(20))
       let isNew = Set(numbers[..<index]).contains(numbers[index]) == false
@@ -63,7 +63,7 @@ import Testing
 
   @Test func tsharkReadsWhatWeSeal() throws {
     let keys = FrameKeys()
-    let key = try #require(keys.add(try Self.key(isSealing: true)))
+    let key = try #require(keys.add(try Self.key(isEncrypting: true)))
     let payloads = [50, 51, 52, 53, 1416].map { Self.datagram(payloadLength: $0) }
     let file = try Leftovers.scratch().appendingPathComponent("esp.pcap")
     defer { try? FileManager.default.removeItem(at: file) }
@@ -88,9 +88,9 @@ import Testing
 
   // MARK: Packets
 
-  private static func key(isSealing: Bool) throws -> FrameKey {
+  private static func key(isEncrypting: Bool) throws -> FrameKey {
     FrameKey(
-      .aes256gcm, layout: .esp, isSealing: isSealing, identifier: identifier,
+      .aes256gcm, layout: .esp, isEncrypting: isEncrypting, identifier: identifier,
       from: try #require(SessionKey(bytes: session)), nonce: nonce, info: receiver)
   }
 
@@ -131,7 +131,7 @@ import Testing
 
   private static func open(
     _ bytes: inout [UInt8], _ keys: FrameKeys, _ key: UInt16
-  ) -> SealingBatch.Outcome {
+  ) -> CryptoBatch.Outcome {
     var span = bytes.mutableSpan
     return keys.open(&span, key: key)
   }
@@ -154,7 +154,7 @@ import Testing
     var sealed: [[UInt8]]
   }
 
-  private static func ask(
+  private static func sendQuery(
     open: [(high: UInt64, packet: [UInt8])] = [], seal: [(sequence: UInt64, packet: [UInt8])] = []
   ) throws -> Answer {
     let document: [String: Any] = [

@@ -30,7 +30,7 @@ extension RealHosts {
           #expect(security.refused == ["not_authentic": 0, "replayed": 0])
           try Self.expectNothingRefused(host)
         }
-        let text = try bed.hosts[0].ask(["status", "connections"]).output
+        let text = try bed.hosts[0].sendQuery(["status", "connections"]).output
         #expect(text.contains("aes256gcm") && text.contains("fastdp"), "\(text)")
       }
     }
@@ -108,7 +108,7 @@ extension RealHosts {
         let stranger = try bed.addHost(4, peers: [1], password: "the old one")
         try stranger.start()
         try eventually("the old password is refused", within: .seconds(20)) {
-          try stranger.ask(["status", "connections"]).output.contains("password")
+          try stranger.sendQuery(["status", "connections"]).output.contains("password")
         }
       }
     }
@@ -122,7 +122,7 @@ extension RealHosts {
           ).start()
         }
         try eventually("the reason is told", within: .seconds(20)) {
-          let text = try bed.hosts[1].ask(["status", "connections"]).output
+          let text = try bed.hosts[1].sendQuery(["status", "connections"]).output
           return text.contains("aes256gcm") && text.contains("chacha20poly1305")
         }
       }
@@ -240,7 +240,7 @@ extension RealHosts {
     ) throws {
       _ = try host.writePassword(primary)
       let files = try others.enumerated().map { number, word in
-        let file = host.folder.appendingPathComponent("accepted\(number)")
+        let file = host.directory.appendingPathComponent("accepted\(number)")
         try Data(word.utf8).write(to: file)
         try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: file.path)
         return "\"\(file.path)\""

@@ -115,7 +115,7 @@ extension RealHosts {
       #expect(
         log.split(separator: "\n").contains { $0.contains("warning") && $0.contains("loss 10 %") },
         "\(log)")
-      let shown = try host.ask(["status"]).output
+      let shown = try host.sendQuery(["status"]).output
       #expect(shown.contains("FAULTS ON PURPOSE: loss 10 %, duplication 2.5 %, seed 7"))
     }
 

@@ -41,14 +41,14 @@ extension RealHosts {
     @Test(.timeLimit(.minutes(5)))
     func neighboursConnectWhileOneFloods() throws {
       try MeshBed.run { bed in
-        let (host, talk, mac) = (try bed.addHost(1), Talk(), "02:00:00:00:01:01")
+        let (host, talk, mac) = (try bed.addHost(1), TestServers(), "02:00:00:00:01:01")
         try host.start()
         let server = try bed.attachByItself(1, to: host, "--mac", mac)
         let hog = try bed.attachByItself(2, to: host, "--no-isolation")
         let early = try bed.attachByItself(3, to: host)
         try talk.serve("server", in: server.namespace)
         try host.apply(policy: "all", "ingress: [{from: [{podSelector: {}}]}]")
-        try Talk.expect("server", early.namespace, "tcp \(server.address) 80")
+        try TestServers.expect("server", early.namespace, "tcp \(server.address) 80")
         // Filling the table of connections takes long.
         let isSoak = ProcessInfo.processInfo.environment["WEFT_SOAK"] != nil
         for (number, kind) in (["arp", "macs"] + (isSoak ? ["connections"] : [])).enumerated() {
@@ -64,7 +64,8 @@ extension RealHosts {
             }
           }
           for client in [early, try bed.attachByItself(4 + number, to: host)] {
-            let answers = try Talk.ask(client.namespace, "tcp \(server.address) 80", count: 100)
+            let answers = try TestServers.sendQuery(
+              client.namespace, "tcp \(server.address) 80", count: 100)
             #expect(answers == ["server": 100], "\(client.address) in a flood of \(kind)")
           }
         }

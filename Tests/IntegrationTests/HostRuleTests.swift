@@ -8,7 +8,7 @@ extension RealHosts {
   @Suite struct HostRuleTests {
     @discardableResult
     private func weft(_ host: TestHost, _ line: String) throws -> String {
-      let outcome = try host.ask(words(line))
+      let outcome = try host.sendQuery(words(line))
       guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
       return outcome.output.trimmingCharacters(in: .newlines)
     }

@@ -7,7 +7,7 @@ extension RealHosts {
   /// A host on the wire that attacks the mesh of two others, which go on as if there were nobody.
   @Suite struct HostilePeerTests {
     @Test(.timeLimit(.minutes(5))) func wrongIntroductionsAreRefusedWithTheirReasons() throws {
-      try Siege.run { siege in
+      try AttackTestbed.run { siege in
         // Sent away after a while, during which the others come.
         let mute = try siege.start("mute")
         for (role, count) in [("garbage", 60), ("lengths", 5), ("introductions", 4)] {
@@ -29,7 +29,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func crowdsOfStrangersLeaveRoomForOthers() throws {
-      try Siege.run { siege in
+      try AttackTestbed.run { siege in
         let slow = try siege.start("slow", "300", "15")
         try siege.wait(for: try siege.start("crowd", "1000", "5"))
         // Whoever means well is let in all the same.
@@ -43,7 +43,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func peersThatLieAreEndedAndForgotten() throws {
-      try Siege.run { siege in
+      try AttackTestbed.run { siege in
         let member = try siege.start("member", "2000")
         try siege.wait(for: try siege.start("datagrams", "20000"))
         try siege.wait(for: member)

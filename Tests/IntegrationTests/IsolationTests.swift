@@ -110,7 +110,7 @@ extension RealHosts {
     private func expectNoWayThroughTheHost(
       _ host: TestHost, from one: TestContainer, to other: TestContainer
     ) throws {
-      let gateway = try host.ask(["expose"]).output.trimmingCharacters(in: .newlines)
+      let gateway = try host.sendQuery(["expose"]).output.trimmingCharacters(in: .newlines)
       for container in [one, other] {
         try container.namespace.ip("route add \(gateway) dev ethwe")
         try container.namespace.run("ping -c 1 -W 10 \(gateway)")

@@ -44,12 +44,12 @@ extension RealHosts {
         _ = try pair.0.transfer(1_000_000, to: pair.1, port: 5001)
         _ = try pair.1.transfer(1_000_000, to: pair.0, port: 5001)
         capture.stop()
-        try judge(capture)
+        try evaluate(capture)
       }
     }
 
     /// RFC 7348, section 5: the outer headers; what is inside is as its sender made it.
-    private func judge(_ capture: Capture) throws {
+    private func evaluate(_ capture: Capture) throws {
       let ours = "udp.dstport == 4789 && ip.src == 192.0.2.1"
       let fields = ["vxlan.vni", "udp.checksum", "ip.flags.df", "udp.srcport", "vxlan.flags"]
       let frames = try capture.frames(ours, fields: fields)

@@ -53,7 +53,7 @@ extension RealHosts {
           "sleeve": "faster than fastdp", "esp": " fastdp ", "sockets": "kernel's sockets",
         ]
         try eventually("\(way) is chosen", within: .seconds(20)) {
-          try bed.hosts[0].ask(["status", "connections"]).output.contains(said[way] ?? "")
+          try bed.hosts[0].sendQuery(["status", "connections"]).output.contains(said[way] ?? "")
         }
         try exchange(one, far, datagrams: "train", size: 1201)
         let status = try bed.hosts[0].status()

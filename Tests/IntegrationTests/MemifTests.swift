@@ -33,7 +33,7 @@ extension TestHost {
     }
   }
 
-  fileprivate func file(_ name: String) -> String { folder.appendingPathComponent(name).path }
+  fileprivate func file(_ name: String) -> String { directory.appendingPathComponent(name).path }
 
   /// Starts DPDK's testpmd on a memif port; it answers ARP and pings for any address, or with an
   /// interface passes frames between the two.
@@ -48,7 +48,7 @@ extension TestHost {
       + " --stats-period=60 --disable-link-check --no-flush-rx"
       + " --forward-mode=\(interface == nil ? "icmpecho" : "io")"
     return try RunningProcess(
-      namespace.command(words(line)), environment: ["RUNTIME_DIRECTORY": folder.path])
+      namespace.command(words(line)), environment: ["RUNTIME_DIRECTORY": directory.path])
   }
 }
 
@@ -140,7 +140,7 @@ extension RealHosts {
         for (path, reason) in [
           (host.configFile, "is not a socket"), (host.socket, "already in use"),
         ] {
-          let outcome = try host.ask(["attach", "--memif-socket", path, "10.32.0.9/24"])
+          let outcome = try host.sendQuery(["attach", "--memif-socket", path, "10.32.0.9/24"])
           #expect(outcome.status == 1 && outcome.errors.contains(reason), "\(outcome)")
         }
         #expect(try host.namespace.interfaces() == before)
@@ -184,14 +184,14 @@ extension RealHosts {
         try one.pingEventually(late)
         #expect(try !host.status().problems.contains { $0.contains("[[port]]") })
         #expect(
-          try host.ask(["detach", "--netns", one.namespace.path]).errors.contains("[[port]]"))
+          try host.sendQuery(["detach", "--netns", one.namespace.path]).errors.contains("[[port]]"))
         let port = try #require(host.ports().first { $0.memif != nil })
 
         try host.reload { $0.replacing("\"fw\"", with: "\"nat\"") }
         let changed = try host.ports().first { $0.host_interface == port.host_interface }
         #expect(
           try changed?.labels == ["app": "nat"] && host.order("dns-lookup nat") == port.address)
-        #expect(try host.ask(["dns-lookup", "fw"]).output == "")
+        #expect(try host.sendQuery(["dns-lookup", "fw"]).output == "")
 
         // A section goes while weftd does not run, and one while it does.
         let kept = try host.ports().filter { $0.netns != late.namespace.path }.map(\.host_interface)

@@ -18,7 +18,7 @@ extension RealHosts {
         let sums = try left.transfer(1_000_000, to: right, port: 5001)
         #expect(sums.sent == sums.received)
         try eventually("VXLAN carries", within: .seconds(20)) {
-          let text = try a.ask(["status", "connections"]).output
+          let text = try a.sendQuery(["status", "connections"]).output
           return text.contains("fastdp") && text.contains("host2")
         }
       }
@@ -57,7 +57,7 @@ extension RealHosts {
         let sums = try containers[2].transfer(1_000_000, to: containers[0], port: 5001)
         #expect(sums.sent == sums.received)
         #expect(try a.report().router.reaches(3, via: 2))
-        let text = try a.ask(["status", "connections"]).output
+        let text = try a.sendQuery(["status", "connections"]).output
         #expect(text.contains("host2") && text.contains("host3"), "\(text)")
       }
     }
@@ -66,7 +66,7 @@ extension RealHosts {
       try MeshBed.run { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2))
         func configure(_ host: TestHost, _ number: Int, peers: [Int], _ word: String) throws {
-          let file = host.folder.appendingPathComponent("password")
+          let file = host.directory.appendingPathComponent("password")
           try Data(word.utf8).write(to: file)
           try FileManager.default.setAttributes(
             [.posixPermissions: 0o600], ofItemAtPath: file.path)
@@ -78,7 +78,7 @@ extension RealHosts {
         try configure(b, 2, peers: [1], "another secret")
         for host in bed.hosts { try host.start() }
         try eventually("the reason is shown", within: .seconds(15)) {
-          try b.ask(["status", "connections"]).output.contains("password")
+          try b.sendQuery(["status", "connections"]).output.contains("password")
         }
         #expect(try a.report().router.establishedPeers.isEmpty)
         b.stop()
@@ -89,7 +89,7 @@ extension RealHosts {
         #expect(try a.report().router.Encryption)
         let (left, right) = (try bed.attach(1, to: a), try bed.attach(2, to: b))
         try left.pingEventually(right)
-        #expect(try a.ask(["status", "connections"]).output.contains("aes256gcm"))
+        #expect(try a.sendQuery(["status", "connections"]).output.contains("aes256gcm"))
         for host in bed.hosts {
           let shown = host.weftd.map { $0.errors + $0.output } ?? ""
           #expect(!shown.contains("one secret"), "a secret is in the log")

@@ -47,11 +47,11 @@ extension RealHosts {
     private func restarts(
       _ host: TestHost, _ container: TestContainer, seenFrom other: TestContainer
     ) throws {
-      #expect(try host.ask(["dns-add", "192.0.2.77", "-h", "printer"]).status == 0)
+      #expect(try host.sendQuery(["dns-add", "192.0.2.77", "-h", "printer"]).status == 0)
       host.kill()
       try host.start()
-      #expect(try host.ask(["dns-lookup", "one"]).output == container.address + "\n")
-      #expect(try host.ask(["dns-lookup", "printer"]).output == "192.0.2.77\n")
+      #expect(try host.sendQuery(["dns-lookup", "one"]).output == container.address + "\n")
+      #expect(try host.sendQuery(["dns-lookup", "printer"]).output == "192.0.2.77\n")
       try eventually("others know them again", within: .seconds(20)) {
         try resolve("one", in: other) == [container.address]
           && resolve("printer", in: other) == ["192.0.2.77"]

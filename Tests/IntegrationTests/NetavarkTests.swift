@@ -88,7 +88,7 @@ extension RealHosts {
           "setup", web, on: 0, at: host,
           own: #","aliases":["shop"],"static_ips":["10.40.0.7","10.40.0.7"]"#)
         #expect(first.output.contains(#""ipnet":"10.40.0.7/24""#), "\(first)")
-        #expect(try host.ask(["dns-lookup", "shop"]).output == "10.40.0.7\n")
+        #expect(try host.sendQuery(["dns-lookup", "shop"]).output == "10.40.0.7\n")
         try expect("192.0.2.3", stranger, "tcp 192.0.2.1 8080")
         try expect("192.0.2.3", stranger, "udp 192.0.2.1 5001")
         try expect(refused, stranger, "tcp 192.0.2.1 8081")
@@ -100,7 +100,7 @@ extension RealHosts {
 
         let taken = try call("setup", rival, on: 0, at: host)
         #expect(taken.status == 1 && taken.output.contains("has published 8080:80/tcp"), "\(taken)")
-        #expect(try host.ask(words("service export x --port 8080 web:1")).status == 1)
+        #expect(try host.sendQuery(words("service export x --port 8080 web:1")).status == 1)
 
         let second = try call(
           "setup", web, on: 1, at: host,

@@ -32,7 +32,7 @@ extension RealHosts {
     @Test(.timeLimit(.minutes(5)), arguments: [false, true])
     func policiesDecideAboutClientsFromOutside(replacesProxy: Bool) throws {
       try MeshBed.run(datapath: "automatic") { bed in
-        let (host, outside, talk) = (try bed.addHost(1), try bed.addStranger(3), Talk())
+        let (host, outside, talk) = (try bed.addHost(1), try bed.addStranger(3), TestServers())
         try host.start()
         let pod = try bed.attachByItself(1, to: host)
         try pod.namespace.ip("route add default via \(try host.order("expose"))")
@@ -49,18 +49,18 @@ extension RealHosts {
         for (block, answer) in [("192.0.2.4/32", "silence"), ("192.0.2.3/32", "pod")] {
           try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: \(block)}}]}]")
           for target in ["192.0.2.1 89", "192.0.2.1 90", "\(pod.address) 80"] {
-            try Talk.expect(answer, outside, "tcp \(target)")
+            try TestServers.expect(answer, outside, "tcp \(target)")
           }
         }
         // The node itself is admitted as ever, and so is what it passes on under its own address.
         try host.apply(policy: "in", "policyTypes: [Ingress]")
-        try Talk.expect("pod", host.namespace, "tcp \(pod.address) 80")
+        try TestServers.expect("pod", host.namespace, "tcp \(pod.address) 80")
         if replacesProxy {
-          try Talk.expect("pod", host.namespace, "tcp 192.0.2.1 89")
-          try Talk.expect("pod", outside, "tcp 192.0.2.1 88")
+          try TestServers.expect("pod", host.namespace, "tcp 192.0.2.1 89")
+          try TestServers.expect("pod", outside, "tcp 192.0.2.1 88")
         }
         try host.order("service export out --port 91 \(pod.address):80")
-        try Talk.expect("pod", outside, "tcp 192.0.2.1 91")
+        try TestServers.expect("pod", outside, "tcp 192.0.2.1 91")
         withExtendedLifetime(talk) {}
       }
     }
@@ -71,7 +71,9 @@ extension RealHosts {
       try MeshBed.run(datapath: datapath) { bed in
         let key = "[firewall]\nkeep_source = true"
         let (a, b) = (try bed.addHost(1, mesh: key), try bed.addHost(2, peers: [1], mesh: key))
-        let (friend, stranger, talk) = (try bed.addStranger(3), try bed.addStranger(4), Talk())
+        let (friend, stranger, talk) = (
+          try bed.addStranger(3), try bed.addStranger(4), TestServers()
+        )
         for host in bed.hosts { try host.start() }
         try a.waitUntilConnected(2)
         let web = try bed.attachByItself(1, to: a, "--name", "web")
@@ -79,7 +81,7 @@ extension RealHosts {
         let (ofA, ofB) = (try a.order("expose"), try b.order("expose"))
         try web.namespace.ip("route add default via \(ofA)")
         try b.order("service export out --port 91 web:80")
-        try Talk.expect("192.0.2.3", friend, "tcp 192.0.2.2 91")
+        try TestServers.expect("192.0.2.3", friend, "tcp 192.0.2.2 91")
 
         try a.order("service create shop --port 80 --port 80/udp --replica web")
         try a.order("service update shop --publish 90:80 --publish 90:80/udp")
@@ -89,15 +91,15 @@ extension RealHosts {
         for isRouted in [true, false] {
           for way in ways {
             let gateway = way.contains("192.0.2.1") ? ofA : ofB
-            try Talk.expect(isRouted ? "192.0.2.3" : gateway, friend, way)
-            try Talk.expect("silence", stranger, way)
+            try TestServers.expect(isRouted ? "192.0.2.3" : gateway, friend, way)
+            try TestServers.expect("silence", stranger, way)
           }
           if isRouted { try web.namespace.ip("route del default") }
         }
         // Hosts themselves, and a replica that reaches itself, are who they are.
-        try Talk.expect(ofA, a.namespace, "tcp 192.0.2.1 90")
-        try Talk.expect(ofB, b.namespace, "tcp 192.0.2.2 90")
-        try Talk.expect(ofA, web.namespace, "tcp \(ofA) 90")
+        try TestServers.expect(ofA, a.namespace, "tcp 192.0.2.1 90")
+        try TestServers.expect(ofB, b.namespace, "tcp 192.0.2.2 90")
+        try TestServers.expect(ofA, web.namespace, "tcp \(ofA) 90")
         #expect(try a.status().problems + b.status().problems == [])
         withExtendedLifetime(talk) {}
       }

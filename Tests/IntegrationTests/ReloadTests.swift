@@ -22,14 +22,15 @@ extension RealHosts {
           try bed.a.status().endpoints.map(\.address) == [TestHost.Place.b.address, third.address])
         try one.ping(third.container)
         try third.container.ping(one)
-        #expect(try bed.a.ask(["status", "macs"]).output.contains("vtep \(third.address) vni 42"))
+        #expect(
+          try bed.a.sendQuery(["status", "macs"]).output.contains("vtep \(third.address) vni 42"))
 
         try underEchoes(one, other) {
           try bed.a.writeConfig()
           try reload(bed.a, "reloaded changed=vtep")
         }
         #expect(try bed.a.status().endpoints.map(\.address) == [TestHost.Place.b.address])
-        #expect(try !bed.a.ask(["status", "macs"]).output.contains(third.address))
+        #expect(try !bed.a.sendQuery(["status", "macs"]).output.contains(third.address))
 
         // The index of the endpoint that left is free for the one that comes.
         try underEchoes(one, other) {
@@ -185,7 +186,7 @@ extension RealHosts {
         let environment = try String(
           contentsOfFile: "/proc/\(process.id)/environ", encoding: .utf8)
         let command = try String(contentsOfFile: "/proc/\(process.id)/cmdline", encoding: .utf8)
-        let report = try bed.a.ask(["report"]).output
+        let report = try bed.a.sendQuery(["report"]).output
         let told = [
           process.errors, process.output, metrics.output, environment, command, report,
           try bed.a.statusText(),

@@ -110,10 +110,10 @@ struct KernelObjects {
 
   /// Looks at the process's descriptors and at the programs on its host's interfaces.
   init(of process: pid_t, in host: TestNamespace) throws {
-    let folder = "/proc/\(process)/fdinfo"
-    for name in try FileManager.default.contentsOfDirectory(atPath: folder) {
+    let directory = "/proc/\(process)/fdinfo"
+    for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
       // A descriptor may be closed in the meantime.
-      guard let text = try? String(contentsOfFile: "\(folder)/\(name)", encoding: .utf8)
+      guard let text = try? String(contentsOfFile: "\(directory)/\(name)", encoding: .utf8)
       else { continue }
       for line in text.split(separator: "\n") {
         let words = line.split(whereSeparator: { $0 == ":" || $0 == "\t" || $0 == " " })

@@ -37,7 +37,7 @@ extension RealHosts {
 
     @discardableResult
     private func weft(_ host: TestHost, _ line: String) throws -> String {
-      let outcome = try host.ask(words(line))
+      let outcome = try host.sendQuery(words(line))
       guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
       return outcome.output.trimmingCharacters(in: .newlines)
     }
@@ -75,7 +75,7 @@ extension RealHosts {
           ("export shop --port 1 a1:1", "weft service bind"), ("rm none", "no service none"),
           ("export x --port 2211 a1:1", "shop has port"), ("export x a1:6783", "another process"),
         ] {
-          #expect(try b.ask(words("service \(line)")).errors.contains(reason))
+          #expect(try b.sendQuery(words("service \(line)")).errors.contains(reason))
         }
         try weft(b, "service rm shop")
         #expect(try answer(three, "192.0.2.2 2211") == "")

@@ -69,7 +69,7 @@ extension RealHosts {
       try Testbed.run(containers: 0) { bed in
         bed.a.stop()
         // The build folder may be closed to other users.
-        let copy = bed.a.folder.appendingPathComponent("weftd")
+        let copy = bed.a.directory.appendingPathComponent("weftd")
         try FileManager.default.copyItem(
           at: URL(fileURLWithPath: try Programs.weftd).resolvingSymlinksInPath(), to: copy)
         let other = words("setpriv --reuid=65534 --regid=65534 --clear-groups")
@@ -116,7 +116,7 @@ extension RealHosts {
     @Test(.timeLimit(.minutes(5))) func commandWithoutDaemonSaysThatItDoesNotAnswer() throws {
       try Testbed.run(containers: 0) { bed in
         bed.a.stop()
-        let outcome = try bed.a.ask(["status"])
+        let outcome = try bed.a.sendQuery(["status"])
         #expect(outcome.status == Self.unavailable, "\(outcome)")
         #expect(outcome.errorLines.count == 1, "\(outcome)")
       }

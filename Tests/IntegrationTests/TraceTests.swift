@@ -53,13 +53,13 @@ extension RealHosts {
       try Testbed.run(containers: 0) { bed in
         let first = try bed.a.startTrace("--mac", "02:00:00:00:00:99", "--seconds", "60")
         try bed.a.waitUntilTraced()
-        let second = try bed.a.ask(["trace", "--seconds", "1"])
+        let second = try bed.a.sendQuery(["trace", "--seconds", "1"])
         #expect(second.status == 1 && second.errors.contains("another trace is under way"))
-        let unknown = try bed.b.ask(["trace", "--port", "nowhere"])
+        let unknown = try bed.b.sendQuery(["trace", "--port", "nowhere"])
         #expect(unknown.status == 1 && unknown.errors.contains("there is no port 'nowhere'"))
         first.process.stop(with: SIGKILL)
         try eventually("the trace of a client that went away ends", within: .seconds(10)) {
-          try bed.a.ask(["trace", "--seconds", "1"]).status == 0
+          try bed.a.sendQuery(["trace", "--seconds", "1"]).status == 0
         }
       }
     }

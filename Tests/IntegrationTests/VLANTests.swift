@@ -82,7 +82,8 @@ extension RealHosts {
           ("--parent weft0.7", "Weft's own"), ("--parent eth0.7 net:default", "DHCP"),
           ("--parent eth0.7 --interface x \(one.prefix)", "is in use"),
         ] {
-          let outcome = try bed.a.ask(["attach", "--netns", one.namespace.path] + words(line))
+          let outcome = try bed.a.sendQuery(
+            ["attach", "--netns", one.namespace.path] + words(line))
           #expect(outcome.status != 0 && "\(outcome)".contains(answer), "\(outcome)")
         }
         bed.a.kill()
@@ -105,7 +106,7 @@ extension RealHosts {
       _ number: Int, to host: TestHost, _ vlan: String, hasAddress: Bool = true
     ) throws -> TestContainer {
       let (container, parts) = (try TestContainer(number), vlan.split(separator: "."))
-      let outcome = try host.ask(
+      let outcome = try host.sendQuery(
         words("attach --netns \(container.namespace.path) --parent \(parts[0]) --vlan \(parts[1])")
           + (number == 12 ? ["--mac", "02:00:00:00:00:12"] : [])
           + (hasAddress ? [container.prefix] : []))
@@ -137,7 +138,7 @@ extension RealHosts {
       let asking = words("busybox udhcpc -fnq -i vlan100 -t 30 -T 1 -s /bin/true")
       #expect("\(try attempt(client.namespace.command(asking)))".contains("lease of 10.32.0.77"))
       try host.attach(client)
-      _ = try host.ask(words("detach --netns \(client.namespace.path) --interface vlan100"))
+      _ = try host.sendQuery(words("detach --netns \(client.namespace.path) --interface vlan100"))
       #expect(try client.namespace.interfaces() == ["ethwe"])
     }
 
@@ -152,7 +153,7 @@ extension RealHosts {
       }
       try host.detach(holder)
       #expect(try !host.status().problems.contains { $0.contains(address) })
-      #expect("\(try host.ask(["ps"]))".contains(address))
+      #expect("\(try host.sendQuery(["ps"]))".contains(address))
     }
 
     private func expectTrace(at host: TestHost, of traffic: () throws -> Void) throws {

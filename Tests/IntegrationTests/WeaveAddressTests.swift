@@ -28,30 +28,30 @@ extension RealHosts {
       try run { host, router in
         var all: [String] = []
         for number in 0..<10 {
-          all.append(try address(router.ask("POST", "/ip/r\(number)")))
+          all.append(try address(router.sendQuery("POST", "/ip/r\(number)")))
           all.append(try address(host.call("POST", "/ip/h\(number)")))
         }
         #expect(Set(all).count == 20, "\(all)")
-        let shares = try host.ask(["status", "ipam"]).output
+        let shares = try host.sendQuery(["status", "ipam"]).output
         #expect(shares.contains("weave2") && shares.contains("50.0%"), "\(shares)")
-        #expect(try router.ask("GET", "/status/ipam").contains("host1"))
+        #expect(try router.sendQuery("GET", "/status/ipam").contains("host1"))
       }
     }
 
     @Test(.timeLimit(.minutes(5))) func claimsAreHonouredBothWays() throws {
       try run { host, router in
-        let theirs = try address(router.ask("POST", "/ip/r"))
+        let theirs = try address(router.sendQuery("POST", "/ip/r"))
         let ours = try address(host.call("POST", "/ip/h"))
         #expect(try host.call("PUT", "/ip/x/\(theirs)/12").hasPrefix("400"))
-        #expect(throws: (any Error).self) { try router.ask("PUT", "/ip/x/\(ours)/12") }
+        #expect(throws: (any Error).self) { try router.sendQuery("PUT", "/ip/x/\(ours)/12") }
         // What is free changes its owner.
         let (low, high) = ("10.32.200.7", "10.47.200.7")
         for free in [low, high] {
           #expect(try host.call("PUT", "/ip/x\(free)/\(free)/12").hasPrefix("204"))
-          #expect(throws: (any Error).self) { try router.ask("PUT", "/ip/y/\(free)/12") }
+          #expect(throws: (any Error).self) { try router.sendQuery("PUT", "/ip/y/\(free)/12") }
         }
         for free in ["10.32.201.7", "10.47.201.7"] {
-          _ = try router.ask("PUT", "/ip/x\(free)/\(free)/12")
+          _ = try router.sendQuery("PUT", "/ip/x\(free)/\(free)/12")
           #expect(try host.call("PUT", "/ip/y/\(free)/12").hasPrefix("400"))
         }
       }
@@ -69,7 +69,8 @@ extension RealHosts {
         for host in bed.hosts { try host.start() }
         try observer.waitUntilConnected(1, 2)
         let all = [
-          try address(observer.call("POST", "/ip/o")), try address(router.ask("POST", "/ip/r")),
+          try address(observer.call("POST", "/ip/o")),
+          try address(router.sendQuery("POST", "/ip/r")),
           try address(host.call("POST", "/ip/h")),
         ]
         #expect(Set(all).count == 3, "\(all)")
@@ -82,16 +83,17 @@ extension RealHosts {
         for subnet in ["10.33.0.0/24", "10.46.0.0/24"] {
           let (one, other) = (
             try address(host.call("POST", "/ip/h/\(subnet)")),
-            try address(router.ask("POST", "/ip/r/\(subnet)"))
+            try address(router.sendQuery("POST", "/ip/r/\(subnet)"))
           )
           #expect(one != other && one.hasPrefix(String(subnet.prefix(6))))
         }
         #expect(try host.call("DELETE", "/ip/h").hasPrefix("204"))
-        #expect(try host.ask(["reset"]).status == 0)
+        #expect(try host.sendQuery(["reset"]).status == 0)
         try eventually("the router owns everything", within: .seconds(10)) {
-          try router.ask("GET", "/status/ipam").contains("(100.0% of total)")
+          try router.sendQuery("GET", "/status/ipam").contains("(100.0% of total)")
         }
-        #expect(try address(router.ask("POST", "/ip/later/10.33.0.0/24")).hasPrefix("10.33.0."))
+        #expect(
+          try address(router.sendQuery("POST", "/ip/later/10.33.0.0/24")).hasPrefix("10.33.0."))
       }
     }
   }

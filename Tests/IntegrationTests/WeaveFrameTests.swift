@@ -43,7 +43,7 @@ extension RealHosts {
           let sums = try from.transfer(Self.streamLength, to: to, port: 5001)
           #expect(sums.sent == sums.received)
         }
-        let text = try host.ask(["status", "connections"]).output
+        let text = try host.sendQuery(["status", "connections"]).output
         #expect(text.contains("sleeve"), "\(text)")
       }
     }

@@ -8,7 +8,7 @@ extension RealHosts {
   @Suite(.enabled(if: WeaveRouter.program != nil, WeaveRouter.absence))
   struct WeaveNameTests {
     /// What the router answers to a query.
-    private func ask(_ router: WeaveRouter, _ name: String) throws -> String {
+    private func sendQuery(_ router: WeaveRouter, _ name: String) throws -> String {
       try router.namespace.run("dig +short +time=3 @127.0.0.1 \(name)")
     }
 
@@ -19,13 +19,13 @@ extension RealHosts {
         try host.start()
         try host.waitUntilConnected(2)
         try router.waitUntilConnected(1)
-        _ = try router.ask("PUT", "/name/r1/10.32.0.9?fqdn=theirs.weave.local")
-        #expect(try host.ask(["dns-add", "10.32.0.8", "-h", "ours"]).status == 0)
+        _ = try router.sendQuery("PUT", "/name/r1/10.32.0.9?fqdn=theirs.weave.local")
+        #expect(try host.sendQuery(["dns-add", "10.32.0.8", "-h", "ours"]).status == 0)
         try eventually("each knows the other's name", within: .seconds(10)) {
-          try host.ask(["dns-lookup", "theirs"]).output == "10.32.0.9\n"
-            && ask(router, "ours.weave.local") == "10.32.0.8\n"
+          try host.sendQuery(["dns-lookup", "theirs"]).output == "10.32.0.9\n"
+            && sendQuery(router, "ours.weave.local") == "10.32.0.8\n"
         }
-        #expect(try host.ask(["status", "dns"]).output.contains("theirs"))
+        #expect(try host.sendQuery(["status", "dns"]).output.contains("theirs"))
         try forget(host, router)
       }
     }
@@ -33,25 +33,27 @@ extension RealHosts {
     /// Removed names are gone on both sides, and nothing that the other one still has from before a
     /// restart brings them back.
     private func forget(_ host: TestHost, _ router: WeaveRouter) throws {
-      _ = try router.ask("DELETE", "/name/r1")
+      _ = try router.sendQuery("DELETE", "/name/r1")
       try eventually("their name is gone", within: .seconds(10)) {
-        try host.ask(["dns-lookup", "theirs"]).output == ""
+        try host.sendQuery(["dns-lookup", "theirs"]).output == ""
       }
       let container = try TestContainer(3)
       defer { container.namespace.delete() }
       #expect(
-        try host.ask(["attach", "--netns", container.namespace.path, "--name", "late"]).status == 0)
+        try host.sendQuery(["attach", "--netns", container.namespace.path, "--name", "late"]).status
+          == 0)
       try eventually("the router knows it", within: .seconds(10)) {
-        try ask(router, "late.weave.local") != ""
+        try sendQuery(router, "late.weave.local") != ""
       }
       host.kill()
       container.namespace.delete()
       try host.start()
       try host.waitUntilConnected(2)
       try eventually("the router has heard that it is gone", within: .seconds(20)) {
-        try ask(router, "late.weave.local") == "" && ask(router, "ours.weave.local") != ""
+        try sendQuery(router, "late.weave.local") == ""
+          && sendQuery(router, "ours.weave.local") != ""
       }
-      #expect(try host.ask(["dns-lookup", "late"]).output == "")
+      #expect(try host.sendQuery(["dns-lookup", "late"]).output == "")
     }
   }
 }

@@ -14,7 +14,7 @@ extension RealHosts {
     /// What a password adds to our configuration and to a router's flags.
     private func secret(_ password: String?, on host: TestHost) throws -> String {
       guard let password else { return "" }
-      let file = host.folder.appendingPathComponent("password")
+      let file = host.directory.appendingPathComponent("password")
       try Data(password.utf8).write(to: file)
       try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: file.path)
       return "password_file = \"\(file.path)\""
@@ -74,7 +74,7 @@ extension RealHosts {
         try router.start()
         try host.start()
         try eventually("the reason is shown", within: .seconds(20)) {
-          try host.ask(["status", "connections"]).output.contains("password")
+          try host.sendQuery(["status", "connections"]).output.contains("password")
         }
         #expect(try router.report().router.establishedPeers.isEmpty)
       }
@@ -133,7 +133,7 @@ extension RealHosts {
         host.stop()
         try host.writeConfig(bed.meshConfig(host, 1))
         try host.start()
-        _ = try router.ask("POST", "/connect?peer=\(MeshBed.address(1))")
+        _ = try router.sendQuery("POST", "/connect?peer=\(MeshBed.address(1))")
         try router.waitUntilConnected(1)
         try host.waitUntilConnected(2)
       }

@@ -14,10 +14,11 @@ import Testing
   }
 
   private func lines(_ environment: [String: String]) throws -> Set<Substring> {
-    var file = try DaemonFile(Settings(environment))
+    var file = try DaemonConfigFile(Settings(environment))
     var nodes = nodes(3)
     nodes["n3"]?.canRunWeft = false
-    file.place(ClusterNode(name: "n1"), among: nodes, of: Cluster(identity: ""), interface: "eth0")
+    file.place(
+      ClusterNode(name: "n1"), among: nodes, of: NodePeerMapping(identity: ""), interface: "eth0")
     return Set(file.text.split(separator: "\n"))
   }
 
@@ -39,8 +40,8 @@ import Testing
 
   @Test func eachNodeDialsFewAndEachIsDialled() {
     let nodes = nodes(50)
-    let targets = nodes.keys.map { Cluster.targets(of: $0, among: nodes, and: []) }
-    #expect(targets.allSatisfy { $0.count == Cluster.targetCountMax })
+    let targets = nodes.keys.map { NodePeerMapping.targets(of: $0, among: nodes, and: []) }
+    #expect(targets.allSatisfy { $0.count == NodePeerMapping.targetCountMax })
     #expect(Set(targets.joined()).count == nodes.count)
   }
 }

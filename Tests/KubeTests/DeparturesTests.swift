@@ -7,7 +7,7 @@ import Testing
 @testable import weft_kube
 
 @Suite struct DeparturesTests {
-  private let cluster: Cluster = Cluster(identity: "one")
+  private let cluster = NodePeerMapping(identity: "one")
   private let start: ContinuousClock.Instant = .now
 
   /// The first second at which `own` takes somebody over; nil if it does not in five minutes.
@@ -15,10 +15,10 @@ import Testing
     by own: String = "a", nodes: (Int) -> [String], reached: (Int) -> [String] = { _ in ["a"] },
     owners: [PeerReference]? = nil
   ) -> Int? {
-    var departures = Departures(of: cluster, seenFrom: own, grace: .seconds(60))
+    var departures = DeletedNodeTracker(of: cluster, seenFrom: own, grace: .seconds(60))
     return stride(from: 0, to: 300, by: 10).first { second in
       let shares = (owners ?? ["a", "b"].map(cluster.peer)).map {
-        AllocationReport.Share(
+        AllocationReport.PeerTotal(
           owner: $0, count: 1, isReachable: reached(second).contains($0.nickname), goneSeconds: nil)
       }
       let now = start + .seconds(second)
@@ -33,7 +33,7 @@ import Testing
   @Test func longNamesAreToldApart() {
     let peers = ["a", "b"].map { cluster.peer(of: String(repeating: "n", count: 252) + $0) }
     #expect(peers[0].name != peers[1].name && peers[0].nickname.utf8.count <= 64)
-    #expect(cluster.owns(peers[0]) && Cluster.nodeName(of: peers[0]) == nil)
+    #expect(cluster.owns(peers[0]) && NodePeerMapping.nodeName(of: peers[0]) == nil)
   }
 
   @Test func deletedNodeIsTakenOverWhetherOrNotItWasSeenToGo() {
@@ -52,7 +52,8 @@ import Testing
 
   @Test func otherHostsAndOtherClustersAreLeftAlone() {
     let others = [
-      PeerReference(name: PeerName(bits: 7), nickname: "b"), Cluster(identity: "two").peer(of: "b"),
+      PeerReference(name: PeerName(bits: 7), nickname: "b"),
+      NodePeerMapping(identity: "two").peer(of: "b"),
     ]
     #expect(takeover(nodes: { _ in ["a"] }, owners: others) == nil)
   }

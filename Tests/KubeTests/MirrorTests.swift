@@ -11,14 +11,14 @@ import Testing
 
 /// An API server that lists prepared objects, and whose watches stay open.
 private final class Stage {
-  final class Answer: Transfer {
-    var piece: AnswerPiece
+  final class Answer: HTTPTransfer {
+    var piece: ResponseChunk
 
     init(_ status: Int, _ text: String, isLast: Bool = true) {
-      piece = AnswerPiece(status: status, bytes: Array(text.utf8), isLast: isLast)
+      piece = ResponseChunk(status: status, bytes: Array(text.utf8), isLast: isLast)
     }
 
-    func next(waiting: Bool) -> AnswerPiece {
+    func next(waiting: Bool) -> ResponseChunk {
       defer { piece.bytes = [] }
       return piece
     }
@@ -30,23 +30,23 @@ private final class Stage {
   var watches: [String: Answer] = [:]
   var now: ContinuousClock.Instant = .now
 
-  func mirror() throws -> ClusterMirror {
-    var mirror = try ClusterMirror(
-      APIServer { self.answer($0.path) }, Settings(["WEFT_NODE_NAME": "a"]))
+  func mirror() throws -> ClusterCache {
+    var mirror = try ClusterCache(
+      KubernetesClient { self.answer($0.path) }, Settings(["WEFT_NODE_NAME": "a"]))
     run(&mirror)
     return mirror
   }
 
-  func run(_ mirror: inout ClusterMirror) {
+  func run(_ mirror: inout ClusterCache) {
     for _ in 0..<8 {
       now += Backoff.pauseMax
       _ = mirror.advance(at: now)
     }
   }
 
-  func add(pod: String, to mirror: inout ClusterMirror) { tell("ADDED", "pods", pod, to: &mirror) }
+  func add(pod: String, to mirror: inout ClusterCache) { emit("ADDED", "pods", pod, to: &mirror) }
 
-  func tell(_ type: String, _ kind: String, _ object: String, to mirror: inout ClusterMirror) {
+  func emit(_ type: String, _ kind: String, _ object: String, to mirror: inout ClusterCache) {
     watches[kind]?.piece.bytes = Array(#"{"type":"\#(type)","object":\#(object)}\#n"#.utf8)
     _ = mirror.advance(at: now)
   }
@@ -65,15 +65,15 @@ private final class Stage {
 }
 
 /// A weftd that keeps what it is told.
-private final class Daemon: ClusterRecipient {
+private final class Daemon: ClusterStateSink {
   var failure: ControlClientError?
   var revision: UInt64?
   /// A word for each request that it has taken.
   var requests: [String] = []
   var pods: [String: Workload] = [:]
-  var services: [String: ClusterService] = [:]
+  var services: [String: KubernetesService] = [:]
 
-  func set(_ state: ClusterState) throws(ControlClientError) {
+  func set(_ state: KubernetesState) throws(ControlClientError) {
     if let failure { throw failure }
     requests.append("all \(state.pods.count)")
     revision = state.revision
@@ -81,9 +81,9 @@ private final class Daemon: ClusterRecipient {
     services = Dictionary(uniqueKeysWithValues: state.services.map { ($0.name, $0) })
   }
 
-  func apply(_ sent: ClusterChange) throws(ControlClientError) {
+  func apply(_ sent: KubernetesDelta) throws(ControlClientError) {
     if let failure { throw failure }
-    guard let change = try? JSONForm.decode(ClusterChange.self, from: JSONForm.compact(sent))
+    guard let change = try? JSONCoding.decode(KubernetesDelta.self, from: JSONCoding.compact(sent))
     else { throw .broken(path: "", reason: "no change") }
     guard change.revision == revision else { throw .refused(status: 409, ErrorReport(error: "")) }
     revision = change.revision + 1
@@ -166,39 +166,39 @@ private func pod(
 
   @Test func onlyChangesAreSentAndANewDaemonGetsAll() throws {
     let (stage, daemon) = (Stage(), Daemon())
-    var (mirror, courier) = (try stage.mirror(), Courier { stage.now })
-    func attend(after seconds: Int, start: Int = 1) -> [String] {
+    var (mirror, sender) = (try stage.mirror(), ClusterStateSender { stage.now })
+    func runIfDue(after seconds: Int, start: Int = 1) -> [String] {
       stage.now += .seconds(seconds)
       daemon.requests = []
-      courier.attend(to: &mirror, daemon: [start], daemon)
+      sender.runIfDue(to: &mirror, daemon: [start], daemon)
       return daemon.requests
     }
     for name in ["a", "b", "c"] {
       stage.add(pod: pod(name), to: &mirror)
-      #expect(attend(after: 0) == (name == "a" ? ["all 1"] : []))
+      #expect(runIfDue(after: 0) == (name == "a" ? ["all 1"] : []))
     }
-    #expect(attend(after: 1) == ["x/b x/c"])
+    #expect(runIfDue(after: 1) == ["x/b x/c"])
     stage.add(pod: pod("a", metadata: #","annotations":{"a":"b"}"#), to: &mirror)
-    #expect(attend(after: 1) == [])
-    #expect(attend(after: 15) == ["sign"])
+    #expect(runIfDue(after: 1) == [])
+    #expect(runIfDue(after: 15) == ["sign"])
     // Somebody else has told it something.
     daemon.revision = nil
     stage.add(pod: pod("d"), to: &mirror)
-    #expect(attend(after: 1) == ["all 4"])
+    #expect(runIfDue(after: 1) == ["all 4"])
     daemon.failure = .notRunning(path: "")
     stage.add(pod: pod("e"), to: &mirror)
-    #expect(attend(after: 1) == [] && !courier.hasDelivered)
+    #expect(runIfDue(after: 1) == [] && !sender.hasDelivered)
     daemon.failure = nil
-    #expect(attend(after: 1) == ["all 5"])
-    #expect(attend(after: 0, start: 2) == ["all 5"])
+    #expect(runIfDue(after: 1) == ["all 5"])
+    #expect(runIfDue(after: 0, start: 2) == ["all 5"])
     stage.watches["services"]?.piece.isLast = true
     _ = mirror.advance(at: stage.now)
-    #expect(attend(after: 15, start: 2) == [], "no sign while something is not watched")
+    #expect(runIfDue(after: 15, start: 2) == [], "no sign while something is not watched")
   }
 
   @Test func changesAddUpToTheState() throws {
     let (stage, daemon) = (Stage(), Daemon())
-    var (mirror, courier) = (try stage.mirror(), Courier { stage.now })
+    var (mirror, sender) = (try stage.mirror(), ClusterStateSender { stage.now })
     var bits: UInt64 = 1
     func draw(_ count: Int) -> Int {
       bits = bits &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
@@ -216,11 +216,11 @@ private func pod(
         "endpointslices": #"{\#(head),"labels":{"kubernetes.io/service-name":"n\#(draw(4))"}},"#
           + #""ports":[{"port":80}],"endpoints":[{"addresses":["10.0.0.\#(draw(9))"]}]}"#,
       ].sorted { $0.key < $1.key }[draw(4)]
-      stage.tell(draw(4) == 0 ? "DELETED" : "MODIFIED", objects.key, objects.value, to: &mirror)
+      stage.emit(draw(4) == 0 ? "DELETED" : "MODIFIED", objects.key, objects.value, to: &mirror)
       guard draw(3) == 0 else { continue }
       stage.now += .seconds(1)
       for _ in 0..<2 {
-        courier.attend(to: &mirror, daemon: [1], daemon)
+        sender.runIfDue(to: &mirror, daemon: [1], daemon)
         stage.now += .milliseconds(20)
       }
       let state = try #require(mirror.state())
@@ -234,24 +234,24 @@ private func pod(
 
   @Test func listOfPluginsComesOnlyAfterThePolicies() throws {
     let (stage, files) = (Stage(), FileManager.default)
-    let folder = files.temporaryDirectory.path + "/weft-\(UUID())"
-    try files.createDirectory(atPath: folder, withIntermediateDirectories: true)
-    defer { try? files.removeItem(atPath: folder) }
-    var installation = Installation(
+    let directory = files.temporaryDirectory.path + "/weft-\(UUID())"
+    try files.createDirectory(atPath: directory, withIntermediateDirectories: true)
+    defer { try? files.removeItem(atPath: directory) }
+    var installation = CNIInstaller(
       Settings([
-        "WEFT_CNI_PROGRAM": #filePath, "WEFT_CNI_LIST": #filePath, "WEFT_CNI_BIN_DIR": folder,
-        "WEFT_CNI_CONF_DIR": folder,
+        "WEFT_CNI_PROGRAM": #filePath, "WEFT_CNI_LIST": #filePath, "WEFT_CNI_BIN_DIR": directory,
+        "WEFT_CNI_CONF_DIR": directory,
       ]))
     try installation.installProgram()
-    var courier = Courier { stage.now }
+    var sender = ClusterStateSender { stage.now }
     var mirror = try stage.mirror()
     let daemon = Daemon()
     for isHeard in [false, true] {
       daemon.failure = isHeard ? nil : .notRunning(path: "")
       stage.now += .seconds(1)
-      courier.attend(to: &mirror, daemon: [1], daemon)
-      installation.attend(to: courier, at: stage.now)
-      #expect(files.fileExists(atPath: folder + "/10-weft.conflist") == isHeard)
+      sender.runIfDue(to: &mirror, daemon: [1], daemon)
+      installation.runIfDue(to: sender, at: stage.now)
+      #expect(files.fileExists(atPath: directory + "/10-weft.conflist") == isHeard)
     }
   }
 

@@ -8,7 +8,7 @@ import Testing
 @testable import weft_kube
 
 @Suite struct NetworkConditionTests {
-  let cluster = Cluster(identity: "it")
+  let cluster = NodePeerMapping(identity: "it")
   let start = ContinuousClock.now
 
   @Test(arguments: [("WeftIsUp", false), ("OtherIsUp", nil)] as [(String, Bool?)])
@@ -58,7 +58,7 @@ import Testing
         ($0, ClusterNode(name: $0, isNetworkUnavailable: $0 == "known"))
       })
     let shares = names.map {
-      AllocationReport.Share(
+      AllocationReport.PeerTotal(
         owner: cluster.peer(of: $0), count: 1, isReachable: $0.count == 1, goneSeconds: nil)
     }
     let times = names.prefix(4).compactMap { name in

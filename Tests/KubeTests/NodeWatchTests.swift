@@ -7,16 +7,16 @@ import Testing
 
 /// An API server that gives prepared answers, each in small pieces.
 private final class Script {
-  private final class Answer: Transfer {
+  private final class Answer: HTTPTransfer {
     let status: Int
     var rest: ArraySlice<UInt8>
 
     init(_ status: Int, _ text: String) { (self.status, rest) = (status, Array(text.utf8)[...]) }
 
-    func next(waiting: Bool) -> AnswerPiece {
+    func next(waiting: Bool) -> ResponseChunk {
       let bytes = Array(rest.prefix(rest.count > 10_000 ? 1 << 20 : 7))
       rest = rest.dropFirst(bytes.count)
-      return AnswerPiece(status: status, bytes: bytes, isLast: rest.isEmpty)
+      return ResponseChunk(status: status, bytes: bytes, isLast: rest.isEmpty)
     }
   }
 
@@ -25,8 +25,8 @@ private final class Script {
 
   /// Has a watch run until it asks once more than there are answers.
   init(_ answers: [(Int, String)]) {
-    var watch = Watch<ClusterNode>(
-      APIServer { request in
+    var watch = ResourceWatcher<ClusterNode>(
+      KubernetesClient { request in
         let answer = answers.dropFirst(self.paths.count).first ?? (500, "")
         self.paths.append(request.path)
         return Answer(answer.0, answer.1)
@@ -77,7 +77,7 @@ private func event(_ type: String, _ name: String, _ version: Int, _ more: Strin
   }
 
   @Test func answerThatIsTooLongIsNotTaken() {
-    let blanks = String(repeating: " ", count: APIServer.answerLengthMax)
+    let blanks = String(repeating: " ", count: KubernetesClient.responseLengthMax)
     #expect(Script([(200, page("a").1 + blanks)]).nodes == nil)
   }
 
@@ -91,25 +91,25 @@ private func event(_ type: String, _ name: String, _ version: Int, _ more: Strin
   }
 
   @Test(arguments: [
-    AnswerPiece(status: 429, bytes: [], isLast: true, retryAfter: .seconds(90)),
-    AnswerPiece(
+    ResponseChunk(status: 429, bytes: [], isLast: true, retryAfter: .seconds(90)),
+    ResponseChunk(
       status: 503, bytes: Array(#"{"details":{"retryAfterSeconds":90}}"#.utf8), isLast: true),
-    AnswerPiece(
+    ResponseChunk(
       status: 200,
       bytes: Array(
         #"{"type":"ERROR","object":{"code":429,"details":{"retryAfterSeconds":90}}}\#n"#.utf8),
       isLast: false),
   ])
-  func serverIsNotAskedBeforeItWantsTo(_ refusal: AnswerPiece) {
-    final class Answer: Transfer {
-      let piece: AnswerPiece
-      init(_ piece: AnswerPiece) { self.piece = piece }
-      func next(waiting: Bool) -> AnswerPiece { piece }
+  func serverIsNotAskedBeforeItWantsTo(_ refusal: ResponseChunk) {
+    final class Answer: HTTPTransfer {
+      let piece: ResponseChunk
+      init(_ piece: ResponseChunk) { self.piece = piece }
+      func next(waiting: Bool) -> ResponseChunk { piece }
     }
-    let list = AnswerPiece(status: 200, bytes: Array(page("a").1.utf8), isLast: true)
+    let list = ResponseChunk(status: 200, bytes: Array(page("a").1.utf8), isLast: true)
     var (now, asked) = (ContinuousClock.now + .seconds(3600), [ContinuousClock.Instant]())
-    var watch = Watch<ClusterNode>(
-      APIServer { request in
+    var watch = ResourceWatcher<ClusterNode>(
+      KubernetesClient { request in
         guard request.path.contains("watch=true") else { return Answer(list) }
         asked.append(now)
         return Answer(refusal)

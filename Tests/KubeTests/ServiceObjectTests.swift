@@ -11,7 +11,7 @@ import Testing
 struct ServiceObjectTests {
   private func service(
     _ spec: String = "", labels: String = "", endpoints: [String] = []
-  ) throws -> ClusterService? {
+  ) throws -> KubernetesService? {
     let object = """
       {"metadata":{"name":"s","namespace":"x","labels":{\(labels)}},
       "spec":{"clusterIP":"10.96.0.2","externalIPs":["192.0.2.7"],"ports":[{"port":80}]\(spec)},
@@ -22,7 +22,8 @@ struct ServiceObjectTests {
       {"metadata":{"name":"s1"},"ports":[{"port":80}],"endpoints":[\(all.joined(separator: ","))]}
       """
     return try JSONDecoder().decode(ServiceObject.self, from: Data(object.utf8))
-      .service(with: [try JSONDecoder().decode(SliceObject.self, from: Data(slice.utf8))], at: "a")
+      .service(
+        with: [try JSONDecoder().decode(EndpointSliceObject.self, from: Data(slice.utf8))], at: "a")
   }
 
   @Test func sourceRangesAreForTheBalancerAlone() throws {

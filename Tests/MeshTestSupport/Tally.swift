@@ -35,21 +35,21 @@ public struct Tally: Sendable {
   public mutating func count() -> MeshInput {
     let count = counts[own, default: 0]
     counts[own] = count == .max ? count : count + 1
-    return .tell(Self.channel, Self.payload(counts.filter { $0.key == own }), to: .neighbours)
+    return .sendGossip(Self.channel, Self.payload(counts.filter { $0.key == own }), to: .neighbours)
   }
 
   /// Says a word.
-  public func say(_ word: String, to audience: GossipAudience) -> MeshInput {
-    .tell(Self.channel, Array("w\(word)".utf8), to: audience)
+  public func say(_ word: String, to audience: GossipRecipients) -> MeshInput {
+    .sendGossip(Self.channel, Array("w\(word)".utf8), to: audience)
   }
 
   /// Takes what the mesh wants, and answers.
   public mutating func take(_ effect: MeshEffect) -> MeshInput? {
     switch effect {
-    case .heard(let message) where message.channel == Self.channel: return hear(message)
+    case .heard(let message) where message.channel == Self.channel: return handle(message)
     case .stateWanted(Self.channel, let audience):
       let lacked = counts.filter { audience.lacks(Self.hash($0.key).bucket) }
-      return lacked.isEmpty ? nil : .tell(Self.channel, Self.payload(lacked), to: audience)
+      return lacked.isEmpty ? nil : .sendGossip(Self.channel, Self.payload(lacked), to: audience)
     case .digestWanted(Self.channel):
       var digest = GossipDigest()
       for (name, count) in counts {
@@ -75,16 +75,16 @@ public struct Tally: Sendable {
     return hash
   }
 
-  private mutating func hear(_ message: GossipMessage) -> MeshInput? {
+  private mutating func handle(_ message: GossipMessage) -> MeshInput? {
     let body = message.payload.dropFirst()
     switch message.payload.first {
     case UInt8(ascii: "c"):
       guard body.count % 14 == 0 else { return .refuse(message, problem: "half a counter") }
       let news = merge(body)
-      return news.isEmpty ? nil : .tell(Self.channel, Self.payload(news), to: message.onward)
+      return news.isEmpty ? nil : .sendGossip(Self.channel, Self.payload(news), to: message.onward)
     case UInt8(ascii: "w"):
       words.append(message)
-      return .tell(Self.channel, message.payload, to: message.onward)
+      return .sendGossip(Self.channel, message.payload, to: message.onward)
     case nil: return .refuse(message, problem: "nothing")
     default: return nil
     }

@@ -10,13 +10,14 @@ import Testing
 @Suite struct AnswerTests {
   @Test(arguments: DNSTransport.allCases)
   func containersAreFoundByNameShortNameAndAddress(transport: DNSTransport) throws {
-    let station = try Station()
-    #expect(try station.ask("web.weave.local", over: transport).addresses == [address("10.32.0.5")])
-    #expect(try station.ask("WEB", over: transport).addresses == [address("10.32.0.5")])
-    let reverse = try station.ask("5.0.32.10.in-addr.arpa", .ptr, over: transport)
+    let station = try ServerFixture()
+    #expect(
+      try station.sendQuery("web.weave.local", over: transport).addresses == [address("10.32.0.5")])
+    #expect(try station.sendQuery("WEB", over: transport).addresses == [address("10.32.0.5")])
+    let reverse = try station.sendQuery("5.0.32.10.in-addr.arpa", .ptr, over: transport)
     #expect(reverse.answers.map(\.data) == [name("web.weave.local").wire])
-    #expect(try station.ask("nobody.weave.local", over: transport).code == .nameError)
-    let other = try station.ask("web.weave.local", .aaaa, over: transport)
+    #expect(try station.sendQuery("nobody.weave.local", over: transport).code == .nameError)
+    let other = try station.sendQuery("web.weave.local", .aaaa, over: transport)
     #expect(other.code == .noError && other.answers.isEmpty)
     let counts = station.server.counts.queries
     #expect(counts[.init(.a, .noError, over: transport)] == 2)
@@ -26,39 +27,40 @@ import Testing
   }
 
   @Test func fiftyAddressesComeByTCPWhereTheyDoNotFit() throws {
-    let station = try Station()
-    let short = try station.ask("big")
+    let station = try ServerFixture()
+    let short = try station.sendQuery("big")
     #expect(short.flags.contains(.truncated) && short.addresses.count < 50)
-    #expect(Set(try station.ask("big", size: 1232).addresses).count == 50)
-    #expect(Set(try station.ask("big", over: .tcp).addresses).count == 50)
+    #expect(Set(try station.sendQuery("big", size: 1232).addresses).count == 50)
+    #expect(Set(try station.sendQuery("big", over: .tcp).addresses).count == 50)
   }
 
   @Test func publishedNamesAreAnsweredAtOnce() throws {
-    let station = try Station()
+    let station = try ServerFixture()
     for index in 1...50 {
       let text = "10.32.1.\(index)"
       station.server.publish(try table(["new.weave.local": text]))
-      #expect(try station.ask("new").addresses == [address(text)])
-      #expect(try station.ask("new", over: .tcp).addresses == [address(text)])
+      #expect(try station.sendQuery("new").addresses == [address(text)])
+      #expect(try station.sendQuery("new", over: .tcp).addresses == [address(text)])
     }
-    #expect(try station.ask("web").code == .nameError)
+    #expect(try station.sendQuery("web").code == .nameError)
   }
 
   @Test func answersComeFromTheAddressThatWasAsked() throws {
-    let station = try Station(isListening: false)
+    let station = try ServerFixture(isListening: false)
     try station.listen(at: [address("0.0.0.0")])
     for index in [1, 7, 250] {
-      #expect(try station.ask("web", at: index).addresses == [address("10.32.0.5")])
-      #expect(try station.ask("web", over: .tcp, at: index).addresses == [address("10.32.0.5")])
+      #expect(try station.sendQuery("web", at: index).addresses == [address("10.32.0.5")])
+      #expect(
+        try station.sendQuery("web", over: .tcp, at: index).addresses == [address("10.32.0.5")])
     }
   }
 
   @Test func noiseGetsNoAnswerOrARefusalAndNothingStops() throws {
-    let station = try Station()
+    let station = try ServerFixture()
     var generator = SeededGenerator(seed: .random(in: 0...9999))
-    let socket = try TestSocket(.udp, patience: 200)
+    let socket = try TestSocket(.udp, timeout: 200)
     try socket.connect(to: station.place(1))
-    let query = Station.query("web").bytes()
+    let query = ServerFixture.query("web").bytes()
     for _ in 0..<300 {
       let length = generator.number(below: 80)
       var noise = generator.number(below: 2) == 0 ? generator.bytes(length) : query
@@ -68,11 +70,11 @@ import Testing
       socket.send(noise)
     }
     // An answer is never answered.
-    var answer = Station.query("web")
+    var answer = ServerFixture.query("web")
     answer.flags = .response
     socket.send(answer.bytes())
     socket.send([UInt8](repeating: 0, count: 4000))
-    #expect(try station.ask("web").addresses == [address("10.32.0.5")], "\(generator)")
+    #expect(try station.sendQuery("web").addresses == [address("10.32.0.5")], "\(generator)")
     let drops = station.server.counts.drops
     #expect(drops[.malformed, default: 0] >= 1 && drops[.tooLong] == 1, "\(generator)")
   }

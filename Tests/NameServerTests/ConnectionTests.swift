@@ -9,7 +9,7 @@ import Testing
 
 @Suite struct ConnectionTests {
   @Test func queriesNeedNotWaitForAnswers() throws {
-    let station = try Station(servers: [200])
+    let station = try ServerFixture(servers: [200])
     let other = try MockServer(at: station.place(200)) { query, _ in
       usleep(30_000)
       return [MockServer.answer(query).bytes()]
@@ -20,15 +20,15 @@ import Testing
     var bytes: [UInt8] = []
     for (index, text) in names.enumerated() {
       bytes +=
-        MessageStream.framed(
-          Station.query(text, identifier: UInt16(index)).bytes()) ?? []
+        TCPMessageFramer.framed(
+          ServerFixture.query(text, identifier: UInt16(index)).bytes()) ?? []
     }
     // In pieces that end anywhere; then the client says that no more queries come.
     for start in stride(from: 0, to: bytes.count, by: 1001) {
       socket.send(Array(bytes[start..<min(start + 1001, bytes.count)]))
     }
     shutdown(socket.descriptor, Int32(SHUT_WR))
-    var stream = MessageStream()
+    var stream = TCPMessageFramer()
     var identifiers: [UInt16] = []
     while let piece = socket.receive(), !piece.isEmpty {
       stream.append(piece)
@@ -41,11 +41,11 @@ import Testing
   }
 
   @Test func clientThatDoesNotTakeItsAnswersHasToGo() throws {
-    let station = try Station { $0.idleTime = .milliseconds(400) }
-    let socket = try TestSocket(.tcp, patience: 100)
+    let station = try ServerFixture { $0.idleTime = .milliseconds(400) }
+    let socket = try TestSocket(.tcp, timeout: 100)
     try socket.set(SO_RCVBUF, 4096 as Int32)
     try socket.connect(to: station.place(1))
-    let query = MessageStream.framed(Station.query("big").bytes()) ?? []
+    let query = TCPMessageFramer.framed(ServerFixture.query("big").bytes()) ?? []
     let queries = Array(repeatElement(query, count: 100).joined())
     var sentCount = 0
     while sentCount < 50 << 20 {
@@ -56,28 +56,28 @@ import Testing
     // What it asked was not read for ever.
     #expect(sentCount < 50 << 20)
     try station.wait("the end") { station.server.counts.drops[.slow] == 1 }
-    #expect(try station.ask("web", over: .tcp).addresses.count == 1)
+    #expect(try station.sendQuery("web", over: .tcp).addresses.count == 1)
   }
 
   @Test func clientThatWasIdleForLongestGoesForANewOne() throws {
-    let station = try Station { $0.connectionsMax = 4 }
+    let station = try ServerFixture { $0.connectionsMax = 4 }
     let sockets = try (0..<6).map { _ in
       let socket = try TestSocket(.tcp)
       try socket.connect(to: station.place(1))
-      socket.send(MessageStream.framed(Station.query("web").bytes()) ?? [])
+      socket.send(TCPMessageFramer.framed(ServerFixture.query("web").bytes()) ?? [])
       #expect(try socket.nextMessage() != nil)
       return socket
     }
     #expect(sockets[0].receive() == [] && sockets[1].receive() == [])
     for socket in sockets[2...] {
-      socket.send(MessageStream.framed(Station.query("web").bytes()) ?? [])
+      socket.send(TCPMessageFramer.framed(ServerFixture.query("web").bytes()) ?? [])
       #expect(try socket.nextMessage() != nil)
     }
     #expect(station.server.counts.drops[.crowded] == 2)
   }
 
   @Test func idleClientAndOneThatSendsNoMessagesHaveToGo() throws {
-    let station = try Station { $0.idleTime = .milliseconds(200) }
+    let station = try ServerFixture { $0.idleTime = .milliseconds(200) }
     let (idle, noisy) = (try TestSocket(.tcp), try TestSocket(.tcp))
     try idle.connect(to: station.place(1))
     try noisy.connect(to: station.place(1))
@@ -88,19 +88,19 @@ import Testing
   }
 
   @Test func stopUnderLoadEndsAtOnceAndFreesTheAddress() throws {
-    let station = try Station(servers: [200])
+    let station = try ServerFixture(servers: [200])
     let silent = try MockServer(at: station.place(200)) { _, _ in [] }
     let isOver = Atomic(false)
     let ended = DispatchGroup()
     for transport in DNSTransport.allCases {
-      let socket = try TestSocket(transport, patience: 50)
+      let socket = try TestSocket(transport, timeout: 50)
       try socket.connect(to: station.place(1))
-      let queries = ["web", "big", "www.example.org"].map { Station.query($0).bytes() }
+      let queries = ["web", "big", "www.example.org"].map { ServerFixture.query($0).bytes() }
       ended.enter()
       Thread.detachNewThread {
         while !isOver.load(ordering: .relaxed) {
           for query in queries {
-            socket.send(transport == .udp ? query : MessageStream.framed(query) ?? [])
+            socket.send(transport == .udp ? query : TCPMessageFramer.framed(query) ?? [])
           }
           _ = socket.receive()
         }

@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct ForwardingTests {
   private static func server(
-    _ station: Station, _ index: Int, _ behaviour: @escaping MockServer.Behaviour
+    _ station: ServerFixture, _ index: Int, _ behaviour: @escaping MockServer.Behaviour
   ) throws -> MockServer {
     try MockServer(at: station.place(index), behaviour)
   }
@@ -19,10 +19,10 @@ import Testing
   }
 
   @Test func otherNamesAreAskedOfTheServersOfTheFile() throws {
-    let station = try Station(servers: [200])
+    let station = try ServerFixture(servers: [200])
     let other = try Self.server(station, 200, Self.honest(9))
     for transport in DNSTransport.allCases {
-      let answer = try station.ask("www.example.org", over: transport)
+      let answer = try station.sendQuery("www.example.org", over: transport)
       #expect(answer.addresses == [address("192.0.2.9")])
     }
     #expect(other.heard.count == 2)
@@ -37,82 +37,82 @@ import Testing
   }
 
   @Test func serverThatIsSlowOrFailsIsFollowedByTheNext() throws {
-    let station = try Station(servers: [200, 201])
+    let station = try ServerFixture(servers: [200, 201])
     let slow = try Self.server(station, 200) { query, _ in
       usleep(600_000)
       return [MockServer.answer(query, first: 1).bytes()]
     }
     let next = try Self.server(station, 201, Self.honest(2))
     let start = ContinuousClock.now
-    #expect(try station.ask("www.example.org").addresses == [address("192.0.2.2")])
+    #expect(try station.sendQuery("www.example.org").addresses == [address("192.0.2.2")])
     #expect(ContinuousClock.now - start >= .milliseconds(150))
     // It is asked last from now on.
-    #expect(try station.ask("www.example.com").addresses == [address("192.0.2.2")])
+    #expect(try station.sendQuery("www.example.com").addresses == [address("192.0.2.2")])
     #expect(slow.heard.count == 1 && next.heard.count == 2)
     let failing = try Self.server(station, 202) { query, _ in
       [MockServer.answer(query, count: 0, code: .serverFailure).bytes()]
     }
     try station.replaceServers([202, 201])
     usleep(60_000)
-    #expect(try station.ask("www.example.net").addresses == [address("192.0.2.2")])
+    #expect(try station.sendQuery("www.example.net").addresses == [address("192.0.2.2")])
     #expect(failing.heard.count == 1 && station.server.counts.forwarding.failures == 1)
   }
 
   @Test func liesAreCountedAndTheTruthIsHeard() throws {
-    let station = try Station(servers: [200])
+    let station = try ServerFixture(servers: [200])
     let liar = try Self.server(station, 200) { query, _ in
       var (identifier, question) = (MockServer.answer(query), MockServer.answer(query))
       identifier.identifier &+= 1
       question.questions = [DNSQuestion(name("example.com"), .a)]
       return [identifier, question, MockServer.answer(query, first: 3)].map { $0.bytes() }
     }
-    #expect(try station.ask("www.example.org").addresses == [address("192.0.2.3")])
+    #expect(try station.sendQuery("www.example.org").addresses == [address("192.0.2.3")])
     #expect(liar.heard.count == 1 && station.server.counts.forwarding.unrelated == 2)
   }
 
   @Test func truncatedAnswersAreAskedAgainByTCP() throws {
-    let station = try Station(servers: [200])
+    let station = try ServerFixture(servers: [200])
     let other = try Self.server(station, 200) { query, transport in
       [MockServer.answer(query, count: 100).bytes(sizeMax: transport == .udp ? 512 : 65_535)]
     }
-    #expect(try station.ask("www.example.org").flags.contains(.truncated))
+    #expect(try station.sendQuery("www.example.org").flags.contains(.truncated))
     #expect(other.heard.map(\.transport) == [.udp])
-    #expect(try station.ask("www.example.org", over: .tcp).addresses.count == 100)
+    #expect(try station.sendQuery("www.example.org", over: .tcp).addresses.count == 100)
     #expect(other.heard.map(\.transport) == [.udp, .udp, .tcp])
     #expect(station.server.counts.forwarding.repeated == 1)
   }
 
   @Test func clientHearsThatNobodyAnswers() throws {
-    let station = try Station(servers: [200]) { $0.patience = .milliseconds(40) }
+    let station = try ServerFixture(servers: [200]) { $0.timeout = .milliseconds(40) }
     let silent = try Self.server(station, 200) { _, _ in [] }
-    #expect(try station.ask("www.example.org").code == .serverFailure)
+    #expect(try station.sendQuery("www.example.org").code == .serverFailure)
     #expect(silent.heard.count == 4 && station.server.counts.forwarding.unanswered == 1)
     try station.replaceServers([1])
     usleep(60_000)
     // Its own address is no server for it.
-    #expect(try station.ask("www.example.org").code == .serverFailure)
+    #expect(try station.sendQuery("www.example.org").code == .serverFailure)
     #expect(station.server.counts.forwarding.refused == 1)
     #expect(station.notes.last == .servers([]))
   }
 
   @Test func ownQuestionsThatComeBackAreRefused() throws {
     // All addresses are the server's: so is the first one of the file.
-    let station = try Station(servers: [7], isListening: false)
+    let station = try ServerFixture(servers: [7], isListening: false)
     try station.listen(at: [address("0.0.0.0")])
-    #expect(try station.ask("www.example.org").code == .refused)
+    #expect(try station.sendQuery("www.example.org").code == .refused)
     let counts = station.server.counts
     #expect(counts.drops[.loop] == 1 && counts.forwarding.asked == 1)
   }
 
   @Test func fileThatIsReplacedOrMissingIsNoticed() throws {
-    let station = try Station(servers: [200])
+    let station = try ServerFixture(servers: [200])
     let servers = try [200, 201].map { index in
       try Self.server(station, index, Self.honest(UInt32(index)))
     }
     for index in [200, 201, 200] {
       try station.replaceServers([index])
       usleep(60_000)
-      let answer = try station.ask("www.example.org")
+      let answer = try station.sendQuery("www.example.org")
       #expect(answer.addresses == [address("192.0.2.\(index)")])
       let told = station.notes.last { if case .servers = $0 { true } else { false } }
       #expect(told == .servers([ServerAddress(station.local(index))]))
@@ -121,13 +121,13 @@ import Testing
     try station.removeFile()
     for _ in 0..<2 {
       usleep(60_000)
-      #expect(try station.ask("www.example.org").addresses == [address("192.0.2.200")])
+      #expect(try station.sendQuery("www.example.org").addresses == [address("192.0.2.200")])
     }
     #expect(station.notes.count { if case .resolverFile = $0 { true } else { false } } == 1)
   }
 
   @Test func manyQuestionsAtATimeFindTheirClients() throws {
-    let station = try Station(servers: [200])
+    let station = try ServerFixture(servers: [200])
     let other = try Self.server(station, 200) { query, _ in
       let number = UInt32(query.questions[0].name.description.prefix { $0 != "." }) ?? 0
       return [MockServer.answer(query, first: number).bytes()]
@@ -136,7 +136,7 @@ import Testing
     try socket.connect(to: station.place(1))
     var open: Set<UInt16> = []
     for number in 1...200 as ClosedRange<UInt16> {
-      socket.send(Station.query("\(number).example.org", identifier: number).bytes())
+      socket.send(ServerFixture.query("\(number).example.org", identifier: number).bytes())
       open.insert(number)
     }
     while !open.isEmpty {

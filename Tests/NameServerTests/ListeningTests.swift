@@ -10,14 +10,14 @@ import Testing
 
 @Suite struct ListeningTests {
   @Test func addressesGoAndComeAgain() throws {
-    let station = try Station()
+    let station = try ServerFixture()
     let (one, two) = (station.local(1), station.local(2))
     for _ in 0..<10 {
       // Both changes at once, and each after the other.
       station.server.listen(at: [])
       try station.listen(at: [one, two])
-      #expect(try station.ask("web", at: 1).addresses.count == 1)
-      #expect(try station.ask("web", over: .tcp, at: 2).addresses.count == 1)
+      #expect(try station.sendQuery("web", at: 1).addresses.count == 1)
+      #expect(try station.sendQuery("web", over: .tcp, at: 2).addresses.count == 1)
       station.server.listen(at: [two])
     }
     try station.wait("the first address is free") {
@@ -29,26 +29,26 @@ import Testing
 
   @Test(arguments: DNSTransport.allCases)
   func takenAddressIsToldOnceAndListenedAtWhenItIsFree(transport: DNSTransport) throws {
-    let station = try Station()
+    let station = try ServerFixture()
     var holder: TestSocket? = try TestSocket(transport)
     try holder?.bind(to: station.place(2))
     if transport == .tcp { try holder?.listen() }
     station.server.listen(at: [station.home, station.local(2)])
     func problems() -> [String] {
       station.notes.compactMap {
-        if case .deaf(station.place(2), let reason) = $0 { reason } else { nil }
+        if case .listenFailure(station.place(2), let reason) = $0 { reason } else { nil }
       }
     }
     try station.wait("a problem") { !problems().isEmpty }
     // Names its process, which is this one.
     let port = "\(transport.rawValue.uppercased()) port \(station.port)"
     #expect(problems()[0].contains("(process \(getpid())) is using \(port);"), "\(problems())")
-    #expect(try station.ask("web").addresses.count == 1)
+    #expect(try station.sendQuery("web").addresses.count == 1)
     usleep(300_000)
     #expect(problems().count == 1)
     holder = nil
     try station.wait("listening") { station.notes.last == .listening(station.place(2)) }
-    #expect(try station.ask("web", over: transport, at: 2).addresses.count == 1)
+    #expect(try station.sendQuery("web", over: transport, at: 2).addresses.count == 1)
   }
 
   /// As it is with the host's address in the overlay: the interface comes later, and goes.
@@ -68,15 +68,15 @@ import Testing
   private static func answersWhileAddressComesAndGoes() throws -> [Bool] {
     try enterNewNetworkNamespace()
     try run("ip", "link", "set", "lo", "up")
-    let station = try Station(isListening: false)
+    let station = try ServerFixture(isListening: false)
     let overlay = SocketAddress(address("10.32.0.1"), port: station.port)
     try station.listen(at: [overlay.address])
     func isAnswering() throws -> Bool {
       let answers = try DNSTransport.allCases.map { transport in
-        let socket = try TestSocket(transport, patience: 500)
+        let socket = try TestSocket(transport, timeout: 500)
         guard (try? socket.connect(to: overlay)) != nil else { return false }
-        let query = Station.query("web").bytes()
-        socket.send(transport == .udp ? query : MessageStream.framed(query) ?? [])
+        let query = ServerFixture.query("web").bytes()
+        socket.send(transport == .udp ? query : TCPMessageFramer.framed(query) ?? [])
         return socket.receive().map { !$0.isEmpty } ?? false
       }
       return answers == [true, true]

@@ -55,11 +55,11 @@ final class MockServer: Sendable {
     }
 
     func serve(_ connection: TestSocket?) {
-      var stream = MessageStream()
+      var stream = TCPMessageFramer()
       guard let connection, let bytes = connection.receive() else { return }
       stream.append(bytes)
       guard let query = try? stream.next() else { return }
-      for answer in answers(query, .tcp) { connection.send(MessageStream.framed(answer) ?? []) }
+      for answer in answers(query, .tcp) { connection.send(TCPMessageFramer.framed(answer) ?? []) }
     }
   }
 

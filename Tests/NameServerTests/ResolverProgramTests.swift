@@ -12,7 +12,7 @@ enum ResolverProgram: String, CaseIterable {
   case drill = "drill"
 
   /// What it writes about a name.
-  func ask(_ name: String, _ type: String, at address: SocketAddress) throws -> String {
+  func sendQuery(_ name: String, _ type: String, at address: SocketAddress) throws -> String {
     switch self {
     case .dig, .kdig:
       try run(
@@ -27,21 +27,21 @@ enum ResolverProgram: String, CaseIterable {
 @Suite struct ResolverProgramTests {
   @Test(arguments: ResolverProgram.allCases.filter { isInstalled($0.rawValue) })
   func programsGetTheirAnswers(program: ResolverProgram) throws {
-    let station = try Station(servers: [200])
+    let station = try ServerFixture(servers: [200])
     let other = try MockServer(at: station.place(200)) { query, _ in
       [MockServer.answer(query).bytes()]
     }
-    func ask(_ name: String, _ type: String = "A") throws -> String {
-      try program.ask(name, type, at: station.place(1))
+    func sendQuery(_ name: String, _ type: String = "A") throws -> String {
+      try program.sendQuery(name, type, at: station.place(1))
     }
-    #expect(try ask("web.weave.local").contains("10.32.0.5"))
-    #expect(try ask("web").contains("10.32.0.5"))
-    #expect(try ask("5.0.32.10.in-addr.arpa", "PTR").contains("web.weave.local."))
-    #expect(try ask("nobody.weave.local").contains("NXDOMAIN"))
-    let big = try ask("big.weave.local")
+    #expect(try sendQuery("web.weave.local").contains("10.32.0.5"))
+    #expect(try sendQuery("web").contains("10.32.0.5"))
+    #expect(try sendQuery("5.0.32.10.in-addr.arpa", "PTR").contains("web.weave.local."))
+    #expect(try sendQuery("nobody.weave.local").contains("NXDOMAIN"))
+    let big = try sendQuery("big.weave.local")
     let answers = (0..<50).filter { big.contains("10.32.1.\($0)\n") }
     #expect(answers.count == 50, "\(big)")
-    #expect(try ask("www.example.org").contains("192.0.2.1"))
+    #expect(try sendQuery("www.example.org").contains("192.0.2.1"))
     #expect(!other.heard.isEmpty)
   }
 }

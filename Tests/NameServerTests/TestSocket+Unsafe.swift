@@ -20,13 +20,13 @@ struct TestFailure: Error, CustomStringConvertible {
 final class TestSocket: Sendable {
   let descriptor: Int32
 
-  init(_ transport: DNSTransport, patience: Int = 3000) throws {
+  init(_ transport: DNSTransport, timeout: Int = 3000) throws {
     let kind = transport == .udp ? SOCK_DGRAM : SOCK_STREAM
     descriptor = socket(AF_INET, Int32(kind.rawValue | SOCK_CLOEXEC.rawValue), 0)
     guard descriptor >= 0 else { throw TestFailure.errno("socket") }
     try set(SO_REUSEADDR, 1 as Int32)
-    try set(SO_RCVTIMEO, timeval(tv_sec: patience / 1000, tv_usec: patience % 1000 * 1000))
-    try set(SO_SNDTIMEO, timeval(tv_sec: patience / 1000, tv_usec: patience % 1000 * 1000))
+    try set(SO_RCVTIMEO, timeval(tv_sec: timeout / 1000, tv_usec: timeout % 1000 * 1000))
+    try set(SO_SNDTIMEO, timeval(tv_sec: timeout / 1000, tv_usec: timeout % 1000 * 1000))
   }
 
   private init(descriptor: Int32) { self.descriptor = descriptor }

@@ -12,7 +12,7 @@ import Testing
 
 /// What `weft doctor` makes of hosts that tests cannot have; `Tests/Clients/launch` has real ones.
 @Suite struct HostFindingTests {
-  private func complaints(
+  private func diagnostics(
     datapath: String = "engine", _ change: (inout HostFacts) throws -> Void
   ) throws -> [String] {
     let text = "datapath = '\(datapath)'\n[mesh]"
@@ -66,12 +66,12 @@ import Testing
       (["problem clock"], { $0.wallClock = 60 }),
       (["problem limits"], { $0.tables = [("neighbours", 1000, 1024, "gc_thresh3")] }),
     ]
-    for (expected, change) in hosts { #expect(try complaints(change) == expected) }
+    for (expected, change) in hosts { #expect(try diagnostics(change) == expected) }
   }
 
   @Test(arguments: ["bridge", "bond", "vlan", "wireguard"])
   func fastPathTakesInterfacesOnTopOfOthers(kind: String) throws {
-    let found = try complaints(datapath: "automatic") { $0.interface?.kind = kind }
+    let found = try diagnostics(datapath: "automatic") { $0.interface?.kind = kind }
     #expect(found == (kind == "wireguard" ? ["note interface"] : []))
   }
 
@@ -93,7 +93,7 @@ import Testing
       (filter("accept", [jump], more: [jump, jump]), []),
     ]
     for (index, (filter, expected)) in cases.enumerated() {
-      let found = filter.obstacles(to: FirstPacket(.input, by: "eth0", isUDP: false, port: 6783))
+      let found = filter.blockers(to: SimulatedPacket(.input, by: "eth0", isUDP: false, port: 6783))
       #expect(found.map(\.isCertain) == expected, "case \(index)")
     }
   }

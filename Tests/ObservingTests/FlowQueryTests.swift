@@ -8,8 +8,8 @@ import Testing
 struct FlowQueryTests {
   private static var flow: FlowReport {
     var (client, server) = (
-      FlowReport.Party(address: IPv4Address(bits: 0x0A20_0001)),
-      FlowReport.Party(address: IPv4Address(bits: 0x0A28_0002))
+      FlowReport.Endpoint(address: IPv4Address(bits: 0x0A20_0001)),
+      FlowReport.Endpoint(address: IPv4Address(bits: 0x0A28_0002))
     )
     (client.name, client.names, client.labels) = (
       "web", ["web", "shop"], ["app": "web", "a": "b"]

@@ -13,8 +13,8 @@ struct PolicySuggestionTests {
   private static func party(
     _ number: UInt32, _ name: String? = nil, _ labels: [String: String] = [:],
     podIn namespace: String? = nil
-  ) -> FlowReport.Party {
-    var party = FlowReport.Party(address: IPv4Address(bits: 0x0A20_0000 + number))
+  ) -> FlowReport.Endpoint {
+    var party = FlowReport.Endpoint(address: IPv4Address(bits: 0x0A20_0000 + number))
     (party.kind, party.namespace) = (namespace == nil ? .container : .pod, namespace ?? "default")
     (party.name, party.names, party.labels) = (name, name.map { [$0] }, labels)
     (party.host, party.local) = ("a", true)
@@ -42,7 +42,7 @@ struct PolicySuggestionTests {
   }
 
   private func admits(_ flow: FlowReport, _ policies: [NetworkPolicy]) -> Bool {
-    func workload(_ party: FlowReport.Party) -> Workload {
+    func workload(_ party: FlowReport.Endpoint) -> Workload {
       Workload(
         names: party.names ?? [], namespace: party.namespace ?? "", labels: party.labels ?? [:],
         addresses: [party.address])
@@ -58,7 +58,9 @@ struct PolicySuggestionTests {
       (compiler.filter(of: workload(flow.server)).ingress, flow.client.address),
     ]
     return ends.allSatisfy {
-      PolicyVerdict.End(by: $0, peer: $1, transport: number, port: flow.serverPort ?? 0).admits
+      PolicyVerdict.DirectionVerdict(
+        by: $0, peer: $1, transport: number, port: flow.serverPort ?? 0
+      ).admits
     }
   }
 
@@ -98,7 +100,7 @@ struct PolicySuggestionTests {
 
   @Test func namesCannotAddLinesToAPolicy() throws {
     var one = flow(0, 2, 80)
-    one.server = FlowReport.Party(address: one.server.address)
+    one.server = FlowReport.Endpoint(address: one.server.address)
     one.server.name = "x\n    - to: []"
     #expect(try policies([one]).map { $0.rules(.egress).count } == [1])
   }

@@ -7,33 +7,35 @@ import Testing
 @testable import pktbench
 
 private func measure(
-  _ ours: [Double], against theirs: [Double]? = nil, unit: Measure.Unit = .framesPerSecond
-) throws -> Measure {
-  try AlternatingPairs.measure(
+  _ ours: [Double], against theirs: [Double]? = nil, unit: BenchmarkResult.Unit = .framesPerSecond
+) throws -> BenchmarkResult {
+  try PairedBenchmark.measure(
     of: .init(name: "encap", size: 64, against: theirs.map { _ in "other" }, unit: unit),
     from: ours.indices.map { index in
       .init(ours: Sample(value: ours[index]), theirs: theirs.map { Sample(value: $0[index]) })
     })
 }
 
-private func verdict(_ before: Measure, _ after: Measure) -> Difference.Verdict {
-  Difference(from: before, to: after, threshold: 0.05).verdict
+private func verdict(
+  _ before: BenchmarkResult, _ after: BenchmarkResult
+) -> ResultDifference.Verdict {
+  ResultDifference(from: before, to: after, threshold: 0.05).verdict
 }
 
 @Suite struct ComparisonTests {
   private let usual: [Double] = [100, 101, 99, 102, 98]
 
   @Test func chancesAreThoseOfTheTables() {
-    #expect(abs(Difference.chance([1, 2, 3, 4, 5], [6, 7, 8, 9, 10]) - 2 / 252) < 1e-12)
-    #expect(abs(Difference.chance([1, 2, 3, 4, 7], [5, 6, 8, 9, 10]) - 8 / 252) < 1e-12)
-    #expect(abs(Difference.chance([9, 10, 11], [1, 2, 3, 4]) - 2 / 35) < 1e-12)
-    #expect(Difference.chance([1, 1, 1], [1, 1, 1]) == 1)
+    #expect(abs(ResultDifference.chance([1, 2, 3, 4, 5], [6, 7, 8, 9, 10]) - 2 / 252) < 1e-12)
+    #expect(abs(ResultDifference.chance([1, 2, 3, 4, 7], [5, 6, 8, 9, 10]) - 8 / 252) < 1e-12)
+    #expect(abs(ResultDifference.chance([9, 10, 11], [1, 2, 3, 4]) - 2 / 35) < 1e-12)
+    #expect(ResultDifference.chance([1, 1, 1], [1, 1, 1]) == 1)
   }
 
   @Test(arguments: fixedSeeds)
   func noiseIsSeldomAChangeAndAFifthLessIsOne(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
-    func run(_ level: Double, noise: Double) throws -> Measure {
+    func run(_ level: Double, noise: Double) throws -> BenchmarkResult {
       try measure((0..<7).map { _ in level * (1 + .random(in: -noise...noise, using: &random)) })
     }
     let alarms = try (0..<500).count { _ in
@@ -79,12 +81,12 @@ private func verdict(_ before: Measure, _ after: Measure) -> Difference.Verdict 
   }
 
   @Test func onlyWhatIsWorseFailsARun() throws {
-    func status(_ after: Measure) throws -> Int32 {
-      let machine = MachineWatch().report()
+    func status(_ after: BenchmarkResult) throws -> Int32 {
+      let machine = MachineLoadMonitor().report()
       let comparison = RunComparison(
-        Report(machine: machine, measures: [try measure(usual)]),
-        Report(machine: machine, measures: [after]), threshold: 0.05)
-      do { try comparison.judge() } catch { return error.status.rawValue }
+        BenchmarkReport(machine: machine, measures: [try measure(usual)]),
+        BenchmarkReport(machine: machine, measures: [after]), threshold: 0.05)
+      do { try comparison.evaluate() } catch { return error.status.rawValue }
       return 0
     }
     #expect(try status(measure(usual.map { $0 * 2 })) == 0)
@@ -95,31 +97,32 @@ private func verdict(_ before: Measure, _ after: Measure) -> Difference.Verdict 
   @Test func aFigureThatIsGoneForAFailureFailsARun() throws {
     var lossless = try measure(usual)
     lossless.name += ".none"
-    let before = Report(machine: MachineWatch().report(), measures: [try measure(usual), lossless])
+    let before = BenchmarkReport(
+      machine: MachineLoadMonitor().report(), measures: [try measure(usual), lossless])
     var (fewer, failed) = (before, before)
     fewer.measures.removeLast()
     failed.failures = ["weftd has ended"]
-    try RunComparison(fewer, before, threshold: 0.05).judge()
+    try RunComparison(fewer, before, threshold: 0.05).evaluate()
     for after in [fewer, failed] {
       #expect(throws: ScenarioError.self) {
-        try RunComparison(before, after, threshold: 0.05).judge()
+        try RunComparison(before, after, threshold: 0.05).evaluate()
       }
     }
   }
 
   @Test func everyStepOfTheStandardSetHasAPlanWithAndWithoutItsCompetitors() throws {
-    let set = StandardSet(pairs: 5, seconds: 0.5)
+    let set = StandardSuite(pairs: 5, seconds: 0.5)
     #expect(try set.plans(without: []).contains { $0.against.contains("ovs-dpdk") })
     let bare = try set.plans(without: ["ovs-dpdk", "testpmd", "wireguard-go"])
     #expect(bare.flatMap(\.against).allSatisfy { $0.hasPrefix("kernel") })
-    #expect(try StandardSet(pairs: 1, seconds: 0.001, isFull: true).plans(without: []).count > 20)
+    #expect(try StandardSuite(pairs: 1, seconds: 0.001, isFull: true).plans(without: []).count > 20)
     #expect(set.secondsLeft(at: 3, after: 600) > set.secondsLeft(at: 3, after: 60))
   }
 
   @Test func foldersOfRunsThatWereKilledGoAndOthersStay() throws {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
-    let own = try run.makeFolder()
+    let own = try run.makeDirectory()
     let dead = own.replacing("-\(getpid())-", with: "-\(Int32.max)-")
     try FileManager.default.createDirectory(atPath: dead, withIntermediateDirectories: false)
     ScenarioRun.removeLeftovers()

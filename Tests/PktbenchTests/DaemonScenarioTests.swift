@@ -13,7 +13,7 @@ extension LiveScenarioTests {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
     let plan = try scenario.description.plan(
-      for: ScenarioWishes(entries: [entries], against: against, pairs: 1, seconds: 0.3))
+      for: ScenarioRequest(entries: [entries], against: against, pairs: 1, seconds: 0.3))
     let measures = try scenario.measure(plan, in: run)
     #expect(measures.allSatisfy { $0.lost == 0 && $0.ours > 0 })
     return measures.map(\.subject)
@@ -21,19 +21,19 @@ extension LiveScenarioTests {
 
   @Test func aCrowdOutlastsTwoRestartsAndLeavesNothingElse() throws {
     #expect(
-      try names(CrowdScenario.self, entries: 2, against: [])
+      try names(ManyContainersScenario.self, entries: 2, against: [])
         == ["crowd.stop, 2 containers", "crowd.kill, 2 containers"])
   }
 }
 
 @Suite struct MarkdownPageTests {
-  private var report: Report {
-    var fast = Measure(name: "encap", size: 64, ours: 2e6, unit: "frames/s", lost: 0)
+  private var report: BenchmarkReport {
+    var fast = BenchmarkResult(name: "encap", size: 64, ours: 2e6, unit: "frames/s", lost: 0)
     (fast.against, fast.theirs) = ("a|<b>", 1e6)
     fast.ratio = .init(median: 2, min: 1.5, max: 2.5, pairs: 3)
-    let void = Measure(name: "encap", size: 512, ours: 1, unit: "frames/s", lost: 1)
-    let other = Measure(name: "decap", size: 64, ours: 1e6, unit: "frames/s", lost: 0)
-    return Report(machine: MachineWatch().report(), measures: [fast, void, other])
+    let void = BenchmarkResult(name: "encap", size: 512, ours: 1, unit: "frames/s", lost: 1)
+    let other = BenchmarkResult(name: "decap", size: 64, ours: 1e6, unit: "frames/s", lost: 0)
+    return BenchmarkReport(machine: MachineLoadMonitor().report(), measures: [fast, void, other])
   }
 
   private func filled(_ text: String) throws -> String {

@@ -11,7 +11,7 @@ import Testing
 private func streamPlan(_ line: String) throws -> ScenarioPlan {
   let words: [String] = line.split(separator: " ").map { String($0) }
   return try StreamScenario.description.plan(
-    for: ScenarioOptions<StreamScenario>.parse(words).wishes)
+    for: ScenarioOptions<StreamScenario>.parse(words).requested)
 }
 
 /// What the options of `stream` mean.
@@ -43,10 +43,10 @@ private func streamPlan(_ line: String) throws -> ScenarioPlan {
   ])
   func eachCompetitorMeetsItsLike(line: String, expected: String) throws {
     let plan = try streamPlan(line)
-    let contests = try #require(plan.streams)
-      .contests(against: plan.against.compactMap { StreamRival(rawValue: $0) })
-    let names: [String] = contests.map {
-      "\($0.name(count: 1).dropFirst("stream.".count)) \($0.rival?.rawValue ?? "none")"
+    let testCases = try #require(plan.streams)
+      .testCases(against: plan.against.compactMap { StreamCompetitor(rawValue: $0) })
+    let names: [String] = testCases.map {
+      "\($0.name(count: 1).dropFirst("stream.".count)) \($0.competitor?.rawValue ?? "none")"
     }
     #expect(names.joined(separator: ", ") == expected)
   }
@@ -77,7 +77,7 @@ private func streamPlan(_ line: String) throws -> ScenarioPlan {
   @Test func wireGuardIsTakenFromItsVariableBeforeThePath() throws {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
-    let (named, usual) = (try run.makeFolder(), try run.makeFolder())
+    let (named, usual) = (try run.makeDirectory(), try run.makeDirectory())
     for (path, version) in [
       (named + "/new", "v2"), (usual + "/wireguard-go", "v1"), (usual + "/wg", ""),
     ] {
@@ -127,7 +127,7 @@ extension LiveScenarioTests {
     let progress: Mutex<String> = Mutex("")
     let run: ScenarioRun = ScenarioRun { line in progress.withLock { $0 += line + "\n" } }
     defer { run.cleanUps.run() }
-    let measures: [Measure] = try StreamScenario.measure(
+    let measures: [BenchmarkResult] = try StreamScenario.measure(
       streamPlan(line + " --pairs 1 --seconds 0.3"), in: run)
     #expect(measures.map(\.name) == ["stream." + name])
     #expect(measures.allSatisfy { $0.lost == 0 && $0.ratio?.pairs == 1 })
@@ -135,7 +135,7 @@ extension LiveScenarioTests {
     #expect(text.range(of: account, options: .regularExpression) != nil, "\(text)")
   }
 
-  private func daemonStreams(_ line: String) throws -> [Measure] {
+  private func daemonStreams(_ line: String) throws -> [BenchmarkResult] {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
     let measures = try StreamScenario.measure(

@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct RoundTripTests {
   @Test func mostIsWithinTheTimeOfTheSlowestOfThem() {
-    var times = Echo.Times()
+    var times = RoundTripProbe.Times()
     #expect(times.median == nil && times.within(0.99) == nil)
     times.nanoseconds = (1...100).reversed().map { Double($0) }
     #expect(times.median == 50.5)
@@ -54,9 +54,9 @@ import Testing
   }
 }
 
-@Suite struct LossesTests {
+@Suite struct FrameLossesTests {
   @Test func onlyPortsThatLostAreNamed() {
-    var before = Losses()
+    var before = FrameLosses()
     before.byWorkers = 1
     before.ports["first host's wire"] = .init(ringFull: 1, withoutChunk: 2, otherwise: 3)
     before.ports["second host's wire"] = .init(ringFull: 7)

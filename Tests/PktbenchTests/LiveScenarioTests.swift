@@ -6,13 +6,13 @@ import Testing
 
 /// The live scenarios with the real kernel, as short as they can be.
 @Suite(.serialized) struct LiveScenarioTests {
-  @Test(arguments: [Way.encap, .decap, .bridge], [60, 1500])
-  func everyFrameIsAccountedFor(way: Way, size: Int) throws {
+  @Test(arguments: [TrafficDirection.encap, .decap, .bridge], [60, 1500])
+  func everyFrameIsAccountedFor(way: TrafficDirection, size: Int) throws {
     let scenario = try #require(Scenarios.all.first { $0.description.name == way.rawValue })
-    let isThere = (try? TestpmdSwitch.check()) != nil
+    let exists = (try? TestpmdSwitch.check()) != nil
     let plan = ScenarioPlan(
       sizes: [size], entries: [],
-      against: scenario.description.competitors.filter { $0 != "testpmd" || isThere }, pairs: 1,
+      against: scenario.description.competitors.filter { $0 != "testpmd" || exists }, pairs: 1,
       seconds: 0.05)
     let measures = try measured(scenario, plan)
     #expect(measures.map(\.against) == plan.against.map(Optional.some))
@@ -30,10 +30,10 @@ import Testing
   }
 
   @Test func aProgramOfARoomEndsWhenItIsToldTo() throws {
-    let room = try Room("test")
-    let process = try RoomProcess("cat", ["cat"], in: room)
+    let netns = try LabNamespace("test")
+    let process = try LabProcess("cat", ["cat"], in: netns)
     defer { process.end() }
-    try process.say("hello")
+    try process.sendMessage("hello")
     #expect(try process.output(endingWith: "hello\n", seconds: 30) == "hello\n")
     process.pause()
     process.end()
@@ -44,17 +44,17 @@ import Testing
   }
 
   @Test func coresAreWrittenAsTheKernelReadsThem() {
-    #expect(Room.mask(of: [0]) == "1")
-    #expect(Room.mask(of: [1, 31]) == "80000002")
-    #expect(Room.mask(of: [0, 33]) == "2,1")
-    #expect(Room.mask(of: [64]) == "1,0,0")
+    #expect(LabNamespace.mask(of: [0]) == "1")
+    #expect(LabNamespace.mask(of: [1, 31]) == "80000002")
+    #expect(LabNamespace.mask(of: [0, 33]) == "2,1")
+    #expect(LabNamespace.mask(of: [64]) == "1,0,0")
   }
 
-  @Test(arguments: [Way.encap, .decap, .bridge])
-  func flowsDiffer(way: Way) {
-    let flows = Flows(size: 64, way: way)
+  @Test(arguments: [TrafficDirection.encap, .decap, .bridge])
+  func flowsDiffer(way: TrafficDirection) {
+    let flows = TrafficProfile(size: 64, way: way)
     var frames: Set<[UInt8]> = []
-    for number in 0..<Flows.count {
+    for number in 0..<TrafficProfile.count {
       var frame = [UInt8](repeating: 0, count: flows.sentLength)
       var bytes = frame.mutableSpan
       flows.write(number, into: &bytes)
@@ -62,7 +62,7 @@ import Testing
       #expect(flows.flow(of: frame) == (way == .bridge ? number : nil))
       frames.insert(frame)
     }
-    #expect(frames.count == Flows.count)
+    #expect(frames.count == TrafficProfile.count)
     #expect(flows.flow(of: [UInt8](repeating: 0, count: 64)) == nil)
     #expect(flows.flow(of: []) == nil)
   }
@@ -71,7 +71,7 @@ import Testing
 extension LiveScenarioTests {
   /// Measures, for longer if a side moved nothing or too little, as a worker may have to wait for
   /// its core on a busy machine.
-  func measured(_ scenario: any Scenario.Type, _ plan: ScenarioPlan) throws -> [Measure] {
+  func measured(_ scenario: any Scenario.Type, _ plan: ScenarioPlan) throws -> [BenchmarkResult] {
     var plan = plan
     while true {
       do {

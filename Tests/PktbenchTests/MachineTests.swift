@@ -104,7 +104,7 @@ struct MachineReportTests {
 
   @Test("the files of proc become a report")
   func theFilesBecomeAReport() {
-    let report = MachineWatch { Self.files[$0] ?? "" }.report()
+    let report = MachineLoadMonitor { Self.files[$0] ?? "" }.report()
     #expect(report.cpu == "Example CPU: fast" && report.cores == 2 && report.hypervisor)
     #expect(report.memory == 2048 * 1024)
     #expect(report.kernel == "6.1.0-example")
@@ -114,7 +114,7 @@ struct MachineReportTests {
 
   @Test("a machine that tells nothing is reported as unknown")
   func aSilentMachineIsUnknown() {
-    let report = MachineWatch { _ in "" }.report()
+    let report = MachineLoadMonitor { _ in "" }.report()
     #expect(report.cpu.isEmpty && report.cores == 0 && report.memory == 0 && !report.hypervisor)
   }
 
@@ -129,7 +129,7 @@ struct MachineReportTests {
 
   @Test("this machine has cores and a kernel")
   func thisMachineHasCores() {
-    let report = MachineWatch().report()
+    let report = MachineLoadMonitor().report()
     #expect(report.cores >= 1 && !report.kernel.isEmpty && report.memory > 0)
   }
 }

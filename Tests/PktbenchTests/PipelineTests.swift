@@ -19,7 +19,7 @@ struct PipelineTests {
     let measures = try PipelineScenario.measure(Self.tiny, in: run)
     let names = Set(measures.map(\.name))
     let expected =
-      PipelineWay.allCases.map { "pipeline.\($0)" }
+      PipelinePath.allCases.map { "pipeline.\($0)" }
       + PipelineStage.allCases.map { "pipeline.stage.\($0)" }
     #expect(names == Set(expected))
     #expect(measures.count == expected.count)
@@ -42,15 +42,15 @@ struct PipelineTests {
 
   @Test("the thread may run on all cores again afterwards")
   func theThreadIsNotLeftPinned() throws {
-    let before = try Machine().cores
+    let before = try SystemInfo().cores
     _ = try PipelineScenario.measure(Self.tiny, in: ScenarioRun())
-    #expect(try Machine().cores == before)
+    #expect(try SystemInfo().cores == before)
   }
 
   @Test("frames that nobody sent, and a worker that stands still, are noticed")
   func missingFramesAreNoticed() throws {
     let options = PipelineSwitch.Options(way: .local, size: 64, entries: 16)
-    var way = try WholeWay(options)
+    var way = try FullPipelineBenchmark(options)
     _ = try way.round(seconds: 0, in: ScenarioRun())
     #expect(try way.lost() == 0)
     // These arrive and are drawn, but never leave.
@@ -71,7 +71,7 @@ struct PipelineTests {
     let options = PipelineSwitch.Options(
       way: .encapsulate, size: try #require(description.sizes).range.upperBound,
       entries: try #require(description.entries).range.upperBound)
-    var way = try WholeWay(options)
+    var way = try FullPipelineBenchmark(options)
     _ = try way.round(seconds: 0, in: ScenarioRun())
     #expect(try way.lost() == 0)
   }
@@ -83,14 +83,14 @@ struct InterruptedProgramTests {
   func aSignalEndsTheProgram(number: Int32) throws {
     let tests = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath()
     let program = tests.deletingLastPathComponent().appending(path: "pktbench")
-    let folder = FileManager.default.temporaryDirectory
+    let directory = FileManager.default.temporaryDirectory
       .appending(path: "pktbench-\(UUID().uuidString)")
-    try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(at: folder) }
+    try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(at: directory) }
     let process = Process()
     process.executableURL = program
     process.arguments = [
-      "pipeline", "--seconds", "60", "--json", folder.appending(path: "results.json").path,
+      "pipeline", "--seconds", "60", "--json", directory.appending(path: "results.json").path,
     ]
     let errors = Pipe()
     process.standardError = errors
@@ -105,6 +105,6 @@ struct InterruptedProgramTests {
     #expect(process.terminationReason == .exit)
     #expect(process.terminationStatus == ExitStatus.interrupted.rawValue)
     #expect(rest.contains("interrupted; nothing was recorded"))
-    #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path).isEmpty)
+    #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path).isEmpty)
   }
 }

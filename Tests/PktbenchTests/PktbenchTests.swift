@@ -13,11 +13,13 @@ enum PretendScenario: Scenario {
     name: "pretend", abstract: "Measures nothing.", method: "No method.",
     sizes: NumberSetting(range: 64...1500, fallback: [64, 512], unit: "bytes"),
     entries: NumberSetting(range: 16...1024, fallback: [16], unit: "entries"),
-    competitors: ["kernel-bridge", "kernel-vxlan"], usualCompetitors: ["kernel-vxlan"], pairs: 5,
+    competitors: ["kernel-bridge", "kernel-vxlan"], defaultCompetitors: ["kernel-vxlan"], pairs: 5,
     seconds: 0.5, needsRoot: false)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    plan.sizes.map { Measure(name: "pretend", size: $0, ours: 1, unit: "ns/frame", lost: 0) }
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    plan.sizes.map {
+      BenchmarkResult(name: "pretend", size: $0, ours: 1, unit: "ns/frame", lost: 0)
+    }
   }
 }
 
@@ -33,7 +35,7 @@ struct PktbenchTests {
     for scenario in Scenarios.all {
       let description = scenario.description
       #expect(!description.abstract.isEmpty && !description.method.isEmpty)
-      #expect(throws: Never.self) { try description.plan(for: ScenarioWishes()) }
+      #expect(throws: Never.self) { try description.plan(for: ScenarioRequest()) }
     }
   }
 
@@ -61,9 +63,9 @@ struct PktbenchTests {
         ("against", !description.competitors.isEmpty), ("ports", description.hasSharedMemory),
         ("pairs", true), ("seconds", true),
       ]
-      for (option, isThere) in options {
+      for (option, exists) in options {
         #expect(
-          help.contains("\n  --\(option) ") == isThere, "--\(option) of \(description.name)")
+          help.contains("\n  --\(option) ") == exists, "--\(option) of \(description.name)")
       }
       if !description.competitors.contains("testpmd"), !description.hasSharedMemory {
         #expect(!help.contains("testpmd"), "\(description.name)")

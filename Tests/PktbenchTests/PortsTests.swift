@@ -6,7 +6,7 @@ import Testing
 
 /// Among the live scenarios, so that none of them runs at the same time on the same cores.
 extension LiveScenarioTests {
-  private func measures(_ count: Int, against: [String]) throws -> [String: Measure] {
+  private func measures(_ count: Int, against: [String]) throws -> [String: BenchmarkResult] {
     let plan = ScenarioPlan(
       sizes: [64], entries: [count], against: against, pairs: 1, seconds: 1)
     let measures = try PortsScenario.measure(plan, in: ScenarioRun())

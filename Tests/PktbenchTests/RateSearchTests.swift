@@ -7,7 +7,7 @@ import Testing
 
 /// Loses what is above its capacity, and a frame in 1,000 from `clean` on.
 private func trial(
-  _ order: RateSearch.Order, capacity: Double, clean: Double = .infinity
+  _ order: RateSearch.TrialRequest, capacity: Double, clean: Double = .infinity
 )
   -> RateSearch.Trial
 {
@@ -17,7 +17,7 @@ private func trial(
     arrived: Int(passing * order.seconds))
 }
 
-private func search(_ make: (Int, RateSearch.Order) -> RateSearch.Trial) -> RateSearch {
+private func search(_ make: (Int, RateSearch.TrialRequest) -> RateSearch.Trial) -> RateSearch {
   var search = RateSearch(loadMax: 10e6, seconds: 1)
   while let order = search.next { search.take(make(search.trialCount, order)) }
   return search
@@ -50,7 +50,7 @@ private func isJustBelow(_ rate: Double?, _ limit: Double) -> Bool {
         return trial(order, capacity: isStalled ? order.load * 0.9 : 4e6)
       }.rate(for: .partialDrop) ?? 0
     }
-    #expect(isJustBelow(Spread(rates)?.median, 4e6 / 0.995), "seed \(seed): \(rates)")
+    #expect(isJustBelow(SampleStatistics(rates)?.median, 4e6 / 0.995), "seed \(seed): \(rates)")
   }
 
   @Test(arguments: 0..<20)

@@ -12,8 +12,8 @@ struct ResultTests {
     cpu: "Example CPU", cores: 2, kernel: "6.1.0", memory: 8 << 30, hypervisor: true,
     loadAverage: .init(before: 0.5, after: 1.5), steal: 0.01, seconds: 12, weft: "1.2.3")
 
-  private static var measure: Measure {
-    var measure = Measure(name: "encap", size: 64, ours: 3e6, unit: "frames/s", lost: 0)
+  private static var measure: BenchmarkResult {
+    var measure = BenchmarkResult(name: "encap", size: 64, ours: 3e6, unit: "frames/s", lost: 0)
     measure.against = "kernel-vxlan"
     measure.theirs = 1.5e6
     measure.perCPUSecond = .init(ours: 1.6e6, theirs: 0.8e6)
@@ -22,7 +22,7 @@ struct ResultTests {
     return measure
   }
 
-  private static let report = Report(machine: machine, measures: [measure])
+  private static let report = BenchmarkReport(machine: machine, measures: [measure])
 
   private func object(_ text: String) throws -> [String: Any] {
     try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
@@ -53,10 +53,10 @@ struct ResultTests {
 
   @Test("what does not apply is absent, not null")
   func whatDoesNotApplyIsAbsent() throws {
-    var measure = Measure(name: "pipeline", size: 64, ours: 30, unit: "ns/frame", lost: 0)
+    var measure = BenchmarkResult(name: "pipeline", size: 64, ours: 30, unit: "ns/frame", lost: 0)
     measure.entries = 16
     measure.range = .init(min: 29, max: 31, rounds: 5)
-    let text = try Report(machine: Self.machine, measures: [measure]).json()
+    let text = try BenchmarkReport(machine: Self.machine, measures: [measure]).json()
     #expect(!text.contains("null"))
     let measures = try object(text)["measures"] as? [[String: Any]]
     #expect(
@@ -68,7 +68,7 @@ struct ResultTests {
   @Test("a report survives its way through JSON")
   func aReportSurvives() throws {
     let text = try Self.report.json()
-    #expect(try JSONDecoder().decode(Report.self, from: Data(text.utf8)) == Self.report)
+    #expect(try JSONDecoder().decode(BenchmarkReport.self, from: Data(text.utf8)) == Self.report)
   }
 
   @Test("the table names machine, measure and spread, and warns of a slow generator")
@@ -85,26 +85,28 @@ struct ResultTests {
 
   @Test("a result file is replaced as a whole, and a wrong place is refused before the run")
   func aResultFileIsReplaced() throws {
-    let folder = FileManager.default.temporaryDirectory
+    let directory = FileManager.default.temporaryDirectory
       .appending(path: "pktbench-\(UUID().uuidString)")
-    try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(at: folder) }
-    let path = folder.appending(path: "results.json").path
+    try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(at: directory) }
+    let path = directory.appending(path: "results.json").path
     let destination = ReportOutput(json: path, html: nil)
     for _ in 0..<2 {
       try destination.check()
       try destination.write(Self.report)
     }
     #expect(try String(contentsOfFile: path, encoding: .utf8) == Self.report.json())
-    #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path) == ["results.json"])
-    for wrong in [folder.path, folder.appending(path: "missing/results.json").path] {
+    #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == ["results.json"])
+    for wrong in [directory.path, directory.appending(path: "missing/results.json").path] {
       #expect {
         try ReportOutput(json: nil, html: wrong).check()
       } throws: { ($0 as? ScenarioError)?.status == .cannotWrite }
     }
-    #expect(try Report(file: path) == Self.report)
-    for wrong in [folder.path, "/dev/zero", "/proc/version"] {
-      #expect { try Report(file: wrong) } throws: { ($0 as? ScenarioError)?.status == .file }
+    #expect(try BenchmarkReport(file: path) == Self.report)
+    for wrong in [directory.path, "/dev/zero", "/proc/version"] {
+      #expect { try BenchmarkReport(file: wrong) } throws: {
+        ($0 as? ScenarioError)?.status == .file
+      }
     }
   }
 
@@ -143,21 +145,21 @@ struct ResultTests {
 }
 
 @Suite("Spreads")
-struct SpreadTests {
+struct SampleStatisticsTests {
   @Test("the median is the middle one, or the mean of the two in the middle")
   func theMedianIsInTheMiddle() throws {
-    #expect(Spread([3])?.median == 3)
-    #expect(Spread([3, 1, 2])?.median == 2)
-    #expect(Spread([4, 1, 3, 2])?.median == 2.5)
-    let spread = try #require(Spread([5, 1, 9]))
+    #expect(SampleStatistics([3])?.median == 3)
+    #expect(SampleStatistics([3, 1, 2])?.median == 2)
+    #expect(SampleStatistics([4, 1, 3, 2])?.median == 2.5)
+    let spread = try #require(SampleStatistics([5, 1, 9]))
     #expect(spread.min == 1 && spread.max == 9 && spread.count == 3)
   }
 
   @Test("nothing, and what is no number, has no spread")
   func nothingHasNoSpread() {
-    #expect(Spread([]) == nil)
-    #expect(Spread([1, .nan]) == nil)
-    #expect(Spread([.infinity]) == nil)
+    #expect(SampleStatistics([]) == nil)
+    #expect(SampleStatistics([1, .nan]) == nil)
+    #expect(SampleStatistics([.infinity]) == nil)
   }
 
   @Test("half of the figures are on each side of the median", arguments: fixedSeeds)
@@ -165,7 +167,7 @@ struct SpreadTests {
     var random = SeededGenerator(seed: seed)
     for count in 1...40 {
       let figures = (0..<count).map { _ in Double(random.number(below: 10)) }
-      let spread = try #require(Spread(figures))
+      let spread = try #require(SampleStatistics(figures))
       #expect(figures.count { $0 < spread.median } * 2 <= count, "\(random)")
       #expect(figures.count { $0 > spread.median } * 2 <= count, "\(random)")
     }

@@ -110,11 +110,11 @@ struct ScenarioFileTests {
   func everyCommittedFileIsRight() throws {
     let package = URL(filePath: #filePath).deletingLastPathComponent()
       .deletingLastPathComponent().deletingLastPathComponent()
-    let folder = package.appending(path: "Benchmarks/scenarios")
-    let files = try FileManager.default.contentsOfDirectory(atPath: folder.path)
+    let directory = package.appending(path: "Benchmarks/scenarios")
+    let files = try FileManager.default.contentsOfDirectory(atPath: directory.path)
       .filter { $0.hasSuffix(".toml") }
     for file in files {
-      let read = try ScenarioFile.load(path: folder.appending(path: file).path)
+      let read = try ScenarioFile.load(path: directory.appending(path: file).path)
       #expect(file.hasPrefix(read.scenario.description.name), "\(file)")
     }
     let names = Set(files.map { $0.prefix { $0 != "." && $0 != "-" } })

@@ -12,11 +12,11 @@ private func plan<Measured: Scenario>(
   -> ScenarioPlan
 {
   let words = line.split(separator: " ").map { String($0) }
-  return try scenario.description.plan(for: ScenarioOptions<Measured>.parse(words).wishes)
+  return try scenario.description.plan(for: ScenarioOptions<Measured>.parse(words).requested)
 }
 
-private func slice(_ frames: Int, _ distances: Double...) -> LoadSlice {
-  LoadSlice(frames: frames, seconds: 1, waiting: 0.5, lost: 0, distances: distances)
+private func slice(_ frames: Int, _ distances: Double...) -> LoadSample {
+  LoadSample(frames: frames, seconds: 1, waiting: 0.5, lost: 0, distances: distances)
 }
 
 /// What the options of ports in shared memory mean, and how their slices are sorted.
@@ -54,12 +54,12 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSlice {
 
   @Test(
     arguments: [
-      ("memif", nil, SharedPorts(containers: .memif, underlay: .memif)),
-      ("dpdk", nil, SharedPorts(containers: .dpdk, underlay: .dpdk)),
-      ("memif", "dpdk", SharedPorts(containers: .memif, underlay: .dpdk)),
-    ] as [(String, String?, SharedPorts)])
+      ("memif", nil, SharedMemoryPorts(containers: .memif, underlay: .memif)),
+      ("dpdk", nil, SharedMemoryPorts(containers: .dpdk, underlay: .dpdk)),
+      ("memif", "dpdk", SharedMemoryPorts(containers: .memif, underlay: .dpdk)),
+    ] as [(String, String?, SharedMemoryPorts)])
   func theUnderlayIsAsThePortsUnlessItIsNamed(
-    ports: String, underlay: String?, kinds: SharedPorts
+    ports: String, underlay: String?, kinds: SharedMemoryPorts
   ) throws {
     let plan = try plan(
       EncapScenario.self, "--ports \(ports)" + (underlay.map { " --underlay \($0)" } ?? ""))
@@ -73,17 +73,17 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSlice {
   func twoDistancesAreFoundOnAnyScale(scale: Double) {
     let near = (0..<30).map { (28 + Double($0 % 5)) * scale }
     let far = (0..<12).map { (70 + Double($0)) * scale }
-    #expect(LikePairs.limit(far + near) == 70 * scale)
-    #expect(LikePairs.limit(near + [400 * scale]) == nil)
+    #expect(ComparablePairs.limit(far + near) == 70 * scale)
+    #expect(ComparablePairs.limit(near + [400 * scale]) == nil)
   }
 
   @Test func onlyLikeSlicesAreCompared() throws {
     let pairs = [
-      SlicedPair(ours: [slice(16, 30, 30), slice(99, 30, 150)], theirs: [slice(8, 30, 30)]),
-      SlicedPair(ours: [slice(6, 150, 150)], theirs: [slice(4, 150, 150), slice(8, 30, 30)]),
-      SlicedPair(ours: [slice(16, 30, 30)], theirs: [slice(4, 150, 150)]),
+      LoadSamplePair(ours: [slice(16, 30, 30), slice(99, 30, 150)], theirs: [slice(8, 30, 30)]),
+      LoadSamplePair(ours: [slice(6, 150, 150)], theirs: [slice(4, 150, 150), slice(8, 30, 30)]),
+      LoadSamplePair(ours: [slice(16, 30, 30)], theirs: [slice(4, 150, 150)]),
     ]
-    let measures = try LikePairs.sorted(pairs).map {
+    let measures = try ComparablePairs.sorted(pairs).map {
       try $0.measure(of: .init(name: "encap", against: "other"))
     }
     #expect(measures.map(\.cores?.place) == [.near, .far])
@@ -94,11 +94,13 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSlice {
 
 extension LiveScenarioTests {
   @Test(arguments: [
-    (Way.encap, "--encrypted --against none", ["encap.memif.encrypted"]),
+    (TrafficDirection.encap, "--encrypted --against none", ["encap.memif.encrypted"]),
     (.decap, "--policy --against plain", ["decap.memif.policy"]),
     (.bridge, "--silent 8 --against none", ["bridge.memif.silent-8", "idle.memif.silent-8"]),
   ])
-  func wholeDaemonsCarryEveryFrameOfOurMemifClient(way: Way, line: String, names: [String]) throws {
+  func wholeDaemonsCarryEveryFrameOfOurMemifClient(
+    way: TrafficDirection, line: String, names: [String]
+  ) throws {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
     let common = " --ports memif --client own --size 1400 --flows 100 --pairs 1 --seconds 0.05"
@@ -108,10 +110,12 @@ extension LiveScenarioTests {
   }
 
   @Test(arguments: [
-    (Way.encap, "--ports dpdk --against testpmd", "encap.dpdk"),
+    (TrafficDirection.encap, "--ports dpdk --against testpmd", "encap.dpdk"),
     (.decap, "--ports memif --underlay dpdk --against none", "decap.memif.underlay-dpdk"),
   ])
-  func wholeDaemonsCarryEveryFrameOfVirtioUser(way: Way, line: String, name: String) throws {
+  func wholeDaemonsCarryEveryFrameOfVirtioUser(
+    way: TrafficDirection, line: String, name: String
+  ) throws {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
     var plan = try plan(
@@ -126,7 +130,7 @@ extension LiveScenarioTests {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
     let bench = SharedMemoryBench(
-      way: .encap, client: try .own(), cores: try LaboratoryCores.available(), run: run)
+      way: .encap, client: try .own(), cores: try BenchmarkCores.available(), run: run)
     let ours = try SharedMemoryWeft(
       "weft", program: DaemonPair.path(of: "weftd"), .init(), on: bench)
     _ = try ours.begin(size: 1400, flows: 1)
@@ -142,11 +146,11 @@ extension LiveScenarioTests {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
     let bench = SharedMemoryBench(
-      way: .encap, client: try .own(), cores: try LaboratoryCores.available(), run: run)
+      way: .encap, client: try .own(), cores: try BenchmarkCores.available(), run: run)
     let ours = try SharedMemoryWeft(
       "weft", program: DaemonPair.path(of: "weftd"), .init(), on: bench)
     _ = try ours.begin(size: 64, flows: 1)
-    try ours.load.ask("traffic plain 64 1")
+    try ours.load.query("traffic plain 64 1")
     #expect(throws: ScenarioError.self) { try ours.load.prove() }
   }
 }

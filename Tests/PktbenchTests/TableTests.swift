@@ -32,11 +32,11 @@ struct TableTests {
 
   @Test("stations are different and those that are looked for are among them")
   func stationsAreDifferent() {
-    let cast = TableCast(entries: 20_000, seed: 7)
-    #expect(Set(cast.stations).count == 20_000)
-    #expect(cast.stations.allSatisfy { $0.isStation })
-    #expect(cast.wanted.count == TableCast.wantedCount)
-    #expect(cast.wanted.allSatisfy { (0..<20_000).contains($0) })
+    let workload = LookupWorkload(entries: 20_000, seed: 7)
+    #expect(Set(workload.stations).count == 20_000)
+    #expect(workload.stations.allSatisfy { $0.isStation })
+    #expect(workload.wanted.count == LookupWorkload.wantedCount)
+    #expect(workload.wanted.allSatisfy { (0..<20_000).contains($0) })
   }
 }
 
@@ -71,8 +71,8 @@ struct PublishTests {
   @Test("a publisher publishes as often as it is asked, and ends")
   func aPublisherPublishes() throws {
     let pipeline = try PipelineSwitch(.init(way: .encapsulate, size: 64, entries: 100))
-    let core = try #require(try Machine().cores.first)
-    let publisher = Publisher(pipeline.control, entries: 100, core: core)
+    let core = try #require(try SystemInfo().cores.first)
+    let publisher = SnapshotPublisher(pipeline.control, entries: 100, core: core)
     let before = pipeline.control.generation
     for _ in 0..<5 { publisher.request() }
     let deadline = Date(timeIntervalSinceNow: 60)

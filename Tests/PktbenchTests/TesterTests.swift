@@ -12,17 +12,17 @@ import Testing
   @Test func aPortsDropsExplainNoMoreThanIsMissing() {
     var tally = tester_tally()
     (tally.frames, tally.damaged, tally.port_drops) = (80, 3, 5)
-    let leg = RunAccount.Leg(sent: 100, unsent: 2, tally)
+    let leg = RunFrameCounts.DirectionCounts(sent: 100, unsent: 2, tally)
     #expect([leg.damaged, leg.droppedBySender, leg.droppedByReceiver, leg.lost] == [3, 2, 5, 10])
     tally.port_drops = .max
-    let flooded = RunAccount.Leg(sent: 100, unsent: 2, tally)
+    let flooded = RunFrameCounts.DirectionCounts(sent: 100, unsent: 2, tally)
     #expect([flooded.droppedByReceiver, flooded.lost] == [15, 0])
   }
 
   @Test func moreFramesThanWereSentMakeARunVoid() {
     var tally = tester_tally()
     tally.frames = 101
-    var account = RunAccount(peer: "b", frames: 100, bytes: 6400, seconds: 1)
+    var account = RunFrameCounts(peer: "b", frames: 100, bytes: 6400, seconds: 1)
     account.forth = .init(sent: 100, unsent: 0, tally)
     account.checkSums()
     #expect(account.text(verb: "sent to").contains("VOID: 101 frames have arrived"))
@@ -34,7 +34,7 @@ import Testing
     ("1:2:3:4:5:6:7:8", "1:2:3:4:5:6:7:8"), ("1::2::3", nil), ("1:2", nil), ("", nil), ("::g", nil),
   ])
   func addressesOfSessionsAreRead(text: String, expected: String?) {
-    #expect(Session.Address(text[...])?.description == expected)
+    #expect(LoginSession.Address(text[...])?.description == expected)
   }
 
   @Test func connectionsOfSSHAndOfAncestorsAreSessions() {
@@ -49,7 +49,7 @@ import Testing
          4: \(six)01000000:0016 \(six)05000000:9000 01 \(rest) 15
       """
     #expect(
-      Session.established(in: table, owned: ["14"]).map { "\($0.remote)" }
+      LoginSession.established(in: table, owned: ["14"]).map { "\($0.remote)" }
         == ["192.0.2.2", "192.0.2.4", "2001:db8:0:0:0:0:0:5"])
   }
 

@@ -9,7 +9,7 @@ import Testing
 
 extension LiveScenarioTests {
   private func plan(_ scenario: any Scenario.Type, seconds: Double) throws -> ScenarioPlan {
-    var plan = try scenario.description.plan(for: ScenarioWishes())
+    var plan = try scenario.description.plan(for: ScenarioRequest())
     plan.pairs = 1
     plan.seconds = seconds
     return plan
@@ -50,8 +50,8 @@ extension LiveScenarioTests {
   }
 
   @Test func besideWeaveThereIsAlsoWhatOurHostsAgreeOn() {
-    let names = SleeveScenario.contests(["weave"], size: 64).map { ours, theirs in
-      [ours.measureName, theirs == .weave(isSealed: false) ? "plain" : "sealed"]
+    let names = SleeveScenario.testCases(["weave"], size: 64).map { ours, theirs in
+      [ours.measureName, theirs == .weave(isEncrypted: false) ? "plain" : "sealed"]
     }
     let usual = [["sleeve", "plain"], ["sleeve.sealed", "sealed"]]
     let hasCipher = suites.contains(.aes256gcm)
@@ -60,7 +60,7 @@ extension LiveScenarioTests {
 
   @Test func aStreamTravelsEncryptedOverALongWire() throws {
     var plan = try EncryptedScenario.description.plan(
-      for: ScenarioWishes(sizes: [8964], wireMTU: 9000, against: ["sleeve"], pairs: 1))
+      for: ScenarioRequest(sizes: [8964], wireMTU: 9000, against: ["sleeve"], pairs: 1))
     plan.seconds = 0.2
     let measure = try #require(try measured(EncryptedScenario.self, plan).first)
     expectBothSides(of: measure, size: 8964)
@@ -82,8 +82,8 @@ extension LiveScenarioTests {
   }
 
   @Test func encapsulationIsEncrypted() throws {
-    let wishes = ScenarioWishes(sizes: [60, 1500], isEncrypted: true)
-    var plan = try EncapScenario.description.plan(for: wishes)
+    let requested = ScenarioRequest(sizes: [60, 1500], isEncrypted: true)
+    var plan = try EncapScenario.description.plan(for: requested)
     #expect(plan.against == ["vxlan", "kernel-vxlan", "kernel-vxlan-rps"])
     plan.against = ["vxlan", "kernel-vxlan", "spin"]
     plan.pairs = 1
@@ -99,7 +99,7 @@ extension LiveScenarioTests {
   /// Suites besides secretbox.
   private var suites: [CipherSuite] { CipherSuite.available.filter { $0 != .secretbox } }
 
-  private func expectBothSides(of measure: Measure, size: Int) {
+  private func expectBothSides(of measure: BenchmarkResult, size: Int) {
     #expect(measure.size == size && measure.lost == 0)
     #expect(measure.unit == (size == 64 ? "frames/s" : "bytes/s"))
     #expect(measure.ours > 0 && (measure.theirs ?? 0) > 0)

@@ -8,14 +8,14 @@ import Testing
 @Suite struct WorkersTests {
   private func measures(
     against: [String], in run: ScenarioRun = ScenarioRun()
-  ) throws -> [Measure] {
+  ) throws -> [BenchmarkResult] {
     let plan = ScenarioPlan(sizes: [64], entries: [16], against: against, pairs: 2, seconds: 0.001)
     let measures = try WorkersScenario.measure(plan, in: run)
     #expect(measures.prefix(2).map(\.name) == ["workers", "workers.middle"])
     let curve = measures.dropFirst(2)
-    #expect(curve.map(\.workers) == WorkersScenario.counts(coreCount: try Machine().cores.count))
+    #expect(curve.map(\.workers) == WorkersScenario.counts(coreCount: try SystemInfo().cores.count))
     #expect(curve.allSatisfy { $0.ours > 0 && $0.lost == 0 })
-    let report = Report(machine: MachineWatch().report(), measures: measures)
+    let report = BenchmarkReport(machine: MachineLoadMonitor().report(), measures: measures)
     #expect(report.charts.map(\.stepUnit) == ["workers"])
     return Array(measures.prefix(2))
   }
@@ -48,19 +48,19 @@ import Testing
 
   @Test func theRateOfSeveralWorkersIsTheSumOfTheirs() {
     let burst = UInt64(PipelineSwitch.burst)
-    let one = LaneSamples([[10 * burst, 10 * burst, 40 * burst]])
+    let one = WorkerSamples([[10 * burst, 10 * burst, 40 * burst]])
     #expect(abs(one.whole.rate / 5e7 - 1) < 1e-9)
     #expect(abs(one.middle.rate / 1e8 - 1) < 1e-9)
-    let two = LaneSamples([[10 * burst, 10 * burst], [20 * burst]])
+    let two = WorkerSamples([[10 * burst, 10 * burst], [20 * burst]])
     #expect(abs(two.middle.rate / 1.5e8 - 1) < 1e-9)
   }
 
   @Test func aWorkerThatCannotHaveItsCoreIsNotWaitedFor() throws {
     let options = PipelineSwitch.Options(way: .encapsulate, size: 64, entries: 16)
-    let first = try Lane(options, index: 0, core: try #require(Machine().cores.first))
-    let second = try Lane(options, sharing: first.tables, index: 1, core: 1_000_000)
+    let first = try BenchmarkWorker(options, index: 0, core: try #require(SystemInfo().cores.first))
+    let second = try BenchmarkWorker(options, sharing: first.tables, index: 1, core: 1_000_000)
     #expect(throws: ScenarioError.self) {
-      try Lane.measure([first, second], seconds: 60, in: ScenarioRun())
+      try BenchmarkWorker.measure([first, second], seconds: 60, in: ScenarioRun())
     }
   }
 }

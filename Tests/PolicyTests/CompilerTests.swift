@@ -42,7 +42,7 @@ import Testing
   ])
   func whatIsNotUnderstoodAdmitsNobody(_ rule: String) throws {
     let text = #"{"metadata":{"name":"p"},"spec":{"later":1,"ingress":[{\#(rule)}]}}"#
-    let policy = try JSONForm.decode(NetworkPolicy.self, from: Data(text.utf8))
+    let policy = try JSONCoding.decode(NetworkPolicy.self, from: Data(text.utf8))
     var compiler = PolicyCompiler(policies: [policy], workloads: NinePods.pods)
     #expect(compiler.filter(of: NinePods.pods[0]).ingress.map(\.admits) == [false])
     #expect(throws: RequestError.self) { try policy.check() }

@@ -90,7 +90,7 @@ struct NinePods {
               == specification.allows(connection, with: client, by: ingress[to]),
             try wiring.connects(from, to, transport, port) == verdict.admits
           else { throw Disagreement(description: "\(connection): \(verdict) by\n\(text)") }
-          func end(_ rules: RuleList, _ peer: IPv4Address) -> PolicyVerdict.End {
+          func end(_ rules: RuleList, _ peer: IPv4Address) -> PolicyVerdict.DirectionVerdict {
             .init(by: rules, peer: inIPv6(peer), in: testPrefix, transport: number, port: port)
           }
           guard end(ipv6Filters[from].egress, server).admits == verdict.egress.admits,

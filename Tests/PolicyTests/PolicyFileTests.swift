@@ -44,7 +44,7 @@ import Testing
 
   @Test func otherSpellingsMeanTheSame() throws {
     let expected = try policies(firstExample)
-    let json = try JSONForm.pretty(expected)
+    let json = try JSONCoding.pretty(expected)
     for text in [
       "\u{FEFF}" + firstExample.replacing("\n", with: " \r\n\r\n"), json,
       firstExample.replacing(" ", with: "\u{A0}"), json.replacing("  ", with: "\t"),
@@ -171,7 +171,7 @@ import Testing
       bytes[random.number(below: bytes.count)] = signs[random.number(below: signs.count)]
       if round % 3 == 0 { bytes.removeLast(random.number(below: bytes.count)) }
       guard let read = try? PolicyFile.read(bytes, name: "") else { continue }
-      #expect(try policies(JSONForm.pretty(read)) == read, "\(random)")
+      #expect(try policies(JSONCoding.pretty(read)) == read, "\(random)")
     }
   }
 }

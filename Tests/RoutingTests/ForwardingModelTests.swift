@@ -81,15 +81,15 @@ struct ForwardingModelTests {
   @Test func hintsThatNameNoStationOrNoLocationAreRefused() throws {
     var model = try model(roomySnapshotMemory())
     let hints = [
-      Hint(mac: 0, location: port(0)),
-      Hint(mac: MACAddress.broadcast.bits, location: port(0)),
-      Hint(mac: 0x0100_5E00_0001, location: port(0)),
-      Hint(mac: stationMAC(1).bits | 1 << 48, location: port(0)),
-      Hint(mac: .max, location: port(0)),
-      Hint(mac: stationMAC(1).bits, location: port(4)),
-      Hint(mac: stationMAC(1).bits, location: endpoint(2)),
-      Hint(mac: stationMAC(1).bits, location: Location(bits: 0x0001_0000)),
-      Hint(mac: stationMAC(1).bits, location: Location(bits: .max)),
+      MACLearnEvent(mac: 0, location: port(0)),
+      MACLearnEvent(mac: MACAddress.broadcast.bits, location: port(0)),
+      MACLearnEvent(mac: 0x0100_5E00_0001, location: port(0)),
+      MACLearnEvent(mac: stationMAC(1).bits | 1 << 48, location: port(0)),
+      MACLearnEvent(mac: .max, location: port(0)),
+      MACLearnEvent(mac: stationMAC(1).bits, location: port(4)),
+      MACLearnEvent(mac: stationMAC(1).bits, location: endpoint(2)),
+      MACLearnEvent(mac: stationMAC(1).bits, location: Location(bits: 0x0001_0000)),
+      MACLearnEvent(mac: stationMAC(1).bits, location: Location(bits: .max)),
     ]
     for hint in hints { model.learn(hint, nowSeconds: 0) }
     #expect(model.counts.refused == UInt64(hints.count))

@@ -175,7 +175,7 @@ struct PageReuseTests {
     let stations = model.stations(nowSeconds: 0)
     let found = stations.map { station -> Location? in
       let value = snapshot.stations.value(for: SnapshotKey.station(station.mac))
-      return value == PagedTableReader.missing ? nil : Station(value: value).location
+      return value == PagedTableReader.missing ? nil : MACTableEntry(value: value).location
     }
     #expect(found == stations.map(\.location))
     #expect(snapshot.stations.count == stations.count)

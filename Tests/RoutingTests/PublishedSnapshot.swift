@@ -35,7 +35,7 @@ extension ForwardingModel {
 
   /// Learns a station by its number.
   mutating func learn(_ station: Int, at location: Location, _ nowSeconds: UInt64 = 0) {
-    learn(Hint(mac: stationMAC(station).bits, location: location), nowSeconds: nowSeconds)
+    learn(MACLearnEvent(mac: stationMAC(station).bits, location: location), nowSeconds: nowSeconds)
   }
 }
 
@@ -52,9 +52,9 @@ func endpoint(_ number: Int) -> Location { Location(EndpointIndex(UInt16(number)
 
 extension ForwardingSnapshot {
   /// What the snapshot says of a test's station.
-  func station(_ number: Int) -> Station? {
+  func station(_ number: Int) -> MACTableEntry? {
     let value = stations.value(for: SnapshotKey.station(stationMAC(number)))
-    return value == PagedTableReader.missing ? nil : Station(value: value)
+    return value == PagedTableReader.missing ? nil : MACTableEntry(value: value)
   }
 
   /// The endpoint that sends from `address` with `network`.

@@ -24,14 +24,14 @@ import Testing
   }
 
   @Test func rulesThatPortsHaveInCommonAreKeptOnce() throws {
-    var image = FilterImage()
+    var image = FilterTableBuilder()
     let one = image.memory(of: filters(1), at: [:], [], version: 1)?.words.count ?? 0
     let thirty = image.memory(of: filters(30), at: [:], [], version: 2)?.words.count ?? 0
     #expect(1000..<12_000 ~= one && one..<one + 30 * 32 ~= thirty)
   }
 
   @Test func portIsClosedWithoutMemoryForItsRules() {
-    var image = FilterImage()
+    var image = FilterTableBuilder()
     _ = image.memory(of: filters(1), at: [:], [], version: 1)
     image.allocate = { $0 < 1000 ? try? WordMemory(count: $0) : nil }
     let same = image.memory(of: filters(1), at: [:], [], version: 2)
@@ -56,7 +56,7 @@ import Testing
           choice: .connectionHash, replicas: replicas)
       }
     }
-    var image = FilterImage()
+    var image = FilterTableBuilder()
     image.maglevWordCountMax = 512
     let count = image.memory(of: [:], at: [:], frontends, version: 1)?.words.count ?? 0
     #expect(512..<2048 ~= count && image.targets.withoutTable == frontends.suffix(4).map(\.address))
@@ -66,7 +66,7 @@ import Testing
     var options = ForwardingModel.Options()
     options.stationCountMax = 400
     var model = try model(roomySnapshotMemory(), options: options)
-    var shares = StationShares()
+    var shares = MACTableQuotas()
     (shares.portCountMax, shares.modestCount) = (100, 10)
     model.shares = shares
     for station in 0..<500 { model.learn(station, at: port(0)) }

@@ -93,7 +93,7 @@ import Testing
 
   /// What Weave Net's own code derives for what peer 02:00:00:00:00:0a receives by ESP.
   @Test func keyForESPIsThatOfTheVector() throws {
-    let key = PacketKind.aesESP.key(isSealing: true, session: try sessionKey())
+    let key = PacketKind.aesESP.key(isEncrypting: true, session: try sessionKey())
     #expect(
       key.secret
         == SecretBytes(bytes("d3dbdcb81458ef5f4ddf90da4121e8f298f0313b0952342988d5750e3e67ddab")))

@@ -52,7 +52,7 @@ private final class Numbers: @unchecked Sendable {
       let places = (0..<Self.count).map { $0 + generator.number(below: 64) }
       let order = (0..<Self.count).sorted { places[$0] < places[$1] }
       for start in stride(from: 0, to: order.count, by: 16) {
-        var play = BatchPlay()
+        var play = BatchFixture()
         let part = order[start..<min(start + 16, order.count)]
         for index in part { play.append(packets[index], key: ends.opening) }
         play.open(ends.keys)
@@ -92,7 +92,7 @@ private final class Numbers: @unchecked Sendable {
     inThreads { thread in
       var mine: [UInt64] = []
       for index in 0..<batchCount {
-        var play = BatchPlay()
+        var play = BatchFixture()
         for _ in 0..<1 + (index + thread) % 40 { play.append(kind.packet([1]), key: ends.sealing) }
         play.seal(ends.keys)
         for row in play.rows.indices where play.outcomes[row] == .done {

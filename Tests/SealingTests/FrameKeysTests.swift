@@ -36,7 +36,7 @@ import Testing
     let keys = FrameKeys(hasAES: false)
     let session = try sessionKey()
     for kind in PacketKind.allCases where kind.suite == .aes256gcm {
-      #expect(keys.add(kind.key(isSealing: true, session: session)) == nil)
+      #expect(keys.add(kind.key(isEncrypting: true, session: session)) == nil)
     }
     for kind in PacketKind.allCases where kind.suite != .aes256gcm {
       let ends = try PacketEnds(kind, keys: keys)
@@ -70,9 +70,9 @@ import Testing
 
   @Test(arguments: PacketKind.allCases)
   func lastNumbersAreForTheFirstOfABatch(kind: PacketKind) throws {
-    let first = FrameKeys.FirstNumbers(unfragmentable: kind.numberLimit - 3)
+    let first = FrameKeys.InitialSequenceNumbers(unfragmentable: kind.numberLimit - 3)
     let ends = try PacketEnds(kind, firstNumbers: first)
-    var play = BatchPlay()
+    var play = BatchFixture()
     for index in 0..<50 {
       play.append(kind.packet([UInt8(index)]), key: ends.sealing)
     }
@@ -128,8 +128,8 @@ import Testing
     for (offset, length) in rows {
       for place in [ends.sealing, ends.opening] {
         var memory = [UInt8](repeating: 3, count: 100)
-        var batch = SealingBatch()
-        batch.append(SealingBatch.Packet(offset: offset, length: length, key: place))
+        var batch = CryptoBatch()
+        batch.append(CryptoBatch.Packet(offset: offset, length: length, key: place))
         var span = memory.mutableSpan
         if place == ends.sealing {
           ends.keys.seal(&batch, in: &span)
@@ -166,7 +166,7 @@ import Testing
   @Test func tableHasRoomForItsCapacityAndSlotsAreUsedAgain() throws {
     let keys = FrameKeys()
     let session = try sessionKey()
-    let key = PacketKind.aesESP.key(isSealing: true, session: session)
+    let key = PacketKind.aesESP.key(isEncrypting: true, session: session)
     let all = (0..<FrameKeys.capacity).compactMap { _ in keys.add(key) }
     #expect(Set(all).count == FrameKeys.capacity)
     #expect(keys.add(key) == nil)

@@ -30,7 +30,7 @@ import Testing
       if kind == .secretbox, bit < 48 { continue }
       var changed = packet
       changed[bit / 8] ^= 1 << UInt8(bit % 8)
-      let expected: SealingBatch.Outcome =
+      let expected: CryptoBatch.Outcome =
         areOfIdentifier(bit, kind) ? .keyMissing : .notAuthentic
       #expect(ends.open(changed).outcome == expected, "bit \(bit)")
       changedCount += expected == .notAuthentic ? 1 : 0
@@ -54,7 +54,7 @@ import Testing
     let ends = try PacketEnds(kind)
     let packet = try #require(ends.seal([UInt8](repeating: 5, count: length)))
     for count in 0..<packet.count {
-      let expected: SealingBatch.Outcome = count < kind.overhead ? .malformed : .notAuthentic
+      let expected: CryptoBatch.Outcome = count < kind.overhead ? .malformed : .notAuthentic
       #expect(ends.open(Array(packet[..<count])).outcome == expected, "\(count) bytes")
     }
     #expect(ends.open(packet + [0]).outcome == .notAuthentic)
@@ -117,7 +117,7 @@ import Testing
   @Test func directionsOfSecretboxHaveKeysOfTheirOwn() throws {
     let ends = try PacketEnds(.secretbox)
     let packet = try #require(ends.seal([1, 2, 3]))
-    let back = FrameKey(secretbox: try sessionKey(), isSenderOutbound: false, isSealing: false)
+    let back = FrameKey(secretbox: try sessionKey(), isSenderOutbound: false, isEncrypting: false)
     let place = try #require(ends.keys.add(back))
     #expect(ends.keys.open(packet, key: place).outcome == .notAuthentic)
   }

@@ -6,7 +6,7 @@ import Testing
 
 /// Both ends of one direction, in one table.
 struct PacketEnds: Sendable {
-  typealias Outcome = SealingBatch.Outcome
+  typealias Outcome = CryptoBatch.Outcome
 
   let kind: PacketKind
   let keys: FrameKeys
@@ -18,13 +18,14 @@ struct PacketEnds: Sendable {
   init(
     _ kind: PacketKind, keys: FrameKeys = FrameKeys(), identifier: UInt32 = 5,
     session bytes: [UInt8] = Array(0..<32), nonce: UInt8 = 0x40,
-    firstNumbers: FrameKeys.FirstNumbers? = nil
+    firstNumbers: FrameKeys.InitialSequenceNumbers? = nil
   ) throws {
     self.kind = kind
     self.keys = keys
     let session = try sessionKey(bytes)
-    key = kind.key(isSealing: true, identifier: identifier, session: session, nonce: nonce)
-    let other = kind.key(isSealing: false, identifier: identifier, session: session, nonce: nonce)
+    key = kind.key(isEncrypting: true, identifier: identifier, session: session, nonce: nonce)
+    let other = kind.key(
+      isEncrypting: false, identifier: identifier, session: session, nonce: nonce)
     if let firstNumbers {
       sealing = try #require(keys.add(key, firstNumbers: firstNumbers))
     } else {
@@ -47,7 +48,7 @@ struct PacketEnds: Sendable {
 
   /// A packet with a number of the sender's choice; it takes a key of its own for it.
   func seal(_ text: [UInt8], number: UInt64, isFragmentable: Bool = false) throws -> [UInt8] {
-    let first = FrameKeys.FirstNumbers(unfragmentable: number, fragmentable: number)
+    let first = FrameKeys.InitialSequenceNumbers(unfragmentable: number, fragmentable: number)
     let place = try #require(keys.add(key, firstNumbers: first))
     defer { keys.remove(place) }
     let (outcome, packet) = keys.seal(kind.packet(text), key: place, isFragmentable: isFragmentable)
@@ -60,10 +61,10 @@ extension FrameKeys {
   /// Seals one packet; what came of it, and what it then is.
   func seal(
     _ packet: [UInt8], key: UInt16, isFragmentable: Bool = false
-  ) -> (outcome: SealingBatch.Outcome, packet: [UInt8]) {
-    var row = SealingBatch.Packet(offset: 0, length: UInt32(packet.count), key: key)
+  ) -> (outcome: CryptoBatch.Outcome, packet: [UInt8]) {
+    var row = CryptoBatch.Packet(offset: 0, length: UInt32(packet.count), key: key)
     row.isFragmentable = isFragmentable
-    var batch = SealingBatch()
+    var batch = CryptoBatch()
     var memory = packet
     batch.append(row)
     var span = memory.mutableSpan
@@ -74,10 +75,10 @@ extension FrameKeys {
   /// Opens one packet; what came of it, and what it then is.
   func open(
     _ packet: [UInt8], key: UInt16, formerKey: UInt16 = FrameKeys.none
-  ) -> (outcome: SealingBatch.Outcome, packet: [UInt8]) {
-    var row = SealingBatch.Packet(offset: 0, length: UInt32(packet.count), key: key)
+  ) -> (outcome: CryptoBatch.Outcome, packet: [UInt8]) {
+    var row = CryptoBatch.Packet(offset: 0, length: UInt32(packet.count), key: key)
     row.formerKey = formerKey
-    var batch = SealingBatch()
+    var batch = CryptoBatch()
     var memory = packet
     batch.append(row)
     var span = memory.mutableSpan

@@ -52,15 +52,15 @@ enum PacketKind: CaseIterable, Sendable {
     layout == .esp ? Array(packet[16..<packet.count - 16]) : Array(packet[30...])
   }
 
-  /// One end's key; both ends of a direction say the same but `isSealing`.
+  /// One end's key; both ends of a direction say the same but `isEncrypting`.
   func key(
-    isSealing: Bool, identifier: UInt32 = 5, session: SessionKey, nonce: UInt8 = 0x40
+    isEncrypting: Bool, identifier: UInt32 = 5, session: SessionKey, nonce: UInt8 = 0x40
   ) -> FrameKey {
     guard suite != .secretbox else {
-      return FrameKey(secretbox: session, isSenderOutbound: true, isSealing: isSealing)
+      return FrameKey(secretbox: session, isSenderOutbound: true, isEncrypting: isEncrypting)
     }
     return FrameKey(
-      suite, layout: layout, isSealing: isSealing, identifier: identifier, from: session,
+      suite, layout: layout, isEncrypting: isEncrypting, identifier: identifier, from: session,
       nonce: Array(nonce..<nonce + 32), info: [0, 0] + name)
   }
 }

@@ -37,8 +37,8 @@ import Testing
       ("\ta", .blank), (" \n", [.blank, .lineBreak]), ("a\u{A0}", .other), ("a\nb", .other),
       ("a\u{200B}b", .other), ("a\u{3000}b", .other), ("a\u{FEFF}b", .other), ("\0a\0b", .other),
       ("a\u{2028}", .other), ("a\u{2060}", .other), ("a\u{AD}b", .other), ("\u{2026}\u{2014}", []),
-    ] as [(String, Password.Invisibles)])
-  func whatNobodySeesIsFound(_ text: String, _ found: Password.Invisibles) {
+    ] as [(String, Password.InvisibleCharacters)])
+  func whatNobodySeesIsFound(_ text: String, _ found: Password.InvisibleCharacters) {
     #expect(password(text).invisibles == found)
   }
 

@@ -57,9 +57,9 @@ private struct Connection {
     var (sealing, opening): ([Bool: UInt16], [Bool: UInt16]) = ([:], [:])
     for isFromDialler in [false, true] {
       sealing[isFromDialler] = keys.add(
-        FrameKey(secretbox: session, isSenderOutbound: isFromDialler, isSealing: true))
+        FrameKey(secretbox: session, isSenderOutbound: isFromDialler, isEncrypting: true))
       opening[isFromDialler] = keys.add(
-        FrameKey(secretbox: session, isSenderOutbound: isFromDialler, isSealing: false))
+        FrameKey(secretbox: session, isSenderOutbound: isFromDialler, isEncrypting: false))
     }
     (self.sealing, self.opening) = (sealing, opening)
   }
@@ -72,7 +72,7 @@ private struct Connection {
     return datagram
   }
 
-  func open(_ datagram: [UInt8], isFromDialler: Bool) throws -> (SealingBatch.Outcome, [UInt8]) {
+  func open(_ datagram: [UInt8], isFromDialler: Bool) throws -> (CryptoBatch.Outcome, [UInt8]) {
     try keys.open(datagram, key: #require(opening[isFromDialler]))
   }
 }

@@ -78,7 +78,7 @@ import Testing
       // Half a counter, and a message of a kind that nobody knows yet.
       for payload in ["c123", "?"] {
         world.after(.seconds(second)) {
-          $0.give(.tell(Tally.channel, Array(payload.utf8), to: .everybody), to: liar)
+          $0.give(.sendGossip(Tally.channel, Array(payload.utf8), to: .everybody), to: liar)
         }
       }
     }
@@ -113,7 +113,8 @@ import Testing
     for number in owners {
       let words = world.hosts[number].tally.words
       let others = owners.filter { $0 != number }.map { world.hosts[$0].options.name }
-      for (way, word) in [(GossipMessage.Way.broadcast, "wto all"), (.unicast, "wto one")] {
+      for (way, word) in [(GossipMessage.DeliveryMode.broadcast, "wto all"), (.unicast, "wto one")]
+      {
         let heard = words.filter { $0.way == way && $0.payload == Array(word.utf8) }
         #expect(heard.map(\.source).sorted() == others, "host \(number) by \(way), \(world.run)")
       }
@@ -147,7 +148,7 @@ extension World {
     give(input, to: number)
   }
 
-  fileprivate func say(_ word: String, to audience: GossipAudience, from number: Int) {
+  fileprivate func say(_ word: String, to audience: GossipRecipients, from number: Int) {
     give(hosts[number].tally.say(word, to: audience), to: number)
   }
 

@@ -39,8 +39,8 @@ extension World {
     var place = source
     for _ in 0...hosts.count {
       let directory = directory(place)
-      let isThere = isNumbered ? directory.shortID == shortID : place == destination
-      if place != source || place == destination, isThere {
+      let exists = isNumbered ? directory.shortID == shortID : place == destination
+      if place != source || place == destination, exists {
         return place == destination
           ? nil : "host \(place) takes what host \(source) sends to host \(destination)"
       }

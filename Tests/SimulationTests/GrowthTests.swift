@@ -91,7 +91,7 @@ import Testing
     try #require(world.agree([world.living], after: "the start"))
     world.pass(.seconds(5))
     _ = try world.hosts[3].names?.add("late.weave.local", IPv4Address(bits: 7), for: "late")
-    _ = world.hosts[3].names?.takeSayings(wallClock: 0)
+    _ = world.hosts[3].names?.takeGossipPayloads(wallClock: 0)
     #expect(world.disagreementOfNames(among: world.living) != nil)
     world.pass(.seconds(61))
     #expect(world.disagreementOfNames(among: world.living) == nil)

@@ -19,7 +19,7 @@ struct Journal {
   /// Equal for worlds in which the same happened.
   private(set) var hash: UInt64 = 0xCBF2_9CE4_8422_2325
 
-  mutating func note(_ at: MeshInstant, host: Int, _ input: MeshInput, _ effects: [MeshEffect]) {
+  mutating func record(_ at: MeshInstant, host: Int, _ input: MeshInput, _ effects: [MeshEffect]) {
     mix(at.nanoseconds)
     mix(UInt64(host))
     mix(input)
@@ -48,7 +48,7 @@ struct Journal {
     case .dialFailed(let link, let reason): "dial \(number(link)) failed: \(reason)"
     case .closed(let link, let reason): "closed \(number(link)): \(reason)"
     case .connect(let targets, _): "connect \(targets.map(\.text))"
-    case .tell(let channel, let payload, let audience):
+    case .sendGossip(let channel, let payload, let audience):
       "tell \(payload.count) B on \(channel) to \(audience)"
     case .digest(let channel, _): "digest of \(channel)"
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
@@ -108,7 +108,7 @@ struct Journal {
     case .dialed(let link, _, _): mix(link.number ^ 2 << 32)
     case .dialFailed(let link, _): mix(link.number ^ 3 << 32)
     case .closed(let link, _): mix(link.number ^ 4 << 32)
-    case .tell(_, let payload, _): mix(payload)
+    case .sendGossip(_, let payload, _): mix(payload)
     case .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack, .underlayMTU,
       .overlayMTU, .onlyFamily,
       .keyUsed, .keysRead, .passwords, .congested, .refuse, .digest, .silentLinksWanted:

@@ -14,7 +14,7 @@ import Testing
   @Test func pictureOfThreeHundredPeersIsBounded() throws {
     let update = TopologyUpdate(peers: (1...Self.peerCount).map(Self.describe))
     let before = Self.residentLength
-    var machines: [MeshMachine] = []
+    var machines: [MeshStateMachine] = []
     for number in 1...Self.machineCount {
       // Each peer decodes for itself.
       let decoded = try TopologyUpdate(gob: update.gob)
@@ -32,10 +32,10 @@ import Testing
     print("figure: a picture of \(Self.peerCount) peers takes \(length / 1024) KiB")
   }
 
-  private static func machine(_ number: Int) -> MeshMachine {
-    let options = MeshMachine.Options(
+  private static func machine(_ number: Int) -> MeshStateMachine {
+    let options = MeshStateMachine.Options(
       name: World.name(number), uid: UInt64(number), nickname: "host")
-    return MeshMachine(options, random: SeededGenerator(seed: UInt64(number)))
+    return MeshStateMachine(options, random: SeededGenerator(seed: UInt64(number)))
   }
 
   private static func describe(_ number: Int) -> PeerDescription {

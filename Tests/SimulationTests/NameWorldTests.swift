@@ -53,9 +53,9 @@ extension World {
 
   /// Adds a host that owns the channels about names.
   @discardableResult
-  func addWithNames(_ configure: (inout MeshMachine.Options) -> Void = { _ in }) -> Int {
+  func addWithNames(_ configure: (inout MeshStateMachine.Options) -> Void = { _ in }) -> Int {
     let number = add {
-      $0.channels = Set(Names.channels)
+      $0.channels = Set(DNSController.channels)
       $0.digestedChannels = $0.channels
       configure(&$0)
     }
@@ -64,7 +64,7 @@ extension World {
   }
 
   fileprivate func beginNames(_ number: Int) {
-    hosts[number].nameDigests = NameDigests()
+    hosts[number].nameDigests = DNSGossipDigests()
     hosts[number].names = NameRegistry(
       name: hosts[number].options.name, random: SeededGenerator(seed: random.next()))
   }
@@ -93,9 +93,10 @@ extension World {
   }
 
   func tellNames(_ number: Int) {
-    for saying in hosts[number].names?.takeSayings(wallClock: wallClock) ?? [] {
+    for saying in hosts[number].names?.takeGossipPayloads(wallClock: wallClock) ?? [] {
       give(
-        .tell(GossipChannel(saying.channel.rawValue), saying.payload, to: .everybody), to: number)
+        .sendGossip(GossipChannel(saying.channel.rawValue), saying.payload, to: .everybody),
+        to: number)
     }
   }
 
@@ -104,25 +105,25 @@ extension World {
     case .peersFound(let names): hosts[number].names?.peersFound(names)
     case .peersForgotten(let names): hosts[number].names?.peersForgotten(names)
     case .stateWanted(let channel, let audience):
-      guard let own = NameChannel(rawValue: channel.name), let names = hosts[number].names
+      guard let own = NameGossipChannel(rawValue: channel.name), let names = hosts[number].names
       else { return }
       let time = wallClock
       let state = hosts[number].nameDigests.state(
         of: own, in: names, for: audience, wallClock: time)
-      for payload in state { give(.tell(channel, payload, to: audience), to: number) }
+      for payload in state { give(.sendGossip(channel, payload, to: audience), to: number) }
     case .digestWanted(let channel):
-      guard let own = NameChannel(rawValue: channel.name), let names = hosts[number].names
+      guard let own = NameGossipChannel(rawValue: channel.name), let names = hosts[number].names
       else { return }
       let digest = hosts[number].nameDigests.digest(of: own, in: names, wallClock: wallClock)
       give(.digest(channel, digest), to: number)
     case .heard(let message):
-      guard let channel = NameChannel(rawValue: message.channel.name) else { return }
-      let way: NameWay = message.way == .broadcast ? .broadcast : .gossip
+      guard let channel = NameGossipChannel(rawValue: message.channel.name) else { return }
+      let way: NameDeliveryMode = message.way == .broadcast ? .broadcast : .gossip
       do {
-        let onward = try hosts[number].names?.hear(
+        let onward = try hosts[number].names?.handle(
           message.payload, on: channel, by: way, wallClock: wallClock)
         for payload in onward ?? [] {
-          give(.tell(message.channel, payload, to: message.onward), to: number)
+          give(.sendGossip(message.channel, payload, to: message.onward), to: number)
         }
       } catch {
         give(.refuse(message, problem: "\(error)"), to: number)

@@ -51,7 +51,7 @@ import Testing
     guard joined != nil else { return world.fail("no sealed mesh after 90 s", in: test) }
     world.pass(.seconds(5))
     let lossCount = world.losses.count
-    trouble(world)
+    problem(world)
     changePasswords(world)
     world.pass(.seconds(150))
     guard world.isSound(in: test) else { return }
@@ -68,7 +68,7 @@ import Testing
   }
 
   /// Hosts do nothing for a while, and keys are used up.
-  private func trouble(_ world: World) {
+  private func problem(_ world: World) {
     for second in stride(from: 0, to: 140, by: 2) {
       let number = world.random.number(below: world.run.peerCount)
       let other = World.name(world.random.number(below: world.run.peerCount) + 1)

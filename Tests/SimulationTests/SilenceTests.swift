@@ -16,19 +16,19 @@ import Testing
 
   @Test func linkBetweenTwoOthersIsSilentThreeSecondsAfterItWasCut() {
     let world = world(5)
-    func ask() -> [PeerName: [PeerName]] {
+    func sendQuery() -> [PeerName: [PeerName]] {
       world.give(.silentLinksWanted, to: 0)
       world.pass(.milliseconds(200))
       return world.hosts[0].machine.report(now: world.now).silentLinks
     }
     world.pass(.seconds(20))
-    #expect(world.isFullMesh(world.living) && ask().isEmpty)
+    #expect(world.isFullMesh(world.living) && sendQuery().isEmpty)
     world.conditions.deafForDatagrams = [.init(from: 2, to: 3), .init(from: 3, to: 2)]
     world.pass(.milliseconds(3100))
-    #expect(ask() == [World.name(3): [World.name(4)], World.name(4): [World.name(3)]])
+    #expect(sendQuery() == [World.name(3): [World.name(4)], World.name(4): [World.name(3)]])
     world.conditions.deafForDatagrams = []
     world.pass(.seconds(3))
-    #expect(ask().isEmpty && world.losses.isEmpty && world.problem == nil)
+    #expect(sendQuery().isEmpty && world.losses.isEmpty && world.problem == nil)
   }
 
   @Test func pendingConnectionIsSilentOnlyWhenTCPIsCutAsWell() {

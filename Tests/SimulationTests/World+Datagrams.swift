@@ -23,15 +23,15 @@ extension World {
     guard let remote = link?.remote else {
       return expect(false, number, "a probe has somewhere to go")
     }
-    traffic.countDatagram(probe.packetLength(isSealed: neighbour.isSealed))
+    traffic.countDatagram(probe.packetLength(isEncrypted: neighbour.isEncrypted))
     guard let other = receiver(of: probe.overlay, at: remote), passes(probe.overlay, number, other)
     else { return }
-    let isSealed = neighbour.isSealed
-    guard fits(probe, isSealed: isSealed, from: number, to: other, at: remote) else { return }
+    let isEncrypted = neighbour.isEncrypted
+    guard fits(probe, isEncrypted: isEncrypted, from: number, to: other, at: remote) else { return }
     let special = probe.heard(from: hosts[number].options.name, at: source(probe.overlay, number))
     let incarnation = hosts[other].incarnation
     let seal = link?.security?.sealing.map { Seal(key: $0, connectionUID: neighbour.connectionUID) }
-    expect((seal != nil) == isSealed, number, "a probe is sealed if it has to be")
+    expect((seal != nil) == isEncrypted, number, "a probe is sealed if it has to be")
     for _ in 0..<(chance(of10000: conditions.duplicatesPer10000) ? 2 : 1) {
       let wait = chance(of10000: conditions.latePer10000) ? delay() * 20 : delay()
       let event =
@@ -71,10 +71,10 @@ extension World {
 
   /// Whether a frame is not too long for the way, or may be fragmented on it.
   private func fits(
-    _ probe: OverlayProbe, isSealed: Bool, from number: Int, to other: Int,
+    _ probe: OverlayProbe, isEncrypted: Bool, from number: Int, to other: Int,
     at remote: UnderlaySocketAddress
   ) -> Bool {
-    let length = probe.packetLength(isSealed: isSealed)
+    let length = probe.packetLength(isEncrypted: isEncrypted)
     if probe.isFragmentable { return true }
     guard length <= hosts[number].options.underlayMTU else { return false }
     let pathMTU = conditions.pathMTUs[.init(from: number, to: other)] ?? 1500
@@ -102,22 +102,24 @@ extension [MeshForwarding.Neighbour] {
 
 extension OverlayProbe {
   /// Bytes of the IP packet that carries it.
-  fileprivate func packetLength(isSealed: Bool) -> Int {
-    if overlay == .fastdp, isSealed {
+  fileprivate func packetLength(isEncrypted: Bool) -> Int {
+    if overlay == .fastdp, isEncrypted {
       // IPv4, SPI and number, IV, UDP, VXLAN, trailer and what fills up to 4 bytes, tag.
       return 20 + 16 + (18 + frameLength + 3) / 4 * 4 + 16
     }
-    return overlay == .fastdp ? frameLength + 36 : frameLength + 14 + (isSealed ? 30 : 6) + 28
+    return overlay == .fastdp ? frameLength + 36 : frameLength + 14 + (isEncrypted ? 30 : 6) + 28
   }
 
   /// What the other end hears of it.
-  fileprivate func heard(from peer: PeerName, at source: UnderlaySocketAddress) -> OverlaySpecial {
-    let content: OverlaySpecial.Content =
+  fileprivate func heard(
+    from peer: PeerName, at source: UnderlaySocketAddress
+  ) -> OverlayControlFrame {
+    let content: OverlayControlFrame.Content =
       if let connectionUID {
         .heartbeat(
           connectionUID: connectionUID, announcedLength: overlay == .fastdp ? frameLength : 0)
       } else if frameLength == 60_001 { .fragmentationTest } else { .lengthTest }
-    return OverlaySpecial(
+    return OverlayControlFrame(
       overlay: overlay, peer: peer, source: source, frameLength: frameLength, content: content)
   }
 }

@@ -9,7 +9,7 @@ extension World {
   ///
   /// What costs a walk over everybody it knows is done when
   /// `forwarding` changed, and otherwise after every 64th event.
-  func judge(
+  func evaluate(
     _ number: Int, _ input: MeshInput, _ effects: [MeshEffect], clock: MeshInstant,
     before: MeshForwarding
   ) {
@@ -17,14 +17,14 @@ extension World {
     judgeVersion(number)
     judgeMemory(number)
     let after = hosts[number].machine.forwarding
-    let isTold = effects.contains(.forwardingChanged)
-    expect(isTold == (before != after), number, "a change of forwarding is told, nothing else")
-    if isTold {
+    let isReported = effects.contains(.forwardingChanged)
+    expect(isReported == (before != after), number, "a change of forwarding is told, nothing else")
+    if isReported {
       judgeForwarding(number, after)
       judgeKeys(number, after)
       judgeChoices(number, effects, before: before, after: after)
     }
-    if isTold || eventCount % 64 == 0 { judgeNames(number) }
+    if isReported || eventCount % 64 == 0 { judgeNames(number) }
     if case .deadline = input, let next = hosts[number].machine.nextDeadline {
       expect(next > clock, number, "nothing is due any more after a deadline")
     }
@@ -62,15 +62,18 @@ extension World {
 
   private func judgeMemory(_ number: Int) {
     let machine = hosts[number].machine
-    let dialing = machine.maker.candidates.count
-    expect(machine.strangers.waiting.count <= Strangers.countMax, number, "few strangers")
+    let dialing = machine.dialScheduler.candidates.count
     expect(
-      machine.connections.count <= machine.sessionOfPeer.count + Strangers.countMax + dialing,
+      machine.pendingHandshakes.waiting.count <= PendingHandshakes.countMax, number, "few strangers"
+    )
+    expect(
+      machine.connections.count <= machine.sessionOfPeer.count + PendingHandshakes.countMax
+        + dialing,
       number,
       "few sessions")
     expect(machine.sessionOfPeer.count <= machine.options.connectionCountMax, number, "the limit")
     expect(
-      dialing <= ConnectionMaker.discoveredCountMax + machine.maker.targets.count, number,
+      dialing <= DialScheduler.discoveredCountMax + machine.dialScheduler.targets.count, number,
       "few candidates")
     expect(machine.seen.count <= SeenPayloads.countMax, number, "few payloads remembered")
   }

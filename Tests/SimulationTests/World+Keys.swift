@@ -13,7 +13,7 @@ struct Seal: Sendable {
 /// Frames that are sealed.
 extension World {
   /// A sealed frame comes to a host, which may be busy: its data plane is not.
-  func open(_ special: OverlaySpecial, _ seal: Seal, at number: Int) {
+  func open(_ special: OverlayControlFrame, _ seal: Seal, at number: Int) {
     let neighbours = hosts[number].machine.forwarding.neighbours
     // What belongs to a connection that ended is nobody's.
     guard let neighbour = neighbours.named(special.peer),
@@ -31,12 +31,13 @@ extension World {
     for neighbour in forwarding.neighbours {
       for link in [neighbour.fastdp, neighbour.sleeve].compactMap(\.self) {
         expect(
-          (link.security != nil) == neighbour.isSealed, number,
+          (link.security != nil) == neighbour.isEncrypted, number,
           "links are sealed as connections are")
         guard let security = link.security else { continue }
         expect(1...2 ~= security.openings.count, number, "one key opens, or two")
         expect(
-          security.openings.allSatisfy { !$0.isSealing } && security.sealing?.isSealing != false,
+          security.openings.allSatisfy { !$0.isEncrypting }
+            && security.sealing?.isEncrypting != false,
           number, "keys have one direction")
         identifiers += security.openings.filter { $0.layout == .esp }.map(\.identifier)
       }

@@ -29,8 +29,8 @@ final class World {
 
   /// A machine with its surroundings.
   struct Host {
-    var options: MeshMachine.Options
-    var machine: MeshMachine
+    var options: MeshStateMachine.Options
+    var machine: MeshStateMachine
     let address: UnderlaySocketAddress
     /// Where it seems to be, seen from outside, if it is behind a NAT.
     var gateway: UnderlayAddress?
@@ -59,7 +59,7 @@ final class World {
     var tally: Tally
     /// The owner of the names' channels in worlds that are about names.
     var names: NameRegistry?
-    var nameDigests = NameDigests()
+    var nameDigests = DNSGossipDigests()
     var dialCount = 0
     /// Warnings in its log, by text.
     var warnings: [String: Int] = [:]
@@ -75,7 +75,7 @@ final class World {
   enum Event {
     case input(host: Int, incarnation: Int, MeshInput)
     /// A special frame that has to be opened first.
-    case sealed(host: Int, incarnation: Int, OverlaySpecial, Seal)
+    case sealed(host: Int, incarnation: Int, OverlayControlFrame, Seal)
     case arrival(SessionEnd, MeshInput)
     case answer(host: Int, incarnation: Int, SessionIdentifier, UnderlaySocketAddress)
     case deadline(host: Int, incarnation: Int)
@@ -138,10 +138,10 @@ final class World {
   /// Returns its number.
   @discardableResult
   func add(
-    shortID: UInt16? = nil, _ configure: (inout MeshMachine.Options) -> Void = { _ in }
+    shortID: UInt16? = nil, _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) -> Int {
     let number = hosts.count
-    var options = MeshMachine.Options(
+    var options = MeshStateMachine.Options(
       name: Self.name(number + 1), uid: random.next() | 1, nickname: "host\(number)")
     options.hasDigests = !run.isMixed || number % 3 != 1
     configure(&options)
@@ -153,9 +153,9 @@ final class World {
     return number
   }
 
-  func machine(_ options: MeshMachine.Options, shortID: UInt16? = nil) -> MeshMachine {
+  func machine(_ options: MeshStateMachine.Options, shortID: UInt16? = nil) -> MeshStateMachine {
     let rest = SeededGenerator(seed: random.next())
-    return MeshMachine(
+    return MeshStateMachine(
       options, random: LoadedGenerator(first: shortID.map { UInt64($0) }, rest: rest))
   }
 
@@ -247,9 +247,9 @@ final class World {
     let clock = now.advanced(by: hosts[number].clockLead)
     let forwarding = hosts[number].machine.forwarding
     let effects = hosts[number].machine.handle(input, now: clock)
-    journal.note(now, host: number, input, effects)
-    judge(number, input, effects, clock: clock, before: forwarding)
-    for effect in effects { carryOut(effect, of: number) }
+    journal.record(now, host: number, input, effects)
+    evaluate(number, input, effects, clock: clock, before: forwarding)
+    for effect in effects { execute(effect, of: number) }
     scheduleDeadline(of: number)
   }
 
@@ -263,7 +263,7 @@ final class World {
     events.insert(.deadline(host: number, incarnation: hosts[number].incarnation), at: at)
   }
 
-  private func carryOut(_ effect: MeshEffect, of number: Int) {
+  private func execute(_ effect: MeshEffect, of number: Int) {
     switch effect {
     case .dial(let link, let address): dial(number, link, address)
     case .send(let link, let bytes): send(bytes, on: link, from: number)

@@ -8,9 +8,9 @@ import Testing
 @testable import Store
 
 @Suite struct MigrationTests {
-  let folder: TemporaryFolder
+  let directory: TemporaryFolder
 
-  init() throws { folder = try TemporaryFolder() }
+  init() throws { directory = try TemporaryFolder() }
 
   /// What is in the stored files, by the version that could hold it first.
   static let stored: [[StoreChange]] = [
@@ -27,8 +27,8 @@ import Testing
   private static let second: [StoreChange] = [
     .named(StoredName(hostname: "C1.weft.local.", container: "c1", address: machine)),
     .named(StoredName(hostname: "db.weft.local.", container: "weave:extern", address: machine)),
-    .rule(StoredRule(hostname: "db.weft.local.", address: nil, value: 2, since: 1_700_000_000)),
-    .rule(StoredRule(hostname: "db.weft.local.", address: machine, value: 9, since: 0)),
+    .rule(StoredDNSRule(hostname: "db.weft.local.", address: nil, value: 2, since: 1_700_000_000)),
+    .rule(StoredDNSRule(hostname: "db.weft.local.", address: machine, value: 9, since: 0)),
   ]
   private static let first: [StoreChange] = [
     .ring(key: "ring", Array("a ring".utf8)), .ring(key: "entry 10.32.0.0", [0, 255]),
@@ -56,19 +56,19 @@ import Testing
   @Test(arguments: 1...Schema.current.version)
   func storeOfEachVersionIsRead(_ version: Int) throws {
     try copyFixture(version)
-    let fresh = try StoreFile(path: folder("fresh.db"))
+    let fresh = try StoreFile(path: directory("fresh.db"))
     try fresh.write(Array(Self.stored[..<version].joined()))
     let expected = try fresh.contents()
     #expect(expected.held.count == 3 && expected.names.count == (version > 1 ? 2 : 0))
     #expect(expected.records.count == (version > 2 ? 1 : 0))
-    #expect(try StoreFile(path: folder()).contents() == expected)
+    #expect(try StoreFile(path: directory()).contents() == expected)
   }
 
   @Test func laterVersionIsAddedByAMigration() throws {
     try copyFixture(1)
-    let before = try StoreFile(path: folder()).contents()
-    #expect(try StoreFile(path: folder(), schema: later).contents() == before)
-    let database = try Connection(path: folder())
+    let before = try StoreFile(path: directory()).contents()
+    #expect(try StoreFile(path: directory(), schema: later).contents() == before)
+    let database = try SQLiteConnection(path: directory())
     var names: [[SQLiteValue]] = []
     try database.rows(of: "SELECT hostname FROM holder_name ORDER BY address LIMIT 1") {
       names.append($0)
@@ -79,19 +79,19 @@ import Testing
 
   @Test func storeOfALaterVersionIsRefusedAndKept() throws {
     try copyFixture(1)
-    do { _ = try StoreFile(path: folder(), schema: later) }
-    let kept = try bytes(of: folder())
+    do { _ = try StoreFile(path: directory(), schema: later) }
+    let kept = try bytes(of: directory())
     let known = Schema.current.version
-    #expect(refusal(folder()) == .newer(folder(), version: known + 1, known: known))
-    #expect(try bytes(of: folder()) == kept)
+    #expect(refusal(directory()) == .newer(directory(), version: known + 1, known: known))
+    #expect(try bytes(of: directory()) == kept)
   }
 
   @Test func laterVersionThatIsOnlyInTheLogIsRefusedAndKept() throws {
     try copyFixture(1)
-    let store = try StoreFile(path: folder(), schema: later)
+    let store = try StoreFile(path: directory(), schema: later)
     // As a crash leaves them.
-    let crashed = folder("crashed.db")
-    let files = try (bytes(of: folder()), bytes(of: folder("store.db-wal")))
+    let crashed = directory("crashed.db")
+    let files = try (bytes(of: directory()), bytes(of: directory("store.db-wal")))
     try write(files.0, to: crashed)
     try write(files.1, to: "\(crashed)-wal")
     let known = Schema.current.version
@@ -103,16 +103,16 @@ import Testing
 
   @Test func migrationThatFailsChangesNothing() throws {
     try copyFixture(1)
-    let kept = try bytes(of: folder())
+    let kept = try bytes(of: directory())
     let broken = Schema(steps: later.steps + [["DROP TABLE ring_row", "DROP TABLE no_such_table"]])
-    #expect(refusal(folder(), schema: broken) != nil)
-    #expect(try bytes(of: folder()) == kept)
-    #expect(try StoreFile(path: folder()).contents().ring.count == 2)
+    #expect(refusal(directory(), schema: broken) != nil)
+    #expect(try bytes(of: directory()) == kept)
+    #expect(try StoreFile(path: directory()).contents().ring.count == 2)
   }
 
   private func copyFixture(_ version: Int) throws {
     let source = URL(filePath: #filePath).deletingLastPathComponent()
       .appending(path: "Fixtures/version-\(version).db")
-    try write(Data(contentsOf: source), to: folder())
+    try write(Data(contentsOf: source), to: directory())
   }
 }

@@ -23,9 +23,10 @@ func onOwnThread<Value: Sendable>(
   }
 }
 
-/// Runs `body` where an empty disk of `size` bytes is mounted on `folder`, which nobody else sees.
+/// Runs `body` where an empty disk of `size` bytes is mounted on `directory`, which nobody else
+/// sees.
 func withDisk<Value: Sendable>(
-  on folder: String, size: Int, _ body: @escaping @Sendable () throws -> Value
+  on directory: String, size: Int, _ body: @escaping @Sendable () throws -> Value
 ) async throws -> Value {
   try await onOwnThread {
     typealias Unshare = @convention(c) (CInt) -> CInt
@@ -33,15 +34,15 @@ func withDisk<Value: Sendable>(
     // CLONE_NEWNS; then MS_REC and MS_PRIVATE.
     guard unshare(0x20000) == 0 else { throw TestFailure(description: "unshare: \(errno)") }
     try mount("none", "/", flags: 0x4000 | 0x40000)
-    try mount("tmpfs", folder, flags: 0, options: "size=\(size)")
+    try mount("tmpfs", directory, flags: 0, options: "size=\(size)")
     return try body()
   }
 }
 
-/// Makes the disk on `folder` one that can only be read.
-func makeReadOnly(_ folder: String) throws {
+/// Makes the disk on `directory` one that can only be read.
+func makeReadOnly(_ directory: String) throws {
   // MS_REMOUNT and MS_RDONLY.
-  try mount("tmpfs", folder, flags: 32 | 1)
+  try mount("tmpfs", directory, flags: 32 | 1)
 }
 
 /// Runs `body` with the permissions that `nobody` has for files.
@@ -56,14 +57,14 @@ func asNobody<Value: Sendable>(
   }
 }
 
-private func mount(_ kind: String, _ folder: String, flags: UInt, options: String = "") throws {
+private func mount(_ kind: String, _ directory: String, flags: UInt, options: String = "") throws {
   typealias Mount =
     @convention(c) (
       UnsafePointer<CChar>, UnsafePointer<CChar>, UnsafePointer<CChar>, UInt, UnsafePointer<CChar>
     ) -> CInt
   let mount = unsafe unsafeBitCast(try function("mount"), to: Mount.self)
-  guard unsafe mount(kind, folder, kind, flags, options) == 0 else {
-    throw TestFailure(description: "mount on \(folder): \(errno)")
+  guard unsafe mount(kind, directory, kind, flags, options) == 0 else {
+    throw TestFailure(description: "mount on \(directory): \(errno)")
   }
 }
 

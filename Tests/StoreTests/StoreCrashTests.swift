@@ -9,12 +9,12 @@ import Testing
 
 /// Processes that are killed while they write; `WEFT_KILLS` says how many.
 @Suite struct StoreCrashTests {
-  private let folder: TemporaryFolder
+  private let directory: TemporaryFolder
   private let kills: Int
   private let seed: UInt64
 
   init() throws {
-    folder = try TemporaryFolder()
+    directory = try TemporaryFolder()
     let environment = ProcessInfo.processInfo.environment
     kills = environment["WEFT_KILLS"].flatMap(Int.init) ?? 4
     seed = environment["WEFT_SEED"].flatMap(UInt64.init) ?? .random(in: 0...UInt64.max)
@@ -28,7 +28,7 @@ import Testing
       let delay = UInt32(generator.number(below: 40_000))
       // Every other one has written something, however slow the machine is.
       last = try await countAfterKilling(
-        path: folder(), after: delay, isWriting: index % 2 == 0, atLeast: last)
+        path: directory(), after: delay, isWriting: index % 2 == 0, atLeast: last)
       #expect(last > 0, "seed \(seed)")
     }
   }
@@ -38,7 +38,7 @@ import Testing
     for index in 0..<kills {
       let delay = UInt32(generator.number(below: 6000))
       _ = try await countAfterKilling(
-        path: folder("\(index).db"), after: delay, isWriting: false, atLeast: 0)
+        path: directory("\(index).db"), after: delay, isWriting: false, atLeast: 0)
     }
   }
 
@@ -62,7 +62,7 @@ import Testing
     let held = try StoreFile(path: path).contents().held
     let count = held.count / 2
     #expect(
-      held == HeldAddress.pairs(count, apart: pair),
+      held == StoredAllocation.pairs(count, apart: pair),
       "whole transactions without a gap, seed \(seed)")
     #expect(count >= max(try bytes(of: told).count, last), "seed \(seed)")
     return count

@@ -8,30 +8,30 @@ import Testing
 
 /// Files that are not what a store has left: refused with a reason, and left as they are.
 @Suite struct StoreDamageTests {
-  let folder: TemporaryFolder
+  let directory: TemporaryFolder
 
-  init() throws { folder = try TemporaryFolder() }
+  init() throws { directory = try TemporaryFolder() }
 
   @Test func emptyFileIsDamaged() throws {
-    try expectRefusal(of: Data(), .damaged(folder(), "it is empty"))
+    try expectRefusal(of: Data(), .damaged(directory(), "it is empty"))
   }
 
   @Test func otherFilesAreNoStores() throws {
-    try expectRefusal(of: Data("[mesh]\npeers = []\n".utf8), .foreign(folder()))
-    try expectRefusal(of: Data(count: 8192), .foreign(folder()))
-    try write(Data(), to: folder("other.db"))
+    try expectRefusal(of: Data("[mesh]\npeers = []\n".utf8), .foreign(directory()))
+    try expectRefusal(of: Data(count: 8192), .foreign(directory()))
+    try write(Data(), to: directory("other.db"))
     do {
-      let other = try Connection(path: folder("other.db"))
+      let other = try SQLiteConnection(path: directory("other.db"))
       try other.run("CREATE TABLE bookmark (address TEXT)")
       try other.run("PRAGMA user_version=1")
     }
-    try expectRefusal(of: bytes(of: folder("other.db")), .foreign(folder()))
+    try expectRefusal(of: bytes(of: directory("other.db")), .foreign(directory()))
   }
 
   @Test func truncatedStoreIsRefused() throws {
     let whole = try storedBytes()
     for count in stride(from: 16, to: whole.count, by: 1000) {
-      let path = folder("\(count).db")
+      let path = directory("\(count).db")
       try write(whole.prefix(count), to: path)
       guard case .damaged(path, _)? = refusal(path) else {
         Issue.record("\(count) bytes: \(String(describing: refusal(path)))")
@@ -43,10 +43,10 @@ import Testing
 
   @Test func lostSectorIsRefusedOrWasNotInUse() throws {
     let whole = try storedBytes()
-    let contents = try StoreFile(path: folder()).contents()
+    let contents = try StoreFile(path: directory()).contents()
     var refused = 0
     for start in stride(from: 0, to: whole.count, by: 512) {
-      let path = folder("\(start).db")
+      let path = directory("\(start).db")
       var torn = whole
       torn.replaceSubrange(start..<start + 512, with: Data(count: 512))
       try write(torn, to: path)
@@ -63,38 +63,38 @@ import Testing
   }
 
   @Test func tornLogLosesWholeTransactionsFromItsEnd() throws {
-    let store = try StoreFile(path: folder())
+    let store = try StoreFile(path: directory())
     var ends: [Int] = []
     for index in 0..<12 {
       try store.write([.held(index), .held(1000 + index)])
-      ends.append(try bytes(of: folder("store.db-wal")).count)
+      ends.append(try bytes(of: directory("store.db-wal")).count)
     }
-    let database = try bytes(of: folder())
-    let log = try bytes(of: folder("store.db-wal"))
+    let database = try bytes(of: directory())
+    let log = try bytes(of: directory("store.db-wal"))
     for end in stride(from: 0, through: log.count, by: 3001) + ends {
-      let path = folder("\(end).db")
+      let path = directory("\(end).db")
       try write(database, to: path)
       // What a disk writes last may be any bytes.
       try write(log.prefix(end) + Data(repeating: 0xA5, count: 5000), to: "\(path)-wal")
       let count = ends.count { $0 <= end }
-      let expected = HeldAddress.pairs(count, apart: 1000)
+      let expected = StoredAllocation.pairs(count, apart: 1000)
       #expect(try StoreFile(path: path).contents().held == expected, "cut at \(end)")
       #expect(try StoreFile(path: path).contents().held == expected, "cut at \(end), again")
     }
   }
 
   private func expectRefusal(of contents: Data, _ expected: StoreError) throws {
-    try write(contents, to: folder())
-    #expect(refusal(folder()) == expected)
-    #expect(try bytes(of: folder()) == contents)
-    #expect(expected.description.contains(folder()))
+    try write(contents, to: directory())
+    #expect(refusal(directory()) == expected)
+    #expect(try bytes(of: directory()) == contents)
+    #expect(expected.description.contains(directory()))
   }
 
   /// A closed store with something in each table, and a row of several pages.
   private func storedBytes() throws -> Data {
     let ring = (0..<9000).map { UInt8(truncatingIfNeeded: $0 | 1) }
-    try StoreFile(path: folder()).write(
+    try StoreFile(path: directory()).write(
       (0..<120).map { .held($0) } + [.ring(key: "short", [1]), .ring(key: "long", ring)])
-    return try bytes(of: folder())
+    return try bytes(of: directory())
   }
 }

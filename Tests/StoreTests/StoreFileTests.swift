@@ -8,19 +8,19 @@ import Testing
 @testable import Store
 
 @Suite struct StoreFileTests {
-  let folder: TemporaryFolder
+  let directory: TemporaryFolder
 
-  init() throws { folder = try TemporaryFolder() }
+  init() throws { directory = try TemporaryFolder() }
 
   @Test func newStoreIsEmptyAndItsOwnersAlone() throws {
-    let path = folder("var/weft/store.db")
+    let path = directory("var/weft/store.db")
     let store = try StoreFile(path: path)
     #expect(try store.contents() == StoredState())
     #expect(try mode(of: path) == 0o600)
     #expect(try mode(of: "\(path)-wal") == 0o600)
-    #expect(try mode(of: folder("var/weft")) == 0o700)
-    #expect(try mode(of: folder("var")) == 0o700)
-    let files = try FileManager.default.contentsOfDirectory(atPath: folder("var/weft"))
+    #expect(try mode(of: directory("var/weft")) == 0o700)
+    #expect(try mode(of: directory("var")) == 0o700)
+    let files = try FileManager.default.contentsOfDirectory(atPath: directory("var/weft"))
     #expect(files.sorted() == ["store.db", "store.db-wal"])
   }
 
@@ -30,9 +30,9 @@ import Testing
     var expected = StoredState()
     expected.ring = ["größer'; DROP TABLE ring_row": ring, "empty": []]
     expected.targets = StoredTargets(configured: ["b", "a"], wanted: ["b", "b", "größer'; --"])
-    expected.held = [HeldAddress(1), HeldAddress(exposed, holder: "weft:expose")]
+    expected.held = [StoredAllocation(1), StoredAllocation(exposed, holder: "weft:expose")]
     do {
-      let store = try StoreFile(path: folder())
+      let store = try StoreFile(path: directory())
       try store.write([
         .ring(key: "empty", [1]), .targets(StoredTargets(configured: ["x"], wanted: ["y"])),
         .ring(key: "gone", [2]),
@@ -46,8 +46,8 @@ import Testing
       ])
       #expect(try store.contents() == expected)
     }
-    #expect(try StoreFile(path: folder()).contents() == expected)
-    #expect(!FileManager.default.fileExists(atPath: folder("store.db-wal")))
+    #expect(try StoreFile(path: directory()).contents() == expected)
+    #expect(!FileManager.default.fileExists(atPath: directory("store.db-wal")))
   }
 
   /// Not the arguments themselves, which the runner would print.
@@ -61,7 +61,7 @@ import Testing
   @Test(arguments: refused.indices)
   func changeThatNoStoreTakesChangesNothing(_ index: Int) throws {
     let change = Self.refused[index]
-    let store = try StoreFile(path: folder())
+    let store = try StoreFile(path: directory())
     let error = #expect(throws: StoreError.self) { try store.write([.held(1), change]) }
     guard case .invalid? = error else { return #expect(error == .invalid("")) }
     #expect(try store.contents() == StoredState())
@@ -70,7 +70,7 @@ import Testing
   @Test func largestValuesAreTaken() throws {
     let holder = String(repeating: "ü", count: 2304)
     let ring = [UInt8](repeating: 7, count: 1 << 20)
-    let store = try StoreFile(path: folder())
+    let store = try StoreFile(path: directory())
     try store.write([.held(.range, holder: holder), .ring(key: holder, ring)])
     let state = try store.contents()
     #expect(state.held.first?.holder == holder)
@@ -79,9 +79,9 @@ import Testing
 
   @Test(arguments: ["store.db", "store.db-wal"])
   func storeThatWasRemovedWhileInUseTakesNothingMore(_ name: String) throws {
-    let store = try StoreFile(path: folder())
+    let store = try StoreFile(path: directory())
     try store.write([.held(1)])
-    try FileManager.default.removeItem(atPath: folder(name))
-    #expect(throws: StoreError.moved(folder())) { try store.write([.held(2)]) }
+    try FileManager.default.removeItem(atPath: directory(name))
+    #expect(throws: StoreError.moved(directory())) { try store.write([.held(2)]) }
   }
 }

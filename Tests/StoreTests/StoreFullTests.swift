@@ -7,14 +7,14 @@ import Testing
 
 /// Disks that are full, each a small one of the test's own.
 @Suite(.enabled(if: isRoot, rootComment)) struct StoreFullTests {
-  let folder: TemporaryFolder
+  let directory: TemporaryFolder
 
-  init() throws { folder = try TemporaryFolder() }
+  init() throws { directory = try TemporaryFolder() }
 
   @Test func fullDiskChangesNothingAndFreeSpaceIsUsed() async throws {
-    let path = folder()
-    let filler = folder("filler")
-    try await withDisk(on: folder.path, size: 400 << 10) {
+    let path = directory()
+    let filler = directory("filler")
+    try await withDisk(on: directory.path, size: 400 << 10) {
       try write(Data(count: 100 << 10), to: filler)
       var count = 0
       do {
@@ -33,9 +33,9 @@ import Testing
   }
 
   @Test func noHalfStoreIsMadeOnAFullDisk() async throws {
-    let path = folder()
-    let (error, files) = try await withDisk(on: folder.path, size: 8 << 10) { [folder] in
-      (refusal(path), try FileManager.default.contentsOfDirectory(atPath: folder.path))
+    let path = directory()
+    let (error, files) = try await withDisk(on: directory.path, size: 8 << 10) { [directory] in
+      (refusal(path), try FileManager.default.contentsOfDirectory(atPath: directory.path))
     }
     #expect(error == .full(path))
     #expect(files == [])
@@ -55,7 +55,7 @@ private func fill(_ store: StoreFile, _ count: inout Int) -> StoreError? {
 
 private func require(_ store: StoreFile, holds count: Int) throws {
   let held = try store.contents().held
-  guard held == (0..<count).map(HeldAddress.init) else {
+  guard held == (0..<count).map(StoredAllocation.init) else {
     throw TestFailure(description: "\(held.count) addresses are held, not \(count)")
   }
 }

@@ -9,9 +9,9 @@ import Testing
 @testable import Store
 
 @Suite struct StoreWriterTests {
-  let folder: TemporaryFolder
+  let directory: TemporaryFolder
 
-  init() throws { folder = try TemporaryFolder() }
+  init() throws { directory = try TemporaryFolder() }
 
   /// What savers were told, in that order.
   final class Log: Sendable {
@@ -30,7 +30,7 @@ import Testing
   }
 
   @Test func parallelSavesAreAllWrittenAndToldOnce() async throws {
-    let writer = StoreWriter(try StoreFile(path: folder()))
+    let writer = StoreWriter(try StoreFile(path: directory()))
     let log = Log()
     DispatchQueue.concurrentPerform(iterations: 8) { part in
       for index in 0..<250 {
@@ -45,32 +45,35 @@ import Testing
       let own = log.names.filter { $0 / 250 == part }
       #expect(own == own.sorted(), "told in the order of saving")
     }
-    #expect(try StoreFile(path: folder()).contents().held == (0..<2000).map { HeldAddress($0) })
+    #expect(
+      try StoreFile(path: directory()).contents().held == (0..<2000).map { StoredAllocation($0) })
   }
 
   @Test func stateOfALargeClusterIsKept() throws {
-    let (file, key) = (try StoreFile(path: folder()), RecordKey(kind: "kubernetes", name: "state"))
+    let (file, key) = (
+      try StoreFile(path: directory()), RecordKey(kind: "kubernetes", name: "state")
+    )
     let json = String(repeating: "1", count: 33 << 20)
     try file.write([.record(key, json: json)])
     #expect(try file.contents().records[key]?.utf8.count == 33 << 20)
   }
 
   @Test func savesThatWaitShareOneTransaction() throws {
-    let writer = StoreWriter(try StoreFile(path: folder()))
+    let writer = StoreWriter(try StoreFile(path: directory()))
     let gate = Gate(writer)
     let log = Log()
-    let before = try bytes(of: folder("store.db-wal")).count
+    let before = try bytes(of: directory("store.db-wal")).count
     for name in 0..<100 { writer.save([.held(1), .released(numbered(1))], then: log.entry(name)) }
     gate.open()
     waitForAll(writer)
     #expect(log.names == Array(0..<100))
     // One by one they would be 100 pages at least.
-    #expect(try bytes(of: folder("store.db-wal")).count - before < 10 * 4096)
+    #expect(try bytes(of: directory("store.db-wal")).count - before < 10 * 4096)
     writer.close()
   }
 
   @Test func refusedSavesLeaveTheOthersAlone() throws {
-    let writer = StoreWriter(try StoreFile(path: folder()), sizeMax: 1000)
+    let writer = StoreWriter(try StoreFile(path: directory()), sizeMax: 1000)
     let gate = Gate(writer)
     let log = Log()
     writer.save([.held(1)], then: log.entry(1))
@@ -83,35 +86,38 @@ import Testing
     writer.save([.held(5)], then: log.entry(5))
     #expect(log.names == [2, 3, 1, 4, 5])
     #expect(log.errors.suffix(4) == [.overloaded, nil, nil, .closed])
-    #expect(try StoreFile(path: folder()).contents().held == [HeldAddress(1), HeldAddress(4)])
+    #expect(
+      try StoreFile(path: directory()).contents().held == [
+        StoredAllocation(1), StoredAllocation(4),
+      ])
   }
 
   @Test func failureIsToldToAllThatItConcerns() throws {
-    let writer = StoreWriter(try StoreFile(path: folder()))
+    let writer = StoreWriter(try StoreFile(path: directory()))
     let log = Log()
     let gate = Gate(writer)
     writer.save([.held(1)], then: log.entry(1))
     writer.save([.held(2)], then: log.entry(2))
-    try FileManager.default.removeItem(atPath: folder())
+    try FileManager.default.removeItem(atPath: directory())
     gate.open()
     writer.close()
     writer.close()
-    #expect(log.errors == [.moved(folder()), .moved(folder())])
+    #expect(log.errors == [.moved(directory()), .moved(directory())])
   }
 
   @Test func whatFailedIsWrittenLaterWithItsLastValue() throws {
     let (writer, key) = (
-      StoreWriter(try StoreFile(path: folder())), RecordKey(kind: "a", name: "b")
+      StoreWriter(try StoreFile(path: directory())), RecordKey(kind: "a", name: "b")
     )
-    try FileManager.default.moveItem(atPath: folder(), toPath: folder("away"))
+    try FileManager.default.moveItem(atPath: directory(), toPath: directory("away"))
     for json in ["1", "2"] { writer.save([.record(key, json: json)], areLasting: true) { _ in } }
     waitForAll(writer)
-    #expect(writer.condition.failure == .moved(folder()))
+    #expect(writer.condition.failure == .moved(directory()))
     #expect(writer.condition.backlog.changes == [.record(key, json: "2")])
-    try FileManager.default.moveItem(atPath: folder("away"), toPath: folder())
+    try FileManager.default.moveItem(atPath: directory("away"), toPath: directory())
     writer.close()
     #expect(writer.condition.failure == nil)
-    #expect(try StoreFile(path: folder()).contents().records == [key: "2"])
+    #expect(try StoreFile(path: directory()).contents().records == [key: "2"])
   }
 
   private func waitForAll(_ writer: StoreWriter) {

@@ -35,19 +35,19 @@ func numbered(_ index: Int) -> IPv4Address { IPv4Address(bits: 0x0A20_0000 + UIn
 extension StoreChange {
   /// Address number `index` is held by a container named for it.
   static func held(_ index: Int) -> StoreChange {
-    .held(HeldAddress(index).address, holder: HeldAddress(index).holder)
+    .held(StoredAllocation(index).address, holder: StoredAllocation(index).holder)
   }
 }
 
-extension HeldAddress {
+extension StoredAllocation {
   init(_ index: Int) {
     let holder = String(repeating: "0", count: 56) + String(10_000_000 + index)
     self.init(read("\(numbered(index))/12"), holder: holder)
   }
 
   /// The first `count` addresses, and as many that begin `distance` after them.
-  static func pairs(_ count: Int, apart distance: Int) -> [HeldAddress] {
-    (0..<count).map { HeldAddress($0) } + (0..<count).map { HeldAddress(distance + $0) }
+  static func pairs(_ count: Int, apart distance: Int) -> [StoredAllocation] {
+    (0..<count).map { StoredAllocation($0) } + (0..<count).map { StoredAllocation(distance + $0) }
   }
 }
 

@@ -41,7 +41,7 @@ import Testing
     for (line, module, dependencies) in declared where LayerRules.places[module] != nil {
       expectNone(
         dependencies.compactMap { other in
-          LayerRules.objection(module, imports: other).map {
+          LayerRules.rejectionReason(module, imports: other).map {
             Finding(path: package.path, line: line, advice: $0)
           }
         })

@@ -53,7 +53,7 @@ enum LayerRules {
   }()
 
   /// Why `module` may not import `other`; nil if it may.
-  static func objection(_ module: String, imports other: String) -> String? {
+  static func rejectionReason(_ module: String, imports other: String) -> String? {
     guard let place = places[module], let otherPlace = places[other] else { return nil }
     if otherPlace.layer > place.layer {
       return "imports go downwards: \(module) is layer \(place.layer), \(other) is "
@@ -76,12 +76,14 @@ enum LayerRules {
       ]
     }
     return imports(of: file).compactMap { line, other in
-      objection(module, imports: other).map { Finding(path: file.path, line: line, advice: $0) }
+      rejectionReason(module, imports: other).map {
+        Finding(path: file.path, line: line, advice: $0)
+      }
     }
   }
 
   /// The folder of `Sources` in which a module lies; nil if it has no place.
-  static func folder(of module: String) -> String? {
+  static func directory(of module: String) -> String? {
     guard let place = places[module] else { return nil }
     switch place.side {
     case .control: return "Control"
@@ -92,12 +94,14 @@ enum LayerRules {
 
   static let modulesLieWithTheirPlane: Rule = { file in
     guard file.folders.first == "Sources" else { return [] }
-    guard let module = file.module, let folder = folder(of: module) else {
+    guard let module = file.module, let directory = directory(of: module) else {
       let advice = "put it into Sources/PLANE/MODULE, and the module into LayerRules.places"
       return [Finding(path: file.path, line: 1, advice: advice)]
     }
-    guard file.folders[1] != folder else { return [] }
-    return [Finding(path: file.path, line: 1, advice: "\(module) belongs into Sources/\(folder)")]
+    guard file.folders[1] != directory else { return [] }
+    return [
+      Finding(path: file.path, line: 1, advice: "\(module) belongs into Sources/\(directory)")
+    ]
   }
 
   /// Libraries that only the upper layers know.

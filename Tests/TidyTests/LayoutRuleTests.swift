@@ -25,8 +25,8 @@ import Testing
     ("Programs/Node", true), ("Programs/weft", true), ("Shared/CXDP", false),
     ("Data/Routing", false), ("Control/Node", false), ("Wire", false), ("Data/Gadget", false),
   ])
-  func modulesInTheWrongFolderAreFound(_ folder: String, _ isRight: Bool) {
-    let file = RepositoryFile("Sources/\(folder)/A.swift", "")
+  func modulesInTheWrongFolderAreFound(_ directory: String, _ isRight: Bool) {
+    let file = RepositoryFile("Sources/\(directory)/A.swift", "")
     #expect(LayerRules.modulesLieWithTheirPlane(file).isEmpty == isRight)
   }
 

@@ -14,8 +14,8 @@ enum LayoutRules {
   /// Modules whose folder has no file of the module's name that begins with a paragraph about it.
   static func modulesWithoutOpening(_ files: [RepositoryFile]) -> [Finding] {
     let folders = Set(files.filter { $0.module != nil }.map { $0.folders.prefix(3) })
-    return folders.sorted { $0[2] < $1[2] }.compactMap { folder in
-      let (path, module) = (folder.joined(separator: "/") + "/", folder[2])
+    return folders.sorted { $0[2] < $1[2] }.compactMap { directory in
+      let (path, module) = (directory.joined(separator: "/") + "/", directory[2])
       let names = ["\(path)\(module).swift", "\(path)include/\(module).h", "\(path)main.swift"]
       let opening = files.first { file in
         names.contains { $0.lowercased() == file.path.lowercased() }

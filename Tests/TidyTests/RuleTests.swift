@@ -81,10 +81,11 @@ import Testing
   }
 
   @Test func pathsOfOneMachineAreFound() {
-    for folder in TextRules.machineFolders {
-      let text = "see \(folder)x\n\"\(folder)y\"\nx=\(folder)\n"
+    for directory in TextRules.machineFolders {
+      let text = "see \(directory)x\n\"\(directory)y\"\nx=\(directory)\n"
       #expect(lines(TextRules.noPathsOfOneMachine, "a.md", text) == [1, 2, 3])
-      #expect(lines(TextRules.noPathsOfOneMachine, "a.md", "net\(folder)x ..\(folder)y") == [])
+      #expect(
+        lines(TextRules.noPathsOfOneMachine, "a.md", "net\(directory)x ..\(directory)y") == [])
     }
   }
 

@@ -37,16 +37,16 @@ import Testing
   }
 
   private func count(_ xml: String?, _ log: String, status: Int) throws -> String {
-    let folder = FileManager.default.temporaryDirectory.appending(path: "weft-\(UUID())")
-    try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(at: folder) }
-    if let xml { try Data(xml.utf8).write(to: folder.appending(path: "x.xml")) }
-    try Data(log.utf8).write(to: folder.appending(path: "x.log"))
+    let directory = FileManager.default.temporaryDirectory.appending(path: "weft-\(UUID())")
+    try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(at: directory) }
+    if let xml { try Data(xml.utf8).write(to: directory.appending(path: "x.xml")) }
+    try Data(log.utf8).write(to: directory.appending(path: "x.log"))
     let process = Process()
     let output = Pipe()
     process.executableURL = Repository.root.appending(path: ".ci/count-tests")
     process.arguments = ["x.xml", "x.log", "\(status)"]
-    process.currentDirectoryURL = folder
+    process.currentDirectoryURL = directory
     process.standardInput = FileHandle.nullDevice
     process.standardOutput = output
     try process.run()

@@ -45,12 +45,12 @@ enum TextRules {
 
   static let noPathsOfOneMachine: Rule = { file in
     lineFindings(file) { line in
-      for folder in machineFolders {
+      for directory in machineFolders {
         // Runtimes look for plugins of CNI in the same place on every machine.
-        for range in line.ranges(of: folder) where !line[range.upperBound...].hasPrefix("cni/") {
+        for range in line.ranges(of: directory) where !line[range.upperBound...].hasPrefix("cni/") {
           let before = line[..<range.lowerBound].last
           let isRelative = before.map { $0.isLetter || $0.isNumber || "._-~*/".contains($0) }
-          if isRelative != true { return "write a relative path instead of \(folder)…" }
+          if isRelative != true { return "write a relative path instead of \(directory)…" }
         }
       }
       return nil

@@ -27,10 +27,10 @@ struct Hosts {
   }
 
   /// Opens a transport on the near host.
-  func nearStation() throws -> Station { try station(hosts[0], Self.near) }
+  func nearStation() throws -> TransportFixture { try station(hosts[0], Self.near) }
 
   /// Opens a transport on the far host.
-  func farStation() throws -> Station { try station(hosts[2], Self.far) }
+  func farStation() throws -> TransportFixture { try station(hosts[2], Self.far) }
 
   /// Runs something on the near host; threads that it starts stay there.
   func onNear<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) throws -> Value {
@@ -44,10 +44,10 @@ struct Hosts {
   }
 
   /// The transport's threads come from this one, and stay where it was when they were started.
-  private func station(_ host: LabHost, _ address: String) throws -> Station {
+  private func station(_ host: LabHost, _ address: String) throws -> TransportFixture {
     let namespace = try NetworkNamespace(path: host.path)
     return try namespace.run { () throws(HostNetworkError) in
-      Result { try Station(address: address) }
+      Result { try TransportFixture(address: address) }
     }.get()
   }
 }

@@ -13,11 +13,11 @@ extension SocketTests {
   @Suite struct StopTests {
     @Test func stopLeavesNoDescriptorAndNoThread() throws {
       // What the libraries keep for good is there after the first.
-      try Station().transport.stop()
-      let (descriptors, threads) = (Holdings.descriptorCount, Holdings.threads)
+      try TransportFixture().transport.stop()
+      let (descriptors, threads) = (ProcessResources.descriptorCount, ProcessResources.threads)
       for _ in 0..<5 { try runAndStop() }
-      #expect(eventually { Holdings.descriptorCount == descriptors })
-      #expect(Holdings.threads == threads)
+      #expect(eventually { ProcessResources.descriptorCount == descriptors })
+      #expect(ProcessResources.threads == threads)
     }
 
     /// Stops while sessions are open, bytes wait, and one is being dialled.
@@ -26,8 +26,8 @@ extension SocketTests {
       let unanswering = UnderlaySocketAddress(
         UnderlayAddress(bits: 0x7F00_0001), port: full.listen(backlog: 0))
       waiting.connect(to: unanswering)
-      let first = try Station()
-      let second = try Station(consumes: false)
+      let first = try TransportFixture()
+      let second = try TransportFixture(consumes: false)
       let (ours, _) = try first.dial(second)
       first.transport.send(stream(8 << 20), on: ours)
       first.transport.dial(SessionIdentifier(2), unanswering)
@@ -37,7 +37,7 @@ extension SocketTests {
     }
 
     @Test func stopIsSeenAsResetAndNothingIsToldAfterIt() throws {
-      let station = try Station()
+      let station = try TransportFixture()
       let caller = try RawSocket()
       caller.connect(to: station.address)
       _ = try station.record.need { $0.accepted.first }
@@ -49,7 +49,7 @@ extension SocketTests {
     }
 
     @Test func whatIsAskedForAfterStopIsForgotten() throws {
-      let station = try Station()
+      let station = try TransportFixture()
       station.transport.stop()
       station.transport.stop()
       station.transport.dial(SessionIdentifier(1), station.address)
@@ -61,12 +61,12 @@ extension SocketTests {
     }
 
     @Test func portsAreFreeAgainAfterStop() throws {
-      let station = try Station()
+      let station = try TransportFixture()
       let port = station.transport.localPort
-      let other = try Station()
+      let other = try TransportFixture()
       _ = try other.dial(station)
       station.transport.stop()
-      let next = try Station { $0.listen.port = port }
+      let next = try TransportFixture { $0.listen.port = port }
       _ = try other.dial(next, number: 2)
       #expect(next.transport.localPort == port)
     }

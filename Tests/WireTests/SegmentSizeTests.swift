@@ -46,8 +46,8 @@ private func sum(_ segment: [UInt8], isIPv6: Bool) -> UInt16 {
       + octets(UInt16(segment.count)) + segment)
 }
 
-private func words(_ frame: [UInt8]) -> (LeadingWords, UInt64)? {
-  guard frame.count >= 48, let words = LeadingWords(frame.span) else { return nil }
+private func words(_ frame: [UInt8]) -> (HeaderWords, UInt64)? {
+  guard frame.count >= 48, let words = HeaderWords(frame.span) else { return nil }
   return (words, frame.span.loadUInt64(at: 40).byteSwapped)
 }
 
@@ -129,10 +129,10 @@ private func words(_ frame: [UInt8]) -> (LeadingWords, UInt64)? {
     for frame in [ipv4(segment(SegmentSizeTests.mss)), ipv6(segment(SegmentSizeTests.mss))] {
       for length in 0..<frame.count {
         #expect(clamped(Array(frame.prefix(length)), mtu: 1000) == nil, "length \(length)")
-        let isThere =
+        let exists =
           clamped(
             Array(frame.prefix(length)), frameLength: frame.count, mtu: 1000) != nil
-        #expect(!isThere, "length \(length)")
+        #expect(!exists, "length \(length)")
       }
     }
     for claimed in 0..<16 where claimed != 6 {

@@ -17,7 +17,7 @@ private func parseHeader(_ bytes: [UInt8]) -> SleeveFields? {
 }
 
 private func parseSealedHeader(_ bytes: [UInt8]) -> SleeveFields? {
-  guard let header = SleeveSealedHeader(bytes.span) else { return nil }
+  guard let header = SleeveEncryptedHeader(bytes.span) else { return nil }
   return SleeveFields(sender: header.sender, sequence: header.sequence)
 }
 
@@ -52,7 +52,7 @@ private let goldenSealedFields = SleeveFields(
     span = bytes.mutableSpan
     goldenSealedFields.encode(into: &span, at: 2)
     #expect(bytes == [0xEE, 2] + goldenSealed)
-    #expect(goldenSealedFields.length == SleeveSealedHeader.length)
+    #expect(goldenSealedFields.length == SleeveEncryptedHeader.length)
     bytes = [UInt8](repeating: 0xEE, count: 8)
     span = bytes.mutableSpan
     SleeveFields(sender: goldenSealedFields.sender).encode(into: &span, at: 1)

@@ -33,7 +33,7 @@ private func relabelled(
 
 /// What the inner frame is, or nil; the test fails if it is not within the frame.
 private func opened(_ frame: [UInt8], _ comment: @autoclosure () -> String) -> Range<Int>? {
-  guard case .opened(let opened) = openVXLAN(frame.span) else { return nil }
+  guard case .opened(let opened) = parseVXLAN(frame.span) else { return nil }
   let end = opened.innerOffset + opened.innerLength
   if !(50...90 ~= opened.innerOffset) || opened.innerLength < 14 || end > frame.count {
     Issue.record("\(opened) in \(frame.count) bytes, \(comment())")
@@ -48,7 +48,7 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
   func cutFramesAreTruncatedWhateverTheirOptions(options: Int) {
     let frame = outer(options: options)
     for length in 0..<frame.count {
-      let opening = openVXLAN(Array(frame.prefix(length)).span)
+      let opening = parseVXLAN(Array(frame.prefix(length)).span)
       #expect(opening == .rejected(.truncated), "length \(length)")
     }
   }
@@ -62,7 +62,7 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
       let frame = relabelled(
         Array(whole.prefix(length)), totalLength: length - 14,
         udpLength: max(0, length - 34 - options), options: options)
-      let expected: VXLANOpening? =
+      let expected: VXLANParseResult? =
         switch length - start {
         case ..<(-8): .rejected(.truncated)
         case ..<0: .rejected(.noVXLANFlag)
@@ -70,7 +70,7 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
         default: nil
         }
       if let expected {
-        #expect(openVXLAN(frame.span) == expected, "length \(length)")
+        #expect(parseVXLAN(frame.span) == expected, "length \(length)")
       } else {
         #expect(opened(frame, "length \(length)") == start..<length)
       }
@@ -83,10 +83,10 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
     for length in 42..<whole.count {
       let cut = Array(whole.prefix(length))
       let frame = relabelled(cut, totalLength: length - 14, udpLength: nil)
-      #expect(openVXLAN(frame.span) == .rejected(.badUDPLength), "length \(length)")
+      #expect(parseVXLAN(frame.span) == .rejected(.badUDPLength), "length \(length)")
       // The bytes may even be there, as padding behind the packet.
       let withRest = relabelled(whole, totalLength: length - 14, udpLength: nil)
-      #expect(openVXLAN(withRest.span) == .rejected(.badUDPLength), "length \(length)")
+      #expect(parseVXLAN(withRest.span) == .rejected(.badUDPLength), "length \(length)")
     }
   }
 
@@ -96,7 +96,7 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
     for total in 0...(whole.count + 6) {
       for udp in 0...(whole.count - 30) {
         let frame = relabelled(whole, totalLength: total, udpLength: udp)
-        let expected: VXLANOpening? =
+        let expected: VXLANParseResult? =
           if total < 28 || total > whole.count - 14 {
             .rejected(.truncated)
           } else if udp < 8 || udp > total - 20 {
@@ -109,11 +109,11 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
             nil
           }
         if let expected {
-          if openVXLAN(frame.span) != expected {
-            Issue.record("total length \(total), UDP length \(udp): \(openVXLAN(frame.span))")
+          if parseVXLAN(frame.span) != expected {
+            Issue.record("total length \(total), UDP length \(udp): \(parseVXLAN(frame.span))")
           }
         } else if opened(frame, "\(total), \(udp)") != 50..<(34 + udp) {
-          Issue.record("total length \(total), UDP length \(udp): \(openVXLAN(frame.span))")
+          Issue.record("total length \(total), UDP length \(udp): \(parseVXLAN(frame.span))")
         }
       }
     }
@@ -142,7 +142,7 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
     let plain = outer()
     var frame = plain
     frame.replaceSubrange(40..<42, with: octets(checksum))
-    #expect(openVXLAN(frame.span) == openVXLAN(plain.span))
+    #expect(parseVXLAN(frame.span) == parseVXLAN(plain.span))
     #expect(opened(frame, "checksum \(checksum)") == 50..<frame.count)
   }
 
@@ -152,7 +152,7 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
       let frame = outer(options: options, inner: Array(inner.prefix(length)))
       for padding in 0...46 {
         let long = frame + [UInt8](repeating: 0xEE, count: padding)
-        #expect(openVXLAN(long.span) == openVXLAN(frame.span), "\(padding) bytes of padding")
+        #expect(parseVXLAN(long.span) == parseVXLAN(frame.span), "\(padding) bytes of padding")
         #expect(opened(long, "padding") == (50 + options)..<frame.count)
       }
     }
@@ -166,7 +166,7 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
       for bit in UInt8(0)..<8 where index != 42 || bit != 3 {
         var frame = plain
         frame[index] ^= 1 << bit
-        #expect(openVXLAN(frame.span) == openVXLAN(plain.span), "byte \(index), bit \(bit)")
+        #expect(parseVXLAN(frame.span) == parseVXLAN(plain.span), "byte \(index), bit \(bit)")
       }
     }
   }

@@ -22,7 +22,7 @@ struct Connections {
   static let count: Int = 100_032
 
   private let tracking: Tracking
-  private let table: ConnectionTable?
+  private let table: ConntrackTable?
   private var next: Int = 0
 
   private static let server: SocketAddress = .init(IPv4Address(bits: 0x0A20_0002), port: 2000)

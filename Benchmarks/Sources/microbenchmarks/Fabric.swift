@@ -70,7 +70,7 @@ struct Fabric: ~Copyable {
     guard let keys else { return FrameBytes.pathToEndpoint }
     guard let base = SessionKey(bytes: [UInt8](repeating: 1, count: 32)) else { throw Refused() }
     let key = FrameKey(
-      .aes256gcm, layout: .esp, isSealing: true, identifier: 1, from: base,
+      .aes256gcm, layout: .esp, isEncrypting: true, identifier: 1, from: base,
       nonce: [UInt8](repeating: 2, count: 32), info: [])
     var path = FrameBytes.pathToEndpoint
     path.sealing = keys.add(key)
@@ -101,6 +101,6 @@ struct Fabric: ~Copyable {
 extension ForwardingModel {
   /// The station is there.
   mutating func learn(_ mac: MACAddress, at location: Location) {
-    learn(Hint(mac: mac.bits, location: location), nowSeconds: 0)
+    learn(MACLearnEvent(mac: mac.bits, location: location), nowSeconds: 0)
   }
 }

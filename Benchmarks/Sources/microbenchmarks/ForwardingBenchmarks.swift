@@ -27,7 +27,7 @@ private struct Publishing: ~Copyable, Workload {
     let memory = try SnapshotMemory(pageCount: 16_384, entryCountMax: 131_072)
     var writer = try SnapshotWriter(memory: memory, seed: 1)
     for number in 0..<stations {
-      let station = Station(location: Location(bits: 0), entry: UInt32(number))
+      let station = MACTableEntry(location: Location(bits: 0), entry: UInt32(number))
       guard writer.setStation(FrameBytes.sender(number), station) else { throw Fabric.Refused() }
     }
     guard writer.publish() else { throw Fabric.Refused() }
@@ -40,7 +40,7 @@ private struct Publishing: ~Copyable, Workload {
 
   mutating func run() {
     let number = Int(move) * 61 % stationCount
-    let station = Station(location: Location(bits: move & 1), entry: UInt32(number))
+    let station = MACTableEntry(location: Location(bits: move & 1), entry: UInt32(number))
     isPublished = writer.setStation(FrameBytes.sender(number), station) && writer.publish()
     writer.reclaim()
   }

@@ -12,12 +12,12 @@ internal import XDP
 struct Scene: ~Copyable {
   var batch: Batch
   var memory: FrameMemory
-  var hints: HintSender
+  var hints: LearnEventSender
   let reader: SnapshotReader
   let snapshot: ForwardingSnapshot
   private let fabric: Fabric
   private let frameBytes: MappedMemory
-  private let hintRing: RingMemory<Hint>
+  private let learnRing: RingMemory<MACLearnEvent>
   /// The frames as they came in.
   let arrived: [Frame]
 
@@ -37,13 +37,13 @@ struct Scene: ~Copyable {
       unsafe (frameBytes.base + address).copyMemory(from: bytes, byteCount: bytes.count)
       arrived.append(Frame(address: UInt32(address), length: UInt32(bytes.count)))
     }
-    let hintRing = try RingMemory<Hint>(capacity: 64, name: "weft-benchmark")
+    let learnRing = try RingMemory<MACLearnEvent>(capacity: 64, name: "weft-benchmark")
     batch = Batch()
     self.frameBytes = frameBytes
-    self.hintRing = hintRing
+    self.learnRing = learnRing
     self.arrived = arrived
     self.memory = memory
-    hints = HintSender(ring: hintRing.producerHalf())
+    hints = LearnEventSender(ring: learnRing.producerHalf())
     reader = SnapshotReader(memory: fabric.memory, worker: 0)
     reader.goOnline()
     snapshot = reader.refresh()
@@ -65,7 +65,7 @@ struct Scene: ~Copyable {
   var areSendersKnown: Bool {
     (0..<batch.count).allSatisfy { index in
       let value = snapshot.stations.value(for: batch.sourceKeys[index])
-      return Station(value: value).location.bits == batch.origins[index]
+      return MACTableEntry(value: value).location.bits == batch.origins[index]
     }
   }
 

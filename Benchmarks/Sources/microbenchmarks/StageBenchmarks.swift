@@ -97,7 +97,7 @@ private struct LookUpWork: ~Copyable, Workload {
       &scene.batch, memory: scene.memory, snapshot: scene.snapshot)
   }
 
-  mutating func run() { LookUpStage.process(&scene.batch, snapshot: scene.snapshot) }
+  mutating func run() { LookupStage.process(&scene.batch, snapshot: scene.snapshot) }
 
   var isAsExpected: Bool { scene.hasVerdict(.forward(Fabric.endpoint)) }
 }

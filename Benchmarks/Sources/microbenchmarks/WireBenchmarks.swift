@@ -43,7 +43,7 @@ private protocol FrameFunction {
 private enum Opening: FrameFunction {
   @inline(__always)
   static func number(of frame: Span<UInt8>) -> UInt64 {
-    guard case .opened(let opened) = openVXLAN(frame) else { return 0 }
+    guard case .opened(let opened) = parseVXLAN(frame) else { return 0 }
     return UInt64(opened.innerLength) ^ UInt64(opened.source.digest) ^ UInt64(opened.network.bits)
   }
 }
@@ -92,20 +92,20 @@ private struct FrameReading<Function: FrameFunction>: Workload {
 
 /// Makes a number, which is not 0, of the words that a worker loads of a frame.
 private protocol WordFunction {
-  static func number(of words: LeadingWords, vxlan: UInt64, frameLength: Int) -> UInt64
+  static func number(of words: HeaderWords, vxlan: UInt64, frameLength: Int) -> UInt64
 }
 
 private enum QuickOpening: WordFunction {
   @inline(__always)
-  static func number(of words: LeadingWords, vxlan: UInt64, frameLength: Int) -> UInt64 {
-    guard let opened = VXLANOpened(words, vxlan: vxlan, frameLength: frameLength) else { return 0 }
+  static func number(of words: HeaderWords, vxlan: UInt64, frameLength: Int) -> UInt64 {
+    guard let opened = ParsedVXLAN(words, vxlan: vxlan, frameLength: frameLength) else { return 0 }
     return UInt64(opened.innerLength) ^ UInt64(opened.source.digest) ^ UInt64(opened.network.bits)
   }
 }
 
 private enum QuickHashing: WordFunction {
   @inline(__always)
-  static func number(of words: LeadingWords, vxlan: UInt64, frameLength: Int) -> UInt64 {
+  static func number(of words: HeaderWords, vxlan: UInt64, frameLength: Int) -> UInt64 {
     UInt64(flowHash(words) ?? 0)
   }
 }
@@ -114,14 +114,14 @@ private enum QuickHashing: WordFunction {
 private struct WordReading<Function: WordFunction>: Workload {
   static var count: Int { 64 }
 
-  private let words: [LeadingWords]
+  private let words: [HeaderWords]
   private let vxlan: UInt64
   private let length: Int
   private var sum: UInt64 = 0
   private let expected: UInt64
 
   init(_ frame: [UInt8]) {
-    let first = LeadingWords(frame.span)
+    let first = HeaderWords(frame.span)
     words = first.map { Array(repeating: $0, count: Self.count) } ?? []
     vxlan = frame.span.loadUInt64(at: 42).byteSwapped
     length = frame.count
@@ -165,7 +165,7 @@ private struct TemplateWriting: Workload {
 
   var isAsExpected: Bool {
     // What follows the first header in the buffer is taken for its inner frame.
-    guard case .opened(let opened) = openVXLAN(bytes.span) else { return false }
+    guard case .opened(let opened) = parseVXLAN(bytes.span) else { return false }
     return opened.innerLength == 64
   }
 }

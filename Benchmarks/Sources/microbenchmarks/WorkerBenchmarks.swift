@@ -51,7 +51,7 @@ enum WorkerBenchmarks {
   /// From a station to the endpoint, in ESP.
   private static func sealed(length: Int) -> Benchmark {
     Benchmark("Dataplane.breathe.encapsulate-sealed.64-frames.\(length)-bytes", items: 64) {
-      try Breath(Breath.Options(frames: 64, length: length, isSealed: true))
+      try Breath(Breath.Options(frames: 64, length: length, isEncrypted: true))
     }
   }
 
@@ -75,7 +75,7 @@ private struct Breath: ~Copyable, Workload {
     /// 1 for known receivers; more if the receivers are unknown and floods reach so many.
     var receiversPerFrame: UInt64 = 1
     /// Whether what is for the endpoint is sealed.
-    var isSealed = false
+    var isEncrypted = false
     /// Whether both station ports are isolated, each with one station.
     var isIsolated: Bool = false
     /// Nil if the frames are the same each time.
@@ -83,7 +83,7 @@ private struct Breath: ~Copyable, Workload {
   }
 
   private let fabric: Fabric
-  private let ends: WorkerEnds
+  private let ends: WorkerResources
   private let ports: [MemoryPort]
   private let entrance: MemoryPort
   private var worker: Worker
@@ -96,10 +96,10 @@ private struct Breath: ~Copyable, Workload {
     let keys = FrameKeys()
     var fabric = try Fabric(
       stations: options.stations, senders: options.from, receivers: options.to,
-      sealsWith: options.isSealed ? keys : nil)
+      sealsWith: options.isEncrypted ? keys : nil)
     if options.isIsolated { try fabric.isolate() }
     if let tracking = options.tracking { connections = try Connections(tracking, &fabric) }
-    let ends = try WorkerEnds(frameCount: 2048)
+    let ends = try WorkerResources(frameCount: 2048)
     let indices = [Fabric.firstPort, Fabric.secondPort, Fabric.underlay]
     ports = try indices.map { index in
       try MemoryPort(
@@ -121,10 +121,10 @@ private struct Breath: ~Copyable, Workload {
         : fabric.broadcast(index, length: options.length)
     }
     receiversPerFrame = options.receiversPerFrame
-    worker = ends.makeWorker(snapshot: fabric.memory, index: 0, hintEvent: -1, keys: keys)
+    worker = ends.makeWorker(snapshot: fabric.memory, index: 0, learnEventFD: -1, keys: keys)
     self.fabric = fabric
     self.ends = ends
-    _ = worker.breathe()
+    _ = worker.runIteration()
     for _ in 0..<openingCount {
       prepare()
       run()
@@ -140,7 +140,7 @@ private struct Breath: ~Copyable, Workload {
     for frame in arriving { _ = entrance.arrive(frame.span) }
   }
 
-  mutating func run() { drawnCount = worker.breathe() }
+  mutating func run() { drawnCount = worker.runIteration() }
 
   var isAsExpected: Bool {
     let received = ends.counters.value(at: WorkerCounter.received.rawValue)

@@ -4,6 +4,6 @@
 // `Reports`, which re-exports it, so that a changed report does not rebuild them.
 //
 // `APIRequest` declares a request, with an `InputFormat` and an `OutputFormat`. `StrictRequest` is
-// a JSON body, and `RequestError` and `ErrorReport` describe failures. `JSONForm`, `JSONValue` and
-// `FormParameters` are the encodings. `Terminal` escapes text and `TextTable` aligns it.
-// `PortBinding` and `Bandwidth` are the parts of a request that `HostNetwork` applies directly.
+// a JSON body, and `RequestError` and `ErrorReport` describe failures. `JSONCoding`, `JSONValue`
+// and `FormParameters` are the encodings. `TerminalSanitiser` escapes text and `TextTable` aligns
+// it. `PortBinding` and `Bandwidth` are the parts of a request that `HostNetwork` applies directly.

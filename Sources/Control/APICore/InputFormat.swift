@@ -19,7 +19,7 @@ package struct RequestParts: Sendable {
   }
 
   package init(path: [String] = [], json value: some Encodable) throws {
-    self.init(path: path, body: try JSONForm.compact(value))
+    self.init(path: path, body: try JSONCoding.compact(value))
   }
 
   package init(path: [String] = [], form: [(name: String, value: String)]) {
@@ -40,7 +40,7 @@ package struct RequestParts: Sendable {
     else { throw RequestError("the parameters cannot be read", accepted: accepted) }
     let form = FormParameters(inBody.pairs + inQuery.pairs)
     for pair in form.pairs where !names.contains(pair.name) {
-      let name: String = Terminal.line(String(pair.name.prefix(64)))
+      let name: String = TerminalSanitiser.line(String(pair.name.prefix(64)))
       throw RequestError("there is no parameter '\(name)'", field: name, accepted: accepted)
     }
     return form

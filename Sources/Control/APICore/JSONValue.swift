@@ -39,7 +39,7 @@ package enum JSONValue: Codable, Hashable, Sendable {
       self = .object([:])
       return
     }
-    guard let value = try? JSONForm.decode(Self.self, from: data), case .object = value else {
+    guard let value = try? JSONCoding.decode(Self.self, from: data), case .object = value else {
       let pasted = String(decoding: data, as: UTF8.self).contains { "\u{A0}“”".contains($0) }
       throw RequestError(
         "\(path) is not valid JSON"

@@ -18,14 +18,14 @@ package struct APIResponse: Sendable {
   }
 
   package static func json(_ value: some Encodable, status: Int = 200) throws -> Self {
-    Self(status: status, contentType: "application/json", body: try JSONForm.compact(value))
+    Self(status: status, contentType: "application/json", body: try JSONCoding.compact(value))
   }
 
   /// Plain text with its control characters escaped.
   package static func text(_ text: String, status: Int = 200) -> Self {
     Self(
       status: status, contentType: "text/plain; charset=utf-8",
-      body: Data(Terminal.lines(text).utf8))
+      body: Data(TerminalSanitiser.lines(text).utf8))
   }
 }
 
@@ -37,7 +37,7 @@ package struct OutputFormat<Output>: Sendable {
 
 extension OutputFormat where Output: Codable & Sendable {
   package static var json: Self {
-    Self(encode: { try .json($0) }, decode: { try JSONForm.decode(Output.self, from: $0) })
+    Self(encode: { try .json($0) }, decode: { try JSONCoding.decode(Output.self, from: $0) })
   }
 }
 

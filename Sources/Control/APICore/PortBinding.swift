@@ -65,7 +65,7 @@ package struct PortBinding: StrictRequest, Hashable {
 
   /// Decodes a binding; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
     hostAddress = try values.decodeIfPresent(IPv4Address.self, forKey: .hostAddress)
     port = try values.decodeNumber(UInt16.self, forKey: .port, of: Self.self) ?? 0
@@ -92,14 +92,14 @@ package struct PortBinding: StrictRequest, Hashable {
         accepted: accepted)
     }
     for (index, one) in bindings.enumerated() {
-      guard let mistake = one.mistake(after: bindings[..<index]) else { continue }
+      guard let mistake = one.validationError(after: bindings[..<index]) else { continue }
       throw RequestError(
         "\(one) \(mistake)", field: "ports[\(index)]",
         accepted: "ports from 1 to 65535, each of the host's once, at one of its addresses or all")
     }
   }
 
-  private func mistake(after earlier: ArraySlice<PortBinding>) -> String? {
+  private func validationError(after earlier: ArraySlice<PortBinding>) -> String? {
     guard count > 0, min(port, hostPort) > 0, Int(max(port, hostPort)) + Int(count) <= 65_536 else {
       return "has ports that do not exist"
     }

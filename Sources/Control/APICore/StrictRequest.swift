@@ -20,7 +20,7 @@ extension StrictRequest {
   }
 
   /// Refuses a body with a key that no field has; the first in alphabetical order is named.
-  package static func refuseUnknownFields(_ decoder: any Decoder) throws {
+  package static func rejectUnknownFields(_ decoder: any Decoder) throws {
     let known = Set(fields.map(\.name))
     let given = try decoder.container(keyedBy: AnyKey.self).allKeys.map(\.stringValue)
     guard let unknown = given.filter({ !known.contains($0) }).min() else { return }
@@ -69,17 +69,17 @@ enum RequestDecoder {
     _ type: Request.Type, from body: Data
   ) throws(RequestError) -> Request {
     do {
-      return try JSONForm.decode(type, from: body)
+      return try JSONCoding.decode(type, from: body)
     } catch let error as RequestError {
       throw error
     } catch let error as DecodingError {
-      throw mistake(error, in: type)
+      throw validationError(error, in: type)
     } catch {
       throw notAnObject(type)
     }
   }
 
-  private static func mistake<Request: StrictRequest>(
+  private static func validationError<Request: StrictRequest>(
     _ error: DecodingError, in type: Request.Type
   ) -> RequestError {
     switch error {

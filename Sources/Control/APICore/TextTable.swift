@@ -61,7 +61,7 @@ package struct TextTable {
   }
 
   /// The text as one line that cannot steer a terminal.
-  package static func printable(_ text: String) -> String { Terminal.line(text) }
+  package static func printable(_ text: String) -> String { TerminalSanitiser.line(text) }
 }
 
 extension String {

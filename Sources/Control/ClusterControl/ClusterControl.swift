@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // The parts of the control plane for network policies and load-balanced services.
-// `ClusterDirectory` replicates them between hosts and builds a `ClusterView`, from which
-// `Policies` derives port filters and `Balancer` derives frontends. `ClusterParts` lists all parts.
+// `ClusterStateReplicator` replicates them between hosts and builds a `ClusterView`, from which
+// `PolicyController` derives port filters and `LoadBalancerController` derives frontends.
+// `ClusterComponents` lists all parts.

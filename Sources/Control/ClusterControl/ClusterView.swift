@@ -7,7 +7,7 @@ package import Policy
 package import Reports
 
 /// A container's interface, as hosts tell each other of it; the names of its fields are stored.
-package struct Member: Codable, Equatable {
+package struct ContainerRecord: Codable, Equatable {
   package let mac: MACAddress
   package let addresses: [IPv4Address]
   /// In small letters, without the domain.
@@ -21,11 +21,11 @@ package struct Member: Codable, Equatable {
 }
 
 /// What a host says of itself; the names of its fields are stored.
-package struct Roster: Codable, Equatable {
+package struct HostRecord: Codable, Equatable {
   /// Its own, on the overlay.
   package var addresses: [IPv4Address] = []
-  package var members: [Member] = []
-  package var health: Health = [:]
+  package var members: [ContainerRecord] = []
+  package var health: ReplicaHealth = [:]
   /// True for a node of Kubernetes; elsewhere podman, too, calls its containers pods.
   var isNode: Bool?
   /// The addresses that Kubernetes knows such a node by.
@@ -39,8 +39,8 @@ package struct Roster: Codable, Equatable {
 /// All that policies and services follow from; empty while there are none.
 package struct ClusterView: Equatable {
   /// A host of the mesh.
-  package struct Home: Equatable {
-    package let roster: Roster
+  package struct HostEntry: Equatable {
+    package let hostRecord: HostRecord
     package let isLocal: Bool
     /// Whether it is in the mesh.
     let isReachable: Bool
@@ -48,10 +48,10 @@ package struct ClusterView: Equatable {
   }
 
   /// A container of any host.
-  package struct Inhabitant: Equatable {
-    package let member: Member
+  package struct ContainerEntry: Equatable {
+    package let member: ContainerRecord
     /// What its host says.
-    package let home: Roster
+    package let home: HostRecord
     package let isLocal: Bool
     /// Whether its host is in the mesh.
     let isReachable: Bool
@@ -66,42 +66,45 @@ package struct ClusterView: Equatable {
   /// Nil outside of Kubernetes.
   package var kubernetes: KubernetesObjects?
   /// This host's containers.
-  package var ports: [PortIndex: Member] = [:]
+  package var ports: [PortIndex: ContainerRecord] = [:]
   /// Those of them that stay closed in some directions, as their rules cannot be known.
   package var held: [PortIndex: Set<FilterDirection>] = [:]
   /// Whether the policies may admit more than those that held before; they then open none of those.
   var isOutdated: Bool = false
   /// What this host says.
-  var own: Roster = Roster()
+  var own = HostRecord()
   /// Nil if containers have no addresses of IPv6.
   package var prefix: ClusterPrefix?
   /// What follows a short name, such as `.weave.local`.
   var suffix: String = ""
-  /// Those of the last `house`.
-  package private(set) var homes: [Home] = []
-  package private(set) var inhabitants: Catalog<IPv4Address, Inhabitant> = Catalog()
+  /// Those of the last `indexContainers`.
+  package private(set) var homes: [HostEntry] = []
+  package private(set) var containerEntries: ShardedDictionary<IPv4Address, ContainerEntry> =
+    ShardedDictionary()
 
   /// Has the containers of hosts be the inhabitants; an address is of the first that has it.
   ///
   /// What is as in an earlier view stays shared with it.
-  mutating func house(_ homes: [Home], after earlier: ClusterView = ClusterView()) {
-    (self.homes, inhabitants) = (homes, earlier.inhabitants)
+  mutating func indexContainers(_ homes: [HostEntry], after earlier: ClusterView = ClusterView()) {
+    (self.homes, containerEntries) = (homes, earlier.containerEntries)
     guard homes != earlier.homes else { return }
     // Those before and behind the hosts that differ have kept their order.
     let start: Int = zip(homes, earlier.homes).prefix { $0 == $1 }.count
     let (new, old) = (homes[start...], earlier.homes[start...])
     let end: Int = zip(new.reversed(), old.reversed()).prefix { $0 == $1 }.count
-    let differing: [Home] = Array(new.dropLast(end)) + old.dropLast(end)
-    var open: Set<IPv4Address> = Set(differing.flatMap { $0.roster.members.flatMap(\.addresses) })
+    let differing: [HostEntry] = Array(new.dropLast(end)) + old.dropLast(end)
+    var open: Set<IPv4Address> = Set(
+      differing.flatMap { $0.hostRecord.members.flatMap(\.addresses) })
     for home in homes {
-      for member in home.roster.members {
+      for member in home.hostRecord.members {
         for address in member.addresses where open.remove(address) != nil {
-          inhabitants[address] = Inhabitant(
-            member: member, home: home.roster, isLocal: home.isLocal, isReachable: home.isReachable)
+          containerEntries[address] = ContainerEntry(
+            member: member, home: home.hostRecord, isLocal: home.isLocal,
+            isReachable: home.isReachable)
         }
       }
     }
-    for address in open { inhabitants[address] = nil }
+    for address in open { containerEntries[address] = nil }
   }
 
   /// Whether this host has an address in the subnet of a service.
@@ -123,8 +126,10 @@ extension ClusterView {
     guard !services.isEmpty else { return [] }
     // By name and by `key=value`, so that no service goes through all containers.
     var index: [String: Set<IPv4Address>] = [:]
-    for address in inhabitants.keys {
-      guard let member = inhabitants[address]?.member, let labels = member.labels else { continue }
+    for address in containerEntries.keys {
+      guard let member = containerEntries[address]?.member, let labels = member.labels else {
+        continue
+      }
       for word in member.names + labels.map({ "\($0)=\($1)" }) {
         index[word, default: []].insert(address)
       }
@@ -150,12 +155,12 @@ extension ClusterView {
   }
 
   private func find(
-    _ mark: ReplicaChoice.Mark, in subnet: IPv4Prefix?, _ index: [String: Set<IPv4Address>]
+    _ mark: ReplicaSelector.Criterion, in subnet: IPv4Prefix?, _ index: [String: Set<IPv4Address>]
   ) -> [IPv4Address] {
     let words: [String]
     switch mark {
     case .address(let address):
-      return inhabitants[address] != nil || subnet?.contains(address) == false ? [address] : []
+      return containerEntries[address] != nil || subnet?.contains(address) == false ? [address] : []
     case .name(let name): words = [short(name)]
     case .labels(let labels): words = labels.map { "\($0)=\($1)" }
     }
@@ -168,7 +173,7 @@ extension ClusterView {
   private func state(
     of replica: IPv4Address, in service: BalancedService
   ) -> BalancedServiceReport.State {
-    let one = inhabitants[replica]
+    let one = containerEntries[replica]
     let health = (one?.home ?? own).health
     let hasPassed = service.check == nil ? true : health[service.key(of: replica)]
     if hasPassed == false { return .failing }

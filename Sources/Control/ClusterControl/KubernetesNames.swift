@@ -5,18 +5,18 @@ package import Policy
 
 /// What people call the addresses of a cluster: pods and Services, as `namespace/name`.
 package struct KubernetesNames: Sendable {
-  private let inhabitants: Catalog<IPv4Address, ClusterView.Inhabitant>
+  private let containerEntries: ShardedDictionary<IPv4Address, ClusterView.ContainerEntry>
   private let objects: KubernetesObjects?
   private let prefix: ClusterPrefix?
 
   package init(_ view: ClusterView = ClusterView()) {
-    (inhabitants, objects, prefix) = (view.inhabitants, view.kubernetes, view.prefix)
+    (containerEntries, objects, prefix) = (view.containerEntries, view.kubernetes, view.prefix)
   }
 
   /// The pod at an address; nil outside of Kubernetes.
   package func pod(at address: IPv4Address) -> String? {
     // A host knows sooner than the API server who has an address.
-    objects.flatMap { inhabitants[address]?.member.pod ?? $0.pod(at: address)?.fullName }
+    objects.flatMap { containerEntries[address]?.member.pod ?? $0.pod(at: address)?.fullName }
   }
 
   /// The pod at an address, or `Service` and the name of the one whose cluster IP it is.

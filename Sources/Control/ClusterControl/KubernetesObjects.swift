@@ -3,34 +3,35 @@
 package import Inet
 package import Policy
 
-/// What a node knows of its Kubernetes: a `ClusterState`, kept so that a change costs little.
+/// What a node knows of its Kubernetes: a `KubernetesState`, kept so that a change costs little.
 package struct KubernetesObjects: Equatable, Sendable {
   /// By `namespace/name`.
-  private(set) var pods: Catalog<String, Workload> = Catalog()
+  private(set) var pods: ShardedDictionary<String, Workload> = ShardedDictionary()
   /// The labels of each namespace.
-  private(set) var namespaces: Catalog<String, [String: String]> = Catalog()
+  private(set) var namespaces: ShardedDictionary<String, [String: String]> = ShardedDictionary()
   /// By `namespace/name`.
-  package private(set) var policies: Catalog<String, NetworkPolicy> = Catalog()
+  package private(set) var policies: ShardedDictionary<String, NetworkPolicy> = ShardedDictionary()
   /// By `namespace/name`.
-  package private(set) var services: Catalog<String, ClusterService> = Catalog()
+  package private(set) var services: ShardedDictionary<String, KubernetesService> =
+    ShardedDictionary()
   /// Whether Weft does the work of kube-proxy.
   private(set) var replacesProxy: Bool = false
   /// Nil if weft-kube does not say.
-  private(set) var node: ClusterState.Node?
+  private(set) var node: KubernetesState.Node?
 
-  private var podNames: Catalog<IPv4Address, String> = Catalog()
+  private var podNames: ShardedDictionary<IPv4Address, String> = ShardedDictionary()
   /// By cluster IP.
-  private var serviceNames: Catalog<IPv4Address, String> = Catalog()
+  private var serviceNames: ShardedDictionary<IPv4Address, String> = ShardedDictionary()
 
   /// An empty cluster.
   init() {}
 
   /// The objects of a state.
-  init(_ state: ClusterState) { replace(by: state) }
+  init(_ state: KubernetesState) { replace(by: state) }
 
   /// Becomes a state; what is the same in it stays shared with earlier copies.
-  mutating func replace(by state: ClusterState) {
-    var change: ClusterChange = ClusterChange()
+  mutating func replace(by state: KubernetesState) {
+    var change = KubernetesDelta()
     change.pods = Self.replacing(pods, by: state.pods.map { ($0.fullName, $0) })
     change.namespaces = Self.replacing(namespaces, by: state.namespaces.map { ($0, $1) })
     change.policies = Self.replacing(policies, by: state.policies.map { ($0.fullName, $0) })
@@ -40,7 +41,7 @@ package struct KubernetesObjects: Equatable, Sendable {
   }
 
   /// Takes in a change.
-  mutating func apply(_ change: ClusterChange) {
+  mutating func apply(_ change: KubernetesDelta) {
     Self.apply(change.pods, to: &pods, indexedIn: &podNames) { $0.addresses }
     Self.apply(change.services, to: &services, indexedIn: &serviceNames) {
       $0.hasIPv4 ? [$0.clusterIP] : []
@@ -72,7 +73,7 @@ package struct KubernetesObjects: Equatable, Sendable {
   package func serviceName(at address: IPv4Address) -> String? { serviceNames[address] }
 
   private static func replacing<Value>(
-    _ old: Catalog<String, Value>, by new: [(String, Value)]
+    _ old: ShardedDictionary<String, Value>, by new: [(String, Value)]
   ) -> [String: Value?] {
     var changes: [String: Value?] = [:]
     for key in Set(old.keys).subtracting(new.map(\.0)) { changes.updateValue(nil, forKey: key) }
@@ -81,8 +82,9 @@ package struct KubernetesObjects: Equatable, Sendable {
   }
 
   private static func apply<Value>(
-    _ changes: [String: Value?], to catalog: inout Catalog<String, Value>,
-    indexedIn names: inout Catalog<IPv4Address, String>, by addresses: (Value) -> [IPv4Address]
+    _ changes: [String: Value?], to catalog: inout ShardedDictionary<String, Value>,
+    indexedIn names: inout ShardedDictionary<IPv4Address, String>,
+    by addresses: (Value) -> [IPv4Address]
   ) {
     for (name, value) in changes {
       let new: [IPv4Address] = value.map(addresses) ?? []

@@ -16,20 +16,24 @@ package struct PolicyEvaluator {
   /// Has what was compiled so far, and what there was no room for.
   var compiler: PolicyCompiler
 
-  /// `namePort` is where hosts answer queries for names; without the view's `census` it makes one.
-  package init(_ view: ClusterView, namePort: UInt16?, census: Census? = nil) {
+  /// `namePort` is where hosts answer queries for names; without the view's `workloadIndex` it
+  /// makes one.
+  package init(_ view: ClusterView, namePort: UInt16?, workloadIndex: WorkloadIndex? = nil) {
     self.view = view
     self.namePort = namePort
-    policies = view.policies + Array(view.kubernetes?.policies ?? Catalog())
-    var population: Population = Population()
-    if census == nil { population.follow(view) }
-    compiler = PolicyCompiler(policies: policies, census: census ?? population.census)
+    policies = view.policies + Array(view.kubernetes?.policies ?? ShardedDictionary())
+    var workloadTracker = WorkloadTracker()
+    if workloadIndex == nil { workloadTracker.track(view) }
+    compiler = PolicyCompiler(
+      policies: policies, workloadIndex: workloadIndex ?? workloadTracker.workloadIndex)
     compiler.prefix = view.prefix
     for home in view.homes where home.isReachable {
       // Those of a node that has just gone may be a pod's by now.
-      let own: [IPv4Address] = home.roster.addresses.filter { view.inhabitants[$0] == nil }
-      for address in home.roster.nodeAddresses ?? [] { compiler.nodes[address, default: []] += own }
-      for address in home.roster.nodeIPv6Addresses ?? [] {
+      let own: [IPv4Address] = home.hostRecord.addresses.filter { view.containerEntries[$0] == nil }
+      for address in home.hostRecord.nodeAddresses ?? [] {
+        compiler.nodes[address, default: []] += own
+      }
+      for address in home.hostRecord.nodeIPv6Addresses ?? [] {
         compiler.ipv6Nodes[address, default: []] += own
       }
     }
@@ -39,7 +43,7 @@ package struct PolicyEvaluator {
   ///
   /// It is closed in those of the directions `held` in which no policy restricts it.
   mutating func filter(
-    of member: Member, host: [IPv4Address], held: Set<FilterDirection> = []
+    of member: ContainerRecord, host: [IPv4Address], held: Set<FilterDirection> = []
   ) -> PortFilter {
     let peers = host.sorted().map { $0...$0 }
     var filter =
@@ -54,7 +58,7 @@ package struct PolicyEvaluator {
       let ports = [PortTransport.udp, .tcp].map {
         FilterRule.Ports(transport: $0.number, range: namePort...namePort)
       }
-      let resolver: IPv4Prefix = NamesReport.resolverAddresses
+      let resolver: IPv4Prefix = DNSStatusReport.resolverAddresses
       let servers = (peers + [resolver.network...resolver.broadcast]).sorted {
         $0.lowerBound < $1.lowerBound
       }
@@ -69,8 +73,8 @@ package struct PolicyEvaluator {
     var filters: [PortIndex: PortFilter] = [:]
     // In order, so that the same policies are omitted each time.
     var left = view.ports.sorted { $0.key.number < $1.key.number }[...]
-    var stale: [(key: PortIndex, value: Member)] = []
-    var done: [(key: PortIndex, value: Member)] = []
+    var stale: [(key: PortIndex, value: ContainerRecord)] = []
+    var done: [(key: PortIndex, value: ContainerRecord)] = []
     while let one = left.popFirst() ?? stale.popLast() {
       let count: Int = compiler.omitted.count
       let filter = filter(of: one.value, host: view.own.addresses, held: view.held[one.key] ?? [])
@@ -85,12 +89,12 @@ package struct PolicyEvaluator {
   }
 
   /// The directions in which policies restrict a container; none while it is not known who it is.
-  mutating func restrictedDirections(of member: Member) -> Set<FilterDirection> {
+  mutating func restrictedDirections(of member: ContainerRecord) -> Set<FilterDirection> {
     view.workload(of: member).map { compiler.filter(of: $0).directions } ?? []
   }
 
   /// The directions in which some policy may turn out to be about a container.
-  private func possibleDirections(of member: Member) -> Set<FilterDirection> {
+  private func possibleDirections(of member: ContainerRecord) -> Set<FilterDirection> {
     let possible = policies.filter { member.pod?.hasPrefix("\($0.namespace)/") ?? true }
     var directions: Set<FilterDirection> = []
     if possible.contains(where: { $0.isolates(.ingress) }) { directions.insert(.ingress) }
@@ -116,7 +120,7 @@ package struct PolicyEvaluator {
       guard let prefix: ClusterPrefix = compiler.prefix else {
         throw RequestError(
           "containers have no IPv6 addresses", field: field,
-          accepted: PolicyQuestion.accepted(field))
+          accepted: PolicyTestRequest.accepted(field))
       }
       return [prefix.embedded(in: other) ?? IPv4Address(bits: 0)]
     }
@@ -125,7 +129,7 @@ package struct PolicyEvaluator {
     guard !found.isEmpty else {
       throw RequestError(
         "unknown name '\(TextTable.printable(String(text.prefix(128))))'", field: field,
-        accepted: PolicyQuestion.accepted(field))
+        accepted: PolicyTestRequest.accepted(field))
     }
     return found.flatMap(\.addresses).sorted()
   }
@@ -135,7 +139,7 @@ package struct PolicyEvaluator {
   package mutating func answer(
     from client: IPv4Address, to server: SocketAddress, transport: UInt8,
     typed: (client: IPv6Address?, server: IPv6Address?) = (nil, nil)
-  ) -> PolicyAnswer {
+  ) -> PolicyTestResult {
     let ends = [client, server.address].map { address -> PortFilter in
       guard client != server.address else { return PortFilter() }
       if let held = view.held.first(where: {
@@ -143,7 +147,7 @@ package struct PolicyEvaluator {
       }), let member = view.ports[held.key] {
         return filter(of: member, host: view.own.addresses, held: held.value)
       }
-      if let one = view.inhabitants[address], !view.isForeignPod(one) {
+      if let one = view.containerEntries[address], !view.isForeignPod(one) {
         return filter(of: one.member, host: one.home.addresses)
       }
       return view.kubernetes?.pod(at: address).map { compiler.filter(of: $0) } ?? PortFilter()
@@ -154,21 +158,21 @@ package struct PolicyEvaluator {
     let verdict = PolicyVerdict(
       egress: .init(by: ends[0].egress, peer: server.address, transport: transport, port: port),
       ingress: .init(by: ends[1].ingress, peer: seen, transport: transport, port: port))
-    var answer: PolicyAnswer = PolicyAnswer(from: client, to: server, verdict: verdict)
+    var answer = PolicyTestResult(from: client, to: server, verdict: verdict)
     if let prefix: ClusterPrefix = compiler.prefix, typed.client != nil || typed.server != nil {
       let from: IPv6Address = typed.client ?? prefix.address(of: client)
       let to: IPv6Address =
         (server.address.bits == 0 ? typed.server : nil) ?? prefix.address(of: server.address)
       let source: IPv6Address =
         compiler.ipv6Nodes[from]?.first.map { prefix.address(of: $0) } ?? from
-      let other: PolicyVerdict = PolicyVerdict(
+      let other = PolicyVerdict(
         egress: .init(by: ends[0].egress, peer: to, in: prefix, transport: transport, port: port),
         ingress: .init(
           by: ends[1].ingress, peer: source, in: prefix, transport: transport, port: port))
-      answer = PolicyAnswer(from: client, to: server, verdict: other)
+      answer = PolicyTestResult(from: client, to: server, verdict: other)
       (answer.fromIPv6, answer.toIPv6) = (from, to)
     }
-    let names: KubernetesNames = KubernetesNames(view)
+    let names = KubernetesNames(view)
     (answer.fromPod, answer.toPod) = (names.pod(at: client), names.pod(at: server.address))
     return answer
   }

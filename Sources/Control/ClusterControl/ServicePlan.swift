@@ -18,7 +18,7 @@ struct ServicePlan {
   /// For containers, and for what the host sends by weft0.
   private(set) var frontends: [Frontend] = []
   /// For the packet filter.
-  private(set) var entrances: [Entrance] = []
+  private(set) var hostFrontends: [ServiceFrontend] = []
   /// The addresses of this node's pods, in order; the packet filter hides no outsider from them.
   private(set) var localPods: [IPv4Address] = []
   /// The services for which the host needs an address that it has not, with their subnets.
@@ -35,11 +35,11 @@ struct ServicePlan {
   private let gateway: MACAddress?
   /// Whether replicas are to be judged by the clients of published ports.
   private var keepsSource: Bool { view.own.gateway != nil }
-  private var taken: (frontends: Set<Place>, entrances: Set<Place>) = ([], [])
+  private var taken: (frontends: Set<FrontendKey>, hostFrontends: Set<FrontendKey>) = ([], [])
 
   /// What only one service can have.
-  private struct Place: Hashable {
-    let key: Entrance.Key
+  private struct FrontendKey: Hashable {
+    let key: ServiceFrontend.Key
     let isIPv6: Bool
   }
 
@@ -48,15 +48,15 @@ struct ServicePlan {
     _ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?,
     localAddresses: Set<UnderlayAddress> = []
   ) {
-    var foreign: ClusterServicePlans = ClusterServicePlans()
-    foreign.follow(view, gateway: gateway, localAddresses: localAddresses)
+    var foreign = KubernetesPlanCache()
+    foreign.track(view, gateway: gateway, localAddresses: localAddresses)
     self.init(view, services, gateway: gateway, foreign: &foreign)
   }
 
   /// With plans for Kubernetes that have followed the view.
   init(
     _ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?,
-    foreign: inout ClusterServicePlans
+    foreign: inout KubernetesPlanCache
   ) {
     self.view = view
     self.gateway = gateway
@@ -82,28 +82,29 @@ struct ServicePlan {
       let name: String = foreign.entries[index].name
       guard !left.contains(name), let plan = foreign.plan(at: index) else { continue }
       for frontend in plan.frontends { add(frontend, of: name) }
-      for entrance in plan.entrances { add(entrance, of: name) }
+      for entrance in plan.hostFrontends { add(entrance, of: name) }
     }
   }
 
   private mutating func add(_ frontend: Frontend, of name: String) {
     let (address, port) = (frontend.address.address, frontend.address.port)
-    let key = Entrance.Key(address, port: port, frontend.isUDP ? .udp : .tcp)
-    let isFree = taken.frontends.insert(Place(key: key, isIPv6: frontend.ipv6 != nil)).inserted
+    let key = ServiceFrontend.Key(address, port: port, frontend.isUDP ? .udp : .tcp)
+    let isFree = taken.frontends.insert(FrontendKey(key: key, isIPv6: frontend.ipv6 != nil))
+      .inserted
     if isFree { frontends.append(frontend) } else { rivals.insert(name) }
   }
 
-  private mutating func add(_ entrance: Entrance, of name: String) {
+  private mutating func add(_ entrance: ServiceFrontend, of name: String) {
     // Weft's own are there in both families.
     let families: [Bool] = entrance.isOfKubernetes ? [entrance.ipv6 != nil] : [false, true]
     let isFree: Bool = families.allSatisfy {
-      taken.entrances.insert(Place(key: entrance.key, isIPv6: $0)).inserted
+      taken.hostFrontends.insert(FrontendKey(key: entrance.key, isIPv6: $0)).inserted
     }
-    if isFree { entrances.append(entrance) } else { rivals.insert(name) }
+    if isFree { hostFrontends.append(entrance) } else { rivals.insert(name) }
   }
 
   private func replica(_ address: SocketAddress, weight: UInt16) -> Frontend.Replica? {
-    (view.inhabitants[address.address]?.member.mac ?? gateway).map {
+    (view.containerEntries[address.address]?.member.mac ?? gateway).map {
       Frontend.Replica(address, mac: $0, weight: weight)
     }
   }
@@ -135,21 +136,21 @@ struct ServicePlan {
       add(frontend, of: service.name)
       guard view.prefix != nil else { continue }
       // A machine outside has no address in the prefix.
-      var other: Frontend = Frontend(
+      var other = Frontend(
         frontend.address, isUDP: port.isUDP, choice: frontend.choice,
         replicas: replicas.filter { prefix.contains($0.address.address) })
       other.ipv6 = [:]
       add(other, of: service.name)
     }
-    let local = report.replicas.filter { view.inhabitants[$0.address]?.isLocal == true }
-    let hasOutsider = report.replicas.contains { view.inhabitants[$0.address] == nil }
+    let local = report.replicas.filter { view.containerEntries[$0.address]?.isLocal == true }
+    let hasOutsider = report.replicas.contains { view.containerEntries[$0.address] == nil }
     // The host would not take its own packets back from weft0, to route them to an outsider. And it
     // has to know the replica to know whether that needs source NAT.
     let direct =
       service.mode == .host ? Self.serving(local) : hasOutsider || keepsSource ? weights : nil
     for published in service.publish {
       guard let port = service.port(behind: published) else { continue }
-      var entrance = Entrance(nil, port: published.port, isUDP: port.isUDP)
+      var entrance = ServiceFrontend(nil, port: published.port, isUDP: port.isUDP)
       entrance.choice = service.balance.choices.kernel
       let target = direct == nil ? port.port : port.target
       for (address, weight) in direct ?? [prefix.address: 1] where view.isExposed(to: service) {
@@ -170,8 +171,8 @@ extension BalancedServiceReport {
   var entryCount: Int { (service.ports.count + service.publish.count) * (1 + replicas.count) }
 }
 
-extension BalancedService.Balance {
-  fileprivate var choices: (engine: Frontend.Choice, kernel: Entrance.Choice) {
+extension BalancedService.Algorithm {
+  fileprivate var choices: (engine: Frontend.Algorithm, kernel: ServiceFrontend.Algorithm) {
     switch self {
     case .roundRobin: (.roundRobin, .roundRobin)
     case .random: (.random, .random)

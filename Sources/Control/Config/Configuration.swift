@@ -51,7 +51,7 @@ package struct Configuration: Sendable {
   package var vteps: [VTEP] = []
   /// The `[[port]]` sections; each request passes `validated()`.
   package var ports: [AttachRequest] = []
-  package var faults: [PortFault] = []
+  package var faults: [FaultInjectionRule] = []
   /// Warnings that do not prevent a start.
   package var remarks: [ConfigurationIssue] = []
   /// The first line that names each endpoint address.

@@ -52,10 +52,10 @@ struct ConfigurationReader {
     for setting in settings {
       let node: TOMLNode? = section.nodes[setting.name]
       guard node != nil || setting.defaultText == nil else { continue }
-      let reading: ConfigurationReading<any Sendable> =
+      let reading: SettingParseResult<any Sendable> =
         node.map(setting.parse) ?? .bad("is missing")
       result.values[setting.name] = reading.value
-      for complaint in reading.complaints {
+      for complaint in reading.diagnostics {
         issues.add(
           line: complaint.line ?? node?.line ?? section.line, key: header.path(of: setting.name),
           complaint.message, accepted: setting.accepted)
@@ -120,7 +120,7 @@ struct ConfigurationReader {
       let hint = suggestion(for: key, among: known).map { "; did you mean \($0)?" } ?? ""
       let prefix = name.isEmpty ? "" : "\(name)."
       issues.add(
-        line: node.line, key: prefix + Quoted.key(key), "is not a known key\(hint)",
+        line: node.line, key: prefix + SafeQuoting.key(key), "is not a known key\(hint)",
         accepted: listed(known, "and"))
     }
   }

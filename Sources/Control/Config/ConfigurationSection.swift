@@ -112,7 +112,7 @@ extension ConfigurationIssues {
   mutating func add<Schema, Value>(
     _ section: ConfigurationSection<Schema>, _ key: KeyPath<Schema, Setting<Value>>,
     element: TOMLNode.Content? = nil, _ message: String, accepted: String? = nil,
-    weight: ConfigurationIssue.Weight = .mistake
+    weight: ConfigurationIssue.Severity = .mistake
   ) {
     let setting: Setting<Value> = section.schema[keyPath: key]
     add(

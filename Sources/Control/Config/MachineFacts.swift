@@ -19,9 +19,9 @@ package struct MachineFacts: Equatable, Sendable {
   /// Names by which interfaces are found besides (altnames), each with the interface's own one.
   package var otherNames: [String: String] = [:]
   /// Who has the addresses and the traffic of interfaces that are ports of something.
-  package var owners: [String: InterfaceOwner] = [:]
+  package var owners: [String: MasterInterface] = [:]
   /// Why interfaces cannot go through AF_XDP, for those that cannot.
-  package var obstacles: [String: String] = [:]
+  package var blockers: [String: String] = [:]
   /// Networks that the host reaches otherwise than through the overlay and its default route.
   package var routes: [IPv4Prefix] = []
 
@@ -52,7 +52,7 @@ package struct MachineFacts: Equatable, Sendable {
 }
 
 /// Who has the addresses and the traffic of an interface that is one of its ports.
-package struct InterfaceOwner: Equatable, Sendable {
+package struct MasterInterface: Equatable, Sendable {
   /// What it is and is called, like `the bridge br0`.
   package let text: String
   /// Which interface is to be named instead; nil if the kernel does not tell.
@@ -113,7 +113,8 @@ extension Configuration {
   private func check(
     interface name: String, against machine: MachineFacts, into issues: inout ConfigurationIssues
   ) {
-    func add(_ message: String, accepted: String, _ weight: ConfigurationIssue.Weight = .mistake) {
+    func add(_ message: String, accepted: String, _ weight: ConfigurationIssue.Severity = .mistake)
+    {
       issues.add(
         self.underlay, \.interface, message,
         accepted: accepted, weight: weight)
@@ -121,24 +122,27 @@ extension Configuration {
     guard let interface = machine.interface(named: name) else {
       let names = machine.interfaces + machine.otherNames.keys.sorted()
       let nearest = nearestWord(to: name, among: names)
-      let hint = nearest.map { "; did you mean \(Quoted.text($0))?" } ?? ""
+      let hint = nearest.map { "; did you mean \(SafeQuoting.text($0))?" } ?? ""
       return add(
-        "interface \(Quoted.text(name)) does not exist\(hint)",
+        "interface \(SafeQuoting.text(name)) does not exist\(hint)",
         accepted: interfaceList(machine.interfaces), .absence)
     }
-    if self.underlay.mode == .xdp, let obstacle = machine.obstacles[interface] {
+    if self.underlay.mode == .xdp, let blocker = machine.blockers[interface] {
       add(
-        "\(obstacle), which AF_XDP cannot use",
+        "\(blocker), which AF_XDP cannot use",
         accepted: "an Ethernet interface, or another underlay.mode")
     }
     guard machine.underlayAddresses[interface, default: []].isEmpty else { return }
     if let owner = machine.owners[interface] {
       add(
-        "\(Quoted.text(name)) is a port of \(owner.text), which has its address and its traffic",
-        accepted: owner.interface.map(Quoted.text) ?? "the interface that has the address")
+        """
+        \(SafeQuoting.text(name)) is a port of \(owner.text), which has its address and its \
+        traffic
+        """,
+        accepted: owner.interface.map(SafeQuoting.text) ?? "the interface that has the address")
     } else {
       add(
-        "\(Quoted.text(name)) has no address yet, by which other hosts reach this one; weftd"
+        "\(SafeQuoting.text(name)) has no address yet, by which other hosts reach this one; weftd"
           + " waits for it", accepted: "", .remark)
     }
   }
@@ -232,6 +236,6 @@ private func rangeList(_ numbers: Set<Int>) -> String {
 /// The first interfaces by name; a host of containers has hundreds.
 private func interfaceList(_ names: [String]) -> String {
   let sorted = names.sorted()
-  let shown = sorted.prefix(12).map(Quoted.text).joined(separator: ", ")
+  let shown = sorted.prefix(12).map(SafeQuoting.text).joined(separator: ", ")
   return sorted.count > 12 ? "\(shown) and \(sorted.count - 12) more" : shown
 }

@@ -18,10 +18,10 @@ enum MeshPassword {
   /// alone; what the environment has stays in this process's memory besides.
   static func read(
     file: String?, environment: [String: String]
-  ) -> ConfigurationReading<Password> {
+  ) -> SettingParseResult<Password> {
     if let file { return read(file) }
     let text = variable(of: environment).flatMap { environment[$0] }
-    return ConfigurationReading(value: text.map { Password(Array($0.utf8)) })
+    return SettingParseResult(value: text.map { Password(Array($0.utf8)) })
   }
 
   /// The variable that the environment has it in; nil if it has none.
@@ -51,8 +51,8 @@ enum MeshPassword {
     return remarks
   }
 
-  private static func read(_ path: String) -> ConfigurationReading<Password> {
-    let name = Quoted.text(path)
+  private static func read(_ path: String) -> SettingParseResult<Password> {
+    let name = SafeQuoting.text(path)
     do {
       // Attributes are those of a link itself, and mounted secrets are often links.
       let target = URL(filePath: path).resolvingSymlinksInPath().path
@@ -90,7 +90,8 @@ enum MeshPassword {
     else { return "cannot be examined" }
     if mode & 0o077 != 0 {
       let octal = String(mode & 0o7777, radix: 8)
-      return "is readable by other users (mode \(octal)); run `chmod 600 \(Quoted.plain(path))`"
+      return
+        "is readable by other users (mode \(octal)); run `chmod 600 \(SafeQuoting.plain(path))`"
     }
     // Files of the kernel have no length, and some of them make a reader wait.
     if length == 0 { return "is empty" }
@@ -104,9 +105,9 @@ extension Configuration.Mesh {
   ) {
     let reading = MeshPassword.read(file: self.passwordFile, environment: environment)
     password = reading.value
-    for complaint in reading.complaints { issues.add(self, \.passwordFile, complaint.message) }
+    for complaint in reading.diagnostics { issues.add(self, \.passwordFile, complaint.message) }
     let source: String =
-      self.passwordFile.map(Quoted.text) ?? MeshPassword.variable(of: environment) ?? ""
+      self.passwordFile.map(SafeQuoting.text) ?? MeshPassword.variable(of: environment) ?? ""
     for message in password.map(MeshPassword.remarks) ?? [] {
       // A password from the environment has no line.
       issues.add(
@@ -114,7 +115,7 @@ extension Configuration.Mesh {
         "the password in \(source) \(message)", accepted: "", weight: .remark)
     }
     readAcceptedPasswords(into: &issues)
-    if !self.acceptedPasswordFiles.isEmpty, password == nil, reading.complaints.isEmpty {
+    if !self.acceptedPasswordFiles.isEmpty, password == nil, reading.diagnostics.isEmpty {
       issues.add(
         self, \.acceptedPasswordFiles, "this host has no password, so nothing is encrypted",
         accepted: "this key together with password_file, or neither")
@@ -124,12 +125,12 @@ extension Configuration.Mesh {
   private mutating func readAcceptedPasswords(into issues: inout ConfigurationIssues) {
     var known: [(name: String, password: Password)] = password.map { [("our own", $0)] } ?? []
     for path in self.acceptedPasswordFiles where path != self.passwordFile {
-      let source: String = Quoted.text(path)
+      let source: String = SafeQuoting.text(path)
       var reading = MeshPassword.read(file: path, environment: [:])
       if let same = known.first(where: { $0.password == reading.value }) {
         reading = .bad("\(source) has the same password as \(same.name)")
       }
-      for complaint in reading.complaints {
+      for complaint in reading.diagnostics {
         issues.add(self, \.acceptedPasswordFiles, element: .text(path), complaint.message)
       }
       guard let password = reading.value else { continue }

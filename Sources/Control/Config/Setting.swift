@@ -62,7 +62,7 @@ package final class Setting<Value: Equatable & Sendable>: AnySetting {
     return value
   }
 
-  func parse(_ node: TOMLNode) -> ConfigurationReading<any Sendable> { type.parse(node).map { $0 } }
+  func parse(_ node: TOMLNode) -> SettingParseResult<any Sendable> { type.parse(node).map { $0 } }
 
   func isEqual(_ left: SectionStorage, _ right: SectionStorage) -> Bool {
     value(in: left) == value(in: right)
@@ -81,7 +81,7 @@ protocol AnySetting: Sendable {
   var ignoresFeature: Bool { get }
   var help: String { get }
 
-  func parse(_ node: TOMLNode) -> ConfigurationReading<any Sendable>
+  func parse(_ node: TOMLNode) -> SettingParseResult<any Sendable>
   func isEqual(_ left: SectionStorage, _ right: SectionStorage) -> Bool
 }
 

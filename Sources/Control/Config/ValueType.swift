@@ -10,7 +10,7 @@ struct ValueType<Value: Sendable>: Sendable {
   let name: String
   /// The valid values in words, for the reference and for error messages.
   let accepted: String
-  let parse: @Sendable (TOMLNode) -> ConfigurationReading<Value>
+  let parse: @Sendable (TOMLNode) -> SettingParseResult<Value>
   /// Formats a default for the reference.
   var format: @Sendable (Value) -> String = { "\($0)" }
 
@@ -23,14 +23,14 @@ struct ValueType<Value: Sendable>: Sendable {
     Self(
       name: name, accepted: accepted ?? self.accepted,
       parse: { node in
-        let reading: ConfigurationReading<Value> = parse(node)
+        let reading: SettingParseResult<Value> = parse(node)
         return reading.value.flatMap(rule).map { .bad($0) } ?? reading
       }, format: format)
   }
 
   /// A string. The error messages of `parse` are prefixed with the quoted string.
   static func text(
-    _ accepted: String, parse: @escaping @Sendable (String) -> ConfigurationReading<Value>
+    _ accepted: String, parse: @escaping @Sendable (String) -> SettingParseResult<Value>
   ) -> Self {
     Self(
       name: "text", accepted: accepted,
@@ -38,24 +38,24 @@ struct ValueType<Value: Sendable>: Sendable {
         guard case .text(let text) = node.content else {
           return .bad("\(node.kind), not a quoted string")
         }
-        let reading: ConfigurationReading<Value> = parse(text)
-        return reading.complaints.first.map { .bad("\(node.shown) \($0.message)") } ?? reading
-      }, format: { Quoted.text("\($0)") })
+        let reading: SettingParseResult<Value> = parse(text)
+        return reading.diagnostics.first.map { .bad("\(node.shown) \($0.message)") } ?? reading
+      }, format: { SafeQuoting.text("\($0)") })
   }
 
   /// A list of distinct strings.
   static func list<Element: Hashable & Sendable>(
     _ accepted: String, atMost limit: Int = .max,
-    parse: @escaping @Sendable (String) -> ConfigurationReading<Element>
+    parse: @escaping @Sendable (String) -> SettingParseResult<Element>
   ) -> Self where Value == [Element] {
     let element: ValueType<Element> = .text(accepted, parse: parse)
     return Self(
       name: "list of texts", accepted: accepted,
       parse: { node in
         guard case .array(let nodes) = node.content else { return .bad("\(node.kind), not a list") }
-        var reading: ConfigurationReading<[Element]> = element.parseDistinct(nodes)
+        var reading: SettingParseResult<[Element]> = element.parseDistinct(nodes)
         if nodes.count > limit {
-          reading.complaints.append(ValueProblem(message: "the list has \(nodes.count)"))
+          reading.diagnostics.append(ValueProblem(message: "the list has \(nodes.count)"))
         }
         return reading
       }, format: { $0.isEmpty ? "none" : "\($0)" })
@@ -64,7 +64,7 @@ struct ValueType<Value: Sendable>: Sendable {
   /// A string or a list of distinct strings.
   static func oneOrMore<Element: Hashable & Sendable>(
     _ accepted: String, atMost limit: Int,
-    parse: @escaping @Sendable (String) -> ConfigurationReading<Element>
+    parse: @escaping @Sendable (String) -> SettingParseResult<Element>
   ) -> Self where Value == [Element] {
     let one: ValueType<Element> = .text(accepted, parse: parse)
     let list: Self = .list(accepted, atMost: limit, parse: parse)
@@ -77,16 +77,16 @@ struct ValueType<Value: Sendable>: Sendable {
 extension ValueType where Value: Hashable {
   static func choice(of words: [(String, Value)]) -> Self {
     Self(
-      name: "text", accepted: listed(words.map { Quoted.text($0.0) }, "or"),
+      name: "text", accepted: listed(words.map { SafeQuoting.text($0.0) }, "or"),
       parse: { node in
         guard case .text(let text) = node.content else {
           return .bad("\(node.kind), not a quoted string")
         }
         if let word = words.first(where: { $0.0 == text }) { return .good(word.1) }
         let nearest = nearestWord(to: text, among: words.map(\.0))
-        let hint = nearest.map { "; did you mean \(Quoted.text($0))?" } ?? ""
-        return .bad("\(Quoted.text(text)) is not an accepted value\(hint)")
-      }, format: { value in Quoted.text(words.first { $0.1 == value }?.0 ?? "\(value)") })
+        let hint = nearest.map { "; did you mean \(SafeQuoting.text($0))?" } ?? ""
+        return .bad("\(SafeQuoting.text(text)) is not an accepted value\(hint)")
+      }, format: { value in SafeQuoting.text(words.first { $0.1 == value }?.0 ?? "\(value)") })
   }
 
   /// A case of an enum, by its raw value or an alias.
@@ -96,17 +96,19 @@ extension ValueType where Value: Hashable {
   }
 
   /// Parses the elements of a list and reports duplicates, with `prefix` before each.
-  func parseDistinct(_ nodes: [TOMLNode], prefix: String = "") -> ConfigurationReading<[Value]> {
-    var result = ConfigurationReading<[Value]>(value: [])
+  func parseDistinct(_ nodes: [TOMLNode], prefix: String = "") -> SettingParseResult<[Value]> {
+    var result = SettingParseResult<[Value]>(value: [])
     var seen: Set<Value> = []
     for node in nodes {
-      let one: ConfigurationReading<Value> = parse(node)
-      result.complaints += one.complaints.map { ValueProblem(line: node.line, message: $0.message) }
+      let one: SettingParseResult<Value> = parse(node)
+      result.diagnostics += one.diagnostics.map {
+        ValueProblem(line: node.line, message: $0.message)
+      }
       guard let element = one.value else { continue }
       if seen.insert(element).inserted {
         result.value?.append(element)
       } else {
-        result.complaints.append(
+        result.diagnostics.append(
           ValueProblem(line: node.line, message: "\(prefix)\(node.shown) is listed twice"))
       }
     }
@@ -203,7 +205,7 @@ extension ValueType<MACAddress> {
 
 extension ValueType<DPDKDevice> {
   static let device: Self = .text(DPDKDevice.accepted) { text in
-    do throws(DPDKDevice.Refusal) { return .good(try DPDKDevice(text)) } catch {
+    do throws(DPDKDevice.ParseError) { return .good(try DPDKDevice(text)) } catch {
       return .bad(error.problem)
     }
   }
@@ -216,24 +218,24 @@ struct ValueProblem: Sendable {
 }
 
 /// The result of parsing a value. A list can have both usable elements and errors.
-struct ConfigurationReading<Value: Sendable>: Sendable {
+struct SettingParseResult<Value: Sendable>: Sendable {
   var value: Value?
-  var complaints: [ValueProblem] = []
+  var diagnostics: [ValueProblem] = []
 
   static func good(_ value: Value) -> Self { Self(value: value) }
 
-  static func bad(_ message: String) -> Self { Self(complaints: [ValueProblem(message: message)]) }
+  static func bad(_ message: String) -> Self { Self(diagnostics: [ValueProblem(message: message)]) }
 
   static func parsed(_ value: Value?, or message: String) -> Self {
     value.map(good) ?? bad(message)
   }
 
-  func map<Other>(_ transform: (Value) -> Other) -> ConfigurationReading<Other> {
-    ConfigurationReading<Other>(value: value.map(transform), complaints: complaints)
+  func map<Other>(_ transform: (Value) -> Other) -> SettingParseResult<Other> {
+    SettingParseResult<Other>(value: value.map(transform), diagnostics: diagnostics)
   }
 }
 
-func parsePath(_ path: String, lengthMax: Int = 1024) -> ConfigurationReading<String> {
+func parsePath(_ path: String, lengthMax: Int = 1024) -> SettingParseResult<String> {
   if !path.hasPrefix("/") { return .bad("is not an absolute path") }
   if path.utf8.count > lengthMax { return .bad("is \(path.utf8.count) bytes long") }
   if path.hasSuffix("/") { return .bad("names a directory") }
@@ -243,7 +245,7 @@ func parsePath(_ path: String, lengthMax: Int = 1024) -> ConfigurationReading<St
 
 private func readNumber(
   _ node: TOMLNode, in range: ClosedRange<Int>
-) -> ConfigurationReading<Int> {
+) -> SettingParseResult<Int> {
   switch node.content {
   case .integer(let number) where range.contains(number): return .good(number)
   case .integer(let number) where number < range.lowerBound: return .bad("\(number) is too small")
@@ -266,7 +268,7 @@ private func interfaceProblem(_ name: String) -> String? {
     return "is not a name the kernel allows"
   }
   // The kernel would allow these, but nobody means them.
-  if let found = name.unicodeScalars.lazy.compactMap(Lookalike.init).first {
+  if let found = name.unicodeScalars.lazy.compactMap(ConfusableCharacter.init).first {
     return "contains the character \(found.name)"
   }
   let isPlain = name.utf8.allSatisfy { byte in
@@ -279,7 +281,7 @@ private func interfaceProblem(_ name: String) -> String? {
 extension TOMLNode {
   fileprivate var shown: String {
     switch content {
-    case .text(let text): Quoted.text(text)
+    case .text(let text): SafeQuoting.text(text)
     case .integer(let number): "\(number)"
     default: kind
     }

@@ -5,7 +5,7 @@
 // An `APIRoute` pairs a declared `APIRequest` with its handler. The daemon, a `ControlService`,
 // supplies the routes of Weft's own requests; `WeaveAPI` and `HealthProbes` add theirs.
 // `ControlRoutes` finds a request's route by `PathPattern`, and turns a `ServiceError` into a
-// response. `ControlServer` listens on the unix socket (`SocketFile`), `PortServer` on TCP, and
-// `PageServer` serves the live page; each runs an `HTTPServer`.
+// response. `ControlServer` listens on the unix socket (`SocketFile`), `TCPAPIServer` on TCP, and
+// `WebUIServer` serves the live page; each runs an `HTTPServer`.
 //
 // `Weave/` has Weave Net's paths, report and templates, and `Metrics/` the text for Prometheus.

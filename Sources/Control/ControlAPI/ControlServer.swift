@@ -16,7 +16,7 @@ package struct ControlServer: Sendable {
   private let onRunning: @Sendable () async -> Void
 
   /// Where it says who has used up a share of the connections.
-  package var crowding: Crowding = Crowding()
+  package var limitLog = ConnectionLimitLog()
   package var shutdown = ShutdownDeadline()
   /// How long a connection may be silent between requests or in the middle of one; also the
   /// longest that a silent client can delay a graceful stop.
@@ -36,7 +36,7 @@ package struct ControlServer: Sendable {
   /// A server of another API, whose bodies are short JSON.
   package init(
     socketPath: String, logger: Logger, onRunning: @escaping @Sendable () async -> Void,
-    answering answer: @escaping @Sendable (PlainRequest) async -> PlainAnswer
+    answering answer: @escaping @Sendable (BufferedRequest) async -> JSONResponse
   ) {
     route = { .plain(path: $0.path, answer) }
     self.socket = SocketFile(path: socketPath)
@@ -61,7 +61,8 @@ package struct ControlServer: Sendable {
       socket.removeHiddenPlace(hidden)
     }
     let server = HTTPServer(
-      shares: ClientShares(at: socket.path, crowding, logger), shutdown: shutdown, logger: logger,
+      shares: ConnectionLimiter(at: socket.path, limitLog, logger), shutdown: shutdown,
+      logger: logger,
       idleTimeout: idleTimeout, route: route)
     try await server.run(at: SocketAddress(unixDomainSocketPath: hidden)) {
       published = try socket.publish(from: hidden)

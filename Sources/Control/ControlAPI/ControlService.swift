@@ -32,7 +32,7 @@ package protocol ControlService: Sendable {
   func meshReport() async -> MeshReport?
 
   /// How frames of each peer are encrypted with whom encrypted ones are exchanged.
-  func security() async -> [PeerName: SecurityReport]
+  func security() async -> [PeerName: EncryptionReport]
 
   /// Is connected to the request's peers from now on.
   ///
@@ -52,7 +52,7 @@ package protocol ControlService: Sendable {
   func allocation() async -> AllocationReport?
 
   /// Who has which addresses on this host, in the order of holders.
-  func holders() async -> [HolderReport]
+  func holders() async -> [AddressOwnerReport]
 
   /// What one holder has.
   func addresses(of holder: String) async -> [IPv4Prefix]
@@ -94,15 +94,15 @@ package protocol ControlService: Sendable {
   // Each of these is refused as `notFound` if this host keeps no names.
 
   /// How names are served, without the names themselves; nil if none are kept.
-  func namesOverview() async -> NamesReport?
+  func namesOverview() async -> DNSStatusReport?
 
   /// All names, and if `withRemoved` those that were removed lately; nil if none are kept.
-  func names(withRemoved: Bool) async -> NamesReport?
+  func names(withRemoved: Bool) async -> DNSStatusReport?
 
   /// Gives a container, or a machine that is none, a name for some addresses; returns what it has.
   ///
   /// The request has passed `check()`; the name survives a crash when this returns.
-  func addNames(_ request: NameRequest) async throws(ServiceError) -> [NameReport]
+  func addNames(_ request: NameRequest) async throws(ServiceError) -> [DNSEntryReport]
 
   /// Takes names from this host that fit all that the request says; returns their number.
   ///
@@ -117,11 +117,11 @@ package protocol ServiceReporting: Sendable {
 }
 
 /// The recorded flows, for the metrics and the live page.
-package protocol FlowControl: Sendable {
+package protocol FlowMonitoringService: Sendable {
   /// Keeps flows recorded for `seconds` from now, and returns their summary.
   func flowSummary(_ query: FlowQuery, recordingFor seconds: UInt64) async -> FlowPage
   /// Totals over all recordings.
   func flowCounts() async -> FlowCounts
   /// Has the next reports of the mesh say which links of neighbours are silent.
-  func askForSilentLinks() async
+  func requestSilentLinks() async
 }

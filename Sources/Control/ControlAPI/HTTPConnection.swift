@@ -28,13 +28,13 @@ final class HTTPConnection: ChannelDuplexHandler {
 
   private static let overQuota = RequestHandler { _ in
     let text =
-      "this client has \(ClientShares.shareMax) requests in flight; wait for them to complete"
+      "this client has \(ConnectionLimiter.quotaMax) requests in flight; wait for them to complete"
     return try .json(ErrorReport(error: text), status: 503)
   }
 
   private let channel: any Channel
   private let server: HTTPServer
-  private let place: ClientShares.Place
+  private let place: ConnectionLimiter.Permit
   private var state: State = .idle
   private var body = Data()
   /// Input that waits for the current response; the socket is not read while there is any.
@@ -123,7 +123,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     restartIdleTimer()
     switch (state, part) {
     case (_, .head(let head)):
-      let handler: RequestHandler = place.isBeyondShare ? Self.overQuota : server.route(head)
+      let handler: RequestHandler = place.isOverQuota ? Self.overQuota : server.route(head)
       guard handler.bodyLengthMax != nil else { return start(handler, for: head, body: nil) }
       state = .reading(head, handler)
     case (.reading(let head, let handler), .body(let chunk)):

@@ -9,7 +9,7 @@ import Synchronization
 
 /// An HTTP/1.1 server whose listener and connections share one event loop.
 struct HTTPServer: Sendable {
-  let shares: ClientShares
+  let shares: ConnectionLimiter
   let shutdown: ShutdownDeadline
   let logger: Logger
   /// How long a client may take to send the next part of a request, or to read a response.
@@ -62,7 +62,7 @@ package final class ShutdownDeadline: Sendable {
   }
 }
 
-/// Accepts up to `ClientShares.countMax` connections, and drains them when the socket closes.
+/// Accepts up to `ConnectionLimiter.countMax` connections, and drains them when the socket closes.
 private final class HTTPListener: ChannelDuplexHandler {
   typealias InboundIn = any Channel
   typealias OutboundIn = Never
@@ -85,7 +85,7 @@ private final class HTTPListener: ChannelDuplexHandler {
   }
 
   func read(context: ChannelHandlerContext) {
-    if openCount < ClientShares.countMax { context.read() }
+    if openCount < ConnectionLimiter.countMax { context.read() }
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {

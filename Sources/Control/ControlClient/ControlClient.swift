@@ -8,7 +8,7 @@ import Glibc
 //
 // `ControlClient` sends any `APIRequest` with `call`; `ControlClientError` tells a daemon
 // that is not there from one that refuses. Below, `HTTPExchange` is one request and its answer,
-// which `HTTPAnswer` takes apart, and `UnixConnection` the bytes on the socket.
+// which `HTTPClientResponse` takes apart, and `UnixConnection` the bytes on the socket.
 //
 // Such programs are started for a moment, some for every container. So this module needs neither
 // threads nor an event loop, and of Foundation only the essentials: every call blocks until the
@@ -29,7 +29,7 @@ package struct ControlClient: Sendable {
   /// Bytes of the longest path that weftd can listen at, by SwiftNIO; Linux would take four more.
   package static let pathLengthMax = 103
   /// Bytes of the longest answer that is read: room for some hundred thousand MAC addresses.
-  static let answerLengthMax = 64 << 20
+  static let responseLengthMax = 64 << 20
 
   /// A client for the daemon at `socketPath`; nothing is opened yet.
   package init(
@@ -90,8 +90,8 @@ package struct ControlClient: Sendable {
     let body: [UInt8]? = parts.body.isEmpty ? nil : Array(parts.body)
     if body != nil { fields.append(("Content-Type", parts.contentType)) }
     let exchange = HTTPExchange(
-      socketPath: socketPath, timeout: timeout, answerLengthMax: Self.answerLengthMax)
-    let answer: HTTPAnswer
+      socketPath: socketPath, timeout: timeout, responseLengthMax: Self.responseLengthMax)
+    let answer: HTTPClientResponse
     do {
       answer = try exchange.send(
         request.method.rawValue, request.target(for: parts), fields, body: body)
@@ -99,7 +99,7 @@ package struct ControlClient: Sendable {
       throw explain(error)
     }
     guard ![200, 204].contains(answer.status) else { return Data(answer.body) }
-    let report = try? JSONForm.decode(ErrorReport.self, from: Data(answer.body))
+    let report = try? JSONCoding.decode(ErrorReport.self, from: Data(answer.body))
     // Who asks for text is refused in a sentence.
     let text: Substring? =
       answerType == "text/plain"

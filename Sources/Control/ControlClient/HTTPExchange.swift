@@ -23,13 +23,13 @@ package struct HTTPExchange: Sendable {
   /// How long everything may take, from connecting to the last byte.
   let timeout: Duration
   /// Bytes of the longest body that is read; a longer one is an error.
-  let answerLengthMax: Int
+  let responseLengthMax: Int
 
   /// Prepares an exchange; nothing is opened yet.
-  package init(socketPath: String, timeout: Duration, answerLengthMax: Int) {
+  package init(socketPath: String, timeout: Duration, responseLengthMax: Int) {
     self.socketPath = socketPath
     self.timeout = timeout
-    self.answerLengthMax = answerLengthMax
+    self.responseLengthMax = responseLengthMax
   }
 
   /// Connects, sends, and waits for the answer or for the end of the time.
@@ -38,11 +38,11 @@ package struct HTTPExchange: Sendable {
   package func send(
     _ method: String, _ path: String, _ fields: [(name: String, value: String)] = [],
     body: [UInt8]? = nil
-  ) throws(Failure) -> HTTPAnswer {
+  ) throws(Failure) -> HTTPClientResponse {
     let deadline = ContinuousClock.now + timeout
     let connection = try UnixConnection(to: socketPath, until: deadline)
     var rest = Self.bytes(method, path, fields, body)[...]
-    var reader = HTTPAnswerReader(bodyLengthMax: answerLengthMax)
+    var reader = HTTPResponseParser(bodyLengthMax: responseLengthMax)
     while true {
       let ready = try connection.wait(isSending: !rest.isEmpty, until: deadline)
       if ready.canSend { rest = rest.dropFirst(try connection.send(rest)) }
@@ -54,11 +54,11 @@ package struct HTTPExchange: Sendable {
   /// Asks for a body that has no end, and hands its lines to `take` until that returns false.
   ///
   /// `take` is first called when the other end has agreed, and without lines whenever it has been
-  /// silent for `timeout`. `answerLengthMax` holds for each line.
-  package func follow(_ path: String, _ take: ([[UInt8]]) -> Bool) throws(Failure) {
+  /// silent for `timeout`. `responseLengthMax` holds for each line.
+  package func track(_ path: String, _ take: ([[UInt8]]) -> Bool) throws(Failure) {
     let connection = try UnixConnection(to: socketPath, until: .now + timeout)
     var rest = Self.bytes("GET", path, [], nil)[...]
-    var reader = HTTPAnswerReader(bodyLengthMax: answerLengthMax)
+    var reader = HTTPResponseParser(bodyLengthMax: responseLengthMax)
     while true {
       do throws(Failure) {
         let ready = try connection.wait(isSending: !rest.isEmpty, until: .now + timeout)

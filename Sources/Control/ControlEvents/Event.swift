@@ -16,7 +16,7 @@ package indirect enum Event {
   /// The configuration was read; at the start, and again at each reload.
   case configured(ControlPlaneOptions)
   /// Ports are to be made bad on purpose as these say, and no others.
-  case faults([PortFault])
+  case faults([FaultInjectionRule])
   /// A second has passed.
   case second
   /// A minute has passed.
@@ -30,14 +30,14 @@ package indirect enum Event {
   /// Workers have something to tell: hints, or frames for the control plane.
   case workersReported
   /// What came of `Effect.enforce`.
-  case enforced(FirewallFindings)
+  case enforced(FirewallSyncResult)
 
   // MARK: From the underlay
 
   /// What it leaves for others to know has changed.
-  case underlay(UnderlayFacts)
+  case underlay(UnderlayProperties)
   /// How the hosts are reached that somebody wants to reach.
-  case ways([UnderlayAddress: OuterWay])
+  case ways([UnderlayAddress: UnderlayPath])
 
   // MARK: From whoever has a port
 
@@ -61,14 +61,14 @@ package indirect enum Event {
   // MARK: For isolation, and from it
 
   /// Who is behind a port, or with nil nobody; told before a frame of theirs can pass.
-  case occupant(PortIndex, PortOccupant?)
+  case occupant(PortIndex, AttachedContainer?)
   /// These ports are isolated, and no others.
   case isolation(IsolationRules)
 
   // MARK: About the cluster
 
   /// It is known who the container at a port is.
-  case introduced(PortIndex, Badge)
+  case introduced(PortIndex, ContainerIdentity)
   /// The addresses of all services, by their names.
   case serviceAddresses([String: IPv4Prefix])
 
@@ -87,8 +87,8 @@ package indirect enum Event {
   /// A message came on a channel.
   case heard(GossipMessage)
   /// The owner of a channel is to say all that it knows and the audience lacks.
-  case stateWanted(GossipChannel, by: GossipAudience)
-  /// The owner of a channel is to answer by `PeersRequest.digest`, in any case.
+  case stateWanted(GossipChannel, by: GossipRecipients)
+  /// The owner of a channel is to answer by `MeshRequest.digest`, in any case.
   case digestWanted(GossipChannel)
   /// These peers are there, though perhaps only by name.
   case peersFound([PeerName])

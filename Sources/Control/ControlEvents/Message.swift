@@ -22,22 +22,24 @@ package indirect enum Message {
   // Each of the following is delivered to one part.
   case underlay(UnderlayRequest)
   case hostPort(HostPortRequest)
-  case containers(ContainersRequest)
-  case peers(PeersRequest)
-  case names(NamesRequest)
-  case restrictions(RestrictionsRequest)
-  case directory(DirectoryRequest)
+  case containers(AttachmentsRequest)
+  case peers(MeshRequest)
+  case names(DNSControlRequest)
+  case restrictions(FailClosedRequest)
+  case directory(ReplicatorRequest)
   case firewall(FirewallRequest)
-  case tables(TablesRequest)
-  /// For `VLANs`. Such a container is never reported as `Event.attached` or as an occupant.
+  case tables(ForwardingRequest)
+  /// For `VLANController`. Such a container is never reported as `Event.attached` or as an
+  /// occupant.
   case onVLAN(PortIndex, VLANMember)
-  /// From `Isolation` to itself, to compute the rules once for all changes in the queue.
+  /// From `IsolationController` to itself, to compute the rules once for all changes in the queue.
   case isolationDue
-  /// For `ClusterParts`: the directory has a new view.
+  /// For `ClusterComponents`: the directory has a new view.
   case clusterViewChanged
-  /// For `SourceKeeping`: whether a container routes all traffic through the port. Initially false.
+  /// For `SourceIPPreserver`: whether a container routes all traffic through the port. Initially
+  /// false.
   case onlyWayOut(PortIndex, Bool)
-  /// For `Balancer`: the addresses of this Kubernetes node's interfaces.
+  /// For `LoadBalancerController`: the addresses of this Kubernetes node's interfaces.
   case localAddresses(Set<UnderlayAddress>)
 }
 
@@ -45,11 +47,11 @@ package indirect enum UnderlayRequest {
   /// Policies of the host's own IPsec may have changed.
   case ipsecChanged
   /// These are all the hosts that somebody wants to reach.
-  case reach(Set<UnderlayAddress>, for: Destination)
+  case reach(Set<UnderlayAddress>, for: NextHopClient)
   /// UDP ports at which frames of peers arrive, beside the mesh's own.
   case meshPorts([UInt16])
   /// The ESP packets that are for us.
-  case sealedPackets(Set<SecurityAssociation>)
+  case encryptedPackets(Set<SecurityAssociation>)
 }
 
 package indirect enum HostPortRequest {
@@ -59,16 +61,16 @@ package indirect enum HostPortRequest {
   case askFor([IPv4Address])
 }
 
-package indirect enum ContainersRequest {
+package indirect enum AttachmentsRequest {
   /// Containers are to be looked at.
-  case look([PortIndex])
+  case recheck([PortIndex])
   /// Somebody else on the segment says that it has addresses.
-  case claims(Set<AddressClaim>)
+  case claims(Set<ARPClaim>)
   /// So it is, and that one is not the container itself.
-  case rival(AddressClaim)
+  case rival(ARPClaim)
 }
 
-package indirect enum PeersRequest {
+package indirect enum MeshRequest {
   /// Something came from the mesh's sockets, or from a router.
   case mesh(MeshInput)
   /// The resolver has answered; no address: it knows none.
@@ -76,21 +78,21 @@ package indirect enum PeersRequest {
   /// Peers may be reached that were not: there is an address, a route or a carrier.
   case reachable
   /// Whether the underlay's program knows which sealed packets are ours.
-  case sealedPacketsKnown(Bool)
+  case encryptedPacketsKnown(Bool)
   /// The generation of the published snapshot, nil while changes wait for room, and the oldest one
   /// that a worker may still read.
   case readers(published: UInt64?, oldest: UInt64)
   /// Heartbeats and tests to be sent, over links that the published snapshot has.
   case probes([OverlayProbe])
   /// The owner of a channel says something.
-  case say(GossipChannel, [UInt8], to: GossipAudience)
+  case sendGossip(GossipChannel, [UInt8], to: GossipRecipients)
   /// The digest of all that the owner of a channel knows.
   case digest(GossipChannel, GossipDigest)
   /// The owner of a channel says that no peer can mean a message, and why.
   case refuse(GossipMessage, problem: String)
 }
 
-package indirect enum NamesRequest {
+package indirect enum DNSControlRequest {
   /// The container behind a host interface is in the namespace that has this number here; told
   /// before `attached`.
   case inNamespace(Int32, behind: String)
@@ -98,7 +100,7 @@ package indirect enum NamesRequest {
   case namesWanted(Set<String>)
 }
 
-package indirect enum RestrictionsRequest {
+package indirect enum FailClosedRequest {
   /// Whether the store lacks a change of the policies that could not be written.
   case policiesUnsaved(Bool)
   /// Policies restrict these of them, in these directions.
@@ -107,15 +109,15 @@ package indirect enum RestrictionsRequest {
   case policiesInDoubt(Bool)
 }
 
-package indirect enum DirectoryRequest {
+package indirect enum ReplicatorRequest {
   /// Names of this host have come or gone.
   case named([NameEntry])
   /// What this host has found of all replicas that it checks.
-  case health(Health)
+  case health(ReplicaHealth)
   /// What the API server says now.
-  case kubernetes(ClusterState)
+  case kubernetes(KubernetesState)
   /// What has changed of that, and the bytes that it came in.
-  case kubernetesChanged(ClusterChange, length: Int)
+  case kubernetesChanged(KubernetesDelta, length: Int)
   /// These ports stay closed in these directions, as their rules cannot be known; no others do.
   case held([PortIndex: Set<FilterDirection>])
   /// The policies of the store are older than those that held when weftd stopped.
@@ -130,16 +132,16 @@ package indirect enum FirewallRequest {
   /// Containers on Docker's bridges ask the host for names at this address, or with nil none does.
   case bridgesResolver(IPv4Address?)
   /// The packet filter is to lead into services here, and nowhere else.
-  case entrances([Entrance])
+  case hostFrontends([ServiceFrontend])
   /// These containers can answer through this host without source NAT; nil: it hides all clients.
-  case servers(FirewallRules.Servers?)
+  case servers(FirewallRules.NoSNATBackends?)
   /// These addresses, in order, are to see the clients that come from outside, and no others.
   case localPods([IPv4Address])
   /// What they stand for, each in the order of addresses.
   case namesKnown([String: [IPv4Address]])
 }
 
-package indirect enum TablesRequest {
+package indirect enum ForwardingRequest {
   /// A port is about to be closed: nothing is to be sent there any more.
   case portLeft(PortIndex)
   /// These VLANs have containers, and no others.
@@ -147,23 +149,23 @@ package indirect enum TablesRequest {
   /// The configured endpoints, and how each is reached.
   case endpoints([EndpointRoute])
   /// What the forwarding tables are to say of the mesh.
-  case picture(MeshPicture)
+  case meshState(MeshTableState)
   /// These connections run in the container at a port, which is getting its first rules.
-  case running(PortIndex, [RunningConnection])
+  case running(PortIndex, [ExistingConnection])
   /// These addresses stand for replicas, and no others.
   case frontends([Frontend])
   /// Answers can go back by these gateways, and by no others.
   case returnPaths(ReturnPaths)
   /// A predecessor's programs know these stations.
-  case stationsInherited([MACAddress: KernelInheritance.Place])
+  case stationsInherited([MACAddress: InheritedFastPathState.MACLocation])
   /// An address of the container at a port is claimed by somebody else.
-  case claimed(AddressClaim, holder: PortIndex)
+  case claimed(ARPClaim, holder: PortIndex)
   /// Somebody wants to know which snapshots are in use.
   case readersWanted
 }
 
 /// Who wants to reach hosts.
-package enum Destination: Hashable {
+package enum NextHopClient: Hashable {
   /// The endpoints of the configuration.
   case endpoint
   /// The mesh's neighbours.
@@ -172,27 +174,27 @@ package enum Destination: Hashable {
 
 /// What whoever runs this is to do beside it, as it may take long.
 package indirect enum Effect {
-  /// Ask the resolver for these names; the answers are `PeersRequest.nameAnswered`.
+  /// Ask the resolver for these names; the answers are `MeshRequest.nameAnswered`.
   case lookUp([String])
   /// Hear what routers say of packets from these UDP ports.
-  case hearRouters(Set<UInt16>)
-  /// Make these changes durable, all or none; what comes of it is `Addresses.saveFinished` if that
-  /// `isAwaited`.
+  case watchPathMTU(Set<UInt16>)
+  /// Make these changes durable, all or none; what comes of it is `IPAMController.saveFinished` if
+  /// that `isAwaited`.
   case save([StoreChange], isAwaited: Bool)
   /// Tell who asked for an address, by the request's number.
   case grant(UInt64, Result<AddressGrant, ControlPlaneError>)
   /// Have the packet filter hold these rules; what comes of it is `Event.enforced`.
   case enforce(FirewallRules)
-  /// Check a replica; what comes of it is `Checks.checkFinished`.
+  /// Check a replica; what comes of it is `HealthChecker.checkFinished`.
   case check(String, HealthProbe)
-  /// Answer health checks; what comes of it is `NodeHealth.setTakenPorts`.
-  case answerChecks([UInt16: HealthAnswer])
+  /// Answer health checks; what comes of it is `NodeHealthController.setTakenPorts`.
+  case answerChecks([UInt16: HealthResponse])
   /// Give the host an address in a subnet.
   case expose(IPv4Prefix)
 }
 
 /// The queue of messages that parts have sent and the dispatcher has not delivered yet.
-package struct Outbox {
+package struct EventOutbox {
   private var messages: [Message] = []
   private var afterPublishing: [Message] = []
 
@@ -204,7 +206,7 @@ package struct Outbox {
   package mutating func sendOncePublished(_ message: Message) { afterPublishing.append(message) }
 
   /// Broadcasts an event to all parts.
-  package mutating func tell(_ event: Event) { send(.event(event)) }
+  package mutating func emit(_ event: Event) { send(.event(event)) }
 
   package mutating func perform(_ effect: Effect) { send(.effect(effect)) }
 

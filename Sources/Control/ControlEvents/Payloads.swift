@@ -9,7 +9,7 @@ package import Routing
 // Values that parts in different modules exchange.
 
 /// What others need to know of the underlay.
-package struct UnderlayFacts: Equatable {
+package struct UnderlayProperties: Equatable {
   /// What containers get that are attached now, in bytes.
   package var overlayMTU: Int
   /// What the interface to the other hosts carries, in bytes; nil if none is configured or it is
@@ -26,7 +26,7 @@ package struct UnderlayFacts: Equatable {
 }
 
 /// How outer packets reach a host.
-package enum OuterWay: Equatable {
+package enum UnderlayPath: Equatable {
   /// From our own frames, through the underlay's AF_XDP sockets.
   case direct(NextHop)
   /// By the kernel, through UDP sockets; the text says why not directly.
@@ -47,7 +47,7 @@ package enum OuterWay: Equatable {
   ///
   /// Around it are IPv4, ESP's header, IV and tag; in the text UDP and VXLAN headers and the
   /// trailer's two bytes, all of that a multiple of four.
-  package static func sealedFrameLengthMax(mtu: Int) -> Int { max(0, ((mtu - 52) & ~3) - 18) }
+  package static func encryptedFrameLengthMax(mtu: Int) -> Int { max(0, ((mtu - 52) & ~3) - 18) }
 
   /// Whether packets can take it.
   package var isOpen: Bool {
@@ -73,7 +73,7 @@ package struct VLANMember {
 }
 
 /// Who a container is, beside its names; the names of its fields are stored.
-package struct Badge: Codable, Equatable {
+package struct ContainerIdentity: Codable, Equatable {
   /// Nil until somebody has said.
   package var labels: [String: String]?
   /// What Kubernetes calls it, `namespace/name`.
@@ -85,11 +85,11 @@ package struct Badge: Codable, Equatable {
   }
 
   /// That of a container about which there is nothing to say; it is not stored.
-  package static let plain: Badge = Badge(labels: [:])
+  package static let plain = ContainerIdentity(labels: [:])
 }
 
 /// Whether replicas have passed their checks, by `BalancedService.key(of:)`.
-package typealias Health = [String: Bool]
+package typealias ReplicaHealth = [String: Bool]
 
 /// One of the two lists of a `PortFilter`; the words are stored.
 package enum FilterDirection: String, Codable, CaseIterable {
@@ -97,7 +97,7 @@ package enum FilterDirection: String, Codable, CaseIterable {
 }
 
 /// A container at a port.
-package struct PortOccupant: Equatable {
+package struct AttachedContainer: Equatable {
   package let identity: IsolationRules.Identity
   /// What was chosen when it was attached; nil if nothing was.
   package let isIsolated: Bool?

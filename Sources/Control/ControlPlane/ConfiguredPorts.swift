@@ -30,7 +30,7 @@ struct ConfiguredPorts {
     var key: Key {
       Key(
         path: valid.namespace.networkNamespacePath,
-        interface: valid.interface ?? AttachSpecification.usualInterfaceName)
+        interface: valid.interface ?? AttachSpecification.defaultInterfaceName)
     }
 
     /// Whether other hosts may have to agree to its addresses first.
@@ -104,7 +104,7 @@ struct ConfiguredPorts {
   }
 
   /// Notes how many of the file's attachments there are; one that has gone is due again.
-  mutating func note(attachedCount: Int) {
+  mutating func record(attachedCount: Int) {
     if attachedCount != wanted.count { isDue = true }
   }
 
@@ -118,10 +118,10 @@ struct ConfiguredPorts {
   mutating func plan(_ records: [PortIndex: AttachmentRecord]) -> Plan {
     isDue = false
     var missing: [Key: Port] = Dictionary(wanted.map { ($0.key, $0) }) { first, _ in first }
-    var plan: Plan = Plan()
+    var plan = Plan()
     for (index, record) in records.sorted(by: { $0.key.number < $1.key.number })
     where record.isConfigured {
-      let key: Key = Key(path: record.namespacePath, interface: record.containerInterface)
+      let key = Key(path: record.namespacePath, interface: record.containerInterface)
       guard let port = missing[key], port.fits(record),
         done[key]?.needsNewInterface(for: port) != true
       else {
@@ -138,7 +138,7 @@ struct ConfiguredPorts {
 
   /// A section was carried out, or could not be because of an error; whether that is news.
   @discardableResult
-  mutating func note(_ port: Port, failure: ControlPlaneError?) -> Bool {
+  mutating func record(_ port: Port, failure: ControlPlaneError?) -> Bool {
     done[port.key] = failure == nil ? port : nil
     switch failure {
     case nil, .host(.namespaceMissing)?, .host(.notANetworkNamespace)?, .addressAwaited?: break
@@ -163,7 +163,7 @@ extension ControlPlane {
   ///
   /// Unless it `mayWait` for other hosts, ports whose addresses are to be found are left for
   /// later. So is what fails, such as a port whose namespace is not there yet.
-  func followPorts(mayWait: Bool) async {
+  func syncPorts(mayWait: Bool) async {
     guard !ports.isBusy, !isStopping else { return }
     ports.isBusy = true
     defer { ports.isBusy = false }
@@ -172,9 +172,9 @@ extension ControlPlane {
       let name = dispatcher.containers.interfaceName(of: index)
       do throws(ControlPlaneError) {
         _ = try dispatcher.detach([], at: index)
-        surroundings.logger.info("detached", metadata: ["interface": "\(name)"])
+        dependencies.logger.info("detached", metadata: ["interface": "\(name)"])
       } catch {
-        surroundings.logger.error(
+        dependencies.logger.error(
           "port", metadata: ["interface": "\(name)", "problem": "\(error)"])
       }
     }
@@ -189,32 +189,32 @@ extension ControlPlane {
         settle()
       } catch {
         guard !isStopping else { return }
-        guard ports.note(port, failure: error) else { continue }
-        surroundings.logger.error(
+        guard ports.record(port, failure: error) else { continue }
+        dependencies.logger.error(
           "port", metadata: ["place": "\(port.key.path)", "problem": "\(error)"])
       }
     }
   }
 
   /// Begins to follow the file's ports if there is something to do; due each second.
-  func lookAtPorts() {
+  func reconcilePorts() {
     guard !ports.isBusy, ports.isDue || !ports.isEmpty else { return }
-    ports.note(
+    ports.record(
       attachedCount: dispatcher.containers.all.values.count { $0.interface.record.isConfigured })
-    if ports.isDue { Task { await followPorts(mayWait: true) } }
+    if ports.isDue { Task { await syncPorts(mayWait: true) } }
   }
 
   /// Gives an attachment its section's names and labels, and takes others away.
   private func introduce(_ port: ConfiguredPorts.Port, at index: PortIndex) {
-    ports.note(port, failure: nil)
+    ports.record(port, failure: nil)
     guard !isStopping, port.valid.vlan == nil, let report = dispatcher.containers.report(of: index)
     else { return }
     do throws(ControlPlaneError) {
       try dispatcher.giveNames(port.request.names, to: report, isReplacing: true)
     } catch {
-      surroundings.logger.warning(
+      dependencies.logger.warning(
         "no name", metadata: ["interface": "\(report.hostInterface)", "problem": "\(error)"])
     }
-    dispatcher.pass(.introduced(index, Badge(labels: port.request.labels ?? [:])))
+    dispatcher.pass(.introduced(index, ContainerIdentity(labels: port.request.labels ?? [:])))
   }
 }

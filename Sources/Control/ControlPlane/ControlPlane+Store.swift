@@ -8,14 +8,14 @@ internal import MeshControl
 package import Store
 
 /// The store, and what the control plane has found of it.
-struct Keeping {
+struct StoreState {
   /// Nil without a mesh, or if the store cannot be read.
   let writer: StoreWriter?
   /// Requests that wait for nothing but the disk, by their numbers in `ControlPlane.waiting`.
   var waiters: Set<UInt64> = []
   /// What was logged last.
   fileprivate var failure: StoreError?
-  /// What `RestrictionsRequest.policiesUnsaved` said last.
+  /// What `FailClosedRequest.policiesUnsaved` said last.
   fileprivate var lacksPolicies: Bool = false
   /// Whether something was to be kept without a writer.
   fileprivate var hasDropped: Bool = false
@@ -61,9 +61,9 @@ extension ControlPlane {
     let (value, changes) = try change { () throws(ControlPlaneError) in
       (try body(), takeChanges())
     }
-    guard let writer = keeping.writer else {
+    guard let writer = storeState.writer else {
       drop(changes)
-      guard keeping.hasDropped else { return value }
+      guard storeState.hasDropped else { return value }
       throw .notSaved("the store could not be opened; `weft status` says why")
     }
     // Also without changes: the same may have been wanted before, and not be written yet.
@@ -71,13 +71,13 @@ extension ControlPlane {
       writer.save(changes, areLasting: true) { continuation.resume(returning: $0) }
     }
     guard case .failure(let error) = result else { return value }
-    lookAtStore()
+    checkStore()
     throw .notSaved(error.description)
   }
 
   /// Like `keep`, for a single call into a part.
   func commit<Value: Sendable>(
-    _ body: (inout Outbox) throws(ControlPlaneError) -> Value
+    _ body: (inout EventOutbox) throws(ControlPlaneError) -> Value
   ) async throws(ControlPlaneError) -> Value {
     try await keep { () throws(ControlPlaneError) in try dispatcher.run(body) }
   }
@@ -98,9 +98,9 @@ extension ControlPlane {
 
   /// Has changes written, by whoever may wait for the disk.
   func save(_ changes: [StoreChange], isAwaited: Bool) {
-    guard let writer = keeping.writer else { return drop(changes) }
+    guard let writer = storeState.writer else { return drop(changes) }
     writer.save(changes, areLasting: !isAwaited) {
-      [weak self, logger = surroundings.logger] result in
+      [weak self, logger = dependencies.logger] result in
       switch result {
       case .success:
         // On this thread, if nothing else is on the queue: somebody waits, and waking another one
@@ -113,54 +113,54 @@ extension ControlPlane {
         if case .invalid = error { logger.error("not saved", metadata: ["problem": "\(error)"]) }
         self?.enqueue {
           if isAwaited { $0.saveFinished(problem: error.description) }
-          $0.lookAtStore()
+          $0.checkStore()
         }
       }
     }
   }
 
   private func saveFinished(problem: String?) {
-    notify { $0.addresses?.saveFinished(problem: problem, at: surroundings.clock(), &$1) }
+    notify { $0.addresses?.saveFinished(problem: problem, at: dependencies.clock(), &$1) }
   }
 
   /// There is no writer for these changes; without a mesh nothing is promised to last.
   private func drop(_ changes: [StoreChange]) {
     guard dispatcher.options.mesh != nil, !changes.isEmpty else { return }
-    keeping.hasDropped = true
-    for case .record(let key, _) in changes where key.isOfPolicies { note(lacksPolicies: true) }
+    storeState.hasDropped = true
+    for case .record(let key, _) in changes where key.isOfPolicies { record(lacksPolicies: true) }
   }
 
   /// Has what failed written again when it is time; called each second.
   func retryStore() {
-    lookAtStore()
-    guard keeping.failure != nil else { return }
-    keeping.secondsToRetry -= 1
-    guard keeping.secondsToRetry <= 0 else { return }
-    keeping.secondsToRetry = Self.retrySeconds
-    keeping.writer?.retry()
+    checkStore()
+    guard storeState.failure != nil else { return }
+    storeState.secondsToRetry -= 1
+    guard storeState.secondsToRetry <= 0 else { return }
+    storeState.secondsToRetry = Self.retrySeconds
+    storeState.writer?.retry()
   }
 
   /// Tells the log, the parts and those who wait how the store stands.
-  private func lookAtStore() {
-    guard let condition = keeping.writer?.condition else { return }
-    if condition.failure != keeping.failure {
-      keeping.failure = condition.failure
+  private func checkStore() {
+    guard let condition = storeState.writer?.condition else { return }
+    if condition.failure != storeState.failure {
+      storeState.failure = condition.failure
       if let error = condition.failure {
-        surroundings.logger.error("not saved", metadata: ["problem": "\(error)"])
+        dependencies.logger.error("not saved", metadata: ["problem": "\(error)"])
       } else {
-        surroundings.logger.notice("the store is writable again")
+        dependencies.logger.notice("the store is writable again")
       }
     }
-    note(lacksPolicies: condition.backlog.hasRecord(where: \.isOfPolicies))
+    record(lacksPolicies: condition.backlog.hasRecord(where: \.isOfPolicies))
     guard let error = condition.failure else { return }
-    for number in keeping.waiters {
+    for number in storeState.waiters {
       waiting.removeValue(forKey: number)?.resume(returning: .failure(.notSaved("\(error)")))
     }
   }
 
-  private func note(lacksPolicies: Bool) {
-    guard lacksPolicies != keeping.lacksPolicies else { return }
-    keeping.lacksPolicies = lacksPolicies
+  private func record(lacksPolicies: Bool) {
+    guard lacksPolicies != storeState.lacksPolicies else { return }
+    storeState.lacksPolicies = lacksPolicies
     send(.restrictions(.policiesUnsaved(lacksPolicies)))
   }
 }

@@ -27,11 +27,11 @@ package import Transport
 package actor ControlPlane {
   nonisolated let executor: SerialQueueExecutor
   let dispatcher: Dispatcher
-  let surroundings: Surroundings
-  var keeping: Keeping
-  private let beginning: Beginning
+  let dependencies: Dependencies
+  var storeState: StoreState
+  private let beginning: StartupParameters
   private var monitors: HostMonitors
-  private var listening: Listening = Listening()
+  private var listening = EventSources()
   /// Nil if it is left alone.
   let packetFilter: (any PacketFilter)?
   private(set) var isStopping = false
@@ -39,12 +39,12 @@ package actor ControlPlane {
   private var isRetired: Bool = false
   var isTracing = false
   /// Who waits for an address.
-  var waiting: Waiting = [:]
+  var waiting: AllocationWaiters = [:]
   /// The ports that the configuration asks for.
-  var ports: ConfiguredPorts = ConfiguredPorts()
+  var ports = ConfiguredPorts()
 
   /// What wakes the actor between its start and its end.
-  private struct Listening {
+  private struct EventSources {
     var sources: [any DispatchSourceProtocol] = []
     var timer: DeadlineTimer?
     /// Hears what routers say of packets that are too long; nil if it may not, or without a mesh.
@@ -54,9 +54,9 @@ package actor ControlPlane {
   }
 
   /// What the start needs.
-  private struct Beginning {
+  private struct StartupParameters {
     let random: any RandomNumberGenerator & Sendable
-    let openTransport: TransportOpening
+    let openTransport: TransportFactory
     let time: MeshInstant
     /// Whom the mesh was to be connected with when weftd stopped.
     let targets: StoredTargets
@@ -66,30 +66,30 @@ package actor ControlPlane {
   var startedAt: MeshInstant { beginning.time }
 
   /// Stations the forwarding tables hold at most.
-  package static let stationCountMax: Int = Tables.stationCountMax
+  package static let stationCountMax: Int = ForwardingController.stationCountMax
 
   /// A control plane that has touched nothing yet; `start()` does.
   ///
   /// It begins with what was `saved`, and keeps in `store` what has to be there after a crash; it
   /// needs one if it gives out addresses. `wallClock` tells the seconds since 1970.
   package init(
-    options: ControlPlaneOptions, host: any Host, engine: any ForwardingEngine,
+    options: ControlPlaneOptions, host: any HostNetworking, engine: any ForwardingEngine,
     model: consuming ForwardingModel, store: StoreWriter? = nil,
-    saved: Saved = Saved(), packetFilter: (any PacketFilter)? = nil, logger: Logger,
-    random: any RandomNumberGenerator & Sendable, openTransport: @escaping TransportOpening,
+    saved: SavedState = SavedState(), packetFilter: (any PacketFilter)? = nil, logger: Logger,
+    random: any RandomNumberGenerator & Sendable, openTransport: @escaping TransportFactory,
     clock: @escaping @Sendable () -> MeshInstant, wallClock: @escaping @Sendable () -> Int
   ) throws(ControlPlaneError) {
     do { monitors = try HostMonitors() } catch { throw .host(error) }
     executor = SerialQueueExecutor(label: "weft.control")
-    surroundings = Surroundings(
+    dependencies = Dependencies(
       host: host, engine: engine, logger: logger, clock: clock, wallClock: wallClock,
       prefix: options.ipv6Prefix)
     var options = options
     options.hasFirewall = packetFilter != nil
     self.packetFilter = packetFilter
-    dispatcher = Dispatcher(options, model: model, saved: saved, random: random, surroundings)
-    keeping = Keeping(store)
-    beginning = Beginning(
+    dispatcher = Dispatcher(options, model: model, saved: saved, random: random, dependencies)
+    storeState = StoreState(store)
+    beginning = StartupParameters(
       random: random, openTransport: openTransport, time: clock(), targets: saved.targets)
   }
 
@@ -99,8 +99,9 @@ package actor ControlPlane {
   ///
   /// If it throws, everything it made is taken down again and the host is as before. A
   /// `predecessor` is relieved of each task when this one can do it.
-  package func start(beside predecessor: (any RetiredDaemon)? = nil) async throws(ControlPlaneError)
-  {
+  package func start(
+    beside predecessor: (any DrainingDaemon)? = nil
+  ) async throws(ControlPlaneError) {
     do throws(ControlPlaneError) {
       try dispatcher.start(after: beginning.targets, beside: predecessor, random: beginning.random)
       {
@@ -118,7 +119,7 @@ package actor ControlPlane {
     if predecessor == nil { answerNames() }
     settle()
     ports.adopt(dispatcher.options.config.ports, host: dispatcher.options.identity)
-    await followPorts(mayWait: false)
+    await syncPorts(mayWait: false)
     guard let predecessor, dispatcher.names != nil else { return }
     // It knows the names of other hosts, which take us a moment to hear.
     while dispatcher.names?.isComplete == false { try? await Task.sleep(for: .milliseconds(10)) }
@@ -127,7 +128,7 @@ package actor ControlPlane {
   }
 
   /// Starts the server that answers queries for names; without it all the rest works.
-  private func answerNames(at inherited: NameSockets? = nil) {
+  private func answerNames(at inherited: DNSSockets? = nil) {
     guard let options = dispatcher.options.names, let table = dispatcher.names?.table else {
       return
     }
@@ -140,7 +141,7 @@ package actor ControlPlane {
           self?.enqueue { $0.notify { $0.names?.serverReported(note, &$1) } }
         }, after: inherited)
     } catch {
-      dispatcher.names?.noteFailure(error)
+      dispatcher.names?.recordFailure(error)
     }
   }
 
@@ -161,11 +162,11 @@ package actor ControlPlane {
 
   private func end(keepsAttachments: Bool, keepsHostPair: Bool) async {
     guard !isStopping else { return }
-    refuseRequests()
+    rejectRequests()
     stopListening()
     dispatcher.stop(keepsAttachments: keepsAttachments, keepsHostPair: keepsHostPair)
     // A look that removes the table may still be under way, and would end with the process.
-    let mayHaveRules: Bool = dispatcher.firewall.map { $0.hasRules || $0.isLooking } ?? false
+    let mayHaveRules: Bool = dispatcher.firewall.map { $0.hasRules || $0.isChecking } ?? false
     if !keepsHostPair, mayHaveRules, let packetFilter {
       await withCheckedContinuation { continuation in
         packetFilter.enforce(FirewallRules()) { _ in continuation.resume() }
@@ -174,7 +175,7 @@ package actor ControlPlane {
     await closeStore()
   }
 
-  private func refuseRequests() {
+  private func rejectRequests() {
     isStopping = true
     listening.watcher?.stop()
     listening.health?.serve([:]) { _ in }
@@ -189,7 +190,7 @@ package actor ControlPlane {
   }
 
   private func closeStore() async {
-    guard let store = keeping.writer else { return }
+    guard let store = storeState.writer else { return }
     // Elsewhere, as what is still written is told on this actor's queue.
     await withCheckedContinuation { continuation in
       DispatchQueue.global().async {
@@ -198,7 +199,7 @@ package actor ControlPlane {
       }
     }
     if let error = store.condition.failure, !store.condition.backlog.isEmpty {
-      surroundings.logger.error("changes are lost", metadata: ["problem": "\(error)"])
+      dependencies.logger.error("changes are lost", metadata: ["problem": "\(error)"])
     }
   }
 
@@ -207,7 +208,7 @@ package actor ControlPlane {
   /// Leaves the store, the host's ports and all decisions to a successor; frames and queries for
   /// names are served as before.
   package func retire() async {
-    refuseRequests()
+    rejectRequests()
     isRetired = true
     // The first is that of the workers' reports, which has the neighbours' heartbeats.
     for source in listening.sources.dropFirst() { source.cancel() }
@@ -219,13 +220,13 @@ package actor ControlPlane {
   package func endSessions() { dispatcher.leaveMesh() }
 
   /// Takes no more queries for names, and gives the sockets at which they wait.
-  package func yieldNameSockets() -> NameSockets? { dispatcher.names?.yield() }
+  package func yieldNameSockets() -> DNSSockets? { dispatcher.names?.yield() }
 
   /// Ends what has gone on since `retire()`.
-  package func vanish() {
+  package func finishDraining() {
     isRetired = false
     stopListening()
-    dispatcher.vanish()
+    dispatcher.finishDraining()
   }
 
   /// Takes over what can be changed while frames pass (`Dispatcher.reload`).
@@ -234,7 +235,7 @@ package actor ControlPlane {
     dispatcher.reload(wanted)
     settle()
     ports.adopt(wanted.config.ports, host: dispatcher.options.identity)
-    await followPorts(mayWait: false)
+    await syncPorts(mayWait: false)
   }
 
   // MARK: Events
@@ -247,18 +248,18 @@ package actor ControlPlane {
     }
     listening.timer = timer
     let hints = DispatchSource.makeReadSource(
-      fileDescriptor: surroundings.engine.hintEvent, queue: queue)
+      fileDescriptor: dependencies.engine.learnEventFD, queue: queue)
     hints.setEventHandler {
       self.assumeIsolated {
-        $0.surroundings.engine.clearHintEvent()
+        $0.dependencies.engine.clearLearnEventFD()
         $0.pass(.workersReported)
       }
     }
     let news = DispatchSource.makeReadSource(fileDescriptor: monitors.hostDescriptor, queue: queue)
-    news.setEventHandler { self.assumeIsolated { $0.takeHostNews() } }
+    news.setEventHandler { self.assumeIsolated { $0.takeHostEvents() } }
     let containerNews = DispatchSource.makeReadSource(
       fileDescriptor: monitors.containerDescriptor, queue: queue)
-    containerNews.setEventHandler { self.assumeIsolated { $0.takeContainerNews() } }
+    containerNews.setEventHandler { self.assumeIsolated { $0.takeContainerEvents() } }
     let second = DispatchSource.makeTimerSource(queue: queue)
     second.schedule(deadline: .now() + 1, repeating: 1, leeway: .milliseconds(100))
     second.setEventHandler { self.assumeIsolated { $0.tick() } }
@@ -268,31 +269,31 @@ package actor ControlPlane {
     listening.sources = [hints, news, containerNews, second, minute]
     if let descriptor = monitors.ipsecDescriptor {
       let ipsecNews = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: queue)
-      ipsecNews.setEventHandler { self.assumeIsolated { $0.takeIPsecNews() } }
+      ipsecNews.setEventHandler { self.assumeIsolated { $0.takeIPsecEvents() } }
       listening.sources.append(ipsecNews)
     }
     for source in listening.sources { source.activate() }
   }
 
-  private func takeIPsecNews() {
+  private func takeIPsecEvents() {
     monitors.drainIPsec()
     send(.underlay(.ipsecChanged))
   }
 
-  private func takeHostNews() {
-    let events = monitors.hostEvents(surroundings.logger)
+  private func takeHostEvents() {
+    let events = monitors.hostEvents(dependencies.logger)
     if !events.isEmpty { pass(.hostChanged(events)) }
   }
 
-  private func takeContainerNews() {
-    let events = monitors.containerEvents(surroundings.logger)
+  private func takeContainerEvents() {
+    let events = monitors.containerEvents(dependencies.logger)
     if !events.isEmpty { pass(.containersChanged(events)) }
   }
 
   private func tick() {
     dispatcher.measureLoads()
     pass(.second)
-    lookAtPorts()
+    reconcilePorts()
     retryStore()
   }
 
@@ -310,7 +311,7 @@ package actor ControlPlane {
   }
 
   /// Calls into a part unless the daemon is stopping.
-  func notify(_ body: (Dispatcher, inout Outbox) -> Void) {
+  func notify(_ body: (Dispatcher, inout EventOutbox) -> Void) {
     guard !isStopping else { return }
     dispatcher.run { body(dispatcher, &$0) }
     settle()
@@ -319,13 +320,13 @@ package actor ControlPlane {
   /// Does what is left to do after events: effects, and a timer for the parts' next deadline.
   func settle() {
     for effect in dispatcher.takeEffects() { run(effect) }
-    listening.timer?.set(dispatcher.deadline, now: surroundings.clock())
+    listening.timer?.set(dispatcher.deadline, now: dependencies.clock())
   }
 
   func run(_ effect: Effect) {
     switch effect {
     case .lookUp(let names): lookUp(names)
-    case .hearRouters(let ports): hearRouters(ports)
+    case .watchPathMTU(let ports): watchPathMTU(ports)
     case .save(let changes, let isAwaited): save(changes, isAwaited: isAwaited)
     case .enforce(let rules):
       guard !isStopping else { return }
@@ -358,7 +359,7 @@ package actor ControlPlane {
 
   /// Has the resolver asked for names, on threads that may wait.
   private func lookUp(_ names: [String]) {
-    let host = surroundings.host
+    let host = dependencies.host
     for name in names {
       DispatchQueue.global().async { [weak self] in
         let addresses = PeerTarget(name).map { host.addresses(ofName: $0.host) } ?? []
@@ -368,7 +369,7 @@ package actor ControlPlane {
   }
 
   /// Listens to routers; without the privilege to do so, paths are found out by tests alone.
-  private func hearRouters(_ ports: Set<UInt16>) {
+  private func watchPathMTU(_ ports: Set<UInt16>) {
     guard dispatcher.options.mesh != nil else { return }
     if let watcher = listening.watcher { return watcher.setPorts(ports) }
     do throws(TransportError) {
@@ -378,12 +379,12 @@ package actor ControlPlane {
         self?.enqueue { $0.send(.peers(.mesh(input))) }
       }
     } catch {
-      surroundings.logger.warning("cannot receive ICMP errors", metadata: ["problem": "\(error)"])
+      dependencies.logger.warning("cannot receive ICMP errors", metadata: ["problem": "\(error)"])
     }
   }
 }
 
 /// Opens the mesh's sockets at an address; what arrives goes to the closure.
-package typealias TransportOpening =
+package typealias TransportFactory =
   @Sendable (UnderlaySocketAddress, @escaping @Sendable (MeshInput) -> Void) throws ->
   any MeshTransport

@@ -16,9 +16,9 @@ internal import Routing
 extension Dispatcher {
   /// Everything there is to know at once.
   func statusReport(startedAt start: MeshInstant) -> StatusReport {
-    let now = surroundings.clock()
-    let workers = surroundings.engine.workers()
-    let account = workers.map { FrameAccount(values: $0.counters) }
+    let now = dependencies.clock()
+    let workers = dependencies.engine.workers()
+    let account = workers.map { FrameAccounting(values: $0.counters) }
     let sum = account.dropFirst().reduce(account.first ?? .none) { $0 + $1 }
     let (underlayReport, underlayProblems) = underlay.report(longestMTU: containers.longestMTU)
     let lossCounts = containers.lossCounts
@@ -38,23 +38,23 @@ extension Dispatcher {
         WorkerReport(index, worker, loadPercent: loads.percent(of: index))
       },
       ports: portReports(), endpoints: endpoints.reports(underlay: interfaceName(of: .underlay)),
-      macs: tables.macCountReport(), budget: BudgetReport(surroundings.engine.budget()),
+      macs: tables.macCountReport(), budget: MemoryBudgetReport(dependencies.engine.budget()),
       mesh: meshReport().map { MeshSummaryReport($0) }, allocation: allocationReport(),
       names: names?.report,
-      losses: LossReport(
+      losses: ResourceLossReport(
         attachments: lossCounts.attachments, addresses: lossCounts.addresses,
         underlay: underlay.interruptionCount),
       frames: FrameReport(sum),
       drops: DropReason.allCases.map {
         DropReport(reason: $0.identifier, sentence: $0.sentence, frames: sum.dropped($0))
       })
-    report.problems += vlans.problems + (surroundings.engine.kernelTable?.problems ?? [])
+    report.problems += vlans.problems + (dependencies.engine.kernelTable?.problems ?? [])
     report.problems += tables.problems { place(at: $0) }
-    report.fastPath = surroundings.engine.kernelTable?.report
+    report.fastPath = dependencies.engine.kernelTable?.report
     report.frames.received += report.fastPath?.carried ?? 0
     report.frames.sent += report.fastPath?.carried ?? 0
     report.filter = tables.filterReport
-    report.problems += tables.shareProblems
+    report.problems += tables.quotaProblems
     report.cluster = cluster.report
     report.problems += secondaryInterfaces.problems
     report.problems += clusterProblems
@@ -72,27 +72,29 @@ extension Dispatcher {
     var report = containers.report(of: port)
     report?.pod = pod(at: port)
     report?.isolated = isolation.isIsolated(port)
-    report?.labels = cluster.directory.badge(at: port).labels.flatMap { $0.isEmpty ? nil : $0 }
+    report?.labels = cluster.directory.containerIdentity(at: port).labels.flatMap {
+      $0.isEmpty ? nil : $0
+    }
     return report
   }
 
   /// Where every known station is.
   func macReports() -> [MACReport] {
-    tables.macReports(at: surroundings.clock()) { interfaceName(of: $0) }
+    tables.macReports(at: dependencies.clock()) { interfaceName(of: $0) }
   }
 
   /// What people see of the mesh; nil if there is none.
   func meshReport() -> MeshReport? {
-    guard var report = peers?.report(at: surroundings.clock(), isKnown: { tables.knows($0) }) else {
+    guard var report = peers?.report(at: dependencies.clock(), isKnown: { tables.knows($0) }) else {
       return nil
     }
-    let mode = surroundings.engine.status(of: .underlay)?.mode
+    let mode = dependencies.engine.status(of: .underlay)?.mode
     for (place, connection) in report.connections.enumerated()
     where (mode == .memif || mode == .dpdk) && connection.underlay == "xdp" {
       report.connections[place].underlay = mode == .memif ? "memif" : "dpdk"
     }
     guard mode == .segments else { return report }
-    tables.noteKernelWays(in: &report, obstacle: surroundings.engine.kernelTable?.obstacle)
+    tables.recordKernelWays(in: &report, blocker: dependencies.engine.kernelTable?.blocker)
     return report
   }
 
@@ -102,19 +104,19 @@ extension Dispatcher {
   }
 
   /// The names of what records of a trace know by number.
-  var traceNames: TraceNames {
-    var ports: [PortIndex: TraceNames.Port] = [:]
+  var traceNames: TraceLabels {
+    var ports: [PortIndex: TraceLabels.Port] = [:]
     for port in ownPorts + containers.ports + vlans.ports {
-      ports[port] = TraceNames.Port(
+      ports[port] = TraceLabels.Port(
         interface: interfaceName(of: port), kind: port.kind,
         netns: containers.namespacePath(of: port), pod: pod(at: port))
     }
     let names = tables.names
     let bySleeve = peers?.peersBySleeve ?? []
-    return TraceNames(
+    return TraceLabels(
       ports: ports,
       endpoints: names.endpoints.mapValues { name in
-        TraceNames.Endpoint(
+        TraceLabels.Endpoint(
           address: name.address, network: name.network, port: endpoints.port(of: name) ?? 0)
       },
       peers: names.peers.mapValues(\.description),
@@ -125,7 +127,7 @@ extension Dispatcher {
   /// Where a station is, for people.
   func place(of mac: MACAddress) -> String {
     if let own = containers.place(of: mac) { return "which is \(own)" }
-    guard let location = tables.location(of: mac, at: surroundings.clock()) else {
+    guard let location = tables.location(of: mac, at: dependencies.clock()) else {
       return "somewhere on the overlay"
     }
     return place(at: location)
@@ -166,7 +168,7 @@ extension Dispatcher {
 
   private func portReports() -> [PortReport] {
     (ownPorts + containers.ports + vlans.ports).compactMap { port in
-      surroundings.engine.status(of: port).map {
+      dependencies.engine.status(of: port).map {
         var report = PortReport(port, $0, interface: interfaceName(of: port))
         report.pod = pod(at: port)
         return report
@@ -196,7 +198,7 @@ extension PortReport {
       receivedFrames: value(.receivedFrames), receivedBytes: value(.receivedBytes),
       sentFrames: value(.sentFrames), sentBytes: value(.sentBytes),
       kernelDrops: KernelDropReport(status.kernelDrops),
-      faults: status.faults.map(FaultReport.init))
+      faults: status.faults.map(FaultInjectionReport.init))
   }
 }
 
@@ -209,12 +211,12 @@ extension WorkerReport {
       state: worker.isSleeping ? .sleeping : .running, breaths: value(.breaths),
       idleBreaths: value(.idleBreaths), loadPercent: loadPercent, framesFree: value(.framesFree),
       framesTotal: UInt64(worker.frameCount),
-      frames: FrameReport(FrameAccount(values: worker.counters)))
+      frames: FrameReport(FrameAccounting(values: worker.counters)))
   }
 }
 
 extension FrameReport {
-  fileprivate init(_ account: FrameAccount) {
+  fileprivate init(_ account: FrameAccounting) {
     self.init(
       received: account.received, generated: account.generated, copied: account.copied,
       sent: account.sent, punted: account.punted, dropped: account.dropped.reduce(0, +),
@@ -223,10 +225,10 @@ extension FrameReport {
   }
 }
 
-extension FrameAccount {
+extension FrameAccounting {
   /// The account of no worker.
-  fileprivate static var none: FrameAccount {
-    FrameAccount(values: Array(repeating: 0, count: WorkerCounter.blockCount))
+  fileprivate static var none: FrameAccounting {
+    FrameAccounting(values: Array(repeating: 0, count: WorkerCounter.blockCount))
   }
 }
 
@@ -241,7 +243,7 @@ extension KernelDropReport {
   }
 }
 
-extension BudgetReport {
+extension MemoryBudgetReport {
   init(_ budget: MemoryBudget) {
     let (frames, kernel, process) = (budget.frames, budget.kernel, budget.process)
     self.init(
@@ -292,7 +294,7 @@ extension ControlPlane {
   /// Everything there is to know at once.
   package func statusReport() -> StatusReport {
     var report = dispatcher.statusReport(startedAt: startedAt)
-    report.problems += ports.problems + keeping.problems
+    report.problems += ports.problems + storeState.problems
     return report
   }
 
@@ -306,7 +308,7 @@ extension ControlPlane {
   package func meshReport() -> MeshReport? { dispatcher.meshReport() }
 
   /// How frames of each peer are encrypted with whom encrypted ones are exchanged.
-  package func securityReports() -> [PeerName: SecurityReport] {
-    dispatcher.peers?.securityReports(at: surroundings.clock()) ?? [:]
+  package func securityReports() -> [PeerName: EncryptionReport] {
+    dispatcher.peers?.securityReports(at: dependencies.clock()) ?? [:]
   }
 }

@@ -19,7 +19,7 @@ internal import Transport
 ///
 /// The dispatcher uses no threads or real clocks, so that tests can simulate whole hosts.
 final class Dispatcher {
-  let surroundings: Surroundings
+  let dependencies: Dependencies
   /// What the configuration said at the start.
   private(set) var options: ControlPlaneOptions
   /// How busy the workers were in the last second.
@@ -29,84 +29,86 @@ final class Dispatcher {
   private var isRetired: Bool = false
 
   // The parts, in the order in which they hear of things. Tables come last: they publish.
-  let underlay: Underlay
-  let hostPort: HostPort
-  let containers: Containers
-  let vlans: VLANs
-  let isolation: Isolation
-  let endpoints: Endpoints
+  let underlay: UnderlayController
+  let hostPort: HostPortController
+  let containers: AttachmentController
+  let vlans: VLANController
+  let isolation: IsolationController
+  let endpoints: VTEPController
   /// Nil without a mesh in the configuration.
-  private(set) var peers: Peers?
+  private(set) var peers: MeshController?
   /// Nil if this host gives out no addresses.
-  private(set) var addresses: Addresses?
+  private(set) var addresses: IPAMController?
   /// Nil if containers have no names.
-  private(set) var names: Names?
-  let cluster: ClusterParts
+  private(set) var names: DNSController?
+  let cluster: ClusterComponents
   /// Nil if the packet filter is left alone.
-  private(set) var firewall: Firewall?
+  private(set) var firewall: FirewallController?
   let secondaryInterfaces: SecondaryInterfaces
-  let tables: Tables
+  let tables: ForwardingController
 
   /// Parts that have touched nothing yet; `start` does.
   init(
-    _ options: ControlPlaneOptions, model: consuming ForwardingModel, saved: ControlPlane.Saved,
-    random: any RandomNumberGenerator & Sendable, _ surroundings: Surroundings
+    _ options: ControlPlaneOptions, model: consuming ForwardingModel,
+    saved: ControlPlane.SavedState,
+    random: any RandomNumberGenerator & Sendable, _ dependencies: Dependencies
   ) {
     self.options = options
-    self.surroundings = surroundings
-    underlay = Underlay(options, surroundings)
-    hostPort = HostPort(options, random: random, surroundings)
-    containers = Containers(options, random: random, surroundings)
-    vlans = VLANs(surroundings)
-    isolation = Isolation(options)
-    endpoints = Endpoints(surroundings)
-    if let allocation = options.allocation, allocation.obstacle == nil, let mesh = options.mesh,
+    self.dependencies = dependencies
+    underlay = UnderlayController(options, dependencies)
+    hostPort = HostPortController(options, random: random, dependencies)
+    containers = AttachmentController(options, random: random, dependencies)
+    vlans = VLANController(dependencies)
+    isolation = IsolationController(options)
+    endpoints = VTEPController(dependencies)
+    if let allocation = options.allocation, allocation.blocker == nil, let mesh = options.mesh,
       let name = mesh.name
     {
-      addresses = Addresses(
+      addresses = IPAMController(
         allocation, name: name, nickname: mesh.nickname, saved: saved.addresses, random: random,
-        surroundings)
+        dependencies)
     }
     if let names = options.names, let mesh = options.mesh, let name = mesh.name {
-      self.names = Names(
+      self.names = DNSController(
         names, name: name,
         // Who has divided the range with others is dialled by them, if it does not dial.
         hasNeighbours: !mesh.targets.isEmpty || !saved.targets.wanted.isEmpty
           || !saved.addresses.rows.isEmpty,
         defaultSubnet: options.allocation?.settings.defaultSubnet, saved: saved.names,
-        random: random, surroundings)
+        random: random, dependencies)
     }
-    cluster = ClusterParts(options, saved: saved.cluster, names: saved.names.names, surroundings)
+    cluster = ClusterComponents(
+      options, saved: saved.cluster, names: saved.names.names, dependencies)
     if options.hasFirewall {
-      firewall = Firewall(saved: saved.firewall, options, surroundings)
+      firewall = FirewallController(saved: saved.firewall, options, dependencies)
     }
-    secondaryInterfaces = SecondaryInterfaces(surroundings)
-    tables = Tables(model, surroundings)
+    secondaryInterfaces = SecondaryInterfaces(dependencies)
+    tables = ForwardingController(model, dependencies)
   }
 
-  private func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+  private func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     guard !isRetired else {
-      peers?.hear(event, at: now, &outbox)
-      return tables.hear(event, at: now, &outbox)
+      peers?.handle(event, at: now, &outbox)
+      return tables.handle(event, at: now, &outbox)
     }
-    underlay.hear(event, at: now, &outbox)
-    hostPort.hear(event, at: now, &outbox)
-    containers.hear(event, at: now, &outbox)
-    vlans.hear(event, at: now, &outbox)
-    isolation.hear(event, at: now, &outbox)
-    endpoints.hear(event, at: now, &outbox)
-    peers?.hear(event, at: now, &outbox)
-    addresses?.hear(event, at: now, &outbox)
-    names?.hear(event, at: now, &outbox)
-    cluster.hear(event, at: now, &outbox)
-    firewall?.hear(event, at: now, &outbox)
-    secondaryInterfaces.hear(event, at: now, &outbox)
-    tables.hear(event, at: now, &outbox)
+    underlay.handle(event, at: now, &outbox)
+    hostPort.handle(event, at: now, &outbox)
+    containers.handle(event, at: now, &outbox)
+    vlans.handle(event, at: now, &outbox)
+    isolation.handle(event, at: now, &outbox)
+    endpoints.handle(event, at: now, &outbox)
+    peers?.handle(event, at: now, &outbox)
+    addresses?.handle(event, at: now, &outbox)
+    names?.handle(event, at: now, &outbox)
+    cluster.handle(event, at: now, &outbox)
+    firewall?.handle(event, at: now, &outbox)
+    secondaryInterfaces.handle(event, at: now, &outbox)
+    tables.handle(event, at: now, &outbox)
   }
 
-  private func deliver(_ message: Message, at now: MeshInstant, _ outbox: inout Outbox) {
+  private func deliver(_ message: Message, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch message {
-    case .event(let event): hear(event, at: now, &outbox)
+    case .event(let event): handle(event, at: now, &outbox)
     case .effect(let effect): effects.append(effect)
     case .peers(let request): peers?.handle(request, at: now, &outbox)
     case .tables(let request): tables.handle(request, at: now, &outbox)
@@ -130,9 +132,11 @@ final class Dispatcher {
   /// The channels of gossip that parts own.
   private var channels: Set<GossipChannel> {
     Set(
-      Underlay.channels + HostPort.channels + Containers.channels + Endpoints.channels
-        + (addresses == nil ? [] : Addresses.channels) + (names == nil ? [] : Names.channels)
-        + ClusterDirectory.channels + Tables.channels)
+      UnderlayController.channels + HostPortController.channels + AttachmentController.channels
+        + VTEPController.channels
+        + (addresses == nil ? [] : IPAMController.channels)
+        + (names == nil ? [] : DNSController.channels)
+        + ClusterStateReplicator.channels + ForwardingController.channels)
   }
 
   /// When the parts want to hear `Event.due`; nil: not by themselves.
@@ -149,16 +153,16 @@ final class Dispatcher {
 
   /// Calls into parts and then delivers the messages that they sent, even if `body` throws.
   func run<Value, Failure: Error>(
-    _ body: (inout Outbox) throws(Failure) -> Value
+    _ body: (inout EventOutbox) throws(Failure) -> Value
   ) throws(Failure) -> Value {
-    var outbox = Outbox()
+    var outbox = EventOutbox()
     defer { pass(&outbox) }
     return try body(&outbox)
   }
 
   /// Brings what a part had to say to an end.
-  func pass(_ outbox: inout Outbox) {
-    let now = surroundings.clock()
+  func pass(_ outbox: inout EventOutbox) {
+    let now = dependencies.clock()
     repeat {
       while let message = outbox.next() { deliver(message, at: now, &outbox) }
       tables.publish()
@@ -173,7 +177,7 @@ final class Dispatcher {
   }
 
   /// Notes how busy the workers were since the last call.
-  func measureLoads() { loads.measure(surroundings.engine.workers()) }
+  func measureLoads() { loads.measure(dependencies.engine.workers()) }
 
   // MARK: Start and stop
 
@@ -183,12 +187,12 @@ final class Dispatcher {
   /// What of the underlay is not there yet, as at boot, is waited for. `targets` are whom the mesh
   /// was to be connected with when weftd stopped. A `predecessor` carries frames meanwhile.
   func start(
-    after targets: StoredTargets, beside predecessor: (any RetiredDaemon)? = nil,
+    after targets: StoredTargets, beside predecessor: (any DrainingDaemon)? = nil,
     random: any RandomNumberGenerator & Sendable,
     openTransport: (UnderlaySocketAddress) throws -> any MeshTransport
   ) throws(ControlPlaneError) {
-    let now = surroundings.clock()
-    var outbox = Outbox()
+    let now = dependencies.clock()
+    var outbox = EventOutbox()
     tables.hold()
     let found = try underlay.find()
     try hostPort.open(overlayMTU: underlay.overlayMTU, &outbox)
@@ -196,13 +200,13 @@ final class Dispatcher {
     try underlay.begin(on: found, at: now, &outbox)
     pass(&outbox)
     try containers.takeOver(&outbox)
-    outbox.tell(.configured(options))
+    outbox.emit(.configured(options))
     pass(&outbox)
     guard !tables.isShortOfEndpoints else { throw .tablesFull }
     if let mesh = options.mesh, let name = mesh.name {
       try openMesh(mesh, name: name, random: random, openTransport)
     }
-    if let table = surroundings.engine.kernelTable, table.inheritance != nil {
+    if let table = dependencies.engine.kernelTable, table.inheritance != nil {
       send(.tables(.stationsInherited(table.inheritedStations)))
       table.takeOver()
     }
@@ -225,15 +229,15 @@ final class Dispatcher {
     } catch {
       throw .mesh("\(error)")
     }
-    let isCarried: Bool = options.isKernelCarrying && surroundings.engine.kernelTable != nil
-    peers = Peers(
+    let isCarried: Bool = options.isKernelCarrying && dependencies.engine.kernelTable != nil
+    peers = MeshController(
       mesh, name: name, vxlanPort: options.config.underlay.vxlanPort,
       copiesDSCP: options.config.underlay.copiesDSCP,
       facts: underlay.facts,
       leaseSeconds: isCarried ? options.config.attachments.leaseSeconds : nil,
       channels: channels, transport: transport,
-      random: random, surroundings)
-    surroundings.logger.info(
+      random: random, dependencies)
+    dependencies.logger.info(
       "mesh",
       metadata: [
         "name": "\(name)", "port": "\(mesh.port)", "encrypted": "\(mesh.password != nil)",
@@ -243,7 +247,7 @@ final class Dispatcher {
 
   /// Dials whom the mesh is to be connected with.
   func joinMesh(after targets: StoredTargets) {
-    run { peers?.begin(after: targets, at: surroundings.clock(), &$0) }
+    run { peers?.begin(after: targets, at: dependencies.clock(), &$0) }
   }
 
   /// Takes over what can be changed while frames pass: endpoints, the mesh's peers, passwords and
@@ -252,9 +256,9 @@ final class Dispatcher {
   /// Endpoints that stay as they are lose no frame; all changes are in one snapshot.
   func reload(_ wanted: ControlPlaneOptions) {
     options.config.adopt(wanted.config)
-    var outbox = Outbox()
-    outbox.tell(.faults(wanted.config.faults))
-    outbox.tell(.configured(wanted))
+    var outbox = EventOutbox()
+    outbox.emit(.faults(wanted.config.faults))
+    outbox.emit(.configured(wanted))
     pass(&outbox)
   }
 
@@ -264,11 +268,11 @@ final class Dispatcher {
   func retire() {
     isRetired = true
     peers?.retire()
-    surroundings.engine.kernelTable?.retire()
+    dependencies.engine.kernelTable?.retire()
     containers.closeExclusivePorts()
     for port in PortIndex.uplinks.map({ PortIndex($0) }) + [.sockets]
-    where surroundings.engine.status(of: port) != nil {
-      surroundings.closePort(port)
+    where dependencies.engine.status(of: port) != nil {
+      dependencies.closePort(port)
     }
     vlans.end()
   }
@@ -280,16 +284,16 @@ final class Dispatcher {
   }
 
   /// Ends what `retire` has left running, and changes nothing of the host.
-  func vanish() {
+  func finishDraining() {
     names?.end()
     leaveMesh()
-    _ = surroundings.engine.stop(keepsPrograms: true)
-    surroundings.logger.info("stopped", metadata: ["attachments": "handed over"])
+    _ = dependencies.engine.stop(keepsPrograms: true)
+    dependencies.logger.info("stopped", metadata: ["attachments": "handed over"])
   }
 
   /// Takes everything down, in the opposite order; each step is done whatever happens to others.
   func stop(keepsAttachments: Bool, keepsHostPair: Bool) {
-    peers?.sayGoodbye()
+    peers?.sendGoodbye()
     names?.end()
     leaveMesh()
     var left: [(what: String, problem: String)] = []
@@ -297,17 +301,17 @@ final class Dispatcher {
       left += containers.removeAll()
       secondaryInterfaces.removeAll()
     }
-    left += surroundings.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }
+    left += dependencies.engine.stop(keepsPrograms: keepsAttachments).map { ("a port", "\($0)") }
     vlans.end()
     do { try underlay.end() } catch { left.append(("neighbours", "\(error)")) }
     if !keepsHostPair {
       do { try hostPort.remove() } catch { left.append(("weft0", "\(error)")) }
     }
     for (what, problem) in left {
-      surroundings.logger.error(
+      dependencies.logger.error(
         "left behind", metadata: ["what": "\(what)", "problem": "\(problem)"])
     }
-    surroundings.logger.info(
+    dependencies.logger.info(
       "stopped", metadata: ["attachments": "\(keepsAttachments ? "kept" : "removed")"])
   }
 }

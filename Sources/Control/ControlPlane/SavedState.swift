@@ -11,29 +11,29 @@ package import Store
 
 extension ControlPlane {
   /// What was there when weftd stopped.
-  package struct Saved: Sendable {
+  package struct SavedState: Sendable {
     /// Who has which address.
     var addresses = SavedAddresses()
     /// Whom the mesh is to be connected with.
     var targets = StoredTargets(configured: [], wanted: [])
     /// The names of containers.
-    var names = SavedNames()
+    var names = SavedDNSState()
     /// Services, and which addresses of the host do not masquerade.
-    var firewall: SavedFirewall = SavedFirewall()
+    var firewall = SavedFirewall()
     /// Policies, labels and the services of all hosts.
-    var cluster: SavedCluster = SavedCluster()
+    var cluster = SavedCluster()
 
     /// Nothing, as on a new host; or as nothing can be read.
     package init(isKnown: Bool = true) { names.isKnown = isKnown }
 
     /// Notes why nothing is kept from now on, for the status.
-    package mutating func noteFailure(_ error: StoreError) { cluster.failure = error.description }
+    package mutating func recordFailure(_ error: StoreError) { cluster.failure = error.description }
 
     /// Takes what the store at `path` holds.
     package init(_ stored: StoredState, from path: String) throws(StoreError) {
       addresses = try SavedAddresses(stored, from: path)
       targets = stored.targets
-      names = try SavedNames(stored, from: path)
+      names = try SavedDNSState(stored, from: path)
       firewall = try SavedFirewall(stored, from: path)
       cluster = try SavedCluster(stored, from: path)
     }
@@ -46,13 +46,13 @@ extension WeaveData {
     containers: [AttachmentReport], exposed: [IPv4Prefix]
   ) -> [StoreChange] {
     guard let range, !ring.isEmpty else { return [] }
-    let tenants: Tenants = Tenants([], at: MeshInstant(nanoseconds: 0))
+    let leases = AddressLeases([], at: MeshInstant(nanoseconds: 0))
     // Of two holders of an address the later one counts.
     var held: [(IPv4Prefix, String)] = reserved.map {
-      ($0, $1 == "weave:expose" ? HolderReport.host : $1)
+      ($0, $1 == "weave:expose" ? AddressOwnerReport.host : $1)
     }
-    held += exposed.map { ($0, HolderReport.host) }
-    for report in containers { held += report.addresses.map { ($0, tenants.holder(of: report)) } }
+    held += exposed.map { ($0, AddressOwnerReport.host) }
+    for report in containers { held += report.addresses.map { ($0, leases.holder(of: report)) } }
     return ring.map { StoreChange(.ring($0)) }
       + held.filter { range.contains($0.0.address) }.map { .held($0, holder: $1) }
   }

@@ -17,7 +17,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   /// It is attached already.
   case alreadyAttached(String)
   /// Somebody else on the overlay has the address.
-  case addressTaken(AddressClaim, String)
+  case addressTaken(ARPClaim, String)
   /// This host gives out no addresses, for this reason.
   case noAllocation(String)
   /// The address cannot be given, or what was asked of the range cannot be done.

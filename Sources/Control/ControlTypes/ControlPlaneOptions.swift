@@ -12,18 +12,18 @@ package struct ControlPlaneOptions: Sendable {
   /// Nil if address allocation is off.
   package var allocation: AllocationOptions?
   /// Nil if DNS is off.
-  package var names: NameOptions?
+  package var names: DNSOptions?
   /// Whether the control plane was given a packet filter to program.
   package var hasFirewall: Bool = false
 
-  package static let usualLeaseSeconds: Int = Configuration().attachments.leaseSeconds
+  package static let defaultLeaseSeconds: Int = Configuration().attachments.leaseSeconds
 
   /// `routes` are the host's routes, which the default address range must not overlap.
   package init(_ config: Configuration, hostName: String, routes: [IPv4Prefix] = []) {
     self.config = config
     self.hostName = hostName
     allocation = AllocationOptions(config, routes: routes)
-    names = NameOptions(config)
+    names = DNSOptions(config)
     if config.mesh.nickname.isEmpty { self.config.mesh.nickname = hostName }
   }
 
@@ -47,23 +47,23 @@ package struct AllocationOptions: Sendable, Equatable {
   /// The range, and how it is divided.
   package var settings: AddressAllocator.Settings
   /// Why this host gives out none all the same; nil if it does.
-  package var obstacle: String?
+  package var blocker: String?
   /// Whether the range may be somebody else's network; a store that fails later changes nothing
   /// about that.
   package let isRangeInDoubt: Bool
 
   /// Puts options together.
-  package init(settings: AddressAllocator.Settings, obstacle: String? = nil) {
+  package init(settings: AddressAllocator.Settings, blocker: String? = nil) {
     self.settings = settings
-    self.obstacle = obstacle
-    isRangeInDoubt = obstacle != nil
+    self.blocker = blocker
+    isRangeInDoubt = blocker != nil
   }
 
   package init?(_ config: Configuration, routes: [IPv4Prefix]) {
     let ipam: ConfigurationSection<IPAMSchema> = config.ipam
     guard config.hasMesh, ipam.range != .nothing else { return nil }
     let peerCount: Int = ipam.hostCount ?? config.mesh.peers.count + 1
-    let unseeded: RingStart = ipam.isObserver ? .observer : .consensus(peerCount: peerCount)
+    let unseeded: RingBootstrap = ipam.isObserver ? .observer : .consensus(peerCount: peerCount)
     // An overlap with an explicit range has been reported as an error in the file.
     let overlap: String? = ipam.range == nil ? ipam.overlap(with: routes) : nil
     self.init(
@@ -71,14 +71,14 @@ package struct AllocationOptions: Sendable, Equatable {
         range: ipam.network, defaultSubnet: ipam.defaultSubnet,
         start: ipam.seed.isEmpty ? unseeded : .seed(ipam.seed),
         takesOverAfter: ipam.takeoverHours.map { .seconds($0 * 3600) }),
-      obstacle: overlap.map { "\($0) Set another one as ipam.range, the same on all hosts" })
+      blocker: overlap.map { "\($0) Set another one as ipam.range, the same on all hosts" })
   }
 }
 
 /// The `[dns]` section, and the zone derived from `[dns]` and `[ipam]`.
-package struct NameOptions: Sendable, Equatable {
+package struct DNSOptions: Sendable, Equatable {
   package var config: Configuration.DNS = Configuration().dns
-  package var zone = NameZone()
+  package var zone = DNSZone()
 
   package init() {}
 

@@ -13,7 +13,7 @@ package struct DockerEndpoint: Hashable, Sendable {
 
   /// What the container's end is called before Docker moves it and after, less the numbers.
   private typealias Prefixes = (before: String, after: String)
-  private static let usual: Prefixes = ("weftc", AttachSpecification.usualInterfaceName)
+  private static let usual: Prefixes = ("weftc", AttachSpecification.defaultInterfaceName)
   private static let swarms: Prefixes = ("wefts", "ethws")
 
   /// Reads an identifier, which is hexadecimal and long; nil if it is none.

@@ -9,8 +9,8 @@ package import Watching
 ///
 /// Calls block for as long as workers need to answer.
 package protocol ForwardingEngine: Sendable {
-  /// Readable after new hints; `clearHintEvent()` before taking them.
-  var hintEvent: Int32 { get }
+  /// Readable after new hints; `clearLearnEventFD()` before taking them.
+  var learnEventFD: Int32 { get }
   /// Workers, and so the queues of an interface that we make.
   var workerCount: Int { get }
   /// The longest frame the data plane can hold.
@@ -18,14 +18,14 @@ package protocol ForwardingEngine: Sendable {
   /// The longest frame that comes in from the outer network by the fastest way there is.
   var underlayFrameLengthMax: Int { get }
   /// By what the kernel carries frames past the workers; nil if it carries none.
-  var kernelTable: (any KernelTable)? { get }
+  var kernelTable: (any FastPathTable)? { get }
 
-  func clearHintEvent()
-  func takeHints(_ body: (Hint) -> Void)
+  func clearLearnEventFD()
+  func takeLearnEvents(_ body: (MACLearnEvent) -> Void)
   /// Takes every report of frames that neighbours sent for the control plane.
   func takeControlFrames(_ body: (ControlFrame) -> Void)
   /// Has frames sent over links to neighbours, in order; false if too many wait to be sent.
-  func order(_ orders: [ControlOrder]) -> Bool
+  func order(_ orders: [ControlFrameRequest]) -> Bool
   /// Keeps a key; nil if there are too many.
   func addKey(_ key: FrameKey) -> UInt16?
   /// Forgets a key that no snapshot in use names any more.
@@ -62,7 +62,7 @@ package protocol ForwardingEngine: Sendable {
   var traceLostCount: UInt64 { get }
   func stopTrace()
   /// Has workers and kernel record this from now on, and nothing else.
-  func watch(_ watch: Watch) throws(EngineFailure)
+  func watch(_ watch: MonitorTargets) throws(EngineFailure)
   /// Frames that the kernel could not capture, as its ring was full, since the start.
   var captureLostCount: UInt64 { get }
   /// Ends the data plane. Containers' ports keep dropping if `keepsPrograms`, until a successor
@@ -72,7 +72,7 @@ package protocol ForwardingEngine: Sendable {
 
 extension ForwardingEngine {
   package var underlayFrameLengthMax: Int { frameLengthMax }
-  package var kernelTable: (any KernelTable)? { nil }
+  package var kernelTable: (any FastPathTable)? { nil }
   package var captureLostCount: UInt64 { 0 }
 }
 

@@ -12,9 +12,9 @@ extension ConnectionReport {
   ///
   /// `security` has the peers with whom encrypted frames are exchanged.
   package static func all(
-    in mesh: MeshReport, security: [PeerName: SecurityReport] = [:]
+    in mesh: MeshReport, security: [PeerName: EncryptionReport] = [:]
   ) -> [ConnectionReport] {
-    let ways = PeerWays(mesh)
+    let ways = PeerRouteLookup(mesh)
     let connected = Set(mesh.connections.compactMap(\.peer))
     let others = mesh.peers.dropFirst().filter { !connected.contains($0.name) }
     return mesh.connections.map { ConnectionReport($0, ways, security) }
@@ -22,7 +22,8 @@ extension ConnectionReport {
   }
 
   private init(
-    _ connection: MeshReport.Connection, _ ways: PeerWays, _ security: [PeerName: SecurityReport]
+    _ connection: MeshReport.Connection, _ ways: PeerRouteLookup,
+    _ security: [PeerName: EncryptionReport]
   ) {
     let attributes = connection.attributes
     let peer = connection.peer.map { ways.reference(to: $0, orElse: connection.nickname) }
@@ -42,7 +43,7 @@ extension ConnectionReport {
   }
 
   /// A peer without a connection of ours.
-  private init(_ peer: PeerName, _ ways: PeerWays) {
+  private init(_ peer: PeerName, _ ways: PeerRouteLookup) {
     let relay = ways.relay(to: peer)
     self.init(
       state: relay == nil ? .unreachable : .relayed, peer: ways.reference(to: peer), via: relay)
@@ -66,7 +67,7 @@ extension ConnectionReport.State {
 }
 
 /// Nicknames and ways of frames by peer.
-private struct PeerWays {
+private struct PeerRouteLookup {
   private let nicknames: [PeerName: String]
   private let hops: [PeerName: PeerName]
 
@@ -118,7 +119,7 @@ extension MeshSummaryReport {
   }
 }
 
-extension SecurityReport {
+extension EncryptionReport {
   /// Describes the encryption of a connection; `counts` are those of all its keys so far.
   package init(
     suite: CipherSuite, layout: FrameKey.Layout, keyAgeSeconds: Int, counts: KeyCounts
@@ -126,6 +127,6 @@ extension SecurityReport {
     self.init(
       suite: suite.name, packets: layout == .esp ? .esp : .sleeve, keyAgeSeconds: keyAgeSeconds,
       sealed: counts.sealed, opened: counts.opened,
-      refused: Refused(notAuthentic: counts.notAuthentic, replayed: counts.replayed))
+      refused: RejectedCounts(notAuthentic: counts.notAuthentic, replayed: counts.replayed))
   }
 }

@@ -5,7 +5,7 @@ internal import Reports
 package import Store
 
 /// What records of the store are about; the words are stored.
-package enum RecordKind: String, Sendable {
+package enum StoreRecordKind: String, Sendable {
   /// A `ServiceRequest`, by its name.
   case service
   /// `false`, by an address of the host that was exposed without masquerade.
@@ -18,13 +18,13 @@ package enum RecordKind: String, Sendable {
   case dockerContainer = "docker container"
   /// `ResolverOptions`, by the hardware address of a container of this host.
   case resolver
-  /// A `CommonName`, by its key.
+  /// A `GlobalDNSName`, by its key.
   case commonName = "common name"
-  /// A `Document`, by its key.
+  /// A `ReplicatedRecord`, by its key.
   case document
   /// The same for a policy that only reports; an earlier version could not read it among those.
   case reportOnlyPolicy = "report-only policy"
-  /// A `Badge`, by the hardware address of a container of this host.
+  /// A `ContainerIdentity`, by the hardware address of a container of this host.
   case labels
   /// The directions in which a container is restricted by what the store has, by its hardware
   /// address.
@@ -37,9 +37,9 @@ package enum RecordKind: String, Sendable {
   case namespace = "kubernetes namespace"
   /// A `NetworkPolicy` of Kubernetes, by `namespace/name`.
   case clusterPolicy = "kubernetes policy"
-  /// A `ClusterService`, by `namespace/name`.
+  /// A `KubernetesService`, by `namespace/name`.
   case clusterService = "kubernetes service"
-  /// `Removals.clock`.
+  /// `Tombstones.clock`.
   case clock
   /// What the host is called in the mesh, and by what it is known again.
   case identity
@@ -48,11 +48,11 @@ package enum RecordKind: String, Sendable {
 extension StoredState {
   /// All records of a kind, by name; one that means nothing is an error of the store at `path`.
   package func records<Value: Decodable>(
-    _ kind: RecordKind, from path: String
+    _ kind: StoreRecordKind, from path: String
   ) throws(StoreError) -> [String: Value] {
     var values: [String: Value] = [:]
     for (key, json) in records where key.kind == kind.rawValue {
-      do { values[key.name] = try JSONForm.decode(Value.self, from: Data(json.utf8)) } catch {
+      do { values[key.name] = try JSONCoding.decode(Value.self, from: Data(json.utf8)) } catch {
         throw .damaged(path, "the \(key.kind) \"\(key.name)\" cannot be read")
       }
     }
@@ -62,9 +62,11 @@ extension StoredState {
 
 extension StoreChange {
   /// Writes a record, or with nil removes it.
-  package init(_ kind: RecordKind, _ name: String, _ value: (some Encodable)?) {
+  package init(_ kind: StoreRecordKind, _ name: String, _ value: (some Encodable)?) {
     // The store refuses an empty text, so that what cannot be written is not taken for removed.
-    let json = value.map { String(decoding: (try? JSONForm.compact($0)) ?? Data(), as: UTF8.self) }
+    let json = value.map {
+      String(decoding: (try? JSONCoding.compact($0)) ?? Data(), as: UTF8.self)
+    }
     self = .record(RecordKey(kind: kind.rawValue, name: name), json: json)
   }
 }

@@ -7,7 +7,7 @@ import Reports
 /// What Docker calls a pool: a subnet, of which containers perhaps get only a part.
 struct AddressPool: Hashable, Sendable {
   /// Who asks for its addresses.
-  enum Asker: String {
+  enum Requester: String {
     /// A Docker on its own, for each container.
     case engine
     /// A swarm's manager, for the containers of all nodes.
@@ -23,7 +23,7 @@ struct AddressPool: Hashable, Sendable {
   let subnet: IPv4Prefix
   /// Where containers' addresses are from.
   let range: IPv4Prefix
-  let asker: Asker
+  let asker: Requester
 
   /// What Docker calls it from then on.
   var identifier: String { "\(subnet) \(range) \(asker.rawValue)" }
@@ -39,7 +39,7 @@ extension AddressPool {
   init(identifier: String) throws(ServiceError) {
     let words = identifier.split(separator: " ").map(String.init)
     guard words.count == 3, let subnet = IPv4Prefix(words[0]), let range = IPv4Prefix(words[1]),
-      let asker = Asker(rawValue: words[2])
+      let asker = Requester(rawValue: words[2])
     else { throw ServiceError(.invalidRequest, "there is no pool '\(identifier.prefix(64))'") }
     self.init(subnet: subnet, range: range, asker: asker)
   }

@@ -5,7 +5,7 @@ import Reports
 
 /// What is read of `docker inspect`.
 struct DockerContainer: Decodable, Sendable {
-  struct Condition: Decodable {
+  struct RunState: Decodable {
     /// 0 unless it runs.
     let Pid: Int32
     /// Whether Docker is going to start it again by itself.
@@ -21,7 +21,7 @@ struct DockerContainer: Decodable, Sendable {
     let Labels: [String: String]?
   }
 
-  struct Place: Decodable {
+  struct HostConfiguration: Decodable {
     struct Policy: Decodable { let Name: String? }
 
     let RestartPolicy: Policy?
@@ -36,7 +36,7 @@ struct DockerContainer: Decodable, Sendable {
   }
 
   /// What `--ip` says.
-  struct Wish: Decodable { let IPv4Address: String? }
+  struct RequestedAddress: Decodable { let IPv4Address: String? }
 
   struct Endpoint: Decodable {
     let IPAddress: String?
@@ -44,16 +44,16 @@ struct DockerContainer: Decodable, Sendable {
     /// Empty on a bridge that is internal.
     let Gateway: String?
     let Aliases: [String]?
-    let IPAMConfig: Wish?
+    let IPAMConfig: RequestedAddress?
     let DriverOpts: [String: String]?
   }
 
   let Id: String
   let Name: String
   let HostsPath: String?
-  let State: Condition
+  let State: RunState
   let Config: Configuration
-  let HostConfig: Place
+  let HostConfig: HostConfiguration
   let NetworkSettings: Settings
 
   /// The label with further names, which commas or blanks separate.
@@ -96,7 +96,7 @@ struct DockerContainer: Decodable, Sendable {
     let isJoining: Bool = State.Pid == 0 && Config.Labels?[ProxyEndpoint.label] != nil
     guard !isJoining, proxyEndpoint == nil || isDetached else { return false }
     let networks: [String: Endpoint] = NetworkSettings.Networks ?? [:]
-    return servers.contains(NamesReport.resolverAddress)
+    return servers.contains(DNSStatusReport.resolverAddress)
       && networks.allSatisfy { name, endpoint in
         // Before its first start it may know a network by name alone.
         guard let identifier = endpoint.NetworkID, !identifier.isEmpty else {

@@ -16,10 +16,10 @@ package struct DockerDriver: Sendable {
   }
 
   let networks: NetworkDriver
-  let fixed: FixedAddresses
+  let fixed: StaticIPReservations
   /// Who attaches the proxy's containers; it is made after the driver.
-  package var watch: DockerWatch?
-  private let addresses: AddressDriver
+  package var watch: ContainerWatcher?
+  private let addresses: IPAMDriver
   private let logger: Logger
 
   /// Begins with the networks that there were.
@@ -29,22 +29,22 @@ package struct DockerDriver: Sendable {
   ) {
     self.logger = logger
     networks = NetworkDriver(service, networks: records.networks, logger: logger)
-    fixed = FixedAddresses(service)
-    addresses = AddressDriver(service, fixed, random: random)
+    fixed = StaticIPReservations(service)
+    addresses = IPAMDriver(service, fixed, random: random)
   }
 
   /// Answers a request.
-  package func answer(_ request: PlainRequest, in scope: Scope) async -> PlainAnswer {
+  package func answer(_ request: BufferedRequest, in scope: Scope) async -> JSONResponse {
     let path = request.path.dropFirst()
     do {
       let answer = try await answer(to: path, Data(request.body), in: scope)
-      return PlainAnswer(200, try JSONForm.compact(answer))
+      return JSONResponse(200, try JSONCoding.compact(answer))
     } catch {
       let reason = Self.reason(error)
       logger.warning("refused", metadata: ["request": "\(path)", "reason": "\(reason)"])
       // The two drivers' refusals are read from different fields.
       let refusal = [path.hasPrefix("IpamDriver.") ? "Error" : "Err": reason]
-      return PlainAnswer(200, (try? JSONForm.compact(refusal)) ?? Data())
+      return JSONResponse(200, (try? JSONCoding.compact(refusal)) ?? Data())
     }
   }
 
@@ -60,18 +60,18 @@ package struct DockerDriver: Sendable {
   private func answer(
     to path: Substring, _ body: Data, in scope: Scope
   ) async throws -> any Encodable {
-    func read<Value: Decodable>() throws -> Value { try JSONForm.decode(Value.self, from: body) }
+    func read<Value: Decodable>() throws -> Value { try JSONCoding.decode(Value.self, from: body) }
     switch path {
-    case "Plugin.Activate": return DockerAnswer.Activation()
+    case "Plugin.Activate": return DockerResponse.Activation()
     case "NetworkDriver.GetCapabilities":
-      return DockerAnswer.NetworkCapabilities(Scope: scope.rawValue)
+      return DockerResponse.NetworkCapabilities(Scope: scope.rawValue)
     case "NetworkDriver.AllocateNetwork": return try await networks.allocate(read())
     case "NetworkDriver.CreateNetwork": try await networks.create(read(), in: scope)
     case "NetworkDriver.DeleteNetwork": try await networks.delete(network: read())
     case "NetworkDriver.CreateEndpoint":
       if let answer = try await watch?.prepare(endpoint: read()) { return answer }
       return try await networks.create(endpoint: read())
-    case "NetworkDriver.EndpointOperInfo": return DockerAnswer.Value()
+    case "NetworkDriver.EndpointOperInfo": return DockerResponse.EndpointInfo()
     case "NetworkDriver.Join":
       if let answer = try await watch?.join(read()) { return answer }
       return try await networks.join(read(), in: scope)
@@ -82,8 +82,8 @@ package struct DockerDriver: Sendable {
       "NetworkDriver.DiscoverDelete", "NetworkDriver.ProgramExternalConnectivity",
       "NetworkDriver.RevokeExternalConnectivity", "IpamDriver.ReleasePool":
       break
-    case "IpamDriver.GetCapabilities": return DockerAnswer.AddressCapabilities()
-    case "IpamDriver.GetDefaultAddressSpaces": return DockerAnswer.AddressSpaces()
+    case "IpamDriver.GetCapabilities": return DockerResponse.AddressCapabilities()
+    case "IpamDriver.GetDefaultAddressSpaces": return DockerResponse.AddressSpaces()
     case "IpamDriver.RequestPool":
       return try await addresses.pool(read(), in: scope, beside: networks.subnets)
     case "IpamDriver.RequestAddress":
@@ -91,6 +91,6 @@ package struct DockerDriver: Sendable {
     case "IpamDriver.ReleaseAddress": try await addresses.release(read())
     default: throw ServiceError(.notFound, "this version of Weft does not support \(path)")
     }
-    return DockerAnswer.Nothing()
+    return DockerResponse.Empty()
   }
 }

@@ -43,14 +43,14 @@ enum DockerRequest {
 
   /// `NetworkDriver.CreateNetwork` and `DeleteNetwork`.
   struct Network: Decodable {
-    struct Family: Decodable {
+    struct IPAMData: Decodable {
       let AddressSpace: String?
       /// With the length of the prefix.
       let Gateway: String?
       let Pool: String
     }
 
-    struct Choices: Decodable {
+    struct CreateOptions: Decodable {
       let isInternal: Bool?
       /// What stood behind `-o`.
       let given: [String: String]?
@@ -62,9 +62,9 @@ enum DockerRequest {
     }
 
     let NetworkID: String
-    let Options: Choices?
-    let IPv4Data: [Family]?
-    let IPv6Data: [Family]?
+    let Options: CreateOptions?
+    let IPv4Data: [IPAMData]?
+    let IPv6Data: [IPAMData]?
   }
 
   /// `NetworkDriver.AllocateNetwork`.
@@ -102,9 +102,9 @@ enum DockerRequest {
 }
 
 /// The bodies of our answers.
-enum DockerAnswer {
+enum DockerResponse {
   /// An answer without anything in it.
-  struct Nothing: Encodable {}
+  struct Empty: Encodable {}
 
   /// `Plugin.Activate`.
   struct Activation: Encodable {
@@ -153,7 +153,7 @@ enum DockerAnswer {
   }
 
   /// `NetworkDriver.EndpointOperInfo`.
-  struct Value: Encodable {
+  struct EndpointInfo: Encodable {
     let Value: [String: String] = [:]
   }
 
@@ -169,7 +169,7 @@ enum DockerAnswer {
 
   /// `NetworkDriver.Join`.
   struct Join: Encodable {
-    struct Names: Encodable {
+    struct InterfaceNames: Encodable {
       let SrcName: String
       let DstPrefix: String
     }
@@ -181,7 +181,7 @@ enum DockerAnswer {
     }
 
     /// Nil if the interface is in its container already.
-    let InterfaceName: Names?
+    let InterfaceName: InterfaceNames?
     let StaticRoutes: [Route]
     /// What is elsewhere goes by Docker's own bridge, but from a VLAN.
     var Gateway: String = ""

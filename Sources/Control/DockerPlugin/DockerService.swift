@@ -34,10 +34,10 @@ package protocol DockerService: ControlService {
   func addAlias(_ request: NameRequest) async throws(ServiceError)
 
   /// Says what becomes of queries for other names of the container that some paths lead to.
-  func note(_ options: ResolverOptions, inNamespaces paths: [String]) async
+  func record(_ options: ResolverOptions, inNamespaces paths: [String]) async
 
   /// Says which name servers Docker's settings have, and whether containers on its bridges ask us.
-  func noteDocker(servers: [IPv4Address], isAskedOnHost: Bool) async
+  func recordDocker(servers: [IPv4Address], isAskedOnHost: Bool) async
 
   /// Says which labels the container has that some paths lead to, once it has its names.
   func introduce(_ namespaces: [String], labels: [String: String]) async

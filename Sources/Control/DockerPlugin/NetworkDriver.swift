@@ -56,17 +56,17 @@ actor NetworkDriver {
   // MARK: Networks
 
   /// A swarm has a new network; its nodes get the options that are given back.
-  func allocate(_ request: DockerRequest.SwarmNetwork) throws -> DockerAnswer.Options {
+  func allocate(_ request: DockerRequest.SwarmNetwork) throws -> DockerResponse.Options {
     if try VLAN(options: request.Options ?? [:]) == nil {
       _ = try NetworkOptions(request.Options ?? [:])
     }
-    return DockerAnswer.Options(Options: request.Options ?? [:])
+    return DockerResponse.Options(Options: request.Options ?? [:])
   }
 
   func create(_ request: DockerRequest.Network, in scope: DockerDriver.Scope) async throws {
     guard
-      request.IPv6Data?.first?.AddressSpace ?? DockerAnswer.AddressSpaces.local
-        == DockerAnswer.AddressSpaces.local
+      request.IPv6Data?.first?.AddressSpace ?? DockerResponse.AddressSpaces.local
+        == DockerResponse.AddressSpaces.local
     else {
       throw ServiceError(
         .invalidRequest,
@@ -78,7 +78,7 @@ actor NetworkDriver {
       let subnet = IPv4Prefix(
         pools[0].Pool == AddressPool.anySubnet ? pools[0].Gateway ?? "" : pools[0].Pool)
     else { throw ServiceError(.invalidRequest, "a Weft network has exactly one IPv4 subnet") }
-    let hasOurAddresses = pools[0].AddressSpace == DockerAnswer.AddressSpaces.local
+    let hasOurAddresses = pools[0].AddressSpace == DockerResponse.AddressSpaces.local
     let vlan = try VLAN(options: request.Options?.given ?? [:])
     guard vlan == nil || !hasOurAddresses else {
       throw ServiceError(
@@ -138,14 +138,14 @@ actor NetworkDriver {
     guard let gone = networks.removeValue(forKey: identifier) else { return }
     // Docker gives them back only to a weftd that runs at that moment.
     if gone.vlan == nil, !subnets.contains(gone.subnet) {
-      try await service.takeBack(nil, of: AddressDriver.keeper(of: gone.subnet))
+      try await service.takeBack(nil, of: IPAMDriver.keeper(of: gone.subnet))
     }
     try await keep(nil, as: identifier)
   }
 
   // MARK: Endpoints
 
-  func create(endpoint request: DockerRequest.Endpoint) throws -> DockerAnswer.Endpoint {
+  func create(endpoint request: DockerRequest.Endpoint) throws -> DockerResponse.Endpoint {
     guard let text = request.interface?.address, let address = IPv4Prefix(text) else {
       throw ServiceError(
         .invalidRequest,
@@ -160,12 +160,12 @@ actor NetworkDriver {
     // As Docker makes them.
     let mac = given ?? MACAddress(bits: 0x0242_0000_0000 | UInt64(address.address.bits))
     interfaces[request.endpointID] = Interface(address: address, mac: mac)
-    return DockerAnswer.Endpoint(Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
+    return DockerResponse.Endpoint(Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
   }
 
   func join(
     _ request: DockerRequest.Endpoint, in scope: DockerDriver.Scope
-  ) async throws -> DockerAnswer.Join {
+  ) async throws -> DockerResponse.Join {
     guard let interface = interfaces[request.endpointID] else {
       throw ServiceError(
         .notFound,
@@ -181,7 +181,7 @@ actor NetworkDriver {
     var routes = try await routes(of: network)
     let all: [AttachmentReport] = await service.attachments().filter { $0.vlan == nil }
     let others: [AttachmentReport] = all.filter {
-      $0.mac != interface.mac && NamespaceLinks.areSame($0.netns, request.sandboxKey ?? "")
+      $0.mac != interface.mac && NamespaceSymlinks.areSame($0.netns, request.sandboxKey ?? "")
     }
     // A route that the container has already, by another network, would end its start.
     for other in others {
@@ -206,7 +206,7 @@ actor NetworkDriver {
     let made = try await service.join(
       request.endpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu)
     guard wanted.interface == nil else { return .init(InterfaceName: nil, StaticRoutes: []) }
-    return DockerAnswer.Join(
+    return DockerResponse.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
   }
@@ -214,7 +214,7 @@ actor NetworkDriver {
   /// Whether Docker, before 28, has yet to move the interface of the proxy's network.
   private static func isAwaitedByProxy(_ attachment: AttachmentReport) -> Bool {
     DockerName.container(linkedBy: attachment.netns) != nil
-      && !attachment.interface.hasPrefix(NamespaceLinks.interface)
+      && !attachment.interface.hasPrefix(NamespaceSymlinks.interface)
   }
 
   /// Makes an endpoint's interface once Docker has set up the one with this host's end, which it
@@ -248,10 +248,11 @@ actor NetworkDriver {
     let linked: [AttachmentReport] = others.filter {
       DockerName.container(linkedBy: $0.netns) != nil
     }
-    guard linked.contains(where: { isAwaitedByProxy($0) || NamespaceLinks.exists($0.netns) }) else {
+    guard linked.contains(where: { isAwaitedByProxy($0) || NamespaceSymlinks.exists($0.netns) })
+    else {
       return nil
     }
-    let subnet: IPv4Prefix = IPv4Prefix(
+    let subnet = IPv4Prefix(
       interface.address.network, clamping: interface.address.length)
     guard !linked.flatMap(\.addresses).contains(where: { $0.covers(subnet) && subnet.covers($0) })
     else {
@@ -260,25 +261,27 @@ actor NetworkDriver {
         "the container is already in \(subnet) through WEAVE_CIDR or `weft attach`: use either "
           + "that or this network")
     }
-    return (ownNumberMin...).lazy.map { "\(NamespaceLinks.interface)\($0)" }.first { name in
+    return (ownNumberMin...).lazy.map { "\(NamespaceSymlinks.interface)\($0)" }.first { name in
       !others.contains { $0.interface == name }
     }
   }
 
   private func hasOurAddress(_ interface: Interface) async -> Bool {
-    let own = await service.holders().first { $0.holder == HolderReport.docker(interface.mac) }
+    let own = await service.holders().first {
+      $0.holder == AddressOwnerReport.docker(interface.mac)
+    }
     return own?.addresses.contains { $0.address == interface.address.address } ?? false
   }
 
   /// A container on a VLAN has that network's router, and no bridge of Docker's beside it.
   private func join(
     _ request: DockerRequest.Endpoint, _ interface: Interface, on network: DockerRecords.Network
-  ) async throws -> DockerAnswer.Join {
+  ) async throws -> DockerResponse.Join {
     var wanted = AttachRequest(
       netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac)
     wanted.parent = network.vlan
     let made = try await service.join(request.endpointID, wanted, isSwarms: false, mtu: nil)
-    return DockerAnswer.Join(
+    return DockerResponse.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix), StaticRoutes: [],
       Gateway: network.gateway?.description ?? "", DisableGatewayService: true)
   }
@@ -290,7 +293,7 @@ actor NetworkDriver {
   private func routes(of network: DockerRecords.Network?) async throws(ServiceError) -> [String] {
     let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4"] : []
     guard let own = await service.nameService()?.addresses else { return multicast }
-    let usual = multicast + ["\(NamesReport.resolverAddress)/32"]
+    let usual = multicast + ["\(DNSStatusReport.resolverAddress)/32"]
     guard let network, network.isInternal, !own.isEmpty else { return usual }
     if !own.contains(where: { $0.covers(network.subnet) }),
       await service.allocation()?.range.covers(network.subnet) == true

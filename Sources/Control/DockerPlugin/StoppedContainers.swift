@@ -10,17 +10,17 @@ import Reports
 /// Keeps what containers that do not run need for their next start: the addresses that they were
 /// given by `--ip`, and the proxy's network. Starts those that Docker could not start without us.
 actor StoppedContainers {
-  private let engine: DockerEngine
+  private let engine: DockerEngineClient
   private let networks: NetworkDriver
-  private let fixed: FixedAddresses
+  private let fixed: StaticIPReservations
   private let proxyNetwork: ProxyNetwork
   private let driverName: String
   private let logger: Logger
-  private var isLooking: Bool = false
-  private var isLookDue: Bool = false
+  private var isChecking: Bool = false
+  private var isCheckDue: Bool = false
 
   /// Works for a Docker that calls the driver by this `name`.
-  init(_ engine: DockerEngine, _ driver: DockerDriver, called name: String, logger: Logger) {
+  init(_ engine: DockerEngineClient, _ driver: DockerDriver, called name: String, logger: Logger) {
     self.engine = engine
     self.logger = logger
     driverName = name
@@ -30,13 +30,13 @@ actor StoppedContainers {
   }
 
   /// Asks Docker for all its containers; many who call meanwhile share one more look.
-  func look() async {
-    isLookDue = true
-    guard !isLooking else { return }
-    isLooking = true
-    defer { isLooking = false }
-    while isLookDue {
-      isLookDue = false
+  func reconcile() async {
+    isCheckDue = true
+    guard !isChecking else { return }
+    isChecking = true
+    defer { isChecking = false }
+    while isCheckDue {
+      isCheckDue = false
       guard let all = try? await engine.endpoints() else { continue }
       await holdAddresses(of: all.values.flatMap(\.values))
       await reconnect(all.compactMapValues { $0[ProxyEndpoint.network] })
@@ -81,7 +81,7 @@ actor StoppedContainers {
     for (network, containers) in members where (try? await engine.hasNetwork(network)) == false {
       await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
         DispatchQueue(label: "weft.docker").async { [proxyNetwork, logger] in
-          do throws(Refusal) { try proxyNetwork.restore(for: containers) } catch {
+          do throws(ProxyError) { try proxyNetwork.restore(for: containers) } catch {
             logger.warning(
               "network",
               metadata: ["network": "\(ProxyEndpoint.network)", "problem": "\(error.message)"])

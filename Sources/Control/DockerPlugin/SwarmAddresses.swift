@@ -27,7 +27,7 @@ struct SwarmAddresses {
   }
 
   /// Compares what is held with the swarm's networks, if this host is one of its managers.
-  mutating func look(_ service: any DockerService, _ engine: DockerEngine) async {
+  mutating func reconcile(_ service: any DockerService, _ engine: DockerEngineClient) async {
     let holders = await service.holders().map(\.holder)
     let held = Set(holders.compactMap(Self.subnet))
     guard !held.isEmpty, let present = try? await engine.subnetsOfManager() else { return }

@@ -11,7 +11,7 @@ struct CreateRequest {
   private let name: String?
 
   /// Whether a head is that of such a request.
-  static func isOne(_ head: MessageHead) -> Bool {
+  static func isOne(_ head: HTTPMessageHead) -> Bool {
     var parts: ArraySlice<Substring> = head.target.prefix { $0 != "?" }.split(separator: "/")[...]
     if parts.first == "http:" { parts = parts.dropFirst(2) }
     if parts.first?.first == "v" { parts = parts.dropFirst() }
@@ -20,7 +20,7 @@ struct CreateRequest {
 
   /// Nil if it is none that Docker would take, so that Docker says why.
   init?(target: String, body bytes: [UInt8]) {
-    guard let body = try? JSONForm.decode(JSONValue.self, from: Data(bytes)),
+    guard let body = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)),
       case .object = body
     else { return nil }
     self.body = body
@@ -38,7 +38,7 @@ struct CreateRequest {
   /// saves each child the time.
   static func warmUp() {
     let sample: String = #"{"a":[1,0.5,true,null,"b",{}]}"#
-    _ = try? JSONForm.compact(CreateRequest(target: "?name=a", body: Array(sample.utf8))?.body)
+    _ = try? JSONCoding.compact(CreateRequest(target: "?name=a", body: Array(sample.utf8))?.body)
   }
 
   private var host: JSONValue {

@@ -32,7 +32,7 @@ struct Descriptor: Equatable {
     let number: Int32 = unsafe open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
     let file: Descriptor = try made(number < 0 ? -errno : number)
     guard flock(number, isWaiting ? LOCK_EX : LOCK_EX | LOCK_NB) == 0 else {
-      let failure: Failure = Failure(code: errno)
+      let failure = Failure(code: errno)
       file.close()
       throw failure
     }
@@ -93,7 +93,7 @@ struct Descriptor: Equatable {
 }
 
 /// The processes that this one has made.
-enum Children {
+enum ChildProcesses {
   /// Runs `body` in a copy of this process, which has one thread; nil if none can be made.
   static func start(_ body: () -> Void) -> Int32? {
     let child: Int32 = crelay_fork()

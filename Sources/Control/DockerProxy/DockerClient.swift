@@ -18,38 +18,40 @@ package struct DockerClient: Sendable {
   /// A client of the API at this socket.
   package init(socketPath: String) { self.socketPath = socketPath }
 
-  func network(_ name: String) throws(Refusal) -> Network? {
+  func network(_ name: String) throws(ProxyError) -> Network? {
     try get("/networks/\(FormParameters.encoded(name))")
   }
 
   /// Nil if there is no such thing.
-  func get<Value: Decodable>(_ path: String) throws(Refusal) -> Value? {
+  func get<Value: Decodable>(_ path: String) throws(ProxyError) -> Value? {
     let body: [UInt8]
     do { body = try send("GET", path) } catch {
       guard error.status == 404 else { throw error }
       return nil
     }
-    guard let value = try? JSONForm.decode(Value.self, from: Data(body)) else {
-      throw Refusal(502, "cannot parse Docker's response to \(path)")
+    guard let value = try? JSONCoding.decode(Value.self, from: Data(body)) else {
+      throw ProxyError(502, "cannot parse Docker's response to \(path)")
     }
     return value
   }
 
   /// Gives the body of a good answer.
-  func send(_ method: String, _ path: String, _ body: JSONValue? = nil) throws(Refusal) -> [UInt8] {
-    let exchange: HTTPExchange = HTTPExchange(
-      socketPath: socketPath, timeout: .seconds(120), answerLengthMax: 64 << 20)
-    let answer: HTTPAnswer
+  func send(
+    _ method: String, _ path: String, _ body: JSONValue? = nil
+  ) throws(ProxyError) -> [UInt8] {
+    let exchange = HTTPExchange(
+      socketPath: socketPath, timeout: .seconds(120), responseLengthMax: 64 << 20)
+    let answer: HTTPClientResponse
     do {
       answer = try exchange.send(
         method, path, body == nil ? [] : [("Content-Type", "application/json")],
-        body: try body.map { Array(try JSONForm.compact($0)) })
+        body: try body.map { Array(try JSONCoding.compact($0)) })
     } catch {
-      throw Refusal(502, "Docker does not answer \(method) \(path) at \(socketPath): \(error)")
+      throw ProxyError(502, "Docker does not answer \(method) \(path) at \(socketPath): \(error)")
     }
     guard answer.status >= 300 else { return answer.body }
-    let said: JSONValue? = try? JSONForm.decode(JSONValue.self, from: Data(answer.body))
-    throw Refusal(
+    let said: JSONValue? = try? JSONCoding.decode(JSONValue.self, from: Data(answer.body))
+    throw ProxyError(
       Int(answer.status), said?["message"].string ?? "Docker refuses \(method) \(path)")
   }
 }

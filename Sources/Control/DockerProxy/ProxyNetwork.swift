@@ -20,16 +20,17 @@ package struct ProxyNetwork: Sendable {
   }
 
   /// The folder of Docker's data; nil if the network is not there.
-  func dataRoot() throws(Refusal) -> String? {
+  func dataRoot() throws(ProxyError) -> String? {
     guard let network = try docker.network(ProxyEndpoint.network) else { return nil }
     guard let root = network.Labels?[Self.rootLabel] else {
-      throw Refusal(409, "the proxy needs the name \(ProxyEndpoint.network): remove that network")
+      throw ProxyError(
+        409, "the proxy needs the name \(ProxyEndpoint.network): remove that network")
     }
     return root
   }
 
   /// Makes the network, and gives the folder of Docker's data.
-  func create() throws(Refusal) -> String {
+  func create() throws(ProxyError) -> String {
     let facts: JSONValue? = try docker.get("/info")
     let root: String = facts?["DockerRootDir"].string ?? "/var/lib/docker"
     let network: JSONValue = .object([
@@ -40,24 +41,24 @@ package struct ProxyNetwork: Sendable {
     ])
     do { _ = try docker.send("POST", "/networks/create", network) } catch {
       // Clients take 404 for a missing image, and would pull it.
-      throw Refusal(
+      throw ProxyError(
         500, "Docker cannot create the network \(ProxyEndpoint.network): \(error.message)")
     }
     return root
   }
 
   /// Has Docker ask the driver at each start of a container.
-  func connect(_ container: String, options: [String: String]) throws(Refusal) {
+  func connect(_ container: String, options: [String: String]) throws(ProxyError) {
     let endpoint: JSONValue = .object(["DriverOpts": .object(options.mapValues { .text($0) })])
     let order: JSONValue = .object(["Container": .text(container), "EndpointConfig": endpoint])
     do { _ = try docker.send("POST", "\(Self.path)/connect", order) } catch {
-      throw Refusal(500, "the container cannot join \(ProxyEndpoint.network): \(error.message)")
+      throw ProxyError(500, "the container cannot join \(ProxyEndpoint.network): \(error.message)")
     }
   }
 
   /// Makes the network again for containers that could not start without it, as after
   /// `docker network prune`, which sees only those that run.
-  package func restore(for containers: [String]) throws(Refusal) {
+  package func restore(for containers: [String]) throws(ProxyError) {
     if try dataRoot() == nil { _ = try create() }
     for container in containers {
       let facts: JSONValue? = try docker.get("/containers/\(container)/json")

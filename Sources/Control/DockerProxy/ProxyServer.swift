@@ -9,7 +9,7 @@ package import Reports
 /// go on when the listener is stopped or replaced.
 package struct ProxyServer {
   /// Where `weft launch` has it listen.
-  package static let usualSocketPath: String = "/run/weft-docker.sock"
+  package static let defaultSocketPath: String = "/run/weft-docker.sock"
   /// Connections at most.
   private static let sessionCountMax: Int = 2048
   /// Clients at most that are being told why they are refused; further ones are just cut off.
@@ -44,7 +44,9 @@ package struct ProxyServer {
     while true {
       var wishes: [pollfd] = [pollfd(fd: listener.number, events: Int16(POLLIN), revents: 0)]
       Descriptor.wait(for: &wishes, milliseconds: sessions.isEmpty && refusals.isEmpty ? -1 : 2000)
-      while let child = Children.collect() { _ = sessions.remove(child) ?? refusals.remove(child) }
+      while let child = ChildProcesses.collect() {
+        _ = sessions.remove(child) ?? refusals.remove(child)
+      }
       guard let client = try? listener.accept() else { continue }
       serve(client, closing: [lock, listener])
       client.close()
@@ -55,32 +57,32 @@ package struct ProxyServer {
     do {
       let docker: Descriptor = try admit(client)
       defer { docker.close() }
-      let child: Int32? = Children.start {
+      let child: Int32? = ChildProcesses.start {
         for one in own { one.close() }
-        let creation: Creation = Creation(settings, lockPath: "\(socketPath).network.lock")
-        Session(client: client, docker: docker, creation).run()
+        let creation = CreateInterceptor(settings, lockPath: "\(socketPath).network.lock")
+        ProxySession(client: client, docker: docker, creation).run()
       }
       if let child { sessions.insert(child) }
     } catch {
       guard refusals.count < Self.refusalCountMax else { return }
-      let child: Int32? = Children.start {
+      let child: Int32? = ChildProcesses.start {
         for one in own { one.close() }
-        Self.tell(client, error)
+        Self.sendError(client, error)
       }
       if let child { refusals.insert(child) }
     }
   }
 
   /// The kernel decides, by the client's rights to Docker's socket; nothing is read before.
-  private func admit(_ client: Descriptor) throws(Refusal) -> Descriptor {
+  private func admit(_ client: Descriptor) throws(ProxyError) -> Descriptor {
     guard sessions.count < Self.sessionCountMax else {
-      throw Refusal(
+      throw ProxyError(
         503,
         "the proxy has reached its limit of \(Self.sessionCountMax) connections; close some first")
     }
     do { return try client.connectAsPeer(to: settings.engineSocket) } catch {
       let isDenied: Bool = error.code == EACCES || error.code == EPERM
-      throw Refusal(
+      throw ProxyError(
         isDenied ? 403 : 503,
         "cannot connect to Docker at \(settings.engineSocket): \(error); "
           + (isDenied ? "use sudo -E, or join the group of that socket" : "start Docker"))
@@ -88,7 +90,7 @@ package struct ProxyServer {
   }
 
   /// Clients take an answer that comes before their request for a broken connection.
-  private static func tell(_ client: Descriptor, _ refusal: Refusal) {
+  private static func sendError(_ client: Descriptor, _ refusal: ProxyError) {
     var wishes: [pollfd] = [pollfd(fd: client.number, events: Int16(POLLIN), revents: 0)]
     Descriptor.wait(for: &wishes, milliseconds: 2000)
     var request: [UInt8] = []

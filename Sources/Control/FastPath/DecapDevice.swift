@@ -13,7 +13,7 @@ import Inet
 /// The devices behind `TunnelSockets` are in that namespace, too, and use the pair the other way.
 /// So do GSO packets to hosts over IPv6, for the checksums of UDP (`bpf/outer_ipv6.h`).
 struct DecapDevice: Sendable {
-  private final class Room: Sendable {
+  private final class PrivateNamespace: Sendable {
     let namespace: NetworkNamespace
 
     init() throws(HostNetworkError) { namespace = try NetworkNamespace.make() }
@@ -22,10 +22,10 @@ struct DecapDevice: Sendable {
   /// The host's end of the pair.
   let entrance: InterfaceIndex
 
-  private let room: Room
+  private let room: PrivateNamespace
   /// The other end.
   private let exit: InterfaceIndex
-  private let programs: TrafficPrograms
+  private let programs: TCPrograms
   private var addresses: Set<UnderlayAddress> = []
   /// A device for each UDP port; they are in the host's namespace, where the containers' pairs are.
   private var devices: [UInt16: InterfaceIndex] = [:]
@@ -34,10 +34,10 @@ struct DecapDevice: Sendable {
   private static let devicePrefix: String = "weft-vx"
 
   /// Throws if this kernel lacks something.
-  init(_ programs: TrafficPrograms) throws(HostNetworkError) {
+  init(_ programs: TCPrograms) throws(HostNetworkError) {
     Self.removeDevices()
     self.programs = programs
-    room = try Room()
+    room = try PrivateNamespace()
     var netlink = try NetlinkSocket()
     var options = VethOptions(name: Self.pairName, peerName: Self.pairName)
     options.mtu = Int(UInt16.max)
@@ -51,7 +51,7 @@ struct DecapDevice: Sendable {
       let inner = try netlink.existingLink(named: Self.pairName)
       // It has no route to anybody, and never answers.
       for name in ["all", inner.name] {
-        try KernelSetting("net/ipv4/conf/\(name)/rp_filter").set("0")
+        try Sysctl("net/ipv4/conf/\(name)/rp_filter").set("0")
       }
       try netlink.silence(inner)
       try netlink.change(inner.index, .up)
@@ -67,7 +67,7 @@ struct DecapDevice: Sendable {
       try room.namespace.run { () throws(HostNetworkError) in
         var netlink = try NetlinkSocket()
         let inner = try netlink.existingLink(named: Self.pairName)
-        if address.isIPv6 { try KernelSetting("net/ipv6/conf/\(inner.name)/disable_ipv6").set("0") }
+        if address.isIPv6 { try Sysctl("net/ipv6/conf/\(inner.name)/disable_ipv6").set("0") }
         try netlink.addUnderlayAddress(UnderlayPrefix(address, clamping: 128), to: inner.index)
         if address.isIPv6 { try netlink.routeAllIPv6(through: inner.index) }
       }
@@ -146,7 +146,7 @@ struct DecapDevice: Sendable {
   var isIntact: Bool {
     guard var netlink = try? NetlinkSocket() else { return true }
     return ([entrance] + devices.values).allSatisfy {
-      (try? netlink.link(at: $0))?.isUp == true && TrafficPrograms.isAttached(to: $0.rawValue)
+      (try? netlink.link(at: $0))?.isUp == true && TCPrograms.isAttached(to: $0.rawValue)
     }
   }
 

@@ -10,7 +10,7 @@ package import Reports
 package import Routing
 import Synchronization
 
-extension FastPath: KernelTable {
+extension FastPath: FastPathTable {
   private static let problemCountMax: Int = 8
   static let offReason: String = "workers only, because datapath is \"segments\""
 
@@ -26,7 +26,7 @@ extension FastPath: KernelTable {
     return true
   }
 
-  package func setPaths(_ wanted: [Location: KernelPath]) { paths.withLock { $0.set(wanted) } }
+  package func setPaths(_ wanted: [Location: FastPathTunnel]) { paths.withLock { $0.set(wanted) } }
 
   package func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules) {
     func patterns(_ prefixes: [IPv4Prefix]) -> cprograms_patterns {
@@ -34,7 +34,7 @@ extension FastPath: KernelTable {
         prefixes.map { .init(value: UInt64($0.address.bits), mask: UInt64($0.mask)) })
     }
     let all = [IPv4Prefix(IPv4Address(bits: 0), clamping: 0)]
-    programs.guardTerms[0] = cprograms_guard_terms(
+    programs.isolationParameters[0] = cprograms_guard_terms(
       subnets: patterns(rules.subnets.count > CPROGRAMS_PATTERN_COUNT ? all : rules.subnets),
       ipv6_prefixes: cprograms_patterns(
         rules.ipv6Prefixes.map { .init(value: $0.bits, mask: $0.mask) }),
@@ -47,9 +47,9 @@ extension FastPath: KernelTable {
     }
   }
 
-  package var connectionPlace: WordMemory.Place { .kernel(programs.connections.descriptor) }
+  package var connectionPlace: WordMemory.Backing { .kernel(programs.connections.descriptor) }
 
-  package func setTracking(_ terms: TrackingTerms, insteadOf before: TrackingTerms) {
+  package func setTracking(_ terms: ConntrackParameters, insteadOf before: ConntrackParameters) {
     for port in terms.ports.symmetricDifference(before.ports) {
       programs.filtered[UInt32(port.number)] = terms.ports.contains(port) ? 1 : 0
     }
@@ -75,9 +75,9 @@ extension FastPath: KernelTable {
       guard !terms.puntPath.isIntact else { return }
       terms.puntPath.remove()
       do throws(EngineFailure) {
-        (terms.puntPath, terms.trouble) = (try PuntPath(programs, engine), nil)
+        (terms.puntPath, terms.problem) = (try PuntPath(programs, engine), nil)
       } catch {
-        terms.trouble =
+        terms.problem =
           "no frames reach the workers because weft-near cannot be recreated: \(error)"
       }
     }
@@ -88,13 +88,13 @@ extension FastPath: KernelTable {
         $0.isCarried(.underlay) && $0.frameLengthMax <= TunnelSockets.frameLengthMax
       }
     paths.withLock {
-      $0.mend()
-      $0.mendTunnels(areWanted: wantsTunnels)
+      $0.repair()
+      $0.repairTunnels(areWanted: wantsTunnels)
     }
-    ports.withLock { $0.lookAtShares() }
+    ports.withLock { $0.checkShares() }
   }
 
-  package var shareProblems: [String] {
+  package var quotaProblems: [String] {
     ports.withLock { $0.flooding }.prefix(3).map {
       "the container on \($0) sends more than the workers can process, and frames above its queue "
         + "quota are dropped: identify it with `weft ps` and inspect its traffic with `weft trace`"
@@ -108,11 +108,11 @@ extension FastPath: KernelTable {
     }
   }
 
-  func writeLease(_ change: (inout Terms) -> Void = { _ in }) {
+  func writeLease(_ change: (inout LeaseSettings) -> Void = { _ in }) {
     terms.withLock { terms in
       change(&terms)
       programs.lease[0] = cprograms_lease(
-        end: terms.end, attendance_end: terms.attendanceEnd,
+        end: terms.end, attendance_end: terms.membershipDeadline,
         underlay: UInt32(PortIndex.underlay.number),
         is_paused: terms.isOff || terms.isTraced ? 1 : 0,
         punt_device: UInt32(terms.puntPath.near.rawValue),
@@ -122,8 +122,8 @@ extension FastPath: KernelTable {
 
   package var sendsUDPGSO: Bool { !isUnderlayOnXDP && terms.withLock { $0.puntPath.takesUDP } }
 
-  package var obstacle: String? {
-    if let reason = terms.withLock({ $0.trouble ?? ($0.isOff ? Self.offReason : nil) }) {
+  package var blocker: String? {
+    if let reason = terms.withLock({ $0.problem ?? ($0.isOff ? Self.offReason : nil) }) {
       return reason
     }
     guard ports.withLock({ $0.isCarried(.underlay) }) else {
@@ -133,7 +133,7 @@ extension FastPath: KernelTable {
     }
     return paths.withLock {
       $0.isReceiving || $0.hosts.isEmpty
-        ? $0.trouble : "frames from other hosts arrive through the kernel's sockets"
+        ? $0.problem : "frames from other hosts arrive through the kernel's sockets"
     }
   }
 
@@ -142,7 +142,8 @@ extension FastPath: KernelTable {
     var found: [String] = paths.withLock { $0.tunnelProblems }
     for (index, name) in ports.withLock({ $0.interfaces }) {
       // One that is gone by now is nobody's problem.
-      found += ((try? EarlierProgram.all(at: index, named: name, &netlink)) ?? []).map(\.sentence)
+      found += ((try? PrecedingTCProgram.all(at: index, named: name, &netlink)) ?? []).map(
+        \.sentence)
     }
     // An agent that watches all interfaces would fill the screen.
     guard found.count > Self.problemCountMax else { return found }
@@ -151,10 +152,10 @@ extension FastPath: KernelTable {
   }
 
   package var report: FastPathReport {
-    let obstacle = obstacle
+    let blocker = blocker
     return FastPathReport(
       carried: ports.withLock { $0.carriedCount }, lost: engine.puntPathDrops(of: .station),
-      hosts: obstacle == nil ? paths.withLock { $0.hosts } : [], reason: obstacle ?? "")
+      hosts: blocker == nil ? paths.withLock { $0.hosts } : [], reason: blocker ?? "")
   }
 }
 

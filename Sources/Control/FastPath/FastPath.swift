@@ -13,25 +13,25 @@ package import Watching
 // (docs/internals/dataplane.md).
 //
 // `FastPath` stands where the engine would, and hands on to it all that is not about ports. A port
-// gets one of the `TrafficPrograms`, which sends what it does not carry on the `PuntPath`.
-// `CarriedPorts` and `CarriedPaths` keep those programs' maps, and the `DecapDevice` takes outer
-// headers off. `TunnelSockets` have the kernel and NICs treat our UDP ports as VXLAN's.
+// gets one of the `TCPrograms`, which sends what it does not carry on the `PuntPath`.
+// `FastPathPorts` and `FastPathTunnels` keep those programs' maps, and the `DecapDevice` takes
+// outer headers off. `TunnelSockets` have the kernel and NICs treat our UDP ports as VXLAN's.
 // `FastPath+Table` is the side that the control plane's tables see. The programs outlive the
 // process, and `FastPath+Succession` takes over from those of a predecessor by its `InheritedMaps`.
 
 /// The engine, with the kernel beside it.
 package final class FastPath: ForwardingEngine {
   /// What the programs' lease says.
-  struct Terms {
+  struct LeaseSettings {
     var puntPath: PuntPath
     /// Why there is no punt path any more; nil if there is one.
-    var trouble: String?
+    var problem: String?
     /// Whether the configuration has the workers carry all frames.
     var isOff: Bool = false
     /// Whether they do for now, as somebody traces them.
     var isTraced: Bool = false
     /// How long the table holds after it was last renewed.
-    var leaseSeconds: Int = ControlPlaneOptions.usualLeaseSeconds
+    var leaseSeconds: Int = ControlPlaneOptions.defaultLeaseSeconds
     /// Until when it holds, in nanoseconds of the kernel's clock.
     var end: UInt64 = 0
     /// Shows the programs that this process runs; nil if they are to take that for granted.
@@ -42,39 +42,39 @@ package final class FastPath: ForwardingEngine {
     var isLeaving: Bool = false
 
     /// Until when this process counts as running, by the kernel's clock; 0: for ever.
-    var attendanceEnd: UInt64 {
+    var membershipDeadline: UInt64 {
       guard pulse != nil else { return 0 }
-      return isLeaving ? DispatchTime.now().uptimeNanoseconds : FastPath.attendanceEnd
+      return isLeaving ? DispatchTime.now().uptimeNanoseconds : FastPath.membershipDeadline
     }
   }
 
   let engine: any PuntPathEngine
-  let programs: TrafficPrograms
-  let ports: Mutex<CarriedPorts>
-  let paths: Mutex<CarriedPaths>
-  let terms: Mutex<Terms>
+  let programs: TCPrograms
+  let ports: Mutex<FastPathPorts>
+  let paths: Mutex<FastPathTunnels>
+  let terms: Mutex<LeaseSettings>
   /// What the programs record.
-  let watched: Mutex<Watch> = Mutex(Watch())
+  let watched: Mutex<MonitorTargets> = Mutex(MonitorTargets())
   /// Whether the underlay is read by AF_XDP all the same.
   let isUnderlayOnXDP: Bool
   /// Nil once its filters are replaced.
-  let predecessor: Mutex<Predecessor?>
+  let predecessor: Mutex<PreviousPrograms?>
 
   /// Tries all that ports on packet sockets need of the kernel.
   ///
   /// The filters of a `predecessor` stay until `takeOver()`.
   package init(
-    _ programs: TrafficPrograms, beside engine: any PuntPathEngine, isUnderlayOnXDP: Bool,
-    after predecessor: Predecessor? = nil
+    _ programs: TCPrograms, beside engine: any PuntPathEngine, isUnderlayOnXDP: Bool,
+    after predecessor: PreviousPrograms? = nil
   ) throws(EngineFailure) {
     let puntPath = try PuntPath(programs, engine)
     self.engine = engine
     self.programs = programs
     self.isUnderlayOnXDP = isUnderlayOnXDP
     self.predecessor = Mutex(predecessor)
-    ports = Mutex(CarriedPorts(programs, after: predecessor))
-    paths = Mutex(CarriedPaths(programs, engine))
-    terms = Mutex(Terms(puntPath: puntPath))
+    ports = Mutex(FastPathPorts(programs, after: predecessor))
+    paths = Mutex(FastPathTunnels(programs, engine))
+    terms = Mutex(LeaseSettings(puntPath: puntPath))
     renewLease()
   }
 
@@ -98,10 +98,10 @@ package final class FastPath: ForwardingEngine {
     guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: interface) else {
       return
     }
-    TrafficPrograms.detach(from: link.index.rawValue)
+    TCPrograms.detach(from: link.index.rawValue)
   }
 
-  package var kernelTable: (any KernelTable)? { self }
+  package var kernelTable: (any FastPathTable)? { self }
 
   // MARK: Ports
 
@@ -184,7 +184,7 @@ package final class FastPath: ForwardingEngine {
     if port == .underlay {
       status.kernelDrops.receiveDropped +=
         engine.puntPathDrops(of: .underlay) + paths.withLock { $0.lostCount }
-      if let trouble = paths.withLock({ $0.tunnelTrouble }) { status.reason += "; \(trouble)" }
+      if let problem = paths.withLock({ $0.tunnelTrouble }) { status.reason += "; \(problem)" }
     }
     return status
   }
@@ -225,18 +225,18 @@ package final class FastPath: ForwardingEngine {
 // MARK: - The engine's alone
 
 extension FastPath {
-  package var hintEvent: Int32 { engine.hintEvent }
+  package var learnEventFD: Int32 { engine.learnEventFD }
   package var workerCount: Int { engine.workerCount }
   package var frameLengthMax: Int { engine.frameLengthMax }
   package var underlayFrameLengthMax: Int { engine.underlayFrameLengthMax }
   package var ticks: UInt64 { engine.ticks }
   package var traceLostCount: UInt64 { engine.traceLostCount }
 
-  package func clearHintEvent() { engine.clearHintEvent() }
-  package func takeHints(_ body: (Hint) -> Void) { engine.takeHints(body) }
+  package func clearLearnEventFD() { engine.clearLearnEventFD() }
+  package func takeLearnEvents(_ body: (MACLearnEvent) -> Void) { engine.takeLearnEvents(body) }
   package func takeControlFrames(_ body: (ControlFrame) -> Void) { engine.takeControlFrames(body) }
   package func takeTrace(_ body: (TraceRecord) -> Void) { engine.takeTrace(body) }
-  package func order(_ orders: [ControlOrder]) -> Bool { engine.order(orders) }
+  package func order(_ orders: [ControlFrameRequest]) -> Bool { engine.order(orders) }
   package func addKey(_ key: FrameKey) -> UInt16? { engine.addKey(key) }
   package func removeKey(_ place: UInt16) { engine.removeKey(place) }
   package func counts(ofKey place: UInt16) -> KeyCounts { engine.counts(ofKey: place) }
@@ -250,7 +250,7 @@ extension FastPath {
 
 // Flows and captures of what the kernel carries (`bpf/watch.h`).
 extension FastPath {
-  package func watch(_ watch: Watch) throws(EngineFailure) {
+  package func watch(_ watch: MonitorTargets) throws(EngineFailure) {
     // First, so that whatever fails nobody records what is no longer wanted.
     let isTaken: Bool = watched.withLock { before in
       defer { before = watch }

@@ -16,7 +16,7 @@ import Wire
 /// not read, and a start is then as after a stop.
 package final class InheritedMaps: Sendable {
   /// Where the predecessor's ports were, and who its neighbours.
-  let inheritance: KernelInheritance
+  let inheritance: InheritedFastPathState
 
   private let lease: KernelMap<UInt32, cprograms_lease>
   private let interfaces: KernelMap<UInt32, UInt32>
@@ -24,7 +24,7 @@ package final class InheritedMaps: Sendable {
   private let stations: KernelMap<UInt64, cprograms_station>
   private let guesses: KernelMap<UInt64, cprograms_guess>
   /// Who is behind the locations of other hosts, by their bits.
-  private let hosts: [UInt32: KernelInheritance.Place]
+  private let hosts: [UInt32: InheritedFastPathState.MACLocation]
   private let descriptors: [Int32]
 
   /// Nil if there are none, or their lease has ended, unless those are `alsoExpired`.
@@ -53,16 +53,16 @@ package final class InheritedMaps: Sendable {
     }
     (self.lease, self.interfaces, self.ports) = (lease, interfaces, ports)
     (self.stations, self.guesses, descriptors) = (stations, guesses, opened)
-    var found: KernelInheritance = KernelInheritance(
+    var found = InheritedFastPathState(
       ports: interfaces.entries.mapValues { PortIndex(UInt16(clamping: $0)) })
-    var hosts: [UInt32: KernelInheritance.Place] = [:]
+    var hosts: [UInt32: InheritedFastPathState.MACLocation] = [:]
     for (location, name) in peers { hosts[location.bits] = .peer(name) }
     found.peers = Array(peers.values)
     // Those of a daemon that knew no IPv6 have the same version, and lack this one.
     let ipv6Paths: KernelMap<UInt32, cprograms_ipv6_path>? = KernelMap(
       named: "ipv6_ways", at: link.index.rawValue)
     defer { if let ipv6Paths { Glibc.close(ipv6Paths.descriptor) } }
-    let neighbours: [UInt32: KernelInheritance.Neighbour] = paths.entries.mapValues(
+    let neighbours: [UInt32: InheritedFastPathState.Neighbour] = paths.entries.mapValues(
       Self.neighbour(behind:)
     )
     .merging(ipv6Paths?.entries.mapValues(Self.neighbour(behind:)) ?? [:]) { $1 }
@@ -79,7 +79,7 @@ package final class InheritedMaps: Sendable {
 
   deinit { for descriptor in descriptors { Glibc.close(descriptor) } }
 
-  private static func neighbour(behind path: cprograms_path) -> KernelInheritance.Neighbour {
+  private static func neighbour(behind path: cprograms_path) -> InheritedFastPathState.Neighbour {
     let bytes: [UInt8] = path.bytes
     let outer: Span<UInt8> = bytes.span
     return neighbour(
@@ -87,7 +87,9 @@ package final class InheritedMaps: Sendable {
       to: UnderlayAddress(outer.loadIPv4Address(at: 30)))
   }
 
-  private static func neighbour(behind path: cprograms_ipv6_path) -> KernelInheritance.Neighbour {
+  private static func neighbour(
+    behind path: cprograms_ipv6_path
+  ) -> InheritedFastPathState.Neighbour {
     func address(_ high: UInt64, _ low: UInt64) -> UnderlayAddress {
       UnderlayAddress(IPv6Address(high: UInt64(bigEndian: high), low: UInt64(bigEndian: low)))
     }
@@ -98,31 +100,32 @@ package final class InheritedMaps: Sendable {
 
   private static func neighbour(
     behind path: cprograms_path, from local: UnderlayAddress, to remote: UnderlayAddress
-  ) -> KernelInheritance.Neighbour {
+  ) -> InheritedFastPathState.Neighbour {
     let bytes: [UInt8] = path.bytes
     let outer: Span<UInt8> = bytes.span
-    return KernelInheritance.Neighbour(
+    return InheritedFastPathState.Neighbour(
       name: PeerName(bits: path.peer),
       local: UnderlaySocketAddress(local, port: path.arriving_port),
       remote: UnderlaySocketAddress(remote, port: outer.loadUInt16(at: 36)),
       network: VirtualNetwork(bits: outer.loadUInt32(at: 46) >> 8),
       frameLengthMax: Int(path.length_max),
-      losesMarks: path.copied_class & TrafficClass.Copied.ecn.rawValue == 0)
+      losesMarks: path.copied_class & TrafficClass.CopiedBits.ecn.rawValue == 0)
   }
 
   /// Whether the interface of a port had no place for filters before Weft's.
   func hasOwnHook(_ port: PortIndex) -> Bool { ports[UInt32(port.number)]?.has_own_hook == 1 }
 
   /// Where stations are by now, as far as that is at another host or at one of these ports.
-  func stations(at kept: Set<PortIndex>) -> [MACAddress: KernelInheritance.Place] {
+  func stations(at kept: Set<PortIndex>) -> [MACAddress: InheritedFastPathState.MACLocation] {
     let lapse: UInt64? = lease[0]?.attendance_end
     let guessed = guesses.entries.filter { $0.value.lapse == lapse }.mapValues(\.location)
-    var found: [MACAddress: KernelInheritance.Place] = [:]
+    var found: [MACAddress: InheritedFastPathState.MACLocation] = [:]
     for (mac, bits) in stations.entries.mapValues(\.location).merging(
       guessed, uniquingKeysWith: { $1 })
     {
-      let location: Location = Location(bits: bits)
-      let own: KernelInheritance.Place? = kept.contains(location.port) ? .port(location.port) : nil
+      let location = Location(bits: bits)
+      let own: InheritedFastPathState.MACLocation? =
+        kept.contains(location.port) ? .port(location.port) : nil
       found[MACAddress(bits: mac)] = location.isEndpoint ? hosts[bits] : own
     }
     return found
@@ -131,7 +134,7 @@ package final class InheritedMaps: Sendable {
   /// Has the predecessor's programs serve no ports but these.
   func close(except kept: Set<PortIndex>) {
     for (interface, port) in inheritance.ports where !kept.contains(port) {
-      if port == .underlay { TrafficPrograms.detach(from: Int32(interface)) }
+      if port == .underlay { TCPrograms.detach(from: Int32(interface)) }
       interfaces[interface] = nil
       ports[UInt32(port.number)] = cprograms_port()
     }

@@ -43,7 +43,7 @@ struct PuntPath: Sendable {
   ]
 
   /// Makes a new pair, beside that of a predecessor if there is one.
-  init(_ programs: TrafficPrograms, _ engine: any PuntPathEngine) throws(EngineFailure) {
+  init(_ programs: TCPrograms, _ engine: any PuntPathEngine) throws(EngineFailure) {
     let names = Self.names[Self.link(named: Self.names[0].near) == nil ? 0 : 1]
     Self.remove(named: names.near)
     do {
@@ -71,7 +71,7 @@ struct PuntPath: Sendable {
   var isIntact: Bool {
     guard var netlink = try? NetlinkSocket() else { return true }
     return (try? netlink.link(at: near))?.hasCarrier == true
-      && TrafficPrograms.isAttached(to: far.rawValue)
+      && TCPrograms.isAttached(to: far.rawValue)
   }
 
   /// Deletes the pair, if it is still there.

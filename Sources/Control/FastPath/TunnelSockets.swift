@@ -32,7 +32,7 @@ struct TunnelSockets {
   init(_ engine: any PuntPathEngine) { self.engine = engine }
 
   /// Why a port has none; nil if all have.
-  var trouble: String? {
+  var problem: String? {
     refusals.min { $0.key < $1.key }.map {
       "without GRO and tunnel offloads for UDP port \($0.key): \($0.value.reason)"
     }

@@ -41,7 +41,7 @@ package struct CaptureRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
     ports = try values.decodeIfPresent([String].self, forKey: .ports) ?? []
     peers = try values.decodeIfPresent([String].self, forKey: .peers) ?? []
@@ -52,22 +52,23 @@ package struct CaptureRequest: StrictRequest {
 
   /// Checks everything that can be known from the request alone.
   package func check() throws(RequestError) {
-    func mistake(_ message: String, _ field: String) -> RequestError {
+    func validationError(_ message: String, _ field: String) -> RequestError {
       RequestError(message, field: field, accepted: Self.accepted(field))
     }
     guard ports.count + peers.count <= Self.placeCountMax else {
-      throw mistake("there are too many ports and peers", "ports")
+      throw validationError("there are too many ports and peers", "ports")
     }
     for (field, names) in [("ports", ports), ("peers", peers)] {
-      guard names.allSatisfy({ 1...512 ~= $0.utf8.count && Terminal.line($0) == $0 }) else {
-        throw mistake("one of the \(field) has no usable name", field)
+      guard names.allSatisfy({ 1...512 ~= $0.utf8.count && TerminalSanitiser.line($0) == $0 })
+      else {
+        throw validationError("one of the \(field) has no usable name", field)
       }
     }
     guard filter.count <= Self.filterLengthMax else {
-      throw mistake("the filter has \(filter.count) instructions", "filter")
+      throw validationError("the filter has \(filter.count) instructions", "filter")
     }
     guard filter.allSatisfy({ $0.count == 4 && $0[0...2].allSatisfy { $0 <= 255 } }) else {
-      throw mistake("the filter has an invalid instruction", "filter")
+      throw validationError("the filter has an invalid instruction", "filter")
     }
     // Loads of the kernel's ancillary data, and jumps backwards, would take no frame in silence.
     let isBeyond: Bool = filter.contains { one in
@@ -75,13 +76,13 @@ package struct CaptureRequest: StrictRequest {
       return (isLoad || one[0] == 5) && one[3] > 0xFFFF
     }
     guard !isBeyond else {
-      throw mistake(
+      throw validationError(
         "the filter uses an unsupported feature, such as inbound or protochain", "filter")
     }
     if let snapLength, !(14...Self.snapLengthMax ~= snapLength) {
-      throw mistake("frames cannot be cut to \(snapLength) bytes", "snap_length")
+      throw validationError("frames cannot be cut to \(snapLength) bytes", "snap_length")
     }
-    if let count, count < 1 { throw mistake("\(count) frames cannot be captured", "count") }
+    if let count, count < 1 { throw validationError("\(count) frames cannot be captured", "count") }
   }
 
   /// Each instruction of a checked filter as `struct sock_filter`, with its first byte lowest.

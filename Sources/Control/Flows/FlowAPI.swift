@@ -24,7 +24,7 @@ extension API {
     .delete, "/flows/recording", input: .empty, output: .json,
     summary: "Ends that recording early.")
 
-  package static let diagnose = APIRequest<PolicyQuestion, Diagnosis>(
+  package static let diagnose = APIRequest<PolicyTestRequest, ConnectivityDiagnosis>(
     .post, "/diagnosis", input: .json(), output: .json,
     summary: "Explains what blocks a connection, as `weft why --json` does.")
 

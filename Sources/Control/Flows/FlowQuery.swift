@@ -8,7 +8,7 @@ package import Reports
 /// A flow has to meet each kind of condition that is there: all labels, and one of the others.
 package struct FlowQuery: Equatable, Sendable {
   /// Somebody as a user has named them.
-  private struct Name: Equatable {
+  private struct EndpointFilter: Equatable {
     let text: String
     let subnet: IPv4Prefix?
 
@@ -25,7 +25,7 @@ package struct FlowQuery: Equatable, Sendable {
       }
     }
 
-    func fits(_ party: FlowReport.Party) -> Bool {
+    func fits(_ party: FlowReport.Endpoint) -> Bool {
       fits(party.address, called: [party.name].compactMap(\.self) + (party.names ?? []))
     }
 
@@ -58,9 +58,9 @@ package struct FlowQuery: Equatable, Sendable {
   package var count: Int = 50
   /// With it the answer has the records from this one on, and waits a moment for the first.
   package var after: UInt64?
-  private var ends: [Name] = []
-  private var clients: [Name] = []
-  private var servers: [Name] = []
+  private var ends: [EndpointFilter] = []
+  private var clients: [EndpointFilter] = []
+  private var servers: [EndpointFilter] = []
   private var labels: [String] = []
   private var ports: [Port] = []
   private var verdicts: [FlowReport.Verdict] = []
@@ -76,7 +76,8 @@ package struct FlowQuery: Equatable, Sendable {
     for (name, value) in parameters.pairs where !take(value, as: name) {
       let accepted: String? = Self.fields.first { $0.name == name }?.accepted
       throw RequestError(
-        "'\(Terminal.line(String(value.prefix(64))))' cannot be a flow's \(name)", field: name,
+        "'\(TerminalSanitiser.line(String(value.prefix(64))))' cannot be a flow's \(name)",
+        field: name,
         accepted: accepted ?? Self.fields.map(\.name).joined(separator: ", "))
     }
   }
@@ -84,9 +85,9 @@ package struct FlowQuery: Equatable, Sendable {
   private mutating func take(_ value: String, as name: String) -> Bool {
     guard 1...512 ~= value.utf8.count else { return false }
     switch name {
-    case "name": ends.append(Name(value))
-    case "from": clients.append(Name(value))
-    case "to": servers.append(Name(value))
+    case "name": ends.append(EndpointFilter(value))
+    case "from": clients.append(EndpointFilter(value))
+    case "to": servers.append(EndpointFilter(value))
     case "label": labels.append(value)
     case "port":
       guard let port = Self.port(value) else { return false }
@@ -133,7 +134,7 @@ package struct FlowQuery: Equatable, Sendable {
       && (hasLabels(flow.client) || hasLabels(flow.server))
   }
 
-  private func hasLabels(_ party: FlowReport.Party) -> Bool {
+  private func hasLabels(_ party: FlowReport.Endpoint) -> Bool {
     labels.allSatisfy { label in
       party.labels?.contains { label == $0.key || label == "\($0.key)=\($0.value)" } == true
     }

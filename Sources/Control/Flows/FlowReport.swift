@@ -32,7 +32,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
   }
 
   /// Who has an address.
-  package struct Party: Codable, Hashable, Sendable {
+  package struct Endpoint: Codable, Hashable, Sendable {
     /// What sort of thing it is.
     package enum Kind: String, Codable, Sendable {
       case container, pod, host
@@ -72,7 +72,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
     package var name: String?
     /// Its address.
     package var address: IPv4Address
-    /// As that of a `Party`.
+    /// As that of a `Endpoint`.
     package var ipv6: IPv6Address?
     /// Its port.
     package var port: UInt16
@@ -84,7 +84,7 @@ package struct FlowReport: Codable, Equatable, Sendable {
   }
 
   /// What one end has sent, with what was dropped.
-  package struct Volume: Codable, Equatable, Sendable {
+  package struct TrafficCounts: Codable, Equatable, Sendable {
     /// A GSO packet counts as the frames that it stands for.
     package var frames: UInt64
     /// With headers, but without the outer ones.
@@ -109,11 +109,11 @@ package struct FlowReport: Codable, Equatable, Sendable {
   /// `tcp`, `udp`, `sctp`, `icmp`, `icmpv6`, or the number of another protocol.
   package var transport: String
   /// Who opened it.
-  package var client: Party
+  package var client: Endpoint
   /// Nil in a summary, and for a protocol without ports.
   package var clientPort: UInt16?
   /// Who was asked; behind a service, the replica.
-  package var server: Party
+  package var server: Endpoint
   /// Nil for a protocol without ports.
   package var serverPort: UInt16?
   /// Nil if it went to none.
@@ -131,16 +131,16 @@ package struct FlowReport: Codable, Equatable, Sendable {
   /// True if it began before flows were recorded: the end with the higher port counts as client.
   package var midstream: Bool?
   /// What the client has sent.
-  package var sent: Volume = Volume()
+  package var sent = TrafficCounts()
   /// What the server has.
-  package var received: Volume = Volume()
+  package var received = TrafficCounts()
   /// Those of both that were dropped.
   package var droppedFrames: UInt64 = 0
   /// `kernel`, `worker` or both.
   package var carriedBy: [String] = []
 
   /// One of which nothing else is known yet.
-  package init(_ transport: String, from client: Party, to server: Party, port: UInt16?) {
+  package init(_ transport: String, from client: Endpoint, to server: Endpoint, port: UInt16?) {
     (self.transport, self.client, self.server, serverPort) = (transport, client, server, port)
   }
 

@@ -5,4 +5,5 @@
 //
 // A `FlowReport` is one connection, or all of a kind; a `FlowQuery` chooses some, and a `FlowPage`
 // is its answer. `PolicySuggestion` makes policies of them. A `CaptureRequest` begins a capture,
-// of which a `CaptureReport` tells. A `Diagnosis` says why one container does not reach another.
+// of which a `CaptureReport` tells. A `ConnectivityDiagnosis` says why one container does not reach
+// another.

@@ -93,7 +93,7 @@ package struct PolicySuggestion {
   }
 
   private mutating func admit(
-    _ peer: FlowReport.Party?, at port: Port?, for subject: FlowReport.Party,
+    _ peer: FlowReport.Endpoint?, at port: Port?, for subject: FlowReport.Endpoint,
     _ direction: NetworkPolicy.Direction
   ) {
     guard subject.local, subject.namespace != nil else { return }
@@ -108,8 +108,8 @@ package struct PolicySuggestion {
     rules[own, default: [:]][direction, default: [:]][other, default: []].insert(port)
   }
 
-  private func group(of party: FlowReport.Party) -> Group {
-    let address: Group = Group(
+  private func group(of party: FlowReport.Endpoint) -> Group {
+    let address = Group(
       title: party.title, namespace: nil, selector: "\(party.address)/32", home: party.namespace)
     guard let namespace = party.namespace else { return address }
     let labels: [String: String] = party.labels ?? [:]
@@ -185,7 +185,7 @@ package struct PolicySuggestion {
   /// Whose an address is.
   private static func remark(_ peer: Group) -> String {
     peer.namespace != nil || peer.selector.trimmingPrefix("\"").hasPrefix(peer.title)
-      ? "" : "  # \(Terminal.line(peer.title))"
+      ? "" : "  # \(TerminalSanitiser.line(peer.title))"
   }
 
   private static func line(of ports: Ports) -> String {
@@ -210,7 +210,7 @@ package struct PolicySuggestion {
     let isPlain: Bool =
       text.first?.isLetter == true && !words.contains(text.lowercased())
       && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./".contains($0)) }
-    guard !isPlain, let json = try? JSONForm.compact(text) else { return text }
+    guard !isPlain, let json = try? JSONCoding.compact(text) else { return text }
     return String(decoding: json, as: UTF8.self)
   }
 }

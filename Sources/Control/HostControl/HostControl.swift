@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The parts of the control plane that configure this host: `Underlay`, `HostPort`, `Containers`,
-// `VLANs`, `Isolation`, `Firewall`, `SecondaryInterfaces`, and `Tables`, which writes and publishes
-// the forwarding model.
+// The parts of the control plane that configure this host: `UnderlayController`,
+// `HostPortController`, `AttachmentController`, `VLANController`, `IsolationController`,
+// `FirewallController`, `SecondaryInterfaces`, and `ForwardingController`, which writes and
+// publishes the forwarding model.

@@ -17,7 +17,7 @@ package struct AttachmentListing: Equatable, Sendable {
   /// Interfaces with another alias; only damaged ones need anybody's attention.
   package let ignored: [Ignored]
   /// Pairs of attachments that were cut short, and about which nobody was told: veths with a name
-  /// of ours (`hostEndName`) and no alias; also what is left of a `VLANReception`.
+  /// of ours (`hostEndName`) and no alias; also what is left of a `VLANReceiveFilter`.
   package let unfinished: [Link]
 
   /// Reads the aliases of all interfaces of the calling thread's namespace.
@@ -32,10 +32,10 @@ package struct AttachmentListing: Equatable, Sendable {
     var ignored: [Ignored] = []
     unfinished = links.filter {
       $0.alias == nil && $0.kind == "veth" && AttachmentListing.isHostEndName($0.name)
-        || $0.kind == "vlan" && $0.name.hasPrefix(VLANReception.namePrefix)
+        || $0.kind == "vlan" && $0.name.hasPrefix(VLANReceiveFilter.namePrefix)
     }
     for link in links.sorted(by: { $0.index.rawValue < $1.index.rawValue }) {
-      guard let alias = link.alias, alias != HostPair.alias else { continue }
+      guard let alias = link.alias, alias != HostVethPair.alias else { continue }
       do throws(AttachmentRecord.DecodingError) {
         let record = try AttachmentRecord(decoding: alias)
         guard link.kind == "veth" else { throw .damaged(reason: "not a veth") }

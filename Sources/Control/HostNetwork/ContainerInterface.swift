@@ -6,12 +6,12 @@ package import Inet
 /// What a container's new interface is to be like.
 package struct AttachSpecification: Hashable, Sendable {
   /// The name of a container's interface if nobody asks for another one.
-  package static let usualInterfaceName: String = APIDefaults.interfaceName
+  package static let defaultInterfaceName: String = APIDefaults.interfaceName
 
   /// The container's network namespace, such as `/run/netns/NAME` or `/proc/PID/ns/net`.
   package var namespacePath: String
   /// The interface's name inside of the container.
-  package var interfaceName = AttachSpecification.usualInterfaceName
+  package var interfaceName = AttachSpecification.defaultInterfaceName
   /// Its addresses.
   package var addresses: [IPv4Prefix]
   /// Its hardware address; one is drawn if nil.
@@ -134,16 +134,16 @@ package struct ContainerInterface: Hashable, Sendable {
   }
 
   /// Somebody gave the host's end another name.
-  package mutating func noteHostEnd(_ name: String) { hostEnd = name }
+  package mutating func recordHostEnd(_ name: String) { hostEnd = name }
 
   /// Somebody gave the container's end another name; throws if that is none the record can keep.
-  package mutating func noteName(_ name: String) throws(HostNetworkError) {
+  package mutating func recordName(_ name: String) throws(HostNetworkError) {
     try checkInterfaceName(name)
     try remember { $0.containerInterface = name }
   }
 
   /// Somebody took addresses off the container's end.
-  package mutating func noteLoss(of addresses: [IPv4Prefix]) throws(HostNetworkError) {
+  package mutating func recordLoss(of addresses: [IPv4Prefix]) throws(HostNetworkError) {
     try remember { $0.addresses.removeAll(where: addresses.contains) }
   }
 
@@ -194,7 +194,7 @@ package struct ContainerInterface: Hashable, Sendable {
 
   /// Takes note of the container that the interface was moved into by somebody else.
   package func arrived(
-    _ presence: ContainerCondition.Presence
+    _ presence: ContainerLinkState.LinkDetails
   ) throws(HostNetworkError) -> ContainerInterface {
     let name = presence.containerEnd.name
     var netlink = try NetlinkSocket()
@@ -207,7 +207,7 @@ package struct ContainerInterface: Hashable, Sendable {
       let settings = PreparedInterface.settings(of: name, on: record.vlan)
       try? namespace.run { () throws(HostNetworkError) in
         for (setting, value) in settings {
-          try KernelSetting(setting).set(value)
+          try Sysctl(setting).set(value)
         }
       }
       // Docker gives an interface only one.

@@ -15,7 +15,7 @@ package struct ContainerRoutes: Equatable, Sendable {
 
 extension IPv4Address {
   /// One for documentation (RFC 5737), so what leads there is the default route.
-  static let faraway: IPv4Address = IPv4Address(bits: 0xcb00_7101)
+  static let faraway = IPv4Address(bits: 0xcb00_7101)
 }
 
 extension ContainerInterface {
@@ -26,7 +26,7 @@ extension ContainerInterface {
     return try ownNamespace().run { () throws(HostNetworkError) in
       var netlink = try NetlinkSocket()
       let own: InterfaceIndex = try netlink.existingLink(named: name).index
-      var routes: ContainerRoutes = ContainerRoutes()
+      var routes = ContainerRoutes()
       routes.gateway = try netlink.gateway(to: .faraway, through: own)
       guard try netlink.lookUpRoute(to: .faraway)?.outInterface == own else { return routes }
       // Loopback is the first interface of each namespace.

@@ -9,7 +9,7 @@ internal import Inet
 ///
 /// Those tables are there in every kernel, while sock_diag needs modules.
 struct ContainerSockets {
-  private var connected: [(key: ConnectionKey, ipv6: RunningConnection.Addresses?)] = []
+  private var connected: [(key: ConnectionKey, ipv6: ExistingConnection.Addresses?)] = []
   /// The protocol's number above the port, of sockets that wait for anybody.
   private var listening: Set<UInt32> = []
   /// From here on the namespace gives ports to clients.
@@ -21,7 +21,7 @@ struct ContainerSockets {
   /// Those of the calling thread's namespace; sockets of IPv6 may have connections of IPv4, too.
   static func read() throws(HostNetworkError) -> ContainerSockets {
     var sockets = ContainerSockets()
-    let range: String? = try KernelSetting("net/ipv4/ip_local_port_range").value()
+    let range: String? = try Sysctl("net/ipv4/ip_local_port_range").value()
     if let first = range.flatMap({ UInt16($0.prefix(while: \.isNumber)) }) {
       sockets.ephemeralPortMin = first
     }
@@ -57,8 +57,8 @@ struct ContainerSockets {
         // State 6 is TIME-WAIT, in which nothing is sent any more.
         connected.append((ConnectionKey(local: local, remote: remote, transport: transport), nil))
       } else if state != 6, let own = Self.ipv6(fields[1]), let other = Self.ipv6(fields[2]) {
-        let key: ConnectionKey = ConnectionKey(local: local, remote: remote, transport: transport)
-        connected.append((key, RunningConnection.Addresses(local: own, remote: other)))
+        let key = ConnectionKey(local: local, remote: remote, transport: transport)
+        connected.append((key, ExistingConnection.Addresses(local: own, remote: other)))
       }
     }
   }
@@ -88,12 +88,12 @@ struct ContainerSockets {
   ///
   /// The kernel does not keep that. A connection was accepted if somebody listens at its port, or,
   /// as a server may have stopped listening, if only the other end's port is one of clients.
-  var connections: [RunningConnection] {
+  var connections: [ExistingConnection] {
     connected.map { key, ipv6 in
       let isAccepted: Bool =
         listening.contains(UInt32(key.transport) << 16 | UInt32(key.local.port))
         || key.local.port < ephemeralPortMin && key.remote.port >= ephemeralPortMin
-      var connection: RunningConnection = RunningConnection(key, isOpenedHere: !isAccepted)
+      var connection = ExistingConnection(key, isOpenedHere: !isAccepted)
       connection.ipv6 = ipv6
       return connection
     }
@@ -102,7 +102,7 @@ struct ContainerSockets {
 
 extension ContainerInterface {
   /// The connections that run in the container; none if it has no namespace.
-  func runningConnections() throws(HostNetworkError) -> [RunningConnection] {
+  func runningConnections() throws(HostNetworkError) -> [ExistingConnection] {
     guard record.hasNamespace else { return [] }
     return try ownNamespace().run { () throws(HostNetworkError) in
       try ContainerSockets.read().connections

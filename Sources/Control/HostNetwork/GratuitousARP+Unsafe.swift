@@ -22,9 +22,9 @@ package enum GratuitousARP {
   static func announce(
     _ address: IPv6Address, at mac: MACAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) {
-    var frame: [UInt8] = Array(repeating: 0, count: NeighbourMessage.frameLength)
+    var frame: [UInt8] = Array(repeating: 0, count: NDPMessage.frameLength)
     var bytes: MutableSpan<UInt8> = frame.mutableSpan
-    NeighbourMessage.advertise(address, at: mac, into: &bytes)
+    NDPMessage.advertise(address, at: mac, into: &bytes)
     try send(frame, on: interface, subject: "the advertisement of \(address)")
   }
 

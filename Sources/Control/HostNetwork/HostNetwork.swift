@@ -16,21 +16,22 @@
 // - `NetlinkSocket`: requests, dumps and errors; its extensions are the vocabulary of the rest:
 //   links (`Link`, `LinkChanges`, `VethOptions`), addresses (`InterfaceAddress`), routes (`Route`),
 //   neighbours (`Neighbour`), next hops (`NextHopState`) and ways through sockets (`SocketRoute`).
-// - `KernelSetting`, `Offloads`, `GratuitousARP`: /proc/sys, ethtool, and announcing an address.
+// - `Sysctl`, `Offloads`, `GratuitousARP`: /proc/sys, ethtool, and announcing an address.
 // - `QueueCounter`: how many queues an interface uses.
 // - `NetworkMonitor`, `NetworkEvent`, `ContainerMonitor`: changes somebody else made, here and in
 //   containers.
-// - `AttachmentRecord`, `PreparedInterface`, `ContainerInterface`, `AttachmentListing`, `HostPair`:
-//   containers and the host on the switch.
+// - `AttachmentRecord`, `PreparedInterface`, `ContainerInterface`, `AttachmentListing`,
+//   `HostVethPair`: containers and the host on the switch.
 // - `MemifSocket`, `Tap`: where a client of memif connects, and the host's interface to an underlay
 //   that is one.
 // - `TestFrameSender`: frames from the far end of a pair, to see whether they come through.
-// - `AddressWatch`: who else says that it has an address.
-// - `ContainerCondition`, `ContainerRoutes`: what became of a container's interface and routes.
-// - `IPsecPolicy`, `IPsecMonitor`, `EarlierProgram`: what others have set up that Weft's frames
+// - `ARPMonitor`: who else says that it has an address.
+// - `ContainerLinkState`, `ContainerRoutes`: what became of a container's interface and routes.
+// - `IPsecPolicy`, `IPsecMonitor`, `PrecedingTCProgram`: what others have set up that Weft's frames
 //   would pass by, or that takes them first.
-// - `FirewallRules`, `Entrance`, `Publication`: our table of nftables. `PacketFilter` writes it by
-//   a `TableChange`, checks it by a `TableSurvey`, and has each `TrackedFlow` follow it.
-// - `FirstPacket`, `Ruleset`, `OtherFirewalls`: what the rules of others do.
+// - `FirewallRules`, `ServiceFrontend`, `PublishedPort`: our table of nftables. `PacketFilter`
+//   writes it by a `NftablesUpdate`, checks it by a `NftablesSnapshot`, and has each
+//   `ConntrackFlow` follow it.
+// - `SimulatedPacket`, `Ruleset`, `ThirdPartyFirewalls`: what the rules of others do.
 // - `ContainerFirewall`, `ContainerNetfilter`: the table for a container's secondary interfaces.
-// - `VLANReception`: what a NIC takes of a VLAN.
+// - `VLANReceiveFilter`: what a NIC takes of a VLAN.

@@ -35,7 +35,7 @@ package struct IPsecPolicy: Equatable, Sendable {
     let bytes = reply.payload
     let attributes = try NetlinkAttribute.parse(bytes.dropFirst(168), call: Self.call)
     let direction = bytes.number(at: 160, size: 1)
-    let family: Int32 = Int32(bytes.number(at: 40, size: 2))
+    let family = Int32(bytes.number(at: 40, size: 2))
     guard family == AF_INET || family == AF_INET6, direction <= 1,
       [0, IPPROTO_UDP].contains(Int(bytes.number(at: 44, size: 1))),
       attributes[type: 21]?.payload.number(at: 0, size: 4) ?? 0 == 0,

@@ -28,7 +28,7 @@ package final class MemifSocket: Sendable {
   package init(listeningAt name: String) throws(HostNetworkError) {
     let isFile: Bool = !Self.isAbstract(name)
     if isFile {
-      try Self.makeFolders(above: name)
+      try Self.makeDirectories(above: name)
       try Self.removeStaleFile(at: name)
     }
     let socket: FileDescriptor = try Self.make(SOCK_SEQPACKET, for: name)
@@ -83,21 +83,21 @@ package final class MemifSocket: Sendable {
 
   /// The `S_IFMT` bits of what is at a path, links not followed; nil if nothing is.
   private static func type(at path: String) -> mode_t? {
-    var status: stat = stat()
+    var status = stat()
     return unsafe lstat(path, &status) == 0 ? status.st_mode & S_IFMT : nil
   }
 
-  private static func makeFolders(above path: String) throws(HostNetworkError) {
-    var folder: String = ""
+  private static func makeDirectories(above path: String) throws(HostNetworkError) {
+    var directory: String = ""
     for part in path.split(separator: "/").dropLast() {
-      folder += "/\(part)"
-      guard !hasFile(at: folder) else { continue }
-      _ = try systemCall("mkdir", subject: folder) { unsafe mkdir(folder, 0o755) }
+      directory += "/\(part)"
+      guard !hasFile(at: directory) else { continue }
+      _ = try systemCall("mkdir", subject: directory) { unsafe mkdir(directory, 0o755) }
       // The unit's umask would keep clients out that are not root.
-      var status: stat = stat()
-      guard unsafe lstat(folder, &status) == 0, status.st_mode & 0o755 != 0o755 else { continue }
-      _ = try systemCall("chmod", subject: folder) {
-        unsafe fchmodat(AT_FDCWD, folder, 0o755, AT_SYMLINK_NOFOLLOW)
+      var status = stat()
+      guard unsafe lstat(directory, &status) == 0, status.st_mode & 0o755 != 0o755 else { continue }
+      _ = try systemCall("chmod", subject: directory) {
+        unsafe fchmodat(AT_FDCWD, directory, 0o755, AT_SYMLINK_NOFOLLOW)
       }
     }
   }
@@ -105,7 +105,7 @@ package final class MemifSocket: Sendable {
   private static func make(
     _ type: __socket_type, for name: String
   ) throws(HostNetworkError) -> FileDescriptor {
-    let flags: Int32 = Int32(type.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
+    let flags = Int32(type.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
     return FileDescriptor(
       owning: try systemCall("socket", subject: name) { Glibc.socket(AF_UNIX, flags, 0) })
   }
@@ -118,13 +118,13 @@ package final class MemifSocket: Sendable {
     _ call: String, at name: String, _ body: (UnsafePointer<sockaddr>?, socklen_t) -> Int32
   ) throws(HostNetworkError) {
     var path: [UInt8] = Array(name.utf8)
-    var address: sockaddr_un = sockaddr_un()
+    var address = sockaddr_un()
     try checkRange(
       "a socket's name of length", path.count, 2...MemoryLayout.size(ofValue: address.sun_path) - 1)
     if isAbstract(name) { path[0] = 0 }
     address.sun_family = sa_family_t(AF_UNIX)
     unsafe withUnsafeMutableBytes(of: &address.sun_path) { unsafe $0.copyBytes(from: path) }
-    let length: socklen_t = socklen_t(MemoryLayout<sa_family_t>.size + path.count)
+    let length = socklen_t(MemoryLayout<sa_family_t>.size + path.count)
     _ = try systemCall(call, subject: name) {
       unsafe withUnsafeBytes(of: address) { bytes in
         unsafe body(bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self), length)

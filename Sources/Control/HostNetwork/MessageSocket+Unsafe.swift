@@ -30,7 +30,7 @@ package final class MessageSocket: Sendable {
   package static func connect(to path: String) -> MessageSocket? {
     guard let number = try? shimCall("connect", subject: path, { unsafe chandover_connect(path) })
     else { return nil }
-    let socket: MessageSocket = MessageSocket(owning: number)
+    let socket = MessageSocket(owning: number)
     return socket.peer == nil ? nil : socket
   }
 
@@ -56,7 +56,7 @@ package final class MessageSocket: Sendable {
         usleep(100_000)
         continue
       }
-      let socket: MessageSocket = MessageSocket(owning: number)
+      let socket = MessageSocket(owning: number)
       if socket.peer != nil { return socket }
     }
   }

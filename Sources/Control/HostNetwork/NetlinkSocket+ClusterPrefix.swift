@@ -20,15 +20,15 @@ extension NetlinkSocket {
     let present: [IPv6Prefix] = try overlayAddresses(of: link.index)
     for one in present where !wanted.contains(one) {
       // One of an earlier prefix has the same end.
-      let end: UInt32 = UInt32(truncatingIfNeeded: one.address.low)
+      let end = UInt32(truncatingIfNeeded: one.address.low)
       guard
         prefix.embedded(in: one.address) != nil
           || addresses.contains(where: { $0.address.bits == end })
       else { continue }
-      try change(one, on: link.index, isThere: false)
+      try change(one, on: link.index, exists: false)
     }
     let missing: [IPv6Prefix] = wanted.filter { !present.contains($0) }
-    for one in missing { try change(one, on: link.index, isThere: true) }
+    for one in missing { try change(one, on: link.index, exists: true) }
     return missing
   }
 
@@ -38,7 +38,7 @@ extension NetlinkSocket {
     gateway: IPv4Address?, of addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
   ) throws(HostNetworkError) {
     guard try !overlayAddresses(of: link.index).isEmpty else { return }
-    var header: rtmsg = rtmsg()
+    var header = rtmsg()
     header.rtm_family = UInt8(AF_INET6)
     header.rtm_table = UInt8(RT_TABLE_MAIN.rawValue)
     header.rtm_protocol = UInt8(RTPROT_STATIC)
@@ -73,7 +73,7 @@ extension NetlinkSocket {
       ("neigh/\(name)/mcast_resolicit", "2"), ("conf/\(name)/disable_ipv6", "0"),
     ]
     for (path, value) in settings {
-      guard try KernelSetting("net/ipv6/\(path)").set(value) else { return false }
+      guard try Sysctl("net/ipv6/\(path)").set(value) else { return false }
     }
     return true
   }
@@ -90,7 +90,7 @@ extension NetlinkSocket {
     of interface: InterfaceIndex?
   ) throws(HostNetworkError) -> [IPv6Prefix] {
     let call: String = "RTM_GETADDR"
-    var header: ifaddrmsg = ifaddrmsg()
+    var header = ifaddrmsg()
     header.ifa_family = UInt8(AF_INET6)
     header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
     return try dump(NetlinkMessage(type: RTM_GETADDR, header: header), call: call) {
@@ -104,20 +104,20 @@ extension NetlinkSocket {
   }
 
   private mutating func change(
-    _ address: IPv6Prefix, on interface: InterfaceIndex, isThere: Bool
+    _ address: IPv6Prefix, on interface: InterfaceIndex, exists: Bool
   ) throws(HostNetworkError) {
-    var header: ifaddrmsg = ifaddrmsg()
+    var header = ifaddrmsg()
     header.ifa_family = UInt8(AF_INET6)
     header.ifa_prefixlen = address.length
-    header.ifa_flags = isThere ? UInt8(IFA_F_NODAD) : 0
+    header.ifa_flags = exists ? UInt8(IFA_F_NODAD) : 0
     header.ifa_index = UInt32(bitPattern: interface.rawValue)
     var message = NetlinkMessage(
-      type: isThere ? RTM_NEWADDR : RTM_DELADDR, flags: isThere ? NLM_F_CREATE | NLM_F_EXCL : 0,
+      type: exists ? RTM_NEWADDR : RTM_DELADDR, flags: exists ? NLM_F_CREATE | NLM_F_EXCL : 0,
       header: header)
     message.append(IFA_ADDRESS, bytes: address.address.bytes)
     do {
       try request(
-        message, call: isThere ? "RTM_NEWADDR" : "RTM_DELADDR", subject: address.description)
+        message, call: exists ? "RTM_NEWADDR" : "RTM_DELADDR", subject: address.description)
     } catch .system(let error) where error.errno == EEXIST || error.errno == EADDRNOTAVAIL {}
   }
 }

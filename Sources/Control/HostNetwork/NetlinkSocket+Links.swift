@@ -134,7 +134,7 @@ extension NetlinkSocket {
     } catch .system(let error) where error.errno == EAFNOSUPPORT {
       // A kernel without IPv6 has nothing to be switched off.
     }
-    try KernelSetting("net/ipv6/conf/\(link.name)/disable_ipv6").set("1")
+    try Sysctl("net/ipv6/conf/\(link.name)/disable_ipv6").set("1")
   }
 
   /// Deletes an interface, and with one end of a veth the other; false if it is gone already.

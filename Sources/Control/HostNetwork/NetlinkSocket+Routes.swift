@@ -113,7 +113,7 @@ extension NetlinkSocket {
   /// Has the kernel take addresses as its own, though no interface has them, or no longer; the
   /// route goes with the interface, and with that one's last address.
   mutating func setLocalRoute(
-    to addresses: IPv4Prefix, on interface: InterfaceIndex, isThere: Bool
+    to addresses: IPv4Prefix, on interface: InterfaceIndex, exists: Bool
   ) throws(HostNetworkError) {
     var header = rtmsg()
     header.rtm_family = UInt8(AF_INET)
@@ -123,13 +123,13 @@ extension NetlinkSocket {
     header.rtm_scope = UInt8(RT_SCOPE_HOST.rawValue)
     header.rtm_type = UInt8(RTN_LOCAL)
     var message = NetlinkMessage(
-      type: isThere ? RTM_NEWROUTE : RTM_DELROUTE, flags: isThere ? NLM_F_CREATE | NLM_F_EXCL : 0,
+      type: exists ? RTM_NEWROUTE : RTM_DELROUTE, flags: exists ? NLM_F_CREATE | NLM_F_EXCL : 0,
       header: header)
     message.append(Int(RTA_DST.rawValue), addresses.network)
     message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
     do {
       try request(
-        message, call: isThere ? "RTM_NEWROUTE" : "RTM_DELROUTE", subject: addresses.description)
+        message, call: exists ? "RTM_NEWROUTE" : "RTM_DELROUTE", subject: addresses.description)
     } catch .system(let error) where error.errno == EEXIST || error.errno == ESRCH {}
   }
 
@@ -172,10 +172,10 @@ extension NetlinkSocket {
   package mutating func lookUpRoute(
     to address: IPv4Address
   ) throws(HostNetworkError) -> Route? {
-    guard var route = try askForRoute(to: address, flags: 0) else { return nil }
+    guard var route = try requestRoute(to: address, flags: 0) else { return nil }
     if route.mtu != nil {
       // Such an answer hides the MTU that is configured; the entry of the table has just that.
-      route.mtu = try askForRoute(to: address, flags: UInt32(RTM_F_FIB_MATCH))?.mtu
+      route.mtu = try requestRoute(to: address, flags: UInt32(RTM_F_FIB_MATCH))?.mtu
     }
     return route
   }
@@ -184,10 +184,10 @@ extension NetlinkSocket {
   mutating func gateway(
     to address: IPv4Address, through interface: InterfaceIndex
   ) throws(HostNetworkError) -> IPv4Address? {
-    try askForRoute(to: address, flags: 0, through: interface)?.gateway
+    try requestRoute(to: address, flags: 0, through: interface)?.gateway
   }
 
-  private mutating func askForRoute(
+  private mutating func requestRoute(
     to address: IPv4Address, flags: UInt32, through interface: InterfaceIndex? = nil
   ) throws(HostNetworkError) -> Route? {
     var header = rtmsg()

@@ -5,7 +5,7 @@ internal import Glibc
 internal import Inet
 
 extension NetlinkSocket {
-  /// See `Host.secondaryAddresses(inNamespace:excluding:)`.
+  /// See `HostNetworking.secondaryAddresses(inNamespace:excluding:)`.
   mutating func secondaryAddresses(
     inNamespace id: Int32, excluding overlay: [InterfaceIndex]
   ) throws(HostNetworkError) -> [UnderlayAddress]? {

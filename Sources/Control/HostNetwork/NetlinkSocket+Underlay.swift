@@ -32,7 +32,7 @@ extension UnderlayRoute {
     let all: [NetlinkAttribute] = try reply.attributes(after: rtmsg.self, call: "RTM_GETROUTE")
     func attribute(_ type: rtattr_type_t) -> NetlinkAttribute? { all[type: Int(type.rawValue)] }
     let metrics: [NetlinkAttribute] = try attribute(RTA_METRICS)?.nested(call: "RTM_GETROUTE") ?? []
-    let type: Int = Int(header.rtm_type)
+    let type = Int(header.rtm_type)
     self.init(
       kind: type == RTN_UNICAST ? .unicast : type == RTN_LOCAL ? .local : .other(header.rtm_type),
       outInterface: attribute(RTA_OIF)?.interfaceIndex,
@@ -50,19 +50,19 @@ extension NetlinkSocket {
     if let address: IPv4Address = address.ipv4 {
       return try lookUpRoute(to: address).map { UnderlayRoute($0) }
     }
-    guard var route = try askForRoute(toIPv6: address, flags: 0) else { return nil }
+    guard var route = try requestRoute(toIPv6: address, flags: 0) else { return nil }
     if route.mtu != nil {
-      route.mtu = try askForRoute(toIPv6: address, flags: UInt32(RTM_F_FIB_MATCH))?.mtu
+      route.mtu = try requestRoute(toIPv6: address, flags: UInt32(RTM_F_FIB_MATCH))?.mtu
     }
     return route
   }
 
-  private mutating func askForRoute(
+  private mutating func requestRoute(
     toIPv6 address: UnderlayAddress, flags: UInt32
   ) throws(HostNetworkError) -> UnderlayRoute? {
-    var header: rtmsg = rtmsg()
+    var header = rtmsg()
     (header.rtm_family, header.rtm_dst_len, header.rtm_flags) = (address.familyNumber, 128, flags)
-    var message: NetlinkMessage = NetlinkMessage(type: RTM_GETROUTE, header: header)
+    var message = NetlinkMessage(type: RTM_GETROUTE, header: header)
     message.append(Int(RTA_DST.rawValue), bytes: address.bytes)
     var found: UnderlayRoute?
     do {
@@ -80,7 +80,7 @@ extension NetlinkSocket {
   package mutating func underlayAddresses(
     of interface: InterfaceIndex? = nil
   ) throws(HostNetworkError) -> [(interface: InterfaceIndex, prefix: UnderlayPrefix)] {
-    var header: ifaddrmsg = ifaddrmsg()
+    var header = ifaddrmsg()
     header.ifa_family = UInt8(AF_INET6)
     header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
     let ipv4: [InterfaceAddress] = try addresses(of: interface)
@@ -102,12 +102,12 @@ extension NetlinkSocket {
     _ prefix: UnderlayPrefix, to interface: InterfaceIndex
   ) throws(HostNetworkError) {
     if let prefix: IPv4Prefix = prefix.ipv4 { return try addAddress(prefix, to: interface) }
-    var header: ifaddrmsg = ifaddrmsg()
+    var header = ifaddrmsg()
     (header.ifa_family, header.ifa_prefixlen) = (UInt8(AF_INET6), prefix.length)
     (header.ifa_flags, header.ifa_index) = (
       UInt8(IFA_F_NODAD), UInt32(bitPattern: interface.rawValue)
     )
-    var message: NetlinkMessage = NetlinkMessage(
+    var message = NetlinkMessage(
       type: RTM_NEWADDR, flags: NLM_F_CREATE | NLM_F_EXCL, header: header)
     message.append(IFA_LOCAL, bytes: prefix.address.bytes)
     try request(message, call: "RTM_NEWADDR", subject: prefix.description)
@@ -115,10 +115,10 @@ extension NetlinkSocket {
 
   /// Has all of IPv6 be on the link of an interface.
   package mutating func routeAllIPv6(through interface: InterfaceIndex) throws(HostNetworkError) {
-    var header: rtmsg = rtmsg()
+    var header = rtmsg()
     (header.rtm_family, header.rtm_table) = (UInt8(AF_INET6), UInt8(RT_TABLE_MAIN.rawValue))
     (header.rtm_protocol, header.rtm_type) = (UInt8(RTPROT_STATIC), UInt8(RTN_UNICAST))
-    var message: NetlinkMessage = NetlinkMessage(
+    var message = NetlinkMessage(
       type: RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE, header: header)
     message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
     try request(message, call: "RTM_NEWROUTE", subject: "::/0")
@@ -148,7 +148,7 @@ extension NetworkEvent {
   /// Reads a message about an address or a route of IPv6; nil for any other, and for those that
   /// every interface has.
   static func ipv6(_ reply: NetlinkReply) throws(HostNetworkError) -> NetworkEvent? {
-    let type: Int = Int(reply.type)
+    let type = Int(reply.type)
     if type == RTM_NEWADDR || type == RTM_DELADDR {
       return try IPv6InterfaceAddress(reply).map {
         .ipv6Changed(addressOf: $0.interface, isNewWay: type == RTM_NEWADDR && !$0.prefix.isSingle)

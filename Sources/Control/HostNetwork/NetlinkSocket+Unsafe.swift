@@ -202,7 +202,7 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
       for reply in try NetlinkReply.parse(datagram.bytes, call: call)
       where reply.sequence == sequence {
         if reply.flags & UInt16(NLM_F_DUMP_INTR) != 0 { isConsistent = false }
-        switch try NetlinkAnswer(reply, call: call, subject: subject) {
+        switch try NetlinkReplyKind(reply, call: call, subject: subject) {
         case .end: return isConsistent
         case .nothing: continue
         case .value: try each(reply)

@@ -39,7 +39,7 @@ package struct NetworkNamespace: ~Copyable, Sendable {
   /// It goes with the value, unless somebody else opens it or moves into it meanwhile.
   package static func make() throws(HostNetworkError) -> NetworkNamespace {
     let subject = "a new network namespace"
-    let visit = Visit<Int32> { () throws(HostNetworkError) in
+    let visit = NamespaceCall<Int32> { () throws(HostNetworkError) in
       try shimCall("unshare", subject: subject) { clinux_leave_for_new_network_namespace() }
       return try systemCall("open", subject: subject) {
         unsafe Glibc.open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC)
@@ -65,7 +65,7 @@ package struct NetworkNamespace: ~Copyable, Sendable {
   ) throws(HostNetworkError) -> Value {
     let target = descriptor.rawValue
     let path = path
-    let visit = Visit<Value> { () throws(HostNetworkError) in
+    let visit = NamespaceCall<Value> { () throws(HostNetworkError) in
       try shimCall("setns", subject: path) { clinux_enter_network_namespace(target) }
       return try body()
     }
@@ -113,7 +113,7 @@ package struct NetworkNamespace: ~Copyable, Sendable {
 /// is the whole of the proof that the value may be shared. The reference handed to the thread is
 /// retained until the thread takes it.
 @safe
-private final class Visit<Value: Sendable>: VisitBody, @unchecked Sendable {
+private final class NamespaceCall<Value: Sendable>: NamespaceCallBody, @unchecked Sendable {
   private let work: @Sendable () throws(HostNetworkError) -> Value
   private var outcome: Result<Value, HostNetworkError>?
 
@@ -128,12 +128,12 @@ private final class Visit<Value: Sendable>: VisitBody, @unchecked Sendable {
   /// Starts the thread, waits for its end and gives what the work gave.
   func perform() throws(HostNetworkError) -> Value {
     var thread = pthread_t()
-    let argument = unsafe Unmanaged.passRetained(self as VisitBody)
+    let argument = unsafe Unmanaged.passRetained(self as NamespaceCallBody)
     let result = unsafe pthread_create(
       &thread, nil,
       { argument in
         if let argument = unsafe argument {
-          unsafe Unmanaged<VisitBody>.fromOpaque(argument).takeRetainedValue().run()
+          unsafe Unmanaged<NamespaceCallBody>.fromOpaque(argument).takeRetainedValue().run()
         }
         return nil
       }, argument.toOpaque())
@@ -148,6 +148,6 @@ private final class Visit<Value: Sendable>: VisitBody, @unchecked Sendable {
 }
 
 /// What the thread's entry, which cannot be generic, knows of a visit.
-private class VisitBody {
+private class NamespaceCallBody {
   func run() {}
 }

@@ -39,7 +39,7 @@ package struct PreparedInterface: ~Copyable {
     record.isDPDK = specification.isDPDK
     // Before anything is made: it may be too long.
     _ = try record.encoded()
-    if !isHere { try Self.refuseTwice(specification, in: namespace) }
+    if !isHere { try Self.rejectTwice(specification, in: namespace) }
     hostEnd = try Self.makePair(specification, mac, namespace)
     self.record = record
     self.namespace = namespace
@@ -57,7 +57,7 @@ package struct PreparedInterface: ~Copyable {
   }
 
   /// With one address on two interfaces a container reaches nobody; loopback has no neighbours.
-  private static func refuseTwice(
+  private static func rejectTwice(
     _ wanted: AttachSpecification, in namespace: borrowing NetworkNamespace
   ) throws(HostNetworkError) {
     try namespace.run { () throws(HostNetworkError) in
@@ -133,7 +133,7 @@ package struct PreparedInterface: ~Copyable {
   private static func showAddresses(of record: AttachmentRecord) throws(HostNetworkError) {
     var netlink = try NetlinkSocket()
     let link = try netlink.existingLink(named: record.containerInterface)
-    try KernelSetting("net/ipv4/conf/\(link.name)/promote_secondaries").set("1")
+    try Sysctl("net/ipv4/conf/\(link.name)/promote_secondaries").set("1")
     for prefix in record.addresses { try netlink.addAddress(prefix, to: link.index) }
   }
 
@@ -145,7 +145,7 @@ package struct PreparedInterface: ~Copyable {
     var netlink = try NetlinkSocket()
     let link = try netlink.existingLink(named: name)
     for (setting, value) in settings(of: name, on: record.vlan) {
-      try KernelSetting(setting).set(value)
+      try Sysctl(setting).set(value)
     }
     for prefix in record.addresses {
       try netlink.addAddress(prefix, to: link.index)

@@ -21,10 +21,10 @@ package final class QueueCounter: Sendable {
   /// Nil for a process that may not look at itself.
   private let namespace: NetworkNamespace?
   private let offloads: Offloads
-  private let own = Mutex(OwnFiles())
+  private let own = Mutex(SysfsMount())
 
   /// The sysfs that was mounted here.
-  private struct OwnFiles: ~Copyable {
+  private struct SysfsMount: ~Copyable {
     var wasTried = false
     var root: FileDescriptor?
   }
@@ -68,13 +68,13 @@ package final class QueueCounter: Sendable {
 
   /// What a sysfs says; nil if it does not show this very interface.
   private static func counts(of link: Link, below root: String) -> QueueCounts? {
-    let folder = "\(root)/class/net/\(link.name)"
+    let directory = "\(root)/class/net/\(link.name)"
     // Another namespace can have an interface with the same name and number.
-    guard text(of: "\(folder)/ifindex") == "\(link.index.rawValue)",
-      link.mac == nil || text(of: "\(folder)/address") == link.mac?.description
+    guard text(of: "\(directory)/ifindex") == "\(link.index.rawValue)",
+      link.mac == nil || text(of: "\(directory)/address") == link.mac?.description
     else { return nil }
-    let receive = count("\(folder)/queues/rx-")
-    let transmit = count("\(folder)/queues/tx-")
+    let receive = count("\(directory)/queues/rx-")
+    let transmit = count("\(directory)/queues/tx-")
     guard receive > 0, transmit > 0 else { return nil }
     return QueueCounts(receive: receive, transmit: transmit)
   }

@@ -36,10 +36,10 @@ package final class ResolverInterface {
     netlink = try namespace.run { () throws(HostNetworkError) in
       for (name, value) in ResolverInterface.settings {
         for interface in ["all", "default"] {
-          try KernelSetting("net/ipv4/conf/\(interface)/\(name)").set(value)
+          try Sysctl("net/ipv4/conf/\(interface)/\(name)").set(value)
         }
       }
-      try KernelSetting("net/ipv6/conf/default/disable_ipv6").set("1")
+      try Sysctl("net/ipv6/conf/default/disable_ipv6").set("1")
       return SocketBox(try NetlinkSocket())
     }
     self.namespace = namespace
@@ -131,7 +131,7 @@ package final class ResolverInterface {
     } catch .system(let error) where error.errno == EADDRINUSE {
       return nil
     }
-    try inside.setLocalRoute(to: addresses, on: link.index, isThere: true)
+    try inside.setLocalRoute(to: addresses, on: link.index, exists: true)
     index = link.index
     return index
   }
@@ -139,17 +139,17 @@ package final class ResolverInterface {
   /// Has the host itself take, or no longer take, what is routed to the address, as from Docker's
   /// bridges; the overlay is not to hear of it by ARP.
   static func setHostRoute(
-    to address: IPv4Address, on link: Link, isThere: Bool, _ netlink: inout NetlinkSocket
+    to address: IPv4Address, on link: Link, exists: Bool, _ netlink: inout NetlinkSocket
   ) throws(HostNetworkError) {
     // Any other value that is there already is as strict about this address.
-    for (name, value) in [("arp_ignore", "3"), ("arp_announce", "1")] where isThere {
-      let own = KernelSetting("net/ipv4/conf/\(link.name)/\(name)")
-      if try own.value() == "0", try KernelSetting("net/ipv4/conf/all/\(name)").value() == "0" {
+    for (name, value) in [("arp_ignore", "3"), ("arp_announce", "1")] where exists {
+      let own = Sysctl("net/ipv4/conf/\(link.name)/\(name)")
+      if try own.value() == "0", try Sysctl("net/ipv4/conf/all/\(name)").value() == "0" {
         try own.set(value)
       }
     }
     try netlink.setLocalRoute(
-      to: IPv4Prefix(address, clamping: 32), on: link.index, isThere: isThere)
+      to: IPv4Prefix(address, clamping: 32), on: link.index, exists: exists)
   }
 }
 

@@ -61,7 +61,7 @@ package final class Tap: Sendable {
     } catch .system(let error) where error.errno == EBUSY {
       throw .interfaceExists(name: name, place: "this network namespace")
     }
-    var netlink: NetlinkSocket = try NetlinkSocket()
+    var netlink = try NetlinkSocket()
     let index: InterfaceIndex = try netlink.existingLink(named: name).index
     var changes: LinkChanges = .up
     (changes.mac, changes.mtu) = (options.mac, options.mtu)
@@ -73,8 +73,8 @@ package final class Tap: Sendable {
 
   /// Gives it another hardware address, in the network namespace that it was made in.
   package func setMAC(_ mac: MACAddress) throws(HostNetworkError) {
-    var netlink: NetlinkSocket = try NetlinkSocket()
-    var changes: LinkChanges = LinkChanges()
+    var netlink = try NetlinkSocket()
+    var changes = LinkChanges()
     changes.mac = mac
     try netlink.change(index, changes)
   }

@@ -46,7 +46,7 @@ package final class TestFrameSender: TestFrameSending {
   }
 
   /// Sends from the host's own end of its pair, which is up already.
-  package convenience init(of pair: HostPair) throws(HostNetworkError) {
+  package convenience init(of pair: HostVethPair) throws(HostNetworkError) {
     try self.init(from: pair.host, to: pair.switchEnd, raising: false)
   }
 

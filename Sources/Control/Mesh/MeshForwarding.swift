@@ -29,13 +29,13 @@ public struct MeshForwarding: Sendable, Equatable {
       /// Whether longer datagrams arrive in fragments; proven by a test.
       public var mayFragment: Bool
       /// Its keys; nil if nothing is sealed.
-      public var security: LinkSecurity?
+      public var security: LinkKeySet?
 
       /// Describes a link.
       public init(
         remote: UnderlaySocketAddress?, localPort: UInt16, isWorking: Bool, frameLengthMax: Int,
         datagramLengthMax: Int, mayFragment: Bool, probeLengthMax: Int? = nil,
-        security: LinkSecurity? = nil
+        security: LinkKeySet? = nil
       ) {
         self.remote = remote
         self.localPort = localPort
@@ -55,7 +55,7 @@ public struct MeshForwarding: Sendable, Equatable {
     /// Our end of the TCP session, whose address datagrams are sent from.
     public var local: UnderlaySocketAddress
     /// Whether frames have to be sealed, by whichever overlay.
-    public var isSealed: Bool
+    public var isEncrypted: Bool
     /// VXLAN; nil: not common to both ends, or given up.
     public var fastdp: Link?
     /// Sleeve; nil: not common to both ends, or given up.
@@ -77,14 +77,14 @@ public struct MeshForwarding: Sendable, Equatable {
 
     /// Describes a neighbour.
     public init(
-      name: PeerName, connectionUID: UInt64, local: UnderlaySocketAddress, isSealed: Bool,
+      name: PeerName, connectionUID: UInt64, local: UnderlaySocketAddress, isEncrypted: Bool,
       fastdp: Link?, sleeve: Link?, chosen: OverlayKind?, isFrameByFrame: Bool = false,
       losesMarks: Bool = false, finishesChecksums: Bool = false
     ) {
       self.name = name
       self.connectionUID = connectionUID
       self.local = local
-      self.isSealed = isSealed
+      self.isEncrypted = isEncrypted
       self.fastdp = fastdp
       self.sleeve = sleeve
       self.chosen = chosen
@@ -135,7 +135,7 @@ public struct MeshForwarding: Sendable, Equatable {
 }
 
 /// The keys of one overlay of one connection, as of now.
-public struct LinkSecurity: Sendable, Equatable {
+public struct LinkKeySet: Sendable, Equatable {
   /// How packets are sealed, in both directions.
   public var suite: CipherSuite
   /// For what we send; nil as long as the other end has not chosen one.

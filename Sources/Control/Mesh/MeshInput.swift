@@ -27,7 +27,7 @@ public enum MeshInput: Sendable {
   /// The other end, or the transport, closed the connection; the text says why.
   case closed(SessionIdentifier, reason: String)
   /// A special frame came from a neighbour.
-  case special(OverlaySpecial)
+  case special(OverlayControlFrame)
   /// A router says that a datagram which may not be fragmented was longer than the path to its
   /// outer `destination` carries, `pathMTU` bytes with all headers.
   case datagramTooLong(destination: UnderlaySocketAddress, pathMTU: Int)
@@ -47,7 +47,7 @@ public enum MeshInput: Sendable {
   /// So much waits to be sent on a connection that more should wait here, or not any more.
   case congested(SessionIdentifier, Bool)
   /// The owner of a channel says something.
-  case tell(GossipChannel, [UInt8], to: GossipAudience)
+  case sendGossip(GossipChannel, [UInt8], to: GossipRecipients)
   /// The owner of a channel says that no peer can mean such a message, and why: the connection that
   /// it came over ends.
   case refuse(GossipMessage, problem: String)
@@ -110,16 +110,16 @@ public enum MeshEffect: Sendable, Equatable {
   /// A message came on a channel, for its owner.
   case heard(GossipMessage)
   /// The owner of a channel is to tell all that it knows and the audience lacks, by
-  /// `MeshInput.tell`.
-  case stateWanted(GossipChannel, by: GossipAudience)
+  /// `MeshInput.sendGossip`.
+  case stateWanted(GossipChannel, by: GossipRecipients)
   /// The owner of a channel is to answer by `MeshInput.digest`, in any case.
   case digestWanted(GossipChannel)
   /// Something people want to read in a log.
-  case note(MeshNote)
+  case note(MeshLogMessage)
 }
 
 /// A line for the log.
-public struct MeshNote: Sendable, Equatable {
+public struct MeshLogMessage: Sendable, Equatable {
   /// How much it matters.
   public enum Level: Sendable { case debug, info, warning }
 

@@ -50,7 +50,7 @@ enum MeshTiming {
   /// From when on a word of a peer shows that it lives although another one has its name.
   static let contestProof = Duration.seconds(1)
   /// Without a word for so long such a peer is gone: one heartbeat of Weave's may be lost.
-  static let contest = Duration.seconds(21)
+  static let nameConflict = Duration.seconds(21)
   /// The same with another Weft peer; its overlays have failed by then.
   static let contestLively = Duration.seconds(9)
   /// The same with one that is behind others: it has to answer.

@@ -4,16 +4,17 @@
 //
 // Three places, and what goes between them:
 //
-// - `AnsweringLoop`, a thread of its own, takes UDP queries in batches and answers them from the
+// - `UDPResponderLoop`, a thread of its own, takes UDP queries in batches and answers them from the
 //   table that was published last. It waits for nobody. What is not about our names it hands over
-//   (`HandOver`, bounded).
-// - The event loop of SwiftNIO has all the rest, in `LoopSide`: `Listeners` opens the sockets at
-//   each address, `ConnectionTable` has the clients that ask by TCP, `Forwarder` asks other
+//   (`EventLoopHandoff`, bounded).
+// - The event loop of SwiftNIO has all the rest, in `EventLoopState`: `Listeners` opens the sockets
+//   at each address, `ConnectionTable` has the clients that ask by TCP, `Forwarder` asks other
 //   servers.
-// - The caller publishes tables, says where to listen, and reads what the others counted (`Tally`).
+// - The caller publishes tables, says where to listen, and reads what the others counted
+//   (`QueryCounters`).
 //
-// Of all that is bounded each client, known by its address, has a share; `ShareLog` remembers who
-// used one up. `BusySenders` get a queue of their own in the kernel.
+// Of all that is bounded each client, known by its address, has a share; `QuotaViolationLog`
+// remembers who used one up. `HeavyHitterDetector` get a queue of their own in the kernel.
 //
 // Other servers are asked by UDP through sockets of ours, not of SwiftNIO's: that closes a UDP
 // socket as soon as one server cannot be reached, and what the others answer to it would be lost.
@@ -31,13 +32,13 @@ internal import Synchronization
 public final class NameServer: Sendable {
   private let group: MultiThreadedEventLoopGroup
   private let loop: any EventLoop
-  private let side: NIOLoopBound<LoopSide>
+  private let side: NIOLoopBound<EventLoopState>
   private let port: UInt16
   private let sockets: DatagramSockets
-  private let tables: PublishedTable
-  private let tallies: [Tally]
-  private let shareLog: ShareLog
-  private let thread: AnsweringThread
+  private let tables: SharedNameTable
+  private let tallies: [QueryCounters]
+  private let quotaLog: QuotaViolationLog
+  private let thread: ResponderThread
   private let isRunning = Mutex(true)
   /// The sockets of `listenHere`.
   private let elsewhere: Mutex<[DatagramSocket]> = Mutex([])
@@ -48,25 +49,26 @@ public final class NameServer: Sendable {
   ///
   /// `note` is called by a thread of the server and must neither wait nor stop the server.
   public init(
-    _ options: Options, table: NameTable, note: @escaping @Sendable (NameServerNote) -> Void
+    _ options: Options, table: NameTable, note: @escaping @Sendable (NameServerEvent) -> Void
   ) throws(NameServerError) {
     guard options.port > 0, options.upstreamPort > 0 else { throw .portMissing }
     let sockets = try DatagramSockets()
-    let tables = PublishedTable(table)
-    let tallies = [Tally(), Tally()]
-    let shareLog = ShareLog(note)
-    self.shareLog = shareLog
+    let tables = SharedNameTable(table)
+    let tallies = [QueryCounters(), QueryCounters()]
+    let quotaLog = QuotaViolationLog(note)
+    self.quotaLog = quotaLog
     port = options.port
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let loop = group.next()
     do {
       let side = try loop.submit {
         NIOLoopBound(
-          LoopSide(options, loop, sockets, tables, tallies[0], shareLog, note), eventLoop: loop)
+          EventLoopState(options, loop, sockets, tables, tallies[0], quotaLog, note),
+          eventLoop: loop)
       }.wait()
-      let handOver = HandOver(loop: loop, side: side, shareLog: shareLog)
-      thread = try AnsweringThread(name: "weft-names") {
-        var answering = AnsweringLoop(sockets, tables, tallies[1], handOver, shareLog)
+      let handOver = EventLoopHandoff(loop: loop, side: side, quotaLog: quotaLog)
+      thread = try ResponderThread(name: "weft-names") {
+        var answering = UDPResponderLoop(sockets, tables, tallies[1], handOver, quotaLog)
         answering.run()
       }
       self.side = side
@@ -143,7 +145,7 @@ public final class NameServer: Sendable {
   }
 
   /// Who has wanted more than its share within the last minute.
-  public var usedUpShares: [UsedUpShare] { shareLog.current }
+  public var usedUpShares: [QuotaViolation] { quotaLog.current }
 
   /// Closes everything and waits until all threads have ended; then nothing more is told.
   ///
@@ -166,18 +168,18 @@ public final class NameServer: Sendable {
 }
 
 /// All that lives on the event loop.
-final class LoopSide {
+final class EventLoopState {
   let forwarder: Forwarder
   let listeners: Listeners
   private let connections: ConnectionTable
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: DatagramSockets,
-    _ tables: PublishedTable, _ tally: Tally, _ shareLog: ShareLog,
-    _ note: @escaping @Sendable (NameServerNote) -> Void
+    _ tables: SharedNameTable, _ tally: QueryCounters, _ quotaLog: QuotaViolationLog,
+    _ note: @escaping @Sendable (NameServerEvent) -> Void
   ) {
-    forwarder = Forwarder(options, loop, sockets, tables, tally, shareLog, note)
-    connections = ConnectionTable(options, loop, tables, tally, shareLog, forwarder)
+    forwarder = Forwarder(options, loop, sockets, tables, tally, quotaLog, note)
+    connections = ConnectionTable(options, loop, tables, tally, quotaLog, forwarder)
     listeners = Listeners(options, loop, sockets, connections, note)
   }
 

@@ -11,13 +11,13 @@ import Reports
 /// buffers that live for the call.
 package struct FlowFile: Equatable, Sendable {
   /// A line that says how many records are missing there.
-  private struct Loss: Encodable {
+  private struct LostRecords: Encodable {
     let time: String
     let lost: UInt64
   }
 
   /// Where the disk is waited for.
-  private static let queue: DispatchQueue = DispatchQueue(label: "weft.flows", qos: .utility)
+  private static let queue = DispatchQueue(label: "weft.flows", qos: .utility)
 
   private let path: String
   private let lengthMax: Int
@@ -35,9 +35,11 @@ package struct FlowFile: Equatable, Sendable {
     await withCheckedContinuation { continuation in
       Self.queue.async {
         let offset: UInt64 = clock.offset
-        var lines: [Data] = records.compactMap { try? JSONForm.compact($0.report(offset: offset)) }
-        let loss: Loss = Loss(time: FlowRecord.text(ofTime: clock.wall()), lost: lost)
-        if lost > 0, let line = try? JSONForm.compact(loss) { lines.insert(line, at: 0) }
+        var lines: [Data] = records.compactMap {
+          try? JSONCoding.compact($0.report(offset: offset))
+        }
+        let loss = LostRecords(time: FlowRecord.text(ofTime: clock.wall()), lost: lost)
+        if lost > 0, let line = try? JSONCoding.compact(loss) { lines.insert(line, at: 0) }
         continuation.resume(returning: append(lines: lines))
       }
     }
@@ -51,7 +53,7 @@ package struct FlowFile: Equatable, Sendable {
       let descriptor: Int32 = unsafe open(path, flags, 0o600)
       guard descriptor >= 0 else { return problem() }
       defer { close(descriptor) }
-      var facts: stat = stat()
+      var facts = stat()
       guard unsafe fstat(descriptor, &facts) == 0, facts.st_mode & S_IFMT == S_IFREG else {
         return problem("not a regular file")
       }

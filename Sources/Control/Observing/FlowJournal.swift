@@ -10,7 +10,7 @@ import Watching
 /// A flow at one moment, with what its numbers meant then.
 struct FlowRecord: Sendable {
   let flow: Flow
-  let kind: FlowKind
+  let kind: FlowMetadata
   /// The rule that refuses it here.
   let refusal: String?
 
@@ -48,7 +48,7 @@ struct FlowRecord: Sendable {
     report.ended = flow.hasEnded
     report.clientPort = flow.hasPorts ? flow.client.address.port : nil
     report.midstream = flow.isSeenFromStart ? nil : true
-    var tally: FlowTally = FlowTally()
+    var tally = FlowTotals()
     tally.add(flow)
     tally.fill(&report)
     return report
@@ -61,12 +61,12 @@ struct FlowRecord: Sendable {
 }
 
 /// What some flows add up to.
-private struct FlowTally {
+private struct FlowTotals {
   private(set) var count: UInt64 = 0
   /// When the latest began.
   private(set) var started: UInt64 = 0
-  private var sent: FlowReport.Volume = FlowReport.Volume()
-  private var received: FlowReport.Volume = FlowReport.Volume()
+  private var sent = FlowReport.TrafficCounts()
+  private var received = FlowReport.TrafficCounts()
   private var droppedCount: UInt64 = 0
   private var isByKernel: Bool = false
   private var isByWorker: Bool = false
@@ -111,25 +111,25 @@ struct FlowSummary {
   /// Lines at most.
   static let countMax: Int = 16_384
   /// Those of them with one client, so that one which tries all ports hides nobody else.
-  static let shareMax: Int = 2048
+  static let quotaMax: Int = 2048
 
-  private var lines: [Key: (latest: FlowRecord, tally: FlowTally)] = [:]
+  private var lines: [Key: (latest: FlowRecord, tally: FlowTotals)] = [:]
   private var shares: [IPv4Address: Int] = [:]
   /// Connections that are in no line.
   private(set) var missedCount: UInt64 = 0
 
   mutating func add(_ record: FlowRecord) {
-    let (flow, ends): (Flow, FlowKind) = (record.flow, record.kind)
-    let key: Key = Key(
+    let (flow, ends): (Flow, FlowMetadata) = (record.flow, record.kind)
+    let key = Key(
       client: flow.client.address.address, server: flow.server.address.address,
       clientName: ends.report.client.name, serverName: ends.report.server.name,
       port: ends.report.serverPort, transport: flow.transport, service: flow.service,
       verdict: record.verdict, reason: flow.drop?.reason,
       state: record.state == .closed || record.state == .reset ? .open : record.state,
       isMidstream: !flow.isSeenFromStart, isRefusedElsewhere: ends.report.refusedElsewhere == true)
-    var tally: FlowTally = lines[key]?.tally ?? FlowTally()
+    var tally: FlowTotals = lines[key]?.tally ?? FlowTotals()
     if tally.count == 0 {
-      guard shares[key.client, default: 0] < Self.shareMax else { return missedCount += 1 }
+      guard shares[key.client, default: 0] < Self.quotaMax else { return missedCount += 1 }
       if lines.count >= Self.countMax { makeRoom() }
       shares[key.client, default: 0] += 1
     }
@@ -174,38 +174,40 @@ struct FlowJournal {
   private static let memory: UInt64 = 3 * ObservingClock.second
 
   /// The present one first; the others with when they were replaced.
-  private var interpreters: [(interpreter: FlowInterpreter, end: UInt64)]
+  private var interpreters: [(interpreter: FlowEnricher, end: UInt64)]
   /// Of flows that go on, by their slots.
-  private var kinds: [UInt32: FlowKind] = [:]
+  private var kinds: [UInt32: FlowMetadata] = [:]
   /// Each is of the port or peer that its client is behind.
-  private var records: SharedLog<Location?, FlowRecord>
+  private var records: FairShareLog<Location?, FlowRecord>
   /// Of the flows that have ended.
-  private var summary: FlowSummary = FlowSummary()
+  private var summary = FlowSummary()
 
   /// One without records, whose first has a number.
-  init(_ legend: Legend, from first: UInt64) {
-    interpreters = [(FlowInterpreter(legend), .max)]
-    records = SharedLog(countMax: Self.recordCountMax, from: first)
+  init(_ flowLabels: FlowLabels, from first: UInt64) {
+    interpreters = [(FlowEnricher(flowLabels), .max)]
+    records = FairShareLog(countMax: Self.recordCountMax, from: first)
   }
 
   /// The number of the next record.
   var next: UInt64 { records.next }
 
   /// Flows are read by this legend from now on.
-  mutating func follow(_ legend: Legend, at now: UInt64) {
+  mutating func track(_ flowLabels: FlowLabels, at now: UInt64) {
     interpreters.removeAll { $0.end != .max && $0.end + Self.memory < now }
-    guard !legend.isSame(as: interpreters[0].interpreter.legend) else { return }
+    guard !flowLabels.isSame(as: interpreters[0].interpreter.flowLabels) else { return }
     interpreters[0].end = now
-    interpreters.insert((FlowInterpreter(legend), .max), at: 0)
+    interpreters.insert((FlowEnricher(flowLabels), .max), at: 0)
   }
 
   private mutating func record(of flow: Flow) -> FlowRecord {
-    let refusal: String? = flow.drop.flatMap { interpreters[0].interpreter.legend.rule($0.rule) }
+    let refusal: String? = flow.drop.flatMap {
+      interpreters[0].interpreter.flowLabels.rule($0.rule)
+    }
     return FlowRecord(flow: flow, kind: kind(of: flow), refusal: refusal)
   }
 
-  private mutating func kind(of flow: Flow) -> FlowKind {
-    var kind: FlowKind = interpreters[0].interpreter.kind(of: flow)
+  private mutating func kind(of flow: Flow) -> FlowMetadata {
+    var kind: FlowMetadata = interpreters[0].interpreter.kind(of: flow)
     if let known = kinds[flow.slot] {
       // A flow keeps the ends that it had, whoever has their addresses now.
       return kind.hasEnds(of: known) || kind.knownEndCount > known.knownEndCount ? kind : known
@@ -213,7 +215,7 @@ struct FlowJournal {
     // A container may be gone before its last connection is swept.
     for index in interpreters.indices.dropFirst() where kind.knownEndCount < 2 {
       guard flow.started < interpreters[index].end else { break }
-      let earlier: FlowKind = interpreters[index].interpreter.kind(of: flow)
+      let earlier: FlowMetadata = interpreters[index].interpreter.kind(of: flow)
       if earlier.knownEndCount > kind.knownEndCount { kind = earlier }
     }
     return kind

@@ -22,7 +22,7 @@ package actor FlowRecorder {
   package static let askedSeconds: UInt64 = 3600
   private static let sweepPause: Duration = .milliseconds(200)
 
-  private let watch: WatchSwitch
+  private let watch: MonitoringControl
   private let clock: ObservingClock
   private let seed: @Sendable () -> UInt64
   private let logger: Logger
@@ -45,7 +45,7 @@ package actor FlowRecorder {
 
   /// One that does nothing until it runs.
   package init(
-    _ options: Configuration.Flows, watch: WatchSwitch, clock: ObservingClock, logger: Logger,
+    _ options: Configuration.Flows, watch: MonitoringControl, clock: ObservingClock, logger: Logger,
     seed: @escaping @Sendable () -> UInt64
   ) {
     self.options = options
@@ -60,7 +60,7 @@ package actor FlowRecorder {
 
   /// What all recordings have had.
   package var counts: FlowCounts {
-    var counts: FlowCounts = FlowCounts()
+    var counts = FlowCounts()
     (counts.isRecording, counts.records) = (recording != nil, recording?.journal.next ?? nextNumber)
     counts.lostInTable = losses.tables + (recording?.table.lostCount ?? 0)
     counts.lostForFile = losses.file
@@ -113,13 +113,13 @@ package actor FlowRecorder {
     isChanging = true
     defer { isChanging = false }
     do {
-      let table: FlowTable = try FlowTable(
+      let table = try FlowTable(
         isForKernel: watch.control.watchers.hasKernel, seed: seed())
       let began: UInt64 = clock.now()
       try await watch.change { $0.flows = table }
-      let legend: Legend = await watch.control.completeLegend()
+      let flowLabels: FlowLabels = await watch.control.completeFlowLabels()
       recording = Recording(
-        table: table, began: began, journal: FlowJournal(legend, from: nextNumber))
+        table: table, began: began, journal: FlowJournal(flowLabels, from: nextNumber))
       (written, failure) = ((nextNumber, 0), nil)
       logger.info("recording flows")
     } catch {
@@ -146,9 +146,9 @@ package actor FlowRecorder {
 
   private func sweep(isLast: Bool = false) async {
     guard recording != nil else { return }
-    let legend: Legend = await watch.control.legend()
+    let flowLabels: FlowLabels = await watch.control.flowLabels()
     let now: UInt64 = clock.now()
-    recording?.journal.follow(legend, at: now)
+    recording?.journal.track(flowLabels, at: now)
     let found: [Flow] = recording?.table.sweep(at: now, isLast: isLast) ?? []
     for flow in found.sorted(by: { $0.started < $1.started }) {
       guard let record = recording?.journal.add(flow), record.verdict == .wouldRefuse else {
@@ -197,7 +197,7 @@ package actor FlowRecorder {
   // MARK: Requests
 
   /// Has flows recorded for some seconds from now on, at least.
-  package func ask(forSeconds seconds: UInt64) async throws(ObservingError) -> FlowPage {
+  package func sendQuery(forSeconds seconds: UInt64) async throws(ObservingError) -> FlowPage {
     askedUntil = max(askedUntil, clock.now() + seconds * ObservingClock.second)
     try await begin()
     return emptyPage
@@ -212,7 +212,7 @@ package actor FlowRecorder {
 
   /// Has what every answer has.
   package var emptyPage: FlowPage {
-    var page: FlowPage = FlowPage()
+    var page = FlowPage()
     page.next = recording?.journal.next ?? nextNumber
     page.lost = recording?.table.lostCount ?? 0
     page.recordingSeconds = recording.map { (clock.now() - $0.began) / ObservingClock.second }

@@ -3,37 +3,37 @@
 // Shows people what the data plane records (docs/how-to/observing.md).
 //
 // The `FlowRecorder` has flows counted while somebody wants them, and sweeps them into a
-// `FlowJournal`, which keeps the last ones in a `SharedLog`. A `FlowInterpreter` says who their
+// `FlowJournal`, which keeps the last ones in a `FairShareLog`. A `FlowEnricher` says who their
 // ends are and what policies make of them, and a `FlowFile` writes them for log collectors.
-// The `Capturer` has frames copied, which a `PcapngWriter` writes. Both tell the data plane what
-// they want through one `WatchSwitch`.
-// `Diagnosis+Asking` puts together why somebody is not reached, and `PageFiles` are those of the
+// The `PacketCapturer` has frames copied, which a `PcapngWriter` writes. Both tell the data plane
+// what they want through one `MonitoringControl`.
+// `Diagnosis+Asking` puts together why somebody is not reached, and `WebUIAssets` are those of the
 // live page, which `ControlAPI` serves.
 //
-// Nothing of this runs on the control plane's queue, which only hands out a `Legend`.
+// Nothing of this runs on the control plane's queue, which only hands out a `FlowLabels`.
 
 package import ControlPlane
 import Synchronization
 import Watching
 
 /// What the data plane is to record, for the two who each want a part of it.
-package final class WatchSwitch: Sendable {
+package final class MonitoringControl: Sendable {
   let control: ControlPlane
-  fileprivate let wanted: Mutex<Watch> = Mutex(Watch())
+  fileprivate let wanted: Mutex<MonitorTargets> = Mutex(MonitorTargets())
 
   /// One with which nothing is recorded.
   package init(_ control: ControlPlane) { self.control = control }
 
   /// Returns when the data plane records just what is wanted after a change.
-  func change(_ change: @Sendable (inout Watch) -> Void) async throws(ControlPlaneError) {
+  func change(_ change: @Sendable (inout MonitorTargets) -> Void) async throws(ControlPlaneError) {
     wanted.withLock { change(&$0) }
-    try await control.follow(self)
+    try await control.track(self)
   }
 }
 
 extension ControlPlane {
   /// Reads on this queue, so that of two changes the later one holds.
-  fileprivate func follow(_ source: WatchSwitch) throws(ControlPlaneError) {
+  fileprivate func track(_ source: MonitoringControl) throws(ControlPlaneError) {
     try watch(source.wanted.withLock { $0 })
   }
 }

@@ -45,7 +45,7 @@ struct PcapngWriter {
       writer.option(3, Array(interface.description.utf8))
       writer.option(9, [9])
     }
-    let number: UInt32 = UInt32(numbers.count)
+    let number = UInt32(numbers.count)
     numbers[interface] = number
     return number
   }

@@ -5,18 +5,18 @@ import Inet
 /// A Service of Kubernetes, as one node knows it.
 package struct KubernetesServiceReport: Codable, Equatable, Sendable {
   /// What the API server says.
-  package let kubernetes: ClusterService
+  package let kubernetes: KubernetesService
   /// The pods among its endpoints, as `namespace/name` by address.
   package let pods: [String: String]
 
   /// Describes a Service.
-  package init(_ service: ClusterService, pods: [String: String]) {
+  package init(_ service: KubernetesService, pods: [String: String]) {
     kubernetes = service
     self.pods = pods
   }
 }
 
-extension ClusterService {
+extension KubernetesService {
   /// How many addresses are ready at some port, in the family that has more of them.
   package func readyCount(where counts: (Endpoint) -> Bool = { _ in true }) -> Int {
     func count(_ ports: [Port]) -> Int {
@@ -30,7 +30,7 @@ extension ClusterService {
   package var hasIPv4: Bool { clusterIP.bits != 0 }
 }
 
-extension ClusterService.Endpoint {
+extension KubernetesService.Endpoint {
   /// Its address of either family, without the port.
   package var host: String { ipv6?.description ?? address.address.description }
 }

@@ -10,8 +10,8 @@ extension NetworkPolicy {
   ///
   /// `apiVersion` and `kind` may be left out.
   package init(checking value: JSONValue) throws(RequestError) {
-    try Field(value: value, path: "").checkPolicy()
-    guard let policy = try? JSONForm.decode(Self.self, from: JSONForm.compact(value)) else {
+    try PolicyField(value: value, path: "").checkPolicy()
+    guard let policy = try? JSONCoding.decode(Self.self, from: JSONCoding.compact(value)) else {
       throw RequestError(
         "this is not a policy", accepted: "a NetworkPolicy of networking.k8s.io/v1")
     }
@@ -21,23 +21,23 @@ extension NetworkPolicy {
   /// Refuses a decoded policy that has a value which means nothing.
   package func check() throws(RequestError) {
     _ = try Self(
-      checking: (try? JSONForm.decode(JSONValue.self, from: JSONForm.compact(self))) ?? .null)
+      checking: (try? JSONCoding.decode(JSONValue.self, from: JSONCoding.compact(self))) ?? .null)
   }
 }
 
 /// A value and the way to it.
-private struct Field {
+private struct PolicyField {
   let value: JSONValue
   let path: String
 
   var isGiven: Bool { value != .null }
   /// Itself if it is there.
-  var given: Field? { isGiven ? self : nil }
+  var given: PolicyField? { isGiven ? self : nil }
 
-  subscript(key: String) -> Field {
+  subscript(key: String) -> PolicyField {
     let isPlain = key.utf8.count <= 64 && key.utf8.allSatisfy { 97...122 ~= $0 | 0x20 }
     let step = isPlain ? key : String(key.cited.dropFirst().dropLast())
-    return Field(value: value[key], path: path.isEmpty ? step : "\(path).\(step)")
+    return PolicyField(value: value[key], path: path.isEmpty ? step : "\(path).\(step)")
   }
 
   func error(_ problem: String, _ accepted: String) -> RequestError {
@@ -79,14 +79,14 @@ private struct Field {
   }
 
   /// None if it is not there.
-  func items() throws(RequestError) -> [Field] {
+  func items() throws(RequestError) -> [PolicyField] {
     guard isGiven else { return [] }
     guard case .list(let items) = value else { throw unusable("a list") }
-    return items.enumerated().map { Field(value: $1, path: "\(path)[\($0)]") }
+    return items.enumerated().map { PolicyField(value: $1, path: "\(path)[\($0)]") }
   }
 }
 
-extension Field {
+extension PolicyField {
   private static let otherMetadata: [String] = [
     "creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "finalizers",
     "generateName", "generation", "managedFields", "ownerReferences", "resourceVersion",
@@ -125,7 +125,7 @@ extension Field {
         throw labels.unusable("a mapping like {app: db}")
       }
       for key in members.keys.sorted() {
-        try Field(value: .text(key), path: labels[key].path).checkLabel()
+        try PolicyField(value: .text(key), path: labels[key].path).checkLabel()
         try labels[key].checkLabelValue()
       }
     }

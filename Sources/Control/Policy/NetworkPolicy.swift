@@ -44,11 +44,11 @@ package struct NetworkPolicy: Codable, Hashable, Sendable {
     /// Nil: the policy's own namespace.
     package var namespaceSelector: LabelSelector?
     /// Addresses, whoever has them.
-    package var ipBlock: Block?
+    package var ipBlock: IPBlock?
   }
 
   /// A subnet with holes, of either family.
-  package struct Block: Codable, Hashable, Sendable {
+  package struct IPBlock: Codable, Hashable, Sendable {
     /// The subnet.
     package var cidr: String
     /// The holes.

@@ -5,8 +5,8 @@
 // `PolicyRules` makes those.
 //
 // `NetworkPolicy` is the model, with `LabelSelector`, and `Workload` is whom it is about.
-// `PolicyFile` reads and checks files, whose `YAMLText` libyaml cuts into `YAMLEvents` and of
-// which `YAMLReader` makes values. `ClusterState` is all that a node has to know of its Kubernetes,
-// and `ClusterChange` what has changed of that.
-// `PolicyQuestion` asks what would become of a connection; `PolicyAnswer`, with `PolicyVerdict`,
-// and `PolicyReport` are the answers of the API.
+// `PolicyFile` reads and checks files, whose `NormalisedYAML` libyaml cuts into `YAMLEventParser`
+// and of which `YAMLReader` makes values. `KubernetesState` is all that a node has to know of its
+// Kubernetes, and `KubernetesDelta` what has changed of that.
+// `PolicyTestRequest` asks what would become of a connection; `PolicyTestResult`, with
+// `PolicyVerdict`, and `PolicyReport` are the answers of the API.

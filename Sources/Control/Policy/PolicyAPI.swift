@@ -8,7 +8,7 @@ extension API {
     .get, "/policies", input: .empty, output: .json,
     summary: "Lists the network policies, as `weft policy ls --json` does.")
 
-  package static let testPolicies = APIRequest<PolicyQuestion, [PolicyAnswer]>(
+  package static let testPolicies = APIRequest<PolicyTestRequest, [PolicyTestResult]>(
     .post, "/policies/test", input: .json(), output: .json,
     summary: "Returns the verdict for each matching connection. All fields are strings.")
 
@@ -31,27 +31,27 @@ extension API {
     .delete, "/policies/report-only/{namespace}/{name}", input: .policyName, output: .json,
     summary: "Removes a report-only policy, and returns it.")
 
-  package static let setClusterState = APIRequest<ClusterState, Void>(
+  package static let setClusterState = APIRequest<KubernetesState, Void>(
     .put, "/kubernetes",
     input: InputFormat(
       encode: { try RequestParts(json: $0) },
       decode: { parts in
-        let state: ClusterState = try parts.clusterBody(
+        let state: KubernetesState = try parts.clusterBody(
           or: "the body is not a valid cluster state")
         try state.check()
         return state
       }),
     output: .status(204),
     summary: "Replaces the Kubernetes state and its `revision`. Sent by `weft-kube`.",
-    bodyLengthMax: ClusterState.lengthMax)
+    bodyLengthMax: KubernetesState.lengthMax)
 
   /// `length` is not sent: the server sets it to the body's size in bytes.
-  package static let changeClusterState = APIRequest<(change: ClusterChange, length: Int), Void>(
+  package static let changeClusterState = APIRequest<(change: KubernetesDelta, length: Int), Void>(
     .patch, "/kubernetes",
     input: InputFormat(
       encode: { try RequestParts(json: $0.change) },
       decode: { parts in
-        let change: ClusterChange = try parts.clusterBody(
+        let change: KubernetesDelta = try parts.clusterBody(
           or: "the body is not a valid cluster update")
         try change.check()
         return (change, parts.body.count)
@@ -61,7 +61,7 @@ extension API {
       Updates objects by name (`null` removes one) and increments `revision`. Status 409 asks for \
       the whole state: the revision differs, or the changes exceed 64 MiB in total.
       """,
-    bodyLengthMax: ClusterState.lengthMax)
+    bodyLengthMax: KubernetesState.lengthMax)
 
   package static let listKubernetesServices = APIRequest<Void, [KubernetesServiceReport]>(
     .get, "/kubernetes/services", input: .empty, output: .json,
@@ -90,7 +90,7 @@ extension InputFormat<String> {
 
 extension RequestParts {
   fileprivate func clusterBody<Body: Decodable>(or message: String) throws(RequestError) -> Body {
-    guard let value = try? JSONForm.decode(Body.self, from: body) else {
+    guard let value = try? JSONCoding.decode(Body.self, from: body) else {
       throw RequestError(message, accepted: "what weft-kube \(Version.text) sends")
     }
     return value

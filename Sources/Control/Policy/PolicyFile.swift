@@ -15,7 +15,7 @@ package enum PolicyFile {
       throw RequestError("\(name) is too long", accepted: "files of up to 4 MiB")
     }
     var (policies, names): ([NetworkPolicy], Set<String>) = ([], [])
-    func refusal(_ error: YAMLError, at place: YAMLPlace) -> RequestError {
+    func refusal(_ error: YAMLError, at place: YAMLPosition) -> RequestError {
       RequestError(
         "\(name):\(place.line):\(place.column): \(error.message)", accepted: error.accepted)
     }

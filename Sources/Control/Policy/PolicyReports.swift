@@ -29,8 +29,8 @@ package struct PolicyReport: Codable, Equatable, Sendable {
   }
 }
 
-/// What would become of one connection that a `PolicyQuestion` may mean.
-package struct PolicyAnswer: Codable, Equatable, Sendable {
+/// What would become of one connection that a `PolicyTestRequest` may mean.
+package struct PolicyTestResult: Codable, Equatable, Sendable {
   /// The client.
   package let from: IPv4Address
   /// The server.

@@ -3,7 +3,7 @@
 /// What policies say to one connection, at both of its ends.
 package struct PolicyVerdict: Codable, Equatable, Sendable {
   /// What they say at one end.
-  package struct End: Codable, Equatable, Sendable {
+  package struct DirectionVerdict: Codable, Equatable, Sendable {
     /// Whether it passes there.
     package var admits: Bool
     /// The rule that decides; nil if no policy isolates this end.
@@ -17,15 +17,15 @@ package struct PolicyVerdict: Codable, Equatable, Sendable {
   }
 
   /// At the client.
-  package var egress: End
+  package var egress: DirectionVerdict
   /// At the server.
-  package var ingress: End
+  package var ingress: DirectionVerdict
 
   /// Whether the connection comes about.
   package var admits: Bool { egress.admits && ingress.admits }
 
   /// Pairs the ends.
-  package init(egress: End, ingress: End) {
+  package init(egress: DirectionVerdict, ingress: DirectionVerdict) {
     self.egress = egress
     self.ingress = ingress
   }

@@ -21,7 +21,7 @@ extension [ClosedRange<IPv4Address>] {
   }
 
   /// A subnet without its holes; nothing if one of them is not understood.
-  init(block: NetworkPolicy.Block) {
+  init(block: NetworkPolicy.IPBlock) {
     self = []
     let holes = (block.except ?? []).compactMap { IPv4Prefix($0) }
     guard let whole = IPv4Prefix(block.cidr), holes.count == block.except?.count ?? 0 else {
@@ -50,7 +50,7 @@ extension [ClosedRange<IPv4Address>] {
 
 extension [ClosedRange<IPv6Address>] {
   /// A subnet of IPv6 without its holes; nothing if one of them is not understood.
-  init(ipv6Block block: NetworkPolicy.Block) {
+  init(ipv6Block block: NetworkPolicy.IPBlock) {
     self = []
     let holes: [IPv6Prefix] = (block.except ?? []).compactMap { IPv6Prefix($0) }
     guard let whole = IPv6Prefix(block.cidr)?.numbers, holes.count == block.except?.count ?? 0

@@ -13,13 +13,13 @@ package import Routing
 package struct PolicyCompiler: Sendable {
   private typealias Direction = NetworkPolicy.Direction
 
-  private struct Place: Hashable {
+  private struct CacheKey: Hashable {
     let policy: Int
     let direction: Direction
   }
 
   /// One direction of a policy.
-  private struct Compiled {
+  private struct CompiledRules {
     /// The ports of its subjects that it names.
     let portNames: Set<String>
     /// By those ports of a subject.
@@ -35,7 +35,7 @@ package struct PolicyCompiler: Sendable {
   private static let namedCountMax: Int = 3
 
   /// What it keeps to.
-  package var limits: RuleLimits = RuleLimits()
+  package var limits = RuleLimits()
   /// By an address of a node, those from which its own connections come on the overlay.
   ///
   /// A block of ingress that has the former admits the latter, as for the API server's webhooks.
@@ -53,18 +53,18 @@ package struct PolicyCompiler: Sendable {
   /// The first address of each workload whose rules were cut at `RuleLimits.ruleCountMax`.
   package private(set) var overlong: Set<IPv4Address> = []
   /// With what selectors have chosen so far.
-  package private(set) var census: Census
+  package private(set) var workloadIndex: WorkloadIndex
 
   private let policies: [NetworkPolicy]
   private let byNamespace: [String: [Int]]
-  private var compiled: [Place: Compiled] = [:]
+  private var compiled: [CacheKey: CompiledRules] = [:]
   /// Of all that is compiled.
   private var entryCount: Int = 0
 
   /// Takes the policies, and who there is on all hosts.
-  package init(policies: [NetworkPolicy], census: Census) {
+  package init(policies: [NetworkPolicy], workloadIndex: WorkloadIndex) {
     self.policies = policies
-    self.census = census
+    self.workloadIndex = workloadIndex
     byNamespace = Dictionary(grouping: policies.indices) { policies[$0].namespace }
       .mapValues { $0.sorted { policies[$0].name < policies[$1].name } }
   }
@@ -73,7 +73,7 @@ package struct PolicyCompiler: Sendable {
   package init(
     policies: [NetworkPolicy], workloads: [Workload], namespaces: [String: [String: String]] = [:]
   ) {
-    self.init(policies: policies, census: Census(workloads, namespaces: namespaces))
+    self.init(policies: policies, workloadIndex: WorkloadIndex(workloads, namespaces: namespaces))
   }
 
   /// The filter of a workload, which need not be a known one; empty if no policy is about it.
@@ -104,7 +104,7 @@ package struct PolicyCompiler: Sendable {
     guard !isolating.isEmpty else { return [] }
     var (list, room): ([RuleGroup], Int) = ([], limits.ruleCountMax)
     for policy in isolating {
-      for group in groups(at: Place(policy: policy, direction: direction), of: workload) {
+      for group in groups(at: CacheKey(policy: policy, direction: direction), of: workload) {
         if group.rules.count <= room {
           list.append(group)
           room -= group.rules.count
@@ -120,11 +120,12 @@ package struct PolicyCompiler: Sendable {
   }
 
   /// What a policy admits for one of its subjects; nothing if it is omitted.
-  private mutating func groups(at place: Place, of workload: Workload) -> [RuleGroup] {
+  private mutating func groups(at place: CacheKey, of workload: Workload) -> [RuleGroup] {
     let policy: NetworkPolicy = policies[place.policy]
     guard omitted.isEmpty || !omitted.contains(policy.fullName) else { return [] }
-    var one: Compiled =
-      compiled[place] ?? Compiled(portNames: place.direction == .ingress ? policy.portNames : [])
+    var one: CompiledRules =
+      compiled[place]
+      ?? CompiledRules(portNames: place.direction == .ingress ? policy.portNames : [])
     let named: [Workload.Port] = workload.ports.filter { one.portNames.contains($0.name) }
     if let known = one.variants[named] { return known }
     guard let made = compile(policy, place.direction, for: named) else {
@@ -243,7 +244,7 @@ package struct PolicyCompiler: Sendable {
     _ rule: NetworkPolicy.Rule, called name: String, with given: [NetworkPolicy.Peer],
     of policy: NetworkPolicy, _ direction: Direction
   ) -> [FilterRule] {
-    var peers = given.isEmpty ? nil : census.addresses(of: given, from: policy.namespace)
+    var peers = given.isEmpty ? nil : workloadIndex.addresses(of: given, from: policy.namespace)
     if direction == .ingress, !nodes.isEmpty, given.contains(where: { $0.ipBlock != nil }) {
       let blocks: AddressRanges = .merged(
         given.compactMap(\.ipBlock).flatMap(AddressRanges.init(block:)))
@@ -265,7 +266,7 @@ package struct PolicyCompiler: Sendable {
     var seen: Set<NetworkPolicy.Port> = []
     for port in rule.ports ?? [] where direction == .egress && seen.insert(port).inserted {
       guard let portName = port.port?.string, let transport = port.transport else { continue }
-      for (number, servers) in census.servers(of: portName, transport, among: peers) {
+      for (number, servers) in workloadIndex.servers(of: portName, transport, among: peers) {
         list.append(
           (FilterRule.Ports(transport: transport.number, range: number...number), servers))
       }
@@ -274,7 +275,7 @@ package struct PolicyCompiler: Sendable {
   }
 }
 
-extension PolicyVerdict.End {
+extension PolicyVerdict.DirectionVerdict {
   /// What a list of rules says to a connection with a peer.
   package init(
     by rules: some Sequence<FilterRule>, peer: IPv4Address, transport: UInt8, port: UInt16

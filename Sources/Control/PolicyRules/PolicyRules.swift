@@ -2,5 +2,5 @@
 
 // What network policies mean for each port, as pure values.
 //
-// `PolicyCompiler` makes the `PortFilter` of a workload, within `RuleLimits`. `Census` finds the
-// workloads that a selector chooses. `AddressRanges` keeps their addresses short.
+// `PolicyCompiler` makes the `PortFilter` of a workload, within `RuleLimits`. `WorkloadIndex` finds
+// the workloads that a selector chooses. `AddressRanges` keeps their addresses short.

@@ -69,7 +69,7 @@ extension TextReport {
   }
 
   /// `weft policy test`: one line for each connection.
-  package static func text(ofAnswers answers: [PolicyAnswer]) -> String {
+  package static func text(ofAnswers answers: [PolicyTestResult]) -> String {
     let titles = ["FROM", "TO", "RESULT", "AT THE CLIENT", "AT THE SERVER"]
     var table = TextTable(columns: titles.map { ($0, .left) })
     for one in answers {
@@ -88,15 +88,15 @@ extension TextReport {
   /// `weft service ls`: one line for each endpoint of each port, in each family.
   package static func text(ofKubernetes reports: [KubernetesServiceReport]) -> String {
     let titles: [String] = ["SERVICE", "CLUSTER IP", "EXTERNAL", "PORT", "ENDPOINTS"]
-    var table: TextTable = TextTable(columns: titles.map { ($0, .left) })
+    var table = TextTable(columns: titles.map { ($0, .left) })
     for report in reports {
-      let service: ClusterService = report.kubernetes
+      let service: KubernetesService = report.kubernetes
       var rows: [[String]] = []
       if service.hasIPv4 {
         let outer: [IPv4Address] = service.externalIPs + (service.restriction?.addresses ?? [])
         rows += report.rows(at: "\(service.clusterIP)", outer.map(\.description), service.ports)
       }
-      if let part: ClusterService.IPv6Part = service.ipv6 {
+      if let part: KubernetesService.IPv6Settings = service.ipv6 {
         let outer: [IPv6Address] = part.externalIPs + part.restricted
         rows += report.rows(at: "\(part.clusterIP)", outer.map(\.description), part.ports)
       }
@@ -109,12 +109,12 @@ extension TextReport {
 extension KubernetesServiceReport {
   /// The lines of one family, without the column of the name.
   fileprivate func rows(
-    at clusterIP: String, _ external: [String], _ ports: [ClusterService.Port]
+    at clusterIP: String, _ external: [String], _ ports: [KubernetesService.Port]
   ) -> [[String]] {
     var head: [String] = [clusterIP, external.isEmpty ? "-" : external.joined(separator: ",")]
     var rows: [[String]] = ports.isEmpty ? [head + ["-", "none"]] : []
     for port in ports {
-      let endpoints: [String] = port.endpoints.map { (one: ClusterService.Endpoint) -> String in
+      let endpoints: [String] = port.endpoints.map { (one: KubernetesService.Endpoint) -> String in
         let place: String = one.ipv6 == nil ? "\(one.address)" : "[\(one.host)]:\(one.address.port)"
         let words: [String?] = [place, pods[one.host], one.isReady ? nil : "terminating"]
         return words.compactMap(\.self).joined(separator: " ")

@@ -38,7 +38,7 @@ extension TextReport {
   }
 
   /// Packets that were refused; nil if none were.
-  private static func refusals(_ security: SecurityReport?) -> String? {
+  private static func refusals(_ security: EncryptionReport?) -> String? {
     guard let refused = security?.refused, refused.total > 0 else { return nil }
     return "refused \(refused.notAuthentic) not authentic, \(refused.replayed) replayed"
   }
@@ -95,7 +95,7 @@ extension TextReport {
       ? "" : addresses.map(\.address.description).joined(separator: " ") + "\n"
   }
 
-  private static func text(_ waiting: AllocationReport.Waiting) -> String {
+  private static func text(_ waiting: AllocationReport.PendingRequest) -> String {
     "\(ContainerNamespace.label(waiting.holder)) for \(waiting.isClaim ? "" : "any of ")"
       + "\(waiting.wanted), \(duration(waiting.seconds)): \(waiting.reason)"
   }
@@ -125,7 +125,7 @@ extension TextReport {
 /// Names for terminals.
 extension TextReport {
   /// `weft status dns`: the names as Weave prints them, and below them what is wrong.
-  package static func text(_ names: NamesReport) -> String {
+  package static func text(_ names: DNSStatusReport) -> String {
     var table = TextTable([.right, .left], separator: " ")
     if !names.isComplete { table.append(["Status:", "waiting for DNS records from other hosts"]) }
     for problem in names.problems { table.append(["Problem:", problem]) }
@@ -135,14 +135,14 @@ extension TextReport {
 
   /// `weft dns-args`: what `docker run` needs to have a container ask us; nothing if nobody answers
   /// at an address that containers reach.
-  package static func resolverArguments(_ names: NamesReport) -> String {
+  package static func resolverArguments(_ names: DNSStatusReport) -> String {
     (names.addresses.first { $0.isContainersServer } ?? names.resolver).map {
       "--dns=\($0) --dns-search=\(names.domain)"
     } ?? ""
   }
 
   /// The lines about names in `weft status`.
-  static func names(_ names: NamesReport?) -> [(String, String)] {
+  static func names(_ names: DNSStatusReport?) -> [(String, String)] {
     guard let names else { return [] }
     let servers = names.allServers.joined(separator: ", ")
     let places: [IPv4Address] = [names.resolver].compactMap(\.self) + names.addresses

@@ -158,7 +158,7 @@ extension TextReport {
     ] + budget(status.budget)
   }
 
-  private static func budget(_ budget: BudgetReport) -> [(String, String)] {
+  private static func budget(_ budget: MemoryBudgetReport) -> [(String, String)] {
     let (kernel, frames) = (budget.kernel, budget.frames)
     return [
       (
@@ -182,7 +182,7 @@ extension TextReport {
 
 extension TextReport {
   /// The lines of `weft status`.
-  static func filter(_ report: FilterReport?) -> [(String, String)] {
+  static func filter(_ report: ConntrackReport?) -> [(String, String)] {
     guard let report else { return [] }
     let refusals = report.ranking.prefix(5).map { "\($0.value) frames refused by \($0.key)" }
     return [("Filter", "\(report.entries) of \(report.limit) entries for connections")]

@@ -97,7 +97,7 @@ extension WeaveText {
 
 extension WeaveText {
   /// `status dns`: a line for each name, with its container, and the host that it is on.
-  package static func names(_ names: NamesReport) -> String {
+  package static func names(_ names: DNSStatusReport) -> String {
     let domain = ".\(names.domain)"
     return lines(
       (names.entries ?? []).map { entry in

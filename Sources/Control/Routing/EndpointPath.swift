@@ -31,7 +31,7 @@ public struct EndpointPath: Sendable, Equatable {
   /// What sleeve needs besides; nil if frames travel as VXLAN.
   public var sleeve: Sleeve?
   /// What outer headers of VXLAN and ESP get of a packet's traffic class.
-  public var copiedClass: TrafficClass.Copied = .ecn
+  public var copiedClass: TrafficClass.CopiedBits = .ecn
 
   /// What a path by sleeve needs besides.
   public struct Sleeve: Sendable, Equatable {
@@ -74,7 +74,9 @@ public struct EndpointPath: Sendable, Equatable {
   }
 
   /// Its addresses as IPv6 has them.
-  public var ipv6: IPv6Ends { IPv6Ends(source: source.mapped, destination: destination.mapped) }
+  public var ipv6: IPv6AddressPair {
+    IPv6AddressPair(source: source.mapped, destination: destination.mapped)
+  }
 
   /// Its outer headers, in the family of the destination.
   public func template(network: VirtualNetwork) -> VXLANTemplate {

@@ -24,7 +24,7 @@ extension ForwardingModel {
     /// Which overlay it is a link of; nil if it is no link.
     var link: Overlay?
     /// Of a link: what is taken from it.
-    var reception = LinkReception()
+    var reception = LinkReceiveState()
     var isPeer: Bool { source == nil && link == nil }
     /// What the snapshot finds it by; nil of configured endpoints.
     var key: UInt64? {
@@ -35,11 +35,11 @@ extension ForwardingModel {
     /// The port that its packets leave by.
     var portInUse: PortIndex { reached?.underlayPort ?? underlayPort }
     /// Nil as long as it is there.
-    var removal: Removal?
+    var removal: RemovalPhase?
   }
 
   /// How far an endpoint's removal has come.
-  enum Removal: Equatable {
+  enum RemovalPhase: Equatable {
     /// The published snapshot may still name it.
     case pending
     /// No snapshot names it from this generation on.
@@ -59,7 +59,7 @@ extension ForwardingModel {
     let source = EndpointSource(address: address, network: network)
     let leftover = leftoverSources.firstIndex(of: source)
     let keyPages =
-      leftover == nil ? sourcePages.adding(to: sourceCount) : PageNeeds.change
+      leftover == nil ? sourcePages.adding(to: sourceCount) : PageUsageEstimate.change
     guard let index = freeIndex,
       !endpoints.contains(where: { $0.source == source && $0.removal == nil }),
       hasPages(keyPages + 1)
@@ -72,7 +72,7 @@ extension ForwardingModel {
     else { return nil }
     if let leftover { leftoverSources.remove(at: leftover) }
     enter(Endpoint(source: source, underlayPort: underlayPort), at: index)
-    sourcePages.follow(count: sourceCount)
+    sourcePages.track(count: sourceCount)
     isFloodPending = true
     return index
   }
@@ -87,7 +87,7 @@ extension ForwardingModel {
   mutating func enter(_ endpoint: Endpoint, at index: EndpointIndex) {
     let place = Int(index.number)
     if place < endpoints.count { endpoints[place] = endpoint } else { endpoints.append(endpoint) }
-    book.add(location(of: index))
+    macTable.add(location(of: index))
   }
 
   /// Where stations behind an endpoint are.
@@ -99,10 +99,10 @@ extension ForwardingModel {
   /// Says how an endpoint is reached; nil if its next hop is not resolved.
   public mutating func setEndpoint(_ endpoint: EndpointIndex, reached: EndpointPath?) {
     let index = Int(endpoint.number)
-    precondition(isThere(endpoint), "an endpoint that addEndpoint returned")
+    precondition(exists(endpoint), "an endpoint that addEndpoint returned")
     guard endpoints[index].reached != reached else { return }
     endpoints[index].reached = reached
-    noteRecord(of: endpoint)
+    updateRecord(of: endpoint)
   }
 
   func isPeer(_ endpoint: EndpointIndex) -> Bool { endpoints[Int(endpoint.number)].isPeer }
@@ -115,11 +115,11 @@ extension ForwardingModel {
   /// Its index is not given out again before `reuseEndpoints(_:)`.
   public mutating func removeEndpoint(_ endpoint: EndpointIndex) {
     let index = Int(endpoint.number)
-    precondition(isThere(endpoint), "an endpoint that addEndpoint returned")
+    precondition(exists(endpoint), "an endpoint that addEndpoint returned")
     endpoints[index].removal = .pending
     endpoints[index].reached = nil
     // The record stays in its place and leads nowhere, for a station that is still left over.
-    noteRecord(of: endpoint)
+    updateRecord(of: endpoint)
     if let source = endpoints[index].source {
       leftoverSources.append(source)
     } else if isPeer(endpoint) {
@@ -130,7 +130,7 @@ extension ForwardingModel {
       forget(SnapshotKey.security(identifier), of: endpoint)
     }
     isFloodPending = true
-    for mac in book.remove(location(of: endpoint)) { forget(mac) }
+    for mac in macTable.remove(location(of: endpoint)) { forget(mac) }
   }
 
   /// Removed endpoints that no worker finds in its snapshot any more.
@@ -159,13 +159,13 @@ extension ForwardingModel {
   }
 
   /// Every removal so far is in the published snapshot.
-  mutating func noteRemovals() {
+  mutating func recordRemovals() {
     for index in endpoints.indices where endpoints[index].removal == .pending {
       endpoints[index].removal = .published(generation: generation)
     }
   }
 
-  func isThere(_ endpoint: EndpointIndex) -> Bool {
+  func exists(_ endpoint: EndpointIndex) -> Bool {
     Int(endpoint.number) < endpoints.count && endpoints[Int(endpoint.number)].removal == nil
   }
 
@@ -178,9 +178,9 @@ extension ForwardingModel {
   }
 
   /// The endpoint's record in the snapshot is behind what is known.
-  mutating func noteRecord(of endpoint: EndpointIndex) {
+  mutating func updateRecord(of endpoint: EndpointIndex) {
     if endpoints[Int(endpoint.number)].source == nil {
-      mesh.notePeer(endpoint)
+      mesh.recordPeer(endpoint)
     } else {
       pendingEndpoints.insert(endpoint)
     }
@@ -205,7 +205,7 @@ extension ForwardingModel {
     if let link = endpoint.link {
       record.overlay = link
       record.opening = endpoint.reception.opening ?? EndpointRecord.noKey
-      record.formerOpening = endpoint.reception.formerOpening ?? EndpointRecord.noKey
+      record.previousReceiveKey = endpoint.reception.previousReceiveKey ?? EndpointRecord.noKey
       record.isReceiving = endpoint.reception.isReceiving
     }
     record.name = endpoint.name.bits
@@ -224,7 +224,7 @@ extension ForwardingModel {
   /// Takes the sources of removed endpoints out of the snapshot, as far as pages allow.
   mutating func removeLeftoverSources() {
     while let source = leftoverSources.last {
-      guard hasLastPages(PageNeeds.change) else { return }
+      guard hasLastPages(PageUsageEstimate.change) else { return }
       isChanged = true
       guard writer.removeSource(source.address, source.network) else { return }
       leftoverSources.removeLast()

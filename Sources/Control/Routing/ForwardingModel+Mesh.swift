@@ -40,7 +40,7 @@ extension ForwardingModel {
 
     var isWritten: Bool { !isPending && !areNeighboursPending && pendingNames.isEmpty }
 
-    mutating func notePeer(_ peer: EndpointIndex) {
+    mutating func recordPeer(_ peer: EndpointIndex) {
       pendingPeers.insert(peer)
       isPending = true
     }
@@ -101,7 +101,7 @@ extension ForwardingModel {
     }
     enter(endpoint, at: index)
     if endpoint.isPeer { mesh.peerCount += 1 }
-    mesh.notePeer(index)
+    mesh.recordPeer(index)
     if let key = endpoint.key {
       mesh.names[key] = index
       mesh.pendingNames.insert(key)
@@ -113,11 +113,11 @@ extension ForwardingModel {
   /// Says what the short number of a link's neighbour is, how the link reaches it, nil if it does
   /// not, and what is taken from it; without `receives`, what comes in clear, if it is reached.
   public mutating func setLink(
-    _ link: EndpointIndex, shortID: ShortID?, path: EndpointPath?, receives: LinkReception? = nil
+    _ link: EndpointIndex, shortID: ShortID?, path: EndpointPath?, receives: LinkReceiveState? = nil
   ) {
-    let receives = receives ?? LinkReception(isReceiving: path != nil)
+    let receives = receives ?? LinkReceiveState(isReceiving: path != nil)
     precondition(
-      isThere(link) && endpoints[Int(link.number)].link != nil, "a link that addLink returned")
+      exists(link) && endpoints[Int(link.number)].link != nil, "a link that addLink returned")
     let index = Int(link.number)
     let before = endpoints[index]
     guard
@@ -133,7 +133,7 @@ extension ForwardingModel {
     }
     endpoints[index].shortID = shortID
     endpoints[index].reached = path
-    mesh.notePeer(link)
+    mesh.recordPeer(link)
   }
 
   /// An endpoint that had this key is gone.
@@ -152,14 +152,14 @@ extension ForwardingModel {
   public mutating func setPeer(
     _ peer: EndpointIndex, shortID: ShortID?, path: EndpointPath?, broadcast: [EndpointIndex]
   ) {
-    precondition(isThere(peer) && isPeer(peer), "a peer that addPeer returned")
+    precondition(exists(peer) && isPeer(peer), "a peer that addPeer returned")
     let index = Int(peer.number)
     let before = endpoints[index]
-    let broadcast = broadcast.filter { isThere($0) && isPeer($0) }
+    let broadcast = broadcast.filter { exists($0) && isPeer($0) }
     endpoints[index].shortID = shortID
     endpoints[index].reached = path
     endpoints[index].broadcast = broadcast
-    if before.shortID != shortID || before.reached != path { mesh.notePeer(peer) }
+    if before.shortID != shortID || before.reached != path { mesh.recordPeer(peer) }
     guard before.broadcast != broadcast else { return }
     mesh.listedCount += broadcast.count - before.broadcast.count
     mesh.isPending = true
@@ -182,7 +182,7 @@ extension ForwardingModel {
 
   /// Says which peers the floods of our own stations go to: neighbours.
   public mutating func setMeshFlood(_ neighbours: [EndpointIndex]) {
-    let flood = Set(neighbours.filter { isThere($0) && isPeer($0) })
+    let flood = Set(neighbours.filter { exists($0) && isPeer($0) })
     guard mesh.flood != flood else { return }
     mesh.flood = flood
     isFloodPending = true
@@ -282,14 +282,14 @@ extension ForwardingModel {
         continue
       }
       let isNew = mesh.writtenNames[key] == nil
-      let pages = isNew ? sourcePages.adding(to: sourceCount) : PageNeeds.change
+      let pages = isNew ? sourcePages.adding(to: sourceCount) : PageUsageEstimate.change
       guard hasLastPages(pages) else { return }
       isChanged = true
       let isDone =
         wanted.map { writer.setNamed(key, endpoint: $0) } ?? writer.removeNamed(key)
       guard isDone else { return }
       mesh.writtenNames[key] = wanted
-      sourcePages.follow(count: sourceCount)
+      sourcePages.track(count: sourceCount)
       mesh.pendingNames.remove(key)
     }
   }
@@ -298,17 +298,18 @@ extension ForwardingModel {
   mutating func writeNeighbours() {
     guard mesh.areNeighboursPending else { return }
     for address in mesh.writtenNeighbours.keys where mesh.neighbours[address] == nil {
-      guard hasLastPages(PageNeeds.change) else { return }
+      guard hasLastPages(PageUsageEstimate.change) else { return }
       isChanged = true
       guard writer.removeNeighbour(address) else { return }
       mesh.writtenNeighbours[address] = nil
     }
-    for (address, isSealed) in mesh.neighbours where mesh.writtenNeighbours[address] != isSealed {
+    for (address, isEncrypted) in mesh.neighbours
+    where mesh.writtenNeighbours[address] != isEncrypted {
       guard hasLastPages(sourcePages.adding(to: sourceCount)) else { return }
       isChanged = true
-      guard writer.setNeighbour(address, isSealed: isSealed) else { return }
-      mesh.writtenNeighbours[address] = isSealed
-      sourcePages.follow(count: sourceCount)
+      guard writer.setNeighbour(address, isEncrypted: isEncrypted) else { return }
+      mesh.writtenNeighbours[address] = isEncrypted
+      sourcePages.track(count: sourceCount)
     }
     mesh.areNeighboursPending = false
   }

@@ -42,7 +42,7 @@ public struct ForwardingModel: ~Copyable {
   }
 
   /// A station as the status shows it.
-  public struct StationSummary: Sendable, Equatable {
+  public struct MACEntrySummary: Sendable, Equatable {
     /// The station's address.
     public let mac: MACAddress
     /// Where it is.
@@ -56,15 +56,15 @@ public struct ForwardingModel: ~Copyable {
   /// Filters, frontends and their connections.
   public let tracker: ConnectionTracker
   /// How the room for stations is divided; nil: who comes first gets it.
-  public var shares: StationShares?
+  public var shares: MACTableQuotas?
   /// Where stations were refused for want of room, until a sweep finds room there again.
   public internal(set) var crowded: Set<Location> = []
 
   let options: Options
   let memory: SnapshotMemory
   var writer: SnapshotWriter
-  var book: StationBook
-  var stationPages = PageNeeds()
+  var macTable: MACTable
+  var stationPages = PageUsageEstimate()
   /// Whether the pending snapshot differs from the published one.
   var isChanged = false
 
@@ -72,7 +72,7 @@ public struct ForwardingModel: ~Copyable {
   private var ports: [PortIndex: Bool] = [:]
   /// By index; those that were removed keep their place.
   var endpoints: [Endpoint] = []
-  var sourcePages = PageNeeds()
+  var sourcePages = PageUsageEstimate()
   /// Whether the snapshot's flood lists are behind `ports` and `endpoints`.
   var isFloodPending = false
   /// Endpoints whose records in the snapshot are behind `endpoints`.
@@ -81,7 +81,7 @@ public struct ForwardingModel: ~Copyable {
   var leftoverSources: [EndpointSource] = []
   var mesh = Mesh()
   /// What the snapshot is still to say of isolated ports.
-  var pendingGuards: GuardRecords?
+  var pendingGuards: CompiledIsolationRules?
 
   /// Publishes an empty snapshot in `memory`.
   ///
@@ -93,7 +93,7 @@ public struct ForwardingModel: ~Copyable {
   ///   changing them: 11 in all.
   public init(memory: SnapshotMemory, seed: UInt64, options: Options) throws(MemoryError) {
     let writer = try SnapshotWriter(memory: memory, seed: seed)
-    guard writer.freePageCount > 2 + PageNeeds.change else {
+    guard writer.freePageCount > 2 + PageUsageEstimate.change else {
       throw MemoryError(call: "snapshot pages", number: ForwardingModel.outOfMemory)
     }
     self.init(writer, memory: memory, seed: seed, options: options)
@@ -105,7 +105,7 @@ public struct ForwardingModel: ~Copyable {
   ) {
     self.writer = writer
     tracker = ConnectionTracker(seed: seed)
-    book = StationBook(capacity: min(options.stationCountMax, memory.entryCountMax))
+    macTable = MACTable(capacity: min(options.stationCountMax, memory.entryCountMax))
     self.memory = memory
     self.options = options
   }
@@ -133,7 +133,7 @@ public struct ForwardingModel: ~Copyable {
   /// whether floods go to it.
   public mutating func addPort(_ port: PortIndex, receivesFloods: Bool) {
     if ports.updateValue(receivesFloods, forKey: port) != receivesFloods { isFloodPending = true }
-    book.add(Location(port))
+    macTable.add(Location(port))
   }
 
   /// Forgets the port and every station behind it.
@@ -144,7 +144,7 @@ public struct ForwardingModel: ~Copyable {
     guard let receivesFloods = ports.removeValue(forKey: port) else { return }
     if receivesFloods { isFloodPending = true }
     crowded.remove(Location(port))
-    for mac in book.remove(Location(port)) { forget(mac) }
+    for mac in macTable.remove(Location(port)) { forget(mac) }
     for index in endpoints.indices
     where endpoints[index].portInUse == port && endpoints[index].removal == nil {
       setEndpoint(EndpointIndex(UInt16(index)), reached: nil)
@@ -175,15 +175,15 @@ public struct ForwardingModel: ~Copyable {
     }
     let isComplete =
       !isChanged && !isFloodPending && pendingEndpoints.isEmpty && leftoverSources.isEmpty
-      && book.leftovers.isEmpty && mesh.isWritten && pendingGuards == nil && !tracker.isPending
-    if isComplete { noteRemovals() }
+      && macTable.leftovers.isEmpty && mesh.isWritten && pendingGuards == nil && !tracker.isPending
+    if isComplete { recordRemovals() }
     return isComplete
   }
 
   /// Whether a change that can be refused may take `count` pages: behind it there must be room for
   /// the flood lists, all of the mesh, a root, and one of the changes that must not fail.
   func hasPages(_ count: Int) -> Bool {
-    let kept = floodPageCount + mesh.reservedPageCount + PageNeeds.change + 2
+    let kept = floodPageCount + mesh.reservedPageCount + PageUsageEstimate.change + 2
     return writer.freePageCount >= count + kept
   }
 
@@ -200,7 +200,7 @@ public struct ForwardingModel: ~Copyable {
     isChanged = true
     let floodPorts = ports.filter(\.value).keys.sorted { $0.number < $1.number }
     let floodEndpoints = endpoints.indices.map { EndpointIndex(UInt16($0)) }.filter {
-      isThere($0) && (endpoints[Int($0.number)].source != nil || mesh.flood.contains($0))
+      exists($0) && (endpoints[Int($0.number)].source != nil || mesh.flood.contains($0))
     }
     isFloodPending = !writer.setFlood(ports: floodPorts, endpoints: floodEndpoints)
   }

@@ -37,10 +37,10 @@ public struct IsolationRules: Equatable, Sendable {
 }
 
 /// `IsolationRules` as a snapshot has them.
-final class GuardRecords {
-  private(set) var guards: [PortGuard] = []
+final class CompiledIsolationRules {
+  private(set) var guards: [PortIsolation] = []
   private(set) var patterns: [BitPattern] = []
-  private(set) var terms: GuardTerms = GuardTerms()
+  private(set) var terms = IsolationParameters()
 
   init(_ rules: IsolationRules) {
     guard let last = rules.ports.keys.map(\.number).max() else { return }
@@ -52,7 +52,7 @@ final class GuardRecords {
         ?? [BitPattern(value: 0, mask: 0)])
     if let gateway = rules.gateway { terms.gateway = Location(gateway) }
     for number in 0...last {
-      var entry = PortGuard()
+      var entry = PortIsolation()
       if let identity = rules.ports[PortIndex(number)] {
         entry.station = SnapshotKey.station(identity.mac)
         entry.addresses = list(identity.addresses.map(Self.pattern))
@@ -79,7 +79,9 @@ final class GuardRecords {
 
 extension ForwardingModel {
   /// These ports are isolated from the next commit on, and no others.
-  public mutating func setIsolation(_ rules: IsolationRules) { pendingGuards = GuardRecords(rules) }
+  public mutating func setIsolation(_ rules: IsolationRules) {
+    pendingGuards = CompiledIsolationRules(rules)
+  }
 
   mutating func writeGuards() {
     guard let records = pendingGuards, hasLastPages(records.pageCount) else { return }

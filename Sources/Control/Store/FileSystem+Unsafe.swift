@@ -28,7 +28,7 @@ enum FileSystem {
   struct Status {
     let identity: FileIdentity
     let isFile: Bool
-    let isFolder: Bool
+    let isDirectory: Bool
     let size: Int
   }
 
@@ -38,7 +38,7 @@ enum FileSystem {
     let kind = status.st_mode & S_IFMT
     return Status(
       identity: FileIdentity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino)),
-      isFile: kind == S_IFREG, isFolder: kind == S_IFDIR, size: Int(status.st_size))
+      isFile: kind == S_IFREG, isDirectory: kind == S_IFDIR, size: Int(status.st_size))
   }
 
   /// Whether there is a link at the path, wherever it leads.
@@ -55,7 +55,7 @@ enum FileSystem {
   }
 
   /// Makes a folder that only its owner enters; it may exist.
-  static func makeFolder(_ path: String) throws(SystemFailure) {
+  static func makeDirectory(_ path: String) throws(SystemFailure) {
     guard unsafe mkdir(path, 0o700) != 0, errno != EEXIST else { return }
     throw SystemFailure(code: errno)
   }

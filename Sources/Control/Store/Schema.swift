@@ -84,7 +84,7 @@ struct Schema: Sendable {
   ]
 
   /// Takes the steps that a database lacks, all in one transaction.
-  func migrate(_ database: Connection, from version: Int) throws(SQLiteFailure) {
+  func migrate(_ database: SQLiteConnection, from version: Int) throws(SQLiteFailure) {
     guard version < self.version else { return }
     try database.transaction { () throws(SQLiteFailure) in
       for statement in steps[version...].joined() { try database.run(statement) }

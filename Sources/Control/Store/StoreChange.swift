@@ -18,7 +18,7 @@ public enum StoreChange: Equatable, Sendable {
   /// It has it no more; nothing happens if it had not.
   case unnamed(StoredName)
   /// How a name is balanced, or how much one of its addresses counts; replaces the last.
-  case rule(StoredRule)
+  case rule(StoredDNSRule)
   /// Nothing is said of that any more.
   case noRule(hostname: String, address: IPv4Address?)
   /// A record as its owner writes it; nil: there is no such record any more.
@@ -58,13 +58,13 @@ public struct StoredState: Equatable, Sendable {
   /// The address ring's rows by their keys.
   public var ring: [String: [UInt8]] = [:]
   /// Addresses that are held, in their order.
-  public var held: [HeldAddress] = []
+  public var held: [StoredAllocation] = []
   /// Whom the mesh is to be connected with; empty lists until that was stored.
   public var targets = StoredTargets(configured: [], wanted: [])
   /// The names of this host's containers, in their order.
   public var names: [StoredName] = []
   /// How names are balanced, in their order.
-  public var rules: [StoredRule] = []
+  public var rules: [StoredDNSRule] = []
   /// The JSON of all records.
   public var records: [RecordKey: String] = [:]
 
@@ -73,7 +73,7 @@ public struct StoredState: Equatable, Sendable {
 }
 
 /// An address with its holder.
-public struct HeldAddress: Equatable, Sendable {
+public struct StoredAllocation: Equatable, Sendable {
   /// The address, with its subnet's prefix length.
   public let address: IPv4Prefix
   /// A container's identifier, `weft:expose`, or the address itself.

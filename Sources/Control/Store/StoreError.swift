@@ -51,7 +51,7 @@ extension StoreError: CustomStringConvertible {
       "the store \(path) is a directory or a device; specify a regular file"
     case .longPath(let path):
       "the path of the store, \(path.prefix(40))…, is too long; without links it may have"
-        + " \(StorePlace.pathMax) bytes"
+        + " \(StoreLocation.pathMax) bytes"
     case .brokenLink(let path):
       "the store \(path) is a dangling symlink; mount its target or remove the link"
     case .lostFile(let path, let rest):

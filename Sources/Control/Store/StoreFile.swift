@@ -11,8 +11,8 @@ internal import Glibc
 public final class StoreFile {
   /// The path as it was given.
   public var path: String { place.path }
-  private let place: StorePlace
-  private let database: Connection
+  private let place: StoreLocation
+  private let database: SQLiteConnection
   /// The file and its log, which must stay where they are.
   private let parts: [(path: String, identity: FileIdentity)]
 
@@ -24,9 +24,9 @@ public final class StoreFile {
   }
 
   init(path: String, schema: Schema) throws(StoreError) {
-    let place = try StorePlace(path)
+    let place = try StoreLocation(path)
     if !place.exists { try Self.make(place, schema) }
-    guard let claim = FileClaim(try place.identity(of: place.file)) else {
+    guard let claim = InProcessFileLock(try place.identity(of: place.file)) else {
       throw .inUse(path, by: "this process, \(getpid())")
     }
     try place.checkHeader(known: schema.version)
@@ -37,14 +37,14 @@ public final class StoreFile {
     }
     self.place = place
     // The log is new: its entry in the folder has to last, too.
-    try place.reaching { () throws(SystemFailure) in try FileSystem.sync(place.folder) }
+    try place.reaching { () throws(SystemFailure) in try FileSystem.sync(place.directory) }
     // Not before: a layered file system may replace a file when it is first opened for writing.
     let log = "\(place.file)-wal"
     parts = [(place.file, try place.identity(of: place.file)), (log, try place.identity(of: log))]
   }
 
   /// Makes an empty store under another name first, so that no crash leaves half of one.
-  private static func make(_ place: StorePlace, _ schema: Schema) throws(StoreError) {
+  private static func make(_ place: StoreLocation, _ schema: Schema) throws(StoreError) {
     for ending in ["-wal", "-journal"] {
       let rest = place.file + ending
       if let status = try? FileSystem.status(of: rest), status.size > 0 {
@@ -56,7 +56,7 @@ public final class StoreFile {
     }
     defer { FileSystem.remove(draft) }
     try place.explaining { () throws(SQLiteFailure) in
-      let database = try Connection(path: draft)
+      let database = try SQLiteConnection(path: draft)
       try database.run("PRAGMA journal_mode=MEMORY")
       try schema.migrate(database, from: 0)
     }
@@ -66,16 +66,16 @@ public final class StoreFile {
         // Somebody else was quicker, and most likely has it open.
         guard error.code == EEXIST else { throw error }
       }
-      try FileSystem.sync(place.folder)
+      try FileSystem.sync(place.directory)
     }
   }
 
   /// Checks the whole database before anything is written to it.
   private static func open(
-    _ place: StorePlace, _ schema: Schema, _ claim: FileClaim
-  ) throws(StoreError) -> Connection {
+    _ place: StoreLocation, _ schema: Schema, _ claim: InProcessFileLock
+  ) throws(StoreError) -> SQLiteConnection {
     let database = try place.explaining { () throws(SQLiteFailure) in
-      let database = try Connection(path: place.file, holding: claim)
+      let database = try SQLiteConnection(path: place.file, holding: claim)
       // Locks out other processes from the first read on, and needs no shared memory.
       try database.run("PRAGMA locking_mode=EXCLUSIVE")
       return database
@@ -111,14 +111,14 @@ public final class StoreFile {
   /// It takes no lock, so it is for a store that nobody else can write either. One of an earlier
   /// schema is refused, as it would have to be migrated.
   public static func contents(ofReadOnly path: String) throws(StoreError) -> StoredState {
-    let (place, known) = (try StorePlace(path), Schema.current.version)
-    guard let claim = FileClaim(try place.identity(of: place.file)) else {
+    let (place, known) = (try StoreLocation(path), Schema.current.version)
+    guard let claim = InProcessFileLock(try place.identity(of: place.file)) else {
       throw .inUse(path, by: "this process, \(getpid())")
     }
     try place.checkHeader(known: known, forWriting: false)
     let hasLog = ((try? FileSystem.status(of: "\(place.file)-wal"))?.size ?? 0) > 0
     let (database, version) = try place.explaining { () throws(SQLiteFailure) in
-      let database = try Connection(
+      let database = try SQLiteConnection(
         path: place.file, holding: claim, access: hasLog ? .readWithLog : .readAlone)
       // The log's index is then kept in memory, and not in a file.
       try database.run("PRAGMA locking_mode=EXCLUSIVE")

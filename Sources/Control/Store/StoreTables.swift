@@ -3,7 +3,7 @@
 internal import Inet
 
 /// What is read from the tables of `Schema`, and written to them.
-extension Connection {
+extension SQLiteConnection {
   /// The version of the schema that the database has.
   func version() throws(SQLiteFailure) -> Int {
     var version = 0
@@ -93,7 +93,7 @@ extension Connection {
     try rows(of: "SELECT address, prefix_length, holder FROM held_address ORDER BY address") {
       row throws(SQLiteFailure) in
       guard case .text(let holder) = row[2] else { throw .damage("an address without an owner") }
-      state.held.append(HeldAddress(try Self.prefix(row[0], row[1]), holder: holder))
+      state.held.append(StoredAllocation(try Self.prefix(row[0], row[1]), holder: holder))
     }
     var targets: [Int64: [String]] = [:]
     try rows(of: "SELECT is_configured, target FROM target ORDER BY position") {
@@ -133,7 +133,7 @@ extension Connection {
         let value = UInt16(exactly: value), number == -1 || UInt32(exactly: number) != nil
       else { throw .damage("an invalid DNS balancing rule") }
       state.rules.append(
-        StoredRule(
+        StoredDNSRule(
           hostname: hostname, address: UInt32(exactly: number).map { IPv4Address(bits: $0) },
           value: value, since: since))
     }

@@ -12,14 +12,14 @@ public final class StoreWriter: Sendable {
   public typealias Completion = @Sendable (Result<Void, StoreError>) -> Void
 
   /// How far the disk is behind.
-  public struct Condition: Sendable {
+  public struct BacklogStatus: Sendable {
     /// Why the last write failed; nil if it did not.
     public fileprivate(set) var failure: StoreError?
     /// Lasting changes that could not be written, and are tried again.
-    public fileprivate(set) var backlog: StoreBacklog = StoreBacklog()
+    public fileprivate(set) var backlog = StoreBacklog()
   }
 
-  private struct Save {
+  private struct PendingSave {
     /// Those that are given up if they cannot be written.
     let changes: [StoreChange]
     let then: Completion
@@ -28,28 +28,28 @@ public final class StoreWriter: Sendable {
     var size: Int { changes.reduce(64) { $0 + $1.size } }
   }
 
-  private struct Waiting {
-    var saves: [Save] = []
+  private struct WriteQueue {
+    var saves: [PendingSave] = []
     /// About how many bytes they take.
     var size: Int = 0
     /// Lasting changes that have not been tried yet.
-    var lasting: StoreBacklog = StoreBacklog()
+    var lasting = StoreBacklog()
     /// Whether the queue has work, and will look at `saves` again.
     var isWriting: Bool = false
     var isClosed: Bool = false
-    var condition: Condition = Condition()
+    var condition = BacklogStatus()
   }
 
-  private enum Place {
+  private enum FileState {
     case open(StoreFile)
     /// A path that could not be written at the start, and what was read there.
     case awaited(String, StoredState)
     case closed
   }
 
-  private let waiting: Mutex<Waiting> = Mutex(Waiting())
-  private let place: Mutex<Place>
-  private let queue: DispatchQueue = DispatchQueue(label: "weft.store")
+  private let waiting: Mutex<WriteQueue> = Mutex(WriteQueue())
+  private let place: Mutex<FileState>
+  private let queue = DispatchQueue(label: "weft.store")
   private let sizeMax: Int
 
   /// Takes over a store; at most `sizeMax` bytes, more or less, wait to be written once.
@@ -85,7 +85,7 @@ public final class StoreWriter: Sendable {
   }
 
   /// How it stands at present.
-  public var condition: Condition { waiting.withLock { $0.condition } }
+  public var condition: BacklogStatus { waiting.withLock { $0.condition } }
 
   /// Saves these changes, all or none; returns at once.
   ///
@@ -104,7 +104,7 @@ public final class StoreWriter: Sendable {
   ) {
     do throws(StoreError) {
       for change in changes { try change.check() }
-      let save = Save(changes: areLasting ? [] : changes, then: then)
+      let save = PendingSave(changes: areLasting ? [] : changes, then: then)
       if try enqueue(save, lasting: areLasting ? changes : []) { queue.async { self.writeAll() } }
     } catch { then(.failure(error)) }
   }
@@ -116,7 +116,7 @@ public final class StoreWriter: Sendable {
   }
 
   /// Returns whether the queue has to be woken.
-  private func enqueue(_ save: Save, lasting: [StoreChange]) throws(StoreError) -> Bool {
+  private func enqueue(_ save: PendingSave, lasting: [StoreChange]) throws(StoreError) -> Bool {
     let size = save.size
     return try waiting.withLock { waiting throws(StoreError) in
       guard !waiting.isClosed else { throw .closed }
@@ -147,7 +147,7 @@ public final class StoreWriter: Sendable {
   /// Writes one transaction, which begins with the backlog, and notes what came of it.
   private func write(_ lasting: [StoreChange], _ others: [StoreChange]) -> Result<Void, StoreError>
   {
-    var next: Condition = condition
+    var next: BacklogStatus = condition
     next.backlog.add(lasting)
     let changes: [StoreChange] = next.backlog.changes + others
     defer { waiting.withLock { $0.condition = next } }

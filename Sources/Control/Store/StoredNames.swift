@@ -20,7 +20,7 @@ public struct StoredName: Hashable, Sendable {
 }
 
 /// How a name is balanced, or how much one of its addresses counts.
-public struct StoredRule: Hashable, Sendable {
+public struct StoredDNSRule: Hashable, Sendable {
   /// The whole name, with a dot at its end.
   public let hostname: String
   /// The address that it is about; nil: the name.

@@ -3,7 +3,7 @@
 /// One thing that is wrong with a configuration file, or to be known about it.
 package struct ConfigurationIssue: Equatable, Sendable {
   /// What follows from it.
-  package enum Weight: Equatable, Sendable {
+  package enum Severity: Equatable, Sendable {
     /// Weftd does not start until somebody changes the file or the host.
     case mistake
     /// The host lacks something that may still come, as interfaces and addresses do at boot: weftd
@@ -26,7 +26,7 @@ package struct ConfigurationIssue: Equatable, Sendable {
   /// What would have been right; empty where only the syntax can tell.
   package let accepted: String
   /// What follows from it.
-  package var weight = Weight.mistake
+  package var weight = Severity.mistake
 }
 
 extension ConfigurationIssue: CustomStringConvertible {
@@ -76,7 +76,7 @@ package struct ConfigurationIssues {
   /// Notes that what `key` names is wrong, or what else there is to say of it.
   package mutating func add(
     line: Int?, key: String, _ message: String, accepted: String,
-    weight: ConfigurationIssue.Weight = .mistake
+    weight: ConfigurationIssue.Severity = .mistake
   ) {
     guard found.count < Self.countMax else {
       omitted += 1

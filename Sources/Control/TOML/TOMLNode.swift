@@ -28,7 +28,7 @@ package struct TOMLNode: Equatable, Sendable {
   /// What a value is, for saying that it is the wrong thing.
   package var kind: String {
     switch content {
-    case .text(let text): "\(Quoted.text(text)) is text"
+    case .text(let text): "\(SafeQuoting.text(text)) is text"
     case .integer(let number): "\(number) is a number"
     case .decimal(let number): "\(number) is a decimal number"
     case .boolean(let flag): "\(flag) is a boolean"

@@ -55,7 +55,7 @@ extension TOMLParser {
     if byte == UInt8(ascii: "\\"), delimiter == UInt8(ascii: "\"") {
       content += Array(String(try escape()).utf8)
     } else {
-      try refuseControl(byte)
+      try rejectControl(byte)
       content.append(byte)
       offset += 1
     }

@@ -73,9 +73,10 @@ extension TOMLParser {
     guard start < end else { throw failure("expected a value, found \(found)") }
     _ = goToLookalike(from: start, to: end)
     if word.utf8.allSatisfy({ isDigit($0) || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-") }) {
-      throw failure("\(Quoted.text(word)) is not a number TOML allows, or too large")
+      throw failure("\(SafeQuoting.text(word)) is not a number TOML allows, or too large")
     }
-    throw failure("\(Quoted.text(word)) is not a value; text needs quotes, numbers have no unit")
+    throw failure(
+      "\(SafeQuoting.text(word)) is not a value; text needs quotes, numbers have no unit")
   }
 
   private mutating func skipWord() {

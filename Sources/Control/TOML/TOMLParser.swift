@@ -85,7 +85,7 @@ struct TOMLParser {
 
   private func alreadyThere(_ name: String, in section: TOMLSection) -> TOMLSyntaxError {
     let first = section.members[name]?.line ?? line
-    return failure("\(Quoted.key(name)) is already there, in line \(first)")
+    return failure("\(SafeQuoting.key(name)) is already there, in line \(first)")
   }
 
   /// Reads keys joined by dots; there is at least one.
@@ -104,7 +104,7 @@ struct TOMLParser {
   private mutating func key() throws(TOMLSyntaxError) -> String {
     if peek == UInt8(ascii: "\"") || peek == UInt8(ascii: "'") { return try string(isKey: true) }
     let start = offset
-    while let byte = peek, Quoted.isBare(byte) { offset += 1 }
+    while let byte = peek, SafeQuoting.isBare(byte) { offset += 1 }
     guard start < offset else {
       throw failure("expected a name (letters, digits, _ and -), found \(found)")
     }
@@ -158,7 +158,7 @@ extension TOMLParser {
   private mutating func skipComment() throws(TOMLSyntaxError) {
     guard peek == UInt8(ascii: "#") else { return }
     while let byte = peek, byte != UInt8(ascii: "\n"), byte != UInt8(ascii: "\r") {
-      try refuseControl(byte)
+      try rejectControl(byte)
       offset += 1
     }
   }
@@ -171,7 +171,7 @@ extension TOMLParser {
   }
 
   /// Comments and strings hold no control character but the tabulator.
-  func refuseControl(_ byte: UInt8) throws(TOMLSyntaxError) {
+  func rejectControl(_ byte: UInt8) throws(TOMLSyntaxError) {
     if byte < 32 && byte != UInt8(ascii: "\t") || byte == 127 {
       throw failure("\(found) is not allowed here")
     }
@@ -195,6 +195,6 @@ extension TOMLParser {
     if byte == UInt8(ascii: "\n") || byte == UInt8(ascii: "\r") { return "the end of the line" }
     let next = String(decoding: bytes[offset...].prefix(4), as: UTF8.self)
     if byte < 32 || byte == 127 { return "control character \(byte)" }
-    return Quoted.text(String(next.prefix(1)))
+    return SafeQuoting.text(String(next.prefix(1)))
   }
 }

@@ -30,7 +30,7 @@ package struct HealthProbe: Sendable {
     let connection = ClientBootstrap(group: Self.loop).connectTimeout(.seconds(seconds))
       .channelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
-          try channel.pipeline.syncOperations.addHandler(StatusReader(outcome))
+          try channel.pipeline.syncOperations.addHandler(HTTPStatusReader(outcome))
         }
       }
       .connect(to: address)
@@ -54,7 +54,7 @@ package struct HealthProbe: Sendable {
 }
 
 /// Reads an answer of HTTP as far as the first digit of its status.
-private final class StatusReader: ChannelInboundHandler {
+private final class HTTPStatusReader: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
 
   private static let length: Int = "HTTP/1.1 2".utf8.count

@@ -4,7 +4,7 @@ internal import NIOCore
 internal import NIOPosix
 
 /// What a load balancer is told at one port, by HTTP.
-package struct HealthAnswer: Equatable, Sendable {
+package struct HealthResponse: Equatable, Sendable {
   /// Whether it is to send connections here.
   let isHealthy: Bool
   /// Whether it is told so at the path `/livez`.
@@ -37,11 +37,11 @@ package struct HealthAnswer: Equatable, Sendable {
 /// Answers the health checks of load balancers, at ports of all addresses of the host.
 package final class HealthServer: Sendable {
   /// All state; only the thread of `loop` touches it.
-  fileprivate final class Desk {
+  fileprivate final class State {
     /// Connections that are open at most, and those of one address.
     private static let countMax: (all: Int, each: Int) = (1024, 128)
 
-    var answers: [UInt16: HealthAnswer] = [:]
+    var answers: [UInt16: HealthResponse] = [:]
     var listeners: [UInt16: EventLoopFuture<any Channel>] = [:]
     private var counts: [String: Int] = [:]
     private var count: Int = 0
@@ -63,34 +63,34 @@ package final class HealthServer: Sendable {
   }
 
   private let loop: any EventLoop = HealthProbe.loop
-  private let desk: NIOLoopBoundBox<Desk?>
+  private let state: NIOLoopBoundBox<State?>
   private let hasIPv6: Bool
 
   /// One that listens nowhere yet; it will in IPv4, and with `hasIPv6` in both families.
   package init(hasIPv6: Bool) {
     self.hasIPv6 = hasIPv6
-    desk = .makeEmptyBox(eventLoop: loop)
+    state = .makeEmptyBox(eventLoop: loop)
   }
 
   /// Listens at these ports and at no others; `then` is told those that cannot be had.
   package func serve(
-    _ answers: [UInt16: HealthAnswer], then: @escaping @Sendable ([UInt16]) -> Void
+    _ answers: [UInt16: HealthResponse], then: @escaping @Sendable ([UInt16]) -> Void
   ) {
     loop.execute { [self] in
-      let desk: Desk = self.desk.value ?? Desk()
-      (self.desk.value, desk.answers) = (desk, answers)
+      let state: State = self.state.value ?? State()
+      (self.state.value, state.answers) = (state, answers)
       var steps: [EventLoopFuture<UInt16?>] = []
-      for port in desk.listeners.keys where answers[port] == nil {
-        guard let listener = desk.listeners.removeValue(forKey: port) else { continue }
+      for port in state.listeners.keys where answers[port] == nil {
+        guard let listener = state.listeners.removeValue(forKey: port) else { continue }
         steps.append(listener.flatMap { $0.close() }.map { nil }.recover { _ in nil })
       }
       for port in answers.keys {
-        let listener: EventLoopFuture<any Channel> = desk.listeners[port] ?? listen(at: port)
-        desk.listeners[port] = listener
+        let listener: EventLoopFuture<any Channel> = state.listeners[port] ?? listen(at: port)
+        state.listeners[port] = listener
         steps.append(
           listener.map { _ in nil }.recover { [self] _ in
-            if self.desk.value?.listeners[port] === listener {
-              self.desk.value?.listeners[port] = nil
+            if self.state.value?.listeners[port] === listener {
+              self.state.value?.listeners[port] = nil
             }
             return port
           })
@@ -117,33 +117,33 @@ package final class HealthServer: Sendable {
       .childChannelOption(.allowRemoteHalfClosure, value: true)
       .childChannelInitializer { [self] channel in
         let client: String = channel.remoteAddress?.ipAddress ?? ""
-        guard let desk = desk.value, desk.admit(client) else { return channel.close() }
+        guard let state = state.value, state.admit(client) else { return channel.close() }
         let timer = loop.scheduleTask(in: .seconds(5)) { channel.close(promise: nil) }
         channel.closeFuture.whenComplete { [self] _ in
           timer.cancel()
-          self.desk.value?.release(client)
+          self.state.value?.release(client)
         }
         return loop.makeCompletedFuture {
-          try channel.pipeline.syncOperations.addHandler(RequestReader(desk, port: port))
+          try channel.pipeline.syncOperations.addHandler(HealthRequestHandler(state, port: port))
         }
       }
   }
 }
 
 /// Reads the head of one request, answers it and closes.
-private final class RequestReader: ChannelInboundHandler {
+private final class HealthRequestHandler: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
 
   /// Bytes of a head at most.
   private static let lengthMax: Int = 8192
 
-  private let desk: HealthServer.Desk
+  private let state: HealthServer.State
   private let port: UInt16
   /// Without carriage returns; nil once it is answered.
   private var head: [UInt8]? = []
 
-  init(_ desk: HealthServer.Desk, port: UInt16) {
-    self.desk = desk
+  init(_ state: HealthServer.State, port: UInt16) {
+    self.state = state
     self.port = port
   }
 
@@ -151,7 +151,7 @@ private final class RequestReader: ChannelInboundHandler {
     guard var bytes = head.take() else { return }
     let channel: any Channel = context.channel
     for byte in unwrapInboundIn(data).readableBytesView where byte != 13 {
-      guard bytes.count < Self.lengthMax, let answer = desk.answers[port] else {
+      guard bytes.count < Self.lengthMax, let answer = state.answers[port] else {
         return channel.close(promise: nil)
       }
       if byte == 10, bytes.last == 10 {

@@ -39,7 +39,7 @@ package final class SocketTransport: MeshTransport {
     self.counter = counter
     self.closing = closing
     self.receive = receive
-    let opening = Opening(
+    let opening = ListenerBootstrap(
       options: options, logger: logger, loop: loop, counter: counter, closing: closing,
       receive: receive)
     do throws(TransportError) {

@@ -5,11 +5,11 @@
 //
 // `MeshTransport` is what the control plane asks; `SocketTransport` is the real one, made with
 // `TransportOptions`, and `TransportCounts` is what it counted. Sessions/ has the TCP connections:
-// `SessionTable` owns them, `SessionHandler` is one of them, `Outbox` holds what waits to be sent
-// on it, and `AcceptGate` lets in new ones at the rate of a `TokenBucket`. PathMTU/ has
-// `PathMTUWatcher`, which reports a `PathMTUComplaint` when a router could not pass on a datagram.
-// `HealthProbe` looks whether a replica of a service answers, and `HealthServer` answers the
-// checks of load balancers.
+// `SessionTable` owns them, `SessionHandler` is one of them, `SendBuffer` holds what waits to be
+// sent on it, and `AcceptRateLimiter` lets in new ones at the rate of a `TokenBucket`. PathMTU/ has
+// `PathMTUWatcher`, which reports a `PacketTooBigReport` when a router could not pass on a
+// datagram. `HealthProbe` looks whether a replica of a service answers, and `HealthServer` answers
+// the checks of load balancers.
 //
 // What the other ends do can make this module and its receiver hold no more than, with the limits'
 // defaults:

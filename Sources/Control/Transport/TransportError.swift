@@ -43,7 +43,7 @@ extension TransportError: CustomStringConvertible {
 }
 
 /// Why a session could not be made or came to its end, in words.
-enum SessionEnd {
+enum DisconnectReason {
   static let closedByOtherEnd = "the other end closed the connection"
 
   /// Why dialling failed.

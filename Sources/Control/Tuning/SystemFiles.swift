@@ -20,8 +20,8 @@ package struct SystemFiles {
   }
 
   /// The names in a folder, sorted.
-  package func entries(of folder: String) -> [String] {
-    ((try? FileManager.default.contentsOfDirectory(atPath: root + folder)) ?? []).sorted()
+  package func entries(of directory: String) -> [String] {
+    ((try? FileManager.default.contentsOfDirectory(atPath: root + directory)) ?? []).sorted()
   }
 
   package func destination(of link: String) -> String? {
@@ -29,7 +29,7 @@ package struct SystemFiles {
   }
 
   /// The words of each line.
-  package func lines(of path: String) -> [[String]] { KernelSurvey.lines(of: root + path) }
+  package func lines(of path: String) -> [[String]] { KernelProbes.lines(of: root + path) }
 
   /// The first word.
   package func word(_ path: String) -> String? { lines(of: path).first?.first }

@@ -16,6 +16,6 @@
 // last stage: floods, frames that are too long, sleeve datagrams and encryption.
 //
 // Faults/ makes a port bad on purpose. HandOver/ is how workers send through each other's queues.
-// `Observed` shows batches to Tracing/, which records a frame's way while a `TraceDesk` has an
-// order, and to Watching/, which counts flows and captures frames.
+// `ActiveObserver` shows batches to Tracing/, which records a frame's way while a `TraceControl`
+// has an order, and to Watching/, which counts flows and captures frames.
 // `Engine` owns the workers and their ports, and is what the control plane's side talks to.

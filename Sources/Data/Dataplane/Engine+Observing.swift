@@ -40,7 +40,7 @@ extension Engine {
   /// Has every worker record this from now on, and nothing else.
   ///
   /// A worker that does not answer does so once it goes on.
-  public func watch(_ watch: Watch) throws(EngineFailure) {
+  public func watch(_ watch: MonitorTargets) throws(EngineFailure) {
     var failure: EngineFailure?
     for (index, host) in hosts.enumerated() {
       host.ends.watch.post(watch, for: index)

@@ -11,7 +11,7 @@ extension Engine {
   public func openPort(_ request: PortRequest) throws(EngineFailure) {
     guard let descriptor = request.tap else { return try open(request, by: makeDevice) }
     try open(request, hostRole: .tapped) { port throws(EngineFailure) in
-      try TappedDevice(port, tap: descriptor, by: makeDevice)
+      try UserspaceUnderlayDevice(port, tap: descriptor, by: makeDevice)
     }
   }
 

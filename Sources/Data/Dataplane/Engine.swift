@@ -29,7 +29,7 @@ public final class Engine: Sendable {
     /// How the programs of stations' ports are attached.
     public var stationMode = XDPMode.automatic
     /// How DPDK is started, if a port needs it.
-    public var dpdk: DPDKOptions = DPDKOptions()
+    public var dpdk = DPDKOptions()
 
     /// Gathers how to run.
     public init(cores: [Int], idle: IdleMode, frameCount: Int) {
@@ -49,9 +49,9 @@ public final class Engine: Sendable {
   /// What seals and opens; records in the snapshot name places in it.
   let keys = FrameKeys()
   let pool: WorkerPool
-  var hosts: [WorkerHost] { pool.hosts }
-  /// Signalled by workers after new hints; poll it for reading, then `clearHintEvent()`.
-  public let hintEvent: CInt
+  var hosts: [WorkerHandle] { pool.hosts }
+  /// Signalled by workers after new hints; poll it for reading, then `clearLearnEventFD()`.
+  public let learnEventFD: CInt
   let ports = Mutex<[PortIndex: any PortDevice]>([:])
   let puntPath: Mutex<OpenPuntPath> = Mutex(OpenPuntPath())
   private let isStopped = Mutex(false)
@@ -64,19 +64,19 @@ public final class Engine: Sendable {
     self.snapshot = snapshot
     let count = options.cores.count
     guard count > 0, count <= Engine.workerCountMax else { throw .workerCount(count) }
-    let handOver: HandOverMemory?
-    do { handOver = count > 1 ? try HandOverMemory(workerCount: count) : nil } catch {
+    let handOver: HandoffMemory?
+    do { handOver = count > 1 ? try HandoffMemory(workerCount: count) : nil } catch {
       throw .memory(error)
     }
     let events = try Engine.makeEvents(1 + count)
-    hintEvent = events[0]
-    let common = WorkerHost.Common(
-      options: options, snapshot: snapshot, hintEvent: hintEvent, keys: keys,
+    learnEventFD = events[0]
+    let common = WorkerHandle.SharedResources(
+      options: options, snapshot: snapshot, learnEventFD: learnEventFD, keys: keys,
       events: Array(events.dropFirst()), handOver: handOver)
-    var hosts: [WorkerHost] = []
+    var hosts: [WorkerHandle] = []
     do throws(EngineFailure) {
       for (index, core) in options.cores.enumerated() {
-        hosts.append(try WorkerHost(index: index, core: core, common: common))
+        hosts.append(try WorkerHandle(index: index, core: core, common: common))
       }
     } catch {
       for host in hosts { host.stop() }
@@ -118,11 +118,11 @@ public final class Engine: Sendable {
   public var workerCount: Int { hosts.count }
 
   /// The hint event was seen.
-  public func clearHintEvent() { clinux_event_clear(hintEvent) }
+  public func clearLearnEventFD() { clinux_event_clear(learnEventFD) }
 
   /// Takes every hint there is.
-  public func takeHints(_ body: (Hint) -> Void) {
-    for host in hosts { host.takeHints(body) }
+  public func takeLearnEvents(_ body: (MACLearnEvent) -> Void) {
+    for host in hosts { host.takeLearnEvents(body) }
   }
 
   /// Takes every report there is.
@@ -136,7 +136,9 @@ public final class Engine: Sendable {
   /// Links are looked up in the snapshot that is published when the worker comes to them; orders
   /// for links that are not there are left out.
   @discardableResult
-  public func order(_ orders: [ControlOrder]) -> Bool { hosts[0].order(orders) }
+  public func order(_ controlRequests: [ControlFrameRequest]) -> Bool {
+    hosts[0].order(controlRequests)
+  }
 
   // MARK: Keys
 
@@ -169,7 +171,7 @@ public final class Engine: Sendable {
     for host in hosts { host.stop() }
     // Only now, as a worker signals the events of others.
     for host in hosts { close(host.event) }
-    close(hintEvent)
+    close(learnEventFD)
     return errors
   }
 

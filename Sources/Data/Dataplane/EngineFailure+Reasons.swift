@@ -93,9 +93,9 @@ extension EngineFailure {
   }
 
   /// A port's other end could not send test frames.
-  public static func selfTest(interface: String, trouble: String) -> EngineFailure {
+  public static func selfTest(interface: String, problem: String) -> EngineFailure {
     EngineFailure(
-      "test frames to \(interface) cannot be sent: \(trouble); both ends of the pair must be there"
+      "test frames to \(interface) cannot be sent: \(problem); both ends of the pair must be there"
         + " and up",
       mayFollowAttach: true)
   }

@@ -74,16 +74,16 @@ public struct Batch: ~Copyable {
   public var networks = [64 of VirtualNetwork](repeating: VirtualNetwork(bits: 0))
   /// What is still to be done with the frame in row 0 if it is a GSO packet, which makes a batch by
   /// itself; nil of other frames, which are finished.
-  var offload: Offload?
+  var offload: GSOMetadata?
   /// Whether all frames were found to have come the same way, with the same two addresses.
   var isOneConversation: Bool = false
   /// Frames that are relayed to other peers.
   public var relayCount = 0
   /// Packets of ESP and datagrams of sleeve, which are opened together.
-  public var sealedCount = 0
+  public var encryptedCount = 0
   /// Who sent the outer packet, of what came over the mesh; the UDP port only of sleeve's datagrams
   /// and of heartbeats, where it is asked for.
-  var senders: Senders = Senders()
+  var senders = OuterSources()
   /// One bit for each row whose outer header had a mark of ECN that is not passed on yet.
   var markedRows: UInt64 = 0
   /// The outer traffic class of those rows.
@@ -116,7 +116,7 @@ public struct Batch: ~Copyable {
 
   /// Removes the GSO state; the caller must then consume the packet in row 0.
   @inline(__always)
-  mutating func takeOffload() -> Offload? {
+  mutating func takeOffload() -> GSOMetadata? {
     defer { offload = nil }
     return offload
   }
@@ -132,7 +132,7 @@ public struct Batch: ~Copyable {
   @inline(__always)
   public mutating func begin(from origin: Location) {
     relayCount = 0
-    sealedCount = 0
+    encryptedCount = 0
     for row in rows {
       verdicts[row] = .undecided
       origins[row] = origin.bits
@@ -143,7 +143,7 @@ public struct Batch: ~Copyable {
 /// The outer source address and UDP port of each row of a batch.
 ///
 /// The getters are mutating, because the compiler otherwise copies both arrays for each read.
-struct Senders: ~Copyable {
+struct OuterSources: ~Copyable {
   /// An address of IPv4, which so takes one store; beyond 32 bits, the row has one of IPv6.
   private var words = [64 of UInt64](repeating: 0)
   private var ipv6 = [64 of IPv6Address](repeating: .unspecified)

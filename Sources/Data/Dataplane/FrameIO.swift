@@ -14,11 +14,11 @@ struct FrameIO: ~Copyable {
   let ports: PortTable
   let counters: CounterBlock
   /// Rings to and from the other workers.
-  var desk: HandOverDesk
+  var handoff: HandoffRings
   /// Holds a chained packet contiguously; no stage keeps data here between calls.
   var scratch = ScratchMemory()
   /// Shared because stages create frames that are in no batch, and captures must include them.
-  var watcher: Watcher
+  var watcher: TrafficMonitor
 
   @inline(__always)
   mutating func drop(_ frame: Frame, _ reason: DropReason) {
@@ -84,7 +84,7 @@ struct FrameIO: ~Copyable {
     guard carrier != PortTable.none else { return drop(frame, .portGone) }
     let worker = carrier & ~PortTable.carrierBit
     guard worker != PortTable.noCarrier else { return drop(frame, .linkDown) }
-    guard desk.send(frame, to: Int(worker), port: port.number, from: memory) else {
+    guard handoff.send(frame, to: Int(worker), port: port.number, from: memory) else {
       return drop(frame, .handOverRingFull)
     }
     counters.add(1, .handedOver)
@@ -95,21 +95,21 @@ struct FrameIO: ~Copyable {
   @inline(never)
   mutating func takeOver() -> Int {
     var count = 0
-    for place in 0..<desk.peerCount {
+    for place in 0..<handoff.peerCount {
       let before = count
       counters.begin()
-      while count &- before < Batch.capacity, let handed = desk.next(at: place, into: &memory) {
+      while count &- before < Batch.capacity, let handed = handoff.next(at: place, into: &memory) {
         counters.add(1, .takenOver)
         sendHanded(handed)
         count &+= 1
       }
       counters.end()
-      if count > before { desk.release(at: place) }
+      if count > before { handoff.release(at: place) }
     }
     return count
   }
 
-  private mutating func sendHanded(_ handed: HandedFrame) {
+  private mutating func sendHanded(_ handed: HandoffFrame) {
     guard let frame = handed.frame else {
       return counters.add(1, dropped: .noFrameForCopy)
     }

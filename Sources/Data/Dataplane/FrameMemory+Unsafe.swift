@@ -239,8 +239,8 @@ public struct FrameMemory: ~Copyable {
 
   /// The first words of a frame, which has as many.
   @inline(__always)
-  func leadingWords(of frame: Frame) -> LeadingWords {
-    LeadingWords(
+  func leadingWords(of frame: Frame) -> HeaderWords {
+    HeaderWords(
       word(of: frame, at: 0), word(of: frame, at: 8), word(of: frame, at: 16),
       word(of: frame, at: 24), word(of: frame, at: 32))
   }

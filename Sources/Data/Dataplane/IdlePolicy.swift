@@ -9,20 +9,20 @@ internal import Forwarding
 /// then the worker sleeps until the kernel has something. After a long GSO packet it sleeps sooner:
 /// a stream does not feel a wakeup, and its own ends may be waiting for this core.
 struct IdlePolicy {
-  enum Step: Equatable {
+  enum Action: Equatable {
     case again
     case pause(Int)
     case sleep
   }
 
   private let mode: IdleMode
-  private var emptyBreaths = 0
+  private var emptyPolls = 0
   private var wasStream: Bool = false
 
   /// Empty breaths before sleeping: some tens of microseconds with a handful of ports.
-  static var emptyBreathsMax: Int { 400 }
+  static var emptyPollsMax: Int { 400 }
   /// The same after a stream's packet.
-  static var emptyBreathsAfterStreamMax: Int { 20 }
+  static var emptyPollsAfterStreamMax: Int { 20 }
   /// Processor pauses between two empty breaths at most.
   static var pausesMax: Int { 16 }
 
@@ -31,17 +31,17 @@ struct IdlePolicy {
   }
 
   /// What follows a breath that drew so many frames, with `isStream` a long GSO packet among them.
-  mutating func step(after drawn: Int, isStream: Bool = false) -> Step {
+  mutating func step(after drawn: Int, isStream: Bool = false) -> Action {
     guard drawn == 0 else {
-      (emptyBreaths, wasStream) = (0, isStream)
+      (emptyPolls, wasStream) = (0, isStream)
       return .again
     }
-    emptyBreaths &+= 1
-    let limit: Int = wasStream ? IdlePolicy.emptyBreathsAfterStreamMax : IdlePolicy.emptyBreathsMax
-    if mode == .adaptive && emptyBreaths > limit {
-      (emptyBreaths, wasStream) = (0, false)
+    emptyPolls &+= 1
+    let limit: Int = wasStream ? IdlePolicy.emptyPollsAfterStreamMax : IdlePolicy.emptyPollsMax
+    if mode == .adaptive && emptyPolls > limit {
+      (emptyPolls, wasStream) = (0, false)
       return .sleep
     }
-    return .pause(min(emptyBreaths, IdlePolicy.pausesMax))
+    return .pause(min(emptyPolls, IdlePolicy.pausesMax))
   }
 }

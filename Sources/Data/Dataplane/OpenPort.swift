@@ -95,7 +95,7 @@ final class OpenPort: Sendable {
   }
 
   private func redirect(
-    _ host: WorkerHost, to carrier: UInt16, _ state: inout State
+    _ host: WorkerHandle, to carrier: UInt16, _ state: inout State
   ) throws(EngineFailure) {
     guard !state.isStopped else { return }
     state.redirected.insert(host.index)

@@ -45,7 +45,8 @@ public struct PortQueue: ~Copyable {
   /// A queue of a port, for one slot of a worker.
   init(
     _ driver: QueueDriver, _ capabilities: QueueCapabilities, port: PortIndex, kind: PortKind,
-    vlanRole: VLANRole = .outside, hostRole: HostRole = .none, slot: UInt16, of ends: WorkerEnds
+    vlanRole: VLANRole = .outside, hostRole: HostRole = .none, slot: UInt16,
+    of ends: WorkerResources
   ) {
     self.driver = driver
     self.capabilities = capabilities
@@ -69,12 +70,12 @@ public struct PortQueue: ~Copyable {
     guard let bytes = driver.receive(into: &batch, memory: &memory, losses: losses) else {
       return false
     }
-    noteReceived(Transfer(count: batch.count, bytes: bytes))
+    recordReceived(TransmitCounts(count: batch.count, bytes: bytes))
     return true
   }
 
   @inline(__always)
-  func noteReceived(_ transfer: Transfer) {
+  func recordReceived(_ transfer: TransmitCounts) {
     counters.add(
       UInt64(truncatingIfNeeded: transfer.count), to: PortCounter.receivedFrames.rawValue)
     counters.add(transfer.bytes, to: PortCounter.receivedBytes.rawValue)
@@ -84,7 +85,7 @@ public struct PortQueue: ~Copyable {
   @inline(__always)
   func send(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
     if let reason = driver.transmit(frame, memory: &memory) { return reason }
-    noteSent(Transfer(count: 1, bytes: UInt64(frame.length)))
+    recordSent(TransmitCounts(count: 1, bytes: UInt64(frame.length)))
     return nil
   }
 
@@ -94,22 +95,22 @@ public struct PortQueue: ~Copyable {
   /// driver has no room. What a run has in common is looked at once and counted once.
   @inline(__always)
   func send(_ batch: inout Batch, from first: Int, memory: inout FrameMemory) -> Int {
-    let run = Run(first: first, verdict: batch.verdicts[first], limit: runLimit)
+    let run = TransmitRun(first: first, verdict: batch.verdicts[first], limit: runLimit)
     let transfer = driver.transmit(run, of: &batch, memory: &memory)
-    noteSent(transfer)
+    recordSent(transfer)
     return transfer.count
   }
 
   /// Sends a GSO packet in one piece; false if the port cannot take it so.
-  func send(_ packet: Frame, as offload: Offload, memory: inout FrameMemory) -> Bool {
+  func send(_ packet: Frame, as offload: GSOMetadata, memory: inout FrameMemory) -> Bool {
     guard capabilities.takesGSO, offload.frameLengthMax <= frameLengthMax else { return false }
     driver.transmit(packet, as: offload, memory: &memory)
-    noteSent(offload.segments)
+    recordSent(offload.segments)
     return true
   }
 
   @inline(__always)
-  private func noteSent(_ transfer: Transfer) {
+  private func recordSent(_ transfer: TransmitCounts) {
     counters.add(UInt64(truncatingIfNeeded: transfer.count), to: PortCounter.sentFrames.rawValue)
     counters.add(transfer.bytes, to: PortCounter.sentBytes.rawValue)
   }

@@ -296,8 +296,8 @@ extension PortTable {
   }
 
   /// Counts frames of a slot that is served, which its driver has not counted.
-  func noteReceived(_ transfer: Transfer, at slot: UInt16) {
-    unsafe queues[Int(slot)].noteReceived(transfer)
+  func recordReceived(_ transfer: TransmitCounts, at slot: UInt16) {
+    unsafe queues[Int(slot)].recordReceived(transfer)
     // A frame that a fault keeps goes on in a breath that looks at its port.
     guard hasFaults(slot), unsafe !queues[Int(slot)].isPolled else { return }
     unwatch(slot)
@@ -329,7 +329,7 @@ extension PortTable {
 
   /// Sends a GSO packet in one piece through a slot that is served; false if it cannot take it so.
   func send(
-    _ packet: Frame, as offload: Offload, _ slot: UInt16, memory: inout FrameMemory
+    _ packet: Frame, as offload: GSOMetadata, _ slot: UInt16, memory: inout FrameMemory
   ) -> Bool {
     markPending(slot)
     return unsafe queues[Int(slot)].send(packet, as: offload, memory: &memory)
@@ -353,8 +353,8 @@ extension PortTable {
   ///
   /// Those that are finished are pending no more. The worker's side.
   @inline(__always)
-  public func exhale(memory: inout FrameMemory) -> Exhalation {
-    var result = Exhalation()
+  public func flushQueues(memory: inout FrameMemory) -> FlushSummary {
+    var result = FlushSummary()
     var place = pendingCount &- 1
     while place >= 0 {
       let queue = unsafe queues + Int(pending[place])
@@ -389,7 +389,7 @@ extension PortTable {
 }
 
 /// What came of flushing all queues.
-public struct Exhalation {
+public struct FlushSummary {
   /// System calls that made the kernel send.
   public var wakeups = 0
   /// Some queue has to be flushed again before the worker may sleep.

@@ -13,7 +13,7 @@ internal import Wire
 @safe
 struct ScratchMemory: ~Copyable {
   /// Outer headers and the longest UDP payload.
-  static var length: Int { SleeveEnvelope.length + SleeveEnvelope.payloadLengthMax }
+  static var length: Int { SleeveEncapsulation.length + SleeveEncapsulation.payloadLengthMax }
 
   private let base: UnsafeMutablePointer<UInt8>
 
@@ -68,11 +68,11 @@ struct ScratchMemory: ~Copyable {
 
   /// Opens a packet of the frame memory; if that is done it is open here as well.
   mutating func open(
-    _ packet: Frame, in memory: inout FrameMemory, _ link: LinkKeys, of keys: FrameKeys
-  ) -> SealingBatch.Outcome {
+    _ packet: Frame, in memory: inout FrameMemory, _ link: DecryptionKeys, of keys: FrameKeys
+  ) -> CryptoBatch.Outcome {
     var bytes = mutableBytes(0..<Int(packet.length))
     memory.read(packet, from: 0, into: &bytes)
-    let outcome = keys.open(&bytes, key: link.opening, formerKey: link.formerOpening)
+    let outcome = keys.open(&bytes, key: link.opening, formerKey: link.previousReceiveKey)
     if outcome == .done { memory.scatter(bytes.span, into: packet, at: 0) }
     return outcome
   }

@@ -18,7 +18,7 @@ extension Worker {
     if isIntercepted {
       intercept(slot, snapshot: snapshot)
     } else {
-      carry(slot, snapshot: snapshot)
+      forwardBatch(slot, snapshot: snapshot)
     }
     io.counters.end()
     return count
@@ -28,34 +28,37 @@ extension Worker {
   @inline(never)
   private mutating func countSegments(_ slot: UInt16) -> Int {
     guard let offload = batch.offload else { return batch.count }
-    if offload.dataLength >= 1 << 15 { streamBreath = breathNumber }
-    let (all, counted): (Transfer, UInt64) = (offload.segments, UInt64(batch.frames[0].length))
-    io.ports.noteReceived(Transfer(count: all.count &- 1, bytes: all.bytes &- counted), at: slot)
+    if offload.dataLength >= 1 << 15 { streamIteration = iterationNumber }
+    let (all, counted): (TransmitCounts, UInt64) = (
+      offload.segments, UInt64(batch.frames[0].length)
+    )
+    io.ports.recordReceived(
+      TransmitCounts(count: all.count &- 1, bytes: all.bytes &- counted), at: slot)
     return all.count
   }
 
   /// Runs all stages over the batch, and then over the frames in its sleeve datagrams.
   @inline(never)
-  private mutating func carry(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+  private mutating func forwardBatch(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     if isObserved {
-      carryObserved(slot, snapshot: snapshot)
+      forwardObserved(slot, snapshot: snapshot)
     } else {
-      carry(slot, Unobserved.self, snapshot: snapshot)
+      forwardBatch(slot, NoOpObserver.self, snapshot: snapshot)
     }
     unpackAll(slot, snapshot: snapshot)
   }
 
   @inline(never)
-  private mutating func carryObserved(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+  private mutating func forwardObserved(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     // A trace records single frames.
     if tracer.isArmed, let offload = batch.takeOffload() {
       return carrySegments(offload, slot, snapshot: snapshot)
     }
-    carry(slot, Observed.self, snapshot: snapshot)
+    forwardBatch(slot, ActiveObserver.self, snapshot: snapshot)
   }
 
   @inline(always)
-  private mutating func carry<Observer: PipelineObserver>(
+  private mutating func forwardBatch<Observer: PipelineObserver>(
     _ slot: UInt16, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {
     let isFromUnderlay: Bool = io.ports.isUnderlay(slot)
@@ -64,7 +67,7 @@ extension Worker {
     batch.begin(from: Location(io.ports.port(of: slot)))
     if isFromUnderlay {
       DecapStage.process(&batch, memory: io.memory, snapshot: snapshot)
-      if batch.sealedCount > 0 { decrypt.process(&batch, &io, snapshot: snapshot) }
+      if batch.encryptedCount > 0 { decrypt.process(&batch, &io, snapshot: snapshot) }
       if batch.markedRows != 0 { DecapStage.passMarks(&batch, memory: &io.memory) }
     }
     decide(
@@ -105,9 +108,9 @@ extension Worker {
     }
     observer.observe(.admitted, in: &self, snapshot)
     if batch.isOneConversation {
-      LookUpStage.processConversation(&batch, snapshot: snapshot)
+      LookupStage.processConversation(&batch, snapshot: snapshot)
     } else {
-      LookUpStage.process(&batch, snapshot: snapshot)
+      LookupStage.process(&batch, snapshot: snapshot)
     }
     if snapshot.hasGuards { IsolateStage.confine(&batch, memory: io.memory, snapshot: snapshot) }
     if snapshot.hasFilter { filter.filterIngress(&batch, &io, snapshot: snapshot) }
@@ -121,7 +124,7 @@ extension Worker {
   ) {
     // The segments of a GSO packet get their checksums and outer headers as they leave.
     if !batch.isGSO {
-      if isFromUnderlay { finish.process(&batch, &io, breathNumber: breathNumber) }
+      if isFromUnderlay { finish.process(&batch, &io, iterationNumber: iterationNumber) }
       EncapsulateStage.process(&batch, memory: &io.memory, snapshot: snapshot)
       if batch.relayCount > 0 { RelayStage.process(&batch, memory: &io.memory, snapshot: snapshot) }
     }
@@ -158,7 +161,7 @@ extension Worker {
       heartbeats.puntHeartbeat(row, &batch, &io, snapshot: snapshot)
     } else {
       unpack.append(
-        OpenedDatagram(
+        DecryptedDatagram(
           records: batch.frames[row], link: batch.links[row], sender: batch.senders[row]))
     }
   }
@@ -178,7 +181,7 @@ extension Worker {
         (batch.verdicts[row], batch.origins[row]) = (verdict, ingress.origin.bits)
         (batch.destinationKeys[row], batch.networks[row]) = (receiver, ingress.network)
       }
-      deliver(isFromUnderlay: false, Unobserved.self, snapshot: snapshot)
+      deliver(isFromUnderlay: false, NoOpObserver.self, snapshot: snapshot)
     }
     io.memory.give(packet)
   }
@@ -197,7 +200,7 @@ extension Worker {
       while let segments = joined.nextSegments(&decrypt, &unpack, &io) {
         unpackAll(slot, snapshot: snapshot)
         joined.fill(&batch, with: segments, &io, snapshot: snapshot)
-        carryUnpacked(slot, snapshot: snapshot)
+        forwardUnpacked(slot, snapshot: snapshot)
       }
       unpackAll(slot, snapshot: snapshot)
     }
@@ -208,28 +211,28 @@ extension Worker {
   private mutating func unpackAll(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     while unpack.count > 0 {
       unpack.fill(&batch, &heartbeats, &io, snapshot: snapshot)
-      carryUnpacked(slot, snapshot: snapshot)
+      forwardUnpacked(slot, snapshot: snapshot)
     }
   }
 
   /// Runs the stages after decryption over a batch that came out of sleeve datagrams.
   @inline(never)
-  private mutating func carryUnpacked(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+  private mutating func forwardUnpacked(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     guard batch.count > 0 else { return }
     if isObserved {
-      Observed.observe(.received(slot: slot), in: &self, snapshot)
-      decide(.outside, isFromUnderlay: true, Observed.self, snapshot: snapshot)
-      deliver(isFromUnderlay: true, Observed.self, snapshot: snapshot)
+      ActiveObserver.observe(.received(slot: slot), in: &self, snapshot)
+      decide(.outside, isFromUnderlay: true, ActiveObserver.self, snapshot: snapshot)
+      deliver(isFromUnderlay: true, ActiveObserver.self, snapshot: snapshot)
     } else {
-      decide(.outside, isFromUnderlay: true, Unobserved.self, snapshot: snapshot)
-      deliver(isFromUnderlay: true, Unobserved.self, snapshot: snapshot)
+      decide(.outside, isFromUnderlay: true, NoOpObserver.self, snapshot: snapshot)
+      deliver(isFromUnderlay: true, NoOpObserver.self, snapshot: snapshot)
     }
   }
 
   /// Segments the GSO packet in row 0 before the first stage.
   @inline(never)
   private mutating func carrySegments(
-    _ offload: Offload, _ slot: UInt16, snapshot: ForwardingSnapshot
+    _ offload: GSOMetadata, _ slot: UInt16, snapshot: ForwardingSnapshot
   ) {
     let packet: Frame = batch.frames[0]
     for first in stride(from: 0, to: offload.segmentCount, by: Batch.capacity) {
@@ -253,14 +256,14 @@ extension Worker {
       return
     }
     guard io.ports.hasFaults(slot) else {
-      if batch.count > 0 { carry(slot, snapshot: snapshot) }
+      if batch.count > 0 { forwardBatch(slot, snapshot: snapshot) }
       return
     }
     guard batch.count > 0 || io.ports.pollFaults(slot) else { return }
     let heldBefore: Int = io.ports.heldCount(of: slot)
     io.ports.takeForFaults(slot, &batch)
     while io.ports.fillFromFaults(slot, &batch, memory: &io.memory, counters: io.counters) {
-      carry(slot, snapshot: snapshot)
+      forwardBatch(slot, snapshot: snapshot)
     }
     addHeld(io.ports.heldCount(of: slot) &- heldBefore)
     io.ports.retireFaults(slot)

@@ -18,7 +18,7 @@ public struct Worker: ~Copyable {
   // The stages that have state. `Worker+Pipeline.swift` calls them; none of them sees the worker.
   var decrypt: DecryptStage
   var unpack = UnpackStage()
-  var hints: HintSender
+  var hints: LearnEventSender
   var filter = FilterStage()
   var finish = FinishStage()
   var output: OutputStage
@@ -30,9 +30,9 @@ public struct Worker: ~Copyable {
   /// Frames that injectors keep (Faults/).
   var heldCount = 0
   /// Breaths so far, for what is not done in each of them.
-  private(set) var breathNumber: UInt32 = 0
+  private(set) var iterationNumber: UInt32 = 0
   /// The last breath that drew a long GSO packet.
-  var streamBreath: UInt32 = 1 << 31
+  var streamIteration: UInt32 = 1 << 31
   private(set) var isStopping = false
   /// Where frames of ports with packet sockets come from; nil if there can be none.
   private var puntPath: PuntReader?
@@ -42,29 +42,30 @@ public struct Worker: ~Copyable {
   /// Counts what comes from a port that is not open.
   private let strayLosses: LossCounter
   /// Signalled after new hints; -1 in tests that poll the ring.
-  private let hintEvent: CInt
+  private let learnEventFD: CInt
 
   /// A worker without ports, reading snapshots from its first breath on.
   ///
   /// - `index`: the worker's number, which is its line in the snapshot memory.
-  /// - `hintEvent`: signalled after new hints and reports, or -1.
+  /// - `learnEventFD`: signalled after new hints and reports, or -1.
   init(
-    _ ends: WorkerEnds, snapshot: SnapshotMemory, index: Int, hintEvent: CInt, keys: FrameKeys,
-    desk: consuming HandOverDesk
+    _ ends: WorkerResources, snapshot: SnapshotMemory, index: Int, learnEventFD: CInt,
+    keys: FrameKeys,
+    handoff: consuming HandoffRings
   ) {
     io = FrameIO(
       memory: FrameMemory(memory: ends.frames), ports: ends.ports, counters: ends.counters,
-      desk: desk, watcher: Watcher(desk: ends.watch))
+      handoff: handoff, watcher: TrafficMonitor(desk: ends.watch))
     reader = SnapshotReader(memory: snapshot, worker: index)
     decrypt = DecryptStage(keys: keys)
-    hints = HintSender(ring: ends.hints.producerHalf())
+    hints = LearnEventSender(ring: ends.hints.producerHalf())
     output = OutputStage(worker: index, keys: keys)
     heartbeats = HeartbeatStage(ends)
     tracer = Tracer(desk: ends.trace, worker: index)
     commands = ends.commands.consumerHalf()
     commandsDone = ends.commandsDone
     strayLosses = LossCounter(worker: ends.counters, port: ends.strayCounters)
-    self.hintEvent = hintEvent
+    self.learnEventFD = learnEventFD
     reader.goOnline()
   }
 
@@ -73,30 +74,32 @@ public struct Worker: ~Copyable {
 
   /// Whether one of the last 64 breaths drew a GSO packet of 32 KiB or more; those between have the
   /// stream's acknowledgements.
-  var carriesStream: Bool { breathNumber &- streamBreath < 64 }
+  var carriesStream: Bool { iterationNumber &- streamIteration < 64 }
 
   /// One breath: for every queue draw a batch, let the stages decide, dispose of every frame once;
   /// then flush the queues.
   ///
   /// Returns the number of frames drawn.
-  public mutating func breathe() -> Int {
+  public mutating func runIteration() -> Int {
     if commands.refreshedReadyCount() > 0 { takeCommands() }
     let snapshot = reader.refresh()
     var drawn = 0
-    breathNumber &+= 1
+    iterationNumber &+= 1
     // They count as drawn, so that the worker does not sleep while there are more of them.
-    if heartbeats.hasOrders() { drawn = heartbeats.takeOrders(&output, &io, snapshot: snapshot) }
-    if breathNumber & Self.pollReadyMask == 0 { pollReady() }
+    if heartbeats.hasOrders() {
+      drawn = heartbeats.takeControlRequests(&output, &io, snapshot: snapshot)
+    }
+    if iterationNumber & Self.pollReadyMask == 0 { pollReady() }
     for place in 0..<io.ports.polledCount {
       let slot: UInt16 = io.ports.polledSlot(place)
       io.ports.receive(slot, into: &batch, memory: &io.memory)
       drawn &+= serve(slot, snapshot: snapshot)
     }
     if let puntPath { drawn &+= serve(puntPath, isBusy: drawn > 0, snapshot: snapshot) }
-    if io.desk.peerCount > 0 { drawn &+= io.takeOver() }
-    let isOwing = exhale()
-    if breathNumber & Self.settleMask == 0 { settle() }
-    reportHints()
+    if io.handoff.peerCount > 0 { drawn &+= io.takeOver() }
+    let isOwing = flushQueues()
+    if iterationNumber & Self.settleMask == 0 { settle() }
+    reportLearnEvents()
     io.counters.add(1, .breaths)
     if drawn == 0 {
       finish.isRested = true
@@ -127,7 +130,7 @@ public struct Worker: ~Copyable {
         }
         let bytes = path.draw(
           lane, into: &batch, memory: &io.memory, losses: io.ports.losses(of: slot))
-        io.ports.noteReceived(Transfer(count: batch.count, bytes: bytes), at: slot)
+        io.ports.recordReceived(TransmitCounts(count: batch.count, bytes: bytes), at: slot)
         drawn &+= max(serve(slot, snapshot: snapshot), 1)
       }
     }
@@ -149,18 +152,18 @@ public struct Worker: ~Copyable {
 
   /// Asks ports and other workers to wake this one; false if it must not sleep, as a frame is
   /// there.
-  mutating func fallAsleep() -> Bool {
+  mutating func enterSleep() -> Bool {
     io.ports.setSleeping(true, memory: &io.memory)
-    let mayFall = io.desk.fallAsleep()
+    let mayFall = io.handoff.enterSleep()
     // A sender without a memory barrier, as DPDK's memif is, may have missed the request while its
     // frame is not to be seen yet.
     for _ in 0..<IdlePolicy.pausesMax { cintrinsics_pause() }
     return mayFall && io.ports.isQuiet
   }
 
-  /// Ends what `fallAsleep` began.
+  /// Ends what `enterSleep` began.
   mutating func wakeUp() {
-    io.desk.wakeUp()
+    io.handoff.wakeUp()
     io.ports.setSleeping(false, memory: &io.memory)
   }
 
@@ -176,14 +179,14 @@ public struct Worker: ~Copyable {
   @inline(never)
   private mutating func settle() {
     io.ports.settle(at: cintrinsics_ticks(), memory: &io.memory)
-    if breathNumber & Self.fillMask == 0 { io.ports.age(memory: &io.memory) }
+    if iterationNumber & Self.fillMask == 0 { io.ports.age(memory: &io.memory) }
   }
 
   /// Flushes the queues and publishes what goes to other workers; true if a queue is owing.
   @inline(__always)
-  private mutating func exhale() -> Bool {
-    let exhalation = io.ports.exhale(memory: &io.memory)
-    io.desk.publish()
+  private mutating func flushQueues() -> Bool {
+    let exhalation = io.ports.flushQueues(memory: &io.memory)
+    io.handoff.publish()
     if exhalation.wakeups > 0 {
       io.counters.add(exhalation.wakeups, .wakeups)
     }
@@ -191,13 +194,13 @@ public struct Worker: ~Copyable {
   }
 
   @inline(__always)
-  private mutating func reportHints() {
+  private mutating func reportLearnEvents() {
     let counts = hints.publish()
     guard counts.sent | counts.lost | heartbeats.reportCount != 0 else { return }
     heartbeats.publishReports()
     io.counters.add(Int(counts.sent), .hints)
     io.counters.add(Int(counts.lost), .hintsLost)
-    if hintEvent >= 0 { signal(hintEvent) }
+    if learnEventFD >= 0 { signal(learnEventFD) }
   }
 
   @inline(never)
@@ -215,10 +218,10 @@ public struct Worker: ~Copyable {
       case .startPuntPath: puntPath = io.ports.puntPath
       case .startTrace: tracer.arm()
       case .stopTrace: tracer.disarm()
-      case .watch: io.watcher.follow()
+      case .watch: io.watcher.track()
       case .stop: isStopping = true
       }
-      noteObservers()
+      recordObservers()
       commandsDone.add(1, to: 0)
     }
     commands.release()

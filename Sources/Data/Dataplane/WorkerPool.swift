@@ -5,11 +5,11 @@ internal import Telemetry
 
 /// An engine's workers, as those see them who give them queues and take them back.
 final class WorkerPool: Sendable {
-  let hosts: [WorkerHost]
+  let hosts: [WorkerHandle]
   /// Queues whose worker did not answer; it may still use them.
   let abandoned: Lock<[OpenPort.Queue]> = Lock([])
 
-  init(_ hosts: [WorkerHost]) { self.hosts = hosts }
+  init(_ hosts: [WorkerHandle]) { self.hosts = hosts }
 
   /// Has a queue's worker serve its slot, which is filled.
   func start(_ queue: OpenPort.Queue) throws(EngineFailure) {

@@ -60,7 +60,7 @@ final class WorkerThread: @unchecked Sendable {
     box.worker.io.memory.prefault()
     var started = cintrinsics_ticks()
     while !box.worker.isStopping {
-      let drawn = box.worker.breathe()
+      let drawn = box.worker.runIteration()
       let ended = cintrinsics_ticks()
       if drawn > 0 {
         box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
@@ -85,7 +85,7 @@ final class WorkerThread: @unchecked Sendable {
     let count = unsafe box.worker.io.ports.fill(box.waiting, first: box.commandEvent)
     box.worker.io.counters.add(1, to: WorkerCounter.sleeps.rawValue)
     box.worker.reader.goOffline()
-    let mayFall = box.worker.fallAsleep()
+    let mayFall = box.worker.enterSleep()
     let ready = mayFall ? unsafe poll(box.waiting.baseAddress, nfds_t(count), 1000) : 0
     box.worker.wakeUp()
     box.worker.reader.goOnline()

@@ -10,15 +10,15 @@ public struct IRQDeferral: Sendable {
     ("napi_defer_hard_irqs", 2), ("gro_flush_timeout", 200_000),
   ]
 
-  private let folder: InterfaceFolder
+  private let directory: InterfaceSysfs
   private var changed: [(name: String, value: UInt64)] = []
 
   /// Sets those of the interface's two settings that are 0; if that fails, all is as it was.
-  public init(_ folder: InterfaceFolder) throws(XDPError) {
-    self.folder = folder
+  public init(_ directory: InterfaceSysfs) throws(XDPError) {
+    self.directory = directory
     do throws(XDPError) {
-      for setting in Self.settings where try folder.number(setting.name) == 0 {
-        try folder.set(setting.name, to: setting.value)
+      for setting in Self.settings where try directory.number(setting.name) == 0 {
+        try directory.set(setting.name, to: setting.value)
         changed.append(setting)
       }
     } catch {
@@ -29,8 +29,8 @@ public struct IRQDeferral: Sendable {
 
   /// Takes back what was set, unless somebody has changed it since, or the interface is gone.
   public func end() {
-    for setting in changed where (try? folder.number(setting.name)) == setting.value {
-      try? folder.set(setting.name, to: 0)
+    for setting in changed where (try? directory.number(setting.name)) == setting.value {
+      try? directory.set(setting.name, to: 0)
     }
   }
 

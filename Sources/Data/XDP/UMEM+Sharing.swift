@@ -7,7 +7,7 @@ extension UMEM {
   ///
   /// That came with Linux 5.10, and is the newest thing that Weft cannot do without.
   public static func trySharing(among interfaces: [String]) throws {
-    let umem: UMEM = try UMEM(memory: MappedMemory(length: 16 * chunkLength, name: "weft-trial"))
+    let umem = try UMEM(memory: MappedMemory(length: 16 * chunkLength, name: "weft-trial"))
     var sockets: [XDPSocket] = []
     defer { for socket in sockets.reversed() { socket.close() } }
     for interface in interfaces {

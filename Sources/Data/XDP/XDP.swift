@@ -8,8 +8,8 @@
 // `XDPSocket` is bound to one queue of one interface and has `SocketRings`: we hand free chunks
 // to the kernel on the fill ring and get frames on RX, we hand frames over on TX and get their
 // chunks back on completion. `MemoryRings` are the same four rings without a kernel: whoever holds
-// the other half, a test or a benchmark, plays it. A `TrialReceiver` looks whether frames arrive at
+// the other half, a test or a benchmark, plays it. A `ProbeReceiver` looks whether frames arrive at
 // an interface before it is served. With zero-copy the NIC's driver works on the rings itself:
-// `WakeupFlags` say when it rests, an `IRQDeferral` in its `InterfaceFolder` lets sockets
-// busy-poll, and a `ZeroCopyRefusal` tells why there is none. Under Programs/ are the XDP programs
+// `WakeupFlags` say when it rests, an `IRQDeferral` in its `InterfaceSysfs` lets sockets
+// busy-poll, and a `CopyModeReason` tells why there is none. Under Programs/ are the XDP programs
 // and how they are loaded and attached.

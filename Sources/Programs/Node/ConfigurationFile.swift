@@ -16,7 +16,7 @@ package struct ConfigurationFile: Sendable {
   private let cores: [Int]
 
   /// Names the file for a machine as it was found at start.
-  package init(path: String, machine: Machine) {
+  package init(path: String, machine: SystemInfo) {
     self.path = path
     cores = machine.cores + SystemFiles().isolatedCores
   }
@@ -31,8 +31,8 @@ package struct ConfigurationFile: Sendable {
   package func read(
     whileServing ports: Set<UInt16> = [], isServed: Bool = false, waits: Bool = true
   ) throws(DaemonError) -> Configuration {
-    let machine: Machine
-    do { machine = try Machine() } catch { throw DaemonError(.failed, error.description) }
+    let machine: SystemInfo
+    do { machine = try SystemInfo() } catch { throw DaemonError(.failed, error.description) }
     var facts = MachineFacts(machine)
     facts.cores = Set(cores)
     // A killed daemon's tunnel sockets last a moment longer, and its successor closes them.
@@ -49,7 +49,7 @@ package struct ConfigurationFile: Sendable {
 
 extension MachineFacts {
   /// What was found on this machine.
-  init(_ machine: Machine) {
+  init(_ machine: SystemInfo) {
     self.init(
       cores: Set(machine.cores), interfaces: machine.links.map(\.name),
       addresses: machine.addresses,
@@ -59,16 +59,16 @@ extension MachineFacts {
     underlayAddresses = machine.underlayAddresses
     for link in machine.links {
       for name in link.otherNames { otherNames[name] = link.name }
-      obstacles[link.name] = UnderlayChoice.obstacle(toXDPOn: link)
+      blockers[link.name] = UnderlayModeSelector.blocker(toXDPOn: link)
       let master = link.masterIndex.flatMap { masters[$0] }
-      owners[link.name] = master.flatMap { InterfaceOwner(kind: $0.kind, name: $0.name) }
+      owners[link.name] = master.flatMap { MasterInterface(kind: $0.kind, name: $0.name) }
     }
   }
 }
 
 extension Configuration.Underlay {
   /// The interface's queue count; nil if the interface is missing or the mode excludes AF_XDP.
-  func queueCount(on machine: Machine) -> Int? {
+  func queueCount(on machine: SystemInfo) -> Int? {
     self.mode == .socket || self.mode.isTapped ? nil : self.interface.flatMap(machine.queueCount)
   }
 }

@@ -23,10 +23,12 @@ extension ControlPlaneService {
     .on(API.listMACs) { service, _ in await service.control.macReports() },
     .on(API.trace) { try await $0.control.trace($1) },
     .on(API.expose) {
-      HolderReport(holder: HolderReport.host, addresses: try await $0.control.expose($1))
+      AddressOwnerReport(
+        holder: AddressOwnerReport.host, addresses: try await $0.control.expose($1))
     },
     .on(API.hide) {
-      HolderReport(holder: HolderReport.host, addresses: try await $0.control.hide($1.addresses))
+      AddressOwnerReport(
+        holder: AddressOwnerReport.host, addresses: try await $0.control.hide($1.addresses))
     },
     .metrics,
     .on(API.addNames) { try await $0.addNames($1) },
@@ -71,10 +73,12 @@ extension ControlPlaneService {
     .on(API.listFlows) { try await $0.recorder.page(FlowQuery($1)) },
     .on(API.summarizeFlows) { try await $0.recorder.summary(FlowQuery($1)) },
     .on(API.startRecording) { service, _ in
-      try await service.recorder.ask(forSeconds: FlowRecorder.askedSeconds)
+      try await service.recorder.sendQuery(forSeconds: FlowRecorder.askedSeconds)
     },
     .on(API.stopRecording) { service, _ in await service.recorder.stopAsking() },
-    .on(API.diagnose) { try await Diagnosis($1, control: $0.control, recorder: $0.recorder) },
+    .on(API.diagnose) {
+      try await ConnectivityDiagnosis($1, control: $0.control, recorder: $0.recorder)
+    },
     .on(API.livePage) { service, _ in
       guard let access = service.pageAccess else {
         throw ServiceError(

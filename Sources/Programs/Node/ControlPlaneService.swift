@@ -16,19 +16,19 @@ internal import Store
 struct ControlPlaneService: DockerService {
   let control: ControlPlane
   let recorder: FlowRecorder
-  let capturer: Capturer
+  let capturer: PacketCapturer
   /// Why there is no fast path although one is wanted.
-  let fastPathObstacle: String?
+  let fastPathBlocker: String?
   /// Nil if no live page is served.
-  var pageAccess: PageAccess?
+  var pageAccess: WebUIAccess?
   /// What is wrong with the host itself.
   var hostProblems: HostProblems?
   /// Who follows Docker, and the file of its settings; nil if nobody does.
-  var docker: (watch: DockerWatch, settings: String)?
+  var docker: (watch: ContainerWatcher, settings: String)?
   /// Why servers beside the API do not serve.
-  let outages: Outages = Outages()
+  let outages = ServerOutages()
   /// Who has used up a share of the connections of any server.
-  let crowding: Crowding = Crowding()
+  let limitLog = ConnectionLimitLog()
 
   func detach(_ request: DetachRequest) async throws(ServiceError) -> [AttachmentReport] {
     do {
@@ -45,9 +45,9 @@ struct ControlPlaneService: DockerService {
 
   func status() async -> StatusReport {
     var report = await control.statusReport()
-    if let fastPathObstacle { report.fastPath = FastPathReport(reason: fastPathObstacle) }
+    if let fastPathBlocker { report.fastPath = FastPathReport(reason: fastPathBlocker) }
     report.problems += outages.problems + (await hostProblems?.current() ?? [])
-    report.problems += crowding.problems + (await recorder.problems)
+    report.problems += limitLog.problems + (await recorder.problems)
     report.docker = docker != nil
     if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
     return report
@@ -57,7 +57,7 @@ struct ControlPlaneService: DockerService {
 
   func meshReport() async -> MeshReport? { await control.meshReport() }
 
-  func security() async -> [PeerName: SecurityReport] { await control.securityReports() }
+  func security() async -> [PeerName: EncryptionReport] { await control.securityReports() }
 
   func connect(_ request: ConnectRequest) async throws(ServiceError) {
     do {
@@ -79,7 +79,7 @@ struct ControlPlaneService: DockerService {
 
   func allocation() async -> AllocationReport? { await control.allocationReport() }
 
-  func holders() async -> [HolderReport] { await control.holderReports() }
+  func holders() async -> [AddressOwnerReport] { await control.holderReports() }
 
   func addresses(of holder: String) async -> [IPv4Prefix] { await control.addresses(of: holder) }
 
@@ -127,13 +127,13 @@ struct ControlPlaneService: DockerService {
 
   // MARK: Names
 
-  func namesOverview() async -> NamesReport? { await control.namesOverview() }
+  func namesOverview() async -> DNSStatusReport? { await control.namesOverview() }
 
-  func names(withRemoved: Bool) async -> NamesReport? {
+  func names(withRemoved: Bool) async -> DNSStatusReport? {
     await control.namesReport(withRemoved: withRemoved)
   }
 
-  func addNames(_ request: NameRequest) async throws(ServiceError) -> [NameReport] {
+  func addNames(_ request: NameRequest) async throws(ServiceError) -> [DNSEntryReport] {
     var resolved = await docker?.watch.resolved(request) ?? request
     if resolved != request { resolved.hostname = request.hostname ?? request.container }
     do { return try await control.addNames(resolved) } catch { throw error.serviceError }
@@ -146,7 +146,7 @@ struct ControlPlaneService: DockerService {
 
   // MARK: Docker
 
-  func watch() throws(ServiceError) -> DockerWatch {
+  func watch() throws(ServiceError) -> ContainerWatcher {
     guard let docker else {
       throw ServiceError(
         .notFound,
@@ -166,12 +166,12 @@ struct ControlPlaneService: DockerService {
     }
   }
 
-  func note(_ options: ResolverOptions, inNamespaces paths: [String]) async {
-    await control.note(options, inNamespaces: paths)
+  func record(_ options: ResolverOptions, inNamespaces paths: [String]) async {
+    await control.record(options, inNamespaces: paths)
   }
 
-  func noteDocker(servers: [IPv4Address], isAskedOnHost: Bool) async {
-    await control.noteDocker(servers: servers, isAskedOnHost: isAskedOnHost)
+  func recordDocker(servers: [IPv4Address], isAskedOnHost: Bool) async {
+    await control.recordDocker(servers: servers, isAskedOnHost: isAskedOnHost)
   }
 
   func introduce(_ namespaces: [String], labels: [String: String]) async {
@@ -221,7 +221,7 @@ struct ControlPlaneService: DockerService {
   }
 }
 
-extension ControlPlaneService: ServiceReporting, FlowControl {
+extension ControlPlaneService: ServiceReporting, FlowMonitoringService {
   func balancedServices() async -> [BalancedServiceReport] { await control.balancedServices() }
 
   func kubernetesServices() async -> [KubernetesServiceReport] {
@@ -230,11 +230,11 @@ extension ControlPlaneService: ServiceReporting, FlowControl {
 
   func flowSummary(_ query: FlowQuery, recordingFor seconds: UInt64) async -> FlowPage {
     // If recording fails, the status reports the reason.
-    _ = try? await recorder.ask(forSeconds: seconds)
+    _ = try? await recorder.sendQuery(forSeconds: seconds)
     return await recorder.summary(query)
   }
 
   func flowCounts() async -> FlowCounts { await recorder.counts }
 
-  func askForSilentLinks() async { await control.askForSilentLinks() }
+  func requestSilentLinks() async { await control.requestSilentLinks() }
 }

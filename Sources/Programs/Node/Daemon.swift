@@ -22,7 +22,7 @@ internal import Transport
 /// A running weftd.
 package struct Daemon: Sendable {
   /// Why it runs no more.
-  package enum Ending: Sendable {
+  package enum ExitReason: Sendable {
     /// It was stopped or replaced.
     case done
     /// It was replaced by one that has ended, and is to start again.
@@ -51,7 +51,7 @@ package struct Daemon: Sendable {
   ///
   /// `file` is read again at each SIGHUP; `threshold` is the one that `logger` writes by.
   package init(
-    configuration: Configuration, file: ConfigurationFile, machine: Machine, logger: Logger,
+    configuration: Configuration, file: ConfigurationFile, machine: SystemInfo, logger: Logger,
     threshold: LogThreshold
   ) {
     self.configuration = configuration
@@ -62,14 +62,14 @@ package struct Daemon: Sendable {
     let underlay = configuration.underlay
     let queueCount = underlay.queueCount(on: machine)
     let cores =
-      configuration.workers.cores ?? Daemon.usualCores(of: machine.cores, queueCount: queueCount)
+      configuration.workers.cores ?? Daemon.defaultCores(of: machine.cores, queueCount: queueCount)
     self.cores = cores
     coresLeft = machine.cores.filter { !cores.contains($0) }
   }
 
   /// The workers' cores if the file names none; `queueCount` is the underlay's if it may go through
   /// AF_XDP and is there.
-  static func usualCores(of cores: [Int], queueCount: Int?) -> [Int] {
+  static func defaultCores(of cores: [Int], queueCount: Int?) -> [Int] {
     let others = cores.count > 1 ? cores.dropFirst() : cores[...]
     let countMax = max(queueCount ?? WorkersSchema.socketWorkerCountMax, 1)
     return Array(others.prefix(min(countMax, Engine.workerCountMax)))
@@ -79,13 +79,13 @@ package struct Daemon: Sendable {
   /// else runs, so that a worker that never sleeps starves nobody.
   ///
   /// If the workers have all cores, nobody is kept off any.
-  package func leaveCoresToWorkers(_ machine: Machine) {
+  package func leaveCoresToWorkers(_ machine: SystemInfo) {
     if !coresLeft.isEmpty { machine.restrict(to: coresLeft) }
   }
 
   /// Ends what the kernel carries for a weftd that was killed; does nothing while one runs.
   package static func endLease() {
-    let claim: ClaimHolder = ClaimHolder(after: nil, at: "")
+    let claim = DaemonLockHolder(after: nil, at: "")
     do { try claim.take(canOverlap: false) } catch { return }
     FastPath.removeLeftovers(underlay: nil)
     claim.release()
@@ -97,40 +97,40 @@ package struct Daemon: Sendable {
   /// Whatever happens, nothing is left behind that a file in the configuration did not ask to
   /// keep. If it `isRolling` it stays, idle, after it was replaced.
   package func run(
-    replacing predecessor: Predecessor? = nil, isRolling: Bool = false
-  ) async throws(DaemonError) -> Ending {
+    replacing predecessor: PreviousDaemon? = nil, isRolling: Bool = false
+  ) async throws(DaemonError) -> ExitReason {
     let readiness: ReadyFile? = isRolling ? ReadyFile() : nil
     configuration.remarks.log(to: logger)
     warnIfNoCoreIsLeft()
     let shortage = Daemon.shortageOfFiles(
-      limit: Machine.raiseOpenFileLimit(), workers: cores.count,
+      limit: SystemInfo.raiseOpenFileLimit(), workers: cores.count,
       cores: cores.count + coresLeft.count)
     if let shortage { throw DaemonError(.unavailable, shortage) }
     try predecessor?.checkRoom(for: configuration)
-    let claim = ClaimHolder(after: predecessor, at: configuration.api.socket)
+    let claim = DaemonLockHolder(after: predecessor, at: configuration.api.socket)
     if predecessor == nil { try claim.take(canOverlap: false) }
     defer { withExtendedLifetime(claim) {} }
     let hostProblems = HostProblems(logger: logger, clock: { .now }) { [configuration, cores] in
       HostFacts(configuration, workerCount: cores.count, wallClock: time(nil)).findings
     }
-    var found = Findings(hostProblems: hostProblems)
+    var found = StartupResults(hostProblems: hostProblems)
     let control = try await startControlPlane(&found, claim)
     logger.notice("workers", metadata: ["count": "\(cores.count)", "cores": "\(coreList)"])
-    let side = SideServers(configuration, control, found, logger: logger)
+    let side = AuxiliaryServers(configuration, control, found, logger: logger)
     var server = ControlServer(
       side.service, socketPath: configuration.api.socket, logger: logger
     ) { [logger, configuration] in
       logger.notice("ready", metadata: ["socket": "\(configuration.api.socket)"])
       // packaging/upgrade waits for this status.
-      ServiceManager.notify("READY=1\nSTATUS=process \(getpid()) serves")
+      SystemdNotifier.notify("READY=1\nSTATUS=process \(getpid()) serves")
       readiness?.make()
     }
-    server.crowding = side.service.crowding
+    server.limitLog = side.service.limitLog
     server.shutdown = side.shutdown
     var runner = ServiceRunner(
       services: [server.run, reloader(side.service).run] + side.all,
       shutdown: side.shutdown)
-    var watch: SuccessorWatch?
+    var watch: HandoverListener?
     do {
       try server.prepare()
       watch = watchForSuccessor()
@@ -145,7 +145,7 @@ package struct Daemon: Sendable {
       } else {
         // The host was served, and the kernel is to go on as after a crash.
         await control.retire()
-        await control.vanish()
+        await control.finishDraining()
       }
       throw DaemonError(.unavailable, "the API cannot be served at api.socket: \(error)")
     }
@@ -154,10 +154,11 @@ package struct Daemon: Sendable {
       return .done
     }
     logger.notice("handing over")
-    let standby: Standby? = isRolling ? await Standby(logger: logger) : nil
+    let standby: ReplacedDaemonStandby? =
+      isRolling ? await ReplacedDaemonStandby(logger: logger) : nil
     do {
-      try await successor.follow(
-        control, canOverlap: canOverlap && found.fastPathObstacle == nil, release: claim.release)
+      try await successor.track(
+        control, canOverlap: canOverlap && found.fastPathBlocker == nil, release: claim.release)
     } catch {
       guard isRolling else { throw error }
     }
@@ -165,8 +166,8 @@ package struct Daemon: Sendable {
   }
 
   /// Nil if there can be no socket for it; a successor then stops this daemon by SIGTERM.
-  private func watchForSuccessor() -> SuccessorWatch? {
-    do { return try SuccessorWatch(beside: configuration.api.socket) } catch {
+  private func watchForSuccessor() -> HandoverListener? {
+    do { return try HandoverListener(beside: configuration.api.socket) } catch {
       logger.warning("an upgrade will lose frames", metadata: ["problem": "\(error)"])
       return nil
     }
@@ -190,8 +191,8 @@ package struct Daemon: Sendable {
       + " container; raise the limit (LimitNOFILE= in its unit, ulimit -n)"
   }
 
-  private func reloader(_ service: ControlPlaneService) -> Reloader {
-    Reloader(
+  private func reloader(_ service: ControlPlaneService) -> ConfigurationReloader {
+    ConfigurationReloader(
       configuration: configuration, logger: logger, threshold: threshold,
       read: { [file] (running) throws(DaemonError) in
         try file.read(whileServing: running.udpPorts)
@@ -212,10 +213,10 @@ package struct Daemon: Sendable {
   private var coreList: String { cores.map { "\($0)" }.joined(separator: ",") }
 
   /// What the start finds for others than the control plane.
-  struct Findings {
-    var records: DockerRecords = DockerRecords()
+  struct StartupResults {
+    var records = DockerRecords()
     /// Why there is no fast path although one is wanted.
-    var fastPathObstacle: String?
+    var fastPathBlocker: String?
     var hostProblems: HostProblems?
   }
 
@@ -223,9 +224,9 @@ package struct Daemon: Sendable {
   ///
   /// The host is claimed as late as can be: a predecessor serves until then.
   private func datapath(
-    _ engine: Engine, _ found: inout Findings, _ claim: ClaimHolder
+    _ engine: Engine, _ found: inout StartupResults, _ claim: DaemonLockHolder
   ) throws(DaemonError) -> any ForwardingEngine {
-    let programs = configuration.datapath == .engine ? nil : Result { try TrafficPrograms() }
+    let programs = configuration.datapath == .engine ? nil : Result { try TCPrograms() }
     if case .failure(let error) = programs, claim.isAwaited, InheritedMaps() != nil {
       throw DaemonError(
         .unavailable,
@@ -243,22 +244,22 @@ package struct Daemon: Sendable {
     }
     guard let programs else { return engine }
     do {
-      let fastPath: FastPath = try FastPath(
+      let fastPath = try FastPath(
         programs.get(), beside: engine, isUnderlayOnXDP: isUnderlayOnXDP,
-        after: maps.map { FastPath.Predecessor($0, hasWorkers: hasWorkers) })
+        after: maps.map { FastPath.PreviousPrograms($0, hasWorkers: hasWorkers) })
       fastPath.beginPulse()
       return fastPath
     } catch {
       FastPath.removeLeftovers(underlay: configuration.underlay.interface)
-      let problem: String = TrafficPrograms.lack ?? "\(error)"
-      found.fastPathObstacle = "this kernel does not support the fast path: \(problem)"
+      let problem: String = TCPrograms.lack ?? "\(error)"
+      found.fastPathBlocker = "this kernel does not support the fast path: \(problem)"
       logger.warning("no fast path", metadata: ["problem": "\(problem)"])
       return engine
     }
   }
 
   private func startControlPlane(
-    _ found: inout Findings, _ claim: ClaimHolder
+    _ found: inout StartupResults, _ claim: DaemonLockHolder
   ) async throws(DaemonError) -> ControlPlane {
     let started: ControlPlane
     do {
@@ -303,12 +304,12 @@ package struct Daemon: Sendable {
   /// soon as that can be. If it cannot be read no addresses are given out, and the options say why.
   private func openStore(
     for options: inout ControlPlaneOptions, _ records: inout DockerRecords
-  ) -> (writer: StoreWriter?, contents: ControlPlane.Saved) {
-    guard options.mesh != nil else { return (nil, ControlPlane.Saved()) }
+  ) -> (writer: StoreWriter?, contents: ControlPlane.SavedState) {
+    guard options.mesh != nil else { return (nil, ControlPlane.SavedState()) }
     let path = configuration.storePath
     do throws(StoreError) {
       let (writer, stored) = try StoreWriter.open(path: path)
-      let contents = try ControlPlane.Saved(stored, from: path)
+      let contents = try ControlPlane.SavedState(stored, from: path)
       records.networks = try stored.records(.dockerNetwork, from: path)
       records.containers = try stored.records(.dockerContainer, from: path)
       if configuration.mesh.name == nil, let derived = options.mesh?.name {
@@ -318,9 +319,9 @@ package struct Daemon: Sendable {
       return (writer, contents)
     } catch {
       logger.error("state is not persisted", metadata: ["problem": "\(error)"])
-      options.allocation?.obstacle = error.description
-      var contents = ControlPlane.Saved(isKnown: false)
-      contents.noteFailure(error)
+      options.allocation?.blocker = error.description
+      var contents = ControlPlane.SavedState(isKnown: false)
+      contents.recordFailure(error)
       return (nil, contents)
     }
   }
@@ -354,16 +355,16 @@ package struct Daemon: Sendable {
 }
 
 /// Keeps the claim on the host for as long as the daemon runs.
-private final class ClaimHolder {
-  private let predecessor: Predecessor?
+private final class DaemonLockHolder {
+  private let predecessor: PreviousDaemon?
   /// That of the API.
   private let socket: String
-  private var claim: HostClaim?
+  private var claim: DaemonLock?
   private var isHeld: Bool = false
   /// The predecessor, if it goes on serving until it is relieved.
-  var retired: (any RetiredDaemon)?
+  var retired: (any DrainingDaemon)?
 
-  init(after predecessor: Predecessor?, at socket: String) {
+  init(after predecessor: PreviousDaemon?, at socket: String) {
     self.predecessor = predecessor
     self.socket = socket
   }
@@ -378,8 +379,8 @@ private final class ClaimHolder {
   func take(canOverlap: Bool) throws(DaemonError) {
     if isHeld { return }
     retired = try predecessor?.relieve(at: socket, canOverlap: canOverlap)
-    let found: HostClaim?
-    do { found = try HostClaim() } catch { throw DaemonError(.unavailable, "\(error)") }
+    let found: DaemonLock?
+    do { found = try DaemonLock() } catch { throw DaemonError(.unavailable, "\(error)") }
     guard let taken = consume found else {
       throw DaemonError(
         .unavailable,
@@ -397,10 +398,10 @@ extension Daemon {
   /// The control plane's options, with a derived peer name if the file has none.
   private func controlOptions(_ configuration: Configuration) -> ControlPlaneOptions {
     var options = ControlPlaneOptions(
-      configuration, hostName: Machine.hostName, routes: routes)
+      configuration, hostName: SystemInfo.hostName, routes: routes)
     if let mesh = options.mesh, mesh.name == nil {
       var random = SystemRandomNumberGenerator()
-      options.mesh?.name = MachineName.derive(bridge: Daemon.bridgeAddress, random: &random)
+      options.mesh?.name = DefaultPeerName.derive(bridge: Daemon.bridgeAddress, random: &random)
     }
     return options
   }
@@ -410,7 +411,8 @@ extension Daemon {
     var links: [HostNetwork.Link] = []
     if var netlink = try? NetlinkSocket() { links = (try? netlink.links()) ?? [] }
     return MachineIdentity(
-      name: name, board: MachineName.board(), cards: HostAddress.cards(among: links, without: ""))
+      name: name, board: DefaultPeerName.board(),
+      cards: StableMACAddress.cards(among: links, without: ""))
   }
 
   /// The address of Weave Net's bridge, if the host has one.

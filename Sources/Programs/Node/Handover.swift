@@ -8,7 +8,7 @@ internal import HostNetwork
 /// What two daemons say to each other when one takes the other's place (docs/how-to/restarts.md).
 ///
 /// Later versions have to understand these; a first word that is not known is ignored.
-enum HandoverWord: String {
+enum HandoverMessage: String {
   /// The successor is ready, which is the point of commitment; the predecessor is to end.
   case stop
   /// The same, but it may go on serving beside the successor.
@@ -29,23 +29,23 @@ enum HandoverWord: String {
 extension MessageSocket {
   /// Says a word; false if the other end is gone.
   @discardableResult
-  func say(_ word: HandoverWord) -> Bool { send(word.rawValue) }
+  func sendMessage(_ word: HandoverMessage) -> Bool { send(word.rawValue) }
 
   /// Waits for a word; nil if none comes.
-  func hear(seconds: Int32) -> HandoverWord? {
-    receive(seconds: seconds).flatMap { HandoverWord(rawValue: $0.text) }
+  func receiveMessage(seconds: Int32) -> HandoverMessage? {
+    receive(seconds: seconds).flatMap { HandoverMessage(rawValue: $0.text) }
   }
 
   /// Says `retired`, with the peers that stations can be behind.
-  func sayRetired(with peers: [Location: PeerName]) {
+  func sendRetired(with peers: [Location: PeerName]) {
     let pairs: [String] = peers.prefix(4096).map { " \($0.key.bits)=\($0.value)" }
-    send(HandoverWord.retired.rawValue + pairs.joined())
+    send(HandoverMessage.retired.rawValue + pairs.joined())
   }
 
   /// Waits for that; nil if it does not come.
-  func hearRetired(seconds: Int32) -> [Location: PeerName]? {
+  func awaitRetired(seconds: Int32) -> [Location: PeerName]? {
     let words: [Substring] = receive(seconds: seconds)?.text.split(separator: " ") ?? []
-    guard words.first == HandoverWord.retired.rawValue[...] else { return nil }
+    guard words.first == HandoverMessage.retired.rawValue[...] else { return nil }
     var peers: [Location: PeerName] = [:]
     for pair in words.dropFirst().map({ $0.split(separator: "=") }) where pair.count == 2 {
       if let bits = UInt32(pair[0]) { peers[Location(bits: bits)] = PeerName(String(pair[1])) }
@@ -54,7 +54,7 @@ extension MessageSocket {
   }
 
   /// Sends how many sockets each namespace has, and the clients; the namespace comes last.
-  func send(_ sockets: NameSockets) {
+  func send(_ sockets: DNSSockets) {
     let counts: [String] = ["\(sockets.ofHost.count)", "\(sockets.ofResolver.count)"]
     send(
       (counts + sockets.clients.map(\.description)).joined(separator: " "),
@@ -62,7 +62,7 @@ extension MessageSocket {
   }
 }
 
-extension NameSockets {
+extension DNSSockets {
   /// All of them.
   var descriptors: [Int32] { ofHost + ofResolver + [namespace].compactMap(\.self) }
 

@@ -42,7 +42,7 @@ package struct LineLogHandler: LogHandler {
   static func quoted(_ text: String) -> String {
     let needsQuotes =
       text.isEmpty || text.utf8.contains { $0 <= 32 || $0 == 34 || $0 == 61 || $0 == 127 }
-    guard needsQuotes else { return Terminal.line(text) }
+    guard needsQuotes else { return TerminalSanitiser.line(text) }
     let inner = plain(text).split(separator: "\"", omittingEmptySubsequences: false)
     return "\"" + inner.joined(separator: "\\\"") + "\""
   }
@@ -50,7 +50,7 @@ package struct LineLogHandler: LogHandler {
   /// Makes control characters harmless: an event is one line whatever it is about.
   static func plain(_ text: String) -> String {
     let scalars = text.unicodeScalars.map { $0 == "\n" || $0 == "\t" ? " " : $0 }
-    return Terminal.line(String(String.UnicodeScalarView(scalars)))
+    return TerminalSanitiser.line(String(String.UnicodeScalarView(scalars)))
   }
 }
 

@@ -15,11 +15,11 @@ struct MachineIdentity: Codable, Equatable {
   /// The name of its one record.
   static let recordName: String = "machine"
   /// What has the next start derive a name anew.
-  static let removal: StoreChange = StoreChange(.identity, recordName, MachineIdentity?.none)
+  static let removal = StoreChange(.identity, recordName, MachineIdentity?.none)
 
   /// What it is called.
   private(set) var name: PeerName
-  /// What it would be called without a store (`MachineName`).
+  /// What it would be called without a store (`DefaultPeerName`).
   private let derived: PeerName
   /// A digest of its board's UUID, which only root may read.
   private let board: [UInt8]?
@@ -56,7 +56,7 @@ struct MachineIdentity: Codable, Equatable {
 /// It is the name that Weave Net gives the same host, so that a host keeps its place in a cluster
 /// when it changes from one to the other: drawn from the machine's own identity, and so the same
 /// after every restart.
-package enum MachineName {
+package enum DefaultPeerName {
   /// The name of the host whose files are below `root`, drawn at random if none can be read.
   ///
   /// `bridge` is the address of an interface `weave`, if there is one, which was a name before.

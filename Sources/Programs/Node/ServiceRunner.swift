@@ -15,7 +15,7 @@ struct ServiceRunner {
 
   /// Stops all services on SIGTERM or SIGINT, or when one ends; rethrows a service's error.
   func run() async throws {
-    let signals: SignalStream = await SignalStream(SIGTERM, SIGINT)
+    let signals = await SignalStream(SIGTERM, SIGINT)
     let tasks: [Task<Void, any Error>] = services.map { service in
       Task {
         defer { signals.finish() }

@@ -5,13 +5,13 @@
 // A `Scenario` measures one thing; `Scenarios.all` lists them, and each is a subcommand
 // (`ScenarioCommand`) and a kind of scenario file (`ScenarioFile`). Command/ reads what to measure
 // into a `ScenarioPlan`; Framework/ runs it (`ScenarioRunner`, `ScenarioRun`), measures ours and
-// theirs in turn (`AlternatingPairs`), and takes everything down when somebody presses ^C
-// (`Interruption`). Results/ is what comes out: a `Report` of `Measure`s. Machine/ says where:
-// `MachineReport`, `ProcessorTimes`. Pipeline/, Table/, Publish/ and Sealing/ have the scenarios
-// that need no network; Live/ has those with a real kernel, on the benches of Laboratory/.
-// SharedMemory/ has whole daemons between ports in shared memory (`SharedMemoryComparison`).
-// Daemon/ has their control planes: services, names, addresses and restarts.
-// Search/ looks for rates without loss, and Page/ makes a page of a report.
+// theirs in turn (`PairedBenchmark`), and takes everything down when somebody presses ^C
+// (`Interruption`). Results/ is what comes out: a `BenchmarkReport` of `BenchmarkResult`s. Machine/
+// says where: `MachineReport`, `ProcessorTimes`. Pipeline/, Table/, Publish/ and Sealing/ have the
+// scenarios that need no network; Live/ has those with a real kernel, on the benches of
+// Laboratory/. SharedMemory/ has whole daemons between ports in shared memory
+// (`SharedMemoryComparison`). Daemon/ has their control planes: services, names, addresses and
+// restarts. Search/ looks for rates without loss, and Page/ makes a page of a report.
 // Tester/ sends, counts and reflects on the ports of real machines.
 // Replay/ measures nothing: it runs capture files through the switch.
 
@@ -55,7 +55,7 @@ struct Pktbench: ParsableCommand {
       SendCommand.self, SinkCommand.self, ReflectCommand.self,
     ]
       + Scenarios.all.map { command(for: $0) }
-      + [RunFile.self, Replay.self, LoadCommand.self, LoadServer.self])
+      + [RunFileCommand.self, ReplayCommand.self, LoadCommand.self, LoadServer.self])
 
   private static func command<Measured: Scenario>(
     for scenario: Measured.Type

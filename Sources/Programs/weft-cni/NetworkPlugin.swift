@@ -6,48 +6,48 @@ import Reports
 
 /// Makes a container's interface.
 struct NetworkPlugin {
-  private let invocation: Invocation
+  private let invocation: CNIInvocation
   private let client: ControlClient
-  private let receipts: Receipts
+  private let cache: AttachmentCache
 
-  init(_ invocation: Invocation) {
+  init(_ invocation: CNIInvocation) {
     self.invocation = invocation
     client = ControlClient(socketPath: invocation.socket)
-    receipts = Receipts(invocation)
+    cache = AttachmentCache(invocation)
   }
 
   /// Does what is asked; returns what is to be printed.
   func run() throws(PluginError) -> String? {
     switch invocation.command {
     case .add: return try add().written()
-    case .delete: try remove(invocation.guest)
+    case .delete: try remove(invocation.attachmentID)
     case .check: try check()
     case .status: try client.checkService(withAddresses: invocation.otherAddressPlugin == nil)
-    case .collect: try invocation.validGuests().sweep(receipts.guests, remove)
+    case .collect: try invocation.validAttachments().sweep(cache.guests, remove)
     }
     // Last, so that no address is given back while an interface has it.
     try otherPlugin()?.run(invocation.command)
     return nil
   }
 
-  private func otherPlugin() throws(PluginError) -> OtherPlugin? {
+  private func otherPlugin() throws(PluginError) -> DelegatedIPAMPlugin? {
     guard let name = invocation.otherAddressPlugin else { return nil }
-    return try OtherPlugin(name, invocation)
+    return try DelegatedIPAMPlugin(name, invocation)
   }
 
   // MARK: ADD
 
-  private func add() throws(PluginError) -> NetworkResult {
-    let (guest, other, mac) = (invocation.guest, try otherPlugin(), try mac())
+  private func add() throws(PluginError) -> CNIResult {
+    let (attachmentID, other, mac) = (invocation.attachmentID, try otherPlugin(), try mac())
     let memif = try invocation.memif()
-    var receipt = Receipts.Receipt(netns: invocation.namespace)
-    for known in [receipt, receipts.read(guest)] {
-      guard let report = try attachment(of: guest, known) else { continue }
+    var cacheEntry = AttachmentCache.Entry(netns: invocation.namespace)
+    for known in [cacheEntry, cache.read(attachmentID)] {
+      guard let report = try attachment(of: attachmentID, known) else { continue }
       throw PluginError(
-        .refused, "\(guest.ifname) of \(report.netns) is attached already: delete it first")
+        .refused, "\(attachmentID.ifname) of \(report.netns) is attached already: delete it first")
     }
     // Before anything is made, as this process may be killed at any moment.
-    try receipts.write(receipt, for: guest)
+    try cache.write(cacheEntry, for: attachmentID)
     var mayBeAttached = false
     do throws(PluginError) {
       let home = if let other { try home(from: other.add()) } else { try home() }
@@ -63,13 +63,13 @@ struct NetworkPlugin {
       let report = try asking { () throws(ControlClientError) in
         try client.call(API.attach, request)
       }
-      receipt.mac = report.mac
-      try receipts.write(receipt, for: guest)
+      cacheEntry.mac = report.mac
+      try cache.write(cacheEntry, for: attachmentID)
       return result(report, at: home)
     } catch {
       // If weftd cannot say whether the address is in use, it is left for DEL or GC.
-      if !mayBeAttached || (try? remove(guest)) != nil {
-        receipts.remove(guest)
+      if !mayBeAttached || (try? remove(attachmentID)) != nil {
+        cache.remove(attachmentID)
         _ = try? other?.run(.delete)
       }
       throw error
@@ -77,8 +77,8 @@ struct NetworkPlugin {
   }
 
   /// What earlier plugins have made, and after it what this one has.
-  private func result(_ report: AttachmentReport, at home: Home) -> NetworkResult {
-    var result = invocation.configuration.prevResult ?? NetworkResult()
+  private func result(_ report: AttachmentReport, at home: IPConfiguration) -> CNIResult {
+    var result = invocation.configuration.prevResult ?? CNIResult()
     result.cniVersion = invocation.version
     var interfaces = result.interfaces ?? []
     interfaces.append(.init(name: report.hostInterface))
@@ -90,15 +90,16 @@ struct NetworkPlugin {
       interfaces[interfaces.count - 1].mtu = memif.mtu
     }
     result.interfaces = interfaces
-    let addresses = NetworkResult.addresses(
+    let addresses = CNIResult.addresses(
       report.granted ?? report.addresses, gateway: home.gateway, alsoIn: report.ipv6Prefix,
       interface: interfaces.count - 1,
       for: invocation.version)
     result.ips = (result.ips ?? []) + addresses
     if let gateway = home.gateway {
-      result.routes = (result.routes ?? []) + [.init(dst: Invocation.everywhere, gw: "\(gateway)")]
+      result.routes =
+        (result.routes ?? []) + [.init(dst: CNIInvocation.everywhere, gw: "\(gateway)")]
       if let other: IPv6Address = report.ipv6Prefix?.address(of: gateway) {
-        result.routes?.append(.init(dst: Invocation.everywhereInIPv6, gw: "\(other)"))
+        result.routes?.append(.init(dst: CNIInvocation.everywhereInIPv6, gw: "\(other)"))
       }
     }
     // Plugins in Go write an empty one for none.
@@ -108,18 +109,18 @@ struct NetworkPlugin {
   }
 
   /// What a container is to have.
-  private struct Home {
+  private struct IPConfiguration {
     var addresses: [AddressArgument]
     /// Nil: it reaches nobody elsewhere.
     var gateway: IPv4Address?
     /// Whether the gateway is this host, which answers queries for names as well.
     var isOurs: Bool = false
     /// What another plugin says about names.
-    var resolver: Invocation.Configuration.Resolver?
+    var resolver: CNIInvocation.Configuration.Resolver?
   }
 
   /// By what another plugin gives.
-  private func home(from given: NetworkResult) throws(PluginError) -> Home {
+  private func home(from given: CNIResult) throws(PluginError) -> IPConfiguration {
     let all = given.ips ?? []
     let prefixes = all.compactMap { IPv4Prefix($0.address) }
     guard !all.isEmpty, prefixes.count == all.count else {
@@ -127,7 +128,7 @@ struct NetworkPlugin {
         .configuration,
         "ipam.type: the plugin returned \(all.map(\.address)); configure it for IPv4 only")
     }
-    var home = Home(addresses: prefixes.map { .address($0) }, resolver: given.dns)
+    var home = IPConfiguration(addresses: prefixes.map { .address($0) }, resolver: given.dns)
     let routes = given.routes ?? invocation.configuration.ipam?.routes
     if try invocation.hasDefaultRoute(among: routes) {
       let gateways = [routes?.first?.gw] + all.map(\.gateway)
@@ -137,11 +138,11 @@ struct NetworkPlugin {
   }
 
   /// With addresses of Weft's own.
-  private func home() throws(PluginError) -> Home {
+  private func home() throws(PluginError) -> IPConfiguration {
     let hasDefaultRoute = try invocation.hasDefaultRoute(
       among: invocation.configuration.ipam?.routes)
     let (client, subnet) = (client, try invocation.subnet())
-    var home = Home(addresses: subnet.map { [.subnet($0)] } ?? [])
+    var home = IPConfiguration(addresses: subnet.map { [.subnet($0)] } ?? [])
     let wanted = try invocation.wantedAddresses(client)
     if !wanted.isEmpty { home.addresses = wanted.map { .address($0) } }
     guard hasDefaultRoute else { return home }
@@ -160,13 +161,13 @@ struct NetworkPlugin {
 
   /// This host, for containers whose names are kept here; nil for pods, which have their own.
   private func resolver(
-    for report: AttachmentReport, at home: Home
-  ) -> Invocation.Configuration.Resolver? {
+    for report: AttachmentReport, at home: IPConfiguration
+  ) -> CNIInvocation.Configuration.Resolver? {
     guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let names = try? client.call(API.names)
     else { return nil }
     if report.memif == nil, let server = names.server(behind: report.interface) {
       return .init(
-        nameservers: ["\(server)"], domain: names.domain, search: [NamesReport.searchDomain])
+        nameservers: ["\(server)"], domain: names.domain, search: [DNSStatusReport.searchDomain])
     }
     guard home.isOurs, let gateway = home.gateway else { return nil }
     return .init(nameservers: ["\(gateway)"], domain: names.domain, search: [names.domain])
@@ -195,45 +196,48 @@ struct NetworkPlugin {
   // MARK: DEL, GC and CHECK
 
   /// What was written down at `ADD`, else what the runtime says; nil if neither knows a namespace.
-  private func receipt(of guest: Guest) -> Receipts.Receipt? {
-    if let receipt = receipts.read(guest) { return receipt }
-    guard guest == invocation.guest else { return nil }
+  private func cacheEntry(of attachmentID: CNIAttachmentID) -> AttachmentCache.Entry? {
+    if let cacheEntry = cache.read(attachmentID) { return cacheEntry }
+    guard attachmentID == invocation.attachmentID else { return nil }
     let earlier = invocation.configuration.prevResult?.interfaces?.last {
-      $0.name == guest.ifname && $0.sandbox != nil
+      $0.name == attachmentID.ifname && $0.sandbox != nil
     }
     let netns = invocation.namespace.isEmpty ? earlier?.sandbox : invocation.namespace
     // A DEL that is repeated must not hit the next container at the same path.
-    let isTaken = receipts.guests.contains {
-      $0.ifname == guest.ifname && receipts.read($0)?.netns == netns
+    let isTaken = cache.guests.contains {
+      $0.ifname == attachmentID.ifname && cache.read($0)?.netns == netns
     }
     guard let netns, !isTaken else { return nil }
-    return Receipts.Receipt(netns: netns, mac: earlier?.mac.flatMap { MACAddress($0) })
+    return AttachmentCache.Entry(netns: netns, mac: earlier?.mac.flatMap { MACAddress($0) })
   }
 
   private func attachment(
-    of guest: Guest, _ receipt: Receipts.Receipt?
+    of attachmentID: CNIAttachmentID, _ cacheEntry: AttachmentCache.Entry?
   ) throws(PluginError) -> AttachmentReport? {
-    guard let receipt else { return nil }
+    guard let cacheEntry else { return nil }
     return try asking { () throws(ControlClientError) in try client.call(API.listAttachments) }
       .first {
-        $0.netns == receipt.netns && $0.interface == guest.ifname && $0.mac == receipt.mac ?? $0.mac
+        $0.netns == cacheEntry.netns && $0.interface == attachmentID.ifname
+          && $0.mac == cacheEntry.mac ?? $0.mac
       }
   }
 
   /// Nothing is to be done for what is not there: runtimes ask more than once.
-  private func remove(_ guest: Guest) throws(PluginError) {
-    if let report = try attachment(of: guest, receipt(of: guest)) {
+  private func remove(_ attachmentID: CNIAttachmentID) throws(PluginError) {
+    if let report = try attachment(of: attachmentID, cacheEntry(of: attachmentID)) {
       let request = DetachRequest(netns: report.netns, interface: report.interface)
       do { _ = try client.call(API.detach, request) } catch {
         guard case .refused(status: 404, _) = error else { throw PluginError(error) }
       }
     }
-    receipts.remove(guest)
+    cache.remove(attachmentID)
   }
 
   private func check() throws(PluginError) {
-    let (guest, place) = (invocation.guest, "\(invocation.interface) of \(invocation.namespace)")
-    guard let report = try attachment(of: guest, receipt(of: guest)) else {
+    let (attachmentID, place) = (
+      invocation.attachmentID, "\(invocation.interface) of \(invocation.namespace)"
+    )
+    guard let report = try attachment(of: attachmentID, cacheEntry(of: attachmentID)) else {
       throw PluginError(.changed, "\(place) is not attached: restart the container")
     }
     guard report.state == .attached else {

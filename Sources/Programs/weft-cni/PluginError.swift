@@ -44,7 +44,7 @@ struct PluginError: Error, Decodable {
     }
   }
 
-  private struct Answer: Encodable {
+  private struct ErrorResponse: Encodable {
     let cniVersion: String
     let code: Int
     let msg: String
@@ -54,10 +54,10 @@ struct PluginError: Error, Decodable {
   /// The error on standard output.
   func answer(in version: String) -> String {
     // Runtimes decode both texts, and show or log them as they are.
-    let answer = Answer(
-      cniVersion: version, code: code, msg: Terminal.line(msg),
-      details: details.map(Terminal.lines))
-    return String(decoding: (try? JSONForm.compact(answer)) ?? Data(), as: UTF8.self)
+    let answer = ErrorResponse(
+      cniVersion: version, code: code, msg: TerminalSanitiser.line(msg),
+      details: details.map(TerminalSanitiser.lines))
+    return String(decoding: (try? JSONCoding.compact(answer)) ?? Data(), as: UTF8.self)
   }
 }
 

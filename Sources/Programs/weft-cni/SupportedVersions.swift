@@ -9,8 +9,8 @@ enum SupportedVersions {
 
   /// The version of a configuration, whatever else is wrong with it; else the newest.
   static func spoken(in input: Data) -> String {
-    struct Head: Decodable { let cniVersion: String }
-    let version = try? JSONDecoder().decode(Head.self, from: input).cniVersion
+    struct VersionField: Decodable { let cniVersion: String }
+    let version = try? JSONDecoder().decode(VersionField.self, from: input).cniVersion
     return all.first { $0 == version } ?? newest
   }
 

@@ -4,10 +4,10 @@
 // Container Network Interface, versions 0.3.0 to 1.1.0.
 //
 // It is started for each container, with what is wanted in the environment and a configuration on
-// standard input, and answers on standard output. `Invocation` is what it was asked,
-// `NetworkPlugin` and `AddressPlugin` the two roles in which it can be asked, `NetworkResult` and
-// `PluginError` the two answers. `OtherPlugin` asks another program for addresses. `Receipts` say
-// which attachment was made for which `Guest`.
+// standard input, and answers on standard output. `CNIInvocation` is what it was asked,
+// `NetworkPlugin` and `IPAMPlugin` the two roles in which it can be asked, `CNIResult` and
+// `PluginError` the two answers. `DelegatedIPAMPlugin` asks another program for addresses.
+// `AttachmentCache` say which attachment was made for which `CNIAttachmentID`.
 
 import FoundationEssentials
 import Glibc
@@ -26,12 +26,12 @@ if environment["CNI_COMMAND"] == "VERSION" {
 var input = Data()
 do throws(PluginError) {
   // First, so that somebody who starts it by hand is told and not waited for.
-  let command = try Invocation.Command(environment)
+  let command = try CNIInvocation.Command(environment)
   input = try BoundedInput.read(STDIN_FILENO, "the configuration")
-  let invocation = try Invocation(command, environment, input)
+  let invocation = try CNIInvocation(command, environment, input)
   let answer =
     invocation.isForAddresses
-    ? try AddressPlugin(invocation).run() : try NetworkPlugin(invocation).run()
+    ? try IPAMPlugin(invocation).run() : try NetworkPlugin(invocation).run()
   if let answer { print(answer) }
 } catch {
   print(error.answer(in: SupportedVersions.spoken(in: input)))

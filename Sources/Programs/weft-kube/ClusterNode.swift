@@ -13,10 +13,10 @@ struct ClusterNode: Equatable {
   /// Its condition `NetworkUnavailable`; nil if that is not there, or unknown.
   var isNetworkUnavailable: Bool?
   /// What its own weftd is told of it.
-  var facts: ClusterState.Node = ClusterState.Node()
+  var facts = KubernetesState.Node()
 }
 
-extension ClusterNode: Watched {
+extension ClusterNode: WatchableResource {
   static let paths: [String] = ["/api/v1/nodes"]
   /// Kubernetes is made for 5,000.
   static let countMax: Int = 20_000

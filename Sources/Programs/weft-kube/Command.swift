@@ -23,37 +23,37 @@ enum Command {
   /// Does what the arguments say; returns the exit code.
   static func run(_ arguments: [String]) -> Int32 {
     let settings = Settings(ProcessInfo.processInfo.environment)
-    Host.endOnSignals()
+    SystemCalls.endOnSignals()
     do throws(KubeError) {
       switch arguments {
       case ["prepare"]: try prepare(settings)
-      case ["follow"]: try follow(settings)
+      case ["follow"]: try track(settings)
       case ["ready"]: try checkReadiness(settings)
       case ["remove"]: try remove(settings)
-      case ["rest"]: while true { Host.sleep(.seconds(3600)) }
+      case ["rest"]: while true { SystemCalls.sleep(.seconds(3600)) }
       case ["--version"]: print(Version.text)
       case ["--help"], ["-h"]: print(usage)
       default:
-        Host.complain(usage)
+        SystemCalls.logError(usage)
         return 64
       }
       return 0
     } catch {
-      Host.complain("weft-kube: \(error)")
+      SystemCalls.logError("weft-kube: \(error)")
       return 1
     }
   }
 
   private static func prepare(_ settings: Settings) throws(KubeError) {
-    try write(DaemonFile(settings), settings)
-    try Installation(settings).installProgram()
+    try write(DaemonConfigFile(settings), settings)
+    try CNIInstaller(settings).installProgram()
   }
 
   private static func remove(_ settings: Settings) throws(KubeError) {
-    let (server, name) = (try APIServer(settings), try settings.nodeName())
-    let removal: Removal = Removal(settings)
+    let (server, name) = (try KubernetesClient(settings), try settings.nodeName())
+    let removal = NodeUninstaller(settings)
     try removal.check()
-    try write(DaemonFile(settings, keepsContainers: false), settings)
+    try write(DaemonConfigFile(settings, keepsContainers: false), settings)
     try removal.run()
     // Not every network that may follow sets it, and while it is true the node gets no pods.
     persisting { () throws(KubeError) in try server.set(nil, of: name) }
@@ -61,9 +61,9 @@ enum Command {
   }
 
   /// Completes the file of weftd by what the cluster says, and writes it.
-  private static func write(_ draft: DaemonFile, _ settings: Settings) throws(KubeError) {
-    let (server, name) = (try APIServer(settings), try settings.nodeName())
-    var file: DaemonFile = draft
+  private static func write(_ draft: DaemonConfigFile, _ settings: Settings) throws(KubeError) {
+    let (server, name) = (try KubernetesClient(settings), try settings.nodeName())
+    var file: DaemonConfigFile = draft
     // A wrong setting stops the pod here, where its message is looked for.
     _ = try settings.replacesProxy()
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
@@ -71,43 +71,46 @@ enum Command {
     guard let own = nodes[name] else {
       throw KubeError("there is no node '\(name)': set WEFT_NODE_NAME from spec.nodeName")
     }
-    file.place(own, among: nodes, of: cluster, interface: own.address.flatMap(Host.interface))
-    let secrets = settings.secretFolder
+    file.place(
+      own, among: nodes, of: cluster, interface: own.address.flatMap(SystemCalls.interface))
+    let secrets = settings.secretDirectory
     let isEncrypted = file.takePasswords(in: secrets) { FileManager.default.fileExists(atPath: $0) }
-    try Host.replace(settings.daemonFile, with: Data(file.text.utf8), mode: 0o644)
+    try SystemCalls.replace(settings.daemonFile, with: Data(file.text.utf8), mode: 0o644)
     Log.info(
       "wrote \(settings.daemonFile): peer \(cluster.peer(of: name).name), \(nodes.count) nodes,"
         + (isEncrypted ? " encrypted" : " not encrypted"))
   }
 
-  private static func follow(_ settings: Settings) throws(KubeError) {
-    let (server, options) = (try APIServer(settings), try Follower.Options(settings))
-    var mirror = try ClusterMirror(server, settings)
+  private static func track(_ settings: Settings) throws(KubeError) {
+    let (server, options) = (try KubernetesClient(settings), try NodeReconciler.Options(settings))
+    var mirror = try ClusterCache(server, settings)
     var readyFile: String? = settings.readyFile
-    if let readyFile { try Host.remove(readyFile) }
+    if let readyFile { try SystemCalls.remove(readyFile) }
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
     let client = ControlClient(socketPath: settings.socket)
-    var (follower, courier) = (Follower(options, cluster, server, client), Courier { .now })
-    var (installation, turn) = (Installation(settings), Turn(socket: settings.socket))
-    Host.delayEndOnSignals()
-    while !Host.isEnding {
+    var (reconciler, sender) = (
+      NodeReconciler(options, cluster, server, client), ClusterStateSender { .now }
+    )
+    var (installation, turn) = (CNIInstaller(settings), NodeLeaderLock(socket: settings.socket))
+    SystemCalls.delayEndOnSignals()
+    while !SystemCalls.isEnding {
       let mayHaveMore: Bool = mirror.advance(at: .now)
-      let (hasTurn, hadDelivered): (Bool, Bool) = (turn.take(), courier.hasDelivered)
-      courier.attend(
-        to: &mirror, daemon: hasTurn ? Host.identity(ofFile: settings.socket) : nil, client)
+      let (hasTurn, hadDelivered): (Bool, Bool) = (turn.take(), sender.hasDelivered)
+      sender.runIfDue(
+        to: &mirror, daemon: hasTurn ? SystemCalls.identity(ofFile: settings.socket) : nil, client)
       // The whole state takes many times the room of what is kept.
-      if courier.hasDelivered, !hadDelivered { Host.trimMemory() }
-      installation.attend(to: courier, at: .now)
-      if hasTurn, let nodes = mirror.nodes { follower.attend(to: nodes, at: .now) }
-      if let path = readyFile, hasTurn ? courier.hasDelivered : mirror.isListed {
-        try Host.replace(path, with: Data(), mode: 0o644)
+      if sender.hasDelivered, !hadDelivered { SystemCalls.trimMemory() }
+      installation.runIfDue(to: sender, at: .now)
+      if hasTurn, let nodes = mirror.nodes { reconciler.runIfDue(to: nodes, at: .now) }
+      if let path = readyFile, hasTurn ? sender.hasDelivered : mirror.isListed {
+        try SystemCalls.replace(path, with: Data(), mode: 0o644)
         readyFile = nil
       }
       guard !mayHaveMore else { continue }
       // A new weftd, and the end of a pause, are noticed only by looking.
-      let usual: Duration = courier.hasDelivered ? .milliseconds(500) : .milliseconds(100)
+      let usual: Duration = sender.hasDelivered ? .milliseconds(500) : .milliseconds(100)
       CurlTransfer.wait(
-        for: mirror.transfers, atMost: min(usual, courier.pause(for: mirror) ?? usual))
+        for: mirror.transfers, atMost: min(usual, sender.pause(for: mirror) ?? usual))
     }
     guard turn.leave() else { return }
     try server.set(.stopped, of: options.node)
@@ -115,7 +118,7 @@ enum Command {
   }
 
   private static func checkReadiness(_ settings: Settings) throws(KubeError) {
-    if let path = settings.readyFile, Host.identity(ofFile: path) == nil {
+    if let path = settings.readyFile, SystemCalls.identity(ofFile: path) == nil {
       throw KubeError("this container has not started yet: see its log")
     }
     let client = ControlClient(socketPath: settings.socket, timeout: .seconds(4))
@@ -132,7 +135,7 @@ enum Command {
     while true {
       do { return try body() } catch {
         Log.warning("\(error)")
-        Host.sleep(backoff.next(after: error))
+        SystemCalls.sleep(backoff.next(after: error))
       }
     }
   }

@@ -7,13 +7,13 @@ import FoundationEssentials
 ///
 /// Sound: the handle is this object's alone, and closed once. What a call points to is copied
 /// before the next one.
-@safe final class CurlTransfer: Transfer {
+@safe final class CurlTransfer: HTTPTransfer {
   private let handle: OpaquePointer
   private let origin: String
 
   /// Begins a request; token and certificate are read anew for each, as the kubelet renews them.
-  init(_ request: APIServer.Request, origin: String, account: String) throws(KubeError) {
-    let words = try Host.read("\(account)/token").split { !(0x21...0x7E).contains($0) }
+  init(_ request: KubernetesClient.Request, origin: String, account: String) throws(KubeError) {
+    let words = try SystemCalls.read("\(account)/token").split { !(0x21...0x7E).contains($0) }
     guard words.count == 1, let token = words.first else {
       throw KubeError("\(account)/token contains no token: mount the pod's service account")
     }
@@ -31,7 +31,7 @@ import FoundationEssentials
 
   deinit { unsafe ccurl_close(handle) }
 
-  func next(waiting: Bool) throws(KubeError) -> AnswerPiece {
+  func next(waiting: Bool) throws(KubeError) -> ResponseChunk {
     let progress = unsafe ccurl_advance(handle, waiting ? 1000 : 0)
     if let failure = unsafe progress.failure {
       let reason = unsafe String(cString: failure)
@@ -39,17 +39,17 @@ import FoundationEssentials
         "cannot reach the API server at \(origin): \(reason); if this persists, check kube-proxy "
           + "and KUBERNETES_SERVICE_HOST")
     }
-    return unsafe AnswerPiece(
+    return unsafe ResponseChunk(
       status: progress.status,
       bytes: Array(UnsafeBufferPointer(start: progress.bytes, count: progress.length)),
       isLast: progress.is_over, retryAfter: .seconds(max(progress.retry_after, 0)))
   }
 
   /// Returns when one of some transfers has news, upon a signal, or after a time.
-  static func wait(for transfers: [any Transfer], atMost time: Duration) {
+  static func wait(for transfers: [any HTTPTransfer], atMost time: Duration) {
     let handles: [OpaquePointer?] = unsafe transfers.map { unsafe ($0 as? CurlTransfer)?.handle }
       .filter { unsafe $0 != nil }
-    let milliseconds: Int32 = Int32(clamping: Int((time / .milliseconds(1)).rounded(.up)))
+    let milliseconds = Int32(clamping: Int((time / .milliseconds(1)).rounded(.up)))
     withExtendedLifetime(transfers) {
       unsafe ccurl_wait(handles, handles.count, max(milliseconds, 0))
     }

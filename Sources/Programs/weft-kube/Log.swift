@@ -12,6 +12,6 @@ enum Log {
 
   private static func write(_ level: String, _ text: String) {
     // Parts of it are others' words, which must not begin a line of their own.
-    Host.complain("\(level) \(Terminal.line(text))")
+    SystemCalls.logError("\(level) \(TerminalSanitiser.line(text))")
   }
 }

@@ -26,17 +26,19 @@ struct NetworkCondition {
   }
 
   /// For how long weftd may be away, as it is for a restart.
-  static let patience: Duration = .seconds(15)
+  static let timeout: Duration = .seconds(15)
   private static let speakerCount: Int = 3
 
-  private let cluster: Cluster
+  private let cluster: NodePeerMapping
   private let node: String
   /// When weftd was last seen to serve, or first asked; one that hangs is slow to fail.
   private var lastUp: ContinuousClock.Instant?
   /// Since when nodes are out of reach that are said to have their network.
   private var missing: [String: ContinuousClock.Instant] = [:]
 
-  init(of cluster: Cluster, seenFrom node: String) { (self.cluster, self.node) = (cluster, node) }
+  init(of cluster: NodePeerMapping, seenFrom node: String) {
+    (self.cluster, self.node) = (cluster, node)
+  }
 
   /// What is to be said of this node; nil if it has been.
   mutating func own(
@@ -46,12 +48,12 @@ struct NetworkCondition {
     lastUp = since
     guard let own = nodes[node] else { return nil }
     guard !isUp else { return own.isNetworkUnavailable == false ? nil : .up }
-    return now - since >= Self.patience && own.isNetworkUnavailable != true ? .down : nil
+    return now - since >= Self.timeout && own.isNetworkUnavailable != true ? .down : nil
   }
 
   /// The nodes that are `gone` unless their pod is ready; each comes again after the same time.
   mutating func suspects(
-    among nodes: [String: ClusterNode], shares: [AllocationReport.Share],
+    among nodes: [String: ClusterNode], shares: [AllocationReport.PeerTotal],
     at now: ContinuousClock.Instant
   ) -> [String] {
     let absent: Set<PeerReference> = Set(shares.filter { !$0.isReachable }.map(\.owner))
@@ -67,7 +69,7 @@ struct NetworkCondition {
       .filter { $0.isNetworkUnavailable == false && absent.contains(cluster.peer(of: $0.name)) }
       .map(\.name)
     missing = Dictionary(uniqueKeysWithValues: names.map { ($0, missing[$0] ?? now) })
-    let due: [String] = missing.filter { now - $1 >= Self.patience * (rank + 1) }.keys.sorted()
+    let due: [String] = missing.filter { now - $1 >= Self.timeout * (rank + 1) }.keys.sorted()
     for name in due { missing[name] = now }
     return due
   }

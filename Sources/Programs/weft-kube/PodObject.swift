@@ -16,7 +16,7 @@ struct ObjectMetadata: Decodable, Equatable {
 }
 
 /// What is kept of a namespace.
-struct NamespaceObject: Watched {
+struct NamespaceObject: WatchableResource {
   static let paths: [String] = ["/api/v1/namespaces"]
 
   let metadata: ObjectMetadata
@@ -24,14 +24,14 @@ struct NamespaceObject: Watched {
   var key: String { metadata.name }
 }
 
-extension NetworkPolicy: Watched {
+extension NetworkPolicy: WatchableResource {
   static let paths: [String] = ["/apis/networking.k8s.io/v1/networkpolicies"]
 
   var key: String { fullName }
 }
 
 /// What is kept of a pod.
-struct PodObject: Watched {
+struct PodObject: WatchableResource {
   struct Port: Decodable, Equatable {
     let name: String?
     let `protocol`: String?

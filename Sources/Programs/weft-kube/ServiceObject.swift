@@ -5,7 +5,7 @@ import Policy
 import Reports
 
 /// What is kept of a Service.
-struct ServiceObject: Watched {
+struct ServiceObject: WatchableResource {
   /// Of a Service or of a slice; the API server does not check the numbers of the latter.
   struct Port: Decodable, Equatable {
     let name: String?
@@ -37,12 +37,12 @@ struct ServiceObject: Watched {
   }
 
   struct Status: Decodable, Equatable {
-    struct Entrance: Decodable, Equatable {
+    struct Ingress: Decodable, Equatable {
       let ip: String?
       let ipMode: String?
     }
 
-    struct Balancer: Decodable, Equatable { let ingress: [Entrance]? }
+    struct Balancer: Decodable, Equatable { let ingress: [Ingress]? }
 
     let loadBalancer: Balancer?
   }
@@ -56,14 +56,14 @@ struct ServiceObject: Watched {
   var key: String { metadata.fullName }
 
   /// As a node sees it; nil without a cluster IP, and if it asks for another proxy.
-  func service(with slices: [SliceObject], at node: String) -> ClusterService? {
+  func service(with slices: [EndpointSliceObject], at node: String) -> KubernetesService? {
     let texts: [String] = spec.clusterIPs ?? [spec.clusterIP ?? ""]
     let address: IPv4Address? = texts.compactMap { IPv4Address($0) }.first
     let other: IPv6Address? = texts.compactMap { IPv6Address($0) }.first
     guard address != nil || other != nil, !metadata.isHeadless,
       metadata.labels?["service.kubernetes.io/service-proxy-name"] == nil
     else { return nil }
-    var service = ClusterService(
+    var service = KubernetesService(
       name: key, clusterIP: address ?? IPv4Address(bits: 0),
       ports: address == nil ? [] : ports(with: slices.filter { !$0.isIPv6 }, at: node))
     service.ipv6 = other.map { part(at: $0, ports(with: slices.filter(\.isIPv6), at: node)) }
@@ -83,8 +83,10 @@ struct ServiceObject: Watched {
     return service
   }
 
-  private func ports(with slices: [SliceObject], at node: String) -> [ClusterService.Port] {
-    (spec.ports ?? []).compactMap { port -> ClusterService.Port? in
+  private func ports(
+    with slices: [EndpointSliceObject], at node: String
+  ) -> [KubernetesService.Port] {
+    (spec.ports ?? []).compactMap { port -> KubernetesService.Port? in
       guard let number = port.number, let transport = port.transport else { return nil }
       // One that moves between slices is in both for a moment.
       var seen: Set<[UInt128]> = []
@@ -98,9 +100,9 @@ struct ServiceObject: Watched {
   }
 
   private func part(
-    at address: IPv6Address, _ ports: [ClusterService.Port]
-  ) -> ClusterService.IPv6Part {
-    var part = ClusterService.IPv6Part(clusterIP: address, ports: ports)
+    at address: IPv6Address, _ ports: [KubernetesService.Port]
+  ) -> KubernetesService.IPv6Settings {
+    var part = KubernetesService.IPv6Settings(clusterIP: address, ports: ports)
     let external: Set<IPv6Address> = Set((spec.externalIPs ?? []).compactMap { IPv6Address($0) })
     let balancers: Set<IPv6Address> = Set(balancerAddresses.compactMap { IPv6Address($0) })
     let sources: [IPv6Prefix] = (spec.loadBalancerSourceRanges ?? []).compactMap {
@@ -136,7 +138,7 @@ struct ServiceObject: Watched {
 }
 
 /// What is kept of an EndpointSlice.
-struct SliceObject: Watched {
+struct EndpointSliceObject: WatchableResource {
   struct Conditions: Decodable, Equatable {
     let ready: Bool?
     let serving: Bool?
@@ -144,10 +146,10 @@ struct SliceObject: Watched {
   }
 
   struct Hints: Decodable, Equatable {
-    struct Place: Decodable, Equatable { let name: String? }
+    struct NamedTarget: Decodable, Equatable { let name: String? }
 
-    let forZones: [Place]?
-    let forNodes: [Place]?
+    let forZones: [NamedTarget]?
+    let forNodes: [NamedTarget]?
   }
 
   struct Endpoint: Decodable, Equatable {
@@ -178,7 +180,7 @@ struct SliceObject: Watched {
   }
 
   /// Those that can answer for a port of the Service.
-  func endpoints(of port: ServiceObject.Port, at node: String) -> [ClusterService.Endpoint] {
+  func endpoints(of port: ServiceObject.Port, at node: String) -> [KubernetesService.Endpoint] {
     let name = port.name ?? ""
     let own = ports?.first { $0.name ?? "" == name && $0.transport == port.transport }
     guard let number = own?.number, addressType != "FQDN", !metadata.isHeadless else { return [] }
@@ -190,7 +192,7 @@ struct SliceObject: Watched {
       guard let address = isIPv6 ? ipv6.map({ _ in IPv4Address(bits: 0) }) : IPv4Address(text),
         isReady || isTerminating && one.conditions?.serving != false
       else { return nil }
-      var endpoint = ClusterService.Endpoint(
+      var endpoint = KubernetesService.Endpoint(
         SocketAddress(address, port: number), isReady: isReady, isTerminating: isTerminating,
         isLocal: (one.nodeName ?? one.topology?["kubernetes.io/hostname"]) == node)
       endpoint.ipv6 = ipv6
@@ -207,7 +209,7 @@ extension ObjectMetadata {
   fileprivate var isHeadless: Bool { labels?["service.kubernetes.io/headless"] != nil }
 }
 
-extension ClusterService.Endpoint {
+extension KubernetesService.Endpoint {
   fileprivate var rank: (UInt128, UInt16, Int) {
     (ipv6?.number ?? UInt128(address.address.bits), address.port, isReady ? 0 : 1)
   }

@@ -20,14 +20,14 @@ struct Settings {
   /// Where the file of weftd is written.
   var daemonFile: String { self["WEFT_CONFIG"] ?? "/etc/weft/weft.toml" }
   /// Where the secret with the passwords is mounted.
-  var secretFolder: String { self["WEFT_SECRET_DIR"] ?? "/etc/weft-secret" }
+  var secretDirectory: String { self["WEFT_SECRET_DIR"] ?? "/etc/weft-secret" }
   /// Where the pod's token and the cluster's certificate are.
-  var accountFolder: String {
+  var accountDirectory: String {
     self["WEFT_ACCOUNT_DIR"] ?? "/var/run/secrets/kubernetes.io/serviceaccount"
   }
 
   /// The folder of weftd's store.
-  var storeFolder: String { "/var/lib/weft" }
+  var storeDirectory: String { "/var/lib/weft" }
   /// The file by which a container shows its probe that it has started; nil if there is none.
   var readyFile: String? { self["WEFT_READY_FILE"] }
   /// That of this pod.

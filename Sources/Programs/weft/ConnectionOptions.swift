@@ -14,19 +14,19 @@ struct SocketOptions: ParsableArguments {
   var socket: String?
 
   /// Asks weftd; an error has been printed when this throws.
-  func ask<Answer>(
+  func withClient<Answer>(
     _ question: (ControlClient) throws(ControlClientError) -> Answer
   ) throws -> Answer {
     do {
       return try question(client)
     } catch {
-      throw Failure.exit(error)
+      throw FailureExit.exit(error)
     }
   }
 
   /// Sends one request; an error has been printed when this throws.
   func call<Input, Output>(_ request: APIRequest<Input, Output>, _ input: Input) throws -> Output {
-    do { return try client.call(request, input) } catch { throw Failure.exit(error) }
+    do { return try client.call(request, input) } catch { throw FailureExit.exit(error) }
   }
 
   func call<Output>(_ request: APIRequest<Void, Output>) throws -> Output { try call(request, ()) }
@@ -48,7 +48,7 @@ struct ConnectionOptions: ParsableArguments {
 
   /// Prints a response as JSON, or as rendered by `text`.
   func show<Answer: Encodable>(_ answer: Answer, as text: (Answer) -> String) throws {
-    print(json ? try JSONForm.pretty(answer) + "\n" : text(answer), terminator: "")
+    print(json ? try JSONCoding.pretty(answer) + "\n" : text(answer), terminator: "")
   }
 
   /// Sends one request and prints its response.
@@ -66,15 +66,15 @@ struct ConnectionOptions: ParsableArguments {
 }
 
 /// The exit codes that ArgumentParser does not know of; their names are those of `sysexits.h`.
-enum Failure {
+enum FailureExit {
   /// Prints the error to standard error as one sentence; the result ends the program when thrown.
   static func exit(_ error: ControlClientError) -> ExitCode {
-    StandardError.write(Terminal.line("weft: \(error)"))
+    StandardError.write(TerminalSanitiser.line("weft: \(error)"))
     return code(error)
   }
 
   /// Prints that containers can ask nobody for names.
-  static func exit(withoutServer names: NamesReport) -> ExitCode {
+  static func exit(withoutServer names: DNSStatusReport) -> ExitCode {
     let reason = names.problems.first.map { " (\($0))" } ?? ""
     StandardError.write(
       "weft: weftd does not serve DNS on any address that containers can reach\(reason); run 'weft "

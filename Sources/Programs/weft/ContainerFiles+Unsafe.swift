@@ -70,17 +70,17 @@ struct ContainerFiles {
   ///
   /// No link is followed below `root`: a container could have it lead to a file of the host.
   private func open(_ name: String, _ access: Int32) -> Int32 {
-    var folder = unsafe Glibc.open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard folder >= 0 else { return -1 }
-    defer { close(folder) }
+    var directory = unsafe Glibc.open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    guard directory >= 0 else { return -1 }
+    defer { close(directory) }
     for part in folders {
-      _ = unsafe mkdirat(folder, part, 0o755)
-      let next = unsafe openat(folder, part, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC, 0)
+      _ = unsafe mkdirat(directory, part, 0o755)
+      let next = unsafe openat(directory, part, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC, 0)
       guard next >= 0 else { return -1 }
-      close(folder)
-      folder = next
+      close(directory)
+      directory = next
     }
-    return unsafe openat(folder, name, access | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0o644)
+    return unsafe openat(directory, name, access | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0o644)
   }
 
   private func failure(_ name: String, _ reason: String) -> ExitCode {

@@ -5,7 +5,7 @@ import Inet
 import Reports
 
 /// `weft dns-add`.
-struct AddName: ParsableCommand {
+struct DNSAddCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-add",
     abstract: "Add a DNS name for a container or an external host.",
@@ -44,7 +44,7 @@ struct AddName: ParsableCommand {
 }
 
 /// `weft dns-remove`.
-struct RemoveName: ParsableCommand {
+struct DNSRemoveCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-remove",
     abstract: "Remove DNS names of a container or an external host.",
@@ -78,7 +78,7 @@ struct RemoveName: ParsableCommand {
 }
 
 /// `weft dns-lookup`.
-struct LookUpName: ParsableCommand {
+struct DNSLookupCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-lookup",
     abstract: "Print the addresses of a name, or the name of an address.",
@@ -148,6 +148,6 @@ struct NameOptions: ParsableArguments {
         "'\(places[request.addresses.count + 1])' comes after the container: put addresses first"
       )
     }
-    try Reading.check(request.check)
+    try ArgumentParsers.check(request.check)
   }
 }

@@ -39,11 +39,11 @@ struct NamespaceOptions: ParsableArguments {
 }
 
 /// Readers for arguments, with errors that say what is accepted.
-enum Reading {
+enum ArgumentParsers {
   /// An address, also behind `ip:`.
   static func prefix(_ text: String) throws -> IPv4Prefix {
     if case .address(let prefix) = AddressArgument(text) { return prefix }
-    throw mistake(text, accepted: "give one like 10.32.0.1/12")
+    throw validationError(text, accepted: "give one like 10.32.0.1/12")
   }
 
   /// An address that somebody has, of which the prefix length does not matter.
@@ -60,14 +60,14 @@ enum Reading {
   /// An address, or a subnet to get one of.
   static func address(_ text: String) throws -> AddressArgument {
     guard let argument = AddressArgument(text) else {
-      throw mistake(
+      throw validationError(
         text,
         accepted: "give one like 10.32.0.1/12, or a subnet to allocate from, like net:10.32.0.0/12")
     }
     return argument
   }
 
-  private static func mistake(_ text: String, accepted: String) -> ValidationError {
+  private static func validationError(_ text: String, accepted: String) -> ValidationError {
     let start = ["ip:", "net:"].first(where: text.hasPrefix) ?? ""
     return IPv4Address(String(text.dropFirst(start.count))) != nil
       ? ValidationError(

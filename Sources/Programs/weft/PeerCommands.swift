@@ -4,8 +4,9 @@ import ArgumentParser
 import Reports
 
 /// `weft connect`.
-struct Connect: ParsableCommand {
+struct ConnectCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "connect",
     abstract: "Connect this host to other peers.",
     usage: "weft connect [--replace] [--socket <path>] <peer> ...",
     discussion: """
@@ -42,7 +43,7 @@ struct Connect: ParsableCommand {
   private var request: ConnectRequest { ConnectRequest(targets: peers, isReplacing: replace) }
 
   func validate() throws {
-    try Reading.check(request.check)
+    try ArgumentParsers.check(request.check)
   }
 
   func run() throws {
@@ -51,8 +52,9 @@ struct Connect: ParsableCommand {
 }
 
 /// `weft forget`.
-struct Forget: ParsableCommand {
+struct ForgetCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "forget",
     abstract: "Stop reconnecting to peers.",
     usage: "weft forget [--socket <path>] <peer> ...",
     discussion: """
@@ -80,7 +82,7 @@ struct Forget: ParsableCommand {
   private var request: ForgetRequest { ForgetRequest(targets: peers) }
 
   func validate() throws {
-    try Reading.check(request.check)
+    try ArgumentParsers.check(request.check)
   }
 
   func run() throws {
@@ -89,7 +91,7 @@ struct Forget: ParsableCommand {
 }
 
 /// `weft rmpeer`.
-struct RemovePeer: ParsableCommand {
+struct RemovePeerCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "rmpeer",
     abstract: "Reclaim the address ranges of permanently removed hosts.",

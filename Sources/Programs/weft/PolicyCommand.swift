@@ -28,7 +28,7 @@ struct PolicyCommand: ParsableCommand {
         69    weftd is not responding
         77    permission denied on weftd's socket
       """,
-    subcommands: [Apply.self, ListAll.self, Remove.self, Test.self, SuggestPolicy.self])
+    subcommands: [Apply.self, ListAll.self, Remove.self, Test.self, SuggestPolicyCommand.self])
 
   struct Apply: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -112,8 +112,8 @@ struct PolicyCommand: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws {
-      let question = PolicyQuestion(from: from, to: to, port: port)
-      try Reading.check(question.numbers)
+      let question = PolicyTestRequest(from: from, to: to, port: port)
+      try ArgumentParsers.check(question.numbers)
       let answers = try connection.daemon.call(API.testPolicies, question)
       try connection.show(answers, as: { TextReport.text(ofAnswers: $0) })
       guard answers.allSatisfy(\.verdict.admits) else { throw ExitCode(2) }

@@ -10,7 +10,7 @@ import Reports
 enum StandardError {
   /// Writes a line, in which nothing steers the terminal.
   static func write(_ line: String) {
-    let bytes = Array("\(Terminal.lines(line))\n".utf8)
+    let bytes = Array("\(TerminalSanitiser.lines(line))\n".utf8)
     _ = unsafe Glibc.write(STDERR_FILENO, bytes, bytes.count)
   }
 }

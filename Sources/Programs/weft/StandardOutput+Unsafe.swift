@@ -5,7 +5,7 @@ import Reports
 
 /// Prints what cannot steer the terminal; throughout `weft` it hides the standard library's.
 func print(_ text: String, terminator: String = "\n") {
-  Swift.print(Terminal.lines(text), terminator: terminator)
+  Swift.print(TerminalSanitiser.lines(text), terminator: terminator)
 }
 
 /// Where answers are printed.

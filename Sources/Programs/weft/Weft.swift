@@ -6,9 +6,9 @@ import Reports
 // The command-line tool: each command is one request to weftd and one answer printed.
 //
 // `Weft` lists the commands. `ConnectionOptions`, `NamespaceOptions` and
-// `NameOptions` are what they share. `Failure` is the one place that turns errors into a sentence
-// and an exit code. `Docker/` has what Docker starts for each container, `Launch/` starts weftd,
-// `Netavark/` is the plugin for podman, and `Observing/` has flows and captures.
+// `NameOptions` are what they share. `FailureExit` is the one place that turns errors into a
+// sentence and an exit code. `Docker/` has what Docker starts for each container, `Launch/` starts
+// weftd, `Netavark/` is the plugin for podman, and `Observing/` has flows and captures.
 //
 // It is started for a moment, so it is made of little: `TidyTests` knows of what.
 
@@ -52,13 +52,17 @@ struct Weft: ParsableCommand {
       """,
     version: "weft \(Version.text)",
     subcommands: [
-      Launch.self, Stop.self, Doctor.self,
-      Attach.self, Detach.self, List.self, Expose.self, Hide.self, Connect.self, Forget.self,
-      Prime.self, RemovePeer.self, Reset.self, AddName.self, RemoveName.self, LookUpName.self,
-      ResolverArguments.self, Balance.self, Status.self, Report.self, Trace.self,
-      FlowsCommand.self, Why.self, CaptureCommand.self, ShowPage.self,
-      Top.self, Service.self, PolicyCommand.self, Label.self, Environment.self, Proxy.self,
-      ShowVersion.self,
+      LaunchCommand.self, StopCommand.self, DoctorCommand.self,
+      AttachCommand.self, DetachCommand.self, PsCommand.self, ExposeCommand.self, HideCommand.self,
+      ConnectCommand.self, ForgetCommand.self,
+      PrimeCommand.self, RemovePeerCommand.self, ResetCommand.self, DNSAddCommand.self,
+      DNSRemoveCommand.self, DNSLookupCommand.self,
+      DNSArgsCommand.self, DNSBalanceCommand.self, StatusCommand.self, ReportCommand.self,
+      TraceCommand.self,
+      FlowsCommand.self, WhyCommand.self, CaptureCommand.self, UICommand.self,
+      TopCommand.self, ServiceCommand.self, PolicyCommand.self, LabelCommand.self, EnvCommand.self,
+      ProxyCommand.self,
+      VersionCommand.self,
     ])
 
   static func main() {
@@ -66,14 +70,14 @@ struct Weft: ParsableCommand {
     let words = CommandLine.arguments.dropFirst().drop { $0 == "--local" }
     // Before the parser is set up, as Docker waits for these several times in each start.
     switch words.first {
-    case ContainerRuntime.command: ContainerRuntime.run(Array(words.dropFirst()))
-    case ContainerRuntime.hookCommand: ContainerRuntime.runHook(Array(words.dropFirst()))
+    case OCIRuntimeWrapper.command: OCIRuntimeWrapper.run(Array(words.dropFirst()))
+    case OCIRuntimeWrapper.hookCommand: OCIRuntimeWrapper.runHook(Array(words.dropFirst()))
     case "config" where words.count == 1: return ShellEnvironment.showOption()
     // These only print.
     case "ps", "status", "report": StandardOutput.endIfAbandoned()
     default:
       NetavarkPlugin.answer(Array(words))
-      FormerCommand.answer(words.first ?? "", isHelpWanted: words.dropFirst().first == "--help")
+      ObsoleteCommand.answer(words.first ?? "", isHelpWanted: words.dropFirst().first == "--help")
     }
     do {
       var command = try parseAsRoot(Array(words))
@@ -89,7 +93,7 @@ struct Weft: ParsableCommand {
 }
 
 /// `weft version`.
-struct ShowVersion: ParsableCommand {
+struct VersionCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "version",
     abstract: "Print the version of this program.",
@@ -99,12 +103,12 @@ struct ShowVersion: ParsableCommand {
   var json = false
 
   func run() throws {
-    print(json ? try JSONForm.pretty(["version": Version.text]) : "weft \(Version.text)")
+    print(json ? try JSONCoding.pretty(["version": Version.text]) : "weft \(Version.text)")
   }
 }
 
 /// The name of Weave Net's script: called so, by a link, `status` and `ps` print its texts.
-enum WeaveName {
+enum WeaveCompatibility {
   /// Whether this program was called by it.
   static var isUsed: Bool { CommandLine.arguments.first?.split(separator: "/").last == "weave" }
 }

@@ -88,7 +88,7 @@ struct Weftd: ParsableCommand {
 
   /// Before the file and its secrets are read, and before there is another thread.
   static func main() {
-    Machine.forbidDumps()
+    SystemInfo.forbidDumps()
     do {
       var command = try parseAsRoot()
       try command.run()
@@ -96,7 +96,7 @@ struct Weftd: ParsableCommand {
       // The parser would repeat the user's words as they are.
       let (message, code) = (fullMessage(for: error), exitCode(for: error))
       if code.isSuccess || message.isEmpty { exit(withError: error) }
-      ServiceManager.log(Terminal.lines(message) + "\n")
+      SystemdNotifier.log(TerminalSanitiser.lines(message) + "\n")
       exit(withError: code)
     }
   }
@@ -115,17 +115,17 @@ struct Weftd: ParsableCommand {
     do {
       if let check {
         let (configuration, _, machine) = try load(check, waits: false)
-        complain(configuration.remarks.map(\.description))
-        complain(
-          try DPDKExamination(configuration, on: machine, isServed: HostClaim.isTaken).remarks())
-        print(Terminal.line("\(check): right"))
+        logError(configuration.remarks.map(\.description))
+        logError(
+          try DPDKHostCheck(configuration, on: machine, isServed: DaemonLock.isTaken).remarks())
+        print(TerminalSanitiser.line("\(check): right"))
       } else if let config {
         try serve(config)
       } else {
-        print(Terminal.lines(try runErrand()))
+        print(TerminalSanitiser.lines(try runErrand()))
       }
     } catch let error as DaemonError {
-      complain(error.description.split(separator: "\n").map(String.init))
+      logError(error.description.split(separator: "\n").map(String.init))
       throw ArgumentParser.ExitCode(error.code.rawValue)
     }
   }
@@ -136,58 +136,58 @@ struct Weftd: ParsableCommand {
         Daemon.endLease()
         return ""
       }
-      if errand[0] == "doctor" { return try Examination.report(of: errand[1]) }
-      return try WeaveHandover.run(errand[0], at: errand[1], file: errand.dropFirst(2).first)
+      if errand[0] == "doctor" { return try HostDiagnostics.report(of: errand[1]) }
+      return try WeaveHostMigration.run(errand[0], at: errand[1], file: errand.dropFirst(2).first)
     } catch {
       throw error as? DaemonError ?? DaemonError(.failed, "\(error)")
     }
   }
 
-  private func complain(_ lines: [String]) {
-    ServiceManager.log(lines.map { "weftd: \(Terminal.line($0))\n" }.joined())
+  private func logError(_ lines: [String]) {
+    SystemdNotifier.log(lines.map { "weftd: \(TerminalSanitiser.line($0))\n" }.joined())
   }
 
   private func load(
     _ path: String, waits: Bool
-  ) throws(DaemonError) -> (Configuration, ConfigurationFile, Machine) {
-    let machine: Machine
-    do { machine = try Machine() } catch { throw DaemonError(.failed, error.description) }
+  ) throws(DaemonError) -> (Configuration, ConfigurationFile, SystemInfo) {
+    let machine: SystemInfo
+    do { machine = try SystemInfo() } catch { throw DaemonError(.failed, error.description) }
     let file = ConfigurationFile(path: path, machine: machine)
-    return (try file.read(isServed: HostClaim.isTaken, waits: waits), file, machine)
+    return (try file.read(isServed: DaemonLock.isTaken, waits: waits), file, machine)
   }
 
   private func serve(_ path: String) throws {
-    Machine.holdHangups()
-    Machine.raiseOpenFileLimit()
+    SystemInfo.holdHangups()
+    SystemInfo.raiseOpenFileLimit()
     // A daemon that serves does not give way to one that would wait for a mistyped interface.
-    let isSuccessor: Bool = replace != nil || rolling && HostClaim.isTaken
+    let isSuccessor: Bool = replace != nil || rolling && DaemonLock.isTaken
     let (configuration, file, machine) = try load(path, waits: !isSuccessor)
-    guard Machine.isRoot else {
+    guard SystemInfo.isRoot else {
       throw DaemonError(
         .permission, "creating interfaces and loading BPF programs requires root; start it as root")
     }
     let threshold = LogThreshold(configuration.logLevel)
     let logger = Logger(label: "weftd") { _ in
-      LineLogHandler(threshold: threshold) { ServiceManager.log($0) }
+      LineLogHandler(threshold: threshold) { SystemdNotifier.log($0) }
     }
     let daemon = Daemon(
       configuration: configuration, file: file, machine: machine, logger: logger,
       threshold: threshold)
     daemon.leaveCoresToWorkers(machine)
-    let predecessor: Predecessor? =
+    let predecessor: PreviousDaemon? =
       try rolling
-      ? Predecessor.serving(at: configuration.api.socket)
-      : replace.map { try Predecessor(process: $0) }
+      ? PreviousDaemon.serving(at: configuration.api.socket)
+      : replace.map { try PreviousDaemon(process: $0) }
     guard try wait(for: daemon, replacing: predecessor) == .needed else { return }
     throw DaemonError(.failed, "cannot restart: \(machine.restartProcess()); start weftd manually")
   }
 
   /// Runs the daemon to its end; only from here on are there other threads.
   private func wait(
-    for daemon: Daemon, replacing predecessor: Predecessor?
-  ) throws -> Daemon.Ending {
+    for daemon: Daemon, replacing predecessor: PreviousDaemon?
+  ) throws -> Daemon.ExitReason {
     let done = DispatchSemaphore(value: 0)
-    let outcome = Mutex<Result<Daemon.Ending, DaemonError>>(.success(.done))
+    let outcome = Mutex<Result<Daemon.ExitReason, DaemonError>>(.success(.done))
     Task { [rolling] in
       do throws(DaemonError) {
         let ending = try await daemon.run(replacing: predecessor, isRolling: rolling)

@@ -42,13 +42,13 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   /// Of a link: where the key is for what comes over it; `noKey` if it comes in clear.
   public var opening: UInt16 = EndpointRecord.noKey
   /// Of a link: where the key before that one is, as long as packets sealed with it may come.
-  public var formerOpening: UInt16 = EndpointRecord.noKey
+  public var previousReceiveKey: UInt16 = EndpointRecord.noKey
   /// Whether the peer is the next hop, and takes sealed frames with an unfinished checksum.
   public var finishesChecksums: Bool = false
   private var reserved0: UInt8 = 0
   private var reserved1: UInt16 = 0
   /// The addresses of the template, if that is of IPv6.
-  public var ipv6: IPv6Ends = IPv6Ends(source: .unspecified, destination: .unspecified)
+  public var ipv6 = IPv6AddressPair(source: .unspecified, destination: .unspecified)
 
   /// Where its packets go.
   @inlinable

@@ -8,7 +8,7 @@ public import Tables
 public struct SnapshotRoot: BitwiseCopyable, Sendable {
   /// Counts publications, from 1.
   public var generation: UInt64
-  /// Stations by `SnapshotKey.station`; values are `Station`s.
+  /// Stations by `SnapshotKey.station`; values are `MACTableEntry`s.
   public var stations: PagedTableHeader
   /// Endpoints by `SnapshotKey.source`; values are `EndpointIndex` numbers.
   ///
@@ -36,12 +36,12 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
   public var name: UInt64
   /// Up to four more UDP ports at which the mesh's packets arrive, 16 bits each; 0 for none.
   public var otherMeshPorts: UInt64
-  /// `PortGuard`s by port, up to the last one that is isolated.
+  /// `PortIsolation`s by port, up to the last one that is isolated.
   public var guards: PagedArrayHeader
   /// The `BitPattern`s that guards and their terms name.
   public var patterns: PagedArrayHeader
   /// What holds for all isolated ports.
-  public var guardTerms: GuardTerms
+  public var isolationParameters: IsolationParameters
   /// Filters and frontends; all zero without any.
   public var filter: FilterTables
 
@@ -78,11 +78,11 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
 public struct ForwardingSnapshot: BitwiseCopyable {
   @usableFromInline let base: UnsafeRawPointer
   @usableFromInline let root: UnsafePointer<SnapshotRoot>
-  @usableFromInline let witness: PageWitness
+  @usableFromInline let witness: PageAccessChecker
 
   @usableFromInline
   @unsafe
-  init(base: UnsafeRawPointer, root: UnsafePointer<SnapshotRoot>, witness: PageWitness) {
+  init(base: UnsafeRawPointer, root: UnsafePointer<SnapshotRoot>, witness: PageAccessChecker) {
     unsafe self.base = base
     unsafe self.root = root
     self.witness = witness
@@ -135,7 +135,7 @@ public struct ForwardingSnapshot: BitwiseCopyable {
 
   /// What ports may send and receive, by their numbers.
   @inlinable
-  public var guards: PagedArrayReader<PortGuard> {
+  public var guards: PagedArrayReader<PortIsolation> {
     unsafe PagedArrayReader(base: base, header: field(SnapshotRoot.Offset.guards), witness: witness)
   }
 
@@ -148,7 +148,7 @@ public struct ForwardingSnapshot: BitwiseCopyable {
 
   /// What holds for all isolated ports.
   @inlinable
-  public var guardTerms: GuardTerms { unsafe root.pointee.guardTerms }
+  public var isolationParameters: IsolationParameters { unsafe root.pointee.isolationParameters }
 
   // MARK: Filters and frontends
 

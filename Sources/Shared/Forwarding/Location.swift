@@ -70,7 +70,7 @@ public struct Location: Hashable, Sendable, BitwiseCopyable {
 
 /// What the MAC table stores for a station: its location, and the number of its entry, under which
 /// workers leave their seen marks.
-public struct Station: Hashable, Sendable, BitwiseCopyable {
+public struct MACTableEntry: Hashable, Sendable, BitwiseCopyable {
   /// Where the station is.
   public let location: Location
   /// The control plane's number for the entry; indexes the seen marks.

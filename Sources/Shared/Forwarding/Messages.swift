@@ -5,7 +5,7 @@ public import Inet
 /// A worker's report that a station was seen somewhere the snapshot does not say it is.
 ///
 /// Hints may be lost when their ring is full; the station's next frame brings another.
-public struct Hint: BitwiseCopyable, Sendable, Equatable {
+public struct MACLearnEvent: BitwiseCopyable, Sendable, Equatable {
   /// The station's MAC address, as `MACAddress.bits`.
   public let mac: UInt64
   /// Where it was seen.
@@ -83,7 +83,7 @@ public struct ControlFrame: BitwiseCopyable, Sendable, Equatable {
 /// A frame that the control plane wants sent over a link to a neighbour.
 ///
 /// Its Ethernet header is all zero, and the rest is zero but for what a heartbeat says.
-public struct ControlOrder: BitwiseCopyable, Sendable, Equatable {
+public struct ControlFrameRequest: BitwiseCopyable, Sendable, Equatable {
   /// To whom (`PeerName.bits`).
   public let name: UInt64
   /// The connection that a heartbeat is of; 0 of others.

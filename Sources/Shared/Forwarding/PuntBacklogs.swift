@@ -22,18 +22,18 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
   public init(_ words: SharedWords) { self.words = words }
 
   /// Maps them.
-  public static func memory(in place: WordMemory.Place) throws(MemoryError) -> WordMemory {
+  public static func memory(in place: WordMemory.Backing) throws(MemoryError) -> WordMemory {
     try WordMemory(count: portCount * stride + sentMarkCount, in: place)
   }
 
   /// A worker has drawn the frame with this mark.
-  public func noteDrawn(_ mark: UInt32) {
-    let port: Int = Int(PortIndex(mark: mark).number)
+  public func recordConsumed(_ mark: UInt32) {
+    let port = Int(PortIndex(mark: mark).number)
     if port < Self.portCount { words[port &* Self.stride &+ 8] = UInt64(mark >> 12) }
   }
 
   /// A worker has sent, or dropped, the frame with this mark.
-  public func noteSent(_ mark: UInt32) {
+  public func recordSent(_ mark: UInt32) {
     let slot: Int = (Int(mark >> 12) &+ Int(mark & 0xFFF) &* 613) & (Self.sentMarkCount &- 1)
     words[Self.portCount &* Self.stride &+ slot] = UInt64(mark)
   }

@@ -21,7 +21,7 @@ public struct SnapshotWriter: ~Copyable {
   private var floodEndpoints = PagedArrayWriter<UInt16>()
   private var floodPorts = PagedArrayWriter<UInt16>()
   private let mesh = Mesh()
-  private let isolation: Isolation = Isolation()
+  private let isolation = Isolation()
   private var root: PageIndex
 
   /// What is written of the mesh, apart: the compiler now and then moves the writer as a whole.
@@ -37,9 +37,9 @@ public struct SnapshotWriter: ~Copyable {
 
   /// What is written of isolated and filtered ports, apart as well.
   private final class Isolation {
-    var guards: PagedArrayWriter<PortGuard> = PagedArrayWriter()
+    var guards: PagedArrayWriter<PortIsolation> = PagedArrayWriter()
     var patterns: PagedArrayWriter<BitPattern> = PagedArrayWriter()
-    var terms: GuardTerms = GuardTerms()
+    var terms = IsolationParameters()
     var filter: FilterTables?
   }
 
@@ -84,7 +84,7 @@ public struct SnapshotWriter: ~Copyable {
   public var stationCount: Int { Int(stations.header.count) }
 
   /// Stores or moves a station.
-  public mutating func setStation(_ mac: MACAddress, _ station: Station) -> Bool {
+  public mutating func setStation(_ mac: MACAddress, _ station: MACTableEntry) -> Bool {
     stations.store(station.value, for: SnapshotKey.station(mac), arena: &arena)
   }
 
@@ -94,8 +94,8 @@ public struct SnapshotWriter: ~Copyable {
   }
 
   /// Where a station is in the snapshot being written.
-  public func station(_ mac: MACAddress) -> Station? {
-    stations.value(for: SnapshotKey.station(mac), in: arena).map { Station(value: $0) }
+  public func station(_ mac: MACAddress) -> MACTableEntry? {
+    stations.value(for: SnapshotKey.station(mac), in: arena).map { MACTableEntry(value: $0) }
   }
 
   /// Says which endpoint sends from `address` with `network`.
@@ -125,7 +125,7 @@ public struct SnapshotWriter: ~Copyable {
 
   /// Replaces all that is said of isolated ports.
   public mutating func setGuards(
-    _ entries: [PortGuard], patterns all: [BitPattern], terms: GuardTerms
+    _ entries: [PortIsolation], patterns all: [BitPattern], terms: IsolationParameters
   ) -> Bool {
     var (guards, patterns) = (isolation.guards, isolation.patterns)
     let arePatternsDone = SnapshotWriter.replace(&patterns, with: all, arena: &arena)
@@ -134,12 +134,12 @@ public struct SnapshotWriter: ~Copyable {
     return arePatternsDone && areGuardsDone
   }
 
-  /// Replaces filters and frontends: the words of `FilterTables`, and of a `ConnectionTable`.
+  /// Replaces filters and frontends: the words of `FilterTables`, and of a `ConntrackTable`.
   public mutating func setFilter(_ new: (image: WordMemory, connections: WordMemory)?) {
     let pending = arena.pending
     memory.annexes = memory.annexes.map { ($0.memory, min($0.end, pending)) }
     isolation.filter = new.map {
-      FilterTables(words: $0.image.words, connections: ConnectionTable($0.connections.words))
+      FilterTables(words: $0.image.words, connections: ConntrackTable($0.connections.words))
     }
     if let new { memory.annexes += [(new.image, .max), (new.connections, .max)] }
   }
@@ -151,9 +151,9 @@ public struct SnapshotWriter: ~Copyable {
 
   /// Says that `address` is a neighbour in the mesh, from where its packets may come: sealed only,
   /// or in clear.
-  public mutating func setNeighbour(_ address: UnderlayAddress, isSealed: Bool = false) -> Bool {
+  public mutating func setNeighbour(_ address: UnderlayAddress, isEncrypted: Bool = false) -> Bool {
     sources.store(
-      isSealed ? 1 : 0, for: SnapshotKey.neighbour(address, seed: sources.header.seed),
+      isEncrypted ? 1 : 0, for: SnapshotKey.neighbour(address, seed: sources.header.seed),
       arena: &arena)
   }
 
@@ -248,7 +248,7 @@ public struct SnapshotWriter: ~Copyable {
     if isolation.guards.count > 0 {
       unsafe root.pointee.guards = isolation.guards.header
       unsafe root.pointee.patterns = isolation.patterns.header
-      unsafe root.pointee.guardTerms = isolation.terms
+      unsafe root.pointee.isolationParameters = isolation.terms
     }
     if let filter = isolation.filter { unsafe root.pointee.filter = filter }
     unsafe cintrinsics_store_release_64(memory.publication, UInt64(page.number))

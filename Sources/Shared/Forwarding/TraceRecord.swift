@@ -39,7 +39,7 @@ public enum TraceStage: UInt8, CaseIterable, BitwiseCopyable, Sendable {
 /// reach has its first value.
 public struct TraceRecord: BitwiseCopyable, Sendable {
   /// What the snapshot knew of the sender.
-  public enum Acquaintance: UInt8, BitwiseCopyable, Sendable {
+  public enum LearnResult: UInt8, BitwiseCopyable, Sendable {
     /// The frame did not get there.
     case notAsked
     /// It is where the frame came from.
@@ -51,7 +51,7 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   }
 
   /// What the look-up found.
-  public enum Finding: UInt8, BitwiseCopyable, Sendable {
+  public enum LookupResult: UInt8, BitwiseCopyable, Sendable {
     /// The frame did not get there.
     case notAsked
     /// A station, at `destination`.
@@ -79,7 +79,7 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   public var sentLength: UInt32 = 0
   /// Where the sender is, by the way the frame came.
   public var origin = Location(bits: 0)
-  /// Where the snapshot says the sender is, if `acquaintance` is `elsewhere`.
+  /// Where the snapshot says the sender is, if `learnResult` is `elsewhere`.
   public var home = Location(bits: 0)
   /// Where the receiver is, if `finding` is `station` or `relay`.
   public var destination = Location(bits: 0)
@@ -88,7 +88,7 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   /// Frames that went on TX rings.
   public var sentCount: UInt32 = 0
   /// The replica that it was sent to instead of a frontend; 0.0.0.0 if it was not.
-  public var replica: IPv4Address = IPv4Address(bits: 0)
+  public var replica = IPv4Address(bits: 0)
   /// The number of the rule that refused it; 0 if none did.
   public var rule: UInt16 = 0
   /// The worker.
@@ -100,9 +100,9 @@ public struct TraceRecord: BitwiseCopyable, Sendable {
   /// Whether it came in with outer headers.
   public var isUnderlay = false
   /// What the snapshot knew of the sender.
-  public var acquaintance = Acquaintance.notAsked
+  public var learnResult = LearnResult.notAsked
   /// What the look-up found.
-  public var finding = Finding.notAsked
+  public var finding = LookupResult.notAsked
   /// Whether outer headers were put in front of it, or were to be.
   public var isForEndpoint = false
   /// Why it, or the first of its copies that was lost, ended; nil if all were sent.

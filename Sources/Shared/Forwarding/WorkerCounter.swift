@@ -68,7 +68,7 @@ public enum PortCounter: Int, CaseIterable, Sendable {
 }
 
 /// One consistent look at a worker's frames, for status and for the accounting identity.
-public struct FrameAccount: Equatable, Sendable {
+public struct FrameAccounting: Equatable, Sendable {
   /// Frames by where they came from and went to.
   public var received, generated, copied, sent, punted, merged, held: UInt64
   /// Frames between workers.
@@ -107,7 +107,7 @@ public struct FrameAccount: Equatable, Sendable {
   public func dropped(_ reason: DropReason) -> UInt64 { dropped[Int(reason.rawValue)] }
 
   /// Sums two workers' accounts.
-  public static func + (left: FrameAccount, right: FrameAccount) -> FrameAccount {
+  public static func + (left: FrameAccounting, right: FrameAccounting) -> FrameAccounting {
     var sum = left
     sum.received += right.received
     sum.generated += right.generated

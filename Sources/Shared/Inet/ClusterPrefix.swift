@@ -60,7 +60,7 @@ extension ClusterPrefix: LosslessStringConvertible, Codable {
 
   /// Reads a network with a length of 96 or less; anything else is nil.
   public init?(_ description: String) {
-    guard let network: IPv6Prefix = IPv6Prefix(description) else { return nil }
+    guard let network = IPv6Prefix(description) else { return nil }
     self.init(network)
   }
 

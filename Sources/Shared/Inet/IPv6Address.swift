@@ -95,7 +95,7 @@ extension IPv6Address: LosslessStringConvertible, Codable, Comparable {
         groups += [UInt64(dotted.bits >> 16), UInt64(dotted.bits & 0xFFFF)]
       } else {
         guard field.count <= 4, field.allSatisfy(\.isHexDigit),
-          let number: UInt64 = UInt64(field, radix: 16)
+          let number = UInt64(field, radix: 16)
         else { return nil }
         groups.append(number)
       }

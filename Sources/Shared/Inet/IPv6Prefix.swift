@@ -38,7 +38,7 @@ extension IPv6Prefix: LosslessStringConvertible, Codable {
   /// Reads `address/length`; anything else is nil.
   public init?(_ description: String) {
     let parts: [Substring] = description.split(separator: "/", omittingEmptySubsequences: false)
-    guard parts.count == 2, let address: IPv6Address = IPv6Address(String(parts[0])),
+    guard parts.count == 2, let address = IPv6Address(String(parts[0])),
       let length: UInt32 = decimal(parts[1], atMost: 128)
     else { return nil }
     self.init(address, clamping: UInt8(length))

@@ -84,7 +84,7 @@ extension UnderlayAddress: LosslessStringConvertible, Codable, Comparable {
     if let address: IPv4Address = IPv4Address(description) {
       self.init(address)
     } else {
-      guard let address: IPv6Address = IPv6Address(description) else { return nil }
+      guard let address = IPv6Address(description) else { return nil }
       self.init(address)
     }
   }

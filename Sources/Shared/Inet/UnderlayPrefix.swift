@@ -47,7 +47,7 @@ extension UnderlayPrefix: LosslessStringConvertible, Codable {
       self.init(prefix)
       return
     }
-    guard let prefix: IPv6Prefix = IPv6Prefix(description), UnderlayAddress(prefix.address).isIPv6
+    guard let prefix = IPv6Prefix(description), UnderlayAddress(prefix.address).isIPv6
     else { return nil }
     self.init(UnderlayAddress(prefix.address), clamping: prefix.length)
   }

@@ -33,7 +33,7 @@ extension UnderlaySocketAddress: LosslessStringConvertible, Codable {
     }
     let parts: [Substring] = description.split(separator: "]", omittingEmptySubsequences: false)
     guard parts.count == 2, parts[0].first == "[", parts[1].first == ":",
-      let address: IPv6Address = IPv6Address(String(parts[0].dropFirst())),
+      let address = IPv6Address(String(parts[0].dropFirst())),
       let port: UInt32 = decimal(parts[1].dropFirst(), atMost: 65_535)
     else { return nil }
     self.init(UnderlayAddress(address), port: UInt16(port))

@@ -25,7 +25,7 @@ public final class FrameKey: Sendable, Hashable {
   /// What for.
   public let layout: Layout
   /// Whether it seals what we send; otherwise it opens what the other end sends.
-  public let isSealing: Bool
+  public let isEncrypting: Bool
   /// By which receivers find it: ESP's SPI, or 7 bits in the number of sleeve's datagrams.
   ///
   /// Of `secretbox` it is 0 and in no packet.
@@ -37,11 +37,11 @@ public final class FrameKey: Sendable, Hashable {
 
   /// The key of secretbox for what one end of a connection sends by sleeve.
   public init(
-    secretbox key: SessionKey, isSenderOutbound: Bool, isSealing: Bool
+    secretbox key: SessionKey, isSenderOutbound: Bool, isEncrypting: Bool
   ) {
     suite = .secretbox
     layout = .sleeve
-    self.isSealing = isSealing
+    self.isEncrypting = isEncrypting
     identifier = 0
     secret = key.secret.subkey(isSenderOutbound: isSenderOutbound)
     salt = SecretBytes([0, 0, 0, 0])
@@ -50,13 +50,13 @@ public final class FrameKey: Sendable, Hashable {
   /// Derives a key from a connection's, by HKDF-SHA256 (RFC 5869) with `nonce` as its salt: 32
   /// bytes, and 4 for the nonces.
   public init(
-    _ suite: CipherSuite, layout: Layout, isSealing: Bool, identifier: UInt32,
+    _ suite: CipherSuite, layout: Layout, isEncrypting: Bool, identifier: UInt32,
     from base: SessionKey, nonce: [UInt8], info: [UInt8]
   ) {
     precondition(suite != .secretbox, "secretbox uses the connection's key itself")
     self.suite = suite
     self.layout = layout
-    self.isSealing = isSealing
+    self.isEncrypting = isEncrypting
     self.identifier = identifier
     (secret, salt) = base.secret.derived(salt: nonce, info: info)
   }

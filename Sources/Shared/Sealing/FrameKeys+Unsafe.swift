@@ -24,11 +24,11 @@ public final class FrameKeys: @unchecked Sendable {
 
   private let memory: MappedMemory?
   private let table: KeyTable?
-  private let places = Mutex(Places())
+  private let places = Mutex(FreeSlots())
   private let hasAES: Bool
 
   /// Which slots are free: never used, or returned.
-  private struct Places {
+  private struct FreeSlots {
     var neverUsed = 0
     var returned: [UInt16] = []
 
@@ -69,17 +69,17 @@ public final class FrameKeys: @unchecked Sendable {
   /// It is nil as well for a key of `aes256gcm` where that is not available.
   public func add(_ key: FrameKey) -> UInt16? {
     let first: UInt64 = key.layout == .esp ? 1 : 0
-    return add(key, firstNumbers: FirstNumbers(unfragmentable: first, fragmentable: 0))
+    return add(key, firstNumbers: InitialSequenceNumbers(unfragmentable: first, fragmentable: 0))
   }
 
   /// The numbers that a key begins with; ESP's is the first of them.
-  struct FirstNumbers {
+  struct InitialSequenceNumbers {
     var unfragmentable: UInt64 = 0
     var fragmentable: UInt64 = 0
   }
 
   /// Adds a key whose first numbers are others.
-  func add(_ key: FrameKey, firstNumbers: FirstNumbers) -> UInt16? {
+  func add(_ key: FrameKey, firstNumbers: InitialSequenceNumbers) -> UInt16? {
     guard let table, hasAES || key.suite != .aes256gcm,
       let place = places.withLock({ $0.take() })
     else { return nil }
@@ -111,11 +111,11 @@ public final class FrameKeys: @unchecked Sendable {
   /// order. Whatever is not sealed stays as it was. Packets that something came of already are left
   /// alone.
   @_lifetime(memory: copy memory)
-  public func seal(_ batch: inout SealingBatch, in memory: inout MutableSpan<UInt8>) {
+  public func seal(_ batch: inout CryptoBatch, in memory: inout MutableSpan<UInt8>) {
     guard let table else { return refuse(&batch) }
     unsafe memory.withUnsafeMutableBytes { bytes in
       unsafe PacketScratch.withScratch { scratch in
-        unsafe SealingPass(table, bytes, scratch).seal(&batch)
+        unsafe CryptoPass(table, bytes, scratch).seal(&batch)
       }
     }
   }
@@ -126,18 +126,18 @@ public final class FrameKeys: @unchecked Sendable {
   /// is of neither, the one of secretbox. The text of one that does not open is not to be used.
   /// Packets that something came of already are left alone.
   @_lifetime(memory: copy memory)
-  public func open(_ batch: inout SealingBatch, in memory: inout MutableSpan<UInt8>) {
+  public func open(_ batch: inout CryptoBatch, in memory: inout MutableSpan<UInt8>) {
     guard let table else { return refuse(&batch) }
     unsafe memory.withUnsafeMutableBytes { bytes in
       unsafe PacketScratch.withScratch { scratch in
-        unsafe SealingPass(table, bytes, scratch).open(&batch)
+        unsafe CryptoPass(table, bytes, scratch).open(&batch)
       }
     }
   }
 
-  private func refuse(_ batch: inout SealingBatch) {
+  private func refuse(_ batch: inout CryptoBatch) {
     for row in 0..<batch.count where batch.outcome(of: row) == .pending {
-      batch.note(.keyMissing, of: row)
+      batch.record(.keyMissing, of: row)
     }
   }
 }

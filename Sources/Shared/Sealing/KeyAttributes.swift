@@ -20,7 +20,7 @@ struct KeyAttributes: BitwiseCopyable, Equatable {
     let mask = key.layout == .esp ? UInt64(UInt32.max) : PacketLayout.identifierMask
     bits =
       KeyAttributes.useBit
-      | (key.isSealing ? KeyAttributes.sealingBit : 0)
+      | (key.isEncrypting ? KeyAttributes.sealingBit : 0)
       | (key.layout == .esp ? KeyAttributes.espBit : 0)
       | UInt64(key.suite.rawValue) << KeyAttributes.suiteShift
       | (UInt64(key.identifier) & mask) << KeyAttributes.identifierShift
@@ -106,7 +106,7 @@ enum PacketLayout {
 }
 
 /// The 64 bits of a number of ESP of which the packet has the lower half.
-enum ExtendedNumber {
+enum ExtendedSequenceNumber {
   /// How far behind the newest number one may be and still be taken for late, not for one that
   /// comes 2^32 later.
   ///

@@ -60,7 +60,7 @@ struct KeySlot: BitwiseCopyable {
   private static var wordsOffset: Int { keyOffset + keyLength }
 
   /// The words that workers write.
-  private enum Word: Int {
+  private enum CounterField: Int {
     case unfragmentable, fragmentable, sealed, opened, notAuthentic, replayed, newest
   }
 
@@ -109,7 +109,7 @@ struct KeySlot: BitwiseCopyable {
   }
 
   /// Fills the slot in and lets everybody see it.
-  func fill(_ key: FrameKey, _ firstNumbers: FrameKeys.FirstNumbers) {
+  func fill(_ key: FrameKey, _ firstNumbers: FrameKeys.InitialSequenceNumbers) {
     // Where the limit on locked memory forbids it, the key may be swapped out.
     unsafe mlock(record, KeySlot.recordLength)
     unsafe key.secret.withBytes { bytes in
@@ -180,11 +180,11 @@ struct KeySlot: BitwiseCopyable {
 
   /// Counts packets that were sealed.
   @inline(__always)
-  func noteSealed(_ count: UInt64) { add(count, to: .sealed) }
+  func recordEncrypted(_ count: UInt64) { add(count, to: .sealed) }
 
   /// Counts packets that were opened or not, and the newest number that was accepted.
   @inline(__always)
-  func note(_ tally: OpeningTally) {
+  func record(_ tally: DecryptionCounts) {
     add(tally.opened, to: .opened)
     add(tally.notAuthentic, to: .notAuthentic)
     add(tally.replayed, to: .replayed)
@@ -198,7 +198,7 @@ struct KeySlot: BitwiseCopyable {
   }
 
   @inline(__always)
-  private func add(_ count: UInt64, to word: Word) {
+  private func add(_ count: UInt64, to word: CounterField) {
     guard count > 0 else { return }
     unsafe cintrinsics_add_relaxed_64(self.word(word), count)
   }
@@ -217,20 +217,20 @@ struct KeySlot: BitwiseCopyable {
     return counts
   }
 
-  private func value(_ word: Word) -> UInt64 {
+  private func value(_ word: CounterField) -> UInt64 {
     unsafe cintrinsics_load_relaxed_64(self.word(word))
   }
 
   @unsafe
   @inline(__always)
-  private func word(_ word: Word) -> UnsafeMutablePointer<UInt64> {
+  private func word(_ word: CounterField) -> UnsafeMutablePointer<UInt64> {
     let offset = KeySlot.wordsOffset + word.rawValue * 8
     return unsafe (record + offset).assumingMemoryBound(to: UInt64.self)
   }
 }
 
 /// What came of packets that had one key.
-struct OpeningTally: BitwiseCopyable {
+struct DecryptionCounts: BitwiseCopyable {
   var opened: UInt64 = 0
   var notAuthentic: UInt64 = 0
   var replayed: UInt64 = 0
@@ -238,7 +238,7 @@ struct OpeningTally: BitwiseCopyable {
   var newest: UInt64
 
   @inline(__always)
-  mutating func note(_ outcome: SealingBatch.Outcome) {
+  mutating func record(_ outcome: CryptoBatch.Outcome) {
     switch outcome {
     case .done: opened &+= 1
     case .replayed: replayed &+= 1

@@ -48,7 +48,7 @@ struct PacketCipher {
       return unsafe sealSleeve(packet, count: count, number: number, isFragmentable: false)
     }
     let bits: UInt64 = unsafe write(number, isFragmentable: false, into: packet)
-    let parts: Parts = unsafe sleeveParts(packet, count: count, bits)
+    let parts: AEADInputs = unsafe sleeveParts(packet, count: count, bits)
     unsafe cciphers_aes256gcm_seal(
       slot.key, parts.nonce, parts.associated, parts.associatedLength,
       source.assumingMemoryBound(to: UInt8.self), parts.text, parts.length, parts.tag)
@@ -94,7 +94,7 @@ struct PacketCipher {
   }
 
   @inline(__always)
-  private func seal(_ parts: Parts) {
+  private func seal(_ parts: AEADInputs) {
     if unsafe attributes.suite == .aes256gcm {
       unsafe cciphers_aes256gcm_seal(
         slot.key, parts.nonce, parts.associated, parts.associatedLength, parts.text, parts.text,
@@ -113,9 +113,9 @@ struct PacketCipher {
   @inline(__always)
   func open(
     _ packet: UnsafeMutableRawPointer, count: Int, newest: inout UInt64
-  ) -> SealingBatch.Outcome {
+  ) -> CryptoBatch.Outcome {
     if unsafe attributes.isESP {
-      return unsafe openESP(packet, count: count, newest: &newest)
+      return unsafe parseESP(packet, count: count, newest: &newest)
     }
     let bits = unsafe UInt64(
       bigEndian: packet.loadUnaligned(
@@ -135,20 +135,20 @@ struct PacketCipher {
   }
 
   @inline(__always)
-  private func openESP(
+  private func parseESP(
     _ packet: UnsafeMutableRawPointer, count: Int, newest: inout UInt64
-  ) -> SealingBatch.Outcome {
+  ) -> CryptoBatch.Outcome {
     let low = unsafe UInt32(
       bigEndian: packet.loadUnaligned(
         fromByteOffset: PacketLayout.lowHalfOffset, as: UInt32.self))
-    let number = ExtendedNumber.full(low: low, newest: newest)
+    let number = ExtendedSequenceNumber.full(low: low, newest: newest)
     guard unsafe open(espParts(packet, count: count, number)) else { return .notAuthentic }
     // Numbers begin with 1 (RFC 4303, 2.2).
     return unsafe number > 0 && accept(number, false, &newest) ? .done : .replayed
   }
 
   @inline(__always)
-  private func open(_ parts: Parts) -> Bool {
+  private func open(_ parts: AEADInputs) -> Bool {
     if unsafe attributes.suite == .aes256gcm {
       return unsafe cciphers_aes256gcm_open(
         slot.key, parts.nonce, parts.associated, parts.associatedLength, parts.text, parts.length,
@@ -171,7 +171,7 @@ struct PacketCipher {
   private typealias Bytes = UnsafeMutablePointer<UInt8>
 
   @unsafe
-  private struct Parts {
+  private struct AEADInputs {
     let nonce: Bytes
     let associated: Bytes
     let associatedLength: UInt64
@@ -183,9 +183,9 @@ struct PacketCipher {
   @inline(__always)
   private func sleeveParts(
     _ packet: UnsafeMutableRawPointer, count: Int, _ bits: UInt64
-  ) -> Parts {
+  ) -> AEADInputs {
     let bytes = unsafe packet.assumingMemoryBound(to: UInt8.self)
-    return unsafe Parts(
+    return unsafe AEADInputs(
       nonce: nonce(bits.bigEndian), associated: bytes,
       associatedLength: UInt64(PacketLayout.nameLength),
       text: bytes + PacketLayout.sleeveOverhead,
@@ -195,7 +195,7 @@ struct PacketCipher {
   @inline(__always)
   private func espParts(
     _ packet: UnsafeMutableRawPointer, count: Int, _ number: UInt64
-  ) -> Parts {
+  ) -> AEADInputs {
     let bytes = unsafe packet.assumingMemoryBound(to: UInt8.self)
     let vector = unsafe packet.loadUnaligned(
       fromByteOffset: PacketLayout.vectorOffset, as: UInt64.self)
@@ -203,7 +203,7 @@ struct PacketCipher {
     let associated = unsafe scratch.associated
     unsafe associated.storeBytes(of: attributes.identifier.bigEndian, as: UInt32.self)
     unsafe associated.storeBytes(of: number.bigEndian, toByteOffset: 4, as: UInt64.self)
-    return unsafe Parts(
+    return unsafe AEADInputs(
       nonce: nonce(vector), associated: associated.assumingMemoryBound(to: UInt8.self),
       associatedLength: 12, text: bytes + PacketLayout.espTextOffset,
       length: UInt64(count - PacketLayout.espOverhead),

@@ -9,7 +9,7 @@
 /// looked at. Copies go to memory that `SecretBytes` has made of the length that is written.
 extension Password {
   /// What a password has that nobody sees.
-  public struct Invisibles: OptionSet, Sendable {
+  public struct InvisibleCharacters: OptionSet, Sendable {
     /// One bit for each.
     public let rawValue: UInt8
 
@@ -17,24 +17,24 @@ extension Password {
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// It begins with a byte order mark.
-    public static let byteOrderMark = Invisibles(rawValue: 1)
+    public static let byteOrderMark = InvisibleCharacters(rawValue: 1)
     /// It ends in line breaks.
-    public static let lineBreak = Invisibles(rawValue: 2)
+    public static let lineBreak = InvisibleCharacters(rawValue: 2)
     /// The text between them begins or ends with a blank.
-    public static let blank = Invisibles(rawValue: 4)
+    public static let blank = InvisibleCharacters(rawValue: 4)
     /// The text has characters that are no plain blank and cannot be seen.
-    public static let other = Invisibles(rawValue: 8)
+    public static let other = InvisibleCharacters(rawValue: 8)
   }
 
   private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
   private static let lineBreaks: [[UInt8]] = [[], [10], [13, 10]]
 
   /// What this one has that nobody sees.
-  public var invisibles: Invisibles {
+  public var invisibles: InvisibleCharacters {
     unsafe secret.withBytes { memory in
       let bytes = unsafe UnsafeBufferPointer(start: memory, count: secret.count)
       let text = unsafe Password.text(in: bytes)
-      var found: Invisibles = text.lowerBound > 0 ? .byteOrderMark : []
+      var found: InvisibleCharacters = text.lowerBound > 0 ? .byteOrderMark : []
       if text.upperBound < secret.count { found.insert(.lineBreak) }
       for index in text where unsafe Password.isInvisible(bytes, index, text.upperBound) {
         found.insert(.other)

@@ -7,11 +7,12 @@
 // `PasswordFile`. `SecretBox` seals and opens single messages.
 //
 // `FrameKey` is the key of one direction of one link, of a `CipherSuite`. `FrameKeys` seals and
-// opens the packets of a `SealingBatch` where they are, for all workers at once; a
-// `DatagramSealer` seals from one place into another. Behind both are:
+// opens the packets of a `CryptoBatch` where they are, for all workers at once; a
+// `DatagramEncryptor` seals from one place into another. Behind both are:
 //
 // - `KeyTable`: its memory, places of `KeySlot`s; each has `KeyAttributes`, the key, counters that
 //   are told as `KeyCounts`, and `SharedReplayWindow`s.
-// - `SealingPass`: goes through a batch, in the groups of `PacketRows`.
+// - `CryptoPass`: goes through a batch, in the groups of `PacketGrouper`.
 // - `PacketCipher`: what is done to a packet as `PacketLayout` has it, with `SecretBoxPacket` for
-//   secretbox and `ExtendedNumber` for the numbers of ESP; all with `PacketScratch` at hand.
+//   secretbox and `ExtendedSequenceNumber` for the numbers of ESP; all with `PacketScratch` at
+//   hand.

@@ -52,7 +52,7 @@ public final class MappedMemory: @unchecked Sendable {
   /// Maps the file, in a test build behind room for the stamps of its pages; nil with `errno`.
   @unsafe
   private static func map(_ descriptor: CInt, length: Int) -> UnsafeMutableRawPointer? {
-    let lead = PageStamps.leadLength(for: length)
+    let lead = PageGenerations.leadLength(for: length)
     let access = PROT_READ | PROT_WRITE
     var wanted: UnsafeMutableRawPointer?
     var flags = MAP_SHARED | MAP_NORESERVE
@@ -74,7 +74,7 @@ public final class MappedMemory: @unchecked Sendable {
   }
 
   deinit {
-    let lead = PageStamps.leadLength(for: length)
+    let lead = PageGenerations.leadLength(for: length)
     unsafe munmap(base - lead, lead + length)
     close(fileDescriptor)
   }

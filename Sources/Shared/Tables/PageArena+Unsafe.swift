@@ -37,7 +37,7 @@ public struct PageArena: ~Copyable {
   /// The generation being written; starts at 1.
   public private(set) var pending: UInt64 = 1
 
-  private let stamps: PageStamps
+  private let stamps: PageGenerations
   private var free: [PageIndex] = []
   /// Pages at or above this number were never handed out.
   private var untouched: Int = 1
@@ -47,7 +47,7 @@ public struct PageArena: ~Copyable {
   /// Makes an arena of all whole pages of `memory`.
   public init(memory: MappedMemory) {
     self.memory = memory
-    stamps = PageStamps(memory: memory)
+    stamps = PageGenerations(memory: memory)
     pageCount = min(memory.length / MappedMemory.pageLength, Int(UInt32.max))
     births = Array(repeating: 0, count: pageCount)
   }

@@ -22,14 +22,14 @@ public struct PagedArrayHeader: BitwiseCopyable, Sendable {
 public struct PagedArrayReader<Element: BitwiseCopyable>: BitwiseCopyable {
   @usableFromInline let base: UnsafeRawPointer
   @usableFromInline let header: UnsafePointer<PagedArrayHeader>
-  @usableFromInline let witness: PageWitness
+  @usableFromInline let witness: PageAccessChecker
 
   /// Reads the array behind `header`, whose pages are counted from `base`.
   @unsafe
   @inlinable
   public init(
     base: UnsafeRawPointer, header: UnsafePointer<PagedArrayHeader>,
-    witness: PageWitness = PageWitness()
+    witness: PageAccessChecker = PageAccessChecker()
   ) {
     unsafe self.base = base
     unsafe self.header = header

@@ -17,14 +17,14 @@ public struct PagedTableReader: BitwiseCopyable {
   /// Copies of the header's, which need not be loaded again for each key.
   public let seed: UInt64
   @usableFromInline let leafMask: UInt32
-  @usableFromInline let witness: PageWitness
+  @usableFromInline let witness: PageAccessChecker
 
   /// Reads the table behind `header`, whose pages are counted from `base`.
   @unsafe
   @inlinable
   public init(
     base: UnsafeRawPointer, header: UnsafePointer<PagedTableHeader>,
-    witness: PageWitness = PageWitness()
+    witness: PageAccessChecker = PageAccessChecker()
   ) {
     unsafe self.base = base
     unsafe self.header = header

@@ -16,7 +16,7 @@ public struct CapturedFrame: BitwiseCopyable, Sendable {
   /// Which of the two.
   public let isLeaving: Bool
   /// Nil if it went on.
-  public let drop: Drop?
+  public let drop: DropCause?
 }
 
 /// One capture: which frames it wants, and a ring for each worker and the kernel.
@@ -105,9 +105,9 @@ public final class CaptureBuffers: Sendable {
       let bytes: [UInt8] = unsafe Array(
         UnsafeRawBufferPointer(start: UnsafeRawPointer(start + 1), count: Int(record.captured)))
       unsafe cwatch_ring_skip(OpaquePointer(bitPattern: oldest))
-      let frame: CapturedFrame = CapturedFrame(
+      let frame = CapturedFrame(
         time: record.time, length: Int(record.length), location: Location(bits: record.place),
-        isLeaving: record.is_leaving != 0, drop: Drop(word: record.drop))
+        isLeaving: record.is_leaving != 0, drop: DropCause(word: record.drop))
       guard body(frame, bytes) else { return }
     }
   }

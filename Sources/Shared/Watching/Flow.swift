@@ -5,7 +5,7 @@ public import Forwarding
 public import Inet
 
 /// Why a frame was dropped.
-public struct Drop: BitwiseCopyable, Sendable, Hashable {
+public struct DropCause: BitwiseCopyable, Sendable, Hashable {
   /// Its counter.
   public let reason: DropReason
   /// The number of the rule that refused it; 0 if none did.
@@ -32,7 +32,7 @@ public struct Drop: BitwiseCopyable, Sendable, Hashable {
 /// A connection as it was read from the `FlowTable`.
 public struct Flow: BitwiseCopyable, Sendable {
   /// One of its ends.
-  public struct End: BitwiseCopyable, Sendable {
+  public struct Endpoint: BitwiseCopyable, Sendable {
     /// As between the two containers; for an echo the port is its identifier.
     public let address: SocketAddress
     /// Nil for IPv4; else `address` has its last 32 bits.
@@ -44,11 +44,11 @@ public struct Flow: BitwiseCopyable, Sendable {
     /// The bytes of those frames, without outer headers.
     public let bytes: UInt64
     /// What became of the last one; nil if it went on.
-    public let drop: Drop?
+    public let drop: DropCause?
   }
 
   /// How far it has come.
-  public enum Progress: BitwiseCopyable, Sendable {
+  public enum ConnectionState: BitwiseCopyable, Sendable {
     /// Nothing has come back.
     case unanswered
     /// The server has reset it before it was established.
@@ -62,12 +62,12 @@ public struct Flow: BitwiseCopyable, Sendable {
   }
 
   /// Who opened it.
-  public let client: End
+  public let client: Endpoint
   /// Who was asked; the replica, if it went to a service.
-  public let server: End
+  public let server: Endpoint
   /// What the client had asked for, if that is not the server.
   public let service: SocketAddress?
-  /// As `End.ipv6`.
+  /// As `Endpoint.ipv6`.
   public let ipv6Service: IPv6Address?
   /// The protocol's number.
   public let transport: UInt8
@@ -96,14 +96,14 @@ public struct Flow: BitwiseCopyable, Sendable {
         low: UInt64(prefix.words.2) << 32 | end >> 16 & 0xFFFF_FFFF)
     }
     func location(_ place: UInt32) -> Location? { place == .max ? nil : Location(bits: place) }
-    let low: End = End(
+    let low = Endpoint(
       address: address(flow.ends.0), ipv6: ipv6(flow.ends.0, flow.prefixes.0),
       location: location(flow.places.0), frames: flow.frames.0,
-      bytes: flow.bytes.0, drop: Drop(word: flow.drops.0))
-    let high: End = End(
+      bytes: flow.bytes.0, drop: DropCause(word: flow.drops.0))
+    let high = Endpoint(
       address: address(flow.ends.1), ipv6: ipv6(flow.ends.1, flow.prefixes.1),
       location: location(flow.places.1), frames: flow.frames.1,
-      bytes: flow.bytes.1, drop: Drop(word: flow.drops.1))
+      bytes: flow.bytes.1, drop: DropCause(word: flow.drops.1))
     (client, server) = flow.client == 0 ? (low, high) : (high, low)
     service = flow.service == 0 ? nil : address(flow.service)
     ipv6Service = ipv6(flow.service, flow.service_prefix)
@@ -121,10 +121,10 @@ public struct Flow: BitwiseCopyable, Sendable {
   /// Whether the kernel has carried one.
   public var isByKernel: Bool { has(CWATCH_BY_KERNEL) }
   /// What keeps its frames from passing now; nil if nothing does.
-  public var drop: Drop? { client.drop ?? server.drop }
+  public var drop: DropCause? { client.drop ?? server.drop }
 
   /// How far it has come.
-  public var progress: Progress {
+  public var progress: ConnectionState {
     if has(3 * CWATCH_FINISHED) { return .closed }
     if has(CWATCH_RESET) {
       return isSeenFromStart && Int(marks) & (3 * CWATCH_ACKNOWLEDGED) == 0 ? .rejected : .reset

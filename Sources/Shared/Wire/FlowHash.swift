@@ -15,7 +15,7 @@ enum FlowLayout {
 
 /// Odd numbers without pattern: 64 bits each of the fractions of √2, √3, √5 and √7.
 @usableFromInline
-enum FlowKey {
+enum FlowHashConstants {
   @usableFromInline static let frame: UInt64 = 0x6A09_E667_F3BC_C909
   @usableFromInline static let addresses: UInt64 = 0xBB67_AE85_84CA_A73B
   @usableFromInline static let moreAddresses: UInt64 = 0x3C6E_F372_FE94_F82B
@@ -33,7 +33,7 @@ enum FlowKey {
 /// bring his own flows onto one path. Two multiplications mix all of it.
 public func flowHash(_ innerFrame: Span<UInt8>) -> UInt32 {
   guard let ethernet = EthernetHeader(innerFrame) else { return 0 }
-  var flow = Flow(
+  var flow = FlowHashInput(
     stations: innerFrame.loadUInt64(at: 0).byteSwapped,
     source: innerFrame.loadUInt32(at: 8).byteSwapped, etherType: ethernet.etherType)
   let packet = innerFrame.extracting(droppingFirst: EthernetLayout.length)
@@ -50,10 +50,10 @@ public func flowHash(_ innerFrame: Span<UInt8>) -> UInt32 {
 /// `Benchmarks/`).
 @inlinable
 @inline(__always)
-public func flowHash(_ words: LeadingWords) -> UInt32? {
+public func flowHash(_ words: HeaderWords) -> UInt32? {
   let protocolNumber = words.protocolNumber
   guard words.isPlainIPv4, words.isWhole, hasPorts(protocolNumber) else { return nil }
-  return Flow(
+  return FlowHashInput(
     stations: words.stations, source: UInt32(truncatingIfNeeded: words.type), etherType: .ipv4,
     addresses: words.addresses >> 16 | words.ports << 48, protocolNumber: protocolNumber,
     ports: UInt32(truncatingIfNeeded: words.ports >> 16)
@@ -70,7 +70,7 @@ public func outerSourcePort(_ hash: UInt32) -> UInt16 {
 
 /// What a flow's hash is made of; addresses and ports have their bytes in the order of memory.
 @usableFromInline
-struct Flow {
+struct FlowHashInput {
   /// The destination's six bytes and the source's first two.
   @usableFromInline let stations: UInt64
   /// The source's last four bytes.
@@ -98,9 +98,10 @@ struct Flow {
     @inline(__always) get {
       let kind = UInt64(etherType.rawValue) << 8 | UInt64(protocolNumber)
       // Spread before it meets the others, so that a change here does not undo one there.
-      let rest = (UInt64(ports) | UInt64(source) << 32) &* FlowKey.transport
+      let rest = (UInt64(ports) | UInt64(source) << 32) &* FlowHashConstants.transport
       let mixed = mix(
-        stations ^ rest ^ FlowKey.frame, addresses ^ kind << 13 ^ FlowKey.addresses)
+        stations ^ rest ^ FlowHashConstants.frame,
+        addresses ^ kind << 13 ^ FlowHashConstants.addresses)
       return UInt32(truncatingIfNeeded: mixed ^ mixed >> 32)
     }
   }
@@ -118,10 +119,12 @@ struct Flow {
     guard packet.count >= FlowLayout.ipv6Length, packet[0] >> 4 == 6 else { return }
     let first = FlowLayout.ipv6Addresses
     addresses =
-      mix(packet.loadUInt64(at: first), packet.loadUInt64(at: first &+ 8) ^ FlowKey.addresses)
+      mix(
+        packet.loadUInt64(at: first),
+        packet.loadUInt64(at: first &+ 8) ^ FlowHashConstants.addresses)
       ^ mix(
-        packet.loadUInt64(at: first &+ 16) ^ FlowKey.transport,
-        packet.loadUInt64(at: first &+ 24) ^ FlowKey.moreAddresses)
+        packet.loadUInt64(at: first &+ 16) ^ FlowHashConstants.transport,
+        packet.loadUInt64(at: first &+ 24) ^ FlowHashConstants.moreAddresses)
     // A fragment's next header is the fragment header, 44, and not that of its transport.
     protocolNumber = packet[FlowLayout.ipv6NextHeader]
     addPorts(packet.extracting(droppingFirst: FlowLayout.ipv6Length))

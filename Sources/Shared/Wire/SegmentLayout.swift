@@ -77,12 +77,12 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
   }
 
   private init(plainIPv4 other: SegmentLayout) {
-    (network, transport, isIPv6) = (EthernetHeader.length, Self.usualTransport, false)
+    (network, transport, isIPv6) = (EthernetHeader.length, Self.defaultTransport, false)
     (headerLength, isUDP) = (other.headerLength, other.isUDP)
   }
 
   /// Where TCP or UDP begins behind IPv4 without tag and options.
-  private static var usualTransport: Int { EthernetHeader.length &+ IPv4Layout.minimumLength }
+  private static var defaultTransport: Int { EthernetHeader.length &+ IPv4Layout.minimumLength }
 
   /// The same with constants for offsets, if it is the usual one and `count` bytes reach to the end
   /// of TCP's fixed header.
@@ -90,7 +90,7 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
   /// What is inlined for it checks no bounds, and moves whole words.
   @inline(__always)
   func usual(in count: Int) -> SegmentLayout? {
-    transport == Self.usualTransport && count >= Self.usualTransport &+ TCPLayout.length
+    transport == Self.defaultTransport && count >= Self.defaultTransport &+ TCPLayout.length
       ? SegmentLayout(plainIPv4: self) : nil
   }
 

@@ -20,7 +20,7 @@ enum TCPLayout {
   static let segmentSizeLength = 4
 }
 
-extension LeadingWords {
+extension HeaderWords {
   /// Whether the frame may open a TCP connection, which `clampSegmentSize` looks at more closely;
   /// `next` are the eight bytes behind these.
   ///

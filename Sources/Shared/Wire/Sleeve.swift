@@ -11,7 +11,7 @@ enum SleeveLayout {
   @usableFromInline static let sender = 0
   @usableFromInline static let length = 6
   @usableFromInline static let sequence = 6
-  @usableFromInline static let sealedLength = 14
+  @usableFromInline static let encryptedLength = 14
   // Within a record.
   @usableFromInline static let source = 0
   @usableFromInline static let destination = 6
@@ -42,7 +42,7 @@ public struct SleeveHeader: ~Escapable {
 }
 
 /// Looks at the beginning of a sealed datagram.
-public struct SleeveSealedHeader: ~Escapable {
+public struct SleeveEncryptedHeader: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
 
   /// Bytes before the box.
@@ -53,7 +53,7 @@ public struct SleeveSealedHeader: ~Escapable {
   @inline(__always)
   @_lifetime(copy bytes)
   public init?(_ bytes: Span<UInt8>) {
-    guard bytes.count >= SleeveLayout.sealedLength else { return nil }
+    guard bytes.count >= SleeveLayout.encryptedLength else { return nil }
     self.bytes = bytes
   }
 
@@ -162,7 +162,7 @@ public struct SleeveFields: Hashable, Sendable, BitwiseCopyable {
 
   /// Bytes before the records, or before the box.
   @inlinable public var length: Int {
-    sequence == nil ? SleeveLayout.length : SleeveLayout.sealedLength
+    sequence == nil ? SleeveLayout.length : SleeveLayout.encryptedLength
   }
 
   /// Writes `length` bytes at `offset`, which must be there.

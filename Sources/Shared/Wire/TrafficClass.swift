@@ -4,7 +4,7 @@
 /// section 5), as it was found in a frame.
 public struct TrafficClass: BitwiseCopyable, Sendable {
   /// The bits of a packet's class that its outer header gets.
-  public enum Copied: UInt8, BitwiseCopyable, Sendable {
+  public enum CopiedBits: UInt8, BitwiseCopyable, Sendable {
     /// For a receiver that would lose marks of congestion: the compatibility mode of RFC 6040,
     /// section 4.3, in which routers drop instead.
     case nothing = 0

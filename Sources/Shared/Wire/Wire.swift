@@ -17,17 +17,18 @@
 // - `IPv4Header`, `IPv4Fields`, `IPProtocol`.
 // - `UDPHeader`, `UDPFields`.
 // - `VXLANHeader`, `VXLANWriter`, `VXLANFields`.
-// - `VXLANTemplate` and `openVXLAN`: the two ends of the hot path. One writes all 50 bytes before
+// - `VXLANTemplate` and `parseVXLAN`: the two ends of the hot path. One writes all 50 bytes before
 //   an inner frame, the other checks a whole outer frame and says where the inner one is.
-// - `ESPEnvelope`: what is around an inner frame that travels sealed; a `VXLANTemplate` writes it.
-// - `openESP`, `ESPOpened`: a packet in which VXLAN is sealed, and what is in it when it is open.
-// - `IPv6Ends`, `IPv6Opened`: the same two ends over an underlay of IPv6.
-// - `SleeveHeader`, `SleeveSealedHeader`, `SleeveFields`, `SleeveRecordHeader`,
+// - `ESPEncapsulation`: what is around an inner frame that travels sealed; a `VXLANTemplate` writes
+//   it.
+// - `parseESP`, `ParsedESP`: a packet in which VXLAN is sealed, and what is in it when it is open.
+// - `IPv6AddressPair`, `ParsedIPv6`: the same two ends over an underlay of IPv6.
+// - `SleeveHeader`, `SleeveEncryptedHeader`, `SleeveFields`, `SleeveRecordHeader`,
 //   `SleeveRecordFields`: datagrams of Weave Net's overlay; `SleeveRecords` finds all records of
-//   one, `SleeveSequence` makes its nonce, `SleeveSpecialFrame` is what two ends say themselves;
-//   `SleeveEnvelope`: the outer headers, which a `VXLANTemplate` writes for it, too.
+//   one, `SleeveSequence` makes its nonce, `SleeveControlFrame` is what two ends say themselves;
+//   `SleeveEncapsulation`: the outer headers, which a `VXLANTemplate` writes for it, too.
 // - `InnerPacket`: what a frame carries that is too long for its way. `writeTooBigAnswer` tells its
 //   sender what fits, `IPv4Fragmentation` cuts it, and `clampSegmentSize` has TCP not send it.
-// - `UnfinishedChecksum`: what was left to a NIC where there is none.
-// - `SegmentLayout`, `SegmentRun`: GSO packets, cut and joined.
+// - `PartialChecksum`: what was left to a NIC where there is none.
+// - `SegmentLayout`, `CoalescedSegments`: GSO packets, cut and joined.
 // - `flowHash` and `outerSourcePort`: which path through the underlay a frame takes.

@@ -16,46 +16,51 @@ extension FuzzTarget {
       return try hold(
         error.description.utf8.allSatisfy { 0x20...0x7E ~= $0 }, "a message can be printed")
     }
-    let again = try PolicyFile.read(Document.body(view.policies).utf8, name: "body")
+    let again = try PolicyFile.read(ReplicatedRecord.body(view.policies).utf8, name: "body")
     try hold(again == view.policies, "policies are the same in JSON")
-    try follow(view)
+    try track(view)
   }
 
   /// A message is refused, or can be passed on and leaves the same in whichever order it is heard.
   static func directory(_ bytes: [UInt8]) throws {
     // A record of the store is JSON, and may be damaged in ways that no message can be.
-    if let stored = try? JSONForm.decode(Document.self, from: Data(bytes)) {
+    if let stored = try? JSONCoding.decode(ReplicatedRecord.self, from: Data(bytes)) {
       return try keep([stored])
     }
-    guard let heard = Document.read(bytes) else { return }
-    let again = try JSONForm.decode([Document].self, from: JSONForm.compact(heard))
+    guard let heard = ReplicatedRecord.read(bytes) else { return }
+    let again = try JSONCoding.decode([ReplicatedRecord].self, from: JSONCoding.compact(heard))
     try hold(again == heard, "documents are stored unchanged")
-    try hold(Document.read(Document.payload(heard)) == heard, "documents are passed on unchanged")
+    try hold(
+      ReplicatedRecord.read(ReplicatedRecord.payload(heard)) == heard,
+      "documents are passed on unchanged")
     try keep(heard)
   }
 
-  private static func keep(_ heard: [Document]) throws {
-    var (one, other, view) = (Documents(), Documents(), ClusterView())
-    for document in heard where one.isNews(document) { _ = one.put(document) }
-    for document in heard.reversed() where other.isNews(document) { _ = other.put(document) }
+  private static func keep(_ heard: [ReplicatedRecord]) throws {
+    var (one, other, view) = (ReplicatedRecords(), ReplicatedRecords(), ClusterView())
+    for document in heard where one.isNew(document) { _ = one.put(document) }
+    for document in heard.reversed() where other.isNew(document) { _ = other.put(document) }
     try hold(
       one.all == other.all && one.policies == other.policies && one.services == other.services
-        && one.rosters == other.rosters && one.unreadable == other.unreadable, "hosts agree")
+        && one.hostRecords == other.hostRecords && one.unreadable == other.unreadable, "hosts agree"
+    )
     (view.policies, view.services) = (Array(one.policies.values), Array(one.services.values))
-    view.house(one.rosters.values.map { .init(roster: $0, isLocal: false, isReachable: true) })
-    try follow(view)
+    view.indexContainers(
+      one.hostRecords.values.map { .init(hostRecord: $0, isLocal: false, isReachable: true) })
+    try track(view)
   }
 
   /// Makes filters and frontends as a host with one container does.
-  private static func follow(_ heard: ClusterView) throws {
-    let db = Member(
+  private static func track(_ heard: ClusterView) throws {
+    let db = ContainerRecord(
       mac: MACAddress(bits: 2), addresses: [IPv4Address(bits: 0x0A20_0002)], names: ["db"],
       labels: ["app": "db"])
     var view = heard
-    view.own = Roster(addresses: [IPv4Address(bits: 0x0A20_0001)], members: [db])
-    view.house(view.homes + [.init(roster: view.own, isLocal: true, isReachable: true)])
+    view.own = HostRecord(addresses: [IPv4Address(bits: 0x0A20_0001)], members: [db])
+    view.indexContainers(
+      view.homes + [.init(hostRecord: view.own, isLocal: true, isReachable: true)])
     var evaluator = PolicyEvaluator(view, namePort: 53)
-    for one in view.inhabitants {
+    for one in view.containerEntries {
       let filter = evaluator.filter(of: one.member, host: one.home.addresses)
       for case let last? in [Array(filter.ingress).last, Array(filter.egress).last] {
         try hold(last == FilterRule(last.name, admits: false), "what is not admitted is refused")

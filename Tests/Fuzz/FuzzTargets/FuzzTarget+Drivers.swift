@@ -52,7 +52,7 @@ extension FuzzTarget {
       }
     }
     let bench = try MemifBench(frameCount: 64)
-    if let refusal = bench.hear(messages) { return try hold(!refusal.isEmpty, "it is told why") }
+    if let refusal = bench.handle(messages) { return try hold(!refusal.isEmpty, "it is told why") }
     client.receive()
     let (bridge, good) = (bench.bridge, frame(from: 2, to: 1))
     for _ in 0..<100 where !input.isAtEnd {
@@ -66,14 +66,14 @@ extension FuzzTarget {
       }
       guard kind & 4 == 0 else { continue }
       for _ in 0..<3 {
-        bridge.worker.breathe(times: 1)
+        bridge.worker.runIteration(times: 1)
         _ = bridge.discard()
       }
       try hold(bridge.account.isBalanced, "all is accounted for")
       try hold(bridge.knownChunkCount == 64, "no chunk is lost")
     }
     for _ in 0..<40 {
-      bridge.worker.breathe(times: 1)
+      bridge.worker.runIteration(times: 1)
       _ = bridge.discard()
     }
     try hold(bridge.pass(good, into: port(0))[port(1)] == [good], "other ports lose nothing")

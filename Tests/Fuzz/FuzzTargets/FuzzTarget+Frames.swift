@@ -34,7 +34,7 @@ extension FuzzTarget {
   }
 
   private static func openIPv6(_ bytes: [UInt8]) throws {
-    let packet = IPv6Opened(bytes.span, frameLength: bytes.count)
+    let packet = ParsedIPv6(bytes.span, frameLength: bytes.count)
     let opening = packet.map { PlainOpening($0.vxlan(bytes.span)) }
     try hold(opening == PlainOpening(ipv6: bytes), "over IPv6: \(opening as Any)")
     guard case .opened(let sealed) = packet?.security(bytes.span) else { return }
@@ -42,7 +42,7 @@ extension FuzzTarget {
   }
 
   private static func open(_ bytes: [UInt8]) throws {
-    let opening = openVXLAN(bytes.span)
+    let opening = parseVXLAN(bytes.span)
     try hold(PlainOpening(opening) == PlainOpening(frame: bytes), "\(opening)")
     guard case .opened(let opened) = opening else { return }
     let end = opened.innerOffset + opened.innerLength
@@ -52,7 +52,7 @@ extension FuzzTarget {
   }
 
   /// The inner frame in an envelope of ours opens to the same.
-  private static func sealAgain(_ bytes: [UInt8], _ opened: VXLANOpened) throws {
+  private static func sealAgain(_ bytes: [UInt8], _ opened: ParsedVXLAN) throws {
     let inner = Array(bytes[opened.innerOffset..<opened.innerOffset + opened.innerLength])
     guard inner.count <= VXLANTemplate.innerLengthMax, let source = opened.source.ipv4,
       let destination = opened.destination.ipv4
@@ -67,7 +67,7 @@ extension FuzzTarget {
       into: &span, innerLength: inner.count, sourcePort: outerSourcePort(flowHash(inner.span)))
     let again = PlainOpening(frame: header + inner)
     try hold(again == PlainOpening(opened, offset: 50), "an envelope of ours: \(again)")
-    try hold(PlainOpening(openVXLAN((header + inner).span)) == again, "is opened by us")
+    try hold(PlainOpening(parseVXLAN((header + inner).span)) == again, "is opened by us")
   }
 
   static func flow(_ bytes: [UInt8]) throws {

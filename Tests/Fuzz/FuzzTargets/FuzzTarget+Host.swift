@@ -22,7 +22,7 @@ extension FuzzTarget {
   }
 
   private static func read(_ reply: NetlinkReply) throws {
-    let answer = try? NetlinkAnswer(reply, call: "fuzz", subject: "fuzz")
+    let answer = try? NetlinkReplyKind(reply, call: "fuzz", subject: "fuzz")
     let isControl = reply.type < 16
     try hold(isControl || answer == .value, "messages of a protocol are values")
     guard let event = try? NetworkEvent(reply) else { return }
@@ -55,15 +55,15 @@ extension FuzzTarget {
   }
 
   static func nftables(_ bytes: [UInt8]) throws {
-    func obstacles(_ bytes: [UInt8]) -> [Ruleset.Obstacle]? {
+    func blockers(_ bytes: [UInt8]) -> [Ruleset.BlockingChain]? {
       guard let ruleset = try? Ruleset(messages: NetlinkReply.parse(bytes, call: "fuzz")) else {
         return nil
       }
-      return [FirstPacket.Direction.input, .forward, .output].flatMap {
-        ruleset.obstacles(to: FirstPacket($0, by: "eth0", isUDP: false, port: 6783))
+      return [SimulatedPacket.Direction.input, .forward, .output].flatMap {
+        ruleset.blockers(to: SimulatedPacket($0, by: "eth0", isUDP: false, port: 6783))
       }
     }
-    guard let found = obstacles(bytes), let messages = PlainNetlink.messages(bytes) else { return }
+    guard let found = blockers(bytes), let messages = PlainNetlink.messages(bytes) else { return }
     // A newer kernel adds an attribute to each message, behind netfilter's header.
     var extended: [UInt8] = []
     for message in messages {
@@ -73,7 +73,7 @@ extension FuzzTarget {
       extended += (0..<16).map { UInt8(truncatingIfNeeded: header >> (8 * $0)) }
       extended += payload + repeatElement(0, count: -payload.count & 3)
     }
-    try hold(obstacles(extended) == found, "unknown attributes are ignored")
+    try hold(blockers(extended) == found, "unknown attributes are ignored")
   }
 
   static func attachment(_ bytes: [UInt8]) throws {

@@ -20,8 +20,8 @@ extension FuzzTarget {
       isOutbound: kind & 2 != 0, password: kind & 1 != 0 ? password : nil, keyPair: keyPair)
     options.featureLengthMax = 300
     options.messageLengthMax = 600
-    let pieces = try hear(stream, pieceLength: length, SessionCodec(options, features: features))
-    let whole = try hear(
+    let pieces = try handle(stream, pieceLength: length, SessionCodec(options, features: features))
+    let whole = try handle(
       stream, pieceLength: max(1, stream.count), SessionCodec(options, features: features))
     try hold(pieces.error == whole.error, "pieces change nothing: \(String(describing: whole))")
     // What came before an error is told only if it came in an earlier piece.
@@ -34,7 +34,7 @@ extension FuzzTarget {
     var error: SessionError?
   }
 
-  private static func hear(
+  private static func handle(
     _ stream: [UInt8], pieceLength: Int, _ link: SessionCodec
   ) throws -> Heard {
     var link = link

@@ -73,9 +73,9 @@ extension FuzzTarget {
     guard let map = try? FeatureMap(gob: bytes) else { return }
     try hold(map.entries.count <= FeatureMap.countMax, "\(map.entries.count) features")
     try hold((try? FeatureMap(gob: map.gob)) == map, "features read again")
-    guard let features = try? Features(map) else { return }
+    guard let features = try? HandshakeFeatures(map) else { return }
     try hold(features.name != .unknown && features.uid != 0, "\(features)")
-    try hold((try? Features(features.map)) == features, "\(features)")
+    try hold((try? HandshakeFeatures(features.map)) == features, "\(features)")
   }
 
   private static func update(_ bytes: [UInt8]) throws {

@@ -17,7 +17,7 @@ extension FuzzTarget {
   /// A query gets silence, an answer that can be read, or travels on with its question.
   static func query(_ bytes: [UInt8]) throws {
     for transport in DNSTransport.allCases {
-      var (responder, memory) = (NameResponder(seed: 1), [UInt8](repeating: 0, count: 4096))
+      var (responder, memory) = (DNSResponder(seed: 1), [UInt8](repeating: 0, count: 4096))
       var space = memory.mutableSpan
       switch responder.answer(bytes.span, over: transport, from: names, into: &space) {
       case .silence: break
@@ -40,7 +40,7 @@ extension FuzzTarget {
     let asked = DNSMessage(identifier: 7, flags: .recursionDesired, questions: [question]).bytes()
     for transport in DNSTransport.allCases {
       let query = try ForwardedQuery(asked.span, over: transport)
-      switch query.judge(bytes.span, identifier: 99) {
+      switch query.evaluate(bytes.span, identifier: 99) {
       case .unrelated: break
       case .answer(let reply, _), .failure(let reply, _):
         let message = try DNSMessage(reply)

@@ -20,7 +20,7 @@ private struct OverlayScript {
   private static let remote = PeerName(bits: 0x0200_0000_000B)
   private static let uid: UInt64 = 0x1122_3344_5566_7788
 
-  private var overlay: OverlaySwitch
+  private var overlay: OverlaySelector
   private var now = MeshInstant(nanoseconds: 1_000_000_000)
   private var chosen: OverlayKind?
   private var isFailed = false
@@ -28,14 +28,14 @@ private struct OverlayScript {
   /// Bit 0: we dialled; bit 1: with a key; bit 2: the other end is one of ours; bit 3: it speaks
   /// sleeve only; bit 4: both have short numbers.
   init(choices: UInt8) throws {
-    var options = OverlaySwitch.Options(
+    var options = OverlaySelector.Options(
       own: OverlayScript.own, remote: OverlayScript.remote, connectionUID: OverlayScript.uid,
       isOutbound: choices & 1 != 0, remoteAddress: OverlayScript.address(0),
       localAddress: OverlayScript.address(1),
       key: choices & 2 == 0 ? nil : SessionKey(bytes: Array(0..<32)), underlayMTU: 1500)
     options.isLively = choices & 4 != 0
     options.hasShortIDs = choices & 16 != 0
-    overlay = try OverlaySwitch(
+    overlay = try OverlaySelector(
       options, remoteOverlays: choices & 8 == 0 ? ["fastdp", "sleeve"] : ["sleeve"])
   }
 
@@ -62,10 +62,10 @@ private struct OverlayScript {
   }
 
   /// What the worker reports; a byte says from where and what, two how long.
-  private func special(_ input: inout Reading, _ kind: UInt8) -> OverlaySpecial {
+  private func special(_ input: inout Reading, _ kind: UInt8) -> OverlayControlFrame {
     let choices = input.byte()
     let length = Int(input.number())
-    let content: OverlaySpecial.Content =
+    let content: OverlayControlFrame.Content =
       switch choices & 7 {
       case 0...3: .heartbeat(connectionUID: OverlayScript.uid, announcedLength: length)
       case 4: .heartbeat(connectionUID: input.isAtEnd ? 0 : 1, announcedLength: length)
@@ -74,7 +74,7 @@ private struct OverlayScript {
       default: .lengthTest
       }
     let isStranger = choices & 0xF8 == 0xF8
-    return OverlaySpecial(
+    return OverlayControlFrame(
       overlay: kind % 7 == 1 ? .sleeve : .fastdp,
       peer: isStranger ? OverlayScript.own : OverlayScript.remote,
       source: OverlayScript.address(choices >> 3 & 3), frameLength: length, content: content)

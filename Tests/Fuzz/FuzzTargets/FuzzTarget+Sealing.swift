@@ -5,7 +5,7 @@ import Sealing
 extension FuzzTarget {
   /// The bytes are a packet that nobody sealed, and say what happens to packets on their way.
   static func sealing(_ bytes: [UInt8]) throws {
-    var play = try SealingPlay()
+    var play = try CryptoHarness()
     try forged(bytes, &play)
     var input = Reading(bytes)
     // More batches show nothing that another input could not show sooner.
@@ -14,18 +14,18 @@ extension FuzzTarget {
   }
 
   /// Keys of all kinds open nothing that was not sealed with them.
-  private static func forged(_ bytes: [UInt8], _ play: inout SealingPlay) throws {
-    for kind in SealingPlay.kinds.indices {
+  private static func forged(_ bytes: [UInt8], _ play: inout CryptoHarness) throws {
+    for kind in CryptoHarness.kinds.indices {
       let outcome = play.open(bytes, kind)
       try hold([.notAuthentic, .malformed, .keyMissing].contains(outcome), "\(outcome) is refused")
-      let isTooShort = bytes.count < SealingPlay.overhead(of: kind)
+      let isTooShort = bytes.count < CryptoHarness.overhead(of: kind)
       try hold((outcome == .malformed) == isTooShort, "\(outcome) of \(bytes.count) bytes")
     }
   }
 }
 
 /// Two ends that seal and open with keys of all kinds, and somebody between them.
-struct SealingPlay {
+struct CryptoHarness {
   /// Suites with the layouts that they are used in.
   static let kinds: [(suite: CipherSuite, layout: FrameKey.Layout)] = [
     (.secretbox, .sleeve), (.aes256gcm, .sleeve), (.chacha20poly1305, .sleeve),
@@ -44,18 +44,18 @@ struct SealingPlay {
   private static let pairs: [[FrameKey]] = {
     guard let session = SessionKey(bytes: [UInt8](repeating: 0x51, count: 32)) else { return [] }
     return kinds.enumerated().map { index, kind in
-      [true, false].map { isSealing in
+      [true, false].map { isEncrypting in
         kind.suite == .secretbox
-          ? FrameKey(secretbox: session, isSenderOutbound: true, isSealing: isSealing)
+          ? FrameKey(secretbox: session, isSenderOutbound: true, isEncrypting: isEncrypting)
           : FrameKey(
-            kind.suite, layout: kind.layout, isSealing: isSealing, identifier: UInt32(index),
+            kind.suite, layout: kind.layout, isEncrypting: isEncrypting, identifier: UInt32(index),
             from: session, nonce: [UInt8](repeating: UInt8(index), count: 32), info: [])
       }
     }
   }()
 
   init() throws {
-    for pair in SealingPlay.pairs {
+    for pair in CryptoHarness.pairs {
       let places = pair.compactMap(keys.add)
       try hold(places.count == 2, "there is room for the keys of both ends")
       sealing.append(places[0])
@@ -72,11 +72,11 @@ struct SealingPlay {
   }
 
   /// What comes of a single packet.
-  mutating func open(_ packet: [UInt8], _ kind: Int) -> SealingBatch.Outcome {
+  mutating func open(_ packet: [UInt8], _ kind: Int) -> CryptoBatch.Outcome {
     var memory = packet
-    var batch = SealingBatch()
+    var batch = CryptoBatch()
     batch.append(
-      SealingBatch.Packet(offset: 0, length: UInt32(memory.count), key: opening[kind]))
+      CryptoBatch.Packet(offset: 0, length: UInt32(memory.count), key: opening[kind]))
     var span = memory.mutableSpan
     keys.open(&batch, in: &span)
     return batch.outcome(of: 0)
@@ -100,21 +100,21 @@ struct SealingPlay {
   }
 
   private mutating func seal(_ input: inout Reading) throws {
-    var batch = SealingBatch()
+    var batch = CryptoBatch()
     var memory: [UInt8] = []
     var texts: [(kind: Int, text: [UInt8])] = []
     for _ in 0..<1 + Int(input.byte() % 64) {
       let (choice, length) = (input.byte(), Int(input.byte()) * 3)
-      let kind = Int(choice & 0x7F) % SealingPlay.kinds.count
+      let kind = Int(choice & 0x7F) % CryptoHarness.kinds.count
       let text = [UInt8](repeating: choice, count: length)
-      var row = SealingBatch.Packet(
-        offset: UInt32(memory.count), length: UInt32(length + SealingPlay.overhead(of: kind)),
+      var row = CryptoBatch.Packet(
+        offset: UInt32(memory.count), length: UInt32(length + CryptoHarness.overhead(of: kind)),
         key: sealing[kind])
       row.isFragmentable = choice & 0x80 != 0
       batch.append(row)
-      let before = SealingPlay.kinds[kind].layout == .esp ? 16 : 30
+      let before = CryptoHarness.kinds[kind].layout == .esp ? 16 : 30
       memory += [UInt8](repeating: 0, count: before) + text
-      memory += [UInt8](repeating: 0, count: SealingPlay.overhead(of: kind) - before)
+      memory += [UInt8](repeating: 0, count: CryptoHarness.overhead(of: kind) - before)
       texts.append((kind, text))
     }
     var span = memory.mutableSpan
@@ -136,11 +136,11 @@ struct SealingPlay {
   }
 
   private mutating func open(_ arrivals: [(row: Int, packet: [UInt8], isChanged: Bool)]) throws {
-    var batch = SealingBatch()
+    var batch = CryptoBatch()
     var memory: [UInt8] = []
     for arrival in arrivals {
       batch.append(
-        SealingBatch.Packet(
+        CryptoBatch.Packet(
           offset: UInt32(memory.count), length: UInt32(arrival.packet.count),
           key: opening[sent[arrival.row].kind]))
       memory += arrival.packet
@@ -155,7 +155,7 @@ struct SealingPlay {
         let start = Int(batch[row].offset)
         let opened = Array(memory[start..<start + Int(batch[row].length)])
         try hold(
-          SealingPlay.text(of: opened, kind) == sent[arrival.row].text, "the text is the same")
+          CryptoHarness.text(of: opened, kind) == sent[arrival.row].text, "the text is the same")
         sent[arrival.row].wasOpened = true
         openedCounts[kind] += 1
       case .replayed:
@@ -171,9 +171,10 @@ struct SealingPlay {
 
   /// What is counted is what came of the packets.
   func end() throws {
-    for kind in SealingPlay.kinds.indices {
-      let sealedCount = sent.count { $0.kind == kind }
-      try hold(keys.counts(of: sealing[kind]).sealed == sealedCount, "sealed packets are counted")
+    for kind in CryptoHarness.kinds.indices {
+      let encryptedCount = sent.count { $0.kind == kind }
+      try hold(
+        keys.counts(of: sealing[kind]).sealed == encryptedCount, "sealed packets are counted")
       let counts = keys.counts(of: opening[kind])
       try hold(counts.opened == openedCounts[kind], "opened packets are counted")
       try hold(counts.replayed == replayedCounts[kind], "replayed packets are counted")

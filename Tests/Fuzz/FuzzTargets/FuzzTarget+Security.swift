@@ -13,7 +13,7 @@ extension FuzzTarget {
     try packet(withChecksum(bytes))
     try text(bytes)
     var input = Reading(bytes)
-    var play = try SecurityPlay(&input)
+    var play = try ESPHarness(&input)
     // More steps show nothing that another input could not show sooner.
     for _ in 0..<60 where !input.isAtEnd { try play.step(&input) }
     try play.end()
@@ -21,10 +21,10 @@ extension FuzzTarget {
 
   private static func packet(_ bytes: [UInt8]) throws {
     let expected = PlainSecurity(frame: bytes)
-    let opening = openESP(bytes.span)
+    let opening = parseESP(bytes.span)
     try hold(PlainSecurity(opening) == expected, "ESP as defined: \(opening)")
-    guard let words = LeadingWords(bytes.span),
-      let opened = ESPOpened(words, frameLength: bytes.count)
+    guard let words = HeaderWords(bytes.span),
+      let opened = ParsedESP(words, frameLength: bytes.count)
     else { return }
     try hold(PlainSecurity(opened) == expected, "by words the same: \(opened)")
   }
@@ -32,7 +32,7 @@ extension FuzzTarget {
   private static func text(_ bytes: [UInt8]) throws {
     let source = UnderlayAddress(bits: 1)
     let destination = UnderlayAddress(bits: 2)
-    let opened = VXLANOpened(packet: bytes.span, source: source, destination: destination)
+    let opened = ParsedVXLAN(packet: bytes.span, source: source, destination: destination)
     let expected = PlainSecurity.inner(bytes)
     try hold((opened == nil) == (expected == nil), "text as defined: \(opened as Any)")
     guard let opened, let expected else { return }
@@ -44,12 +44,12 @@ extension FuzzTarget {
   }
 }
 
-/// ESP as RFC 4303 puts it, to compare `openESP` and what opens its text with.
+/// ESP as RFC 4303 puts it, to compare `parseESP` and what opens its text with.
 enum PlainSecurity: Equatable {
   case other, tooShort
   case opened(source: UInt64, destination: UInt64, identifier: UInt64, packet: Range<Int>)
 
-  init(_ opening: ESPOpening) {
+  init(_ opening: ESPParseResult) {
     switch opening {
     case .other: self = .other
     case .tooShort: self = .tooShort
@@ -57,7 +57,7 @@ enum PlainSecurity: Equatable {
     }
   }
 
-  init(_ opened: ESPOpened) {
+  init(_ opened: ParsedESP) {
     self = .opened(
       source: UInt64(opened.source.digest), destination: UInt64(opened.destination.digest),
       identifier: UInt64(opened.identifier), packet: opened.offset..<opened.offset + opened.length)

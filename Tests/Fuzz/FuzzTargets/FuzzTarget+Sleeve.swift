@@ -10,7 +10,7 @@ extension FuzzTarget {
   static func sleeve(_ bytes: [UInt8]) throws {
     try records(bytes)
     var input = Reading(bytes)
-    var play = try SleevePlay(&input)
+    var play = try SleeveHarness(&input)
     // More steps show nothing that another input could not show sooner.
     for _ in 0..<60 where !input.isAtEnd { try play.step(&input) }
     try play.end()
@@ -21,12 +21,12 @@ extension FuzzTarget {
     let found = PlainSleeve.found(bytes)
     try hold(found.records == expected && found.isWhole == isWhole, "records as defined")
     for record in expected {
-      let special = SleeveSpecialFrame(record.frame.span)
+      let special = SleeveControlFrame(record.frame.span)
       try hold(special == PlainSleeve.special(record.frame), "special as defined: \(record)")
     }
-    let frame = SleeveSpecialFrame(bytes.span)
+    let frame = SleeveControlFrame(bytes.span)
     try hold(bytes.count > 65_535 || frame == PlainSleeve.special(bytes), "special as defined")
-    if let header = SleeveSealedHeader(bytes.span) {
+    if let header = SleeveEncryptedHeader(bytes.span) {
       try hold(header.sender.bits == plain(bytes, 0, 6), "sender")
       try hold(header.sequence.bits == plain(bytes, 6, 8), "sequence")
     }

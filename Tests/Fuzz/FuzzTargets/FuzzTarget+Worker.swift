@@ -55,12 +55,12 @@ private struct WorkerPlay {
     case 5 where kind & 0x40 != 0: trace(kind)
     case 5: left += UInt64(bridge.discard())
     case 6:
-      let reported = bridge.takeHints()
+      let reported = bridge.takeLearnEvents()
       for hint in reported { bridge.model.learn(hint, nowSeconds: 0) }
       _ = bridge.model.commit()
     default: try replacePort(kind)
     }
-    try breathe()
+    try runIteration()
   }
 
   /// Bits 0 to 2 choose the port; bit 3 asks for a right checksum, bit 4 for an envelope, which
@@ -107,7 +107,7 @@ private struct WorkerPlay {
   private mutating func arriveAlone(_ frame: [UInt8], _ memory: MemoryPort) throws {
     guard memory.arrive(frame) else { return }
     arrived += 1
-    try breathe()
+    try runIteration()
     var inner = frame
     if memory.kind == .underlay, case .opened(_, _, _, _, let range) = open(frame) {
       inner = Array(frame[range])
@@ -203,12 +203,12 @@ private struct WorkerPlay {
     let chosen = Int(kind >> 3) % 3
     let port = chosen == 2 ? MemorySwitch.underlay : port(chosen)
     try bridge.stop(port)
-    try breathe()
+    try runIteration()
     try bridge.start(port, kind: chosen == 2 ? .underlay : .station)
   }
 
-  private func breathe() throws {
-    _ = bridge.worker.breathe()
+  private func runIteration() throws {
+    _ = bridge.worker.runIteration()
     let account = try bridge.account
     try hold(account.isBalanced, "the books balance: \(account)")
     try hold(bridge.knownChunkCount == bridge.options.frameCount, "no chunk is lost")
@@ -218,7 +218,7 @@ private struct WorkerPlay {
     // A frame that is kept goes on after 256 breaths without another.
     for _ in 0..<(wasPortBad ? 300 : 4) {
       left += UInt64(bridge.discard())
-      try breathe()
+      try runIteration()
     }
     let account = try bridge.account
     try hold(account.held == 0, "nothing is held at rest: \(account)")

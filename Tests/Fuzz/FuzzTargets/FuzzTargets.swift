@@ -7,13 +7,13 @@
 // bytes that make it throw or trap; `../FuzzTests` replays what it kept in `../Corpora`.
 //
 // - `FuzzTarget`: the list of targets; the functions behind them are in its extensions.
-// - `PlainOpening`: VXLAN as the RFCs put it, to compare `openVXLAN` with.
+// - `PlainOpening`: VXLAN as the RFCs put it, to compare `parseVXLAN` with.
 // - `PlainLink`: a session of the mesh in clear, to compare `SessionCodec` with.
 // - `PlainSleeve`: sleeve's records as they are defined, to compare `SleeveRecords` with.
-// - `PlainSecurity`: ESP as it is defined, to compare `openESP` and `VXLANOpened` with.
-// - `SecurityPlay`: a switch whose neighbours seal.
-// - `SealingPlay`: two ends that seal and open, and somebody between them.
-// - `SleevePlay`: a switch whose neighbours are reached by sleeve.
+// - `PlainSecurity`: ESP as it is defined, to compare `parseESP` and `ParsedVXLAN` with.
+// - `ESPHarness`: a switch whose neighbours seal.
+// - `CryptoHarness`: two ends that seal and open, and somebody between them.
+// - `SleeveHarness`: a switch whose neighbours are reached by sleeve.
 // - `PlainNetlink`: netlink's framing, to compare `NetlinkReply` with.
 // - `Reading`: takes numbers off the front of an input.
 

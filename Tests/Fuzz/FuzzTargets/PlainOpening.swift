@@ -8,14 +8,14 @@ enum PlainOpening: Equatable {
   case rejected(VXLANRejection)
   case opened(source: UInt64, destination: UInt64, port: UInt64, network: UInt64, inner: Range<Int>)
 
-  init(_ opening: VXLANOpening) {
+  init(_ opening: VXLANParseResult) {
     switch opening {
     case .opened(let opened): self.init(opened, offset: opened.innerOffset)
     case .rejected(let rejection): self = .rejected(rejection)
     }
   }
 
-  init(_ opened: VXLANOpened, offset: Int) {
+  init(_ opened: ParsedVXLAN, offset: Int) {
     self = .opened(
       source: UInt64(opened.source.digest), destination: UInt64(opened.destination.digest),
       port: UInt64(opened.destinationPort), network: UInt64(opened.network.bits),

@@ -42,7 +42,7 @@ enum PlainSleeve {
   }
 
   /// What two sleeves say to each other in place of a frame.
-  static func special(_ frame: [UInt8]) -> SleeveSpecialFrame? {
+  static func special(_ frame: [UInt8]) -> SleeveControlFrame? {
     guard frame.count >= 14, frame.prefix(14).allSatisfy({ $0 == 0 }) else { return nil }
     switch frame.count {
     case 22: return .heartbeat(connectionUID: plain(frame, 14, 8))

@@ -12,11 +12,11 @@ import Testing
 
   @Test(arguments: FuzzTarget.allCases)
   func everyInputOfTheCorpusIsHandled(target: FuzzTarget) throws {
-    let folder = Self.corpora.appending(path: target.rawValue)
-    let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
+    let directory = Self.corpora.appending(path: target.rawValue)
+    let names = try FileManager.default.contentsOfDirectory(atPath: directory.path)
     #expect(names.count >= 10)
     for name in names.sorted() {
-      let bytes = try Array(Data(contentsOf: folder.appending(path: name)))
+      let bytes = try Array(Data(contentsOf: directory.appending(path: name)))
       #expect(throws: Never.self, "\(target.rawValue)/\(name)") { try target.run(bytes) }
     }
   }
@@ -24,9 +24,9 @@ import Testing
   /// What the fuzzer does, without its guidance and without a build of its own.
   @Test(arguments: FuzzTarget.allCases)
   func changedInputsAreHandled(target: FuzzTarget) throws {
-    let folder = Self.corpora.appending(path: target.rawValue)
-    let inputs = try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted()
-      .map { try Array(Data(contentsOf: folder.appending(path: $0))) }.filter { !$0.isEmpty }
+    let directory = Self.corpora.appending(path: target.rawValue)
+    let inputs = try FileManager.default.contentsOfDirectory(atPath: directory.path).sorted()
+      .map { try Array(Data(contentsOf: directory.appending(path: $0))) }.filter { !$0.isEmpty }
     let seed = ProcessInfo.processInfo.environment["WEFT_SEED"].flatMap { UInt64($0) } ?? 1
     var random = SeededGenerator(seed: seed)
     for round in 0..<500 {

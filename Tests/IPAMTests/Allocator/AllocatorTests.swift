@@ -163,11 +163,11 @@ private struct Lone {
   @Test func anotherRangeStartsAnewAndKeepsWhatIsHeld() {
     var host = Lone()
     _ = host.allocate("c1")
-    #expect(host.disk.universe == AddressRange(.of("10.32.0.0/24")))
+    #expect(host.disk.allocationRange == AddressRange(.of("10.32.0.0/24")))
     var other = Lone("10.50.0.0/24", saved: host.disk)
     #expect(other.allocate("c2") == "10.50.0.1/24")
     #expect(other.allocator.held.map(\.holder) == ["c1", "c2"])
-    #expect(other.disk.universe == AddressRange(.of("10.50.0.0/24")))
+    #expect(other.disk.allocationRange == AddressRange(.of("10.50.0.0/24")))
     #expect(Lone("10.50.0.0/24", saved: other.disk).allocator.hasRing)
   }
 
@@ -190,13 +190,13 @@ private struct Lone {
   @Test func messagesThatNoPeerCanMeanAreThrownAndOthersPassedOver() throws {
     var host = Lone()
     #expect(throws: AddressError.self) {
-      try host.allocator.hear([1, 2, 3], .gossip, from: b, at: .zero)
+      try host.allocator.handle([1, 2, 3], .gossip, from: b, at: .zero)
     }
     #expect(throws: AddressError.self) {
-      try host.allocator.hear([0, 9], .unicast, from: b, at: .zero)
+      try host.allocator.handle([0, 9], .unicast, from: b, at: .zero)
     }
-    try host.allocator.hear([], .unicast, from: b, at: .zero)
-    try host.allocator.hear([77, 1], .unicast, from: b, at: .zero)
+    try host.allocator.handle([], .unicast, from: b, at: .zero)
+    try host.allocator.handle([77, 1], .unicast, from: b, at: .zero)
     #expect(host.allocate("c1") == "10.32.0.1/24")
   }
 

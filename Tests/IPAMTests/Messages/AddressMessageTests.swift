@@ -35,14 +35,14 @@ import Testing
     """)
   private static let start = "ff82 01 fccaa7e200 01 01 fa02000000000a 05 686f737441"
 
-  private func expect(_ state: AddressState, is text: String) throws {
+  private func expect(_ state: IPAMGossipState, is text: String) throws {
     let bytes = Self.definitions + hexadecimal(text)
     #expect(state.gob(from: Self.a) == bytes)
-    #expect(try AddressState(gob: bytes) == state)
+    #expect(try IPAMGossipState(gob: bytes) == state)
   }
 
-  private var state: AddressState {
-    AddressState(time: 1_700_000_000, nicknames: [Self.a: "hostA"])
+  private var state: IPAMGossipState {
+    IPAMGossipState(time: 1_700_000_000, nicknames: [Self.a: "hostA"])
   }
 
   @Test func electorsAndObserversAreToldApart() throws {
@@ -54,9 +54,9 @@ import Testing
 
   @Test func aPromiseIsAsGoWritesIt() throws {
     var state = state
-    let elector = Elector(Self.a, uid: 0x1122_3344_5566_7788)
-    var vote = Vote()
-    vote.promise = Proposal(round: 1, proposer: elector)
+    let elector = PaxosNodeID(Self.a, uid: 0x1122_3344_5566_7788)
+    var vote = PaxosVote()
+    vote.promise = PaxosProposal(round: 1, proposer: elector)
     state.votes = [elector: vote]
     let node = "01 fa02000000000a 01 f81122334455667788 00"
     try expect(
@@ -68,7 +68,7 @@ import Testing
   @Test func aRingIsAsGoWritesIt() throws {
     var state = state
     state.ring = AddressRing(
-      universe: AddressRange(.of("10.32.0.0/12")), dividedAmong: [Self.a, Self.b])
+      allocationRange: AddressRange(.of("10.32.0.0/12")), dividedAmong: [Self.a, Self.b])
     try expect(
       state,
       is: """
@@ -91,9 +91,9 @@ import Testing
 
   // MARK: What is refused
 
-  private func refuses(_ state: AddressState, _ hint: String) {
+  private func refuses(_ state: IPAMGossipState, _ hint: String) {
     let error = #expect(throws: AddressError.self) {
-      try AddressState(gob: state.gob(from: Self.a))
+      try IPAMGossipState(gob: state.gob(from: Self.a))
     }
     #expect(error?.description.contains(hint) == true, "\(String(describing: error))")
   }
@@ -106,7 +106,7 @@ import Testing
     for number in 1...4097 { state.nicknames[PeerName(bits: UInt64(number))] = "x" }
     refuses(state, "the nicknames of 4097 peers")
     state.nicknames = [:]
-    var ring = AddressRing(universe: AddressRange(0, 200_000))
+    var ring = AddressRing(allocationRange: AddressRange(0, 200_000))
     ring.entries = (0...65_536).map { RingEntry($0, Self.a) }
     state.ring = ring
     refuses(state, "a ring of 65537 tokens")
@@ -118,7 +118,7 @@ import Testing
   @Test func tokensInTheWrongPlaceAreRefused() {
     var state = state
     for tokens: [UInt32] in [[20, 10], [10, 10], [0, 100]] {
-      var ring = AddressRing(universe: AddressRange(0, 100))
+      var ring = AddressRing(allocationRange: AddressRange(0, 100))
       ring.entries = tokens.map { RingEntry($0, Self.a) }
       state.ring = ring
       refuses(state, "in the wrong place")
@@ -128,7 +128,7 @@ import Testing
   @Test func anyBytesAreReadOrRefused() {
     var random = SeededGenerator(seed: 3)
     var state = state
-    state.ring = AddressRing(universe: AddressRange(0, 64), dividedAmong: [Self.a, Self.b])
+    state.ring = AddressRing(allocationRange: AddressRange(0, 64), dividedAmong: [Self.a, Self.b])
     let bytes = state.gob(from: Self.a)
     var refusedCount = 0
     for _ in 0..<3000 {
@@ -137,7 +137,7 @@ import Testing
         broken[random.number(below: broken.count)] = UInt8(random.number(below: 256))
       }
       broken.removeLast(random.number(below: 2) * random.number(below: broken.count))
-      do { _ = try AddressState(gob: broken) } catch { refusedCount += 1 }
+      do { _ = try IPAMGossipState(gob: broken) } catch { refusedCount += 1 }
     }
     #expect(refusedCount > 1000)
   }
@@ -146,7 +146,9 @@ import Testing
 /// What two Weave routers said about addresses.
 @Suite struct RecordedAddressTests {
   /// The way, the source and the payload of each message.
-  private static func messages() throws -> [(way: GossipWay, source: PeerName, payload: [UInt8])] {
+  private static func messages() throws -> [(
+    way: GossipDeliveryMode, source: PeerName, payload: [UInt8]
+  )] {
     let session = try #require(try Capture(named: "weave-v2-plain").sessions.first)
     // In the order in which they were said; a frame counts when its last byte has come.
     var streams: [Bool: [UInt8]] = [:]
@@ -166,7 +168,7 @@ import Testing
       else { return nil }
       if tag == 5 { _ = try decoder.next() }
       guard case .bytes(let payload) = try decoder.next() else { return nil }
-      let way: GossipWay = tag == 4 ? .gossip : tag == 5 ? .unicast : .broadcast
+      let way: GossipDeliveryMode = tag == 4 ? .gossip : tag == 5 ? .unicast : .broadcast
       return (way, PeerName(bits: source), payload)
     }
   }
@@ -179,8 +181,8 @@ import Testing
     for (way, source, payload) in messages {
       let gob = way == .unicast ? Array(payload.dropFirst()) : payload
       if way == .unicast, payload.first != 1 { continue }
-      let state = try AddressState(gob: gob)
-      #expect(try AddressState(gob: state.gob(from: source)) == state)
+      let state = try IPAMGossipState(gob: gob)
+      #expect(try IPAMGossipState(gob: state.gob(from: source)) == state)
       #expect(state.nicknames[source] != nil)
       hasVotes = hasVotes || state.votes?.isEmpty == false
       hasRing = hasRing || state.ring != nil
@@ -195,7 +197,7 @@ import Testing
       nickname: "hostC", saved: SavedAddresses(), random: SeededGenerator(seed: 1), now: .zero)
     allocator.peersFound([PeerName(bits: 0x0200_0000_000A), PeerName(bits: 0x0200_0000_000B)])
     for (way, source, payload) in try Self.messages() {
-      try allocator.hear(payload, way, from: source, at: .seconds(1))
+      try allocator.handle(payload, way, from: source, at: .seconds(1))
     }
     let shares = allocator.report(at: .seconds(2)).shares
     #expect(
@@ -204,7 +206,7 @@ import Testing
     // It asks one of them for space.
     _ = allocator.takeEffects()
     allocator.allocate(nil, for: "c1", request: 1, at: .seconds(3))
-    guard case .tell(let peer, let request) = allocator.takeEffects().first else {
+    guard case .sendGossip(let peer, let request) = allocator.takeEffects().first else {
       Issue.record("nobody is asked")
       return
     }
@@ -218,7 +220,7 @@ import Testing
   @Test func theElectionEndsWithTheRecordedRing() throws {
     let recorded = try #require(
       try Self.messages().compactMap { message -> AddressRing? in
-        message.way == .unicast ? nil : try AddressState(gob: message.payload).ring
+        message.way == .unicast ? nil : try IPAMGossipState(gob: message.payload).ring
       }.first)
     var world = World(
       .init(range: .of("10.32.0.0/12"), start: .consensus(peerCount: 2)), hosts: 2, seed: 1)

@@ -8,38 +8,38 @@ import Testing
 private let a = PeerName(bits: 0x0200_0000_000A)
 private let b = PeerName(bits: 0x0200_0000_000B)
 private let c = PeerName(bits: 0x0200_0000_000C)
-private let universe = AddressRange(.of("10.32.0.0/12"))
+private let allocationRange = AddressRange(.of("10.32.0.0/12"))
 
 private func ring(_ entries: (UInt32, PeerName, UInt32, UInt32)...) -> AddressRing {
-  var ring = AddressRing(universe: AddressRange(0, 100))
+  var ring = AddressRing(allocationRange: AddressRange(0, 100))
   ring.entries = entries.map { RingEntry($0, $1, version: $2, free: $3) }
   return ring
 }
 
 @Suite struct AddressRingTests {
   @Test func theFirstRingIsHalvedForHalvesOfThePeers() {
-    let two = AddressRing(universe: universe, dividedAmong: [b, a, b])
+    let two = AddressRing(allocationRange: allocationRange, dividedAmong: [b, a, b])
     #expect(two.seeds == [a, b])
     #expect(two.entries.map(\.peer) == [a, b] && two.range(at: 1).description == "10.40.0.0/13")
-    let three = AddressRing(universe: universe, dividedAmong: [a, b, c])
+    let three = AddressRing(allocationRange: allocationRange, dividedAmong: [a, b, c])
     #expect(three.entries.indices.map { three.range(at: $0).count } == [1 << 19, 1 << 18, 1 << 18])
     #expect(three.entries.allSatisfy { $0.version == 0 })
-    let tiny = AddressRing(universe: AddressRange(0, 2), dividedAmong: [a, b, c])
+    let tiny = AddressRing(allocationRange: AddressRange(0, 2), dividedAmong: [a, b, c])
     #expect(tiny.entries.map(\.peer) == [a, b])
   }
 
   @Test func aGrantIsWrittenAsWeaveWritesIt() {
-    var ring = AddressRing(universe: universe, dividedAmong: [a, b])
+    var ring = AddressRing(allocationRange: allocationRange, dividedAmong: [a, b])
     let given = AddressRange(.of("10.32.1.0/24"))
     ring.grant(given, to: b) { $0.count }
     #expect(
       Array(ring.entries.prefix(3)) == [
-        RingEntry(universe.start, a, version: 1, free: 256),
+        RingEntry(allocationRange.start, a, version: 1, free: 256),
         RingEntry(given.start, b, version: 0, free: 256),
         RingEntry(given.end, a, version: 0, free: 523_776),
       ])
     // Back again: the tokens stay.
-    ring.grant(AddressRange(universe.start, given.end), to: c) { $0.count }
+    ring.grant(AddressRange(allocationRange.start, given.end), to: c) { $0.count }
     #expect(ring.entries.prefix(3).map(\.peer) == [c, c, a])
     #expect(ring.entries.prefix(3).map(\.version) == [2, 1, 0])
   }
@@ -53,10 +53,10 @@ private func ring(_ entries: (UInt32, PeerName, UInt32, UInt32)...) -> AddressRi
   }
 
   @Test func versionsStopBeforeOthersRefuseThem() {
-    var entry = RingEntry(0, a, version: AddressLimits.version - 1)
+    var entry = RingEntry(0, a, version: IPAMMessageLimits.version - 1)
     entry.advance(by: 100)
     entry.advance()
-    #expect(entry.version == AddressLimits.version)
+    #expect(entry.version == IPAMMessageLimits.version)
   }
 }
 

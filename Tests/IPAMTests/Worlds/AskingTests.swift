@@ -16,8 +16,8 @@ import Testing
   }
 
   /// Each gift arrives twice, and may be used up before it does so again.
-  @Test(arguments: [GossipWay.broadcast, .unicast])
-  func whoeverGaveSpaceIsAskedForMoreAtOnce(first: GossipWay) throws {
+  @Test(arguments: [GossipDeliveryMode.broadcast, .unicast])
+  func whoeverGaveSpaceIsAskedForMoreAtOnce(first: GossipDeliveryMode) throws {
     var world = try twoHosts()
     for number in 0..<62 { try world.allocate(0, "c\(number)") }
     for _ in 0..<1000 {
@@ -197,12 +197,12 @@ import Testing
     var world = try twoHosts()
     try world.allocate(0, "c")
     let address = try #require(world.users.keys.first)
-    var state = AddressState()
+    var state = IPAMGossipState()
     state.ring = world.hosts[0].allocator?.ring
     state.ring?.transfer(from: World.name(0), to: World.name(1))
     let claimed = try #require(state.ring?.entries.first?.version)
     let (payload, source, now) = (state.gob(from: World.name(1)), World.name(1), world.now)
-    try world.act(0) { try $0.hear(payload, .gossip, from: source, at: now) }
+    try world.act(0) { try $0.handle(payload, .gossip, from: source, at: now) }
     let ring = try #require(world.hosts[0].allocator?.ring)
     let index = try #require(ring.index(covering: address))
     #expect(ring.entries[index].peer == World.name(0))

@@ -50,13 +50,13 @@ import Testing
   /// #1946: a ring in which more was free than is there ended the process, and connections before.
   @Test func tooMuchFreeSpaceIsCutToWhatIsThere() throws {
     var world = try world(2)
-    var state = AddressState()
+    var state = IPAMGossipState()
     state.ring = world.hosts[0].allocator?.ring
     state.ring?.entries[0].free = .max
     state.ring?.entries[0].version += 1
     let payload = state.gob(from: world.hosts[0].name)
     let (source, now) = (world.hosts[0].name, world.now)
-    try world.act(1) { try $0.hear(payload, .gossip, from: source, at: now) }
+    try world.act(1) { try $0.handle(payload, .gossip, from: source, at: now) }
     #expect(world.hosts[1].allocator?.ring.entries[0].free == 128)
   }
 
@@ -168,15 +168,16 @@ import Testing
   /// #3659: a host with another range was refused again and again, and memory ran out.
   @Test func anotherRangeIsReportedAndCostsNothing() throws {
     var world = try world(2)
-    var state = AddressState()
+    var state = IPAMGossipState()
     let stranger = PeerName(bits: 99)
-    state.ring = AddressRing(universe: AddressRange(.of("10.32.0.0/16")), dividedAmong: [stranger])
+    state.ring = AddressRing(
+      allocationRange: AddressRange(.of("10.32.0.0/16")), dividedAmong: [stranger])
     let (payload, now) = (state.gob(from: stranger), world.now)
     for _ in 0..<1000 {
-      try world.act(0) { try $0.hear(payload, .gossip, from: stranger, at: now) }
+      try world.act(0) { try $0.handle(payload, .gossip, from: stranger, at: now) }
     }
     let allocator = try #require(world.hosts[0].allocator)
-    #expect(allocator.strangers.count == 1 && allocator.disputes.isEmpty)
+    #expect(allocator.incompatiblePeers.count == 1 && allocator.disputes.isEmpty)
     #expect(conflicts(world).count == 1 && conflicts(world).joined().contains("set the same range"))
     try world.allocate(0, "c1")
     #expect(world.users.count == 1, "the larger cluster goes on")

@@ -58,7 +58,7 @@ struct Episode {
       try step()
       try world.run(for: .milliseconds(world.random.number(below: 1000)))
     }
-    try mend()
+    try repair()
     try fill()
   }
 
@@ -113,13 +113,13 @@ struct Episode {
       world.islands[host] = island
     }
     let islands = world.islands
-    world.note("split \(islands)")
+    world.record("split \(islands)")
     try world.connect()
   }
 
   private mutating func join() throws {
     for host in world.islands.indices { world.islands[host] = 0 }
-    world.note("join")
+    world.record("join")
     try world.connect()
   }
 
@@ -130,14 +130,14 @@ struct Episode {
   /// can, who then starts a host that is none.
   private func isRingKnown(besides host: Int) -> Bool {
     world.hosts.indices.contains {
-      $0 != host && !world.hosts[$0].isLost && world.hosts[$0].disk.universe != nil
+      $0 != host && !world.hosts[$0].isLost && world.hosts[$0].disk.allocationRange != nil
     }
   }
 
   /// A host burns down, another one is bought, and whoever hears of it removes the old one.
   private mutating func loseOne(_ host: Int) throws {
     let others = world.hosts.indices.filter { $0 != host && !world.hosts[$0].isLost }
-    let hasRing = world.hosts[host].disk.universe != nil
+    let hasRing = world.hosts[host].disk.allocationRange != nil
     let remains = isRingKnown(besides: host)
     guard others.count > 1, world.hosts.count < 12, remains || !hasRing else { return }
     try world.lose(host)
@@ -150,7 +150,7 @@ struct Episode {
 
   private mutating func remove(_ lost: Int, at host: Int) {
     let (name, now) = (world.hosts[lost].name, world.now)
-    world.note("rmpeer \(lost) at \(host)")
+    world.record("rmpeer \(lost) at \(host)")
     _ = try? world.hosts[host].allocator?.takeOver(name, at: now)
   }
 
@@ -167,7 +167,7 @@ struct Episode {
     for address in world.users.keys.sorted() where world.users[address]?.host == host {
       try world.release(address)
     }
-    world.note("reset \(host)")
+    world.record("reset \(host)")
     try world.act(host) { allocator in allocator.leave(at: now) }
     // The daemon ends once others know, or when the operator's patience does.
     for _ in 0..<10 where world.hosts[host].allocator?.isHandedOver == false {
@@ -186,8 +186,8 @@ struct Episode {
   // MARK: In the end
 
   /// All comes back that can, and the rest is removed everywhere.
-  private mutating func mend() throws {
-    world.note("mend")
+  private mutating func repair() throws {
+    world.record("mend")
     (world.lossRate, world.repetitionRate, world.crashesAfter) = (0, 0, nil)
     world.delayMax = 200
     try join()

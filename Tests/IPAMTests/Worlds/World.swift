@@ -14,7 +14,7 @@ struct Broken: Error, CustomStringConvertible {
 struct Packet {
   let from: Int
   let to: Int
-  let way: GossipWay
+  let way: GossipDeliveryMode
   let source: PeerName
   let payload: [UInt8]
   let arrives: Duration
@@ -75,7 +75,7 @@ struct World {
     for _ in 0..<count { addHost() }
   }
 
-  mutating func note(_ text: @autoclosure () -> String) {
+  mutating func record(_ text: @autoclosure () -> String) {
     if isLogging { log.append("\(now) \(text())") }
   }
 
@@ -99,7 +99,7 @@ struct World {
 
   mutating func start(_ host: Int) throws {
     hosts[host].life += 1
-    note("start \(host)")
+    record("start \(host)")
     var settings = settings
     if hosts[host].isLate { settings.start = .observer }
     hosts[host].allocator = AddressAllocator(
@@ -119,7 +119,7 @@ struct World {
 
   /// The process ends at once; containers go on.
   mutating func crash(_ host: Int) throws {
-    note("crash \(host)")
+    record("crash \(host)")
     hosts[host].allocator = nil
     hosts[host].found = []
     for (request, caller) in callers where caller.host == host { callers[request] = nil }
@@ -128,7 +128,7 @@ struct World {
 
   /// The host and its containers will never be seen again.
   mutating func lose(_ host: Int) throws {
-    note("lose \(host)")
+    record("lose \(host)")
     hosts[host].isLost = true
     users = users.filter { $0.value.host != host }
     try crash(host)
@@ -146,7 +146,7 @@ struct World {
       let names = (lost.sorted().map { hosts[$0].name }, new.sorted().map { hosts[$0].name })
       if !lost.isEmpty { try act(host) { $0.peersForgotten(names.0, at: now) } }
       if !new.isEmpty { try act(host) { $0.peersFound(names.1) } }
-      for other in new.sorted() { try tellState(of: host, to: other, .gossip, isSure: true) }
+      for other in new.sorted() { try emitState(of: host, to: other, .gossip, isSure: true) }
     }
   }
 
@@ -160,11 +160,11 @@ struct World {
     let after = isLogging ? allocator.summary : ""
     let effects = allocator.takeEffects()
     hosts[host].allocator = allocator
-    if before != after { note("  \(host): \(after)") }
-    try carryOut(effects, of: host)
+    if before != after { record("  \(host): \(after)") }
+    try execute(effects, of: host)
   }
 
-  private mutating func carryOut(_ effects: [AddressEffect], of host: Int) throws {
+  private mutating func execute(_ effects: [AllocatorEffect], of host: Int) throws {
     var isSaving = false
     for effect in effects {
       if case .save(let change) = effect {
@@ -177,7 +177,7 @@ struct World {
       isSaving = false
       switch effect {
       case .save: break
-      case .tellEverybody(let payload):
+      case .sendToAll(let payload):
         for other in hosts.indices where reaches(host, other) {
           let relay = hasRelays ? running.randomElement(using: &random) ?? host : host
           if reaches(host, relay), relay != other, random.number(below: 8) == 0 {
@@ -186,7 +186,7 @@ struct World {
             send(payload, .broadcast, from: host, to: other)
           }
         }
-      case .tell(let peer, let payload):
+      case .sendGossip(let peer, let payload):
         guard let other = hosts.firstIndex(where: { $0.name == peer }), reaches(host, other) else {
           continue
         }
@@ -210,7 +210,7 @@ struct World {
     guard let caller = callers.removeValue(forKey: request) else {
       throw Broken(description: "request \(request) is answered but not waited for")
     }
-    note("answer \(caller) \(result)")
+    record("answer \(caller) \(result)")
     switch result {
     case .success(let prefix):
       if let user = users[prefix.address.bits], user != caller {
@@ -224,7 +224,8 @@ struct World {
   // MARK: Messages
 
   mutating func send(
-    _ payload: [UInt8], _ way: GossipWay, from host: Int, to other: Int, source: PeerName? = nil,
+    _ payload: [UInt8], _ way: GossipDeliveryMode, from host: Int, to other: Int,
+    source: PeerName? = nil,
     onward: Int? = nil, isSure: Bool = false
   ) {
     if !isSure, random.number(below: 1000) < lossRate { return }
@@ -239,8 +240,9 @@ struct World {
   }
 
   /// Has a host tell all that it knows, after all that it wants done before.
-  mutating func tellState(
-    of host: Int, to other: Int, _ way: GossipWay, source: PeerName? = nil, isSure: Bool = false
+  mutating func emitState(
+    of host: Int, to other: Int, _ way: GossipDeliveryMode, source: PeerName? = nil,
+    isSure: Bool = false
   ) throws {
     guard hosts[host].allocator != nil else { return }
     var state: [UInt8] = []
@@ -255,10 +257,10 @@ struct World {
     let packet = packets.remove(at: index)
     guard reaches(packet.from, packet.to) || hosts[packet.to].allocator != nil else { return }
     let now = now
-    note("\(packet.from) -> \(packet.to) \(packet.way) \(packet.payload.first ?? 0)")
-    try act(packet.to) { try $0.hear(packet.payload, packet.way, from: packet.source, at: now) }
+    record("\(packet.from) -> \(packet.to) \(packet.way) \(packet.payload.first ?? 0)")
+    try act(packet.to) { try $0.handle(packet.payload, packet.way, from: packet.source, at: now) }
     if let onward = packet.onward, reaches(packet.to, onward) {
-      try tellState(of: packet.to, to: onward, .broadcast, source: packet.source)
+      try emitState(of: packet.to, to: onward, .broadcast, source: packet.source)
     }
   }
 
@@ -270,7 +272,7 @@ struct World {
     let (request, now) = (nextRequest, now)
     nextRequest += 1
     callers[request] = Caller(host: host, holder: holder)
-    note("allocate \(host) \(holder)")
+    record("allocate \(host) \(holder)")
     try act(host) { $0.allocate(subnet, for: holder, request: request, at: now) }
     return request
   }
@@ -280,7 +282,7 @@ struct World {
     let (request, now) = (nextRequest, now)
     nextRequest += 1
     callers[request] = Caller(host: host, holder: holder)
-    note("claim \(host) \(holder) \(address)")
+    record("claim \(host) \(holder) \(address)")
     try act(host) { $0.claim(address, for: holder, request: request, at: now) }
     return request
   }
@@ -288,7 +290,7 @@ struct World {
   mutating func release(_ address: UInt32) throws {
     guard let user = users.removeValue(forKey: address) else { return }
     let now = now
-    note("release \(user) \(IPv4Address(bits: address))")
+    record("release \(user) \(IPv4Address(bits: address))")
     try act(user.host) { $0.release(IPv4Address(bits: address), of: user.holder, at: now) }
   }
 
@@ -311,7 +313,7 @@ struct World {
       if now == nextGossip {
         for host in running {
           for other in running where reaches(host, other) {
-            try tellState(of: host, to: other, .gossip)
+            try emitState(of: host, to: other, .gossip)
           }
         }
       }

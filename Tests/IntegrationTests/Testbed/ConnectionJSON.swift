@@ -25,7 +25,7 @@ struct ConnectionJSON: Decodable {
 extension TestHost {
   /// `weft status connections`.
   func connections() throws -> [ConnectionJSON] {
-    let outcome = try ask(["status", "connections", "--json"])
+    let outcome = try sendQuery(["status", "connections", "--json"])
     guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
     return try JSONDecoder().decode([ConnectionJSON].self, from: Data(outcome.output.utf8))
   }

@@ -46,12 +46,12 @@ enum Leftovers {
     _ = watch
     return try list.withLock { list in
       if let scratch = list.scratch { return scratch }
-      let folder = FileManager.default.temporaryDirectory
+      let directory = FileManager.default.temporaryDirectory
         .appendingPathComponent("weft-tests-\(getpid())", isDirectory: true)
       try FileManager.default.createDirectory(
-        at: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o755])
-      list.scratch = folder
-      return folder
+        at: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o755])
+      list.scratch = directory
+      return directory
     }
   }
 

@@ -188,7 +188,7 @@ final class MeshBed {
   ) throws -> TestContainer {
     let container = try TestContainer(number)
     containers.append(container)
-    let outcome = try host.ask(["attach", "--netns", container.namespace.path] + arguments)
+    let outcome = try host.sendQuery(["attach", "--netns", container.namespace.path] + arguments)
     guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
     container.address = outcome.output.trimmingCharacters(in: .whitespacesAndNewlines)
     return container
@@ -203,7 +203,7 @@ final class MeshBed {
   private func tellLogs() {
     for host in hosts {
       let text = host.weftd?.errors ?? "nothing: it does not run"
-      let seen = (try? host.ask(["status", "connections"]).output) ?? ""
+      let seen = (try? host.sendQuery(["status", "connections"]).output) ?? ""
       Issue.record("weftd on host \(host.place.name) says:\n\(text)\nand shows:\n\(seen)")
     }
     for router in routers { Issue.record("the Weave router says:\n\(router.log)") }
@@ -213,14 +213,14 @@ final class MeshBed {
 extension TestHost {
   /// `weft report`.
   func report() throws -> MeshReportJSON {
-    let outcome = try ask(["report"])
+    let outcome = try sendQuery(["report"])
     guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
     return try JSONDecoder().decode(MeshReportJSON.self, from: Data(outcome.output.utf8))
   }
 
   /// `weft connect` or `weft forget`.
   func askMesh(_ words: String...) throws {
-    let outcome = try ask(words)
+    let outcome = try sendQuery(words)
     guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
   }
 

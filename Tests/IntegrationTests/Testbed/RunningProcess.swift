@@ -22,9 +22,9 @@ final class RunningProcess {
   init(_ words: [String], environment: [String: String] = [:]) throws {
     line = words.joined(separator: " ")
     let number = Self.count.add(1, ordering: .relaxed).newValue
-    let folder = try Leftovers.scratch()
-    outputFile = folder.appendingPathComponent("\(number).output")
-    errorFile = folder.appendingPathComponent("\(number).errors")
+    let directory = try Leftovers.scratch()
+    outputFile = directory.appendingPathComponent("\(number).output")
+    errorFile = directory.appendingPathComponent("\(number).errors")
     let files = try [outputFile, errorFile].map { file in
       let flags = O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC
       let descriptor = unsafe open(file.path, flags, 0o644)
@@ -67,9 +67,9 @@ final class RunningProcess {
 
   /// The descriptors it has open, as `/proc` shows what they are.
   func descriptors() throws -> [String] {
-    let folder = "/proc/\(id)/fd"
-    return try FileManager.default.contentsOfDirectory(atPath: folder).compactMap {
-      try? FileManager.default.destinationOfSymbolicLink(atPath: "\(folder)/\($0)")
+    let directory = "/proc/\(id)/fd"
+    return try FileManager.default.contentsOfDirectory(atPath: directory).compactMap {
+      try? FileManager.default.destinationOfSymbolicLink(atPath: "\(directory)/\($0)")
     }
   }
 
@@ -146,17 +146,17 @@ struct TestbedError: Error, CustomStringConvertible {
 }
 
 /// How many times longer than on a quiet machine anything may take, as others may use this one.
-private let patience = 6
+private let timeout = 6
 
-/// Asks again and again until the answer is yes; throws when it is still no after `patience` times
+/// Asks again and again until the answer is yes; throws when it is still no after `timeout` times
 /// `limit`.
 func eventually(
   _ what: String, within limit: Duration = .seconds(5), _ isTrue: () throws -> Bool
 ) throws {
-  let end = ContinuousClock.now + limit * patience
+  let end = ContinuousClock.now + limit * timeout
   while try !isTrue() {
     guard ContinuousClock.now < end else {
-      throw TestbedError("not within \(limit * patience): \(what)")
+      throw TestbedError("not within \(limit * timeout): \(what)")
     }
     Thread.sleep(forTimeInterval: 0.02)
   }

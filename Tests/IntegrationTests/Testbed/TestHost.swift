@@ -24,28 +24,28 @@ final class TestHost {
   let namespace: TestNamespace
   let place: Place
   /// The folder of its config file and socket.
-  let folder: URL
+  let directory: URL
   /// What its file says of `datapath`: nothing, as most users' files, unless a test or
   /// `WEFT_DATAPATH` chooses.
   var datapath: String? = ProcessInfo.processInfo.environment["WEFT_DATAPATH"]
   /// Its weftd; nil while there is none.
   private(set) var weftd: RunningProcess?
 
-  var configFile: String { folder.appendingPathComponent("weftd.toml").path }
-  var socket: String { folder.appendingPathComponent("weft.sock").path }
+  var configFile: String { directory.appendingPathComponent("weftd.toml").path }
+  var socket: String { directory.appendingPathComponent("weft.sock").path }
 
   init(_ place: Place) throws {
     self.place = place
     namespace = try TestNamespace(place.name)
-    folder = try Leftovers.scratch().appendingPathComponent(namespace.name, isDirectory: true)
+    directory = try Leftovers.scratch().appendingPathComponent(namespace.name, isDirectory: true)
     try FileManager.default.createDirectory(
-      at: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o755])
+      at: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o755])
     try writeConfig()
   }
 
   deinit {
     weftd?.stop()
-    try? FileManager.default.removeItem(at: folder)
+    try? FileManager.default.removeItem(at: directory)
   }
 
   /// The text of the config file.
@@ -75,7 +75,7 @@ final class TestHost {
   /// Writes the config file, or another one beside it; returns its path.
   @discardableResult
   func writeConfig(_ text: String? = nil, name: String = "weftd.toml") throws -> String {
-    let file = folder.appendingPathComponent(name)
+    let file = directory.appendingPathComponent(name)
     try Data((text ?? config()).utf8).write(to: file)
     return file.path
   }
@@ -88,7 +88,7 @@ final class TestHost {
 
   /// Writes a file with a password that only we can read; returns its path.
   func writePassword(_ word: String) throws -> String {
-    let file = folder.appendingPathComponent("password")
+    let file = directory.appendingPathComponent("password")
     try Data(word.utf8).write(to: file)
     try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: file.path)
     return file.path
@@ -180,7 +180,7 @@ final class TestHost {
   }
 
   /// Asks weftd something, which may be refused.
-  func ask(_ arguments: [String]) throws -> Outcome {
+  func sendQuery(_ arguments: [String]) throws -> Outcome {
     try attempt([try Programs.weft] + arguments, environment: ["WEFT_SOCKET": socket])
   }
 
@@ -192,13 +192,13 @@ final class TestHost {
 
   /// `weft status` as a person sees it.
   func statusText() throws -> String {
-    let outcome = try ask(["status"])
+    let outcome = try sendQuery(["status"])
     guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
     return outcome.output
   }
 
   private func answer(_ arguments: [String]) throws -> Data {
-    let outcome = try ask(arguments + ["--json"])
+    let outcome = try sendQuery(arguments + ["--json"])
     guard outcome.status == 0 else {
       throw TestbedError("\(outcome)\n\(weftd?.errors ?? "weftd does not run")")
     }
@@ -245,8 +245,9 @@ enum Programs {
     .deletingLastPathComponent()
 
   private static func path(_ name: String) throws -> String {
-    let folder = ProcessInfo.processInfo.environment["WEFT_BIN_DIR"].map(URL.init(fileURLWithPath:))
-    let file = (folder ?? root.appendingPathComponent(".build/release"))
+    let directory = ProcessInfo.processInfo.environment["WEFT_BIN_DIR"].map(
+      URL.init(fileURLWithPath:))
+    let file = (directory ?? root.appendingPathComponent(".build/release"))
       .appendingPathComponent(name)
     guard FileManager.default.isExecutableFile(atPath: file.path) else {
       throw TestbedError(

@@ -17,7 +17,7 @@ final class WeaveRouter {
   private let number: Int
   private let name: String
   private let arguments: [String]
-  private let folder: URL
+  private let directory: URL
   private var process: RunningProcess?
 
   /// What it has written so far.
@@ -26,16 +26,16 @@ final class WeaveRouter {
   init(_ number: Int, name: String, arguments: [String]) throws {
     (self.number, self.name, self.arguments) = (number, name, arguments)
     namespace = try TestNamespace("weave\(number)")
-    folder = try Leftovers.scratch().appendingPathComponent(namespace.name, isDirectory: true)
-    try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-    try Data().write(to: folder.appendingPathComponent("resolv.conf"))
+    directory = try Leftovers.scratch().appendingPathComponent(namespace.name, isDirectory: true)
+    try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+    try Data().write(to: directory.appendingPathComponent("resolv.conf"))
     try namespace.ip("link add weave type bridge")
     try namespace.ip("link set weave up")
   }
 
   deinit {
     stop()
-    try? FileManager.default.removeItem(at: folder)
+    try? FileManager.default.removeItem(at: directory)
   }
 
   /// Starts it and waits until it serves.
@@ -46,7 +46,7 @@ final class WeaveRouter {
     let program = try #require(Self.program)
     // In a folder of its own, where it leaves a file that has the next one resume.
     let own = [
-      "unshare", "--pid", "--fork", "--mount-proc", "--kill-child", "env", "-C", folder.path,
+      "unshare", "--pid", "--fork", "--mount-proc", "--kill-child", "env", "-C", directory.path,
       program,
     ]
     let process = try RunningProcess(
@@ -58,8 +58,8 @@ final class WeaveRouter {
   private var flags: [String] {
     [
       "--no-fastdp", "--weave-bridge=weave", "--host=0.0.0.0", "--port=6783", "--name=\(name)",
-      "--nickname=weave\(number)", "--docker-api=", "--db-prefix=\(folder.path)/weavedb",
-      "--resolv-conf=\(folder.path)/resolv.conf", "--ipalloc-range=10.32.0.0/12",
+      "--nickname=weave\(number)", "--docker-api=", "--db-prefix=\(directory.path)/weavedb",
+      "--resolv-conf=\(directory.path)/resolv.conf", "--ipalloc-range=10.32.0.0/12",
       "--ipalloc-init=consensus=2", "--dns-listen-address=127.0.0.1:53",
       "--http-addr=127.0.0.1:6784",
       "--status-addr=127.0.0.1:6782",
@@ -73,7 +73,7 @@ final class WeaveRouter {
   }
 
   /// `GET` or `POST` of its API; the body.
-  func ask(_ method: String, _ path: String) throws -> String {
+  func sendQuery(_ method: String, _ path: String) throws -> String {
     let source = """
       import sys, urllib.request
       request = urllib.request.Request(
@@ -86,7 +86,7 @@ final class WeaveRouter {
 
   /// Its report.
   func report() throws -> MeshReportJSON {
-    try JSONDecoder().decode(MeshReportJSON.self, from: Data(ask("GET", "/report").utf8))
+    try JSONDecoder().decode(MeshReportJSON.self, from: Data(sendQuery("GET", "/report").utf8))
   }
 
   /// Waits until connections to these peers, by number, are established.

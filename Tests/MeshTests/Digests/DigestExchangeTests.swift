@@ -51,7 +51,7 @@ import Testing
     #expect(bench.tally?.sum == 5)
     // They are not sent what they have, either.
     for link in links { #expect(bench.takeHeard(on: link).allSatisfy { $0.tag == .digest }) }
-    #expect(bench.machine.answerDeadline == nil)
+    #expect(bench.machine.responseDeadline == nil)
   }
 
   @Test mutating func pullIsRepeatedForNewsInItsAnswerAndNotForOtherNews() throws {
@@ -63,12 +63,12 @@ import Testing
     #expect(try questions(on: link).count == 1)
     _ = bench.tally?.count()
     try say(.pulled(Tally.channel, 77), on: link)
-    #expect(try questions(on: link).isEmpty && bench.machine.answerDeadline == nil)
+    #expect(try questions(on: link).isEmpty && bench.machine.responseDeadline == nil)
   }
 
   @Test mutating func broadcastThatIsTooMuchForAllIsOfferedToAFewWithDigests() throws {
     let (links, old) = ((2...41).map { join($0) }, bench.join(42))
-    func hearers(_ tag: MessageTag) -> [SessionIdentifier] {
+    func recipients(_ tag: MessageTag) -> [SessionIdentifier] {
       (links + [old]).filter { link in
         bench.takeHeard(on: link).contains {
           $0.tag == tag && (tag != .digest || $0.payload == total.bytes)
@@ -76,12 +76,12 @@ import Testing
       }
     }
     let total = DigestMessage.total(Tally.channel, 0, wantsAnswer: false)
-    bench.give(.tell(Tally.channel, [UInt8](repeating: 0, count: 1 << 20), to: .everybody))
-    #expect(hearers(.gossipBroadcast) == [old])
+    bench.give(.sendGossip(Tally.channel, [UInt8](repeating: 0, count: 1 << 20), to: .everybody))
+    #expect(recipients(.gossipBroadcast) == [old])
     bench.wait(.seconds(2))
-    #expect(hearers(.digest).count == GossipSample.count(peers: 42))
-    bench.give(.tell(Tally.channel, [UInt8](repeating: 0, count: 1 << 19), to: .everybody))
-    #expect(hearers(.gossipBroadcast) == links + [old])
+    #expect(recipients(.digest).count == GossipFanout.count(peers: 42))
+    bench.give(.sendGossip(Tally.channel, [UInt8](repeating: 0, count: 1 << 19), to: .everybody))
+    #expect(recipients(.gossipBroadcast) == links + [old])
   }
 
   @Test mutating func neighbourThatDoesNotAnswerIsPassedOver() throws {
@@ -136,6 +136,6 @@ import Testing
     #expect(bench.takeHeard(on: link).isEmpty)
     bench.give(.congested(link, false))
     let first = try DigestMessage(bench.takeHeard(on: link).first?.payload ?? [])
-    #expect(first == .changes([PeerChange(peer: bench.machine.topology.own)]))
+    #expect(first == .changes([PeerDelta(peer: bench.machine.topology.own)]))
   }
 }

@@ -16,10 +16,10 @@ import Testing
   private static var messages: [DigestMessage] {
     var digest = GossipDigest()
     for bucket: UInt8 in [0, 7, 255] { digest.insert(.max - 1, into: bucket) }
-    let change = PeerChange(
+    let change = PeerDelta(
       peer: peer(2, with: [1, 5]), base: 290, removed: [peer(3, with: []).name])
     return [
-      .changes([change, PeerChange(peer: PeerDescription(placeholderFor: MachineNetwork.name(9)))]),
+      .changes([change, PeerDelta(peer: PeerDescription(placeholderFor: MachineNetwork.name(9)))]),
       .versions([PeerVersion(of: peer(1, with: [])), PeerVersion(of: peer(2, with: []))]),
       .wanted([MachineNetwork.name(1), MachineNetwork.name(200)]),
       .total(.topology, 5, wantsAnswer: true), .total(GossipChannel("x"), .max, wantsAnswer: false),
@@ -46,7 +46,7 @@ import Testing
 
   @Test func namesOutOfOrderAreRefused() {
     for numbers: [UInt8] in [[2, 1], [2, 2]] {
-      let bytes = DigestMessage.changes([PeerChange(peer: Self.peer(3, with: numbers))]).bytes
+      let bytes = DigestMessage.changes([PeerDelta(peer: Self.peer(3, with: numbers))]).bytes
       #expect(throws: GossipError.self) { try DigestMessage(bytes) }
     }
   }

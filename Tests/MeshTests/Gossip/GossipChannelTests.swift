@@ -65,7 +65,8 @@ import Testing
     let message = GossipMessage(
       Tally.payload(said), on: Tally.channel, by: .gossip, source: Self.names[2],
       neighbour: Self.names[2])
-    guard case .tell(Tally.channel, let news, to: message.onward) = tally.take(.heard(message))
+    guard
+      case .sendGossip(Tally.channel, let news, to: message.onward) = tally.take(.heard(message))
     else {
       Issue.record("it has no news")
       return
@@ -196,11 +197,11 @@ import Testing
   }
 
   @Test func withoutAnOwnerNothingIsSaid() throws {
-    var bench = MachineBench { $0.channels = [.topology, .namesakes] }
+    var bench = MachineBench { $0.channels = [.topology, .nameConflicts] }
     let two = bench.join(2)
-    for channel in [Tally.channel, .topology, .namesakes] {
-      for audience in [GossipAudience.everybody, .neighbours, .peer(Self.names[2])] {
-        bench.give(.tell(channel, [1], to: audience))
+    for channel in [Tally.channel, .topology, .nameConflicts] {
+      for audience in [GossipRecipients.everybody, .neighbours, .peer(Self.names[2])] {
+        bench.give(.sendGossip(channel, [1], to: audience))
       }
     }
     bench.wait(.seconds(40))
@@ -215,7 +216,7 @@ extension MachineBench {
     give(try #require(input))
   }
 
-  fileprivate mutating func say(_ word: String, to audience: GossipAudience) throws {
+  fileprivate mutating func say(_ word: String, to audience: GossipRecipients) throws {
     give(try #require(tally?.say(word, to: audience)))
   }
 }

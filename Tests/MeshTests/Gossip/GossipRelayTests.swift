@@ -220,14 +220,14 @@ import Testing
     let unicast = [
       names[1]: names[1], names[2]: names[1], names[3]: names[3], names[4]: names[3],
     ]
-    let weights = GossipSample.weights(of: [names[0], names[1]], unicast)
+    let weights = GossipFanout.weights(of: [names[0], names[1]], unicast)
     #expect(weights.map(\.neighbour) == [names[0], names[1]] && weights.map(\.weight) == [1, 2])
-    #expect([1, 2, 3, 4, 100].map { GossipSample.count(peers: $0) } == [0, 2, 3, 4, 13])
+    #expect([1, 2, 3, 4, 100].map { GossipFanout.count(peers: $0) } == [0, 2, 3, 4, 13])
     var random = SeededGenerator(seed: 1)
     var counts: [PeerName: Int] = [:]
-    let uneven: GossipSample.Weights = [(names[1], 1), (names[2], 9), (names[3], 90)]
+    let uneven: GossipFanout.Weights = [(names[1], 1), (names[2], 9), (names[3], 90)]
     for _ in 0..<2000 {
-      let chosen = GossipSample.choose(2, of: uneven, random: &random)
+      let chosen = GossipFanout.choose(2, of: uneven, random: &random)
       #expect(Set(chosen).count == 2)
       for name in chosen { counts[name, default: 0] += 1 }
     }

@@ -7,8 +7,8 @@ import Inet
 /// Terms with a seed of equal bytes; with peers of Weft if `suites` are offered by both ends.
 func sealingTerms(
   _ seed: UInt8 = 1, isOutbound: Bool = true, suites: [CipherSuite]? = [.aes256gcm]
-) throws -> SealingTerms {
-  var terms = SealingTerms(
+) throws -> EncryptionParameters {
+  var terms = EncryptionParameters(
     seed: [UInt8](repeating: seed, count: 32), identifierPrefix: 0x0100 + UInt16(seed))
   try terms.agree(ours: suites ?? [], theirs: suites?.map(\.name), isOutbound: isOutbound)
   return terms

@@ -34,7 +34,7 @@ import Testing
     ]
     #expect(key.secret == SecretBytes(expected))
     #expect(key.salt == SecretBytes([0xD4, 0x9E, 0x8E, 0x08]))
-    #expect(key.identifier == 0x1234_5678 && key.isSealing && key.layout == .esp)
+    #expect(key.identifier == 0x1234_5678 && key.isEncrypting && key.layout == .esp)
   }
 
   @Test(arguments: [FrameKey.Layout.esp, .sleeve])

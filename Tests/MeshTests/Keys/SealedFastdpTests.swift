@@ -10,12 +10,12 @@ import Testing
 @Suite struct SealedFastdpTests {
   private func overlay(
     isWeft: Bool, overlays: [String] = ["fastdp", "sleeve"],
-    _ configure: (inout OverlaySwitch.Options) -> Void = { _ in }
-  ) throws -> OverlaySwitch {
+    _ configure: (inout OverlaySelector.Options) -> Void = { _ in }
+  ) throws -> OverlaySelector {
     var options = overlayOptions(isOutbound: true, key: testKey)
     options.terms = try sealingTerms(suites: isWeft ? [.aes256gcm] : nil)
     configure(&options)
-    return try OverlaySwitch(options, remoteOverlays: overlays)
+    return try OverlaySelector(options, remoteOverlays: overlays)
   }
 
   private func offer(_ byte: UInt8) -> [UInt8] {
@@ -56,7 +56,7 @@ import Testing
       _ = overlay.receiveControl([0, 0], now: moment(.seconds(7)))
       #expect(overlay.chosen == .fastdp && overlay.suite == .aes256gcm)
       #expect(overlay.attributes == ["name": "fastdp", "mtu": "1376", "encrypted": "true"])
-      #expect(overlay.counts == OverlaySwitch.Counts())
+      #expect(overlay.counts == OverlaySelector.Counts())
     }
   }
 
@@ -111,7 +111,7 @@ import Testing
       let longest = try #require(overlay.fastdpLink?.frameLengthMax)
       func length(_ frameLength: Int) -> Int {
         OverlayProbe(overlay: .fastdp, peer: dialled, frameLength: frameLength)
-          .packetLength(isSealed: true)
+          .packetLength(isEncrypted: true)
       }
       #expect(length(longest) <= mtu && length(longest + 1) > mtu)
       if mtu == 1500 { #expect(longest == 1430) }
@@ -128,7 +128,7 @@ import Testing
   }
 
   @Test func clearVXLANTakesNoKeys() throws {
-    var overlay = try OverlaySwitch(
+    var overlay = try OverlaySelector(
       overlayOptions(isOutbound: true), remoteOverlays: ["fastdp", "sleeve"])
     _ = overlay.confirm(now: moment(.zero))
     for payload in [offer(1), [0, 0x82, 0, 0, 0, 1], [1, 0x81] + Array(offer(1).dropFirst(2))] {

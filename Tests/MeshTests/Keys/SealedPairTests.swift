@@ -10,7 +10,7 @@ import Testing
 @Suite struct SealedPairTests {
   private func pair(
     _ suite: CipherSuite = .aes256gcm, overlays: [String] = ["fastdp", "sleeve"], seed: UInt64 = 1,
-    _ configure: (inout SealingTerms) -> Void = { _ in }
+    _ configure: (inout EncryptionParameters) -> Void = { _ in }
   ) throws -> OverlayPair {
     let terms = try [0, 1].map { end in
       var terms = try sealingTerms(UInt8(end + 1), isOutbound: end == 0, suites: [suite])
@@ -31,7 +31,7 @@ import Testing
     for end in pair.ends {
       #expect(end.fastdpLink?.security?.suite == .aes256gcm)
       #expect(end.sleeveLink?.isWorking == true && end.sleeveLink?.security?.suite == suite)
-      #expect(end.counts == OverlaySwitch.Counts())
+      #expect(end.counts == OverlaySelector.Counts())
     }
     #expect(pair.unopenedCount == 0 && pair.unsealedCount == 0)
   }
@@ -57,7 +57,7 @@ import Testing
     pair.confirmBoth()
     pair.run(until: .seconds(600))
     #expect(pair.unopenedCount == 0 && pair.unsealedCount == 0)
-    #expect(pair.ends.allSatisfy { $0.counts == OverlaySwitch.Counts() })
+    #expect(pair.ends.allSatisfy { $0.counts == OverlaySelector.Counts() })
     #expect(pair.choices.allSatisfy { $0.last?.overlay == .fastdp && $0.count <= 2 })
     for end in [0, 1] {
       let offers = pair.controls[end].filter { $0[1] == 0x81 || $0[0] == 0 && $0[1] == 1 }

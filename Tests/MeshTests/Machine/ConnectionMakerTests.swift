@@ -169,13 +169,13 @@ import Testing
   }
 
   @Test func lineBudgetIsRenewedEachSecond() {
-    var notes = NoteLimiter()
+    var notes = LogRateLimiter()
     let start = MeshInstant(nanoseconds: 5)
-    func admitted(_ count: Int, _ cause: NoteLimiter.Cause, after: Duration) -> [Int?] {
+    func admitted(_ count: Int, _ cause: LogRateLimiter.Cause, after: Duration) -> [Int?] {
       (0..<count).map { _ in notes.admit(cause, now: start.advanced(by: after)) }
     }
     #expect(admitted(100, .peers, after: .zero).count { $0 != nil } == 20)
-    #expect(admitted(1, .strangers, after: .zero) == [0])
+    #expect(admitted(1, .pendingHandshakes, after: .zero) == [0])
     #expect(admitted(1, .peers, after: .milliseconds(999)) == [nil])
     #expect(admitted(1, .peers, after: .milliseconds(1001)) == [81])
     #expect(admitted(1, .peers, after: .milliseconds(1999)) == [nil])

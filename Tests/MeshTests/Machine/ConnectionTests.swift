@@ -34,7 +34,7 @@ import Testing
     let neighbour = try #require(forwarding.neighbours.first)
     #expect(neighbour.chosen == .fastdp)
     #expect(neighbour.sleeve?.remote == MachineNetwork.address(2))
-    #expect(neighbour.isSealed == (password != nil))
+    #expect(neighbour.isEncrypted == (password != nil))
     let report = network.report(1)
     #expect(report.peers.map(\.name) == [MachineNetwork.name(1), other])
     #expect(report.peers.allSatisfy { $0.connections.first?.isEstablished == true })

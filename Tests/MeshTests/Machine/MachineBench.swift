@@ -27,10 +27,10 @@ struct MachineBench {
   static let name = MachineNetwork.name(1)
 
   let name: PeerName
-  var machine: MeshMachine
+  var machine: MeshStateMachine
   private(set) var now = MeshInstant(nanoseconds: 1_000_000_000)
   private(set) var players: [SessionIdentifier: Player] = [:]
-  private(set) var notes: [MeshNote] = []
+  private(set) var notes: [MeshLogMessage] = []
   private(set) var probes: [OverlayProbe] = []
   private(set) var dials: [(link: SessionIdentifier, address: UnderlaySocketAddress)] = []
   private(set) var closed: Set<SessionIdentifier> = []
@@ -45,14 +45,14 @@ struct MachineBench {
 
   init(
     seed: UInt64 = 1, password: String? = nil,
-    _ configure: (inout MeshMachine.Options) -> Void = { _ in }
+    _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) {
-    var options = MeshMachine.Options(name: Self.name, uid: 1, nickname: "bench")
+    var options = MeshStateMachine.Options(name: Self.name, uid: 1, nickname: "bench")
     self.password = password.map { Password(Array($0.utf8)) }
     options.password = self.password
     configure(&options)
     name = options.name
-    machine = MeshMachine(options, random: SeededGenerator(seed: seed))
+    machine = MeshStateMachine(options, random: SeededGenerator(seed: seed))
   }
 
   var report: MeshReport { machine.report(now: now) }
@@ -68,7 +68,7 @@ struct MachineBench {
         switch effect {
         case .send(let link, let bytes):
           sent[link, default: 0] += bytes.count
-          if let reply = hear(bytes, on: link) { inputs.append(.received(link, reply)) }
+          if let reply = handle(bytes, on: link) { inputs.append(.received(link, reply)) }
         case .close(let link):
           closed.insert(link)
           players[link]?.isClosed = true
@@ -107,7 +107,7 @@ struct MachineBench {
 
   /// A player dials the machine and presents itself.
   mutating func join(
-    _ number: UInt8, _ change: (inout Features) -> Void = { _ in }
+    _ number: UInt8, _ change: (inout HandshakeFeatures) -> Void = { _ in }
   )
     -> SessionIdentifier
   {
@@ -130,9 +130,9 @@ struct MachineBench {
 
   private mutating func play(
     _ number: UInt8, on link: SessionIdentifier, isOutbound: Bool,
-    _ change: (inout Features) -> Void = { _ in }
+    _ change: (inout HandshakeFeatures) -> Void = { _ in }
   ) {
-    var features = Features(
+    var features = HandshakeFeatures(
       name: MachineNetwork.name(number), nickname: "player", uid: UInt64(number),
       connectionID: UInt64(number) << 32, shortID: ShortID(number), isTrusting: false,
       overlays: ["sleeve"], extensions: [])
@@ -146,7 +146,7 @@ struct MachineBench {
   }
 
   /// Takes bytes for a player; returns what it answers.
-  private mutating func hear(_ bytes: [UInt8], on link: SessionIdentifier) -> [UInt8]? {
+  private mutating func handle(_ bytes: [UInt8], on link: SessionIdentifier) -> [UInt8]? {
     guard players[link] != nil else { return nil }
     let isFirst = sent[link] == bytes.count
     let greeting = isFirst ? players[link]?.session.start() ?? [] : []
@@ -154,7 +154,7 @@ struct MachineBench {
       guard let progress = try players[link]?.session.receive(bytes) else { return nil }
       for event in progress.events {
         if case .message(let tag, let payload) = event { take(tag, payload, on: link) }
-        if case .features(let map) = event, let features = try? Features(map) {
+        if case .features(let map) = event, let features = try? HandshakeFeatures(map) {
           players[link]?.connectionUID ^= features.connectionID
         }
       }
@@ -189,7 +189,7 @@ struct MachineBench {
     guard let player = players[link] else { return }
     give(
       .special(
-        OverlaySpecial(
+        OverlayControlFrame(
           overlay: overlay, peer: MachineNetwork.name(player.number),
           source: MachineNetwork.address(player.number),
           frameLength: overlay == .fastdp ? 1390 : 22,

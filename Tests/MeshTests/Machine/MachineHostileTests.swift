@@ -55,12 +55,12 @@ import Testing
 
   private func special(
     from source: UnderlaySocketAddress, _ random: inout SeededGenerator
-  ) -> OverlaySpecial {
-    let contents: [OverlaySpecial.Content] = [
+  ) -> OverlayControlFrame {
+    let contents: [OverlayControlFrame.Content] = [
       .heartbeat(connectionUID: random.next(), announcedLength: 1390), .fragmentationTest,
       .damagedFragmentationTest, .lengthTest,
     ]
-    return OverlaySpecial(
+    return OverlayControlFrame(
       overlay: random.number(below: 2) == 0 ? .fastdp : .sleeve,
       peer: random.number(below: 2) == 0 ? MachineNetwork.name(2) : PeerName(bits: random.next()),
       source: source, frameLength: random.number(below: 70_000),

@@ -13,11 +13,11 @@ import Testing
 struct MachineNetwork {
   /// A machine with its surroundings.
   struct Host {
-    var options: MeshMachine.Options
-    var machine: MeshMachine
+    var options: MeshStateMachine.Options
+    var machine: MeshStateMachine
     /// The other end of each open session.
     var sessions: [SessionIdentifier: (host: UInt8, link: SessionIdentifier)] = [:]
-    var notes: [MeshNote] = []
+    var notes: [MeshLogMessage] = []
     var forgotten: [PeerName] = []
     /// What the data plane has of `forwarding` from when on, the newest last.
     var readings: [(at: MeshInstant, forwarding: MeshForwarding)] = []
@@ -73,9 +73,9 @@ struct MachineNetwork {
 
   mutating func add(
     _ number: UInt8, password: String? = nil,
-    _ configure: (inout MeshMachine.Options) -> Void = { _ in }
+    _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) {
-    var options = MeshMachine.Options(
+    var options = MeshStateMachine.Options(
       name: Self.name(number), uid: random.next() | 1, nickname: "host\(number)")
     options.password = password.map { Password(Array($0.utf8)) }
     // What this machine's processor can does not matter: nothing is sealed here.
@@ -88,7 +88,7 @@ struct MachineNetwork {
   /// Starts a host anew, with another UID; `isSilent`: nobody is told that the sessions are gone.
   mutating func restart(
     _ number: UInt8, isSilent: Bool = false,
-    _ configure: (inout MeshMachine.Options) -> Void = { _ in }
+    _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) {
     stop(number, isSilent: isSilent)
     guard var host = hosts[number] else { return }
@@ -112,8 +112,8 @@ struct MachineNetwork {
     hosts[number]?.isUp = false
   }
 
-  private mutating func machine(_ options: MeshMachine.Options) -> MeshMachine {
-    MeshMachine(options, random: SeededGenerator(seed: random.next()))
+  private mutating func machine(_ options: MeshStateMachine.Options) -> MeshStateMachine {
+    MeshStateMachine(options, random: SeededGenerator(seed: random.next()))
   }
 
   // MARK: What the user does
@@ -155,7 +155,7 @@ struct MachineNetwork {
     hosts[number]?.readings.last { $0.at <= now }?.forwarding
   }
 
-  func notes(_ number: UInt8, _ text: String) -> [MeshNote] {
+  func notes(_ number: UInt8, _ text: String) -> [MeshLogMessage] {
     (hosts[number]?.notes ?? []).filter { $0.text == text }
   }
 
@@ -234,7 +234,7 @@ struct MachineNetwork {
     else { return }
     #expect(effects.contains(.forwardingChanged) == (before != after), "\(random)")
     checkForwarding(after)
-    for effect in effects { carryOut(effect, of: number) }
+    for effect in effects { execute(effect, of: number) }
   }
 
   private func checkForwarding(_ forwarding: MeshForwarding) {
@@ -243,7 +243,7 @@ struct MachineNetwork {
     #expect(usable.isSuperset(of: named + forwarding.broadcast), "\(random)")
   }
 
-  private mutating func carryOut(_ effect: MeshEffect, of number: UInt8) {
+  private mutating func execute(_ effect: MeshEffect, of number: UInt8) {
     guard let host = hosts[number] else { return }
     switch effect {
     case .dial(let link, let address):
@@ -262,7 +262,7 @@ struct MachineNetwork {
         readings.dropFirst(last) + [(now.advanced(by: keyDelay), host.machine.forwarding)]
     case .keysAwaited:
       hosts[number]?.keysReadAt = now.advanced(by: keyDelay)
-      tell(number, .keysRead(except: []), after: keyDelay)
+      emit(number, .keysRead(except: []), after: keyDelay)
     case .peersForgotten(let names): hosts[number]?.forgotten += names
     case .peersFound, .heard, .stateWanted, .digestWanted: break
     case .note(let note): hosts[number]?.notes.append(note)
@@ -274,10 +274,10 @@ struct MachineNetwork {
   ) {
     let other = hosts.first { $0.value.isUp && listens($0.key, at: address) }?.key
     guard let other, !cuts.contains([number, other].sorted()) else {
-      let isThere = other == nil
-      tell(
-        number, .dialFailed(link, reason: isThere ? "connection refused" : "timed out"),
-        after: isThere ? Self.latency : Self.timeout)
+      let exists = other == nil
+      emit(
+        number, .dialFailed(link, reason: exists ? "connection refused" : "timed out"),
+        after: exists ? Self.latency : Self.timeout)
       return
     }
     acceptedCount += 1
@@ -286,8 +286,8 @@ struct MachineNetwork {
     let dialler = Self.address(number, port: port)
     hosts[number]?.sessions[link] = (other, accepted)
     hosts[other]?.sessions[accepted] = (number, link)
-    tell(other, .accepted(accepted, remote: dialler, local: address), after: .zero)
-    tell(number, .dialed(link, remote: address, local: dialler), after: Self.latency)
+    emit(other, .accepted(accepted, remote: dialler, local: address), after: .zero)
+    emit(number, .dialed(link, remote: address, local: dialler), after: Self.latency)
   }
 
   private func listens(_ number: UInt8, at address: UnderlaySocketAddress) -> Bool {
@@ -301,7 +301,7 @@ struct MachineNetwork {
     while !rest.isEmpty {
       let piece = rest.prefix(1 + random.number(below: 1500))
       rest = rest.dropFirst(piece.count)
-      tell(end.host, .received(end.link, Array(piece)), after: Self.latency)
+      emit(end.host, .received(end.link, Array(piece)), after: Self.latency)
     }
   }
 
@@ -322,9 +322,9 @@ struct MachineNetwork {
       })?.key,
       remote.port == (probe.overlay == .fastdp ? port : hosts[other]?.options.port),
       !cuts.contains([number, other].sorted()), !deafHosts.contains(other),
-      probe.packetLength(isSealed: neighbour.isSealed) <= 1500 || probe.isFragmentable
+      probe.packetLength(isEncrypted: neighbour.isEncrypted) <= 1500 || probe.isFragmentable
     else { return }
-    if neighbour.isSealed {
+    if neighbour.isEncrypted {
       guard let key = link?.security?.sealing else {
         Issue.record("host \(number) sends a probe without a key, \(random)")
         return
@@ -335,16 +335,16 @@ struct MachineNetwork {
       }
     }
     let source = Self.address(number, port: hosts[number]?.options.port ?? 0)
-    tell(other, .special(probe.heard(from: Self.name(number), at: source)), after: Self.latency)
+    emit(other, .special(probe.heard(from: Self.name(number), at: source)), after: Self.latency)
   }
 
   private mutating func tellOtherEnd(of link: SessionIdentifier, at number: UInt8) {
     guard let end = hosts[number]?.sessions[link], !cuts.contains([number, end.host].sorted())
     else { return }
-    tell(end.host, .closed(end.link, reason: "connection reset"), after: Self.latency)
+    emit(end.host, .closed(end.link, reason: "connection reset"), after: Self.latency)
   }
 
-  private mutating func tell(_ number: UInt8, _ input: MeshInput, after delay: Duration) {
+  private mutating func emit(_ number: UInt8, _ input: MeshInput, after delay: Duration) {
     let incarnation = hosts[number]?.incarnation ?? 0
     schedule(.input(host: number, incarnation: incarnation, input), after: delay)
   }

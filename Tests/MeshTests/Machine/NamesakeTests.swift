@@ -9,13 +9,15 @@ import Testing
 @Suite struct NamesakeTests {
   private let name = MachineNetwork.name(2)
 
-  private func heard(by link: SessionIdentifier, _ bench: inout MachineBench) -> [NamesakeMessage] {
+  private func heard(
+    by link: SessionIdentifier, _ bench: inout MachineBench
+  ) -> [NameConflictMessage] {
     bench.takeHeard(on: link).compactMap { tag, payload in
       guard tag == .gossipUnicast,
         let envelope = try? GossipEnvelope(gob: payload, isUnicast: true),
-        envelope.channel == GossipChannel.namesakes.name, envelope.destination == name
+        envelope.channel == GossipChannel.nameConflicts.name, envelope.destination == name
       else { return nil }
-      return NamesakeMessage(envelope.payload)
+      return NameConflictMessage(envelope.payload)
     }
   }
 
@@ -86,23 +88,26 @@ import Testing
       // Each speaks in the other's name.
       for (link, source) in zip(links, [3, 2] as [UInt8]) {
         try bench.say(
-          .gossipUnicast, GossipChannel.namesakes.name, payload, source: source, destination: 1,
+          .gossipUnicast, GossipChannel.nameConflicts.name, payload, source: source, destination: 1,
           on: link)
       }
     }
     #expect(bench.closed.isEmpty)
     #expect(bench.report.problems.count <= 16)
-    let refusal = NamesakeMessage(.refused, uid: 5, nickname: "other")
+    let refusal = NameConflictMessage(.refused, uid: 5, nickname: "other")
     try bench.say(
-      .gossipUnicast, GossipChannel.namesakes.name, refusal.payload, destination: 1, on: links[0])
+      .gossipUnicast, GossipChannel.nameConflicts.name, refusal.payload, destination: 1,
+      on: links[0])
     #expect(bench.closed == [links[0]])
   }
 
   @Test func messagesAreReadAsTheyWereWritten() {
-    let message = NamesakeMessage(
+    let message = NameConflictMessage(
       .kept, uid: 0x0102_0304_0506_0708, address: UnderlayAddress(bits: 0xC000_0203), nickname: "b")
     #expect(message.payload == [3, 1, 2, 3, 4, 5, 6, 7, 8, 0xC0, 0, 2, 3, 0x62])
-    #expect(NamesakeMessage(message.payload) == message)
-    for length in 0..<13 { #expect(NamesakeMessage(Array(message.payload.prefix(length))) == nil) }
+    #expect(NameConflictMessage(message.payload) == message)
+    for length in 0..<13 {
+      #expect(NameConflictMessage(Array(message.payload.prefix(length))) == nil)
+    }
   }
 }

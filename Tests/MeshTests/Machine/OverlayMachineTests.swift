@@ -8,7 +8,7 @@ import Testing
 /// Overlays as the machine runs them, and as its neighbours see it.
 @Suite struct OverlayMachineTests {
   private func meshed(
-    password: String? = nil, _ configure: (inout MeshMachine.Options) -> Void = { _ in }
+    password: String? = nil, _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) -> MachineNetwork {
     var network = MachineNetwork(seed: 2)
     network.add(1, password: password)
@@ -43,7 +43,7 @@ import Testing
     let note = try #require(network.notes(1, "overlay changed").last)
     #expect(
       note
-        == MeshNote(
+        == MeshLogMessage(
           .info, "overlay changed",
           [
             "peer": MachineNetwork.name(2).description, "from": "fastdp", "to": "sleeve",
@@ -70,7 +70,7 @@ import Testing
     #expect(bench.probes.map(\.overlay) == [.fastdp])
     let now = bench.now
     let player = try #require(bench.players[link])
-    let beat = OverlaySpecial(
+    let beat = OverlayControlFrame(
       overlay: .sleeve, peer: MachineNetwork.name(3), source: MachineNetwork.address(3),
       frameLength: 22,
       content: .heartbeat(connectionUID: player.connectionUID, announcedLength: 0))

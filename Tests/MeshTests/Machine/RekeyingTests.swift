@@ -41,7 +41,7 @@ import Testing
     for number in Self.numbers {
       #expect(network.notes(number, "connection ended").isEmpty)
       #expect(network.notes(number, "overlay changed").count <= 2)
-      #expect(network.report(number).counts.overlays == OverlaySwitch.Counts())
+      #expect(network.report(number).counts.overlays == OverlaySelector.Counts())
     }
   }
 

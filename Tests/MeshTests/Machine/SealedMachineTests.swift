@@ -8,7 +8,9 @@ import Testing
 
 /// One machine that has a password, among peers of all kinds.
 @Suite struct SealedMachineTests {
-  private func bench(_ configure: (inout MeshMachine.Options) -> Void = { _ in }) -> MachineBench {
+  private func bench(
+    _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
+  ) -> MachineBench {
     MachineBench(password: "secret") {
       $0.suites = [.aes256gcm, .chacha20poly1305, .secretbox]
       $0.canUseESP = true
@@ -52,8 +54,8 @@ import Testing
 
   @Test func nothingIsSaidOfSuitesWithoutAPassword() throws {
     for password in [nil, "secret"] {
-      var machine = MeshMachine(
-        MeshMachine.Options(name: MachineBench.name, uid: 1, nickname: ""),
+      var machine = MeshStateMachine(
+        MeshStateMachine.Options(name: MachineBench.name, uid: 1, nickname: ""),
         random: SeededGenerator(seed: 1))
       machine.options.password = password.map { Password(Array($0.utf8)) }
       var handshake = Handshake(password: password)
@@ -86,8 +88,8 @@ import Testing
     let security = bench.machine.forwarding.neighbours.first?.sleeve?.security
     #expect(security?.openings.map(\.identifier) == [2, 1])
     // The first offers as well, which come with much else.
-    var machine = MeshMachine(
-      MeshMachine.Options(name: MachineBench.name, uid: 1, nickname: ""),
+    var machine = MeshStateMachine(
+      MeshStateMachine.Options(name: MachineBench.name, uid: 1, nickname: ""),
       random: SeededGenerator(seed: 1))
     machine.options.password = Password(Array("secret".utf8))
     var handshake = Handshake(password: "secret")
@@ -241,7 +243,7 @@ private struct Handshake {
   var offerIndices: [Int] = []
 
   init(password: String?) {
-    var features = Features(
+    var features = HandshakeFeatures(
       name: MachineNetwork.name(7), nickname: "", uid: 7, connectionID: 7, shortID: ShortID(7),
       isTrusting: false, overlays: ["fastdp", "sleeve"], extensions: [])
     if password != nil { features.suites = ["aes256gcm", "chacha20poly1305"] }
@@ -252,13 +254,13 @@ private struct Handshake {
         keyPair: KeyPair(random: &random)), features: features.map)
   }
 
-  mutating func run(_ machine: inout MeshMachine) {
+  mutating func run(_ machine: inout MeshStateMachine) {
     let accepted = MeshInput.accepted(
       link, remote: MachineNetwork.address(7, port: 50_000), local: MachineNetwork.address(1))
     var toMachine = session.start()
-    var said = hear(machine.handle(accepted, now: now))
+    var said = handle(machine.handle(accepted, now: now))
     effects = machine.handle(.received(link, toMachine), now: now)
-    said += hear(effects)
+    said += handle(effects)
     toMachine = said
     // A length of four bytes is in front of what is sealed.
     if let tamperedByte { toMachine[4 + tamperedByte % (toMachine.count - 4)] ^= 1 }
@@ -278,7 +280,7 @@ private struct Handshake {
   }
 
   /// Takes what the machine sends; returns the answer.
-  private mutating func hear(_ effects: [MeshEffect]) -> [UInt8] {
+  private mutating func handle(_ effects: [MeshEffect]) -> [UInt8] {
     var answer: [UInt8] = []
     for case .send(link, let bytes) in effects {
       guard let progress = try? session.receive(bytes) else { continue }

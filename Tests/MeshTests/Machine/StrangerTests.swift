@@ -72,9 +72,9 @@ import Testing
 
   @Test func featuresThatMakeNoSenseAreRefused() {
     var bench = MachineBench()
-    let changes: [(inout Features) -> Void] = [
+    let changes: [(inout HandshakeFeatures) -> Void] = [
       { $0.name = .unknown }, { $0.uid = 0 }, { $0.overlays = nil }, { $0.overlays = ["awsvpc"] },
-      { $0.name = MachineBench.name }, { $0 = Features(ourselves: $0) },
+      { $0.name = MachineBench.name }, { $0 = HandshakeFeatures(ourselves: $0) },
     ]
     for change in changes {
       let link = bench.join(2, change)
@@ -127,7 +127,7 @@ import Testing
     _ = bench.join(2)
     func test(of peer: PeerName) -> MeshInput {
       .special(
-        OverlaySpecial(
+        OverlayControlFrame(
           overlay: .sleeve, peer: peer, source: MachineNetwork.address(2), frameLength: 1452,
           content: .lengthTest))
     }
@@ -151,9 +151,9 @@ import Testing
   }
 }
 
-extension Features {
+extension HandshakeFeatures {
   /// The machine's own features, as it would meet itself.
-  fileprivate init(ourselves other: Features) {
+  fileprivate init(ourselves other: HandshakeFeatures) {
     self = other
     name = MachineBench.name
     uid = 1

@@ -27,8 +27,8 @@ import Testing
   private func tryAll(_ bytes: [UInt8], _ comment: String) {
     if let map = try? FeatureMap(gob: bytes) {
       #expect((try? FeatureMap(gob: map.gob)) == map, "\(comment)")
-      if let features = try? Features(map) {
-        #expect((try? Features(features.map)) == features, "\(comment)")
+      if let features = try? HandshakeFeatures(map) {
+        #expect((try? HandshakeFeatures(features.map)) == features, "\(comment)")
       }
     }
     for isUnicast in [false, true] {

@@ -31,7 +31,7 @@ import Testing
     ]
     for (frames, end) in zip(try Self.frames(), ends) {
       let map = try FeatureMap(gob: #require(frames.first))
-      let features = try Features(map)
+      let features = try HandshakeFeatures(map)
       #expect(features.name == PeerName(bits: end.bits))
       #expect(features.nickname == end.nickname)
       #expect(features.overlays == ["sleeve"] && features.extensions.isEmpty)

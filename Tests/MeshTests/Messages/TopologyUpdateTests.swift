@@ -172,7 +172,7 @@ import Testing
   @Test func longestDescriptionThatIsKeptFitsOneMessage() {
     let limits = Topology.Limits()
     let length = limits.connectionCountOfPeer * (24 + limits.addressLength)
-    #expect(length + limits.nicknameLength + 80 < TopologyUpdate.usualLengthMax)
-    #expect(TopologyUpdate.usualLengthMax < 10 << 20)
+    #expect(length + limits.nicknameLength + 80 < TopologyUpdate.defaultLengthMax)
+    #expect(TopologyUpdate.defaultLengthMax < 10 << 20)
   }
 }

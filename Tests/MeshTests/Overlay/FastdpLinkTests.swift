@@ -8,11 +8,11 @@ import Testing
 /// VXLAN's heartbeats, ports and lengths.
 @Suite struct FastdpLinkTests {
   private func confirmed(
-    isOutbound: Bool = true, _ configure: (inout OverlaySwitch.Options) -> Void = { _ in }
-  ) throws -> OverlaySwitch {
+    isOutbound: Bool = true, _ configure: (inout OverlaySelector.Options) -> Void = { _ in }
+  ) throws -> OverlaySelector {
     var options = overlayOptions(isOutbound: isOutbound)
     configure(&options)
-    var overlay = try OverlaySwitch(options, remoteOverlays: ["fastdp", "sleeve"])
+    var overlay = try OverlaySelector(options, remoteOverlays: ["fastdp", "sleeve"])
     _ = overlay.confirm(now: moment(.zero))
     return overlay
   }
@@ -36,7 +36,7 @@ import Testing
   @Test func heartbeatsAreAsLongAsOurFrames() throws {
     var options = overlayOptions(isOutbound: true)
     options.overlayMTU = 1410
-    var overlay = try OverlaySwitch(options, remoteOverlays: ["fastdp"])
+    var overlay = try OverlaySelector(options, remoteOverlays: ["fastdp"])
     let expected = OverlayProbe(
       overlay: .fastdp, peer: dialled, frameLength: 1424, connectionUID: testUID)
     #expect(overlay.confirm(now: moment(.zero)) == [.probe(expected)])
@@ -74,7 +74,7 @@ import Testing
 
   @Test func whatIsNoHeartbeatOfTheConnectionIsCounted() throws {
     var overlay = try confirmed()
-    let wrong: [OverlaySpecial] = [
+    let wrong: [OverlayControlFrame] = [
       special(.fastdp, fromDialler: false, .lengthTest, length: 1390),
       special(.fastdp, fromDialler: false, .fragmentationTest, length: 60_001),
       special(
@@ -114,7 +114,7 @@ import Testing
     _ = sealed.confirm(now: moment(.zero))
     #expect(sealed.receiveControl(crypto, now: moment(.zero)).isEmpty)
     #expect(sealed.receiveControl([0, 0], now: moment(.zero)).isEmpty)
-    #expect(sealed.counts == OverlaySwitch.Counts())
+    #expect(sealed.counts == OverlaySelector.Counts())
     let beat = heartbeat(.fastdp, fromDialler: false)
     #expect(sealed.receive(beat, now: moment(.zero)).isEmpty)
     var plain = try confirmed()

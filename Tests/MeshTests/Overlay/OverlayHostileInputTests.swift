@@ -8,8 +8,8 @@ import Testing
 /// Whatever neighbours and strangers say, what comes of it is little.
 @Suite struct OverlayHostileInputTests {
   /// A special frame near to what a peer sends, or far from it.
-  private func hostile(_ random: inout SeededGenerator) -> OverlaySpecial {
-    let contents: [OverlaySpecial.Content] = [
+  private func hostile(_ random: inout SeededGenerator) -> OverlayControlFrame {
+    let contents: [OverlayControlFrame.Content] = [
       .heartbeat(connectionUID: testUID, announcedLength: random.number(below: 3) * 700),
       .heartbeat(connectionUID: random.next(), announcedLength: 0), .fragmentationTest,
       .damagedFragmentationTest, .lengthTest,
@@ -18,7 +18,7 @@ import Testing
     let source = UnderlaySocketAddress(
       UnderlayAddress(bits: 0x0A63_0001 + UInt32(random.number(below: 3))),
       port: UInt16(random.number(below: 65_536)))
-    return OverlaySpecial(
+    return OverlayControlFrame(
       overlay: random.number(below: 2) == 0 ? .fastdp : .sleeve,
       peer: random.number(below: 9) == 0 ? dialled : dialler, source: source,
       frameLength: lengths[random.number(below: lengths.count)],
@@ -26,12 +26,12 @@ import Testing
   }
 
   @Test(arguments: [false, true], [false, true])
-  func randomInputsLeadToBoundedEffects(isSealed: Bool, isLively: Bool) throws {
+  func randomInputsLeadToBoundedEffects(isEncrypted: Bool, isLively: Bool) throws {
     var random = SeededGenerator(seed: 1)
-    var options = overlayOptions(isOutbound: false, key: isSealed ? testKey : nil)
+    var options = overlayOptions(isOutbound: false, key: isEncrypted ? testKey : nil)
     options.isLively = isLively
-    options.terms = isSealed ? try sealingTerms() : nil
-    var overlay = try OverlaySwitch(options, remoteOverlays: ["fastdp", "sleeve"])
+    options.terms = isEncrypted ? try sealingTerms() : nil
+    var overlay = try OverlaySelector(options, remoteOverlays: ["fastdp", "sleeve"])
     _ = overlay.confirm(now: moment(.zero))
     var controlCount = 0
     for step in 0..<100_000 {

@@ -17,9 +17,9 @@ let testUID: UInt64 = 0x1122_3344_5566_7788
 let testKey = SessionKey(bytes: Array(0..<32))
 
 /// One end's view of the connection; who dials has a TCP port of its own.
-func overlayOptions(isOutbound: Bool, key: SessionKey? = nil) -> OverlaySwitch.Options {
+func overlayOptions(isOutbound: Bool, key: SessionKey? = nil) -> OverlaySelector.Options {
   let session = UnderlaySocketAddress(diallerAddress.address, port: 41_234)
-  return OverlaySwitch.Options(
+  return OverlaySelector.Options(
     own: isOutbound ? dialler : dialled, remote: isOutbound ? dialled : dialler,
     connectionUID: testUID, isOutbound: isOutbound,
     remoteAddress: isOutbound ? dialledAddress : session,
@@ -29,8 +29,8 @@ func overlayOptions(isOutbound: Bool, key: SessionKey? = nil) -> OverlaySwitch.O
 /// One end that both ends' lists allow.
 func overlaySwitch(
   isOutbound: Bool, key: SessionKey? = nil, remoteOverlays: [String] = ["fastdp", "sleeve"]
-) throws -> OverlaySwitch {
-  try OverlaySwitch(
+) throws -> OverlaySelector {
+  try OverlaySelector(
     overlayOptions(isOutbound: isOutbound, key: key), remoteOverlays: remoteOverlays)
 }
 
@@ -41,10 +41,11 @@ func moment(_ duration: Duration) -> MeshInstant {
 
 /// A special frame that one of the two ends hears of the other.
 func special(
-  _ overlay: OverlayKind, fromDialler: Bool, _ content: OverlaySpecial.Content, length: Int = 22,
+  _ overlay: OverlayKind, fromDialler: Bool, _ content: OverlayControlFrame.Content,
+  length: Int = 22,
   source: UnderlaySocketAddress? = nil
-) -> OverlaySpecial {
-  OverlaySpecial(
+) -> OverlayControlFrame {
+  OverlayControlFrame(
     overlay: overlay, peer: fromDialler ? dialler : dialled,
     source: source ?? (fromDialler ? diallerAddress : dialledAddress), frameLength: length,
     content: content)
@@ -54,7 +55,7 @@ func special(
 func heartbeat(
   _ overlay: OverlayKind = .sleeve, fromDialler: Bool, _ connectionUID: UInt64 = testUID,
   source: UnderlaySocketAddress? = nil
-) -> OverlaySpecial {
+) -> OverlayControlFrame {
   let length = overlay == .fastdp ? 1390 : 22
   return special(
     overlay, fromDialler: fromDialler,
@@ -73,27 +74,27 @@ func heartbeatProbe(_ overlay: OverlayKind = .sleeve, fromDialler: Bool) -> Over
 
 extension OverlayProbe {
   /// Bytes of the IP packet that carries it.
-  func packetLength(isSealed: Bool) -> Int {
-    if overlay == .fastdp { return frameLength + (isSealed ? sealedOverhead : 36) }
-    return frameLength + 14 + (isSealed ? 30 : 6) + 28
+  func packetLength(isEncrypted: Bool) -> Int {
+    if overlay == .fastdp { return frameLength + (isEncrypted ? sealedOverhead : 36) }
+    return frameLength + 14 + (isEncrypted ? 30 : 6) + 28
   }
 
   /// IPv4, SPI and number, IV, UDP, VXLAN, trailer with what fills up to 4 bytes, tag.
   private var sealedOverhead: Int { 20 + 16 + 8 + 8 + 2 + (-(18 + frameLength) & 3) + 16 }
 
   /// What the other end hears of it.
-  func heard(from peer: PeerName, at source: UnderlaySocketAddress) -> OverlaySpecial {
-    let content: OverlaySpecial.Content =
+  func heard(from peer: PeerName, at source: UnderlaySocketAddress) -> OverlayControlFrame {
+    let content: OverlayControlFrame.Content =
       if let connectionUID {
         .heartbeat(
           connectionUID: connectionUID, announcedLength: overlay == .fastdp ? frameLength : 0)
       } else if frameLength == 60_001 { .fragmentationTest } else { .lengthTest }
-    return OverlaySpecial(
+    return OverlayControlFrame(
       overlay: overlay, peer: peer, source: source, frameLength: frameLength, content: content)
   }
 }
 
-extension OverlaySwitch {
+extension OverlaySelector {
   /// Whether what was sealed with a key is opened; what was not is taken if nothing is sealed.
   fileprivate func opens(_ key: FrameKey?, _ overlay: OverlayKind) -> Bool {
     let security = overlay == .fastdp ? fastdpLink?.security : sleeveLink?.security
@@ -106,7 +107,7 @@ extension OverlaySwitch {
 /// messages arrive in order.
 struct OverlayPair {
   private enum Content {
-    case special(OverlaySpecial, FrameKey?)
+    case special(OverlayControlFrame, FrameKey?)
     case control([UInt8])
     case tooLong(Int)
   }
@@ -125,7 +126,7 @@ struct OverlayPair {
   }
 
   /// Both ends: who dials first.
-  var ends: [OverlaySwitch]
+  var ends: [OverlaySelector]
   /// Of a hundred datagrams, so many are lost.
   var lossPercent = 0
   /// The ends that hear nothing by an overlay.
@@ -154,22 +155,22 @@ struct OverlayPair {
 
   private var messages: [Message] = []
   private var generator: SeededGenerator
-  private let isSealed: Bool
+  private let isEncrypted: Bool
 
   init(
     key: SessionKey? = nil, seed: UInt64 = 1, isLively: Bool = false,
-    overlays: [String] = ["fastdp", "sleeve"], terms: [SealingTerms]? = nil,
-    _ configure: (inout OverlaySwitch.Options) -> Void = { _ in }
+    overlays: [String] = ["fastdp", "sleeve"], terms: [EncryptionParameters]? = nil,
+    _ configure: (inout OverlaySelector.Options) -> Void = { _ in }
   ) throws {
     ends = try [true, false].map { isOutbound in
       var options = overlayOptions(isOutbound: isOutbound, key: key)
       options.isLively = isLively
       options.terms = terms?[isOutbound ? 0 : 1]
       configure(&options)
-      return try OverlaySwitch(options, remoteOverlays: overlays)
+      return try OverlaySelector(options, remoteOverlays: overlays)
     }
     generator = SeededGenerator(seed: seed)
-    isSealed = key != nil
+    isEncrypted = key != nil
   }
 
   /// When each end was established.
@@ -196,12 +197,12 @@ struct OverlayPair {
 
   /// Confirms one end; 0 is who dials.
   mutating func confirm(_ index: Int) {
-    carryOut(ends[index].confirm(now: moment(now)), of: index)
+    execute(ends[index].confirm(now: moment(now)), of: index)
   }
 
   /// Lets an end do something.
-  mutating func at(_ index: Int, _ work: (inout OverlaySwitch, MeshInstant) -> [OverlayEffect]) {
-    carryOut(work(&ends[index], moment(now)), of: index)
+  mutating func at(_ index: Int, _ work: (inout OverlaySelector, MeshInstant) -> [OverlayEffect]) {
+    execute(work(&ends[index], moment(now)), of: index)
   }
 
   /// Lets time go by; stops earlier when nothing more can happen.
@@ -215,7 +216,7 @@ struct OverlayPair {
       } else {
         for index in ends.indices where ends[index].nextDeadline.map({ $0 <= moment(now) }) == true
         {
-          carryOut(ends[index].advance(now: moment(now)), of: index)
+          execute(ends[index].advance(now: moment(now)), of: index)
         }
       }
     }
@@ -244,7 +245,7 @@ struct OverlayPair {
     }
   }
 
-  private mutating func carryOut(_ effects: [OverlayEffect], of index: Int) {
+  private mutating func execute(_ effects: [OverlayEffect], of index: Int) {
     for effect in effects {
       switch effect {
       case .probe(let probe): send(probe, from: index)
@@ -267,14 +268,14 @@ struct OverlayPair {
     var expected = index == 0 ? dialledAddress : diallerSeenAt
     if probe.overlay == .fastdp { expected.port = 6784 }
     guard link?.remote == expected else { return }
-    if probe.packetLength(isSealed: isSealed) > pathMTU {
+    if probe.packetLength(isEncrypted: isEncrypted) > pathMTU {
       if !probe.isFragmentable, hasRouters {
         send(.tooLong(pathMTU), to: index, late: .milliseconds(1))
       }
       guard probe.isFragmentable, carriesFragments else { return }
     }
     let key = link?.security?.sealing
-    if isSealed, key == nil { unsealedCount += 1 }
+    if isEncrypted, key == nil { unsealedCount += 1 }
     let source = index == 0 ? diallerSeenAt : dialledAddress
     let late = 1 + generator.number(below: lateMillisecondsMax)
     send(

@@ -42,7 +42,7 @@ import Testing
     }
     #expect([0, 1].map { pair.acknowledgements($0).count } == [2, 2])
     #expect(pair.choices.allSatisfy { $0.last?.overlay == .fastdp && $0.count <= 2 })
-    #expect(pair.ends.map(\.counts) == [OverlaySwitch.Counts(), OverlaySwitch.Counts()])
+    #expect(pair.ends.map(\.counts) == [OverlaySelector.Counts(), OverlaySelector.Counts()])
   }
 
   /// The end that was dialled is confirmed when heartbeats have come and gone.

@@ -13,21 +13,21 @@ import Testing
       + (0..<count).map { _ in 576 + random.number(below: 9000 - 576 + 1) }
   }
 
-  private func pair(underlayMTU: Int, isSealed: Bool) throws -> OverlayPair {
-    try OverlayPair(key: isSealed ? testKey : nil, overlays: ["sleeve"]) {
+  private func pair(underlayMTU: Int, isEncrypted: Bool) throws -> OverlayPair {
+    try OverlayPair(key: isEncrypted ? testKey : nil, overlays: ["sleeve"]) {
       $0.underlayMTU = underlayMTU
     }
   }
 
   @Test(arguments: [false, true], [false, true])
-  func searchFindsExactlyWhatThePathCarries(isSealed: Bool, hasRouters: Bool) throws {
+  func searchFindsExactlyWhatThePathCarries(isEncrypted: Bool, hasRouters: Bool) throws {
     for pathMTU in Self.pathMTUs(30, seed: 7) {
-      var pair = try pair(underlayMTU: 9000, isSealed: isSealed)
+      var pair = try pair(underlayMTU: 9000, isEncrypted: isEncrypted)
       pair.pathMTU = pathMTU
       pair.hasRouters = hasRouters
       pair.confirmBoth()
       pair.run(until: .seconds(120))
-      let mtu = pathMTU - (isSealed ? 86 : 62)
+      let mtu = pathMTU - (isEncrypted ? 86 : 62)
       for end in pair.ends {
         let link = try #require(end.sleeveLink)
         #expect(end.attributes["mtu"] == String(mtu), "path of \(pathMTU), seed 7")
@@ -40,7 +40,7 @@ import Testing
 
   @Test func pathThatCarriesEverythingIsTestedOnce() throws {
     for underlayMTU in [300, 500, 576, 1500, 9000, 60_049, 60_050, 65_535, 65_536] {
-      var pair = try pair(underlayMTU: underlayMTU, isSealed: false)
+      var pair = try pair(underlayMTU: underlayMTU, isEncrypted: false)
       pair.pathMTU = 65_535
       pair.confirmBoth()
       pair.run(until: .seconds(5))
@@ -67,7 +67,7 @@ import Testing
 
   /// If the first tests were lost by chance, the whole length is found all the same.
   @Test(arguments: [1400, 1500]) func firstGuessIsNotUsedForLong(later: Int) throws {
-    var pair = try pair(underlayMTU: 1500, isSealed: false)
+    var pair = try pair(underlayMTU: 1500, isEncrypted: false)
     pair.pathMTU = 1400
     pair.confirmBoth()
     pair.run(until: .milliseconds(500))
@@ -101,7 +101,7 @@ import Testing
   }
 
   @Test func pathThatHasBecomeWiderOrNarrowerIsFoundWithinTenMinutes() throws {
-    var pair = try pair(underlayMTU: 1500, isSealed: false)
+    var pair = try pair(underlayMTU: 1500, isEncrypted: false)
     pair.pathMTU = 1300
     pair.confirmBoth()
     pair.run(until: .seconds(60))
@@ -115,7 +115,7 @@ import Testing
   }
 
   @Test func routerIsBelievedAsSoonAsATestIsNotAnswered() throws {
-    var pair = try pair(underlayMTU: 1500, isSealed: true)
+    var pair = try pair(underlayMTU: 1500, isEncrypted: true)
     pair.confirmBoth()
     pair.run(until: .seconds(1))
     pair.pathMTU = 1420
@@ -129,7 +129,7 @@ import Testing
   }
 
   @Test func whoeverClaimsToBeARouterChangesNothing() throws {
-    var pair = try pair(underlayMTU: 1500, isSealed: false)
+    var pair = try pair(underlayMTU: 1500, isEncrypted: false)
     pair.confirmBoth()
     pair.run(until: .seconds(1))
     let before = pair.probes[0].count
@@ -145,7 +145,7 @@ import Testing
   }
 
   @Test func underlayThatChangesIsFollowed() throws {
-    var pair = try pair(underlayMTU: 1500, isSealed: false)
+    var pair = try pair(underlayMTU: 1500, isEncrypted: false)
     pair.pathMTU = 9000
     pair.confirmBoth()
     pair.run(until: .seconds(1))
@@ -180,7 +180,7 @@ import Testing
   }
 
   @Test func pathAtRestIsCheckedFourTimesAMinute() throws {
-    var pair = try pair(underlayMTU: 1500, isSealed: false)
+    var pair = try pair(underlayMTU: 1500, isEncrypted: false)
     pair.confirmBoth()
     pair.run(until: .seconds(10))
     let before = pair.probes[0].count
@@ -205,7 +205,7 @@ import Testing
   }
 
   @Test func routerThatAnswersACheckIsBelieved() throws {
-    var pair = try pair(underlayMTU: 1500, isSealed: false)
+    var pair = try pair(underlayMTU: 1500, isEncrypted: false)
     pair.hasRouters = true
     pair.confirmBoth()
     pair.run(until: .seconds(60))
@@ -215,7 +215,7 @@ import Testing
   }
 
   @Test func fragmentsAreTestedEveryFiveMinutes() throws {
-    var pair = try pair(underlayMTU: 1500, isSealed: true)
+    var pair = try pair(underlayMTU: 1500, isEncrypted: true)
     pair.carriesFragments = false
     pair.confirmBoth()
     pair.run(until: .seconds(299))
@@ -233,7 +233,7 @@ import Testing
   }
 
   @Test func testOfFragmentsThatIsLostIsRepeated() throws {
-    var pair = try pair(underlayMTU: 1500, isSealed: false)
+    var pair = try pair(underlayMTU: 1500, isEncrypted: false)
     pair.confirmBoth()
     pair.run(until: .seconds(200))
     #expect(pair.probes[0].count(where: \.isFragmentable) == 1)

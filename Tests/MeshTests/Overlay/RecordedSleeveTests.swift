@@ -27,18 +27,18 @@ private func datagrams(of name: String) throws -> [CapturedDatagram] {
 /// What comes instead of containers' frames in a datagram of one end.
 private func specials(
   of datagram: CapturedDatagram, _ key: SessionKey?, isFromDialler: Bool
-) throws -> [OverlaySpecial] {
+) throws -> [OverlayControlFrame] {
   var records = Array(datagram.payload.dropFirst(6))
   if let key {
     let nonce = [isFromDialler ? 0x80 : 0] + [UInt8](repeating: 0, count: 15) + records.prefix(8)
     records = try #require(SecretBox.open(Array(records.dropFirst(8)), nonce: nonce, key: key))
   }
   var cursor = SleeveRecords(records.span)
-  var found: [OverlaySpecial] = []
+  var found: [OverlayControlFrame] = []
   while let record = cursor.next() {
     let frame = records.span.extracting(record.frame)
-    guard let special = SleeveSpecialFrame(frame) else { continue }
-    let content: OverlaySpecial.Content =
+    guard let special = SleeveControlFrame(frame) else { continue }
+    let content: OverlayControlFrame.Content =
       switch special {
       case .heartbeat(let number): .heartbeat(connectionUID: number, announcedLength: 0)
       case .fragmentationTest: .fragmentationTest
@@ -46,7 +46,7 @@ private func specials(
       case .mtuTest: .lengthTest
       }
     found.append(
-      OverlaySpecial(
+      OverlayControlFrame(
         overlay: .sleeve, peer: isFromDialler ? dialler : dialled,
         source: .init(datagram.source.address, port: datagram.source.port),
         frameLength: frame.count, content: content))
@@ -59,7 +59,7 @@ private func specials(
 /// What one end said by TCP: the features, then the payloads of its overlay control messages.
 private func session(
   of name: String, isOutbound: Bool
-) throws -> (features: Features, controls: [[UInt8]]) {
+) throws -> (features: HandshakeFeatures, controls: [[UInt8]]) {
   let session = try #require(try Capture(named: name).sessions.first)
   let stream = isOutbound ? session.clientBytes : session.serverBytes
   var frames = try #require(Protocol2Stream(stream)).frames
@@ -70,7 +70,7 @@ private func session(
         SecretBox.open(frame, nonce: nonce + octets(UInt64(counter), 8), key: key))
     }
   }
-  let features = try Features(FeatureMap(gob: #require(frames.first)))
+  let features = try HandshakeFeatures(FeatureMap(gob: #require(frames.first)))
   let controls = frames.dropFirst().filter { $0.first == 7 }.map { Array($0.dropFirst()) }
   return (features, controls)
 }
@@ -86,7 +86,7 @@ private func session(
     var options = overlayOptions(isOutbound: isOutbound, key: key)
     #expect(own.name == options.own && remote.name == options.remote)
     options.connectionUID = own.connectionID ^ remote.connectionID
-    var overlay = try OverlaySwitch(options, remoteOverlays: remote.overlays)
+    var overlay = try OverlaySelector(options, remoteOverlays: remote.overlays)
     var effects = overlay.confirm(now: moment(.zero))
     for datagram in try datagrams(of: name) where datagram.payload.starts(with: remote.name.octets)
     {
@@ -100,7 +100,7 @@ private func session(
     }
     #expect(controls == ownControls && controls.count == 3)
     #expect(overlay.sleeveLink?.remote == (isOutbound ? dialledAddress : diallerAddress))
-    #expect(overlay.counts == OverlaySwitch.Counts())
+    #expect(overlay.counts == OverlaySelector.Counts())
     // What we test is what the recorded end tested, but for Weave's trigger of the search.
     let last = remoteControls.flatMap { overlay.receiveControl($0, now: moment(.seconds(25))) }
     let lengths = last.compactMap { effect -> Int? in

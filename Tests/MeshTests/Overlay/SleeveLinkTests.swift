@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// An end that both ends' lists allow sleeve only, confirmed and with nothing heard yet.
-private func confirmed(isOutbound: Bool = false) throws -> OverlaySwitch {
+private func confirmed(isOutbound: Bool = false) throws -> OverlaySelector {
   var overlay = try overlaySwitch(isOutbound: isOutbound, remoteOverlays: ["sleeve"])
   let count = overlay.confirm(now: moment(.zero)).count
   #expect(count == (isOutbound ? 1 : 0))
@@ -14,7 +14,7 @@ private func confirmed(isOutbound: Bool = false) throws -> OverlaySwitch {
 }
 
 /// What the dialler sends.
-private func test(_ content: OverlaySpecial.Content, length: Int) -> OverlaySpecial {
+private func test(_ content: OverlayControlFrame.Content, length: Int) -> OverlayControlFrame {
   special(.sleeve, fromDialler: true, content, length: length)
 }
 
@@ -25,7 +25,7 @@ private func test(_ content: OverlaySpecial.Content, length: Int) -> OverlaySpec
     #expect(overlay.advance(now: moment(.seconds(100))).isEmpty)
     let early = heartbeat(fromDialler: false)
     #expect(overlay.receive(early, now: moment(.zero)).isEmpty)
-    #expect(overlay.counts == OverlaySwitch.Counts())
+    #expect(overlay.counts == OverlaySelector.Counts())
   }
 
   @Test func diallerSendsAHeartbeatAtOnceAndEveryHalfSecond() throws {
@@ -76,7 +76,7 @@ private func test(_ content: OverlaySpecial.Content, length: Int) -> OverlaySpec
     #expect(overlay.receiveControl([0, 2], now: moment(.zero)).isEmpty)
     #expect(overlay.receiveControl([0, 3, 5, 0x9E], now: moment(.zero)).isEmpty)
     #expect(overlay.sleeveLink?.mayFragment == false)
-    #expect(overlay.counts == OverlaySwitch.Counts())
+    #expect(overlay.counts == OverlaySelector.Counts())
   }
 
   @Test func heartbeatsOfOthersAreCounted() throws {

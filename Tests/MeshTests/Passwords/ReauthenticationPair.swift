@@ -70,19 +70,19 @@ struct ReauthenticationPair {
     case .deliver(let end):
       let message = ends[end].wire.removeFirst()
       let effects = ends[end].machine.receive(message.subTag, message.data, now: now)
-      carryOut(effects ?? [], of: end)
+      execute(effects ?? [], of: end)
       return effects != nil
     case .configure(let end):
       configure(end, ends[end].configurations.removeFirst())
     case .wait:
       now = nextDeadline ?? now
-      for end in 0..<2 { carryOut(ends[end].machine.advance(now: now), of: end) }
+      for end in 0..<2 { execute(ends[end].machine.advance(now: now), of: end) }
     }
     return true
   }
 
   mutating func configure(_ end: Int, _ ring: PasswordRing) {
-    carryOut(ends[end].machine.setRing(ring, now: now), of: end)
+    execute(ends[end].machine.setRing(ring, now: now), of: end)
   }
 
   /// Gives an end the one of the passwords 1 and 2 first that is not the connection's.
@@ -99,7 +99,7 @@ struct ReauthenticationPair {
     while let end = ends.firstIndex(where: { !$0.wire.isEmpty }) { take(.deliver(end: end)) }
   }
 
-  private mutating func carryOut(_ effects: [Reauthentication.Effect], of end: Int) {
+  private mutating func execute(_ effects: [Reauthentication.Effect], of end: Int) {
     for effect in effects {
       switch effect {
       case .send(let subTag, let data):

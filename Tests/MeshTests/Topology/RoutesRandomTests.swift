@@ -13,10 +13,10 @@ struct RoutesRandomTests {
     ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 10_000 : 100
 
   /// Mostly small ones, which have all there is to get wrong; one in a hundred is larger.
-  private static func randomPicture(_ random: inout SeededGenerator) -> Picture {
+  private static func randomPicture(_ random: inout SeededGenerator) -> TestTopology {
     let isLarge = random.number(below: 100) == 0
     let count = isLarge ? 13 + random.number(below: 48) : 1 + random.number(below: 12)
-    return Picture.random(count: count, &random)
+    return TestTopology.random(count: count, &random)
   }
 
   @Test(arguments: 0..<10) func everyWayIsThatOfTheTextbook(part: Int) throws {
@@ -30,8 +30,8 @@ struct RoutesRandomTests {
   }
 
   /// What is different between `Routes` of any peer and the textbook; nil if nothing is.
-  private func firstDifference(_ picture: Picture) throws -> String? {
-    for edges in [Routes.Edges.all, .established] {
+  private func firstDifference(_ picture: TestTopology) throws -> String? {
+    for edges in [Routes.EdgeFilter.all, .established] {
       let textbook = TextbookRoutes(picture.peers, edges: edges)
       let widenings = picture.peers.mapValues { textbook.widen(from: $0.name) }
       for own in picture.peers.keys {
@@ -53,7 +53,7 @@ struct RoutesRandomTests {
   @Test(arguments: fixedSeeds) func floodReachesEverybodyOnce(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     for _ in 0..<10 {
-      var picture = Picture((1...UInt64(2 + random.number(below: 30))).map(peer))
+      var picture = TestTopology((1...UInt64(2 + random.number(below: 30))).map(peer))
       let names = picture.peers.keys.sorted()
       for _ in 0..<random.number(below: 3 * names.count) {
         let (one, other) = (random.number(below: names.count), random.number(below: names.count))

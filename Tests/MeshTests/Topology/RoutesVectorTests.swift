@@ -7,8 +7,8 @@ import Testing
 /// Ways that Weave's own code computed.
 struct RoutesVectorTests {
   /// Five peers: a-b a-c b-d c-d d-e.
-  private func picture(establishedBD: Bool = true) -> Picture {
-    var picture = Picture((1...5).map(peer))
+  private func picture(establishedBD: Bool = true) -> TestTopology {
+    var picture = TestTopology((1...5).map(peer))
     for (one, other) in [(1, 2), (1, 3), (3, 4), (4, 5)] as [(UInt64, UInt64)] {
       picture.connect(peer(one), peer(other))
     }
@@ -25,8 +25,9 @@ struct RoutesVectorTests {
   }
 
   /// "c->a d->a" as at `own`.
-  private func unicast(_ picture: Picture, _ own: Character, _ edges: Routes.Edges) throws -> String
-  {
+  private func unicast(
+    _ picture: TestTopology, _ own: Character, _ edges: Routes.EdgeFilter
+  ) throws -> String {
     let routes = Routes(picture.topology(of: name(own)), edges: edges)
     return routes.unicast.sorted { $0.key < $1.key }.map { letters([$0]) + letters([$1]) }
       .joined(separator: " ")
@@ -34,7 +35,7 @@ struct RoutesVectorTests {
 
   /// "a:bc b:d": everybody with whom it passes on what `source` broadcasts.
   private func broadcast(
-    _ picture: Picture, _ source: Character, _ edges: Routes.Edges
+    _ picture: TestTopology, _ source: Character, _ edges: Routes.EdgeFilter
   ) throws
     -> String
   {
@@ -45,9 +46,9 @@ struct RoutesVectorTests {
     }.joined(separator: " ")
   }
 
-  private static let edges: [Routes.Edges] = [.all, .established]
+  private static let edges: [Routes.EdgeFilter] = [.all, .established]
 
-  @Test(arguments: edges) func framesToAPeerTakeTheWaysOfWeave(_ edges: Routes.Edges) throws {
+  @Test(arguments: edges) func framesToAPeerTakeTheWaysOfWeave(_ edges: Routes.EdgeFilter) throws {
     let picture = picture()
     #expect(try unicast(picture, "a", edges) == "bb cc db eb")
     #expect(try unicast(picture, "b", edges) == "aa ca dd ed")
@@ -56,7 +57,7 @@ struct RoutesVectorTests {
     #expect(try unicast(picture, "e", edges) == "ad bd cd dd")
   }
 
-  @Test(arguments: edges) func floodsTakeTheWaysOfWeave(_ edges: Routes.Edges) throws {
+  @Test(arguments: edges) func floodsTakeTheWaysOfWeave(_ edges: Routes.EdgeFilter) throws {
     let picture = picture()
     #expect(try broadcast(picture, "a", edges) == "a:bc b:d d:e")
     #expect(try broadcast(picture, "b", edges) == "a:c b:ad d:e")
@@ -85,7 +86,7 @@ struct RoutesVectorTests {
   }
 
   @Test func inAFullMeshOnlyTheSourceSends() throws {
-    var picture = Picture((1...4).map(peer))
+    var picture = TestTopology((1...4).map(peer))
     for one in 1...4 as ClosedRange<UInt64> {
       for other in 1..<one { picture.connect(peer(one), peer(other)) }
     }
@@ -96,7 +97,7 @@ struct RoutesVectorTests {
   }
 
   @Test func connectionThatOneEndCallsEstablishedCountsOnlyForGossip() throws {
-    var picture = Picture([peer(1), peer(2)])
+    var picture = TestTopology([peer(1), peer(2)])
     picture.list(peer(1), peer(2), established: true)
     picture.list(peer(2), peer(1), established: false)
     for own in "ab" { #expect(try unicast(picture, own, .established) == "") }
@@ -105,7 +106,7 @@ struct RoutesVectorTests {
   }
 
   @Test func connectionThatOneEndListsLeadsOneWay() throws {
-    var picture = Picture([peer(1), peer(2), peer(3)])
+    var picture = TestTopology([peer(1), peer(2), peer(3)])
     picture.connect(peer(1), peer(2))
     picture.list(peer(2), peer(3), established: true)
     #expect(try unicast(picture, "a", .all) == "bb cb")
@@ -128,7 +129,7 @@ struct RoutesVectorTests {
   @Test func namesAreOrderedAsNumbersWithoutASign() throws {
     // Whoever comes first in a level leads to the fourth; the highest bit does not make it early.
     let (low, high) = (peer(2), peer(0x8000_0000_0000))
-    var picture = Picture([peer(1), low, high, peer(9)])
+    var picture = TestTopology([peer(1), low, high, peer(9)])
     for middle in [low, high] {
       picture.connect(peer(1), middle)
       picture.connect(middle, peer(9))

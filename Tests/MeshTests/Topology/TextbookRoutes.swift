@@ -11,7 +11,7 @@ struct TextbookRoutes {
 
   private var neighbours: [PeerName: Set<PeerName>] = [:]
 
-  init(_ peers: [PeerName: PeerDescription], edges: Routes.Edges) {
+  init(_ peers: [PeerName: PeerDescription], edges: Routes.EdgeFilter) {
     for (name, peer) in peers {
       for connection in peer.connections {
         let back = peers[connection.peer]?.connections.first { $0.peer == name }

@@ -63,7 +63,7 @@ struct TopologyGarbageTests {
   @Test(arguments: fixedSeeds) func exactlyTheReachableStay(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     for _ in 0..<20 {
-      let picture = Picture.random(count: 1 + random.number(below: 30), &random)
+      let picture = TestTopology.random(count: 1 + random.number(below: 30), &random)
       for own in picture.peers.keys {
         var topology = picture.topology(of: own)
         let textbook = TextbookRoutes(topology.peers, edges: .all)

@@ -22,7 +22,7 @@ struct TopologyLimitTests {
 
   private mutating func merge(
     _ peers: [PeerDescription], into topology: inout Topology
-  ) -> Topology.Merge {
+  ) -> Topology.MergeResult {
     topology.merge(TopologyUpdate(peers: peers), random: &random)
   }
 

@@ -12,7 +12,7 @@ struct TopologyMergeTests {
 
   private mutating func merge(
     _ peers: [PeerDescription], into topology: inout Topology
-  ) throws -> Topology.Merge {
+  ) throws -> Topology.MergeResult {
     topology.merge(TopologyUpdate(peers: peers), random: &random)
   }
 

@@ -59,20 +59,20 @@ import Testing
     let url = URL(filePath: "/tmp/weft-\(number)")
     try FileManager.default.createDirectory(at: url, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(at: url) }
-    let folder = Folder(url: url)
-    for name in ["one", "two", "three"] { try folder.write(name, "\(name)\n") }
-    try body(folder)
+    let directory = Folder(url: url)
+    for name in ["one", "two", "three"] { try directory.write(name, "\(name)\n") }
+    try body(directory)
   }
 
   private func password(_ text: String) -> Password { Password(Array(text.utf8)) }
 
   @Test func theyReachTheControlPlaneInTheirOrder() throws {
-    try withFolder { folder in
-      let loaded = try folder.load(own: "one", accepted: ["three", "two"])
+    try withFolder { directory in
+      let loaded = try directory.load(own: "one", accepted: ["three", "two"])
       let options = try #require(loaded.meshOptions(hostName: "h"))
       #expect(options.password == password("one"))
       #expect(options.acceptedPasswords == [password("three"), password("two")])
-      let other = try folder.load(
+      let other = try directory.load(
         own: nil, accepted: ["two"], environment: ["WEAVE_PASSWORD": "one"])
       #expect(other.meshOptions(hostName: "h")?.password == password("one"))
       #expect(other.meshOptions(hostName: "h")?.acceptedPasswords == [password("two")])
@@ -80,10 +80,10 @@ import Testing
   }
 
   @Test func eachIsCheckedLikeOurOwnAndAllMistakesAreTold() throws {
-    try withFolder { folder in
-      try folder.write("open", "x", mode: 0o640)
-      try folder.write("empty", "\n")
-      let found = folder.mistakes(own: "absent", accepted: ["open", "empty", "none"])
+    try withFolder { directory in
+      try directory.write("open", "x", mode: 0o640)
+      try directory.write("empty", "\n")
+      let found = directory.mistakes(own: "absent", accepted: ["open", "empty", "none"])
       let key = "mesh.accepted_password_files"
       #expect(found.count == 4, "\(found)")
       #expect(found.first == "4 mesh.password_file: \"/absent\" does not exist")
@@ -96,50 +96,50 @@ import Testing
   }
 
   @Test func ourOwnIsNoneOfTheOthers() throws {
-    try withFolder { folder in
+    try withFolder { directory in
       let key = "mesh.accepted_password_files"
       #expect(
-        folder.mistakes(own: "one", accepted: ["two", "one"]) == [
+        directory.mistakes(own: "one", accepted: ["two", "one"]) == [
           "7 \(key): \"/one\" is mesh.password_file already"
         ])
-      try folder.write("copy", "one\r\n")
+      try directory.write("copy", "one\r\n")
       #expect(
-        folder.mistakes(own: "one", accepted: ["copy"]) == [
+        directory.mistakes(own: "one", accepted: ["copy"]) == [
           "6 \(key): \"/copy\" has the same password as our own"
         ])
       #expect(
-        folder.mistakes(own: "two", accepted: ["one", "copy"]) == [
+        directory.mistakes(own: "two", accepted: ["one", "copy"]) == [
           "7 \(key): \"/copy\" has the same password as \"/one\""
         ])
       #expect(
-        folder.mistakes(own: nil, accepted: ["one"], environment: ["WEFT_PASSWORD": "one"]) == [
+        directory.mistakes(own: nil, accepted: ["one"], environment: ["WEFT_PASSWORD": "one"]) == [
           "5 \(key): \"/one\" has the same password as our own"
         ])
     }
   }
 
   @Test func withoutOneOfOurOwnThereIsNothingToAccept() throws {
-    try withFolder { folder in
+    try withFolder { directory in
       #expect(
-        folder.mistakes(own: nil, accepted: ["one"]) == [
+        directory.mistakes(own: nil, accepted: ["one"]) == [
           "4 mesh.accepted_password_files: this host has no password, so nothing is encrypted"
         ])
-      #expect(folder.mistakes(own: nil, accepted: []).isEmpty)
+      #expect(directory.mistakes(own: nil, accepted: []).isEmpty)
     }
   }
 
   // MARK: Reloading
 
   @Test func aChangeFromHostToHostIsTakenOverInItsSteps() throws {
-    try withFolder { folder in
-      var running = try folder.load(own: "one", accepted: [])
+    try withFolder { directory in
+      var running = try directory.load(own: "one", accepted: [])
       let steps: [(own: String, accepted: [String], taken: [String])] = [
         ("one", ["two"], ["mesh.accepted_password_files"]),
         ("two", ["one"], ["mesh.password_file", "mesh.accepted_password_files"]),
         ("two", [], ["mesh.accepted_password_files"]), ("two", [], []),
       ]
       for step in steps {
-        let file = try folder.load(own: step.own, accepted: step.accepted)
+        let file = try directory.load(own: step.own, accepted: step.accepted)
         #expect(running.adopt(file) == ConfigurationChanges(taken: step.taken))
         let options = try #require(running.meshOptions(hostName: "h"))
         #expect(options.password == password(step.own))
@@ -149,27 +149,27 @@ import Testing
   }
 
   @Test func otherContentsOfTheSameFilesAreAChange() throws {
-    try withFolder { folder in
-      var running = try folder.load(own: "one", accepted: ["two"])
-      try folder.write("one", "another\n")
+    try withFolder { directory in
+      var running = try directory.load(own: "one", accepted: ["two"])
+      try directory.write("one", "another\n")
       #expect(
-        running.adopt(try folder.load(own: "one", accepted: ["two"]))
+        running.adopt(try directory.load(own: "one", accepted: ["two"]))
           == ConfigurationChanges(taken: ["mesh.password_file"]))
       #expect(running.mesh.password == password("another"))
-      try folder.write("two", "one more\n")
+      try directory.write("two", "one more\n")
       #expect(
-        running.adopt(try folder.load(own: "one", accepted: ["two"]))
+        running.adopt(try directory.load(own: "one", accepted: ["two"]))
           == ConfigurationChanges(taken: ["mesh.accepted_password_files"]))
       #expect(running.mesh.acceptedPasswords == [password("one more")])
       #expect(
-        running.adopt(try folder.load(own: "one", accepted: ["two"])) == ConfigurationChanges())
+        running.adopt(try directory.load(own: "one", accepted: ["two"])) == ConfigurationChanges())
     }
   }
 
   @Test func encryptionIsTurnedOnAndOffOnlyByARestart() throws {
-    try withFolder { folder in
-      let with = try folder.load(own: "one", accepted: ["two"])
-      let without = try folder.load(own: nil, accepted: [])
+    try withFolder { directory in
+      let with = try directory.load(own: "one", accepted: ["two"])
+      let without = try directory.load(own: nil, accepted: [])
       let keys = ["mesh.password_file", "mesh.accepted_password_files"]
       for (before, after) in [(with, without), (without, with)] {
         var running = before
@@ -178,22 +178,22 @@ import Testing
         #expect(running.mesh.acceptedPasswords == before.mesh.acceptedPasswords)
       }
       // From a file to the environment is no such change.
-      var running = try folder.load(own: "one", accepted: [])
+      var running = try directory.load(own: "one", accepted: [])
       let environment = ["WEFT_PASSWORD": "one"]
-      let file = try folder.load(own: nil, accepted: [], environment: environment)
+      let file = try directory.load(own: nil, accepted: [], environment: environment)
       #expect(running.adopt(file) == ConfigurationChanges(taken: ["mesh.password_file"]))
       #expect(running.mesh.password == password("one"))
     }
   }
 
   @Test func nothingThatIsToldHasThem() throws {
-    try withFolder { folder in
-      try folder.write("secret", "correct horse")
-      try folder.write("again", "correct horse\n")
-      let loaded = try folder.load(own: "secret", accepted: ["one"])
+    try withFolder { directory in
+      try directory.write("secret", "correct horse")
+      try directory.write("again", "correct horse\n")
+      let loaded = try directory.load(own: "secret", accepted: ["one"])
       var text = "\(loaded) \(String(describing: loaded.meshOptions(hostName: "h")))"
       dump(loaded, to: &text)
-      text += folder.mistakes(own: "secret", accepted: ["again"]).joined()
+      text += directory.mistakes(own: "secret", accepted: ["again"]).joined()
       #expect(text.contains("has the same password as our own"))
       #expect(!text.contains("horse"))
     }

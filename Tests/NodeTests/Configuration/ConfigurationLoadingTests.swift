@@ -21,19 +21,19 @@ import Testing
   }
 
   @Test func unreadableFilesAreExplained() throws {
-    try withTemporaryFolder { folder in
-      #expect(loading("\(folder)/none.toml") == "does not exist; accepted: the path of a file")
-      #expect(loading(folder) == "is a directory; accepted: the path of a file")
+    try withTemporaryFolder { directory in
+      #expect(loading("\(directory)/none.toml") == "does not exist; accepted: the path of a file")
+      #expect(loading(directory) == "is a directory; accepted: the path of a file")
       #expect(
         loading("/dev/null") == "is not a regular file; accepted: the path of a regular file")
-      let large = try write(Data(repeating: 35, count: 1_048_577), "large.toml", in: folder)
+      let large = try write(Data(repeating: 35, count: 1_048_577), "large.toml", in: directory)
       #expect(loading(large) == "is 1048577 bytes long; accepted: at most 1048576 bytes")
-      let latin = try write(Data("a = 1\nb = \"".utf8) + [0xE9, 0x22], "latin.toml", in: folder)
+      let latin = try write(Data("a = 1\nb = \"".utf8) + [0xE9, 0x22], "latin.toml", in: directory)
       #expect(loading(latin, line: 2, column: 6) == "is not valid UTF-8; accepted: UTF-8")
       for encoding in [String.Encoding.utf16LittleEndian, .utf16BigEndian, .utf16, .utf32] {
         let text = "log_level = \"info\"\r\n" + String(repeating: "# \u{20AC}\r\n", count: 20)
         let wide = try write(
-          #require(text.data(using: encoding)), "wide-\(encoding.rawValue).toml", in: folder)
+          #require(text.data(using: encoding)), "wide-\(encoding.rawValue).toml", in: directory)
         #expect(
           loading(wide)
             == "is encoded as UTF-16; accepted: UTF-8; convert it with `iconv -f UTF-16 -t UTF-8`")
@@ -49,9 +49,9 @@ import Testing
   }
 
   @Test func linksAreFollowedAndTheFileKeepsTheNameItWasGiven() throws {
-    try withTemporaryFolder { folder in
-      _ = try write(Data("x = 1\ny = 2".utf8), "real.toml", in: folder)
-      let link = "\(folder)/link.toml"
+    try withTemporaryFolder { directory in
+      _ = try write(Data("x = 1\ny = 2".utf8), "real.toml", in: directory)
+      let link = "\(directory)/link.toml"
       try FileManager.default.createSymbolicLink(
         atPath: link, withDestinationPath: "real.toml")
       let errors = #expect(throws: ConfigurationErrors.self) {
@@ -62,9 +62,9 @@ import Testing
   }
 
   @Test func theLargestFileIsRead() throws {
-    try withTemporaryFolder { folder in
+    try withTemporaryFolder { directory in
       let text = completeFile + String(repeating: "#", count: 1_048_576 - completeFile.utf8.count)
-      let path = try write(Data(text.utf8), "largest.toml", in: folder)
+      let path = try write(Data(text.utf8), "largest.toml", in: directory)
       #expect(
         try Configuration.load(path: path)
           == Configuration.parse(text: completeFile, file: "x.toml"))
@@ -94,15 +94,15 @@ private func loading(_ path: String, line: Int? = nil, column: Int? = nil) -> St
   }
 }
 
-private func write(_ contents: Data, _ name: String, in folder: String) throws -> String {
-  let path = "\(folder)/\(name)"
+private func write(_ contents: Data, _ name: String, in directory: String) throws -> String {
+  let path = "\(directory)/\(name)"
   try contents.write(to: URL(filePath: path))
   return path
 }
 
 private func withTemporaryFolder(_ body: (String) throws -> Void) throws {
-  let folder = FileManager.default.temporaryDirectory.appending(path: "weft-\(UUID())")
-  try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-  defer { try? FileManager.default.removeItem(at: folder) }
-  try body(folder.path)
+  let directory = FileManager.default.temporaryDirectory.appending(path: "weft-\(UUID())")
+  try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+  defer { try? FileManager.default.removeItem(at: directory) }
+  try body(directory.path)
 }

@@ -97,12 +97,12 @@ import Testing
       ])
     #expect(
       configuration.faults == [
-        PortFault(
+        FaultInjectionRule(
           interface: "weft0",
           settings: FaultSettings(
             seed: 7, loss: 100_000, duplication: 5000, reordering: 1, corruption: 1_000_000,
             truncation: 333_333)),
-        PortFault(interface: "containers", settings: FaultSettings(seed: 1, loss: 20_000)),
+        FaultInjectionRule(interface: "containers", settings: FaultSettings(seed: 1, loss: 20_000)),
       ])
   }
 
@@ -219,9 +219,9 @@ import Testing
   }
 
   @Test func theTwoHostsOfTheExampleNameEachOther() throws {
-    let folder = repository.appending(path: "configs").path
-    let one = try Configuration.load(path: "\(folder)/two-hosts-a.toml")
-    let other = try Configuration.load(path: "\(folder)/two-hosts-b.toml")
+    let directory = repository.appending(path: "configs").path
+    let one = try Configuration.load(path: "\(directory)/two-hosts-a.toml")
+    let other = try Configuration.load(path: "\(directory)/two-hosts-b.toml")
     #expect(one.vteps.map(\.address.description) == ["192.0.2.2"])
     #expect(other.vteps.map(\.address.description) == ["192.0.2.1"])
     #expect(one.vteps.map(\.network) == other.vteps.map(\.network))
@@ -354,8 +354,8 @@ let repository = URL(filePath: #filePath)
   .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
   .deletingLastPathComponent()
 
-func files(in folder: String, suffix: String) throws -> [String] {
-  let path = repository.appending(path: folder).path
+func files(in directory: String, suffix: String) throws -> [String] {
+  let path = repository.appending(path: directory).path
   let names = try FileManager.default.contentsOfDirectory(atPath: path)
   return names.filter { $0.hasSuffix(suffix) }.sorted().map { "\(path)/\($0)" }
 }

@@ -98,20 +98,20 @@ import Testing
     var machine = MachineFacts(
       cores: [0], interfaces: ["wan", "br0"], addresses: ["br0": [IPv4Address(bits: 0xC000_0201)]])
     for kind in ["bridge", "bond"] {
-      machine.owners["wan"] = InterfaceOwner(kind: kind, name: "br0")
+      machine.owners["wan"] = MasterInterface(kind: kind, name: "br0")
       #expect(
         mistakes(in: interface, against: machine) == [
           "x.toml:2: underlay.interface: \"wan\" is a port of the \(kind) br0, which has its "
             + "address and its traffic; accepted: \"br0\""
         ])
     }
-    machine.owners["wan"] = InterfaceOwner(kind: "vrf", name: "blue")
+    machine.owners["wan"] = MasterInterface(kind: "vrf", name: "blue")
     #expect(mistakes(in: interface, against: machine) == [])
   }
 
   @Test func whatCannotGoThroughAFXDPIsRefusedWhereItHasTo() {
     var machine = machine
-    machine.obstacles["wan"] = "wan is a WireGuard interface"
+    machine.blockers["wan"] = "wan is a WireGuard interface"
     #expect(mistakes(in: interface, against: machine) == [])
     #expect(
       mistakes(in: interface + "mode = \"xdp\"\n", against: machine) == [

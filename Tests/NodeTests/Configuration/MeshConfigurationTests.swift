@@ -94,9 +94,9 @@ import Testing
   }
 
   @Test func theHostsOfTheExampleFindEachOther() throws {
-    let folder = repository.appending(path: "configs").path
-    let one = try Configuration.load(path: "\(folder)/mesh-a.toml")
-    let other = try Configuration.load(path: "\(folder)/mesh-b.toml")
+    let directory = repository.appending(path: "configs").path
+    let one = try Configuration.load(path: "\(directory)/mesh-a.toml")
+    let other = try Configuration.load(path: "\(directory)/mesh-b.toml")
     #expect(one.hasMesh && one.mesh.peers.isEmpty && one.vteps.isEmpty)
     #expect(other.mesh.peers.map(\.description) == ["192.0.2.1"])
     #expect(one.mesh.nickname == "host-a" && other.mesh.nickname == "host-b")

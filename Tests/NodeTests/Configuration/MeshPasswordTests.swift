@@ -22,7 +22,7 @@ import Testing
   func aPasswordIsReadFromItsFile(_ contents: String) throws {
     try withFile(Data(contents.utf8), mode: 0o600) { path in
       let reading = MeshPassword.read(file: path, environment: [:])
-      #expect(reading.value != nil && reading.complaints.isEmpty)
+      #expect(reading.value != nil && reading.diagnostics.isEmpty)
     }
   }
 
@@ -38,8 +38,8 @@ import Testing
     try withFile(Data(contents.utf8), mode: mode) { path in
       let reading = MeshPassword.read(file: path, environment: ["WEFT_PASSWORD": "other"])
       #expect(reading.value == nil)
-      #expect(reading.complaints.count == 1, "\(reading)")
-      #expect(reading.complaints.first?.message.contains(problem) == true, "\(reading)")
+      #expect(reading.diagnostics.count == 1, "\(reading)")
+      #expect(reading.diagnostics.first?.message.contains(problem) == true, "\(reading)")
     }
   }
 
@@ -50,13 +50,13 @@ import Testing
     ] {
       let reading = MeshPassword.read(file: path, environment: [:])
       #expect(
-        reading.value == nil && reading.complaints.map(\.message) == ["\"\(path)\" \(problem)"])
+        reading.value == nil && reading.diagnostics.map(\.message) == ["\"\(path)\" \(problem)"])
     }
   }
 
   @Test func theEnvironmentIsAskedWithoutAFile() {
     let none = MeshPassword.read(file: nil, environment: ["WEFT_PASSWORD": "", "OTHER": "x"])
-    #expect(none.value == nil && none.complaints.isEmpty)
+    #expect(none.value == nil && none.diagnostics.isEmpty)
     for name in MeshPassword.variables {
       #expect(MeshPassword.read(file: nil, environment: [name: "secret"]).value != nil)
     }

@@ -28,10 +28,10 @@ import Testing
   }
 
   @Test func quotedTextIsShortAndHarmless() {
-    #expect(Quoted.text("a\"b\u{1B}[2J\n\u{202E}") == "\"a\\\"b\\u{1B}[2J\\n\\u{202E}\"")
-    #expect(Quoted.text(String(repeating: "x", count: 1000)).count == 51)
-    #expect(Quoted.key("a_b-9") == "a_b-9")
-    #expect(Quoted.key("a.b") == "\"a.b\"")
-    #expect(Quoted.key("") == "\"\"")
+    #expect(SafeQuoting.text("a\"b\u{1B}[2J\n\u{202E}") == "\"a\\\"b\\u{1B}[2J\\n\\u{202E}\"")
+    #expect(SafeQuoting.text(String(repeating: "x", count: 1000)).count == 51)
+    #expect(SafeQuoting.key("a_b-9") == "a_b-9")
+    #expect(SafeQuoting.key("a.b") == "\"a.b\"")
+    #expect(SafeQuoting.key("") == "\"\"")
   }
 }

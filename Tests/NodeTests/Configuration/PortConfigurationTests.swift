@@ -64,8 +64,8 @@ let fileWithPorts = """
     let machine = MachineFacts(cores: [0], interfaces: ["lo"])
     #expect(mistakes(in: text + "[mesh]\nlisten = \"192.0.2.1\"\n", against: machine) == [])
     let underlay = try parse(text).underlay
-    #expect(underlay.interface == "memif0" && TappedUnderlay(underlay)?.mtu == 1500)
-    #expect(TappedUnderlay(underlay)?.firstMAC.description == "02:00:c0:00:02:01")
+    #expect(underlay.interface == "memif0" && UserspaceUnderlay(underlay)?.mtu == 1500)
+    #expect(UserspaceUnderlay(underlay)?.firstMAC.description == "02:00:c0:00:02:01")
   }
 
   @Test(arguments: [

@@ -72,7 +72,7 @@ private final class AddressStory {
     case 6..<10: for one in world.machines { one.side = 0 }
     case 10: replace(machine)
     case 11..<15: for one in world.living where chance(2) == 0 { removeGone(on: one) }
-    case 15..<260 where daemon.callers.count < 4: ask(machine)
+    case 15..<260 where daemon.callers.count < 4: sendQuery(machine)
     default:
       let own = given.filter { $0.value.host == machine.number }.keys.sorted()
       guard let address = own.randomElement(using: &world.random) else { return }
@@ -82,7 +82,7 @@ private final class AddressStory {
     }
   }
 
-  private func ask(_ machine: HostWorld.Machine) {
+  private func sendQuery(_ machine: HostWorld.Machine) {
     guard let daemon = machine.daemon, let number = try? daemon.dispatcher.numberForAddress() else {
       return world.fail("host \(machine.number) gives out no addresses")
     }
@@ -117,7 +117,7 @@ private final class AddressStory {
     world.pass(.milliseconds(10))
     gone.append(name)
     given = given.filter { $0.value.host != machine.number }
-    machine.disk = PlayedDisk()
+    machine.disk = SimulatedDisk()
     machine.options.mesh?.name = PeerName(bits: name.bits + 256)
     machine.options.allocation?.settings.start = .observer
   }
@@ -141,7 +141,7 @@ private final class AddressStory {
     if let wrong = reports.first(where: { $0.unreachableCount > 0 || !$0.problems.isEmpty }) {
       return world.fail("\(wrong.unreachableCount) are unreachable: \(wrong.problems)")
     }
-    for _ in min(held.count, Self.addressCount)..<Self.addressCount { ask(world.machines[0]) }
+    for _ in min(held.count, Self.addressCount)..<Self.addressCount { sendQuery(world.machines[0]) }
     for _ in 0..<60 where held.count < Self.addressCount { world.pass(.seconds(1)) }
     if held.count != Self.addressCount || Set(held).count != held.count {
       world.fail("\(held.count) addresses are held, \(Set(held).count) different ones")

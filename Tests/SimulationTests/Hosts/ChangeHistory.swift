@@ -46,10 +46,10 @@ struct ChangeHistory {
   }
 
   /// All that a host knows is on its disk.
-  mutating func noteSaved(on host: Int) { outdatedOnDisk[host] = outdated[host] }
+  mutating func recordSaved(on host: Int) { outdatedOnDisk[host] = outdated[host] }
 
   /// A host has a new disk.
-  mutating func noteLoss(on host: Int) { outdatedOnDisk[host] = nil }
+  mutating func recordLoss(on host: Int) { outdatedOnDisk[host] = nil }
 
   /// A host starts, with what is on its disk or with nothing.
   mutating func noteStart(of host: Int, readsDisk: Bool) {
@@ -58,7 +58,7 @@ struct ChangeHistory {
   }
 
   /// Notes what a host shows; returns what is wrong with that.
-  mutating func note(_ listing: Listing, of host: Int) -> String? {
+  mutating func record(_ listing: Listing, of host: Int) -> String? {
     var outdated = outdated[host, default: []]
     for name in names {
       if let before = listings[host]?[name], before != listing[name] { outdated.insert(before) }

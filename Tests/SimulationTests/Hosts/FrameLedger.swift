@@ -4,8 +4,9 @@ import Forwarding
 
 /// What containers sent, and where it came to an end.
 ///
-/// Workers keep books of their own, which `PlayedEngine.problem` compares with what came and left.
-/// So a frame that no station saw is among the drops of some worker, or was lost between hosts.
+/// Workers keep books of their own, which `SimulatedEngine.problem` compares with what came and
+/// left. So a frame that no station saw is among the drops of some worker, or was lost between
+/// hosts.
 struct FrameLedger {
   /// A frame from one container to another.
   struct Frame {
@@ -31,17 +32,17 @@ struct FrameLedger {
   var count: Int { first + frames.count }
 
   /// A frame is sent; returns its number.
-  mutating func note(from source: Int, to destination: Int, isAnswerWanted: Bool) -> Int {
+  mutating func record(from source: Int, to destination: Int, isAnswerWanted: Bool) -> Int {
     frames.append(Frame(from: source, to: destination, isAnswerWanted: isAnswerWanted))
     return count - 1
   }
 
   /// A frame comes to a station, which may be the one it was sent to; returns it if it came there
   /// for the first time and an answer is wanted.
-  mutating func noteArrival(_ number: Int, isThere: Bool) -> Frame? {
+  mutating func recordArrival(_ number: Int, exists: Bool) -> Frame? {
     let place = number - first
     guard frames.indices.contains(place) else { return nil }
-    guard isThere else {
+    guard exists else {
       frames[place].strayCount += 1
       return nil
     }
@@ -50,7 +51,7 @@ struct FrameLedger {
   }
 
   /// The workers of a daemon that is gone keep no books any more.
-  mutating func noteEnd(of engine: PlayedEngine) { pastDrops += engine.drops.reduce(0, +) }
+  mutating func recordEnd(of engine: SimulatedEngine) { pastDrops += engine.drops.reduce(0, +) }
 
   /// All frames have come to their ends; begins anew, and returns them.
   mutating func close() -> [Frame] {

@@ -19,30 +19,30 @@ import Testing
   private let world = HostWorld(seed: 1)
   private let machine: HostWorld.Machine
   /// The disk that was lost.
-  private let original: PlayedDisk
+  private let original: SimulatedDisk
 
   init() throws {
     machine = world.add { options in
       options.mesh = Configuration.Mesh(nickname: options.hostName)
       options.mesh?.name = PeerName(bits: 1)
-      options.names = NameOptions()
+      options.names = DNSOptions()
     }
     world.start(machine)
     for (number, app) in ["a", "b"].enumerated() {
-      world.containers.append(PlayedContainer(number: number))
+      world.containers.append(SimulatedContainer(number: number))
       world.containers[number].labels = ["app": app]
       world.attach(number, to: machine)
     }
-    let policy = PlayedPolicy(direction: .ingress, subject: "a", peer: "b")
+    let policy = SimulatedPolicy(direction: .ingress, subject: "a", peer: "b")
     try machine.daemon?.dispatcher.write(
-      .policy, ["default/in": Document.body(try policy.written(name: "in", change: 0))])
+      .policy, ["default/in": ReplicatedRecord.body(try policy.written(name: "in", change: 0))])
     world.settle(machine)
     world.pass(.seconds(2))
     original = machine.disk
-    restart(with: PlayedDisk())
+    restart(with: SimulatedDisk())
   }
 
-  private func restart(with disk: PlayedDisk) {
+  private func restart(with disk: SimulatedDisk) {
     world.kill(machine, isDark: false)
     world.pass(.milliseconds(5))
     machine.disk = disk
@@ -53,9 +53,11 @@ import Testing
   /// Lets it reach only those with a label; nil removes that policy.
   private func restrictEgress(to peer: String?) throws {
     let policy = try peer.map {
-      try PlayedPolicy(direction: .egress, subject: "a", peer: $0).written(name: "out", change: 0)
+      try SimulatedPolicy(direction: .egress, subject: "a", peer: $0).written(
+        name: "out", change: 0)
     }
-    try machine.daemon?.dispatcher.write(.policy, ["default/out": policy.map(Document.body) ?? ""])
+    try machine.daemon?.dispatcher.write(
+      .policy, ["default/out": policy.map(ReplicatedRecord.body) ?? ""])
     world.settle(machine)
     world.pass(.seconds(2))
   }
@@ -71,7 +73,7 @@ import Testing
   @Test func itStaysClosedThereWhenTheStoreIsLostAgain() throws {
     #expect(getsOut())
     try restrictEgress(to: "c")
-    restart(with: PlayedDisk())
+    restart(with: SimulatedDisk())
     #expect(!getsOut())
   }
 

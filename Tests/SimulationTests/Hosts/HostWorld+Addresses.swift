@@ -26,9 +26,9 @@ extension HostWorld {
     containers[container].isExpected = true
     do {
       let number = try daemon.dispatcher.numberForAddress()
-      daemon.orders[number] = container
+      daemon.controlRequests[number] = container
       try daemon.dispatcher.withAddresses {
-        $0.order(number, .defaultSubnet, for: PlayedHost.path(of: container), at: $1, &$2)
+        $0.order(number, .defaultSubnet, for: SimulatedHost.path(of: container), at: $1, &$2)
       }
     } catch {
       fail("container \(container) cannot ask host \(machine.number) for an address: \(error)")
@@ -39,7 +39,7 @@ extension HostWorld {
   /// Does what a control plane wants done beside it.
   func run(_ effect: Effect, on machine: Machine, of daemon: Daemon) {
     switch effect {
-    case .lookUp, .hearRouters, .enforce, .check, .answerChecks, .expose: break
+    case .lookUp, .watchPathMTU, .enforce, .check, .answerChecks, .expose: break
     case .save(let changes, let isAwaited):
       save(changes, areLasting: !isAwaited, on: machine, of: daemon) { [unowned self] problem in
         guard isAwaited else { return }
@@ -50,7 +50,7 @@ extension HostWorld {
       }
     case .grant(let number, .success(let grant)):
       daemon.callers.removeValue(forKey: number)?(grant.address.address)
-      guard let container = daemon.orders.removeValue(forKey: number) else { return }
+      guard let container = daemon.controlRequests.removeValue(forKey: number) else { return }
       containers[container].isExpected = false
       containers[container].address = grant.address.address
       if let twin = containers.first(where: {

@@ -26,7 +26,7 @@ struct Wire {
 }
 
 /// A container: one address wherever it is, or what it is given.
-struct PlayedContainer {
+struct SimulatedContainer {
   let number: Int
   var address: IPv4Address
   /// Whether a host looks for an address for it.
@@ -55,7 +55,7 @@ extension HostWorld {
     guard let daemon = machine.daemon, containers[container].host == nil,
       !containers[container].isExpected
     else { return }
-    log.note("container \(container) comes to host \(machine.number)")
+    log.record("container \(container) comes to host \(machine.number)")
     machine.network.containers.insert(container)
     if machine.options.allocation != nil {
       return findAddress(for: container, on: machine, of: daemon)
@@ -72,7 +72,7 @@ extension HostWorld {
     containers[container].host = machine.number
     do {
       var request = AttachRequest(
-        netns: PlayedHost.path(of: container), addresses: [.address(address)],
+        netns: SimulatedHost.path(of: container), addresses: [.address(address)],
         mac: containers[container].mac)
       request.labels = containers[container].labels
       let report = try daemon.dispatcher.attach(
@@ -88,17 +88,17 @@ extension HostWorld {
   /// Takes a container off the switch, before it ends or `suddenly` with it.
   func detach(_ container: Int, suddenly: Bool = false) {
     guard let machine = containers[container].host.map({ machines[$0] }) else { return }
-    log.note("container \(container) \(suddenly ? "ends" : "leaves") on host \(machine.number)")
+    log.record("container \(container) \(suddenly ? "ends" : "leaves") on host \(machine.number)")
     if !suddenly, let daemon = machine.daemon {
       do {
-        _ = try daemon.dispatcher.detach(DetachRequest(netns: PlayedHost.path(of: container)))
+        _ = try daemon.dispatcher.detach(DetachRequest(netns: SimulatedHost.path(of: container)))
       } catch {
         fail("container \(container) cannot be detached from host \(machine.number): \(error)")
       }
       settle(machine)
     }
     containers[container].host = nil
-    if let news = machine.network.end(container) { tell(.hostChanged([news]), to: machine) }
+    if let news = machine.network.end(container) { emit(.hostChanged([news]), to: machine) }
   }
 
   // MARK: What containers say
@@ -112,7 +112,7 @@ extension HostWorld {
   }
 
   /// A container asks everybody who has another one's address, as real ones do that get no answers.
-  func ask(_ container: Int, for other: Int) {
+  func sendQuery(_ container: Int, for other: Int) {
     let own = containers[container]
     enter(
       FrameBuilder(
@@ -136,7 +136,7 @@ extension HostWorld {
 
   /// A container sends a frame to another one, which answers if that is `wanted`.
   func send(from source: Int, to destination: Int, isAnswerWanted: Bool, length: Int = 0) {
-    let identifier = ledger.note(from: source, to: destination, isAnswerWanted: isAnswerWanted)
+    let identifier = ledger.record(from: source, to: destination, isAnswerWanted: isAnswerWanted)
     let builder = FrameBuilder(
       sourceMAC: containers[source].mac, destinationMAC: containers[destination].mac,
       source: containers[source].address, destination: containers[destination].address)
@@ -176,7 +176,7 @@ extension HostWorld {
       return fail("frame \(identifier) has changed on its way")
     }
     let isForIt = container.map { bytes.starts(with: octets(containers[$0].mac.bits, 6)) } ?? false
-    guard let question = ledger.noteArrival(identifier, isThere: isForIt), isForIt else { return }
+    guard let question = ledger.recordArrival(identifier, exists: isForIt), isForIt else { return }
     let delay = Duration.microseconds(random.number(below: 200))
     after(delay) { $0.send(from: question.to, to: question.from, isAnswerWanted: false) }
   }
@@ -184,7 +184,7 @@ extension HostWorld {
   // MARK: Between hosts
 
   /// A frame leaves a host's workers.
-  func leave(_ departure: PlayedEngine.Departure, _ machine: Machine) {
+  func leave(_ departure: SimulatedEngine.Departure, _ machine: Machine) {
     mix(departure.bytes.count)
     switch departure.port {
     case .host: reach(nil, departure.bytes)

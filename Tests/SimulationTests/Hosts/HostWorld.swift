@@ -15,15 +15,15 @@ import TestSupport
 /// Whole hosts in a played network, in a time of its own: everything follows from the seed.
 ///
 /// Each host has its control plane, its forwarding tables and real workers. Played are the kernel
-/// (`PlayedHost`), the threads of the data plane (`PlayedEngine`), the network between the hosts,
-/// and containers. After every event the books of all workers that had to do with it are looked at;
-/// what is wrong first is kept in `problem`, and nothing happens any more.
+/// (`SimulatedHost`), the threads of the data plane (`SimulatedEngine`), the network between the
+/// hosts, and containers. After every event the books of all workers that had to do with it are
+/// looked at; what is wrong first is kept in `problem`, and nothing happens any more.
 final class HostWorld {
   /// A host of the world.
   final class Machine {
     let number: Int
     /// Its kernel's network, which is there as long as the host has power.
-    var network: PlayedHost
+    var network: SimulatedHost
     /// What runs there; nil while nothing does.
     var daemon: Daemon?
     /// Counts starts of the daemon; what is on its way to an earlier one is lost.
@@ -33,11 +33,11 @@ final class HostWorld {
     /// It has sessions only with hosts on the same side.
     var side = 0
     /// What its disk keeps, whatever happens to the daemon.
-    var disk = PlayedDisk()
+    var disk = SimulatedDisk()
     /// What the daemon is started with.
     var options: ControlPlaneOptions
 
-    init(_ number: Int, _ network: PlayedHost, _ options: ControlPlaneOptions) {
+    init(_ number: Int, _ network: SimulatedHost, _ options: ControlPlaneOptions) {
       self.number = number
       self.network = network
       self.options = options
@@ -49,22 +49,22 @@ final class HostWorld {
 
   /// Control plane, tables and workers of a host.
   final class Daemon {
-    let engine: PlayedEngine
+    let engine: SimulatedEngine
     let dispatcher: Dispatcher
     /// When its parts are told that a deadline is reached.
     var deadlineAt: MeshInstant?
     var isBreathDue = false
     /// Containers that wait for an address, by the request's number.
-    var orders: [UInt64: Int] = [:]
+    var controlRequests: [UInt64: Int] = [:]
     /// Others who do.
     var callers: [UInt64: (IPv4Address) -> Void] = [:]
     /// What its workers had to tell when the control plane last heard of them.
     var newsCount: UInt64 = 0
-    var writer = PlayedWriter()
+    var writer = SimulatedWriter()
     /// Counts what its control plane has heard or done.
     var turnCount = 0
 
-    init(_ engine: PlayedEngine, _ dispatcher: Dispatcher) {
+    init(_ engine: SimulatedEngine, _ dispatcher: Dispatcher) {
       self.engine = engine
       self.dispatcher = dispatcher
     }
@@ -74,12 +74,12 @@ final class HostWorld {
 
   let workerCount: Int
   let clock = WorldClock()
-  let log: PlayedLog
+  let log: SimulatedLog
   var random: SeededGenerator
   var machines: [Machine] = []
-  var containers: [PlayedContainer] = []
+  var containers: [SimulatedContainer] = []
   var wire = Wire()
-  var sessions = PlayedSessions()
+  var sessions = SimulatedSessions()
   var ledger = FrameLedger()
   /// Sees the frames of IPv4 that come to containers, in the place of `ledger`.
   var witness: ((_ container: Int, _ bytes: [UInt8]) -> Void)?
@@ -94,7 +94,7 @@ final class HostWorld {
   init(seed: UInt64, workerCount: Int = 1) {
     random = SeededGenerator(seed: seed)
     self.workerCount = workerCount
-    log = PlayedLog(clock)
+    log = SimulatedLog(clock)
   }
 
   var now: MeshInstant { clock.now }
@@ -147,7 +147,7 @@ final class HostWorld {
   func add(_ configure: (inout ControlPlaneOptions) -> Void) -> Machine {
     let number = machines.count
     var options = ControlPlaneOptions(Configuration(), hostName: "host\(number)")
-    options.config.underlay.interface = PlayedHost.underlayName
+    options.config.underlay.interface = SimulatedHost.underlayName
     configure(&options)
     let machine = Machine(number, network(number), options)
     machines.append(machine)
@@ -155,8 +155,8 @@ final class HostWorld {
   }
 
   /// The network of a host that has just got power.
-  func network(_ number: Int) -> PlayedHost {
-    PlayedHost(
+  func network(_ number: Int) -> SimulatedHost {
+    SimulatedHost(
       address: IPv4Prefix(Self.address(number), length: 16) ?? IPv4Prefix.none,
       underlayQueueCount: 1 + number % workerCount
     ) { [unowned self] container in
@@ -168,13 +168,13 @@ final class HostWorld {
   func start(_ machine: Machine) {
     machine.incarnation += 1
     machine.isDark = false
-    log.note("host \(machine.number) starts")
+    log.record("host \(machine.number) starts")
     do {
-      let engine = try PlayedEngine(workerCount: workerCount)
+      let engine = try SimulatedEngine(workerCount: workerCount)
       let model = try ForwardingModel(
         memory: engine.snapshot, seed: random.next(), options: ForwardingModel.Options())
-      let handler = PlayedLog.Handler(log: log, host: machine.number)
-      let surroundings = Surroundings(
+      let handler = SimulatedLog.Handler(log: log, host: machine.number)
+      let dependencies = Dependencies(
         host: machine.network, engine: engine, logger: Logger(label: "played") { _ in handler },
         clock: { [clock] in clock.now },
         wallClock: { [clock, number = machine.number] in clock.timeOfDay(on: number) })
@@ -185,10 +185,10 @@ final class HostWorld {
         Dispatcher(
           options, model: model, saved: saved,
           random: SeededGenerator(seed: random.next()),
-          surroundings))
+          dependencies))
       daemon.writer.isOpen = machine.disk.opens
       machine.daemon = daemon
-      let transport = PlayedTransport(self, machine.number, machine.incarnation)
+      let transport = SimulatedTransport(self, machine.number, machine.incarnation)
       try daemon.dispatcher.start(
         after: saved.targets, random: SeededGenerator(seed: random.next())
       ) { _ in transport }
@@ -205,7 +205,7 @@ final class HostWorld {
   ) {
     after(interval) { world in
       guard machine.daemon === daemon else { return }
-      world.tell(event, to: machine)
+      world.emit(event, to: machine)
       if case .second = event { world.retryStore(on: machine, of: daemon) }
       world.every(interval, event, at: machine, of: daemon)
     }
@@ -214,11 +214,11 @@ final class HostWorld {
   /// A host's daemon is gone from one moment to the next; its kernel refuses what comes, or if the
   /// host `isDark`, is gone as well, with all containers.
   func kill(_ machine: Machine, isDark: Bool) {
-    log.note("host \(machine.number) \(isDark ? "loses power" : "is killed")")
-    breathe(machine)
+    log.record("host \(machine.number) \(isDark ? "loses power" : "is killed")")
+    runIteration(machine)
     if let daemon = machine.daemon {
-      ledger.noteEnd(of: daemon.engine)
-      for container in daemon.orders.values { containers[container].isExpected = false }
+      ledger.recordEnd(of: daemon.engine)
+      for container in daemon.controlRequests.values { containers[container].isExpected = false }
     }
     machine.isDark = isDark
     cutSessions(of: machine)
@@ -236,7 +236,7 @@ final class HostWorld {
   // MARK: Events
 
   /// Has a host's control plane hear something.
-  func tell(_ event: Event, to machine: Machine) { send(.event(event), to: machine) }
+  func emit(_ event: Event, to machine: Machine) { send(.event(event), to: machine) }
 
   func send(_ message: Message, to machine: Machine) {
     guard let daemon = machine.daemon else { return }
@@ -259,10 +259,10 @@ final class HostWorld {
         { world in
           guard machine.daemon === daemon, daemon.deadlineAt == at else { return }
           daemon.deadlineAt = nil
-          world.tell(.due, to: machine)
+          world.emit(.due, to: machine)
         }, at: at)
     }
-    breathe(machine)
+    runIteration(machine)
   }
 
   /// Has a host's workers breathe in a moment, with all that comes until then.
@@ -271,21 +271,21 @@ final class HostWorld {
     daemon.isBreathDue = true
     after(.microseconds(random.number(below: 50))) { world in
       daemon.isBreathDue = false
-      if machine.daemon === daemon { world.breathe(machine) }
+      if machine.daemon === daemon { world.runIteration(machine) }
     }
   }
 
   /// Has a host's workers breathe until they find nothing to do, and looks at their books.
-  func breathe(_ machine: Machine) {
+  func runIteration(_ machine: Machine) {
     guard let daemon = machine.daemon else { return }
     let engine = daemon.engine
-    engine.breathe()
+    engine.runIteration()
     for departure in engine.takeDepartures() { leave(departure, machine) }
     if let problem = engine.problem { fail("host \(machine.number), \(problem)") }
     guard engine.newsCount != daemon.newsCount else { return }
     daemon.newsCount = engine.newsCount
     after(.microseconds(100)) { world in
-      if machine.daemon === daemon { world.tell(.workersReported, to: machine) }
+      if machine.daemon === daemon { world.emit(.workersReported, to: machine) }
     }
   }
 }

@@ -26,7 +26,7 @@ import Testing
     for machine in world.machines { world.start(machine) }
     world.pass(.seconds(2))
     for machine in world.machines {
-      world.containers.append(PlayedContainer(number: machine.number))
+      world.containers.append(SimulatedContainer(number: machine.number))
       world.attach(machine.number, to: machine)
     }
     world.pass(.seconds(1))

@@ -13,11 +13,11 @@ extension SocketTests {
   @Suite(.enabled(if: geteuid() == 0, "making network namespaces needs root"))
   struct PathMTUWatcherTests {
     private final class Heard: Sendable {
-      private let complaints = Mutex<[PathMTUComplaint]>([])
+      private let complaints = Mutex<[PacketTooBigReport]>([])
 
-      func add(_ complaint: PathMTUComplaint) { complaints.withLock { $0.append(complaint) } }
+      func add(_ complaint: PacketTooBigReport) { complaints.withLock { $0.append(complaint) } }
 
-      var all: [PathMTUComplaint] { complaints.withLock { $0 } }
+      var all: [PacketTooBigReport] { complaints.withLock { $0 } }
     }
 
     private struct Near: ~Copyable {
@@ -54,7 +54,7 @@ extension SocketTests {
         let target = try far(9000)
         #expect(near.probe.send(1273, to: target))
         #expect(near.counts { $0.reported == 1 })
-        #expect(near.heard.all == [PathMTUComplaint(destination: target, pathMTU: 1300)])
+        #expect(near.heard.all == [PacketTooBigReport(destination: target, pathMTU: 1300)])
         #expect(near.watcher.counts.refused == 0)
       }
     }
@@ -98,17 +98,17 @@ extension SocketTests {
     }
 
     @Test func stopLeavesNoSocketAndNoThread() throws {
-      let threads = Holdings.threads
+      let threads = ProcessResources.threads
       for _ in 0..<5 {
         let watcher = try PathMTUWatcher(ports: [1]) { _ in }
-        #expect(Holdings.rawSocketCount == 1)
+        #expect(ProcessResources.rawSocketCount == 1)
         watcher.stop()
         watcher.stop()
         watcher.setPorts([2])
         #expect(watcher.counts == PathMTUWatcher.Counts())
       }
-      #expect(Holdings.rawSocketCount == 0)
-      #expect(Holdings.threads == threads)
+      #expect(ProcessResources.rawSocketCount == 0)
+      #expect(ProcessResources.threads == threads)
     }
   }
 }

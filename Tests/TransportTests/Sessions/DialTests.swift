@@ -13,13 +13,13 @@ extension SocketTests {
   @Suite struct DialTests {
     private let session = SessionIdentifier(3)
 
-    private func failure(_ station: Station, _ remote: UnderlaySocketAddress) -> String {
+    private func failure(_ station: TransportFixture, _ remote: UnderlaySocketAddress) -> String {
       station.transport.dial(session, remote)
       return station.record.wait { $0.ends[session] } ?? "nothing was told"
     }
 
     @Test func nobodyListens() throws {
-      let station = try Station()
+      let station = try TransportFixture()
       let port = try RawSocket().listen(backlog: 1)
       let reason = failure(station, UnderlaySocketAddress(station.address.address, port: port))
       #expect(reason == "connection refused: no peer listens there")
@@ -33,13 +33,13 @@ extension SocketTests {
       let port = full.listen(backlog: 0)
       let address = UnderlaySocketAddress(UnderlayAddress(bits: 0x7F00_0001), port: port)
       waiting.connect(to: address)
-      let station = try Station { $0.dialTimeout = .milliseconds(200) }
+      let station = try TransportFixture { $0.dialTimeout = .milliseconds(200) }
       #expect(failure(station, address) == "timed out: nothing answers at that address")
       station.wait { $0.sessions == 0 }
     }
 
     @Test func addressCannotBeDialled() throws {
-      let station = try Station()
+      let station = try TransportFixture()
       let reason = failure(
         station, UnderlaySocketAddress(UnderlayAddress(bits: 0xFFFF_FFFF), port: 6783))
       #expect(!reason.isEmpty && reason != "nothing was told")
@@ -47,8 +47,8 @@ extension SocketTests {
     }
 
     @Test func tooManyAreDialledAtOnce() throws {
-      let other = try Station()
-      let station = try Station { $0.dialedSessionsMax = 2 }
+      let other = try TransportFixture()
+      let station = try TransportFixture { $0.dialedSessionsMax = 2 }
       _ = try station.dial(other, number: 1)
       _ = try station.dial(other, number: 2)
       #expect(failure(station, other.address).hasPrefix("too many connections: 2 "))
@@ -61,7 +61,7 @@ extension SocketTests {
       let port = full.listen(backlog: 0)
       let address = UnderlaySocketAddress(UnderlayAddress(bits: 0x7F00_0001), port: port)
       waiting.connect(to: address)
-      let station = try Station()
+      let station = try TransportFixture()
       for number in 1...10 {
         station.transport.dial(SessionIdentifier(UInt64(number)), address)
         station.transport.close(SessionIdentifier(UInt64(number)))
@@ -72,16 +72,16 @@ extension SocketTests {
     }
 
     @Test func portOfAnotherIsNotListenedAt() throws {
-      let station = try Station()
+      let station = try TransportFixture()
       let error = #expect(throws: TransportError.self) {
-        _ = try Station { $0.listen.port = station.transport.localPort }
+        _ = try TransportFixture { $0.listen.port = station.transport.localPort }
       }
       #expect(error?.description.contains("TCP port \(station.transport.localPort)") == true)
     }
 
     /// At boot it may come later than we do.
     @Test func addressThatThisHostDoesNotHaveIsListenedAtAllTheSame() throws {
-      let station = try Station(address: "192.0.2.1")
+      let station = try TransportFixture(address: "192.0.2.1")
       #expect(station.transport.localPort > 0)
     }
   }

@@ -11,7 +11,9 @@ extension SocketTests {
   /// Many connections, and such as say nothing, disturb no session that is there.
   @Suite struct FloodTests {
     /// Sends numbers there and back, one after the other.
-    private func converse(_ first: Station, _ second: Station, _ count: Int) throws {
+    private func converse(
+      _ first: TransportFixture, _ second: TransportFixture, _ count: Int
+    ) throws {
       let (ours, theirs) = try first.dial(second, number: UInt64.random(in: 1...1 << 62))
       for number in 1...count {
         first.transport.send([UInt8(truncatingIfNeeded: number)], on: ours)
@@ -23,14 +25,14 @@ extension SocketTests {
     }
 
     @Test func thousandConnectionsAreLetInSlowlyAndDisturbNobody() throws {
-      let first = try Station()
-      let second = try Station {
+      let first = try TransportFixture()
+      let second = try TransportFixture {
         $0.acceptBurst = 5
         $0.acceptInterval = .milliseconds(5)
         $0.acceptedSessionsMax = 16
       }
       let (ours, theirs) = try first.dial(second)
-      let before = Holdings.descriptorCount
+      let before = ProcessResources.descriptorCount
       var flood: [RawSocket] = []
       for number in 1...1000 {
         let socket = try RawSocket(isBlocking: false)
@@ -41,7 +43,7 @@ extension SocketTests {
         let count = number
         _ = try second.record.need { $0.received[theirs]?.count == count ? count : nil }
         // The flood's own ends, those let in, and one that is just being refused.
-        #expect(Holdings.descriptorCount <= before + flood.count + 16 + 1)
+        #expect(ProcessResources.descriptorCount <= before + flood.count + 16 + 1)
       }
       #expect(second.record.read { $0.received[theirs] } == stream(1000))
       second.wait { $0.sessionsRefused > 50 && $0.acceptsDelayed > 50 }
@@ -53,7 +55,7 @@ extension SocketTests {
     }
 
     @Test func moreSessionsThanThereMayBeAreRefusedUntilOneEnds() throws {
-      let station = try Station { $0.acceptedSessionsMax = 2 }
+      let station = try TransportFixture { $0.acceptedSessionsMax = 2 }
       let first = try RawSocket()
       first.connect(to: station.address)
       var second: RawSocket? = try RawSocket()
@@ -71,10 +73,10 @@ extension SocketTests {
     }
 
     @Test func wantOfDescriptorsIsWaitedOutWhileSessionsGoOn() throws {
-      let (first, second) = (try Station(), try Station())
+      let (first, second) = (try TransportFixture(), try TransportFixture())
       let (ours, theirs) = try first.dial(second)
       let late = try RawSocket()
-      let unread = Holdings.lowerDescriptorLimit()
+      let unread = ProcessResources.lowerDescriptorLimit()
       late.connect(to: second.address)
       let failed = eventually { second.transport.counts.acceptsFailed >= 2 }
       for number in 1...50 {
@@ -82,7 +84,7 @@ extension SocketTests {
         _ = second.record.wait { $0.received[theirs]?.count == number ? number : nil }
       }
       let failures = second.transport.counts.acceptsFailed
-      Holdings.restoreDescriptorLimit(unread)
+      ProcessResources.restoreDescriptorLimit(unread)
       #expect(failed)
       // A loop that does not rest comes to more in a moment.
       #expect(failures < 1000)
@@ -91,8 +93,8 @@ extension SocketTests {
     }
 
     @Test func connectionsThatSayLittleHoldLittle() throws {
-      let station = try Station()
-      let threads = Holdings.threads
+      let station = try TransportFixture()
+      let threads = ProcessResources.threads
       var silent: [RawSocket] = []
       for number in 0..<200 {
         let socket = try RawSocket()
@@ -103,7 +105,7 @@ extension SocketTests {
       station.wait { $0.sessions == 200 && $0.sessionsAccepted == 200 }
       let whole = station.record.wait { $0.received.count == 100 ? true : nil }
       #expect(whole == true)
-      #expect(Holdings.threads == threads)
+      #expect(ProcessResources.threads == threads)
       station.wait { $0.unconsumedLength == 0 && $0.unsentLength == 0 }
       try converse(station, station, 10)
       silent = []
@@ -111,7 +113,7 @@ extension SocketTests {
     }
 
     @Test func connectionsThatEndAtOnceLeaveNothing() throws {
-      let station = try Station()
+      let station = try TransportFixture()
       for _ in 0..<300 {
         let socket = try RawSocket()
         socket.connect(to: station.address)
@@ -125,8 +127,8 @@ extension SocketTests {
     }
 
     @Test func thoseWhoSayTooMuchAreHeldBackEach() throws {
-      let first = try Station()
-      let second = try Station(consumes: false)
+      let first = try TransportFixture()
+      let second = try TransportFixture(consumes: false)
       let (ours, theirs) = try first.dial(second)
       let before = second.transport.counts.sessions
       var writers: [RawSocket] = []

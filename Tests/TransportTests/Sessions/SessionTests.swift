@@ -12,7 +12,7 @@ extension SocketTests {
   /// Sessions as two transports have them.
   @Suite struct SessionTests {
     @Test func bytesGoThereAndBack() throws {
-      let (first, second) = (try Station(), try Station())
+      let (first, second) = (try TransportFixture(), try TransportFixture())
       let (ours, theirs) = try first.dial(second)
       first.transport.send(Array("hello".utf8), on: ours)
       #expect(second.record.wait { $0.received[theirs]?.count == 5 ? true : nil } == true)
@@ -23,7 +23,7 @@ extension SocketTests {
     }
 
     @Test func bothEndsAreNamedWithTheirAddresses() throws {
-      let (first, second) = (try Station(), try Station())
+      let (first, second) = (try TransportFixture(), try TransportFixture())
       let (ours, theirs) = try first.dial(second, number: 7)
       #expect(ours == SessionIdentifier(7))
       #expect(theirs == SessionIdentifier(1 | 1 << 63))
@@ -40,8 +40,8 @@ extension SocketTests {
     }
 
     @Test func dialledSessionsComeFromTheAddressListenedAt() throws {
-      let first = try Station(address: "127.0.0.2")
-      let second = try Station()
+      let first = try TransportFixture(address: "127.0.0.2")
+      let second = try TransportFixture()
       _ = try first.dial(second)
       guard case .accepted(_, let remote, _) = second.record.read({ $0.inputs.first }) else {
         Issue.record("nothing was accepted")
@@ -54,7 +54,7 @@ extension SocketTests {
     @Test(arguments: fixedSeeds)
     func piecesOfAnyLengthArriveInOrder(seed: UInt64) throws {
       var generator = SeededGenerator(seed: seed)
-      let (first, second) = (try Station(), try Station())
+      let (first, second) = (try TransportFixture(), try TransportFixture())
       let (ours, theirs) = try first.dial(second)
       var length = 0
       for _ in 0..<300 {
@@ -71,7 +71,7 @@ extension SocketTests {
     }
 
     @Test func otherEndIsToldOfTheEndAndNobodyElse() throws {
-      let (first, second) = (try Station(), try Station())
+      let (first, second) = (try TransportFixture(), try TransportFixture())
       let (ours, theirs) = try first.dial(second)
       first.transport.close(ours)
       let reason = second.record.wait { $0.ends[theirs] }
@@ -81,8 +81,8 @@ extension SocketTests {
     }
 
     @Test func nothingIsToldOfALinkAfterItIsClosed() throws {
-      let first = try Station()
-      let second = try Station(reaction: { record, input in
+      let first = try TransportFixture()
+      let second = try TransportFixture(reaction: { record, input in
         if case .received(let session, _) = input { record.use { $0.close(session) } }
       })
       for number in 1...20 {
@@ -102,7 +102,7 @@ extension SocketTests {
     }
 
     @Test func bytesForALinkThatIsNoMoreAreForgotten() throws {
-      let station = try Station()
+      let station = try TransportFixture()
       station.transport.send([1, 2, 3], on: SessionIdentifier(5))
       station.transport.consumed(1000, on: SessionIdentifier(5))
       station.transport.close(SessionIdentifier(5))

@@ -13,8 +13,8 @@ extension SocketTests {
 
     @Test func slowConsumerHoldsTheSenderBackAndLosesNothing() throws {
       let length = 10 << 20
-      let first = try Station()
-      let second = try Station(consumes: false)
+      let first = try TransportFixture()
+      let second = try TransportFixture(consumes: false)
       let (ours, theirs) = try first.dial(second)
       for start in stride(from: 0, to: length, by: 1 << 20) {
         first.transport.send(stream(1 << 20, from: start), on: ours)
@@ -45,8 +45,8 @@ extension SocketTests {
     }
 
     @Test func silentReaderIsClosedWhileOthersGoOn() throws {
-      let first = try Station { $0.unsentLengthMax = 1 << 20 }
-      let second = try Station()
+      let first = try TransportFixture { $0.unsentLengthMax = 1 << 20 }
+      let second = try TransportFixture()
       let (ours, theirs) = try first.dial(second)
       let silent = try RawSocket()
       silent.connect(to: first.address)
@@ -68,7 +68,7 @@ extension SocketTests {
     }
 
     @Test func readerThatTakesNothingIsClosedAfterAWhile() throws {
-      let station = try Station { $0.sendStallMax = .milliseconds(100) }
+      let station = try TransportFixture { $0.sendStallMax = .milliseconds(100) }
       let silent = try RawSocket()
       silent.connect(to: station.address)
       let session = try station.record.need { $0.accepted.first }
@@ -79,7 +79,7 @@ extension SocketTests {
     }
 
     @Test func linkWithMostWaitingIsClosedWhenAllHoldTooMuch() throws {
-      let station = try Station { $0.unsentLengthTotalMax = 7 << 20 }
+      let station = try TransportFixture { $0.unsentLengthTotalMax = 7 << 20 }
       let (greedy, modest) = (try RawSocket(), try RawSocket())
       greedy.connect(to: station.address)
       let first = try station.record.need { $0.accepted.first }
@@ -95,7 +95,7 @@ extension SocketTests {
     }
 
     @Test func lessMakesASessionCongestedWhileMuchWaitsOnAll() throws {
-      let station = try Station {
+      let station = try TransportFixture {
         $0.congestedLength = 15 << 20
         $0.unsentLengthTotalMax = 21 << 20
       }
@@ -112,14 +112,14 @@ extension SocketTests {
     }
 
     @Test func everythingSentBeforeTheEndIsReceivedThoughNothingIsConsumed() throws {
-      let station = try Station(consumes: false) { $0.unconsumedLengthMax = 1000 }
+      let station = try TransportFixture(consumes: false) { $0.unconsumedLengthMax = 1000 }
       do {
         let caller = try RawSocket()
         caller.connect(to: station.address)
         #expect(caller.write(stream(100_000)) == 100_000)
       }
       let session = try station.record.need { $0.accepted.first }
-      #expect(station.record.wait { $0.ends[session] } == SessionEnd.closedByOtherEnd)
+      #expect(station.record.wait { $0.ends[session] } == DisconnectReason.closedByOtherEnd)
       #expect(station.record.read { $0.received[session] } == stream(100_000))
       #expect(station.record.read { $0.breaches } == [])
       station.wait { $0.sessions == 0 && $0.unconsumedLength == 0 }

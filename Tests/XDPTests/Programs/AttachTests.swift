@@ -207,7 +207,7 @@ private func attachForeign(_ interfaceIndex: UInt32, _ mode: cxdp_mode) throws -
       try run("ip link delete left")
       try link.detach()
       try device.detach()
-      #expect(try Attachment.detachOwn(interfaceIndex: index) == false)
+      #expect(try XDPAttachment.detachOwn(interfaceIndex: index) == false)
     }
   }
 
@@ -244,7 +244,7 @@ private func attachForeign(_ interfaceIndex: UInt32, _ mode: cxdp_mode) throws -
             interfaceIndex: index, requested: requested, lifetime: lifetime
           ).mode
         }
-        #expect(try Attachment.detachOwn(interfaceIndex: index) == false)
+        #expect(try XDPAttachment.detachOwn(interfaceIndex: index) == false)
         #expect(try attached(index).id == foreign)
         #expect(try attached(index).mode == mode)
         try run("ip link set left xdp off")
@@ -275,12 +275,12 @@ private func attachForeign(_ interfaceIndex: UInt32, _ mode: cxdp_mode) throws -
     try await inNewNamespace {
       try makePair()
       let index = try interfaceIndex("left")
-      #expect(try Attachment.detachOwn(interfaceIndex: index) == false)
+      #expect(try XDPAttachment.detachOwn(interfaceIndex: index) == false)
       for requested in [XDPMode.native, .generic] {
         _ = try XDPProgram(.port).attach(
           interfaceIndex: index, requested: requested, lifetime: .withDevice
         ).mode
-        #expect(try Attachment.detachOwn(interfaceIndex: index) == true)
+        #expect(try XDPAttachment.detachOwn(interfaceIndex: index) == true)
         #expect(try attached(index).id == 0)
       }
     }
@@ -294,7 +294,7 @@ private func attachForeign(_ interfaceIndex: UInt32, _ mode: cxdp_mode) throws -
         interfaceIndex: index, requested: .native, lifetime: .withProcess)
       let error = AttachError.foreignProgram(
         interface: "left", id: attachment.programIdentifier, name: "weft_port")
-      #expect(throws: error) { _ = try Attachment.detachOwn(interfaceIndex: index) }
+      #expect(throws: error) { _ = try XDPAttachment.detachOwn(interfaceIndex: index) }
       #expect(throws: error) {
         _ = try XDPProgram(.port).attach(
           interfaceIndex: index, requested: .native, lifetime: .withDevice

@@ -82,7 +82,7 @@ import XDP
         interfaceIndex: index, requested: .automatic, lifetime: .withDevice
       ).mode
       try sender.send(OuterFrame().bytes, count: 5)
-      #expect(try Attachment.detachOwn(interfaceIndex: index))
+      #expect(try XDPAttachment.detachOwn(interfaceIndex: index))
       try sender.send(OuterFrame().bytes, count: 1)
       #expect(host.receive(atLeast: 1) == 1, "only the frame after the program was gone")
       #expect(host.drain() == 0)

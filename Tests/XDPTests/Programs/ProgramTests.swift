@@ -135,9 +135,9 @@ private func dropCapabilities() throws {
 }
 
 private func openDescriptorCount() throws -> Int {
-  guard let folder = unsafe opendir("/proc/self/fd") else { throw TestFailure.errno("opendir") }
-  defer { unsafe closedir(folder) }
+  guard let directory = unsafe opendir("/proc/self/fd") else { throw TestFailure.errno("opendir") }
+  defer { unsafe closedir(directory) }
   var count = 0
-  while unsafe readdir(folder) != nil { count += 1 }
+  while unsafe readdir(directory) != nil { count += 1 }
   return count
 }

@@ -222,15 +222,15 @@ struct UnderlayCase: CustomTestStringConvertible {
     var random = FrameRandom(seed: seed)
     var missed: UInt64 = 0
     for round in 0..<10_000 {
-      let isThere = random.next() % 2 == 0
-      if isThere {
+      let exists = random.next() % 2 == 0
+      if exists {
         try program.setSocket(socket.descriptor, queue: 0)
       } else {
         try program.removeSocket(queue: 0)
         missed += 1
       }
       let verdict = try program.testRun(random.frame())
-      try #require(verdict == (isThere ? .redirect : .drop), "seed \(seed), round \(round)")
+      try #require(verdict == (exists ? .redirect : .drop), "seed \(seed), round \(round)")
     }
     #expect(try program.missedCount() == missed, "seed \(seed)")
   }

@@ -131,7 +131,7 @@ struct EngineSecurityTests {
         .tooManySecurityAssociations(count: capacity + 1, capacity: capacity))
       #expect(throws: refusal) { try engine.openPort(try request(.underlay, tooMany)) }
       #expect(engine.status(of: port) == nil)
-      #expect(try Attachment.ownMode(interfaceIndex: interfaceIndex("left")) == nil)
+      #expect(try XDPAttachment.ownMode(interfaceIndex: interfaceIndex("left")) == nil)
 
       try engine.openPort(try request(.underlay, [OuterFrame.association]))
       #expect(throws: refusal) { try engine.setSecurityAssociations(tooMany, port: port) }

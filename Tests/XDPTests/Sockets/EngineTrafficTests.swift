@@ -128,7 +128,7 @@ final class EngineLab: Sendable {
     for number in 0..<ports {
       let location = Location(PortIndex(UInt16(number)))
       let isStored = writer.setStation(
-        EngineLab.station(number), Station(location: location, entry: UInt32(number)))
+        EngineLab.station(number), MACTableEntry(location: location, entry: UInt32(number)))
       try #require(isStored)
     }
     let hasLists = writer.setFlood(
@@ -190,11 +190,11 @@ final class EngineLab: Sendable {
 
 extension Engine {
   /// All workers' frames; nil if one never pauses long enough for a look.
-  func account() -> FrameAccount? {
-    var sum: FrameAccount?
+  func account() -> FrameAccounting? {
+    var sum: FrameAccounting?
     for worker in 0..<workerCount {
       guard let values = counters(of: worker) else { return nil }
-      let account = FrameAccount(values: values)
+      let account = FrameAccounting(values: values)
       sum = sum.map { $0 + account } ?? account
     }
     return sum

@@ -118,7 +118,8 @@ private final class LongFrameLab: Sendable {
     let memory = try SnapshotMemory(pageCount: 64, entryCountMax: 64)
     var writer = try SnapshotWriter(memory: memory, seed: 1)
     let isStored = writer.setStation(
-      MACAddress(bits: 0x02_00_00_00_00_01), Station(location: Location(PortIndex(1)), entry: 0))
+      MACAddress(bits: 0x02_00_00_00_00_01),
+      MACTableEntry(location: Location(PortIndex(1)), entry: 0))
     let isPublished = writer.publish()
     try #require(isStored && isPublished)
     var options = Engine.Options(

@@ -159,7 +159,7 @@ private final class SharedProgram: Sendable {
 private final class SealedLab {
   let socket: TestSocket
   private let shared: SharedProgram
-  private var attachment: XDP.Attachment?
+  private var attachment: XDP.XDPAttachment?
 
   init(_ shared: SharedProgram, _ requested: XDPMode) throws {
     try makePair()

@@ -101,7 +101,7 @@ struct WithoutPiecesTests {
       try run("ip link add left \(queues) type veth peer name right \(queues)")
       request.interfaceIndex = try interfaceIndex("left")
       #expect(throws: EngineFailure.self) { try engine.openPort(request) }
-      #expect(try Attachment.ownMode(interfaceIndex: request.interfaceIndex) == nil)
+      #expect(try XDPAttachment.ownMode(interfaceIndex: request.interfaceIndex) == nil)
       request.needsNative = false
       try engine.openPort(request)
       #expect(engine.status(of: underlay)?.mode == .generic)

@@ -84,11 +84,11 @@ import XDP
       received.fill.publish()
       #expect(left.send([frame(1)]) == 1)
       var moved: XDPDescriptor?
-      let isThere = eventually {
+      let exists = eventually {
         moved = moved ?? received.receive.next()
         return moved != nil
       }
-      #expect(isThere)
+      #expect(exists)
       let descriptor = try #require(moved)
       #expect(descriptor == XDPDescriptor(address: 64 * 4096 + 256, length: 60))
       _ = sending.transmit.append(descriptor)

@@ -13,33 +13,33 @@ struct ZeroCopyTests {
     (EIO, false, "no zero-copy, errno 5: ", "log"),
   ])
   func refusalNamesItsErrnoAndWhatToDo(number: CInt, pieces: Bool, start: String, advice: String) {
-    let text = ZeroCopyRefusal.refused(queue: 0, number: number, needsPieces: pieces).description
+    let text = CopyModeReason.refused(queue: 0, number: number, needsPieces: pieces).description
     #expect(text.hasPrefix(start))
     #expect(text.contains(advice))
   }
 
   @Test func deferralSetsOnlyWhatIsUnsetAndTakesOnlyThatBack() throws {
-    try withFolder([polls: 0, timeout: 50_000]) { folder in
-      let deferral = try IRQDeferral(folder)
-      #expect(try [folder.number(polls), folder.number(timeout)] == [2, 50_000])
+    try withFolder([polls: 0, timeout: 50_000]) { directory in
+      let deferral = try IRQDeferral(directory)
+      #expect(try [directory.number(polls), directory.number(timeout)] == [2, 50_000])
       deferral.end()
-      #expect(try [folder.number(polls), folder.number(timeout)] == [0, 50_000])
+      #expect(try [directory.number(polls), directory.number(timeout)] == [0, 50_000])
     }
   }
 
   @Test func deferralLeavesWhatWasChangedSince() throws {
-    try withFolder([polls: 0, timeout: 0]) { folder in
-      let deferral = try IRQDeferral(folder)
-      try folder.set(polls, to: 100)
+    try withFolder([polls: 0, timeout: 0]) { directory in
+      let deferral = try IRQDeferral(directory)
+      try directory.set(polls, to: 100)
       deferral.end()
-      #expect(try [folder.number(polls), folder.number(timeout)] == [100, 0])
+      #expect(try [directory.number(polls), directory.number(timeout)] == [100, 0])
     }
   }
 
   @Test func deferralThatFailsLeavesNothingAndSaysWhatToDo() throws {
-    try withFolder([polls: 0]) { folder in
-      let error = try #require(throws: XDPError.self) { try IRQDeferral(folder) }
-      #expect(try folder.number(polls) == 0)
+    try withFolder([polls: 0]) { directory in
+      let error = try #require(throws: XDPError.self) { try IRQDeferral(directory) }
+      #expect(try directory.number(polls) == 0)
       #expect(IRQDeferral.advice(after: error).contains("200000 to \(timeout) in /sys/class/net/e"))
     }
   }
@@ -49,7 +49,7 @@ struct ZeroCopyTests {
 
   /// Ordinary files stand for those of /sys.
   private func withFolder(
-    _ files: [String: UInt64], _ body: (InterfaceFolder) throws -> Void
+    _ files: [String: UInt64], _ body: (InterfaceSysfs) throws -> Void
   )
     throws
   {
@@ -61,11 +61,11 @@ struct ZeroCopyTests {
       unsafe rmdir(path)
     }
     let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
-    let folder = InterfaceFolder(interface: "eth0", descriptor: descriptor)
+    let directory = InterfaceSysfs(interface: "eth0", descriptor: descriptor)
     for (name, value) in files {
       close(unsafe creat("\(path)/\(name)", 0o600))
-      try folder.set(name, to: value)
+      try directory.set(name, to: value)
     }
-    try body(folder)
+    try body(directory)
   }
 }

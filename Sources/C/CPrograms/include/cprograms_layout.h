@@ -104,7 +104,7 @@ struct cprograms_cluster_prefix {
   __u64 low;
 };
 
-/// The one value of `guard_terms`, as `GuardTerms`.
+/// The one value of `guard_terms`, as `IsolationParameters`.
 struct cprograms_guard_terms {
   /// These or more are the subnets.
   struct cprograms_patterns subnets;
@@ -263,7 +263,7 @@ struct cprograms_connection {
 /// Entries of `targets`, whose keys are those of `FilterTables`.
 #define CPROGRAMS_TARGET_COUNT 65536
 
-/// The one value of `tracking`, as `TrackingTerms`.
+/// The one value of `tracking`, as `ConntrackParameters`.
 struct cprograms_tracking {
   /// 0 while nothing is tracked.
   __u64 seed;

@@ -15,7 +15,7 @@ package final class IPAMSchema: SectionSchema {
     case network(IPv4Prefix)
   }
 
-  package enum IPv6Choice: Hashable, Sendable {
+  package enum IPv6PrefixSetting: Hashable, Sendable {
     case automatic
     case prefix(ClusterPrefix)
   }
@@ -72,7 +72,7 @@ package final class IPAMSchema: SectionSchema {
       host that is cut off for this long stops allocating.
       """)
 
-  package let ipv6: Setting<IPv6Choice?> = Setting(
+  package let ipv6: Setting<IPv6PrefixSetting?> = Setting(
     "ipv6_prefix",
     .text("\"auto\", or a network of 96 bits or fewer like \"fd00:1::/64\"") { text in
       if text == "auto" { return .good(.automatic) }
@@ -167,7 +167,7 @@ extension ConfigurationSection<IPAMSchema> {
   }
 }
 
-private func parseSubnet(_ text: String) -> ConfigurationReading<IPv4Prefix> {
+private func parseSubnet(_ text: String) -> SettingParseResult<IPv4Prefix> {
   guard let prefix = IPv4Prefix(text) else {
     return .bad("is not an IPv4 network with its prefix length")
   }

@@ -107,7 +107,7 @@ package final class IsolationSchema: SectionSchema {
     help: "Restricts containers to their own addresses and subnets.")
 
   package enum Scope: String, CaseIterable, Sendable { case allocated, all, off }
-  package enum Treatment: String, CaseIterable, Sendable { case pass, drop }
+  package enum ProtocolAction: String, CaseIterable, Sendable { case pass, drop }
 
   package let scope: Setting<Scope> = Setting(
     "attachments", .choice(), default: .allocated, reload: .always,
@@ -140,7 +140,7 @@ package final class IsolationSchema: SectionSchema {
     }, default: [], reload: .always,
     help: "IPv6 prefixes that isolated containers may use besides their link-local address.")
 
-  package let otherEtherTypes: Setting<Treatment> = Setting(
+  package let otherEtherTypes: Setting<ProtocolAction> = Setting(
     "other_ether_types", .choice(), default: .pass, reload: .always,
     help: "The action for isolated containers' frames that are not IPv4, ARP or IPv6.")
 

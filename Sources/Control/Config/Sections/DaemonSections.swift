@@ -35,7 +35,7 @@ package final class APISchema: SectionSchema {
   package let address: Setting<SocketAddress?> = Setting(
     "address",
     .text("an address of loopback with a port like \"127.0.0.1:6784\"") { text in
-      let reading: ConfigurationReading<SocketAddress> = parseListenAddress(text)
+      let reading: SettingParseResult<SocketAddress> = parseListenAddress(text)
       guard let address = reading.value?.address, address.bits >> 24 != 127 else { return reading }
       return .bad("is not on loopback")
     }, unset: "none",
@@ -117,8 +117,8 @@ extension Configuration {
     if let path = self.store.path { return path }
     let socket: String = self.api.socket
     let path = socket.hasSuffix(".sock") ? String(socket.dropLast(5)) : socket
-    for folder in ["/run/", "/var/run/"] where path.hasPrefix(folder) {
-      return "/var/lib/\(path.dropFirst(folder.count)).db"
+    for directory in ["/run/", "/var/run/"] where path.hasPrefix(directory) {
+      return "/var/lib/\(path.dropFirst(directory.count)).db"
     }
     return "\(path).db"
   }
@@ -132,7 +132,7 @@ extension ValueType<SocketAddress> {
   }
 }
 
-private func parseListenAddress(_ text: String) -> ConfigurationReading<SocketAddress> {
+private func parseListenAddress(_ text: String) -> SettingParseResult<SocketAddress> {
   guard let parsed = SocketAddress(text), parsed.port > 0, parsed.address.bits >> 24 < 224 else {
     return .bad("is not an address with a port")
   }

@@ -186,7 +186,7 @@ extension Configuration.Underlay {
     if line(of: \.interface) == nil { self.interface = "\(mode.rawValue)0" }
     if let name = self.interface, name.utf8.count > 15 {
       issues.add(
-        self, \.interface, "\(Quoted.text(name)) is too long for a tap",
+        self, \.interface, "\(SafeQuoting.text(name)) is too long for a tap",
         accepted: "a name of 1 to 15 bytes")
     }
   }

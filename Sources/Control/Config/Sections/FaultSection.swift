@@ -11,7 +11,12 @@ package final class FaultSchema: SectionSchema {
 
   package let interface: Setting<String?> = Setting(
     required: "interface",
-    .text("the interface of [underlay], \"\(PortFault.host)\" or \"\(PortFault.containers)\"") {
+    .text(
+      """
+      the interface of [underlay], \
+      \"\(FaultInjectionRule.host)\" or \"\(FaultInjectionRule.containers)\"
+      """
+    ) {
       $0.isEmpty ? .bad("is empty") : .good($0)
     },
     help: "The port: the underlay interface, the host port, or all container ports.")
@@ -42,7 +47,7 @@ package final class FaultSchema: SectionSchema {
 }
 
 /// A part of the configuration that makes ports bad on purpose.
-package struct PortFault: Sendable, Hashable {
+package struct FaultInjectionRule: Sendable, Hashable {
   /// The word that stands for every container's port.
   package static let containers = "containers"
   /// The host's own port.
@@ -60,7 +65,7 @@ package struct PortFault: Sendable, Hashable {
   }
 }
 
-extension FaultReport {
+extension FaultInjectionReport {
   /// Tells settings in percent.
   package init(_ settings: FaultSettings) {
     func percent(_ rate: UInt32) -> Double { Double(rate) * 100 / Double(FaultSettings.scale) }
@@ -77,23 +82,23 @@ extension Configuration {
   ) {
     let underlay: Underlay = self.underlay
     let interface: String? = underlay.line(of: \.interface) == nil ? nil : underlay.interface
-    let known: [String?] = [PortFault.host, PortFault.containers, interface]
+    let known: [String?] = [FaultInjectionRule.host, FaultInjectionRule.containers, interface]
     var seen: [String: Int] = [:]
     for section in sections {
       guard let name = section.interface else { continue }
       // An invalid underlay interface has been reported, and any name might refer to it.
       if underlay.isValid(\.interface), !known.contains(name) {
-        issues.add(section, \.interface, "\(Quoted.text(name)) is not a port name")
+        issues.add(section, \.interface, "\(SafeQuoting.text(name)) is not a port name")
       } else if let first = seen.updateValue(section.line(of: \.interface) ?? 0, forKey: name) {
         issues.add(
-          section, \.interface, "\(Quoted.text(name)) has faults already, from line \(first)",
+          section, \.interface, "\(SafeQuoting.text(name)) has faults already, from line \(first)",
           accepted: "each interface once")
       }
       let settings = FaultSettings(
         seed: section.seed, loss: section.loss, duplication: section.duplication,
         reordering: section.reordering, corruption: section.corruption,
         truncation: section.truncation)
-      faults.append(PortFault(interface: name, settings: settings))
+      faults.append(FaultInjectionRule(interface: name, settings: settings))
     }
   }
 }

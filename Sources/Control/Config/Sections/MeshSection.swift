@@ -165,7 +165,7 @@ extension Configuration.Mesh {
     if let own = self.passwordFile, self.acceptedPasswordFiles.contains(own) {
       issues.add(
         self, \.acceptedPasswordFiles, element: .text(own),
-        "\(Quoted.text(own)) is mesh.password_file already")
+        "\(SafeQuoting.text(own)) is mesh.password_file already")
     }
     let vxlan: UInt16 = underlay.vxlanPort
     if isValid(\.port), underlay.isValid(\.vxlanPort), [self.port, framePort].contains(vxlan) {

@@ -53,7 +53,7 @@ extension MetricsText {
 
   /// What is encrypted, by peer.
   mutating func writeSecurity(of connections: [ConnectionReport]) {
-    let secured = connections.compactMap(Secured.init)
+    let secured = connections.compactMap(EncryptedConnection.init)
     gauge(
       "weft_connection_cipher_info", "Cipher used for traffic to and from the peer.",
       secured.map { Sample(1 as UInt64, $0.labels([("suite", $0.security.suite)])) })
@@ -79,9 +79,9 @@ extension MetricsText {
 }
 
 /// A connection of which frames are encrypted.
-private struct Secured {
+private struct EncryptedConnection {
   let peer: PeerName
-  let security: SecurityReport
+  let security: EncryptionReport
 
   init?(_ connection: ConnectionReport) {
     guard let peer = connection.peer?.name, let security = connection.security else { return nil }
@@ -143,7 +143,7 @@ extension MetricsText {
 
 extension MetricsText {
   /// The names of containers, and what became of queries.
-  mutating func write(_ names: NamesReport) {
+  mutating func write(_ names: DNSStatusReport) {
     gauge(
       "weft_names", "DNS records, local and remote.",
       [

@@ -51,8 +51,9 @@ struct MetricsText {
     output.write(name, .counter, help, samples)
   }
 
-  mutating func histogram(_ name: String, _ help: String, _ steps: [QueryReport.Step], sum: Double)
-  {
+  mutating func histogram(
+    _ name: String, _ help: String, _ steps: [DNSQueryReport.LatencyBucket], sum: Double
+  ) {
     output.write(
       name, help, buckets: steps.map { ($0.seconds ?? .infinity, $0.count) }, sum: sum)
   }
@@ -159,7 +160,7 @@ struct MetricsText {
       rings.map { Sample($0.count, [("ring", $0.name)]) })
   }
 
-  private mutating func write(_ filter: FilterReport) {
+  private mutating func write(_ filter: ConntrackReport) {
     gauge("weft_filter_entries", "Conntrack table entries.", [Sample(filter.entries)])
     gauge("weft_filter_entries_limit", "Conntrack table capacity.", [Sample(filter.limit)])
     counter(
@@ -286,7 +287,7 @@ extension APIRoute where Service: ControlService {
       let text: String = MetricsText.text(
         status, connections, gossip: mesh?.counts,
         services: await (service as? any ServiceReporting)?.kubernetesServices() ?? [],
-        flows: await (service as? any FlowControl)?.flowCounts())
+        flows: await (service as? any FlowMonitoringService)?.flowCounts())
       return Data(text.utf8)
     }
   }

@@ -3,7 +3,7 @@
 /// What people write behind `weave report -f`: the common part of Go's `text/template`.
 ///
 /// Known are fields (`.A.B`, `$.A`), texts, whole numbers, parentheses, pipes, `range`, `if`,
-/// `with`, `else`, the marks that trim blanks, and the functions of `TemplateRun`.
+/// `with`, `else`, the marks that trim blanks, and the functions of `TemplateRenderer`.
 struct ReportTemplate {
   /// A word of an action.
   indirect enum Term {
@@ -37,22 +37,22 @@ struct ReportTemplate {
   init(_ text: String) throws(ServiceError) {
     rest = text[...]
     guard text.utf8.count <= Self.lengthMax else {
-      throw Self.mistake("it is longer than \(Self.lengthMax) bytes")
+      throw Self.validationError("it is longer than \(Self.lengthMax) bytes")
     }
     let read = try readNodes(depth: 0)
-    if let end = read.end { throw Self.mistake("unexpected {{\(end)}}") }
+    if let end = read.end { throw Self.validationError("unexpected {{\(end)}}") }
     nodes = read.nodes
   }
 
   /// What it makes of a report.
   func text(of report: OrderedJSON) throws(ServiceError) -> String {
-    var run = TemplateRun(report)
+    var run = TemplateRenderer(report)
     try run.write(nodes, dot: report)
     return run.text
   }
 
   /// A refusal that begins as Weave's does.
-  static func mistake(_ text: String) -> ServiceError {
+  static func validationError(_ text: String) -> ServiceError {
     ServiceError(.invalidRequest, "error: template: \(text)", field: "format")
   }
 
@@ -74,12 +74,14 @@ struct ReportTemplate {
       }
       pipeline[0].removeFirst()
       if word == "else" || word == "end" {
-        guard pipeline.joined().isEmpty else { throw Self.mistake("{{\(word)}} takes nothing") }
+        guard pipeline.joined().isEmpty else {
+          throw Self.validationError("{{\(word)}} takes nothing")
+        }
         return (nodes, word)
       }
       let body = try readNodes(depth: depth + 1)
       let other = body.end == "else" ? try readNodes(depth: depth + 1) : (nodes: [], end: body.end)
-      guard other.end == "end" else { throw Self.mistake("{{\(word)}} has no {{end}}") }
+      guard other.end == "end" else { throw Self.validationError("{{\(word)}} has no {{end}}") }
       nodes.append(.block(keyword: word, pipeline, body: body.nodes, otherwise: other.nodes))
     }
     return (nodes + [.text(String(rest))], nil)
@@ -88,7 +90,7 @@ struct ReportTemplate {
   private mutating func readPipeline(until end: String, depth: Int) throws(ServiceError) -> Pipeline
   {
     guard depth <= Self.depthMax else {
-      throw Self.mistake("it is nested deeper than \(Self.depthMax)")
+      throw Self.validationError("it is nested deeper than \(Self.depthMax)")
     }
     var (pipeline, command): (Pipeline, [Term]) = ([], [])
     while true {
@@ -112,12 +114,13 @@ struct ReportTemplate {
   private mutating func readWord(before end: String) throws(ServiceError) -> Term {
     let word = rest.prefix { $0.isLetter || $0.isNumber || "._$".contains($0) }
     rest = rest[word.endIndex...]
-    guard let first = word.first else { throw Self.mistake("\(end) is missing") }
+    guard let first = word.first else { throw Self.validationError("\(end) is missing") }
     if let number = Int(word) { return .constant(.integer(number)) }
     if let flag = Bool(String(word)) { return .constant(.boolean(flag)) }
     guard first == "." || first == "$" else { return .function(String(word)) }
     guard first == "." || word == "$" || word.hasPrefix("$.") else {
-      throw Self.mistake("variables like \(word) are not known; give the JSON to jq instead")
+      throw Self.validationError(
+        "variables like \(word) are not known; give the JSON to jq instead")
     }
     return .fields(word.dropFirst().split(separator: ".").map(String.init), isFromTop: first == "$")
   }
@@ -129,7 +132,7 @@ struct ReportTemplate {
       let escaped = character == "\\" ? rest.popFirst() : nil
       text.append(escaped.map { ["n": "\n", "t": "\t"][$0] ?? $0 } ?? character)
     }
-    throw Self.mistake("unterminated string")
+    throw Self.validationError("unterminated string")
   }
 
   private mutating func skip(_ text: String) -> Bool {

@@ -58,7 +58,7 @@ extension WeaveAPI {
 
   /// Translates Weave's ID for the host itself; other IDs are unchanged.
   static func holder(_ id: String) -> String {
-    id == AttachmentReport.host ? HolderReport.host : id
+    id == AttachmentReport.host ? AddressOwnerReport.host : id
   }
 
   private static func line(_ addresses: [IPv4Prefix]) -> String {
@@ -86,7 +86,7 @@ extension WeaveAPI {
       throw ServiceError(
         .invalidRequest, "Unable to claim: \(address) is not the address of a host")
     }
-    let holder: String = id == HolderReport.nameless ? "\(address.address)" : Self.holder(id)
+    let holder: String = id == AddressOwnerReport.nameless ? "\(address.address)" : Self.holder(id)
     do { try await service.claim(address, for: holder) } catch {
       throw error.asWeaves("Unable to claim: ")
     }

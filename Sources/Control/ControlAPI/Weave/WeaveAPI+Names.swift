@@ -9,8 +9,8 @@ extension WeaveAPI {
   static let nameRoutes: [APIRoute<Self>] = [
     .negotiated(API.names, text: WeaveText.names) { api, _ in try await api.names() },
     .on(API.listRecords) { api, _ in
-      let entries: [NameReport] = try await api.names(withRemoved: true).entries ?? []
-      return try JSONForm.compact(entries.map(WeaveName.init))
+      let entries: [DNSEntryReport] = try await api.names(withRemoved: true).entries ?? []
+      return try JSONCoding.compact(entries.map(WeaveDNSEntry.init))
     },
     .on(API.addRecord) { try await $0.add(path: $1.0, form: $1.1) },
     .on(API.removeAddressRecords) { api, input in
@@ -22,12 +22,12 @@ extension WeaveAPI {
     .on(API.domain) { api, _ in try await api.overview().domain },
     .on(API.dnsAddress) { api, _ in try await api.overview().weavesAddress },
     .on(API.dnsAddressAndPort) { api, _ in
-      let report: NamesReport = try await api.overview()
+      let report: DNSStatusReport = try await api.overview()
       return "\(report.weavesAddress):\(report.port)"
     },
   ]
 
-  private func names(withRemoved: Bool = false) async throws(ServiceError) -> NamesReport {
+  private func names(withRemoved: Bool = false) async throws(ServiceError) -> DNSStatusReport {
     guard let report = await service.names(withRemoved: withRemoved) else {
       throw ServiceError(.notFound, ControlPlaneError.noNames.description)
     }
@@ -35,7 +35,7 @@ extension WeaveAPI {
   }
 
   /// Without the names, of which there may be very many.
-  private func overview() async throws(ServiceError) -> NamesReport {
+  private func overview() async throws(ServiceError) -> DNSStatusReport {
     if let report = await service.namesOverview() { report } else { try await names() }
   }
 

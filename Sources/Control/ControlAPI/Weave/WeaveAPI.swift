@@ -18,7 +18,7 @@ struct WeaveAPI: Sendable {
       let status: StatusReport = await api.service.status()
       if wantsJSON { return try .json(status) }
       guard let mesh = await api.service.meshReport() else { return .text(TextReport.text(status)) }
-      let report = RouterReport(mesh, status: status, macs: [], now: api.now())
+      let report = WeaveRouterReport(mesh, status: status, macs: [], now: api.now())
       return .text(WeaveText.status(report, version: status.version))
     },
     .custom(API.listConnections) { api, _, wantsJSON in
@@ -26,7 +26,8 @@ struct WeaveAPI: Sendable {
       if wantsJSON {
         return try .json(ConnectionReport.all(in: mesh, security: await api.service.security()))
       }
-      let report = RouterReport(mesh, status: await api.service.status(), macs: [], now: api.now())
+      let report = WeaveRouterReport(
+        mesh, status: await api.service.status(), macs: [], now: api.now())
       return .text(WeaveText.connections(report))
     },
     .negotiated(API.listPeers, text: WeaveText.peers) { api, _ in
@@ -43,7 +44,7 @@ struct WeaveAPI: Sendable {
     guard formats.count == 1 || wantsJSON else {
       throw ServiceError(.invalidRequest, "error: must supply one format parameter")
     }
-    let report: OrderedJSON = RouterReport(
+    let report: OrderedJSON = WeaveRouterReport(
       try await mesh(), status: await service.status(), macs: await service.macs(),
       names: await service.names(withRemoved: true), now: now()
     ).weaveReport

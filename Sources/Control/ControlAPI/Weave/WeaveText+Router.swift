@@ -8,12 +8,12 @@ import Reports
 /// The texts that are made from the router's report.
 extension WeaveText {
   /// `status`: the version, the router, how addresses are given out, and names.
-  static func status(_ report: RouterReport, version: String) -> String {
+  static func status(_ report: WeaveRouterReport, version: String) -> String {
     let mesh = report.mesh
     let subnets = mesh.trustedSubnets.map(\.description).joined(separator: ", ")
     let router = [
       ("Version", "\(version) (version check update disabled)"), ("", ""),
-      ("Service", "router"), ("Protocol", "weave \(RouterReport.protocolVersion)"),
+      ("Service", "router"), ("Protocol", "weave \(WeaveRouterReport.protocolVersion)"),
       ("Name", report.label(of: report.name)),
       ("Encryption", mesh.isEncrypted ? "enabled" : "disabled"),
       ("PeerDiscovery", mesh.hasDiscovery ? "enabled" : "disabled"),
@@ -35,7 +35,7 @@ extension WeaveText {
     ]
   }
 
-  private static func names(_ names: NamesReport?) -> [(String, String)] {
+  private static func names(_ names: DNSStatusReport?) -> [(String, String)] {
     guard let names else { return [] }
     return [
       ("", ""), ("Service", "dns"), ("Domain", names.domain),
@@ -45,7 +45,7 @@ extension WeaveText {
   }
 
   /// `status connections`; attributes follow each other without a blank, as with Weave.
-  static func connections(_ report: RouterReport) -> String {
+  static func connections(_ report: WeaveRouterReport) -> String {
     lines(
       report.mesh.connections.map { connection in
         let attributes = connection.attributes.filter { $0.key != "name" }

@@ -15,12 +15,12 @@ package import Reports
 // nobody.
 extension ControlPlane {
   /// The answers to requests for addresses, by number.
-  typealias Waiting = [UInt64: CheckedContinuation<
+  typealias AllocationWaiters = [UInt64: CheckedContinuation<
     Result<AddressGrant, ControlPlaneError>, Never
   >]
 
   /// How long a container that was given a certain address waits until its owner agrees.
-  private static let claimPatience = Duration.seconds(2)
+  private static let claimTimeout = Duration.seconds(2)
   /// How many allocated addresses may turn out to be in use before a request fails.
   private static let asideCountMax = 64
   /// How many may wait for an address: each has a connection to the API, which has room for some
@@ -31,15 +31,15 @@ extension ControlPlane {
   ///
   /// A claim waits only while its owner can be expected to answer.
   private func obtain(
-    _ wish: AddressArgument, for holder: String, patience: Duration?
+    _ wish: AddressArgument, for holder: String, timeout: Duration?
   ) async throws(ControlPlaneError) -> AddressGrant {
     if isStopping { throw .stopping }
-    try Addresses.check(holder: holder)
+    try IPAMController.check(holder: holder)
     guard waiting.count < Self.waitingCountMax else {
       throw .addressAwaited("\(waiting.count) other requests are already waiting")
     }
     return try await answer(to: try dispatcher.numberForAddress()) { number in
-      begin(number, wish, for: holder, patience: patience)
+      begin(number, wish, for: holder, timeout: timeout)
     }
   }
 
@@ -59,7 +59,7 @@ extension ControlPlane {
   }
 
   private func begin(
-    _ number: UInt64, _ wish: AddressArgument, for holder: String, patience: Duration?
+    _ number: UInt64, _ wish: AddressArgument, for holder: String, timeout: Duration?
   ) {
     do throws(ControlPlaneError) {
       try dispatcher.withAddresses { $0.order(number, wish, for: holder, at: $1, &$2) }
@@ -67,13 +67,13 @@ extension ControlPlane {
       waiting.removeValue(forKey: number)?.resume(returning: .failure(error))
     }
     settle()
-    guard waiting[number] != nil, let patience else { return }
+    guard waiting[number] != nil, let timeout else { return }
     if case .address = wish, let addresses = dispatcher.addresses,
-      !addresses.awaitsPeer(number, at: surroundings.clock()), !addresses.isSaving
+      !addresses.awaitsPeer(number, at: dependencies.clock()), !addresses.isSaving
     {
       return giveUp(number)
     }
-    let nanoseconds = Int(patience.nanoseconds)
+    let nanoseconds = Int(timeout.nanoseconds)
     executor.queue.asyncAfter(deadline: .now() + .nanoseconds(nanoseconds)) {
       self.assumeIsolated { $0.giveUp(number) }
     }
@@ -88,7 +88,7 @@ extension ControlPlane {
 
   /// Claims addresses and gets others; if one of them cannot be had it is none.
   private func obtain(
-    _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, patience: Duration
+    _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, timeout: Duration
   ) async throws(ControlPlaneError) -> [AddressGrant] {
     var grants: [AddressGrant] = []
     do throws(ControlPlaneError) {
@@ -97,7 +97,7 @@ extension ControlPlane {
       }
       for subnet in subnets {
         let wish = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
-        grants.append(try await obtain(wish, for: holder, patience: patience))
+        grants.append(try await obtain(wish, for: holder, timeout: timeout))
       }
       return grants
     } catch {
@@ -109,17 +109,17 @@ extension ControlPlane {
   /// Claims an address that somebody typed.
   ///
   /// If its owner cannot be asked now, or keeps it for somebody who may have gone, it is used all
-  /// the same, as without allocation: whoever uses it answers for it. The part `Addresses` claims
-  /// it again for as long as a container has it, and the status says so.
+  /// the same, as without allocation: whoever uses it answers for it. The part `IPAMController`
+  /// claims it again for as long as a container has it, and the status says so.
   private func claim(
     _ prefix: IPv4Prefix, for holder: String
   ) async throws(ControlPlaneError) -> AddressGrant {
     let typed = AddressGrant(address: prefix, isNew: false)
     guard dispatcher.addresses?.hasRing == true else { return typed }
     do throws(ControlPlaneError) {
-      return try await obtain(.address(prefix), for: holder, patience: Self.claimPatience)
+      return try await obtain(.address(prefix), for: holder, timeout: Self.claimTimeout)
     } catch {
-      guard Addresses.isUsable(despite: error) else { throw error }
+      guard IPAMController.isUsable(despite: error) else { throw error }
       return typed
     }
   }
@@ -147,8 +147,8 @@ extension ControlPlane {
     do { wanted = try AddressList.sorted(arguments) } catch { throw .request(error) }
     if let hostname { try dispatcher.checkNames([hostname]) }
     let exposed = try await use(
-      wanted.addresses, wanted.subnets, for: HolderReport.host,
-      patience: .seconds(AttachRequest.usualWaitSeconds)
+      wanted.addresses, wanted.subnets, for: AddressOwnerReport.host,
+      timeout: .seconds(AttachRequest.defaultWaitSeconds)
     ) { (addresses, found) throws(ControlPlaneError) in
       defer { self.settle() }
       try self.dispatcher.expose(addresses)
@@ -163,7 +163,7 @@ extension ControlPlane {
     try nameImports()
     guard let hostname else { return exposed }
     let name = NameRequest(
-      hostname: hostname, container: HolderReport.host, addresses: exposed.map(\.address))
+      hostname: hostname, container: AddressOwnerReport.host, addresses: exposed.map(\.address))
     _ = try change { () throws(ControlPlaneError) in try dispatcher.addNames(name) }
     return exposed
   }
@@ -173,11 +173,11 @@ extension ControlPlane {
   ///
   /// If one of these turns out to be somebody's, others are tried. If it fails all go back.
   func use<Value: Sendable>(
-    _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, patience: Duration,
+    _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, timeout: Duration,
     _ body: ([IPv4Prefix], [IPv4Prefix]) async throws(ControlPlaneError) -> Value
   ) async throws(ControlPlaneError) -> Value {
     for trial in 0... {
-      let grants = try await obtain(addresses, subnets, for: holder, patience: patience)
+      let grants = try await obtain(addresses, subnets, for: holder, timeout: timeout)
       let all = grants.map(\.address)
       let found = Array(all.dropFirst(addresses.count))
       do throws(ControlPlaneError) {
@@ -217,7 +217,7 @@ extension ControlPlane {
     _ subnet: IPv4Prefix?, for holder: String
   ) async throws(ControlPlaneError) -> IPv4Prefix {
     let wish = subnet.map { AddressArgument.subnet($0) } ?? .defaultSubnet
-    return try await finish(obtain(wish, for: holder, patience: nil), for: holder)
+    return try await finish(obtain(wish, for: holder, timeout: nil), for: holder)
   }
 
   /// Has an address be a holder's, who may use it already; outside of the range it is only noted.
@@ -225,7 +225,7 @@ extension ControlPlane {
     _ address: IPv4Prefix, holder: String
   ) async throws(ControlPlaneError) {
     let wish = AddressArgument.address(address)
-    _ = try await finish(obtain(wish, for: holder, patience: nil), for: holder)
+    _ = try await finish(obtain(wish, for: holder, timeout: nil), for: holder)
   }
 
   /// If whoever asked has gone meanwhile, the address goes back.
@@ -233,7 +233,7 @@ extension ControlPlane {
     _ grant: AddressGrant, for holder: String
   ) throws(ControlPlaneError) -> IPv4Prefix {
     guard Task.isCancelled else { return grant.address }
-    giveBack([grant], of: HolderReport.holder(holder, of: grant.address))
+    giveBack([grant], of: AddressOwnerReport.holder(holder, of: grant.address))
     throw .addressAwaited("the client disconnected")
   }
 
@@ -244,8 +244,8 @@ extension ControlPlane {
     var released: [IPv4Prefix] = []
     let number = try dispatcher.numberForAddress()
     guard dispatcher.addresses?.isHeld(address, by: holder) == true else { return [] }
-    keeping.waiters.insert(number)
-    defer { keeping.waiters.remove(number) }
+    storeState.waiters.insert(number)
+    defer { storeState.waiters.remove(number) }
     _ = try await answer(to: number) { number in
       released = (try? dispatcher.release(address, of: holder, telling: number)) ?? []
       settle()
@@ -299,7 +299,7 @@ extension ControlPlane {
   }
 
   /// Who has which addresses on this host.
-  package func holderReports() -> [HolderReport] { dispatcher.addresses?.holders ?? [] }
+  package func holderReports() -> [AddressOwnerReport] { dispatcher.addresses?.holders ?? [] }
 }
 
 // Requests about addresses. Whoever asks for one may have to wait: `Effect.grant` is the answer.
@@ -307,18 +307,18 @@ extension Dispatcher {
   /// The number of a request to come; throws if this host gives out no addresses.
   func numberForAddress() throws(ControlPlaneError) -> UInt64 {
     guard let number = addresses?.nextNumber() else {
-      throw .noAllocation(options.allocationObstacle)
+      throw .noAllocation(options.allocationBlocker)
     }
     return number
   }
 
   /// Like `run`, but throws if this host allocates no addresses.
   func withAddresses<Value>(
-    _ body: (Addresses, MeshInstant, inout Outbox) throws(ControlPlaneError) -> Value
+    _ body: (IPAMController, MeshInstant, inout EventOutbox) throws(ControlPlaneError) -> Value
   ) throws(ControlPlaneError) -> Value {
-    guard let addresses else { throw .noAllocation(options.allocationObstacle) }
+    guard let addresses else { throw .noAllocation(options.allocationBlocker) }
     return try run { outbox throws(ControlPlaneError) in
-      try body(addresses, surroundings.clock(), &outbox)
+      try body(addresses, dependencies.clock(), &outbox)
     }
   }
 
@@ -340,9 +340,9 @@ extension Dispatcher {
   }
 
   /// Finds out whether containers that have addresses of a request are still there.
-  func lookAtHolders(of request: AttachRequest.Validated) {
+  func checkHolders(of request: AttachRequest.Validated) {
     let ports = request.addresses.compactMap { containers.all.holder(of: $0.address)?.port }
-    if !ports.isEmpty { send(.containers(.look(ports))) }
+    if !ports.isEmpty { send(.containers(.recheck(ports))) }
   }
 
   /// Detaches all containers from the overlay, and releases what others than the host and services
@@ -352,7 +352,7 @@ extension Dispatcher {
     for port in ports { try containers.all.checkChangeable(port) }
     for port in ports { _ = try detach([], at: port) }
     for holder in addresses?.holders.map(\.holder) ?? []
-    where holder != HolderReport.host && !holder.hasPrefix(HolderReport.service("")) {
+    where holder != AddressOwnerReport.host && !holder.hasPrefix(AddressOwnerReport.service("")) {
       _ = try release(nil, of: holder)
     }
   }
@@ -372,14 +372,14 @@ extension Dispatcher {
   /// By what the addresses of the interface are kept that a request is about.
   func holder(of request: AttachRequest.Validated) -> String {
     let path = request.namespace.networkNamespacePath
-    let namespace = try? surroundings.container(of: request)
+    let namespace = try? dependencies.container(of: request)
     let port = namespace.flatMap { containers.all.port(in: $0, interface: request.interface) }
     if let report = port.flatMap(containers.report(of:)) {
       return addresses?.holder(of: report)
-        ?? Tenants.holder(netns: report.netns, interface: report.interface)
+        ?? AddressLeases.holder(netns: report.netns, interface: report.interface)
     }
-    return Tenants.holder(
-      netns: path, interface: request.interface ?? AttachSpecification.usualInterfaceName)
+    return AddressLeases.holder(
+      netns: path, interface: request.interface ?? AttachSpecification.defaultInterfaceName)
   }
 
   // MARK: The host itself
@@ -388,7 +388,7 @@ extension Dispatcher {
   func expose(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     let wanted = prefixes.filter { !hostPort.addresses.contains($0.address) }
     try containers.checkNoneHas(wanted)
-    if !wanted.isEmpty { try checkAnswers(to: ask(wanted.map(\.address)), except: nil) }
+    if !wanted.isEmpty { try checkAnswers(to: sendQuery(wanted.map(\.address)), except: nil) }
     defer { pass(.hostAddresses(hostPort.exposedAddresses)) }
     // Those that it has already are kept for it from now on.
     try hostPort.expose(prefixes)
@@ -399,7 +399,7 @@ extension Dispatcher {
     let hidden = try hostPort.hide(prefixes)
     pass(.hostAddresses(hostPort.exposedAddresses))
     for prefix in hidden where addresses != nil {
-      _ = try release(prefix.address, of: HolderReport.host)
+      _ = try release(prefix.address, of: AddressOwnerReport.host)
     }
     return hidden
   }
@@ -408,6 +408,6 @@ extension Dispatcher {
 
   /// How addresses are given out; nil without a mesh, or if the configuration wants none.
   func allocationReport() -> AllocationReport? {
-    addresses?.report(at: surroundings.clock()) ?? options.reportWithoutAllocation
+    addresses?.report(at: dependencies.clock()) ?? options.reportWithoutAllocation
   }
 }

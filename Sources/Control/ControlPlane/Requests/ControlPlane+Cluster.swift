@@ -42,7 +42,7 @@ extension ControlPlane {
   ) async throws(ControlPlaneError) -> [PolicyReport] {
     try await wakeDirectory()
     do { try dispatcher.cluster.policies.checkRoom(for: policies) } catch { throw .request(error) }
-    let bodies = Dictionary(policies.map { ($0.fullName, Document.body($0)) }) { $1 }
+    let bodies = Dictionary(policies.map { ($0.fullName, ReplicatedRecord.body($0)) }) { $1 }
     let names: Set<String> = Set(bodies.keys)
     try await keep { () throws(ControlPlaneError) in
       try dispatcher.write(reportOnly ? .reportOnly : .policy, bodies)
@@ -72,7 +72,9 @@ extension ControlPlane {
   }
 
   /// What would become of a connection.
-  package func test(_ question: PolicyQuestion) async throws(ControlPlaneError) -> [PolicyAnswer] {
+  package func test(
+    _ question: PolicyTestRequest
+  ) async throws(ControlPlaneError) -> [PolicyTestResult] {
     try await wakeDirectory()
     return try dispatcher.cluster.answers(to: question)
   }
@@ -80,12 +82,13 @@ extension ControlPlane {
   // MARK: Kubernetes
 
   /// Replaces what is known of Kubernetes.
-  package func set(_ state: ClusterState) async throws(ControlPlaneError) {
+  package func set(_ state: KubernetesState) async throws(ControlPlaneError) {
     try await keep { dispatcher.send(.directory(.kubernetes(state))) }
   }
 
   /// Changes it, by a request of `length` bytes; false if that is about another revision.
-  package func apply(_ change: ClusterChange, length: Int) async throws(ControlPlaneError) -> Bool {
+  package func apply(_ change: KubernetesDelta, length: Int) async throws(ControlPlaneError) -> Bool
+  {
     guard dispatcher.cluster.directory.kubernetesRevision == change.revision else { return false }
     try await keep { dispatcher.send(.directory(.kubernetesChanged(change, length: length))) }
     return true
@@ -122,7 +125,7 @@ extension ControlPlane {
   package func introduce(_ namespaces: [String], labels: [String: String]) {
     guard !isStopping else { return }
     for port in dispatcher.containers.ports(inNamespaces: namespaces) {
-      dispatcher.pass(.introduced(port, Badge(labels: labels)))
+      dispatcher.pass(.introduced(port, ContainerIdentity(labels: labels)))
     }
     settle()
   }
@@ -160,8 +163,8 @@ extension ControlPlane {
     let wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
     do { wanted = try AddressList.sorted([service.address]) } catch { throw .request(error) }
     try await use(
-      wanted.addresses, wanted.subnets, for: HolderReport.service(service.name),
-      patience: .seconds(AttachRequest.usualWaitSeconds)
+      wanted.addresses, wanted.subnets, for: AddressOwnerReport.service(service.name),
+      timeout: .seconds(AttachRequest.defaultWaitSeconds)
     ) { (addresses, _) throws(ControlPlaneError) in
       defer { self.settle() }
       try self.dispatcher.create(service, at: addresses[0])
@@ -182,7 +185,7 @@ extension ControlPlane {
   /// Gives the host an address that a service needs; the status says so until it has one.
   func expose(forServicesIn subnet: IPv4Prefix) async {
     do { _ = try await giveHost(ExposeRequest(addresses: [.subnet(subnet)])) } catch {
-      surroundings.logger.warning("not exposed", metadata: ["problem": "\(error)"])
+      dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
     }
   }
 }
@@ -191,12 +194,12 @@ extension ControlPlane {
 extension Dispatcher {
   /// What is wrong with them.
   var clusterProblems: [String] {
-    cluster.problems(at: surroundings.clock(), hasFirewall: firewall != nil)
+    cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil)
   }
 
-  /// Gives documents new bodies on all hosts (`ClusterDirectory.write`).
+  /// Gives documents new bodies on all hosts (`ClusterStateReplicator.write`).
   func write(
-    _ kind: Document.Kind, _ bodies: [String: String]
+    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String]
   ) throws(ControlPlaneError) {
     try run { outbox throws(ControlPlaneError) in try cluster.directory.write(kind, bodies, &outbox)
     }
@@ -207,8 +210,9 @@ extension Dispatcher {
     guard !report.isDockers else { return }
     // All its interfaces have the same labels, or a further one would be a way around policies.
     let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
-    let badge: Badge = cluster.directory.badge(for: request, at: ports)
-    for port in ports { pass(.introduced(port, badge)) }
+    let containerIdentity: ContainerIdentity = cluster.directory.containerIdentity(
+      for: request, at: ports)
+    for port in ports { pass(.introduced(port, containerIdentity)) }
   }
 
   /// Changes the labels of a container, at each of its interfaces; returns all that it has.
@@ -218,7 +222,7 @@ extension Dispatcher {
       return cluster.directory.labels(at: ports)
     }
     let isDockers: Bool = ports.contains { containers.report(of: $0)?.isDockers == true }
-    var outbox = Outbox()
+    var outbox = EventOutbox()
     let labels = try cluster.directory.label(request, at: ports, isDockers: isDockers, &outbox)
     pass(&outbox)
     return labels
@@ -240,13 +244,13 @@ extension Dispatcher {
     }
     try checkUnused(prefix.address)
     try check(made)
-    try write(.service, [made.name: Document.body(made)])
+    try write(.service, [made.name: ReplicatedRecord.body(made)])
   }
 
-  /// Puts a service in the place of the one of its name (`Balancer.replacement`).
+  /// Puts a service in the place of the one of its name (`LoadBalancerController.replacement`).
   func replace(_ service: BalancedService, mayDiffer: Bool) throws(ControlPlaneError) {
     let next: BalancedService = try cluster.balancer.replacement(service, mayDiffer: mayDiffer)
-    try write(.service, [next.name: Document.body(next)])
+    try write(.service, [next.name: ReplicatedRecord.body(next)])
   }
 
   /// Throws if this host has an address, or anybody answers for it.
@@ -254,17 +258,17 @@ extension Dispatcher {
     let own = hostPort.addresses.contains(address) ? hostPort.mac : nil
     if let mac = containers.all.holder(of: address)?.interface.record.mac ?? own {
       throw .addressTaken(
-        AddressClaim(address: address, mac: mac),
+        ARPClaim(address: address, mac: mac),
         "\(address) is in use on this host; give another address")
     }
-    try checkAnswers(to: ask([address]), except: nil)
+    try checkAnswers(to: sendQuery([address]), except: nil)
   }
 }
 
-extension Containers {
+extension AttachmentController {
   /// The ports on the overlay of the one container that has this namespace, address or name.
   fileprivate func ports(
-    called text: String, among members: [PortIndex: Member]
+    called text: String, among members: [PortIndex: ContainerRecord]
   ) throws(ControlPlaneError) -> [PortIndex] {
     let found = members.compactMap { port, member -> String? in
       guard let path = namespacePath(of: port) else { return nil }

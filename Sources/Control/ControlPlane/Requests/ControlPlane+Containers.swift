@@ -39,11 +39,11 @@ extension ControlPlane {
       return try dispatcher.addInterface(valid, to: vlan)
     }
     // Before an address is taken and written down for it.
-    if valid.isConfigured { _ = try surroundings.container(of: valid) }
-    dispatcher.lookAtHolders(of: valid)
+    if valid.isConfigured { _ = try dependencies.container(of: valid) }
+    dispatcher.checkHolders(of: valid)
     let holder = dispatcher.holder(of: valid)
     return try await use(
-      valid.addresses, valid.subnets, for: holder, patience: valid.patience
+      valid.addresses, valid.subnets, for: holder, timeout: valid.timeout
     ) { (addresses, allocated) throws(ControlPlaneError) in
       var wanted = valid
       wanted.addresses = addresses
@@ -63,7 +63,7 @@ extension ControlPlane {
             try? await Task.sleep(for: .milliseconds(250))
             continue
           case .alreadyAttached, .addressTaken:
-            self.surroundings.logger.warning("not attached", metadata: ["problem": "\(error)"])
+            self.dependencies.logger.warning("not attached", metadata: ["problem": "\(error)"])
           default: break
           }
           throw error
@@ -79,7 +79,7 @@ extension ControlPlane {
     defer { settle() }
     let taken = try dispatcher.detach(request)
     for report in taken {
-      surroundings.logger.info("detached", metadata: ["interface": "\(report.hostInterface)"])
+      dependencies.logger.info("detached", metadata: ["interface": "\(report.hostInterface)"])
     }
     return taken
   }

@@ -43,7 +43,7 @@ extension ControlPlane {
 
   /// Whether one of the host's interfaces has an address whose subnet reaches into this one.
   package func hasRoute(into subnet: IPv4Prefix) -> Bool {
-    let own = (try? surroundings.host.addresses(of: nil)) ?? []
+    let own = (try? dependencies.host.addresses(of: nil)) ?? []
     return own.contains { $0.contains(subnet.network) || subnet.contains($0.network) }
   }
 

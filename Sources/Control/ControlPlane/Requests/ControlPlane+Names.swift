@@ -24,7 +24,7 @@ extension ControlPlane {
     } catch .notSaved {
       // It has them; the status says that they are not stored yet.
     } catch {
-      surroundings.logger.warning(
+      dependencies.logger.warning(
         "no name", metadata: ["interface": "\(report.hostInterface)", "problem": "\(error)"])
     }
     await awaitPacketFilter(for: report)
@@ -35,23 +35,23 @@ extension ControlPlane {
   /// If it `isCommon`, all networks hear the short name, and else only that of each address.
   package func addNames(
     _ request: NameRequest, isCommon: Bool = true
-  ) async throws(ControlPlaneError) -> [NameReport] {
+  ) async throws(ControlPlaneError) -> [DNSEntryReport] {
     try await keep { () throws(ControlPlaneError) in
       try dispatcher.addNames(request, isCommon: isCommon)
     }
   }
 
   /// Notes what Docker says of the container that some paths lead to.
-  package func note(_ verdict: ResolverOptions, inNamespaces paths: [String]) {
+  package func record(_ verdict: ResolverOptions, inNamespaces paths: [String]) {
     guard !isStopping else { return }
-    let containers: Containers = dispatcher.containers
-    dispatcher.names?.note(
+    let containers: AttachmentController = dispatcher.containers
+    dispatcher.names?.record(
       verdict, behind: containers.ports(inNamespaces: paths).map(containers.interfaceName(of:)))
   }
 
   /// Notes the servers in Docker's settings, and whether containers on its bridges ask us.
-  package func noteDocker(servers: [IPv4Address], isAskedOnHost: Bool) {
-    notify { $0.names?.noteDocker(servers: servers, isAskedOnHost: isAskedOnHost, &$1) }
+  package func recordDocker(servers: [IPv4Address], isAskedOnHost: Bool) {
+    notify { $0.names?.recordDocker(servers: servers, isAskedOnHost: isAskedOnHost, &$1) }
   }
 
   /// Takes names from this host that fit all that a request says; returns their number.
@@ -74,16 +74,16 @@ extension ControlPlane {
   }
 
   /// How names are served, without the names themselves; nil if none are kept.
-  package func namesOverview() -> NamesReport? { dispatcher.names?.report }
+  package func namesOverview() -> DNSStatusReport? { dispatcher.names?.report }
 
   /// All names, and if `withRemoved` those that were removed lately; nil if none are kept.
-  package func namesReport(withRemoved: Bool) -> NamesReport? {
+  package func namesReport(withRemoved: Bool) -> DNSStatusReport? {
     dispatcher.names?.report(withRemoved: withRemoved, origin: dispatcher.reference(to:))
   }
 }
 
 extension Dispatcher {
-  func requireNames() throws(ControlPlaneError) -> Names {
+  func requireNames() throws(ControlPlaneError) -> DNSController {
     guard let names else { throw .noNames }
     return names
   }
@@ -94,7 +94,7 @@ extension Dispatcher {
     _ = try requireNames().hostnames(hostnames)
   }
 
-  /// Gives a container that was just attached its names (`Names.give`), if names are kept.
+  /// Gives a container that was just attached its names (`DNSController.give`), if names are kept.
   func giveNames(
     _ typed: [String]?, to report: AttachmentReport, isReplacing: Bool = false
   ) throws(ControlPlaneError) {
@@ -108,10 +108,10 @@ extension Dispatcher {
   /// networks hear the short name.
   func addNames(
     _ request: NameRequest, isCommon: Bool = true
-  ) throws(ControlPlaneError) -> [NameReport] {
+  ) throws(ControlPlaneError) -> [DNSEntryReport] {
     let added = try run { outbox throws(ControlPlaneError) in
       try requireNames().add(request, isCommon: isCommon, &outbox)
     }
-    return added.map { NameReport($0, origin: reference(to: $0.origin)) }
+    return added.map { DNSEntryReport($0, origin: reference(to: $0.origin)) }
   }
 }

@@ -15,7 +15,7 @@ extension ControlPlane {
   }
 
   /// Has neighbours say which of their links are silent, for the reports of the next seconds.
-  package func askForSilentLinks() { send(.peers(.mesh(.silentLinksWanted))) }
+  package func requestSilentLinks() { send(.peers(.mesh(.silentLinksWanted))) }
 
   /// Is connected to these peers from now on, as well as to those before or, with `isReplacing`,
   /// instead of them; each is one that `PeerTarget` reads.
@@ -23,7 +23,7 @@ extension ControlPlane {
     if isStopping { throw .stopping }
     guard let peers = dispatcher.peers else { throw .noMesh }
     dispatcher.run {
-      peers.connect(targets, isReplacing: isReplacing, at: surroundings.clock(), &$0)
+      peers.connect(targets, isReplacing: isReplacing, at: dependencies.clock(), &$0)
     }
     settle()
   }
@@ -32,7 +32,7 @@ extension ControlPlane {
   package func forget(_ targets: [String]) throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     guard let peers = dispatcher.peers else { throw .noMesh }
-    dispatcher.run { peers.forget(targets, at: surroundings.clock(), &$0) }
+    dispatcher.run { peers.forget(targets, at: dependencies.clock(), &$0) }
     settle()
   }
 }

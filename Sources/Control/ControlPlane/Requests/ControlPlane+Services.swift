@@ -51,7 +51,7 @@ extension ControlPlane {
     let report = try service(called: name)
     try await changeFirewall { firewall, outbox in firewall.set(nil, called: name, &outbox) }
     if report.service.direction == .import, dispatcher.names != nil {
-      _ = try await removeNames(NameRequest(hostname: name, container: HolderReport.host))
+      _ = try await removeNames(NameRequest(hostname: name, container: AddressOwnerReport.host))
     }
     try await keep {}
     return report
@@ -84,7 +84,7 @@ extension ControlPlane {
       try dispatcher.checkNames([name])
       return request
     }
-    let addresses = await withCheckedContinuation { [host = surroundings.host] continuation in
+    let addresses = await withCheckedContinuation { [host = dependencies.host] continuation in
       DispatchQueue.global().async { continuation.resume(returning: host.addresses(ofName: name)) }
     }
     guard let address = addresses.compactMap(\.ipv4).first(where: \.isUnicast) else {
@@ -104,12 +104,12 @@ extension ControlPlane {
     guard dispatcher.names != nil, !names.isEmpty else { return }
     try change { () throws(ControlPlaneError) in
       for name in names {
-        _ = try dispatcher.addNames(NameRequest(hostname: name, container: HolderReport.host))
+        _ = try dispatcher.addNames(NameRequest(hostname: name, container: AddressOwnerReport.host))
       }
     }
   }
 
-  private func requireFirewall() throws(ControlPlaneError) -> Firewall {
+  private func requireFirewall() throws(ControlPlaneError) -> FirewallController {
     guard let firewall = dispatcher.firewall else {
       throw .noFirewall(
         "firewall management is disabled; set firewall.enabled = true and restart weftd")
@@ -119,12 +119,12 @@ extension ControlPlane {
 
   /// Changes what is wanted of the packet filter; returns when that holds or has failed.
   func changeFirewall(
-    _ body: (Firewall, inout Outbox) throws(ControlPlaneError) -> Void
+    _ body: (FirewallController, inout EventOutbox) throws(ControlPlaneError) -> Void
   ) async throws(ControlPlaneError) {
     if isStopping { throw .stopping }
-    let firewall: Firewall = try requireFirewall()
+    let firewall: FirewallController = try requireFirewall()
     try dispatcher.run { outbox throws(ControlPlaneError) in try body(firewall, &outbox) }
-    if !firewall.isTold { dispatcher.run { firewall.look(&$0) } }
+    if !firewall.isReported { dispatcher.run { firewall.reconcile(&$0) } }
     settle()
     await awaitPacketFilter()
   }
@@ -132,7 +132,7 @@ extension ControlPlane {
   /// Returns when the packet filter has done what it was told, after 10 s at most.
   func awaitPacketFilter() async {
     for _ in 0..<2000 {
-      guard dispatcher.firewall?.isLooking == true, !isStopping,
+      guard dispatcher.firewall?.isChecking == true, !isStopping,
         (try? await Task.sleep(for: .milliseconds(5))) != nil
       else { return }
     }

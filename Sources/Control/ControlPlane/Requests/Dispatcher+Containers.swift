@@ -21,8 +21,8 @@ extension Dispatcher {
     _ request: AttachRequest.Validated, allocated: [IPv4Prefix] = [], isRetry: Bool
   ) throws(ControlPlaneError) -> AttachmentReport {
     var valid = request
-    let namespace = try surroundings.container(of: valid)
-    send(.containers(.look(containers.all.ports(concernedBy: valid, in: namespace))))
+    let namespace = try dependencies.container(of: valid)
+    send(.containers(.recheck(containers.all.ports(concernedBy: valid, in: namespace))))
     let own = hostPort.addresses
     try containers.all.check(
       allocated: allocated, for: valid, in: namespace, host: (own, hostPort.mac))
@@ -40,10 +40,10 @@ extension Dispatcher {
       throw .alreadyAttached(
         "\(own) is in use: this host has it itself, on weft0; give another address")
     }
-    var outbox = Outbox()
+    var outbox = EventOutbox()
     if let port = known {
       try containers.all.check(valid.addresses, areNewAt: port)
-      try checkAnswers(to: ask(addresses), except: containers.report(of: port)?.mac)
+      try checkAnswers(to: sendQuery(addresses), except: containers.report(of: port)?.mac)
       try containers.add(valid.addresses, at: port, &outbox)
       pass(&outbox)
       // Only now may it speak for them; who is not told asks in time.
@@ -51,7 +51,7 @@ extension Dispatcher {
       return try attached(port)
     }
     // A file may have hundreds of ports, and a rival of theirs is found and told of later.
-    let question = valid.isConfigured && allocated.isEmpty ? ask([]) : ask(addresses)
+    let question = valid.isConfigured && allocated.isEmpty ? sendQuery([]) : sendQuery(addresses)
     if isRetry { try checkAnswers(to: question, except: valid.mac) }
     let preparation = try containers.prepare(valid)
     do throws(ControlPlaneError) {
@@ -74,19 +74,19 @@ extension Dispatcher {
 
   /// Brings a prepared container onto the switch; what it may send is published before.
   func finish(
-    _ preparation: ContainerMaker.Preparation, for request: AttachRequest.Validated
+    _ preparation: InterfaceFactory.PendingInterface, for request: AttachRequest.Validated
   ) throws(ControlPlaneError) -> PortIndex {
-    let occupant = PortOccupant(
+    let occupant = AttachedContainer(
       mac: preparation.mac, addresses: request.addresses, isIsolated: request.isIsolated)
     if let vlan = request.vlan {
       send(.onVLAN(preparation.port, VLANMember(vlan: vlan, mac: preparation.mac)))
     } else {
       pass(.occupant(preparation.port, occupant))
     }
-    var outbox = Outbox()
+    var outbox = EventOutbox()
     defer { pass(&outbox) }
     do throws(ControlPlaneError) { return try containers.finish(preparation, &outbox) } catch {
-      outbox.tell(.occupant(preparation.port, nil))
+      outbox.emit(.occupant(preparation.port, nil))
       throw error
     }
   }
@@ -108,7 +108,7 @@ extension Dispatcher {
     do { valid = try request.validated() } catch { throw .request(error) }
     let path = valid.namespace.networkNamespacePath
     let meant = try containers.all.addresses(
-      meantBy: request, in: try? surroundings.host.containerNamespace(at: path),
+      meantBy: request, in: try? dependencies.host.containerNamespace(at: path),
       at: valid.namespace,
       defaultSubnet: request.subnets.isEmpty ? nil : allocationReport()?.defaultSubnet)
     var taken: [AttachmentReport] = []
@@ -125,7 +125,7 @@ extension Dispatcher {
   func detach(
     _ addresses: [IPv4Prefix], at port: PortIndex
   ) throws(ControlPlaneError) -> AttachmentReport? {
-    var outbox = Outbox()
+    var outbox = EventOutbox()
     let report = try containers.detach(addresses, at: port, &outbox)
     pass(&outbox)
     try containers.confirmDetached(port)
@@ -134,15 +134,15 @@ extension Dispatcher {
 
   // MARK: Addresses that somebody else has
 
-  func ask(_ addresses: [IPv4Address]) -> HostPort.Question {
-    hostPort.ask(
+  func sendQuery(_ addresses: [IPv4Address]) -> HostPortController.AddressProbe {
+    hostPort.sendQuery(
       addresses,
       isAnybodyThere: !addresses.isEmpty && (!endpoints.isEmpty || peers?.isAlone == false))
   }
 
   /// Throws if somebody other than `mac` answers for an address.
   func checkAnswers(
-    to question: HostPort.Question, except mac: MACAddress?
+    to question: HostPortController.AddressProbe, except mac: MACAddress?
   ) throws(ControlPlaneError) {
     guard let claim = hostPort.answer(to: question, except: mac) else { return }
     // It may have been heard for the first time just now.
@@ -168,18 +168,18 @@ extension Dispatcher {
     var namespace = UInt64.max
     if endpoint == nil {
       let path = request.namespace.networkNamespacePath
-      do { namespace = try surroundings.host.containerNamespace(at: path) } catch {
+      do { namespace = try dependencies.host.containerNamespace(at: path) } catch {
         throw .host(error)
       }
     }
-    send(.containers(.look(containers.all.ports(concernedBy: request, in: namespace))))
+    send(.containers(.recheck(containers.all.ports(concernedBy: request, in: namespace))))
     try containers.all.check(request, in: namespace)
     let port: PortIndex
     if let known = containers.all.port(
       in: namespace, interface: request.interface, on: request.vlan)
     {
       try containers.all.check(request, fits: known, isIsolated: false)
-      var outbox = Outbox()
+      var outbox = EventOutbox()
       try containers.all.check(request.addresses, areNewAt: known)
       try containers.add(request.addresses, at: known, &outbox)
       pass(&outbox)
@@ -188,7 +188,7 @@ extension Dispatcher {
       if let mac = request.mac, mac == parent.mac || vlans.has(mac, on: request.vlan) {
         throw .alreadyAttached("the MAC address \(mac) is in use on \(vlan); give another one")
       }
-      let mtu = min(parent.mtu, surroundings.engine.frameLengthMax - 18)
+      let mtu = min(parent.mtu, dependencies.engine.frameLengthMax - 18)
       let preparation = try containers.prepare(request, for: endpoint, mtu: mtu)
       port = try finish(preparation, for: request)
     }

@@ -27,7 +27,7 @@ extension ControlPlane {
     }
     isTracing = true
     defer { isTracing = false }
-    let engine = surroundings.engine
+    let engine = dependencies.engine
     let clock = ContinuousClock()
     var recording = TraceRecording(
       count: order.count, ticks: engine.ticks, lostBefore: engine.traceLostCount)
@@ -37,7 +37,7 @@ extension ControlPlane {
     } catch {
       throw .engine(error)
     }
-    surroundings.logger.info(
+    dependencies.logger.info(
       "trace", metadata: ["frames": "\(order.count)", "seconds": "\(order.seconds)"])
     let end = began + .seconds(order.seconds)
     while !recording.isComplete, clock.now < end {
@@ -55,6 +55,6 @@ extension ControlPlane {
   private func takeTrace(into recording: inout TraceRecording) {
     // Names are looked up now: in the end a port may be gone.
     let names = dispatcher.traceNames
-    surroundings.engine.takeTrace { recording.add($0, names: names) }
+    dependencies.engine.takeTrace { recording.add($0, names: names) }
   }
 }

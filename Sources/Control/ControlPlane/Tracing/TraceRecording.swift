@@ -21,8 +21,8 @@ struct TraceRecording {
   var isComplete: Bool { frames.count >= count }
 
   /// Adds what a worker recorded.
-  mutating func add(_ record: TraceRecord, names: TraceNames) {
-    let story = TraceStory(record: record, names: names)
+  mutating func add(_ record: TraceRecord, names: TraceLabels) {
+    let story = TraceFormatter(record: record, names: names)
     frames.append((record.ticks, story.frame(milliseconds: 0)))
   }
 
@@ -47,7 +47,7 @@ struct TraceRecording {
   }
 }
 
-extension TraceNames {
+extension TraceLabels {
   /// The port that a person calls `name`: by its interface, or by the pod or namespace behind it
   /// as `weft ps` shows it or as a path.
   func port(named name: String) throws(RequestError) -> PortIndex {

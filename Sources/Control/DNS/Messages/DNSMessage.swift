@@ -65,13 +65,13 @@ public struct DNSMessage: Hashable, Sendable {
   /// The records that may help; without the extensions.
   public var additionals: [DNSRecord]
   /// The extensions; nil if the sender does not know them.
-  public var extensions: DNSExtensions?
+  public var extensions: EDNSRecord?
 
   /// Describes a message.
   public init(
     identifier: UInt16, flags: DNSFlags = [], code: ResponseCode = .noError,
     questions: [DNSQuestion] = [], answers: [DNSRecord] = [], authorities: [DNSRecord] = [],
-    additionals: [DNSRecord] = [], extensions: DNSExtensions? = nil
+    additionals: [DNSRecord] = [], extensions: EDNSRecord? = nil
   ) {
     self.identifier = identifier
     self.flags = flags
@@ -152,7 +152,7 @@ public struct DNSMessage: Hashable, Sendable {
       }
       let head = try reader.extensionsHead()
       code = ResponseCode(rawValue: UInt16(head.codeBits) << 4)
-      extensions = DNSExtensions(head, options: try reader.options())
+      extensions = EDNSRecord(head, options: try reader.options())
     }
     return records
   }

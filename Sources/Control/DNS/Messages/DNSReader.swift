@@ -85,8 +85,8 @@ struct DNSReader: ~Escapable {
   }
 
   /// What an OPT record says before its options; its name and type were read (RFC 6891, 6.1.2).
-  mutating func extensionsHead() throws(DNSError) -> DNSExtensions.Head {
-    DNSExtensions.Head(
+  mutating func extensionsHead() throws(DNSError) -> EDNSRecord.FixedFields {
+    EDNSRecord.FixedFields(
       udpSize: try uint16(), codeBits: try uint8(), version: try uint8(),
       isSecurityWanted: try uint16() & 0x8000 != 0)
   }
@@ -113,14 +113,14 @@ struct DNSReader: ~Escapable {
   mutating func skipOptions() throws(DNSError) { try forEachOption { _, _ in } }
 
   /// The options of an OPT record.
-  mutating func options() throws(DNSError) -> [DNSExtensions.Option] {
+  mutating func options() throws(DNSError) -> [EDNSRecord.Option] {
     var places: [(UInt16, Range<Int>)] = []
     try forEachOption { places.append(($0, $1)) }
-    var options: [DNSExtensions.Option] = []
+    var options: [EDNSRecord.Option] = []
     for (code, range) in places {
       var data: [UInt8] = []
       for index in range { data.append(bytes[index]) }
-      options.append(DNSExtensions.Option(code: code, data: data))
+      options.append(EDNSRecord.Option(code: code, data: data))
     }
     return options
   }

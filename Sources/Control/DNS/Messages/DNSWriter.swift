@@ -71,7 +71,7 @@ struct DNSWriter {
     append(rest)
   }
 
-  mutating func append(_ extensions: DNSExtensions, code: ResponseCode) {
+  mutating func append(_ extensions: EDNSRecord, code: ResponseCode) {
     append([0])
     append(RecordType.opt.rawValue)
     append(extensions.udpSize)
@@ -93,7 +93,7 @@ struct DNSWriter {
   }
 }
 
-extension DNSExtensions {
+extension EDNSRecord {
   /// Bytes of the record.
   fileprivate var length: Int { 11 + options.reduce(0) { $0 + 4 + $1.data.count } }
 }

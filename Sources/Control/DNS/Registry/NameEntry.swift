@@ -96,7 +96,7 @@ extension String {
 
 extension [NameEntry] {
   /// Where an entry of the key is, or belongs, in entries of one name in their order.
-  private func place(of entry: NameEntry) -> (index: Int, isThere: Bool) {
+  private func place(of entry: NameEntry) -> (index: Int, exists: Bool) {
     var low = 0
     var high = count
     while low < high {
@@ -111,13 +111,13 @@ extension [NameEntry] {
   /// The entry with the same key.
   func entry(like entry: NameEntry) -> NameEntry? {
     let place = place(of: entry)
-    return place.isThere ? self[place.index] : nil
+    return place.exists ? self[place.index] : nil
   }
 
   /// Puts an entry into its place; gives the one with the same key that was there.
   mutating func put(_ entry: NameEntry) -> NameEntry? {
     let place = place(of: entry)
-    guard place.isThere else {
+    guard place.exists else {
       insert(entry, at: place.index)
       return nil
     }

@@ -36,7 +36,7 @@ public enum NameError: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 /// The channels of gossip that a registry owns.
-public enum NameChannel: String, Sendable, CaseIterable {
+public enum NameGossipChannel: String, Sendable, CaseIterable {
   /// Weave's: which names there are.
   case names = "nameserver"
   /// Weft's own: how names are balanced. Weave's hosts pass it on without a look.
@@ -44,21 +44,21 @@ public enum NameChannel: String, Sendable, CaseIterable {
 }
 
 /// Something to be said on a channel.
-public struct NameSaying: Hashable, Sendable {
+public struct NameGossipPayload: Hashable, Sendable {
   /// The channel.
-  public let channel: NameChannel
+  public let channel: NameGossipChannel
   /// What is said.
   public let payload: [UInt8]
 
   /// Pairs a channel with a payload.
-  public init(channel: NameChannel, payload: [UInt8]) {
+  public init(channel: NameGossipChannel, payload: [UInt8]) {
     self.channel = channel
     self.payload = payload
   }
 }
 
 /// How a peer's message came.
-public enum NameWay: Sendable {
+public enum NameDeliveryMode: Sendable {
   /// From a neighbour: what is news in it is passed on.
   case gossip
   /// To everybody: all of it that can be used is passed on.

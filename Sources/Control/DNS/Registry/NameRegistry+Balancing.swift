@@ -6,7 +6,7 @@ public import Inet
 extension NameRegistry {
   /// Chooses how a name is balanced, on all hosts; nil: as usual.
   public mutating func setBalancing(
-    _ value: Balancing?, of hostname: String, wallClock: Int64
+    _ value: BalancingPolicy?, of hostname: String, wallClock: Int64
   ) throws(NameError) {
     try setRule(value?.number, of: hostname, at: nil, wallClock)
   }
@@ -47,7 +47,7 @@ extension NameRegistry {
   }
 
   /// How a name is balanced.
-  public func balancing(of hostname: String) -> Balancing {
+  public func balancing(of hostname: String) -> BalancingPolicy {
     balancing.rules[hostname.withFinalDot.lowerCasedName]?.balancing ?? .random
   }
 }

@@ -15,19 +15,19 @@ extension NameRegistry {
       entriesOfHost[entry.origin]?.names.insert(hostname)
       if entry.origin == name { namesOfContainer[entry.container, default: []].insert(hostname) }
     }
-    if (former?.isLive ?? false) != entry.isLive { note(entry, hostname) }
+    if (former?.isLive ?? false) != entry.isLive { record(entry, hostname) }
   }
 
   /// Notes that an entry began or ceased to hold.
-  private mutating func note(_ entry: NameEntry, _ hostname: String) {
+  private mutating func record(_ entry: NameEntry, _ hostname: String) {
     liveCount += entry.isLive ? 1 : -1
     if entry.origin == name { ownCount += entry.isLive ? 1 : -1 }
     changedNames.insert(hostname)
     changedAddresses.insert(entry.address)
-    let isThere =
+    let exists =
       entry.isLive
       || entriesOfName[hostname]?.contains { $0.isLive && $0.address == entry.address } ?? false
-    namesOfAddress[entry.address, default: []].set(hostname, isThere: isThere)
+    namesOfAddress[entry.address, default: []].set(hostname, exists: exists)
     if namesOfAddress[entry.address]?.isEmpty ?? false { namesOfAddress[entry.address] = nil }
   }
 
@@ -56,7 +56,7 @@ extension NameRegistry {
         }
         guard entry.isLive else { continue }
         entry.tombstone = 1
-        note(entry, hostname)
+        record(entry, hostname)
       }
     }
   }
@@ -127,7 +127,7 @@ extension NameRegistry {
       addresses.append(
         NameAddress(
           address: entry.address,
-          weight: rule?.weights[entry.address] ?? NameAddress.usualWeight, isLocal: isLocal,
+          weight: rule?.weights[entry.address] ?? NameAddress.defaultWeight, isLocal: isLocal,
           scope: scope))
     }
     return addresses
@@ -154,7 +154,7 @@ extension NameTable {
 
 extension [String] {
   /// Puts text into its place among others in order, or takes it out.
-  fileprivate mutating func set(_ text: String, isThere: Bool) {
+  fileprivate mutating func set(_ text: String, exists: Bool) {
     var low = 0
     var high = count
     while low < high {
@@ -162,7 +162,7 @@ extension [String] {
       if self[middle] < text { low = middle + 1 } else { high = middle }
     }
     let wasThere = low < count && self[low] == text
-    guard wasThere != isThere else { return }
-    if isThere { insert(text, at: low) } else { remove(at: low) }
+    guard wasThere != exists else { return }
+    if exists { insert(text, at: low) } else { remove(at: low) }
   }
 }

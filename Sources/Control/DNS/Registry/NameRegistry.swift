@@ -11,15 +11,15 @@ public import Inet
 /// before its restart it takes back, unless it has said the same again: so the names of containers
 /// that still run are to be added before peers are heard.
 ///
-/// After each change `table` has the names, `takeSayings` what is to be said to everybody. Times
-/// are seconds since 1970 of the host's clock.
+/// After each change `table` has the names, `takeGossipPayloads` what is to be said to everybody.
+/// Times are seconds since 1970 of the host's clock.
 public struct NameRegistry: Sendable {
   /// Seconds that a tombstone stays.
   public static let tombstoneTime: Int64 = 1800
   /// Seconds by which the clocks of two hosts may differ.
   public static let clockDifferenceMax: Int64 = 900
   /// Entries that are kept, at most, those of removed names included.
-  public static let usualCountMax = 500_000
+  public static let defaultCountMax = 500_000
 
   /// This host.
   public let name: PeerName
@@ -58,8 +58,8 @@ public struct NameRegistry: Sendable {
   /// How many names are below a name.
   var countBelow: [DomainName: Int] = [:]
   /// Own entries that changed and were not told yet.
-  private var unsaid: Set<NameEntry> = []
-  var balancing: BalancingBook
+  private var unannounced: Set<NameEntry> = []
+  var balancing: BalancingRegistry
   /// What the table does not have yet.
   var changedNames: Set<String> = []
   var changedAddresses: Set<IPv4Address> = []
@@ -81,22 +81,22 @@ public struct NameRegistry: Sendable {
   ///
   /// A host that could not read what it saved `isForgetful`: it learns from its peers what it had.
   public init(
-    name: PeerName, zone: NameZone = NameZone(), saved: [NameEntry] = [], isForgetful: Bool = false,
-    countMax: Int = NameRegistry.usualCountMax, random: any RandomNumberGenerator & Sendable
+    name: PeerName, zone: DNSZone = DNSZone(), saved: [NameEntry] = [], isForgetful: Bool = false,
+    countMax: Int = NameRegistry.defaultCountMax, random: any RandomNumberGenerator & Sendable
   ) {
     var random = random
     self.name = name
     self.countMax = countMax
     self.isForgetful = isForgetful
     table = NameTable(zone, seed: random.next())
-    balancing = BalancingBook(name: name)
+    balancing = BalancingRegistry(name: name)
     for entry in saved where entry.origin == name && entry.isLive && entry.isUsable {
       put(entry)
     }
     refreshTable()
   }
 
-  /// Whether names that are not in the table do not exist; set it false until `FirstExchange` is
+  /// Whether names that are not in the table do not exist; set it false until `InitialSyncTimer` is
   /// over.
   public var isComplete: Bool {
     get { table.isComplete }
@@ -236,7 +236,7 @@ public struct NameRegistry: Sendable {
   /// Changes an entry of this host, and has it told.
   private mutating func change(_ entry: NameEntry) {
     put(entry)
-    unsaid.insert(entry.key)
+    unannounced.insert(entry.key)
   }
 
   // MARK: Peers
@@ -280,17 +280,17 @@ public struct NameRegistry: Sendable {
   /// - Throws: if it cannot be read or the sender's clock is wrong. The connection that it came
   ///   over
   ///   is to be ended.
-  public mutating func hear(
-    _ payload: [UInt8], on channel: NameChannel, by way: NameWay, wallClock: Int64
+  public mutating func handle(
+    _ payload: [UInt8], on channel: NameGossipChannel, by way: NameDeliveryMode, wallClock: Int64
   ) throws(NameError) -> [[UInt8]] {
     guard channel == .names else {
-      let (onward, names) = try balancing.hear(payload, from: peers)
+      let (onward, names) = try balancing.handle(payload, from: peers)
       changedNames.formUnion(names)
       refreshTable()
       return onward
     }
-    let message: NameMessage
-    do throws(GobError) { message = try NameMessage(gob: payload) } catch {
+    let message: NameGossipMessage
+    do throws(GobError) { message = try NameGossipMessage(gob: payload) } catch {
       throw .unreadable(error)
     }
     let difference = message.timestamp.subtractingReportingOverflow(wallClock)
@@ -299,15 +299,15 @@ public struct NameRegistry: Sendable {
     else { throw .clock(difference.overflow ? message.timestamp : difference.partialValue) }
     var onward: [NameEntry] = []
     for entry in message.entries {
-      guard let isNews = hear(entry, wallClock), isNews || way == .broadcast else { continue }
+      guard let isNew = handle(entry, wallClock), isNew || way == .broadcast else { continue }
       onward.append(entry)
     }
     refreshTable()
-    return NameMessage.gobs(onward, timestamp: wallClock)
+    return NameGossipMessage.gobs(onward, timestamp: wallClock)
   }
 
   /// Merges an entry; gives whether it was news, and nil if it is not to be passed on in any case.
-  private mutating func hear(_ entry: NameEntry, _ wallClock: Int64) -> Bool? {
+  private mutating func handle(_ entry: NameEntry, _ wallClock: Int64) -> Bool? {
     guard entry.origin == name || peers.contains(entry.origin) else {
       if entry.isUsable, early.count < NameRegistry.earlyCountMax { early.append(entry) }
       return nil
@@ -374,39 +374,41 @@ public struct NameRegistry: Sendable {
   // MARK: What is said
 
   /// All that is known on a channel, for somebody who is to hear everything.
-  public func state(of channel: NameChannel, wallClock: Int64) -> [[UInt8]] {
+  public func state(of channel: NameGossipChannel, wallClock: Int64) -> [[UInt8]] {
     switch channel {
-    case .names: NameMessage.gobs(entries, timestamp: wallClock, areUnique: true)
+    case .names: NameGossipMessage.gobs(entries, timestamp: wallClock, areUnique: true)
     case .balancing: balancing.state
     }
   }
 
   /// Messages with some entries of a registry.
   public static func messages(_ entries: [NameEntry], wallClock: Int64) -> [[UInt8]] {
-    NameMessage.gobs(entries, timestamp: wallClock, areUnique: true)
+    NameGossipMessage.gobs(entries, timestamp: wallClock, areUnique: true)
   }
 
   /// What this host changed since the last call.
-  public mutating func takeNews(wallClock: Int64) -> NameNews {
-    let entries = unsaid.compactMap { entriesOfName[$0.hostname.lowerCasedName]?.entry(like: $0) }
-    unsaid = []
-    let names = NameMessage.gobs(entries, timestamp: wallClock, areUnique: true)
-    return NameNews(
-      sayings: names.map { NameSaying(channel: .names, payload: $0) }
-        + balancing.takeUnsaid().map { NameSaying(channel: .balancing, payload: $0) },
+  public mutating func takeUpdates(wallClock: Int64) -> NameUpdates {
+    let entries = unannounced.compactMap {
+      entriesOfName[$0.hostname.lowerCasedName]?.entry(like: $0)
+    }
+    unannounced = []
+    let names = NameGossipMessage.gobs(entries, timestamp: wallClock, areUnique: true)
+    return NameUpdates(
+      gossipPayloads: names.map { NameGossipPayload(channel: .names, payload: $0) }
+        + balancing.takeUnsent().map { NameGossipPayload(channel: .balancing, payload: $0) },
       entries: entries)
   }
 
   /// What everybody is to hear because of this host's changes since the last call.
-  public mutating func takeSayings(wallClock: Int64) -> [NameSaying] {
-    takeNews(wallClock: wallClock).sayings
+  public mutating func takeGossipPayloads(wallClock: Int64) -> [NameGossipPayload] {
+    takeUpdates(wallClock: wallClock).gossipPayloads
   }
 }
 
 /// What a host changed.
-public struct NameNews: Sendable {
+public struct NameUpdates: Sendable {
   /// What everybody is to hear.
-  public let sayings: [NameSaying]
+  public let gossipPayloads: [NameGossipPayload]
   /// This host's entries that changed, as they are now.
   public let entries: [NameEntry]
 }

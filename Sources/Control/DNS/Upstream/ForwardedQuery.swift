@@ -21,7 +21,7 @@ public struct ForwardedQuery: Sendable, Equatable {
   public let sizeMax: Int
   private let identifier: UInt16
   private let flags: DNSFlags
-  private let extensions: DNSExtensions?
+  private let extensions: EDNSRecord?
 
   /// Reads a client's query.
   public init(
@@ -39,7 +39,7 @@ public struct ForwardedQuery: Sendable, Equatable {
     identifier = message.identifier
     flags = message.flags.intersection([.recursionDesired, .checkingDisabled, .authentic])
     extensions = message.extensions.map { [sizeMax] extensions in
-      DNSExtensions(
+      EDNSRecord(
         udpSize: UInt16(clamping: min(sizeMax, Int(udpSizeMax))),
         isSecurityWanted: extensions.isSecurityWanted)
     }
@@ -53,7 +53,7 @@ public struct ForwardedQuery: Sendable, Equatable {
   }
 
   /// Judges what came from a server that was asked with an identifier.
-  public func judge(_ answer: Span<UInt8>, identifier: UInt16) -> Verdict {
+  public func evaluate(_ answer: Span<UInt8>, identifier: UInt16) -> Verdict {
     guard answer.count >= 12, UInt16(answer[0]) << 8 | UInt16(answer[1]) == identifier,
       answer[2] & 0xF8 == 0x80
     else { return .unrelated }

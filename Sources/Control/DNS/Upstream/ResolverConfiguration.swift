@@ -15,7 +15,7 @@ public struct ResolverConfiguration: Sendable, Equatable {
   public private(set) var problems: [String] = []
 
   /// Without a server the C library asks the host itself (resolv.conf(5)).
-  public static let usualServer = ServerAddress(IPv4Address(bits: 0x7F00_0001))
+  public static let defaultServer = ServerAddress(IPv4Address(bits: 0x7F00_0001))
   /// Servers that are used; libraries stop at 3.
   static let serversMax = 8
   private static let problemsMax = 20
@@ -30,7 +30,7 @@ public struct ResolverConfiguration: Sendable, Equatable {
   /// The servers without the host's own, which would ask themselves; the usual one if the file has
   /// none at all.
   public func servers(except own: Set<IPv4Address>) -> [ServerAddress] {
-    (servers.isEmpty ? [ResolverConfiguration.usualServer] : servers)
+    (servers.isEmpty ? [ResolverConfiguration.defaultServer] : servers)
       .filter { $0.ipv4.map(own.contains) != true }
   }
 
@@ -58,30 +58,30 @@ public struct ResolverConfiguration: Sendable, Equatable {
     case "nameserver": addServers(values, number)
     case "search", "domain": searchDomains = values.map(String.init)
     case "options", "sortlist": break
-    default: note(number, "'\(keyword)' is not known")
+    default: record(number, "'\(keyword)' is not known")
     }
   }
 
   private mutating func addServers(_ values: ArraySlice<Substring>, _ number: Int) {
-    if values.isEmpty { note(number, "a server without an address") }
+    if values.isEmpty { record(number, "a server without an address") }
     for value in values {
       guard let address = ServerAddress(String(value)), address.isUnicast else {
-        note(number, "'\(value)' is not a valid server address")
+        record(number, "'\(value)' is not a valid server address")
         continue
       }
       guard address.zone != nil || !address.isLinkLocal else {
-        note(number, "\(address) is link-local; add its interface, as in \(address)%eth0")
+        record(number, "\(address) is link-local; add its interface, as in \(address)%eth0")
         continue
       }
       guard !servers.contains(address) else { continue }
       guard servers.count < ResolverConfiguration.serversMax else {
-        return note(number, "more than \(ResolverConfiguration.serversMax) servers")
+        return record(number, "more than \(ResolverConfiguration.serversMax) servers")
       }
       servers.append(address)
     }
   }
 
-  private mutating func note(_ number: Int, _ problem: String) {
+  private mutating func record(_ number: Int, _ problem: String) {
     guard problems.count < ResolverConfiguration.problemsMax else { return }
     problems.append("line \(number): \(problem)")
   }

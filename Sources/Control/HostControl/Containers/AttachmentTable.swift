@@ -8,7 +8,7 @@ package import Inet
 package import Reports
 
 /// Attachments by port: who has what, and whether more would get into conflict with it.
-extension [PortIndex: Attachment] {
+extension [PortIndex: ContainerAttachment] {
   /// The lowest port nobody uses.
   var freePort: PortIndex? {
     PortIndex.containers.lazy.map { PortIndex($0) }.first { self[$0] == nil }
@@ -65,7 +65,7 @@ extension [PortIndex: Attachment] {
       let own = host.addresses.contains(address) ? host.mac : nil
       guard let mac = holder?.interface.record.mac ?? own else { continue }
       throw .addressTaken(
-        AddressClaim(address: address, mac: mac),
+        ARPClaim(address: address, mac: mac),
         "\(address) is in use: \(holder?.place ?? "weft0 of this host") has it")
     }
   }
@@ -172,7 +172,7 @@ extension [PortIndex: Attachment] {
     return values.filter { $0.interface.peer?.namespace == namespace }.map(\.port)
   }
 
-  package func holder(of address: IPv4Address) -> Attachment? {
+  package func holder(of address: IPv4Address) -> ContainerAttachment? {
     values.first { $0.has(address) }
   }
 }

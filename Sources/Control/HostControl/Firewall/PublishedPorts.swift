@@ -41,8 +41,8 @@ package struct PublishedPorts {
   init(saved: [String: Record]) { records = saved }
 
   /// Somebody is behind a port, or with nil nobody; false if no rule depends on that.
-  mutating func note(
-    _ occupant: PortOccupant?, at port: PortIndex, _ outbox: inout Outbox
+  mutating func record(
+    _ occupant: AttachedContainer?, at port: PortIndex, _ outbox: inout EventOutbox
   ) -> Bool {
     guard let key = occupants[port]?.key ?? occupant.map({ "\($0.identity.mac)" }) else {
       return false
@@ -54,20 +54,20 @@ package struct PublishedPorts {
   }
 
   /// Forgets those that ended while weftd did not run.
-  mutating func forgetAbsent(_ outbox: inout Outbox) {
+  mutating func forgetAbsent(_ outbox: inout EventOutbox) {
     let present: Set<String> = Set(occupants.values.map(\.key))
     for key in records.keys where !present.contains(key) { store(nil, as: key, &outbox) }
   }
 
   /// Has the container at a port publish these ports, and no others.
-  mutating func set(_ record: Record, at port: PortIndex, _ outbox: inout Outbox) {
+  mutating func set(_ record: Record, at port: PortIndex, _ outbox: inout EventOutbox) {
     guard let key = occupants[port]?.key else { return }
     var ranked: Record = record
     ranked.rank = records[key]?.rank ?? (records.values.map(\.rank).max() ?? 0) &+ 1
     store(ranked, as: key, &outbox)
   }
 
-  private mutating func store(_ record: Record?, as key: String, _ outbox: inout Outbox) {
+  private mutating func store(_ record: Record?, as key: String, _ outbox: inout EventOutbox) {
     records[key] = record
     outbox.save([StoreChange(.publishedPorts, key, record)])
   }
@@ -94,12 +94,12 @@ package struct PublishedPorts {
   }
 
   /// For the packet filter of a host with these addresses on the overlay, in their order.
-  func publications(from exposed: [IPv4Prefix]) -> [Publication] {
-    served.flatMap { record, address -> [Publication] in
+  func publications(from exposed: [IPv4Prefix]) -> [PublishedPort] {
+    served.flatMap { record, address -> [PublishedPort] in
       let near: [IPv4Prefix] = exposed.filter { $0.contains(address) }
       guard let host = near.max(by: { $0.length < $1.length })?.address else { return [] }
       return record.bindings.map {
-        Publication($0, to: address, from: host, keepsSource: record.keepsSource)
+        PublishedPort($0, to: address, from: host, keepsSource: record.keepsSource)
       }
     }
   }

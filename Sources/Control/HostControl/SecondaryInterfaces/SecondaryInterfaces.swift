@@ -15,7 +15,7 @@ internal import Routing
 ///
 /// Events only mark work. `reconcile` does it once they have settled, so that a table never holds
 /// an intermediate state (docs/internals/decisions/036-secondary-interfaces.md).
-package final class SecondaryInterfaces: Part {
+package final class SecondaryInterfaces: Component {
   /// Namespaces checked each second for changes that cause no event.
   private static let auditsPerSecond: Int = 4
   /// Bounds what one container can add to the tables of the others.
@@ -39,7 +39,7 @@ package final class SecondaryInterfaces: Part {
     var overlayAddresses: [IPv4Address] { interfaces.flatMap(\.record.addresses).map(\.address) }
   }
 
-  private let surroundings: Surroundings
+  private let dependencies: Dependencies
   /// By netnsid.
   private var namespaces: [Int32: Namespace] = [:]
   private var filters: [PortIndex: PortFilter] = [:]
@@ -53,9 +53,9 @@ package final class SecondaryInterfaces: Part {
   private var pendingAudits: [Int32] = []
   private var retries: Set<Int32> = []
 
-  package init(_ surroundings: Surroundings) { self.surroundings = surroundings }
+  package init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
-  package func hear(_ event: Event, at now: MeshInstant, _ outbox: inout Outbox) {
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .configured: (isConfigured, needsGrouping) = (true, true)
     case .attached, .detached: needsGrouping = true
@@ -76,7 +76,7 @@ package final class SecondaryInterfaces: Part {
   }
 
   /// Brings all tables up to date with the events so far.
-  package func reconcile(_ attachments: [PortIndex: Attachment]) {
+  package func reconcile(_ attachments: [PortIndex: ContainerAttachment]) {
     guard isConfigured else { return }
     if needsGrouping { group(attachments) }
     for id in pendingScans { scan(id) }
@@ -100,7 +100,7 @@ package final class SecondaryInterfaces: Part {
 
   // MARK: Discovery
 
-  private func group(_ attachments: [PortIndex: Attachment]) {
+  private func group(_ attachments: [PortIndex: ContainerAttachment]) {
     var current: [Int32: Namespace] = [:]
     for (port, attachment) in attachments.sorted(by: { $0.key.number < $1.key.number }) {
       let record: AttachmentRecord = attachment.interface.record
@@ -129,7 +129,7 @@ package final class SecondaryInterfaces: Part {
     guard let namespace = namespaces[id] else { return }
     let found: [UnderlayAddress]?
     do {
-      found = try surroundings.host.secondaryAddresses(
+      found = try dependencies.host.secondaryAddresses(
         inNamespace: id, excluding: namespace.overlayInterfaces)
     } catch {
       // Assume a secondary interface; the audit scans again.
@@ -164,7 +164,7 @@ package final class SecondaryInterfaces: Part {
   private func installAll() {
     let multihomed: [Int32: Namespace] = namespaces.filter(\.value.isMultihomed)
     guard !multihomed.isEmpty else { return }
-    if let prefixes = try? surroundings.host.underlayAddresses(of: nil) {
+    if let prefixes = try? dependencies.host.underlayAddresses(of: nil) {
       hostAddresses = prefixes.map(\.address)
     }
     var compiler = ContainerFirewallCompiler(
@@ -214,14 +214,14 @@ package final class SecondaryInterfaces: Part {
   private func connect(to namespace: Namespace) throws(HostNetworkError) -> any ContainerNetfilter {
     var failure: HostNetworkError = .namespaceMissing(path: "")
     for interface in namespace.interfaces {
-      do { return try surroundings.host.netfilter(of: interface) } catch { failure = error }
+      do { return try dependencies.host.netfilter(of: interface) } catch { failure = error }
     }
     throw failure
   }
 
   private func warn(_ message: Logger.Message, _ namespace: Namespace, _ error: HostNetworkError) {
     let path: String = namespace.interfaces.first?.record.namespacePath ?? ""
-    surroundings.logger.warning(message, metadata: ["netns": "\(path)", "problem": "\(error)"])
+    dependencies.logger.warning(message, metadata: ["netns": "\(path)", "problem": "\(error)"])
   }
 }
 

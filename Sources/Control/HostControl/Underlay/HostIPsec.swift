@@ -24,7 +24,7 @@ struct HostIPsec: Equatable {
   var ports: Set<UInt16> = []
 
   /// Asks the kernel anew.
-  mutating func read(from host: any Host) {
+  mutating func read(from host: any HostNetworking) {
     do {
       (policies, failure) = (try host.ipsecPolicies(), nil)
     } catch {
@@ -33,7 +33,7 @@ struct HostIPsec: Equatable {
   }
 
   /// Why packets to a host are not sent directly; nil if they may be.
-  func obstacle(to host: UnderlayAddress) -> String? {
+  func blocker(to host: UnderlayAddress) -> String? {
     failure
       ?? (protects(host, isInbound: false) || protects(host, isInbound: true) ? Self.reason : nil)
   }

@@ -8,16 +8,16 @@ internal import Logging
 
 /// How each host that somebody wants to reach is reached, as the kernel says.
 struct NextHops {
-  private let surroundings: Surroundings
-  private var wanted: [Destination: Set<UnderlayAddress>] = [:]
+  private let dependencies: Dependencies
+  private var wanted: [NextHopClient: Set<UnderlayAddress>] = [:]
   /// The hosts or routers whose hardware addresses the kernel was asked to keep, by destination.
   private var neighbours: [UnderlayAddress: UnderlayAddress] = [:]
   /// All that is wanted, and the way there.
-  private(set) var known: [UnderlayAddress: OuterWay] = [:]
+  private(set) var known: [UnderlayAddress: UnderlayPath] = [:]
   /// Holds for ways that are found from now on.
-  var ipsec: HostIPsec = HostIPsec()
+  var ipsec = HostIPsec()
 
-  init(_ surroundings: Surroundings) { self.surroundings = surroundings }
+  init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
   /// Whether some host cannot be reached at present.
   var isIncomplete: Bool { known.values.contains { !$0.isOpen } }
@@ -28,7 +28,7 @@ struct NextHops {
   /// - `refusal`: why nothing is sent directly then.
   /// - Returns: whether some host is not wanted any more.
   mutating func want(
-    _ addresses: Set<UnderlayAddress>, for destination: Destination, over link: Link?,
+    _ addresses: Set<UnderlayAddress>, for destination: NextHopClient, over link: Link?,
     refusal: String
   ) -> Bool {
     wanted[destination] = addresses
@@ -54,9 +54,9 @@ struct NextHops {
   /// predecessor asked for and we do not.
   func forgetOthers(on link: Link?) {
     do {
-      try surroundings.host.forgetNeighbours(except: Set(neighbours.values), on: link?.index)
+      try dependencies.host.forgetNeighbours(except: Set(neighbours.values), on: link?.index)
     } catch {
-      surroundings.logger.warning("neighbours", metadata: ["problem": "\(error)"])
+      dependencies.logger.warning("neighbours", metadata: ["problem": "\(error)"])
     }
   }
 
@@ -71,11 +71,11 @@ struct NextHops {
   /// them.
   private func way(
     to address: UnderlayAddress, over link: Link?, refusal: String
-  ) -> (way: OuterWay, neighbour: UnderlayAddress?) {
+  ) -> (way: UnderlayPath, neighbour: UnderlayAddress?) {
     var neighbour: UnderlayAddress?
     var reason = refusal
-    if let obstacle = ipsec.obstacle(to: address) {
-      reason = obstacle
+    if let blocker = ipsec.blocker(to: address) {
+      reason = blocker
     } else if let link {
       let state = nextHop(of: address, over: link)
       neighbour = state.neighbour
@@ -88,30 +88,31 @@ struct NextHops {
       }
     }
     do {
-      var route = try surroundings.host.socketRoute(to: address)
+      var route = try dependencies.host.socketRoute(to: address)
       // The mesh measures its paths; nobody does that for an endpoint.
       if wanted[.endpoint]?.contains(address) == true {
         route = route.map { ipsec.narrowing($0, to: address) }
       }
       return (route.map { .kernel($0, because: reason) } ?? .none(because: reason), neighbour)
     } catch {
-      note("route", to: address, error)
+      record("route", to: address, error)
       return (.none(because: "\(error)"), neighbour)
     }
   }
 
   private func nextHop(of address: UnderlayAddress, over link: Link) -> NextHopState {
     do {
-      return try surroundings.host.nextHop(for: address, through: link.index)
+      return try dependencies.host.nextHop(for: address, through: link.index)
     } catch {
-      note("next hop", to: address, error)
+      record("next hop", to: address, error)
       return .unresolved(.noRoute)
     }
   }
 
-  private func note(_ what: Logger.Message, to address: UnderlayAddress, _ error: HostNetworkError)
-  {
-    surroundings.logger.warning(
+  private func record(
+    _ what: Logger.Message, to address: UnderlayAddress, _ error: HostNetworkError
+  ) {
+    dependencies.logger.warning(
       what, metadata: ["address": "\(address)", "problem": "\(error)"])
   }
 }

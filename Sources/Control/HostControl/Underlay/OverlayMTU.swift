@@ -22,7 +22,7 @@ struct OverlayMTU {
   func isForIPv6(_ settings: UnderlaySettings) -> Bool { settings.namesIPv6 || onlyFamily == .ipv6 }
 
   /// It is to be settled anew.
-  mutating func ask() { isDue = true }
+  mutating func invalidate() { isDue = true }
 
   /// Settles it over an interface, if that is due.
   mutating func settleIfDue(
@@ -36,10 +36,10 @@ struct OverlayMTU {
     over link: Link?, _ settings: UnderlaySettings, _ engine: any ForwardingEngine
   ) {
     isDue = false
-    value = UnderlayCondition.overlayMTU(
+    value = UnderlayLinkState.overlayMTU(
       wanted: settings.overlayMTU, mtu: link?.mtu,
       frameLengthMax: settings.overlayMTU != nil
         ? engine.frameLengthMax : engine.underlayFrameLengthMax,
-      isSealed: settings.isSealed, isIPv6: isForIPv6(settings))
+      isEncrypted: settings.isEncrypted, isIPv6: isForIPv6(settings))
   }
 }

@@ -14,23 +14,23 @@ struct UDPSockets {
     case opened, closed
   }
 
-  private let surroundings: Surroundings
+  private let dependencies: Dependencies
   private let address: UnderlayAddress
   /// Why a port's socket could not be opened or closed, as far as it was logged.
-  private var troubles: [UInt16: String] = [:]
+  private var failures: [UInt16: String] = [:]
   /// The UDP ports whose sockets are open.
   private(set) var ports: [UInt16] = []
 
-  init(at address: UnderlayAddress, _ surroundings: Surroundings) {
+  init(at address: UnderlayAddress, _ dependencies: Dependencies) {
     self.address = address
-    self.surroundings = surroundings
+    self.dependencies = dependencies
   }
 
   /// Opens the sockets, if there is anything for them.
   mutating func open(_ wanted: [UInt16]) throws(ControlPlaneError) -> Change? {
     guard !wanted.isEmpty else { return nil }
     do {
-      try surroundings.engine.openSockets(
+      try dependencies.engine.openSockets(
         SocketPortRequest(port: .sockets, address: address, udpPorts: wanted))
     } catch {
       throw .engine(error)
@@ -43,7 +43,7 @@ struct UDPSockets {
   ///
   /// A port that somebody else has is gone without, and tried again by the next call: what comes
   /// there is not ours.
-  mutating func follow(_ wanted: [UInt16]) -> Change? {
+  mutating func track(_ wanted: [UInt16]) -> Change? {
     guard wanted != ports else { return nil }
     guard !wanted.isEmpty else {
       ports = []
@@ -59,18 +59,18 @@ struct UDPSockets {
     var open = Set(ports)
     for port in wanted where !open.contains(port) {
       let isDone = changing(port) { (sockets) throws(EngineFailure) in
-        try sockets.surroundings.engine.addUDPPort(port, port: .sockets)
+        try sockets.dependencies.engine.addUDPPort(port, port: .sockets)
       }
       if isDone { open.insert(port) }
     }
     for port in open.subtracting(wanted) {
       let isDone = changing(port) { (sockets) throws(EngineFailure) in
-        try sockets.surroundings.engine.removeUDPPort(port, port: .sockets)
+        try sockets.dependencies.engine.removeUDPPort(port, port: .sockets)
       }
       if isDone { open.remove(port) }
     }
     ports = wanted.filter(open.contains) + open.subtracting(wanted).sorted()
-    troubles = troubles.filter { wanted.contains($0.key) || open.contains($0.key) }
+    failures = failures.filter { wanted.contains($0.key) || open.contains($0.key) }
     return nil
   }
 
@@ -81,13 +81,13 @@ struct UDPSockets {
   ) -> Bool {
     do {
       try body(&self)
-      troubles[port] = nil
+      failures[port] = nil
       return true
     } catch {
-      let trouble = error.description
-      if troubles.updateValue(trouble, forKey: port) != trouble {
-        surroundings.logger.warning(
-          "UDP port", metadata: ["port": "\(port)", "problem": "\(trouble)"])
+      let problem = error.description
+      if failures.updateValue(problem, forKey: port) != problem {
+        dependencies.logger.warning(
+          "UDP port", metadata: ["port": "\(port)", "problem": "\(problem)"])
       }
       return false
     }

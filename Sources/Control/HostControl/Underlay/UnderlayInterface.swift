@@ -14,7 +14,7 @@ package import Reports
 ///
 /// What others do to the interface is followed by comparing: what is there with what is in use.
 struct UnderlayInterface {
-  private let surroundings: Surroundings
+  private let dependencies: Dependencies
   private var settings: UnderlaySettings
   /// The interface that the port is open on; nil while it is open on none.
   private(set) var link: Link?
@@ -24,17 +24,17 @@ struct UnderlayInterface {
       mtu.onlyFamily = families.count == 1 ? families.first : nil
     }
   }
-  private var refusal = Refusal()
-  private var pause = ReopenPause()
+  private var refusal = OpenFailure()
+  private var pause = ReopenBackoff()
   private var mtu = OverlayMTU()
   /// The UDP ports that outer packets for us come to.
   private var ports: [UInt16] = []
   /// Why the kernel's sockets get all of them although the port is open; nil if they do not.
-  private var receptionObstacle: String?
+  private var receptionBlocker: String?
   /// The ESP packets that are for us.
-  private var sealedPackets: Set<SecurityAssociation> = []
+  private var encryptedPackets: Set<SecurityAssociation> = []
   /// Whether the port's program knows them.
-  private(set) var areSealedPacketsKnown = true
+  private(set) var areEncryptedPacketsKnown = true
   /// The interface itself, if the kernel does not see the underlay.
   private var tap: Tap?
 
@@ -46,21 +46,21 @@ struct UnderlayInterface {
     /// Whether the interface was up and had a carrier and an address when it was last looked at.
     var wereUsable = false
     /// Why packets to them are not handed over; nil if they are.
-    var trouble: String?
+    var problem: String?
   }
 
   /// Why the port is not open.
-  private struct Refusal {
+  private struct OpenFailure {
     /// Why the kernel's sockets do its work; nil if they do not.
     var socketReason: String?
     /// What is wrong; nil if nothing is.
-    var trouble: String?
+    var problem: String?
   }
 
-  init(_ settings: UnderlaySettings, ports: [UInt16], _ surroundings: Surroundings) {
+  init(_ settings: UnderlaySettings, ports: [UInt16], _ dependencies: Dependencies) {
     self.settings = settings
     self.ports = ports
-    self.surroundings = surroundings
+    self.dependencies = dependencies
   }
 
   // MARK: Start
@@ -71,25 +71,25 @@ struct UnderlayInterface {
     do {
       try makeTap()
       found = try settings.interface.flatMap { (name) throws(HostNetworkError) in
-        try surroundings.host.link(named: name)
+        try dependencies.host.link(named: name)
       }
-      if let found { addresses.prefixes = try surroundings.host.underlayAddresses(of: found.index) }
+      if let found { addresses.prefixes = try dependencies.host.underlayAddresses(of: found.index) }
     } catch {
       throw .host(error)
     }
     addresses.areAwaited = settings.interface != nil && addresses.prefixes.isEmpty
     addresses.wereUsable = isUsable(found)
-    mtu.settle(over: found, settings, surroundings.engine)
+    mtu.settle(over: found, settings, dependencies.engine)
     return found
   }
 
   /// Begins to use it, or to wait until it is there and up.
   mutating func begin(
-    on found: Link?, at now: MeshInstant, _ outbox: inout Outbox
+    on found: Link?, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
-    if let name = settings.interface, found == nil { return noteMissing(name) }
+    if let name = settings.interface, found == nil { return recordMissing(name) }
     // What is down may come up, but what cannot go through AF_XDP never will.
-    let isUnfit = found.flatMap { UnderlayChoice.obstacle(toXDPOn: $0) } != nil
+    let isUnfit = found.flatMap { UnderlayModeSelector.blocker(toXDPOn: $0) } != nil
     guard found?.isUp != false || settings.mode == .xdp && isUnfit else { return }
     try open(found, at: now, &outbox)
   }
@@ -98,14 +98,14 @@ struct UnderlayInterface {
   private mutating func makeTap() throws(HostNetworkError) {
     guard let tapped = settings.tapped, let name = settings.interface else { return }
     tap = nil
-    tap = try surroundings.host.makeTap(
+    tap = try dependencies.host.makeTap(
       Tap.Options(name: name, address: tapped.address, mac: tapped.firstMAC, mtu: tapped.mtu))
   }
 
   /// Removes what stands for an underlay that is closed.
   mutating func end() {
     guard tap.take() != nil else { return }
-    surroundings.removeSocket(settings.tapped?.socket)
+    dependencies.removeSocket(settings.tapped?.socket)
   }
 
   /// Takes over what a reload can change.
@@ -113,21 +113,21 @@ struct UnderlayInterface {
     if (settings.overlayMTU, settings.namesIPv6) != (
       self.settings.overlayMTU, self.settings.namesIPv6
     ) {
-      mtu.ask()
+      mtu.invalidate()
     }
     self.settings = settings
     guard link != nil || refusal.socketReason != nil else { return }
-    mtu.settleIfDue(over: configuredLink, settings, surroundings.engine)
+    mtu.settleIfDue(over: configuredLink, settings, dependencies.engine)
   }
 
   // MARK: Following it
 
   /// Compares the interface in use with what is there now, and does what is missing.
-  mutating func follow(at now: MeshInstant, _ outbox: inout Outbox) {
+  mutating func track(at now: MeshInstant, _ outbox: inout EventOutbox) {
     guard let name = settings.interface else { return }
     let found: Link?
-    do { found = try surroundings.host.link(named: name) } catch {
-      surroundings.logger.warning("underlay", metadata: ["problem": "\(error)"])
+    do { found = try dependencies.host.link(named: name) } catch {
+      dependencies.logger.warning("underlay", metadata: ["problem": "\(error)"])
       return
     }
     if let interruption = conditionInUse?.interruption(by: found.map(conditionWithQueues)) {
@@ -135,50 +135,50 @@ struct UnderlayInterface {
     }
     if settings.tapped != nil, found == nil || tap == nil {
       // The kernel tells of the new one, which is used then.
-      do { try makeTap() } catch { note(trouble: error.description) }
+      do { try makeTap() } catch { record(problem: error.description) }
       return
     }
     use(found, named: name, at: now, &outbox)
-    noteArrival(of: found, &outbox)
+    recordArrival(of: found, &outbox)
   }
 
   /// Uses what has the interface's name now.
   private mutating func use(
-    _ found: Link?, named name: String, at now: MeshInstant, _ outbox: inout Outbox
+    _ found: Link?, named name: String, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
-    pause.note(index: found?.index.rawValue, isUp: found?.isUp ?? false)
-    guard let found else { return noteMissing(name) }
+    pause.record(index: found?.index.rawValue, isUp: found?.isUp ?? false)
+    guard let found else { return recordMissing(name) }
     if link != nil {
       link = found
     } else if found.isUp {
       reopen(found, at: now, &outbox)
     } else {
       // Some drivers give zero-copy only to an interface that is up.
-      refusal.trouble = nil
+      refusal.problem = nil
     }
     readAddresses(of: found)
   }
 
-  private mutating func reopen(_ found: Link, at now: MeshInstant, _ outbox: inout Outbox) {
-    guard pause.isOver(at: now.seconds) else { return notePause(of: found) }
+  private mutating func reopen(_ found: Link, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    guard pause.isOver(at: now.seconds) else { return recordPause(of: found) }
     do {
       try open(found, at: now, &outbox)
     } catch {
-      note(trouble: error.description)
+      record(problem: error.description)
     }
   }
 
   /// Begins to use an interface, nil if none is configured: by a program if it can carry one and
   /// the configuration allows it, else through the kernel's sockets.
   private mutating func open(
-    _ found: Link?, at now: MeshInstant, _ outbox: inout Outbox
+    _ found: Link?, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
-    let obstacle: String? = UnderlayChoice.obstacle(
+    let blocker: String? = UnderlayModeSelector.blocker(
       mode: settings.mode, interface: found.map(\.facts),
-      hasFastPath: surroundings.engine.kernelTable != nil)
-    if let obstacle {
-      guard settings.mode != .xdp else { throw .underlayUnfit(obstacle) }
-      return useSockets(because: obstacle, over: found)
+      hasFastPath: dependencies.engine.kernelTable != nil)
+    if let blocker {
+      guard settings.mode != .xdp else { throw .underlayUnfit(blocker) }
+      return useSockets(because: blocker, over: found)
     }
     guard let found else { return }
     do throws(ControlPlaneError) {
@@ -191,14 +191,14 @@ struct UnderlayInterface {
   }
 
   private mutating func openPort(
-    on found: Link, at now: MeshInstant, _ outbox: inout Outbox
+    on found: Link, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
     let queues: QueueCounts
     let socket: MemifSocket?
     do throws(HostNetworkError) {
-      queues = try surroundings.host.queues(of: found)
+      queues = try dependencies.host.queues(of: found)
       socket = try (settings.tapped?.socket).map { (path) throws(HostNetworkError) in
-        try surroundings.host.listen(at: path, in: nil)
+        try dependencies.host.listen(at: path, in: nil)
       }
     } catch {
       throw .host(error)
@@ -207,30 +207,30 @@ struct UnderlayInterface {
     var request = PortRequest(
       port: .underlay, kind: .underlay, interface: found.name,
       interfaceIndex: UInt32(found.index.rawValue), queues: queues,
-      recount: surroundings.recount(found), frameLengthMax: found.mtu + 14,
+      recount: dependencies.recount(found), frameLengthMax: found.mtu + 14,
       overlayAddresses: overlayAddresses,
-      securityAssociations: sealedPackets, isRetry: pause.isRetry,
+      securityAssociations: encryptedPackets, isRetry: pause.isRetry,
       needsNative: settings.mode != .xdp && found.facts.needsNative)
     if let socket { request.driver = .memif(listener: socket.descriptor) }
     if case .dpdk(let device)? = settings.tapped?.port {
-      var port: DPDKPort = DPDKPort(device, wantsTSO: false)
+      var port = DPDKPort(device, wantsTSO: false)
       port.mac = settings.tapped?.mac
       request.driver = .dpdk(port)
     }
     if settings.tapped != nil { (request.interfaceIndex, request.tap) = (0, tap?.descriptor) }
     do {
-      try surroundings.engine.openPort(request)
+      try dependencies.engine.openPort(request)
     } catch {
       if error.mayFollowAttach { pause.begin(at: now.seconds) }
       throw .engine(error)
     }
     link = try withOwnMAC(found)
-    refusal = Refusal()
-    mtu.settleIfDue(over: found, settings, surroundings.engine)
-    pause.noteOpening(of: found.index.rawValue, at: now.seconds)
-    outbox.tell(.portOpened(.underlay, receivesFloods: false))
-    let status = surroundings.engine.status(of: .underlay)
-    surroundings.logger.info(
+    refusal = OpenFailure()
+    mtu.settleIfDue(over: found, settings, dependencies.engine)
+    pause.recordOpening(of: found.index.rawValue, at: now.seconds)
+    outbox.emit(.portOpened(.underlay, receivesFloods: false))
+    let status = dependencies.engine.status(of: .underlay)
+    dependencies.logger.info(
       "underlay",
       metadata: [
         "interface": "\(found.name)", "mode": "\(status?.mode.rawValue ?? "")",
@@ -241,25 +241,25 @@ struct UnderlayInterface {
   /// Gives the tap the hardware address of the NIC that it stands for, as switches and clouds may
   /// take no other; the port is closed if that fails.
   private func withOwnMAC(_ found: Link) throws(ControlPlaneError) -> Link {
-    guard let tap, let mac = surroundings.engine.status(of: .underlay)?.mac, mac != found.mac else {
+    guard let tap, let mac = dependencies.engine.status(of: .underlay)?.mac, mac != found.mac else {
       return found
     }
     do throws(HostNetworkError) {
       try tap.setMAC(mac)
-      return try surroundings.host.link(at: found.index) ?? found
+      return try dependencies.host.link(at: found.index) ?? found
     } catch {
-      surroundings.closePort(.underlay)
+      dependencies.closePort(.underlay)
       throw .host(error)
     }
   }
 
   /// Has the kernel's sockets do what the port would.
   private mutating func useSockets(because reason: String, over found: Link?) {
-    refusal.trouble = nil
-    mtu.settleIfDue(over: found, settings, surroundings.engine)
+    refusal.problem = nil
+    mtu.settleIfDue(over: found, settings, dependencies.engine)
     guard refusal.socketReason != reason else { return }
     refusal.socketReason = reason
-    surroundings.logger.info(
+    dependencies.logger.info(
       "underlay",
       metadata: [
         "interface": "\(found?.name ?? "")", "mode": "socket", "reason": "\(reason)",
@@ -268,50 +268,50 @@ struct UnderlayInterface {
   }
 
   private mutating func close(
-    because reason: String, at now: MeshInstant, _ outbox: inout Outbox
+    because reason: String, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
-    surroundings.logger.warning("underlay interrupted", metadata: ["reason": "\(reason)"])
-    pause.noteInterruption(at: now.seconds)
+    dependencies.logger.warning("underlay interrupted", metadata: ["reason": "\(reason)"])
+    pause.recordInterruption(at: now.seconds)
     link = nil
-    addresses.trouble = nil
+    addresses.problem = nil
     outbox.send(.tables(.portLeft(.underlay)))
     outbox.sendOncePublished(.event(.portClosing(.underlay)))
   }
 
   /// Says why an interface is left alone, unless that was said when it could not be opened.
-  private mutating func notePause(of found: Link) {
-    guard refusal.socketReason == nil, refusal.trouble == nil else { return }
+  private mutating func recordPause(of found: Link) {
+    guard refusal.socketReason == nil, refusal.problem == nil else { return }
     let reason = "AF_XDP on \(found.name) repeatedly failed right after starting"
-    guard settings.mode == .automatic else { return note(trouble: reason) }
+    guard settings.mode == .automatic else { return record(problem: reason) }
     useSockets(because: reason, over: found)
   }
 
-  private mutating func noteMissing(_ name: String) {
-    note(
-      trouble:
+  private mutating func recordMissing(_ name: String) {
+    record(
+      problem:
         "interface \(name) is \(addresses.areAwaited ? "not there yet" : "gone"); waiting for it")
   }
 
-  private mutating func note(trouble: String) {
+  private mutating func record(problem: String) {
     refusal.socketReason = nil
-    guard trouble != refusal.trouble else { return }
-    refusal.trouble = trouble
+    guard problem != refusal.problem else { return }
+    refusal.problem = problem
     addresses.prefixes = []
-    surroundings.logger.error("underlay", metadata: ["problem": "\(trouble)"])
+    dependencies.logger.error("underlay", metadata: ["problem": "\(problem)"])
   }
 
   /// Does what is due when the interface comes, or comes back: peers are dialled at once.
   ///
   /// With its first address the MTU of containers is settled anew: who gives it one late, as at
   /// boot, may have changed its MTU as well.
-  private mutating func noteArrival(of found: Link?, _ outbox: inout Outbox) {
+  private mutating func recordArrival(of found: Link?, _ outbox: inout EventOutbox) {
     let wasUsable = addresses.wereUsable
     addresses.wereUsable = isUsable(found)
     if addresses.wereUsable, !wasUsable { outbox.send(.peers(.reachable)) }
     guard addresses.areAwaited, let found, !addresses.prefixes.isEmpty else { return }
     addresses.areAwaited = false
-    mtu.settle(over: found, settings, surroundings.engine)
-    surroundings.logger.notice(
+    mtu.settle(over: found, settings, dependencies.engine)
+    dependencies.logger.notice(
       "underlay has its address", metadata: ["interface": "\(found.name)", "mtu": "\(found.mtu)"])
   }
 
@@ -321,7 +321,7 @@ struct UnderlayInterface {
 
   /// Whether the kernel does not see it, and nobody is at its other end.
   private var lacksLink: Bool {
-    settings.tapped != nil && surroundings.engine.status(of: .underlay)?.isLinkUp == false
+    settings.tapped != nil && dependencies.engine.status(of: .underlay)?.isLinkUp == false
   }
 
   // MARK: What comes in
@@ -329,15 +329,15 @@ struct UnderlayInterface {
   /// Outer packets for us come to these UDP ports from now on.
   mutating func setPorts(_ ports: [UInt16]) {
     self.ports = ports
-    tellAddresses()
+    emitAddresses()
   }
 
   /// For a reason, the port leaves them to the kernel's sockets from now on; with nil it takes
   /// them.
-  mutating func setReceptionObstacle(_ reason: String?) {
-    let isNews = (reason == nil) != (receptionObstacle == nil)
-    receptionObstacle = reason
-    if isNews { tellAddresses() }
+  mutating func setReceptionBlocker(_ reason: String?) {
+    let isNew = (reason == nil) != (receptionBlocker == nil)
+    receptionBlocker = reason
+    if isNew { emitAddresses() }
   }
 
   /// Its own addresses.
@@ -350,52 +350,52 @@ struct UnderlayInterface {
 
   /// Where the port takes outer packets.
   private var overlayAddresses: [UnderlaySocketAddress] {
-    receptionObstacle == nil ? settings.overlayAddresses(addresses.prefixes, ports: ports) : []
+    receptionBlocker == nil ? settings.overlayAddresses(addresses.prefixes, ports: ports) : []
   }
 
   /// These ESP packets are for us from now on.
-  mutating func setSealedPackets(_ associations: Set<SecurityAssociation>) {
-    sealedPackets = associations
-    tellSealedPackets()
+  mutating func setEncryptedPackets(_ associations: Set<SecurityAssociation>) {
+    encryptedPackets = associations
+    emitEncryptedPackets()
   }
 
   private mutating func readAddresses(of found: Link) {
     // It may be gone by now, which the next event tells.
-    guard let prefixes = try? surroundings.host.underlayAddresses(of: found.index) else { return }
-    guard prefixes != addresses.prefixes || addresses.trouble != nil else { return }
+    guard let prefixes = try? dependencies.host.underlayAddresses(of: found.index) else { return }
+    guard prefixes != addresses.prefixes || addresses.problem != nil else { return }
     addresses.prefixes = prefixes
-    tellAddresses()
+    emitAddresses()
   }
 
   /// Has the port's program hand over what is for us now.
-  private mutating func tellAddresses() {
-    let before = addresses.trouble
-    addresses.trouble = nil
+  private mutating func emitAddresses() {
+    let before = addresses.problem
+    addresses.problem = nil
     guard link != nil else { return }
     do throws(EngineFailure) {
-      try surroundings.engine.setOverlayAddresses(overlayAddresses, port: .underlay)
+      try dependencies.engine.setOverlayAddresses(overlayAddresses, port: .underlay)
       let text = addresses.prefixes.map(\.description).joined(separator: " ")
-      surroundings.logger.info("underlay addresses", metadata: ["addresses": "\(text)"])
+      dependencies.logger.info("underlay addresses", metadata: ["addresses": "\(text)"])
     } catch {
-      addresses.trouble = error.description
-      if before != addresses.trouble {
-        surroundings.logger.error("underlay addresses", metadata: ["problem": "\(error)"])
+      addresses.problem = error.description
+      if before != addresses.problem {
+        dependencies.logger.error("underlay addresses", metadata: ["problem": "\(error)"])
       }
     }
   }
 
   /// Has the port's program hand over the ESP packets that there are keys for.
-  mutating func tellSealedPackets() {
-    let wereKnown = areSealedPacketsKnown
+  mutating func emitEncryptedPackets() {
+    let wereKnown = areEncryptedPacketsKnown
     // Whoever opens the port tells them at once.
-    areSealedPacketsKnown = true
+    areEncryptedPacketsKnown = true
     guard link != nil else { return }
     do throws(EngineFailure) {
-      try surroundings.engine.setSecurityAssociations(sealedPackets, port: .underlay)
+      try dependencies.engine.setSecurityAssociations(encryptedPackets, port: .underlay)
     } catch {
-      areSealedPacketsKnown = false
+      areEncryptedPacketsKnown = false
       if wereKnown {
-        surroundings.logger.error(
+        dependencies.logger.error(
           "cannot receive encrypted packets", metadata: ["problem": "\(error)"])
       }
     }
@@ -414,7 +414,7 @@ extension UnderlayInterface {
   /// What it carries, in bytes; nil if none is configured or it is missing.
   var outerMTU: Int? {
     // Before Linux 6.6 AF_XDP takes less than a large MTU allows.
-    let lengthMax = surroundings.engine.underlayFrameLengthMax - UnderlayCondition.headerLength
+    let lengthMax = dependencies.engine.underlayFrameLengthMax - UnderlayLinkState.headerLength
     return link.map { min($0.mtu, lengthMax) } ?? configuredLink?.mtu
   }
 
@@ -426,21 +426,21 @@ extension UnderlayInterface {
 
   /// The interface the configuration names as it is now; nil if it names none or there is none.
   private var configuredLink: Link? {
-    settings.interface.flatMap { (try? surroundings.host.link(named: $0)) ?? nil }
+    settings.interface.flatMap { (try? dependencies.host.link(named: $0)) ?? nil }
   }
 
   /// Why nothing goes through AF_XDP now, so that other hosts are reached through the kernel's
   /// sockets if at all; nil if the port is open.
   var refusalReason: String? {
     guard link == nil else { return nil }
-    return refusal.socketReason ?? refusal.trouble
+    return refusal.socketReason ?? refusal.problem
       ?? "\(settings.interface ?? "the interface") is down"
   }
 
   /// How it is now, and what is wrong, a sentence each, for containers with up to `longestMTU`.
   func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [String]) {
     let found = configuredLink
-    let status = surroundings.engine.status(of: .underlay)
+    let status = dependencies.engine.status(of: .underlay)
     let isServed = status != nil || refusal.socketReason != nil
     let state: UnderlayReport.State =
       if let found {
@@ -458,7 +458,7 @@ extension UnderlayInterface {
     var report = UnderlayReport(
       interface: settings.interface, method: refusal.socketReason == nil ? direct : .socket,
       methodReason: refusal.socketReason ?? "", mode: status.map { ProgramMode($0.mode) },
-      reason: status.map { receptionObstacle ?? $0.reason } ?? "",
+      reason: status.map { receptionBlocker ?? $0.reason } ?? "",
       zeroCopy: status?.zeroCopy ?? false,
       mtu: UInt32(clamping: found?.mtu ?? 0), addresses: addresses.prefixes.compactMap(\.ipv4),
       vxlanPort: settings.vxlanPort, state: state)
@@ -473,42 +473,42 @@ extension UnderlayInterface {
       condition.owner = owner(of: $0)
       return condition.problems(
         addresses: addresses.prefixes, overlayMTU: max(mtu.value, longestMTU),
-        isSealed: settings.isSealed, isIPv6: mtu.isForIPv6(settings))
+        isEncrypted: settings.isEncrypted, isIPv6: mtu.isForIPv6(settings))
     }
-    let own = [refusal.trouble, addresses.trouble, settings.listenProblem(surroundings.host)]
+    let own = [refusal.problem, addresses.problem, settings.listenProblem(dependencies.host)]
     let link: String? = lacksLink ? settings.tapped?.linkProblem : nil
     return (own + [link]).compactMap(\.self) + (present ?? [])
   }
 
   /// Who has the addresses and the traffic of an interface; nil if that is itself.
-  private func owner(of link: Link) -> InterfaceOwner? {
+  private func owner(of link: Link) -> MasterInterface? {
     guard let index = link.masterIndex,
-      let master = (try? surroundings.host.link(at: index)) ?? nil
+      let master = (try? dependencies.host.link(at: index)) ?? nil
     else { return nil }
-    return InterfaceOwner(kind: master.kind, name: master.name)
+    return MasterInterface(kind: master.kind, name: master.name)
   }
 
-  private var conditionInUse: UnderlayCondition? {
+  private var conditionInUse: UnderlayLinkState? {
     link.map {
       var condition = condition($0)
       // A client's or a NIC's queues are not the tap's.
       guard settings.tapped == nil else { return condition }
-      let status = surroundings.engine.status(of: .underlay)
+      let status = dependencies.engine.status(of: .underlay)
       condition.program = status.flatMap { $0.programIdentifier > 0 ? $0.programIdentifier : nil }
       condition.queues = status?.queues
       return condition
     }
   }
 
-  private func conditionWithQueues(_ link: Link) -> UnderlayCondition {
+  private func conditionWithQueues(_ link: Link) -> UnderlayLinkState {
     var condition = condition(link)
     // If it is gone by now, the next event tells.
-    condition.queues = try? surroundings.host.queues(of: link)
+    condition.queues = try? dependencies.host.queues(of: link)
     return condition
   }
 
-  private func condition(_ link: Link) -> UnderlayCondition {
-    UnderlayCondition(
+  private func condition(_ link: Link) -> UnderlayLinkState {
+    UnderlayLinkState(
       name: link.name, index: link.index.rawValue, mtu: link.mtu,
       program: link.program?.identifier, isUp: link.isUp, hasCarrier: link.hasCarrier)
   }

@@ -14,9 +14,9 @@ struct UnderlaySettings {
   /// How it may be used.
   let mode: UnderlayMode
   /// Nil unless a tap stands for it.
-  let tapped: TappedUnderlay?
+  let tapped: UserspaceUnderlay?
   /// Whether frames to other hosts are sealed.
-  let isSealed: Bool
+  let isEncrypted: Bool
   /// What containers get, in bytes; nil: what the underlay's MTU leaves.
   private(set) var overlayMTU: Int?
   /// Whether an address of IPv6 is named: to listen at, of a peer or of an endpoint.
@@ -30,8 +30,8 @@ struct UnderlaySettings {
   init(_ options: ControlPlaneOptions) {
     interface = options.config.underlay.interface
     mode = options.config.underlay.mode
-    tapped = TappedUnderlay(options.config.underlay)
-    isSealed = options.mesh?.password != nil
+    tapped = UserspaceUnderlay(options.config.underlay)
+    isEncrypted = options.mesh?.password != nil
     vxlanPort = options.config.underlay.vxlanPort
     meshPort = options.mesh?.port
     listenAddress = options.mesh?.bindAddress ?? UnderlayAddress.any
@@ -76,7 +76,7 @@ struct UnderlaySettings {
   /// That the address which the mesh is to receive at is not among those of the host; nil if it is.
   ///
   /// The sockets are bound to it all the same, and work as soon as it comes.
-  func listenProblem(_ host: any Host) -> String? {
+  func listenProblem(_ host: any HostNetworking) -> String? {
     // Every host has all of 127.0.0.0/8.
     guard !listenAddress.isAny, !listenAddress.isLoopback,
       let found = try? host.underlayAddresses(of: nil),

@@ -16,16 +16,16 @@ struct VLANUplink {
   /// Who is served at each address.
   private(set) var members: [MACAddress: PortIndex] = [:]
   /// What is wrong, and what to do; nil if nothing is.
-  private(set) var trouble: String?
+  private(set) var problem: String?
   private let vlan: VLAN
-  private let surroundings: Surroundings
+  private let dependencies: Dependencies
   /// The parent as it was when the port was opened; nil while that is closed.
-  private var served: (link: Link, reception: VLANReception)?
+  private var served: (link: Link, reception: VLANReceiveFilter)?
 
-  init(_ vlan: VLAN, at port: PortIndex, _ surroundings: Surroundings) {
+  init(_ vlan: VLAN, at port: PortIndex, _ dependencies: Dependencies) {
     self.vlan = vlan
     self.port = port
-    self.surroundings = surroundings
+    self.dependencies = dependencies
   }
 
   var isOpen: Bool { served != nil }
@@ -36,17 +36,17 @@ struct VLANUplink {
   }
 
   /// The interface of a VLAN; throws if there is none that can carry it.
-  static func parent(of vlan: VLAN, _ surroundings: Surroundings) throws(ControlPlaneError) -> Link
+  static func parent(of vlan: VLAN, _ dependencies: Dependencies) throws(ControlPlaneError) -> Link
   {
     func refusal(_ text: String) -> ControlPlaneError {
       .request(RequestError(text, field: "parent", accepted: AttachRequest.accepted("parent")))
     }
     let link: Link?
-    do { link = try surroundings.host.link(named: vlan.parent) } catch { throw .host(error) }
+    do { link = try dependencies.host.link(named: vlan.parent) } catch { throw .host(error) }
     guard let link else { throw refusal("there is no interface \(vlan.parent)") }
     guard link.isEthernet else { throw refusal("\(link.name) is not Ethernet") }
     guard !link.name.hasPrefix("weft") else { throw refusal("\(link.name) is Weft's own") }
-    if let index = link.masterIndex, let master = try? surroundings.host.link(at: index),
+    if let index = link.masterIndex, let master = try? dependencies.host.link(at: index),
       master.kind != "vrf"
     {
       throw refusal("\(link.name) is a port of \(master.name), which has to be the parent")
@@ -62,7 +62,7 @@ struct VLANUplink {
     claims[member] = mac
     members = members.filter { $1 != member }
     for (port, mac) in waiting where members[mac] == nil { members[mac] = port }
-    if members.isEmpty { close() } else { look() }
+    if members.isEmpty { close() } else { reconcile() }
   }
 
   /// Whether news may be about the parent, or about the interface for which it takes the tag.
@@ -75,17 +75,17 @@ struct VLANUplink {
   }
 
   /// Compares the parent with what is served, and does what is missing.
-  mutating func look() {
-    let before = trouble
+  mutating func reconcile() {
+    let before = problem
     do {
-      trouble = try serve(Self.parent(of: vlan, surroundings))
+      problem = try serve(Self.parent(of: vlan, dependencies))
     } catch {
       close()
-      trouble = error.description
+      problem = error.description
     }
-    guard trouble != before else { return }
-    surroundings.logger.notice(
-      "VLAN", metadata: ["uplink": "\(vlan)", "problem": "\(trouble ?? "none any more")"])
+    guard problem != before else { return }
+    dependencies.logger.notice(
+      "VLAN", metadata: ["uplink": "\(vlan)", "problem": "\(problem ?? "none any more")"])
   }
 
   /// Says what is wrong although the parent is there.
@@ -102,7 +102,7 @@ struct VLANUplink {
     }
     guard link.hasCarrier else { return "\(name) has no carrier; check its cable or switch" }
     guard let program = link.program?.identifier,
-      program == surroundings.engine.status(of: .underlay)?.programIdentifier,
+      program == dependencies.engine.status(of: .underlay)?.programIdentifier,
       served?.reception.hidesTags == true
     else { return nil }
     return
@@ -111,21 +111,21 @@ struct VLANUplink {
   }
 
   private mutating func open(on link: Link) throws(ControlPlaneError) {
-    let reception: VLANReception
-    do { reception = try surroundings.host.receive(vlan: vlan.number, on: link) } catch {
+    let reception: VLANReceiveFilter
+    do { reception = try dependencies.host.receive(vlan: vlan.number, on: link) } catch {
       throw .host(error)
     }
     var request = PortRequest(
       port: port, kind: .station, interface: link.name, interfaceIndex: UInt32(link.index.rawValue),
       queues: QueueCounts(receive: 1, transmit: 1), frameLengthMax: link.mtu + 14)
     (request.vlanRole, request.tag, request.driver) = (.uplink, vlan.number, .afPacket)
-    do { try surroundings.engine.openPort(request) } catch { throw .engine(error) }
+    do { try dependencies.engine.openPort(request) } catch { throw .engine(error) }
     served = (link, reception)
   }
 
   /// What snapshots still send there is dropped and counted.
   mutating func close() {
-    if served != nil { surroundings.closePort(port) }
+    if served != nil { dependencies.closePort(port) }
     served = nil
   }
 }

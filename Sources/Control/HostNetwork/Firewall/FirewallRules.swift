@@ -7,7 +7,7 @@ internal import Nftables
 /// What the host's packet filter is to do for the overlay.
 package struct FirewallRules: Equatable, Sendable {
   /// An address of the host on the overlay.
-  package struct Exposure: Equatable, Sendable {
+  package struct ExposedAddress: Equatable, Sendable {
     /// The address, with its subnet.
     package let prefix: IPv4Prefix
     /// Whether what enters or leaves the subnet through this host seems to come from the host.
@@ -21,7 +21,7 @@ package struct FirewallRules: Equatable, Sendable {
   }
 
   /// A port of the host that leads elsewhere (destination NAT).
-  package struct Redirection: Equatable, Sendable {
+  package struct PortForward: Equatable, Sendable {
     /// Where clients connect.
     package let port: UInt16
     /// Whether it is one of UDP, and not of TCP.
@@ -61,7 +61,7 @@ package struct FirewallRules: Equatable, Sendable {
 
   /// Containers that can answer through this host without source NAT, so that their policies judge
   /// the clients that it passes on.
-  package struct Servers: Equatable, Sendable {
+  package struct NoSNATBackends: Equatable, Sendable {
     /// Those of all hosts.
     package var all: Set<IPv4Address> = []
     /// Those of them that are on this one.
@@ -72,17 +72,17 @@ package struct FirewallRules: Equatable, Sendable {
   }
 
   /// The host's addresses on the overlay; without one there is no table.
-  package var exposures: [Exposure] = []
+  package var exposures: [ExposedAddress] = []
   /// Ports that lead elsewhere.
-  package var redirections: [Redirection] = []
+  package var redirections: [PortForward] = []
   /// Ports that lead to containers of this host; of two that overlap the first holds.
-  package var publications: [Publication] = []
+  package var publications: [PublishedPort] = []
   /// Where it leads into the services of all hosts; no two have one key.
-  package var entrances: [Entrance] = []
+  package var hostFrontends: [ServiceFrontend] = []
   /// This node's pods, in order: they answer through it, so they can see who comes from outside.
   package var localPods: [IPv4Address] = []
   /// Nil if clients are hidden from all containers but pods.
-  package var servers: Servers?
+  package var servers: NoSNATBackends?
   /// Subnets among which the host is no router; none is within another.
   package var unrouted: [IPv4Prefix] = []
   /// Nil if containers have no names.
@@ -102,7 +102,7 @@ package struct FirewallRules: Equatable, Sendable {
 
   /// The redirections as entrances; one for the overlay is one at each of the host's addresses
   /// there.
-  var redirected: [Entrance] {
+  var redirected: [ServiceFrontend] {
     redirections.flatMap { one in
       (one.isForOverlay ? exposures.map(\.prefix.address) : [nil]).map(one.entrance)
     }
@@ -111,12 +111,12 @@ package struct FirewallRules: Equatable, Sendable {
   /// Docker's usual bridges, and those of its networks: `br-` and twelve hexadecimal digits.
   static func dockerBridges(among links: [Link]) -> [String] {
     links.map(\.name).sorted().filter {
-      usualBridges.contains($0)
+      defaultBridges.contains($0)
         || $0.hasPrefix("br-") && $0.dropFirst(3).count(where: \.isHexDigit) == 12
     }
   }
 
-  private static let usualBridges: [String] = ["docker0", "docker_gwbridge"]
+  private static let defaultBridges: [String] = ["docker0", "docker_gwbridge"]
 }
 
 // MARK: - nftables rules
@@ -184,10 +184,10 @@ extension FirewallRules {
       NFTChain("own", .nat(.output, priority: -101), rules: own),
       NFTChain("sources", .nat(.postrouting, priority: 99), rules: sources),
       NFTChain("forwarded", .filter(.forward, priority: 0), rules: forwarded),
-      NFTChain("refused", .filter(.output, priority: 0), rules: entrances.refusals),
+      NFTChain("refused", .filter(.output, priority: 0), rules: hostFrontends.refusals),
       NFTChain(
         "refused_input", .filter(.input, priority: 0),
-        rules: entrances.replaceProxy ? entrances.inputRefusals : []),
+        rules: hostFrontends.replaceProxy ? hostFrontends.inputRefusals : []),
       // Who followed one would pass the translation by. The kernel's setting is one for all
       // interfaces together.
       NFTChain(
@@ -195,11 +195,11 @@ extension FirewallRules {
         rules: [
           NFTRule(.toOverlay, .match(.transport, .icmp), .match(.icmpType, .icmpRedirect), .drop)
         ]),
-      // Before conntrack and behind NAT; `Publication` says why.
+      // Before conntrack and behind NAT; `PublishedPort` says why.
       NFTChain("from_loopback", .filter(.output, priority: -300), rules: loopback),
       NFTChain(
         "to_loopback", .filter(.input, priority: 200),
-        rules: loopback.isEmpty ? [] : [Publication.toLoopback]),
+        rules: loopback.isEmpty ? [] : [PublishedPort.toLoopback]),
       NFTChain("to_pods", rules: toPods),
       NFTChain("to_servers", rules: toServers),
     ]
@@ -209,7 +209,7 @@ extension FirewallRules {
   /// Its rules and the elements of its sets.
   var entryCount: Int {
     chains.reduce(0) { $0 + $1.rules.count } + addressSets.reduce(0) { $0 + $1.addresses.count }
-      + entrances.reduce(0) { $0 + $1.chain.rules.count + $1.roles.count }
+      + hostFrontends.reduce(0) { $0 + $1.chain.rules.count + $1.roles.count }
   }
 
   /// Leaves a connection from outside to a pod of this node its source, or the pod would take it
@@ -220,7 +220,7 @@ extension FirewallRules {
   private var toPods: [NFTRule] {
     guard !localPods.isEmpty else { return [] }
     guard servers == nil else { return [NFTRule(.wasDNATed, Self.keep), NFTRule(.accept)] }
-    let ours = entrances + redirections.map { $0.entrance(at: nil) }
+    let ours = hostFrontends + redirections.map { $0.entrance(at: nil) }
     return ours.entered(towards: Set(localPods)).map { $0.then(.return) } + [NFTRule(.accept)]
   }
 
@@ -259,7 +259,8 @@ extension FirewallRules {
     let marked: NFTRule = Self.toServer.then(
       .match(.dscp, .number(UInt32(FilterTables.returnCodepoint))), .match(.sourceType, not: .local)
     )
-    var rules: [NFTRule] = (servers == nil ? [] : [marked.then(Self.keep)]) + entrances.exemptions
+    var rules: [NFTRule] =
+      (servers == nil ? [] : [marked.then(Self.keep)]) + hostFrontends.exemptions
     if !localPods.isEmpty {
       rules.append(NFTRule(.toOverlay, Self.toPod).then(all: .fromOutside).then(.jump("to_pods")))
     }
@@ -279,17 +280,18 @@ extension FirewallRules {
     var rules: [NFTRule] =
       servers == nil ? [] : marked.map { $0.then(all: Self.toServer).then(.jump("to_servers")) }
     rules += [NFTRule(.state([.established, .related]), .accept), NFTRule(.wasDNATed, .accept)]
-    for bridge in Self.usualBridges + ["br-*"] {
+    for bridge in Self.defaultBridges + ["br-*"] {
       rules.append(NFTRule(.match(.inputInterface, .name(bridge)), .toOverlay, .drop))
     }
-    for bridge in Self.usualBridges + dockerBridges.filter({ !Self.usualBridges.contains($0) }) {
+    for bridge in Self.defaultBridges + dockerBridges.filter({ !Self.defaultBridges.contains($0) })
+    {
       rules.append(NFTRule(.fromOverlay, .match(.outputInterface, .name(bridge)), .drop))
     }
     if !unrouted.isEmpty {
       rules.append(
         NFTRule(.fromOverlay, .toOverlay, isUnrouted(.source), isUnrouted(.destination), .drop))
     }
-    return rules + entrances.refusals
+    return rules + hostFrontends.refusals
   }
 
   private func destinations(from overlay: NFTStatement?) -> [NFTRule] {
@@ -302,7 +304,7 @@ extension FirewallRules {
       return (one.isForOverlay ? toOwn : NFTRule.toHost).then(
         one.transport, .match(.destinationPort, .port(one.port)),
         .dnat(target, port: .value(.port(one.targetPort))))
-    } + entrances.jumps
+    } + hostFrontends.jumps
   }
 
   /// Answers have to come back through this host, which alone can undo a translation.
@@ -311,7 +313,7 @@ extension FirewallRules {
       NFTRule(
         .wasDNATed, .to($0.targets), $0.transport, .match(.destinationPort, .port($0.targetPort)))
     }
-    redirected += entrances.entered + publications.filter { !$0.keepsSource }.map(\.entered)
+    redirected += hostFrontends.entered + publications.filter { !$0.keepsSource }.map(\.entered)
     // The narrowest first: a container knows the host only by an address of its own subnet, and
     // `masquerade` takes the first that fits.
     let ordered = exposures.sorted { $0.prefix.length > $1.prefix.length }
@@ -332,15 +334,15 @@ extension FirewallRules {
   }
 }
 
-extension FirewallRules.Exposure {
+extension FirewallRules.ExposedAddress {
   fileprivate var subnet: NFTValue { .prefix(prefix) }
 }
 
-extension FirewallRules.Redirection {
+extension FirewallRules.PortForward {
   fileprivate var transport: NFTStatement { .match(.transport, isUDP ? .udp : .tcp) }
 
-  fileprivate func entrance(at address: IPv4Address?) -> Entrance {
-    var entrance = Entrance(address, port: port, isUDP: isUDP)
+  fileprivate func entrance(at address: IPv4Address?) -> ServiceFrontend {
+    var entrance = ServiceFrontend(address, port: port, isUDP: isUDP)
     for target in targets { entrance.targets[SocketAddress(target, port: targetPort)] = 1 }
     return entrance
   }

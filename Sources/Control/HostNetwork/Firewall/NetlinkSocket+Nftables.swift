@@ -72,7 +72,7 @@ extension NetlinkSocket {
     if commands.indices.contains(index), let object = commands[index].object {
       subject = "\(object) in \(subject)"
     }
-    _ = try NetlinkAnswer(reply, call: call, subject: subject)
+    _ = try NetlinkReplyKind(reply, call: call, subject: subject)
   }
 
   /// A number that increases with each transaction in the socket's namespace.

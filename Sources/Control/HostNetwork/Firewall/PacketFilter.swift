@@ -7,20 +7,20 @@ internal import Synchronization
 package protocol PacketFilter: Sendable {
   /// Compares what is there with `rules` and mends it; returns at once, and tells what came of it
   /// on another thread, in the order of the calls.
-  func enforce(_ rules: FirewallRules, then: @escaping @Sendable (FirewallFindings) -> Void)
+  func enforce(_ rules: FirewallRules, then: @escaping @Sendable (FirewallSyncResult) -> Void)
 
   /// Whether a program of the host receives at a port.
   func isTaken(port: UInt16, isUDP: Bool) -> Bool
 }
 
 /// What came of a look at the packet filter.
-package struct FirewallFindings: Equatable, Sendable {
+package struct FirewallSyncResult: Equatable, Sendable {
   /// Whether somebody had changed or removed our table.
   package var wasChanged: Bool = false
   /// Why the rules do not hold; nil if they do.
   package var failure: String?
   /// What others drop of the overlay's packets, each with the command that mends it.
-  package var obstacles: [String] = []
+  package var blockers: [String] = []
 
   /// All is well.
   package init() {}
@@ -30,34 +30,34 @@ package struct FirewallFindings: Equatable, Sendable {
 ///
 /// It has a queue of its own: beside many rules of others a look takes a tenth of a second.
 package final class KernelPacketFilter: PacketFilter {
-  private let queue: DispatchQueue = DispatchQueue(label: "weft.firewall")
-  private let keepers: Mutex<(ipv4: RuleKeeper, ipv6: RuleKeeper)> = Mutex(
-    (RuleKeeper(isIPv6: false), RuleKeeper(isIPv6: true)))
+  private let queue = DispatchQueue(label: "weft.firewall")
+  private let keepers: Mutex<(ipv4: RuleReconciler, ipv6: RuleReconciler)> = Mutex(
+    (RuleReconciler(isIPv6: false), RuleReconciler(isIPv6: true)))
 
   /// Touches nothing yet.
   package init() {}
 
   package func enforce(
-    _ rules: FirewallRules, then: @escaping @Sendable (FirewallFindings) -> Void
+    _ rules: FirewallRules, then: @escaping @Sendable (FirewallSyncResult) -> Void
   ) {
     queue.async { then(self.keepers.withLock { Self.enforce(rules, &$0) }) }
   }
 
   private static func enforce(
-    _ rules: FirewallRules, _ keepers: inout (ipv4: RuleKeeper, ipv6: RuleKeeper)
-  ) -> FirewallFindings {
+    _ rules: FirewallRules, _ keepers: inout (ipv4: RuleReconciler, ipv6: RuleReconciler)
+  ) -> FirewallSyncResult {
     // Also without a prefix once, as a predecessor may have had one.
-    var other: FirewallFindings = FirewallFindings()
+    var other = FirewallSyncResult()
     if rules.prefix != nil || !keepers.ipv6.isClear {
       other = keepers.ipv6.enforce(rules.share(ofIPv6: true))
-      keepers.ipv4.overlook(keepers.ipv6.ownGenerations)
+      keepers.ipv4.ignoreGenerations(keepers.ipv6.ownGenerations)
     }
-    var findings: FirewallFindings = keepers.ipv4.enforce(rules.share(ofIPv6: false))
-    keepers.ipv6.overlook(keepers.ipv4.ownGenerations)
+    var findings: FirewallSyncResult = keepers.ipv4.enforce(rules.share(ofIPv6: false))
+    keepers.ipv6.ignoreGenerations(keepers.ipv4.ownGenerations)
     findings.wasChanged = findings.wasChanged || other.wasChanged
-    findings.obstacles += other.obstacles.filter { !findings.obstacles.contains($0) }
+    findings.blockers += other.blockers.filter { !findings.blockers.contains($0) }
     if findings.failure == nil, let failure = other.failure {
-      findings.obstacles.append(
+      findings.blockers.append(
         "the host cannot forward IPv6 for containers: \(failure); use a kernel with nftables and "
           + "IPv6 NAT")
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // What to tell people about an obstacle, in the words of the program that they keep the chain with.
-extension Ruleset.Obstacle {
+extension Ruleset.BlockingChain {
   /// Who drops, as the subject of a sentence.
   package var owner: String {
     if isFirewalld { return "firewalld" }
@@ -43,7 +43,7 @@ extension Ruleset.Obstacle {
   }
 
   /// The commands that let a packet of containers pass, and its like.
-  func opening(for packet: FirstPacket) -> [String] {
+  func opening(for packet: SimulatedPacket) -> [String] {
     let overlay = FirewallRules.interface
     let interface = packet.direction == .input ? packet.input ?? overlay : overlay
     if isFirewalld, packet.direction != .output {

@@ -50,7 +50,7 @@ extension Ruleset {
         continue
       }
       var table = Table(family: id.family.name, name: id.name)
-      table.bases = chains[id, default: []].compactMap(Base.init(chain:))
+      table.bases = chains[id, default: []].compactMap(BaseChain.init(chain:))
       guard !table.bases.isEmpty else { continue }
       for chain in chains[id, default: []] { table.chains[chain[type: 3]?.text ?? ""] = [] }
       // Weft adds rules to iptables' filter table. Any other is skipped if it cannot be read.
@@ -69,7 +69,7 @@ extension Ruleset {
   }
 }
 
-extension Ruleset.Base {
+extension Ruleset.BaseChain {
   fileprivate init?(chain: NftablesObject) {
     guard let hook = chain[type: 4]?.children.number(1), hook < Ruleset.Table.hooks.count,
       chain[type: 7]?.text != "nat"
@@ -86,13 +86,13 @@ private typealias Values = ClosedRange<UInt128>
 /// The packet field that was last loaded into a register.
 private struct Operand {
   enum Field {
-    case interfaceName(ChainRule.Word)
-    case interfaceIndex(ChainRule.Word)
-    /// The values that a `FirstPacket` can have in the field, by name.
-    case word(ChainRule.Word, KeyValuePairs<String, UInt32>)
-    case number(ChainRule.Number)
+    case interfaceName(ChainRule.StringField)
+    case interfaceIndex(ChainRule.StringField)
+    /// The values that a `SimulatedPacket` can have in the field, by name.
+    case word(ChainRule.StringField, KeyValuePairs<String, UInt32>)
+    case number(ChainRule.NumericField)
     /// Adjacent fields of equal length, which nft compares at once.
-    case pair(ChainRule.Number?, ChainRule.Number)
+    case pair(ChainRule.NumericField?, ChainRule.NumericField)
   }
 
   let field: Field

@@ -11,12 +11,12 @@ package struct Ruleset: Sendable {
     let family: String
     let name: String
     var isLegacy: Bool = false
-    var bases: [Base] = []
+    var bases: [BaseChain] = []
     var chains: [String: [ChainRule]] = [:]
   }
 
   /// A chain that a hook leads into.
-  struct Base: Equatable {
+  struct BaseChain: Equatable {
     let name: String
     let hook: String
     /// Whether its policy is to drop.
@@ -24,7 +24,7 @@ package struct Ruleset: Sendable {
   }
 
   /// A base chain that drops a packet.
-  package struct Obstacle: Equatable {
+  package struct BlockingChain: Equatable {
     let table: Table
     let base: String
     /// The chain whose rule does it; nil for the policy.
@@ -36,31 +36,32 @@ package struct Ruleset: Sendable {
   var tables: [Table] = []
 
   /// The chains that do not let a packet pass.
-  package func obstacles(to packet: FirstPacket) -> [Obstacle] {
+  package func blockers(to packet: SimulatedPacket) -> [BlockingChain] {
     tables.filter { $0.family != (packet.isIPv6 ? "ip" : "ip6") }.flatMap { table in
       table.bases.filter { packet.direction.hooks.contains($0.hook) }.compactMap { base in
-        var walk = Walk(table: table, packet: packet)
+        var walk = ChainTraversal(table: table, packet: packet)
         var culprit: String?
         switch walk.verdict(of: base.name, depth: 0) {
         case .refused(let chain)?: culprit = chain
         case nil where base.drops: break
         default: return nil
         }
-        return Obstacle(table: table, base: base.name, culprit: culprit, isCertain: walk.isCertain)
+        return BlockingChain(
+          table: table, base: base.name, culprit: culprit, isCertain: walk.isCertain)
       }
     }
   }
 }
 
 /// One packet's way through the chains of a table.
-private struct Walk {
+private struct ChainTraversal {
   enum Verdict: Equatable {
     case accepted(byPort: Bool)
     case refused(in: String)
   }
 
   let table: Ruleset.Table
-  let packet: FirstPacket
+  let packet: SimulatedPacket
   var isCertain: Bool = true
   var stepsLeft: Int = 100_000
 

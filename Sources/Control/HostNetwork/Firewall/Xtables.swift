@@ -84,7 +84,7 @@ extension Ruleset.Table {
 
   /// Those that are loaded and can be read, without NAT; asking for another one would load it.
   static func legacy() -> [Ruleset.Table] {
-    KernelSurvey.lines(of: "/proc/thread-self/net/ip_tables_names").joined().sorted()
+    KernelProbes.lines(of: "/proc/thread-self/net/ip_tables_names").joined().sorted()
       .filter { $0 != "nat" }.compactMap { name in
         Netfilter.legacyTable(name).map { Self(legacy: name, $0.rules[...], starts: $0.starts) }
       }
@@ -116,7 +116,7 @@ extension Ruleset.Table {
     for hook in starts.keys.sorted().map({ Self.hooks[$0] }) {
       // A policy is its chain's last rule.
       let drops = chains[hook.uppercased()]?.popLast()?.action == .refuse
-      bases.append(Ruleset.Base(name: hook.uppercased(), hook: hook, drops: drops))
+      bases.append(Ruleset.BaseChain(name: hook.uppercased(), hook: hook, drops: drops))
     }
   }
 
@@ -150,15 +150,16 @@ extension Ruleset.Table {
   private static func headerConditions(_ entry: ArraySlice<UInt8>) -> [ChainRule.Condition] {
     func isNegated(_ bit: UInt32) -> Bool { entry.number(at: 83, size: 1) & bit != 0 }
     var all: [ChainRule.Condition] = entry.number(at: 82, size: 1) & 1 != 0 ? [.unknown] : []
-    for (number, offset, bit) in [(ChainRule.Number.source, 0, 8 as UInt32), (.destination, 4, 16)]
-    {
+    for (number, offset, bit) in [
+      (ChainRule.NumericField.source, 0, 8 as UInt32), (.destination, 4, 16),
+    ] {
       let mask = entry.number(at: offset + 8, size: 4).bigEndian
       let start = entry.number(at: offset, size: 4).bigEndian & mask
       if mask != 0 {
         all.append(.number(number, [start...start | ~mask], isNegated: isNegated(bit)))
       }
     }
-    for (word, offset, bit) in [(ChainRule.Word.input, 16, 1 as UInt32), (.output, 32, 2)] {
+    for (word, offset, bit) in [(ChainRule.StringField.input, 16, 1 as UInt32), (.output, 32, 2)] {
       let name = entry.text(at: offset)
       let pattern = name.hasSuffix("+") ? name.dropLast() + "*" : name[...]
       if !name.isEmpty { all.append(.word(word, [String(pattern)], isNegated: isNegated(bit))) }

@@ -12,7 +12,7 @@ public struct AddressAllocator: Sendable {
   /// Our own name.
   public let name: PeerName
   let nickname: String
-  let universe: AddressRange
+  let allocationRange: AddressRange
   var random: any RandomNumberGenerator & Sendable
   var now: Duration
   /// The wall clock's seconds when `now` is 0; nil before anybody said.
@@ -24,22 +24,22 @@ public struct AddressAllocator: Sendable {
     didSet { (isRingSaved, isSpaceCurrent) = (false, false) }
   }
   /// Nil for observers, and where the ring was given.
-  var election: Election?
-  var peers: [PeerName: Acquaintance] = [:]
+  var election: PaxosElection?
+  var peers: [PeerName: KnownPeer] = [:]
   /// Peers that are gone for good, with what of theirs is not ours beyond doubt yet.
-  var takeovers: [PeerName: Takeover] = [:] {
+  var takeovers: [PeerName: RangeTakeover] = [:] {
     didSet { (isRingSaved, isSpaceCurrent) = (false, false) }
   }
   /// What other peers say is theirs although our ring says that it is ours.
-  var disputes: [PeerName: Dispute] = [:] {
+  var disputes: [PeerName: OwnershipConflict] = [:] {
     didSet { isSpaceCurrent = false }
   }
   /// Peers whose ring cannot be merged with ours.
-  var strangers: [PeerName: Stranger] = [:]
+  var incompatiblePeers: [PeerName: IncompatiblePeer] = [:]
 
   // MARK: What is held here
 
-  var holdings = Holdings()
+  var allocations = AllocationTable()
   /// Addresses of ours that another peer holds as well.
   var duplicates: [UInt32: PeerName] = [:] {
     didSet { isSpaceCurrent = false }
@@ -81,11 +81,11 @@ public struct AddressAllocator: Sendable {
 
   // MARK: What is to be done
 
-  var outbox = Outbox()
+  var outbox = PendingEffects()
   var savedRing: AddressRing
   /// The name under which the ring was saved.
   var savedOwner: PeerName?
-  var savedTakeovers: [PeerName: Takeover] = [:]
+  var savedTakeovers: [PeerName: RangeTakeover] = [:]
   var isRingSaved = true
   var isSpaceCurrent = false
 
@@ -99,7 +99,7 @@ public struct AddressAllocator: Sendable {
   /// How long a peer that owns nothing is remembered after it has gone.
   static let memory = Duration.seconds(3600)
   /// How long a dispute with a peer that is there lasts before we give way.
-  static let patience = Duration.seconds(30)
+  static let timeout = Duration.seconds(30)
   /// How far versions jump when we keep what is in use here.
   static let insistence: UInt32 = 10
   /// How many peers are asked for space of one range at the same time, if so many wait.
@@ -118,15 +118,15 @@ public struct AddressAllocator: Sendable {
     self.nickname = nickname
     self.random = random
     self.now = now
-    universe = AddressRange(settings.range)
-    ring = AddressRing(universe: universe)
+    allocationRange = AddressRange(settings.range)
+    ring = AddressRing(allocationRange: allocationRange)
     savedRing = ring
     majoritySeen = now
-    holdings.universe = universe
-    for held in saved.held.values { holdings.insert(held) }
+    allocations.allocationRange = allocationRange
+    for held in saved.held.values { allocations.insert(held) }
     let earlierName = restore(saved)
-    begin(uid: uid, vote: saved.universe == nil ? saved.rows[RingChange.voteKey] : nil)
-    if let earlierName, earlierName != name { seize(earlierName) }
+    begin(uid: uid, vote: saved.allocationRange == nil ? saved.rows[RingChange.voteKey] : nil)
+    if let earlierName, earlierName != name { takeOverRanges(earlierName) }
     (isRingSaved, isSpaceCurrent) = (false, false)
     settle()
   }
@@ -134,10 +134,10 @@ public struct AddressAllocator: Sendable {
   /// Takes over what was saved about the ring; gives its owner's name.
   private mutating func restore(_ saved: SavedAddresses) -> PeerName? {
     for case .peer(let peer, let nickname) in saved.rows.values where peer != name {
-      peers[peer] = Acquaintance(nickname: nickname, wasHere: true, goneSince: now)
+      peers[peer] = KnownPeer(nickname: nickname, wasHere: true, goneSince: now)
     }
     guard let row = saved.rows[RingChange.ringKey] else { return nil }
-    guard case .ring(let owner, universe, let seeds) = row else {
+    guard case .ring(let owner, allocationRange, let seeds) = row else {
       for (key, row) in saved.rows where row.isOfRing {
         outbox.saves.append(.ring(.init(key, nil)))
       }
@@ -161,16 +161,16 @@ public struct AddressAllocator: Sendable {
     switch settings.start {
     case .observer: break
     case .seed(let peers):
-      ring = AddressRing(universe: universe, dividedAmong: peers)
+      ring = AddressRing(allocationRange: allocationRange, dividedAmong: peers)
       // This may not be the first start.
       if ring.owners != [name] { listensUntil = now + settings.listensFirst }
     case .consensus(let peerCount):
       // An elector that forgot its vote could help two rings into being.
       if case .vote(let elector, let vote) = vote, elector.name == name {
-        election = Election(me: elector, peerCount: peerCount)
+        election = PaxosElection(me: elector, peerCount: peerCount)
         election?.votes[elector] = vote
       } else {
-        election = Election(me: Elector(name, uid: uid), peerCount: peerCount)
+        election = PaxosElection(me: PaxosNodeID(name, uid: uid), peerCount: peerCount)
       }
     }
   }

@@ -41,7 +41,7 @@ public struct AddressReport: Sendable, Equatable {
   }
 
   /// What one peer owns in all.
-  public struct Share: Sendable, Equatable {
+  public struct PeerTotal: Sendable, Equatable {
     /// The owner.
     public var peer: PeerName
     /// What people call the owner; empty if nobody said.
@@ -55,7 +55,7 @@ public struct AddressReport: Sendable, Equatable {
   }
 
   /// Somebody who waits for an address.
-  public struct Waiting: Sendable, Equatable {
+  public struct PendingRequest: Sendable, Equatable {
     /// The request's number.
     public var request: UInt64
     /// Who wants the address.
@@ -83,11 +83,11 @@ public struct AddressReport: Sendable, Equatable {
   /// The ring in the order of addresses.
   public var entries: [Entry]
   /// Who owns how much; this host first, then by name.
-  public var shares: [Share]
+  public var shares: [PeerTotal]
   /// How many addresses of the range are held on this host.
   public var activeCount: Int
   /// Those who wait, the longest first.
-  public var waiting: [Waiting]
+  public var waiting: [PendingRequest]
   /// What is wrong, and what to do about it, a sentence each.
   public var conflicts: [String]
 }
@@ -106,7 +106,7 @@ extension AddressAllocator {
           isReachable: entry.peer == name || isHere(entry.peer), version: entry.version)
       },
       shares: shares(at: now),
-      activeCount: holdings.activeCount,
+      activeCount: allocations.activeCount,
       waiting: requests.all.map { waiting($0, now) },
       conflicts: conflicts())
   }
@@ -124,7 +124,7 @@ extension AddressAllocator {
     peer == name ? nickname : peers[peer]?.nickname ?? ""
   }
 
-  private func shares(at now: Duration) -> [AddressReport.Share] {
+  private func shares(at now: Duration) -> [AddressReport.PeerTotal] {
     ring.owners.sorted { ($0 == name ? 0 : 1, $0.bits) < ($1 == name ? 0 : 1, $1.bits) }.map {
       .init(
         peer: $0, nickname: nickname(of: $0), count: ring.ranges(of: $0).addressCount,
@@ -132,7 +132,7 @@ extension AddressAllocator {
     }
   }
 
-  private func waiting(_ request: AddressRequest, _ now: Duration) -> AddressReport.Waiting {
+  private func waiting(_ request: AddressRequest, _ now: Duration) -> AddressReport.PendingRequest {
     let (wanted, isClaim) =
       switch request.wish {
       case .any(let subnet): (subnet, false)
@@ -187,22 +187,22 @@ extension AddressAllocator {
           + "one of them")
     }
     for (address, peer) in duplicates.sorted(by: { $0.key < $1.key }) {
-      let holder = holdings[address].map { " by \($0.holder)" } ?? ""
+      let holder = allocations[address].map { " by \($0.holder)" } ?? ""
       conflicts.append(
         "\(IPv4Address(bits: address)) is in use here\(holder) and at \(title(of: peer)) too; "
           + "release it on one of the hosts")
     }
-    for (peer, stranger) in strangers.sorted(by: { $0.key < $1.key }) {
+    for (peer, stranger) in incompatiblePeers.sorted(by: { $0.key < $1.key }) {
       conflicts.append(describe(stranger, peer))
     }
     return conflicts
   }
 
-  private func describe(_ stranger: Stranger, _ peer: PeerName) -> String {
-    if stranger.universe != universe {
+  private func describe(_ stranger: IncompatiblePeer, _ peer: PeerName) -> String {
+    if stranger.allocationRange != allocationRange {
       return
-        "\(title(of: peer)) allocates from \(stranger.universe), this host from \(universe); set "
-        + "the same range on all hosts"
+        "\(title(of: peer)) allocates from \(stranger.allocationRange), this host from "
+        + "\(allocationRange); set the same range on all hosts"
     }
     return
       "the range was divided among \(list(ring.seeds)) here, but among \(list(stranger.seeds)) "

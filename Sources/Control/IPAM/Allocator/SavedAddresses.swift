@@ -30,13 +30,13 @@ public struct RingChange: Hashable, Sendable, Codable {
 /// What is kept about the ring, a piece for each row.
 public enum RingRow: Hashable, Sendable, Codable {
   /// Whose ring it is, what it divides, and among whom it was divided first.
-  case ring(owner: PeerName, universe: AddressRange, seeds: [PeerName])
+  case ring(owner: PeerName, allocationRange: AddressRange, seeds: [PeerName])
   /// A token.
   case entry(RingEntry)
   /// Our vote, while there is no ring.
-  case vote(Elector, Vote)
+  case vote(PaxosNodeID, PaxosVote)
   /// A peer that was taken over.
-  case takeover(PeerName, Takeover)
+  case takeover(PeerName, RangeTakeover)
   /// A peer that takes part, with its nickname.
   case peer(PeerName, nickname: String)
 }
@@ -46,7 +46,7 @@ public struct SavedAddresses: Sendable, Equatable, Codable {
   /// What is known about the ring, by key.
   public var rows: [String: RingRow] = [:]
   /// Who has which address.
-  public var held: [IPv4Address: HeldAddress] = [:]
+  public var held: [IPv4Address: AllocatedAddress] = [:]
 
   /// Nothing, as on a new host.
   public init() {}
@@ -55,7 +55,8 @@ public struct SavedAddresses: Sendable, Equatable, Codable {
   public mutating func apply(_ change: AddressChange) {
     switch change {
     case .ring(let change): rows[change.key] = change.row
-    case .held(let prefix, let holder): held[prefix.address] = HeldAddress(prefix, holder: holder)
+    case .held(let prefix, let holder):
+      held[prefix.address] = AllocatedAddress(prefix, holder: holder)
     case .released(let address): held[address] = nil
     }
   }
@@ -63,9 +64,9 @@ public struct SavedAddresses: Sendable, Equatable, Codable {
   /// The range that the saved ring divides; nil without one.
   ///
   /// Another range in the settings means that the saved ring is given up.
-  public var universe: AddressRange? {
-    guard case .ring(_, let universe, _) = rows[RingChange.ringKey] else { return nil }
-    return universe
+  public var allocationRange: AddressRange? {
+    guard case .ring(_, let allocationRange, _) = rows[RingChange.ringKey] else { return nil }
+    return allocationRange
   }
 }
 
@@ -79,7 +80,7 @@ extension RingChange {
 
   static func key(ofEntry token: UInt32) -> String { "entry \(IPv4Address(bits: token))" }
 
-  static func takeover(_ peer: PeerName, _ takeover: Takeover?) -> RingChange {
+  static func takeover(_ peer: PeerName, _ takeover: RangeTakeover?) -> RingChange {
     RingChange("takeover \(peer)", takeover.map { .takeover(peer, $0) })
   }
 

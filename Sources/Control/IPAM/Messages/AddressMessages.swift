@@ -4,7 +4,7 @@ internal import Gob
 internal import Inet
 
 /// How a message travels.
-public enum GossipWay: Sendable, Hashable {
+public enum GossipDeliveryMode: Sendable, Hashable {
   /// From neighbour to neighbour.
   case gossip
   /// From one peer to all others.
@@ -24,13 +24,13 @@ enum UnicastKind: UInt8 {
 }
 
 /// What a peer knows.
-struct AddressState: Equatable {
+struct IPAMGossipState: Equatable {
   /// Seconds since 1970; nobody looks at it.
   var time = 0
   /// Every peer that takes part, with what people call it.
   var nicknames: [PeerName: String] = [:]
   /// Before there is a ring, the votes; nil from those who have none.
-  var votes: [Elector: Vote]?
+  var votes: [PaxosNodeID: PaxosVote]?
   var ring: AddressRing?
 }
 

@@ -28,7 +28,7 @@ extension AddressRing {
     guard entries[first].token < range.start else { return }
     entries[first].advance()
     entries[first].free = free(AddressRange(entries[first].token, range.start))
-    let next = first + 1 < entries.count ? entries[first + 1].token : universe.end
+    let next = first + 1 < entries.count ? entries[first + 1].token : allocationRange.end
     entries.insert(
       RingEntry(range.start, peer, free: min(next, range.end) - range.start), at: first + 1)
   }

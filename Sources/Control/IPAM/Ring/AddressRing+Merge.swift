@@ -32,7 +32,7 @@ extension AddressRing {
         merged.append(theirs)
       }
     }
-    guard merged.count <= AddressLimits.entryCount else { return self }
+    guard merged.count <= IPAMMessageLimits.entryCount else { return self }
     var ring = self
     ring.entries = merged
     if seeds.isEmpty { ring.seeds = other.seeds }

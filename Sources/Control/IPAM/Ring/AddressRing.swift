@@ -8,19 +8,19 @@ internal import Inet
 /// that differ can be merged.
 struct AddressRing: Sendable, Equatable {
   /// The whole range, the same on all peers.
-  let universe: AddressRange
+  let allocationRange: AddressRange
   /// Tokens in ascending order, the first at the universe's start; empty before there is a ring.
   var entries: [RingEntry] = []
   /// The peers that the range was first divided among, in ascending order.
   var seeds: [PeerName] = []
 
-  init(universe: AddressRange) { self.universe = universe }
+  init(allocationRange: AddressRange) { self.allocationRange = allocationRange }
 
   /// Divides the universe among peers: halves of it for halves of the list, down to single peers.
-  init(universe: AddressRange, dividedAmong peers: [PeerName]) {
-    self.universe = universe
+  init(allocationRange: AddressRange, dividedAmong peers: [PeerName]) {
+    self.allocationRange = allocationRange
     seeds = Set(peers).sorted()
-    divide(universe, among: seeds[...])
+    divide(allocationRange, among: seeds[...])
   }
 
   private mutating func divide(_ range: AddressRange, among peers: ArraySlice<PeerName>) {
@@ -41,12 +41,12 @@ struct AddressRing: Sendable, Equatable {
   func range(at index: Int) -> AddressRange {
     let next = index + 1
     return AddressRange(
-      entries[index].token, next < entries.count ? entries[next].token : universe.end)
+      entries[index].token, next < entries.count ? entries[next].token : allocationRange.end)
   }
 
   /// The entry that an address belongs to; nil outside of the universe or without a ring.
   func index(covering address: UInt32) -> Int? {
-    guard !isEmpty, universe.contains(address) else { return nil }
+    guard !isEmpty, allocationRange.contains(address) else { return nil }
     var (low, high) = (0, entries.count)
     while high - low > 1 {
       let middle = (low + high) / 2

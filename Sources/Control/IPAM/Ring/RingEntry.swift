@@ -23,7 +23,7 @@ public struct RingEntry: Hashable, Sendable, Codable {
 
   /// Moves the version on, but never to where other peers would refuse it.
   mutating func advance(by step: UInt32 = 1) {
-    let limit = AddressLimits.version
+    let limit = IPAMMessageLimits.version
     version = version < limit - step ? version + step : limit
   }
 }

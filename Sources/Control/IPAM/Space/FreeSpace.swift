@@ -10,7 +10,7 @@ struct FreeSpace: Sendable {
 
   private static let pieceLengthMax = 256
 
-  private struct Place {
+  private struct Position {
     var piece: Int
     var index: Int
   }
@@ -21,7 +21,7 @@ struct FreeSpace: Sendable {
   // MARK: Looking
 
   /// The first range that ends after an address; beyond the last piece if there is none.
-  private func place(endingAfter address: UInt32) -> Place {
+  private func place(endingAfter address: UInt32) -> Position {
     var (low, high) = (0, pieces.count)
     while low < high {
       let middle = (low + high) / 2
@@ -31,14 +31,14 @@ struct FreeSpace: Sendable {
         low = middle + 1
       }
     }
-    guard low < pieces.count else { return Place(piece: low, index: 0) }
+    guard low < pieces.count else { return Position(piece: low, index: 0) }
     let piece = low
     (low, high) = (0, pieces[piece].count)
     while low < high {
       let middle = (low + high) / 2
       if pieces[piece][middle].end > address { high = middle } else { low = middle + 1 }
     }
-    return Place(piece: piece, index: low)
+    return Position(piece: piece, index: low)
   }
 
   func contains(_ address: UInt32) -> Bool {
@@ -65,7 +65,7 @@ struct FreeSpace: Sendable {
       body(free.intersection(range))
       place.index += 1
       if place.index == pieces[place.piece].count {
-        place = Place(piece: place.piece + 1, index: 0)
+        place = Position(piece: place.piece + 1, index: 0)
       }
     }
   }
@@ -129,31 +129,32 @@ struct FreeSpace: Sendable {
       case (true, true):
         pieces[place.piece][place.index].end = range.start
         insertRange(
-          AddressRange(range.end, found.end), at: Place(piece: place.piece, index: place.index + 1))
+          AddressRange(range.end, found.end),
+          at: Position(piece: place.piece, index: place.index + 1))
         return
       }
     }
   }
 
-  private func before(_ place: Place) -> Place? {
-    if place.index > 0 { return Place(piece: place.piece, index: place.index - 1) }
+  private func before(_ place: Position) -> Position? {
+    if place.index > 0 { return Position(piece: place.piece, index: place.index - 1) }
     guard place.piece > 0 else { return nil }
-    return Place(piece: place.piece - 1, index: pieces[place.piece - 1].count - 1)
+    return Position(piece: place.piece - 1, index: pieces[place.piece - 1].count - 1)
   }
 
-  private mutating func removeRange(at place: Place) {
+  private mutating func removeRange(at place: Position) {
     pieces[place.piece].remove(at: place.index)
     if pieces[place.piece].isEmpty { pieces.remove(at: place.piece) }
   }
 
-  private mutating func insertRange(_ range: AddressRange, at place: Place) {
+  private mutating func insertRange(_ range: AddressRange, at place: Position) {
     var place = place
     if place.piece == pieces.count {
       guard let last = pieces.last else {
         pieces = [[range]]
         return
       }
-      place = Place(piece: pieces.count - 1, index: last.count)
+      place = Position(piece: pieces.count - 1, index: last.count)
     }
     pieces[place.piece].insert(range, at: place.index)
     guard pieces[place.piece].count > Self.pieceLengthMax else { return }

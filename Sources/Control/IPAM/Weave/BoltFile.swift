@@ -70,7 +70,7 @@ struct BoltFile {
           pages.append(try page(element.number(8, 8)))
         } else {
           let (start, length) = (try element.number(4, 4), try element.number(8, 4))
-          let key: String = String(
+          let key = String(
             decoding: try element.part(start, length).prefix(64), as: UTF8.self)
           found[key] = try element.part(start + length, element.number(12, 4))
         }

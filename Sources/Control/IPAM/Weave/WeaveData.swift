@@ -21,13 +21,13 @@ public struct WeaveData: Sendable, Equatable {
     let values: [String: ArraySlice<UInt8>] = try BoltFile(file).values(in: "top")
     guard values["version"]?.first == 1 else { throw WeaveDataError("its version is not 1") }
     func value(_ key: String) throws -> GobValue? {
-      var decoder: GobDecoder = GobDecoder(Array(values[key] ?? []))
+      var decoder = GobDecoder(Array(values[key] ?? []))
       return try decoder.next()
     }
     do {
-      name = try value("peername").map { try AddressState.peer($0.uint(at: 0)) }
+      name = try value("peername").map { try IPAMGossipState.peer($0.uint(at: 0)) }
       peers = try value("directPeers")?.sequence(at: 0).map { try $0.string(at: 0) } ?? []
-      if let gob = try value("ring") { try take(AddressState.ring(gob.structure(at: 0))) }
+      if let gob = try value("ring") { try take(IPAMGossipState.ring(gob.structure(at: 0))) }
       for entry in try value("ownedAddresses")?.map(at: 0) ?? [] { try take(entry) }
     } catch {
       throw WeaveDataError("\(error)")
@@ -35,15 +35,16 @@ public struct WeaveData: Sendable, Equatable {
   }
 
   private mutating func take(_ saved: AddressRing) throws(WeaveDataError) {
-    let network: IPv4Prefix = IPv4Prefix(
-      IPv4Address(bits: saved.universe.start),
-      clamping: UInt8(32 - saved.universe.count.trailingZeroBitCount))
-    guard AddressRange(network) == saved.universe else {
-      throw WeaveDataError("its range \(saved.universe) is not a valid subnet")
+    let network = IPv4Prefix(
+      IPv4Address(bits: saved.allocationRange.start),
+      clamping: UInt8(32 - saved.allocationRange.count.trailingZeroBitCount))
+    guard AddressRange(network) == saved.allocationRange else {
+      throw WeaveDataError("its range \(saved.allocationRange) is not a valid subnet")
     }
     range = network
     guard let name, !saved.isEmpty else { return }
-    let head: RingRow = .ring(owner: name, universe: saved.universe, seeds: saved.seeds)
+    let head: RingRow = .ring(
+      owner: name, allocationRange: saved.allocationRange, seeds: saved.seeds)
     ring = [RingChange(RingChange.ringKey, head)] + saved.entries.map(RingChange.entry)
   }
 
@@ -65,7 +66,7 @@ public struct WeaveDataError: Error, Equatable, CustomStringConvertible {
   /// What is wrong with it.
   public let description: String
 
-  static let cutShort: WeaveDataError = WeaveDataError("it is truncated")
+  static let cutShort = WeaveDataError("it is truncated")
 
   init(_ description: String) { self.description = description }
 }

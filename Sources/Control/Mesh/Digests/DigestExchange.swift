@@ -9,25 +9,25 @@ import Inet
 /// number, and waits for the owner's digest of the moment (`take`).
 struct DigestExchange: Sendable {
   /// What is to be done.
-  enum Step: Sendable, Equatable {
+  enum Action: Sendable, Equatable {
     /// Send this to a neighbour.
     case send(DigestMessage, to: PeerName)
     /// Have the owner tell a neighbour the items of these buckets.
-    case tell(Set<UInt8>, to: PeerName)
+    case sendGossip(Set<UInt8>, to: PeerName)
   }
 
   private struct Pull: Sendable {
     let neighbour: PeerName
     let until: MeshInstant
     /// Whether the owner has heard something new in the answer.
-    var hasNews: Bool = false
+    var hasUpdates: Bool = false
     /// The neighbour's total when it was over; nil: it is not.
     var after: UInt64?
   }
 
   let channel: GossipChannel
   /// Neighbours that are to hear our total, and whether we want theirs if it differs.
-  private var hearers: [PeerName: Bool] = [:]
+  private var recipients: [PeerName: Bool] = [:]
   /// Totals that were heard and not dealt with, the first one first.
   private var totals: [(neighbour: PeerName, total: UInt64, wantsAnswer: Bool)] = []
   /// Neighbours that pull, with their digests.
@@ -58,12 +58,12 @@ struct DigestExchange: Sendable {
 
   /// Has a neighbour hear our total.
   mutating func offer(to neighbour: PeerName, wantsAnswer: Bool) {
-    hearers[neighbour] = wantsAnswer || hearers[neighbour] == true
+    recipients[neighbour] = wantsAnswer || recipients[neighbour] == true
     isDigestNeeded = true
   }
 
   /// A neighbour has said its total.
-  mutating func hear(total: UInt64, wantsAnswer: Bool, from neighbour: PeerName) {
+  mutating func handle(total: UInt64, wantsAnswer: Bool, from neighbour: PeerName) {
     if let index = totals.firstIndex(where: { $0.neighbour == neighbour }) {
       totals[index] = (neighbour, total, wantsAnswer || totals[index].wantsAnswer)
     } else {
@@ -73,13 +73,13 @@ struct DigestExchange: Sendable {
   }
 
   /// A neighbour pulls.
-  mutating func hear(pull digest: GossipDigest, from neighbour: PeerName) {
+  mutating func handle(pull digest: GossipDigest, from neighbour: PeerName) {
     requests[neighbour] = digest
     isDigestNeeded = true
   }
 
   /// A neighbour has answered our pull.
-  mutating func hear(pulled total: UInt64, from neighbour: PeerName) {
+  mutating func handle(pulled total: UInt64, from neighbour: PeerName) {
     guard pull?.neighbour == neighbour else { return }
     pull?.after = total
     lateCount = 0
@@ -87,13 +87,13 @@ struct DigestExchange: Sendable {
   }
 
   /// The owner has heard something new from a neighbour.
-  mutating func noteNews(from neighbour: PeerName) {
-    if pull?.neighbour == neighbour { pull?.hasNews = true }
+  mutating func recordUpdate(from neighbour: PeerName) {
+    if pull?.neighbour == neighbour { pull?.hasUpdates = true }
   }
 
   /// Somebody is a neighbour no more.
   mutating func leave(_ neighbour: PeerName) {
-    (hearers[neighbour], requests[neighbour]) = (nil, nil)
+    (recipients[neighbour], requests[neighbour]) = (nil, nil)
     totals.removeAll { $0.neighbour == neighbour }
     served.removeAll { $0 == neighbour }
     if pull?.neighbour == neighbour { (pull, isDigestNeeded) = (nil, true) }
@@ -110,27 +110,27 @@ struct DigestExchange: Sendable {
   }
 
   /// Takes the owner's digest.
-  mutating func take(_ own: GossipDigest, now: MeshInstant) -> [Step] {
+  mutating func take(_ own: GossipDigest, now: MeshInstant) -> [Action] {
     isOwnerAsked = false
-    var steps: [Step] = answer(own)
+    var steps: [Action] = answer(own)
     if let over = pull, let after = over.after {
       pull = nil
       // An answer has only so much; as long as it has news there may be more.
-      if over.hasNews, !totals.contains(where: { $0.neighbour == over.neighbour }) {
+      if over.hasUpdates, !totals.contains(where: { $0.neighbour == over.neighbour }) {
         totals.append((over.neighbour, after, false))
       }
     }
     totals.removeAll { $0.total == own.total }
     for index in totals.indices where totals[index].wantsAnswer {
       totals[index].wantsAnswer = false
-      hearers[totals[index].neighbour] = hearers[totals[index].neighbour] ?? false
+      recipients[totals[index].neighbour] = recipients[totals[index].neighbour] ?? false
     }
     // A host that is behind catches up first, or all its neighbours would pull what is outdated.
     guard pull == nil else { return steps }
-    for (neighbour, wantsAnswer) in hearers.sorted(by: { $0.key < $1.key }) {
+    for (neighbour, wantsAnswer) in recipients.sorted(by: { $0.key < $1.key }) {
       steps.append(.send(.total(channel, own.total, wantsAnswer: wantsAnswer), to: neighbour))
     }
-    hearers = [:]
+    recipients = [:]
     guard !totals.isEmpty else { return steps }
     let next: PeerName = totals.removeFirst().neighbour
     let until: MeshInstant = now.advanced(by: MeshTiming.answer * (1 << lateCount))
@@ -139,15 +139,15 @@ struct DigestExchange: Sendable {
   }
 
   /// Ends the pulls that the owner has answered by now, and has it answer the others.
-  private mutating func answer(_ own: GossipDigest) -> [Step] {
-    var steps: [Step] = served.map { .send(.pulled(channel, own.total), to: $0) }
+  private mutating func answer(_ own: GossipDigest) -> [Action] {
+    var steps: [Action] = served.map { .send(.pulled(channel, own.total), to: $0) }
     served = []
     for (neighbour, theirs) in requests.sorted(by: { $0.key < $1.key }) {
       let buckets: Set<UInt8> = own.buckets(differingFrom: theirs)
       if buckets.isEmpty {
         steps.append(.send(.pulled(channel, own.total), to: neighbour))
       } else {
-        steps.append(.tell(buckets, to: neighbour))
+        steps.append(.sendGossip(buckets, to: neighbour))
         served.append(neighbour)
         isDigestNeeded = true
       }

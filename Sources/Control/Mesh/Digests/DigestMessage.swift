@@ -8,7 +8,7 @@ import Inet
 /// Lists are in the order of names, and have each name once.
 enum DigestMessage: Sendable, Equatable {
   /// How peers are connected.
-  case changes([PeerChange])
+  case changes([PeerDelta])
   /// These descriptions can be had from the sender.
   case versions([PeerVersion])
   /// Asks for the descriptions of these peers; the answer is `changes`.
@@ -70,7 +70,7 @@ enum DigestMessage: Sendable, Equatable {
 
   /// Reads a message; nil if it is of a kind of a later version.
   init?(_ bytes: [UInt8]) throws(GossipError) {
-    var reader: Reader = Reader(bytes: bytes)
+    var reader = DigestReader(bytes: bytes)
     guard let kind = Kind(rawValue: try reader.byte()) else { return nil }
     switch kind {
     case .changes:
@@ -84,8 +84,8 @@ enum DigestMessage: Sendable, Equatable {
         GossipChannel(try reader.text()), try reader.number(length: 8),
         wantsAnswer: kind == .question)
     case .pull:
-      let channel: GossipChannel = GossipChannel(try reader.text())
-      var digest: GossipDigest = GossipDigest()
+      let channel = GossipChannel(try reader.text())
+      var digest = GossipDigest()
       while !reader.isAtEnd {
         let bucket: UInt8 = try reader.byte()
         digest.insert(try reader.number(length: 8), into: bucket)
@@ -133,7 +133,7 @@ extension [UInt8] {
     put(short: version.version)
   }
 
-  fileprivate mutating func put(_ change: PeerChange) {
+  fileprivate mutating func put(_ change: PeerDelta) {
     put(PeerVersion(of: change.peer))
     put(short: change.base)
     put(change.peer.shortID.map { UInt64($0.number) } ?? 0xFFFF, length: 2)
@@ -152,7 +152,7 @@ extension [UInt8] {
 }
 
 /// Takes the parts of a `DigestMessage` from its bytes.
-private struct Reader {
+private struct DigestReader {
   let bytes: [UInt8]
   var offset: Int = 0
 
@@ -197,7 +197,7 @@ private struct Reader {
     PeerVersion(name: try name(), uid: try number(length: 8), version: try short())
   }
 
-  mutating func change() throws(GossipError) -> PeerChange {
+  mutating func change() throws(GossipError) -> PeerDelta {
     var peer: PeerDescription = try version().outline
     let base: UInt64 = try short()
     peer.shortID = ShortID(try number(length: 2))
@@ -211,13 +211,13 @@ private struct Reader {
     let removed: [PeerName] = try list(\.self, count: try short()) { one throws(GossipError) in
       try one.name()
     }
-    return PeerChange(peer: peer, base: base, removed: removed)
+    return PeerDelta(peer: peer, base: base, removed: removed)
   }
 
   /// So many items, or without a count all that are left.
   mutating func list<Item>(
     _ name: (Item) -> PeerName, count: UInt64? = nil,
-    _ read: (inout Reader) throws(GossipError) -> Item
+    _ read: (inout DigestReader) throws(GossipError) -> Item
   ) throws(GossipError) -> [Item] {
     var items: [Item] = []
     var last: PeerName = .unknown

@@ -46,7 +46,7 @@ public struct GossipHash: Sendable, Equatable {
 /// Two peers tell each other only the items of buckets in which they differ.
 public struct GossipDigest: Sendable, Equatable {
   /// By bucket; 0 for an empty one.
-  private(set) var sums: [UInt64] = [UInt64](repeating: 0, count: 256)
+  private(set) var sums = [UInt64](repeating: 0, count: 256)
   /// The sum of all buckets.
   private(set) var total: UInt64 = 0
 

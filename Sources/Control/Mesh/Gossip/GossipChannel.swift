@@ -8,7 +8,7 @@ public import Inet
 /// is told things by effects and answers by inputs, so that nobody calls it in the middle of the
 /// machine's work, and a test needs no mesh to play with one:
 ///
-/// - `MeshEffect.heard`, a message came: it merges it and says what was news, by `MeshInput.tell`
+/// - `MeshEffect.heard`, a message came: it merges it and says what was news, by `MeshInput.emit`
 ///   to the message's `onward`; if nothing was, nothing. What no peer can mean it answers with
 ///   `refuse`.
 /// - `MeshEffect.stateWanted`, somebody is to hear everything: it says all that it knows, by `tell`
@@ -19,8 +19,8 @@ public import Inet
 /// - `MeshEffect.peersFound` and `peersForgotten`: it forgets what it kept about those who are
 ///   gone.
 ///
-/// Whatever else it has to say it says when it likes, by `tell` to `GossipAudience.everybody`, to a
-/// few `neighbours`, or to one `peer`. What an owner can rely on, and what it has to do for that:
+/// Whatever else it has to say it says when it likes, by `tell` to `GossipRecipients.everybody`, to
+/// a few `neighbours`, or to one `peer`. What an owner can rely on, and what it has to do for that:
 ///
 /// - **Its whole state reaches everybody**, a new neighbour at once, others from peer to peer every
 ///   30 s. What is said to more than one peer may come twice, late, in another order, or only as a
@@ -49,11 +49,11 @@ public struct GossipChannel: Hashable, Comparable, Sendable, CustomStringConvert
   /// Who is there, and connected with whom; the machine is its owner.
   static let topology = GossipChannel("topology")
   /// Who of two peers with one name stays; the machine is its owner.
-  static let namesakes = GossipChannel("weft-namesakes")
+  static let nameConflicts = GossipChannel("weft-namesakes")
 }
 
 /// Who is to hear something that is said on a channel.
-public struct GossipAudience: Hashable, Sendable {
+public struct GossipRecipients: Hashable, Sendable {
   enum Range: Hashable, Sendable {
     case nobody
     /// A few of them, drawn each time.
@@ -86,19 +86,19 @@ public struct GossipAudience: Hashable, Sendable {
   }
 
   /// Nobody: for what is already where it has to be.
-  public static let nobody = GossipAudience(.nobody)
+  public static let nobody = GossipRecipients(.nobody)
   /// A few neighbours, who pass on what is news to them: cheap, for what may take some seconds.
-  public static let neighbours = GossipAudience(.neighbours(except: nil))
+  public static let neighbours = GossipRecipients(.neighbours(except: nil))
   /// Every peer, each once and at once.
-  public static let everybody = GossipAudience(.tree(of: nil, except: nil))
+  public static let everybody = GossipRecipients(.tree(of: nil, except: nil))
   /// One peer, wherever it is.
-  public static func peer(_ name: PeerName) -> GossipAudience { GossipAudience(.peer(name)) }
+  public static func peer(_ name: PeerName) -> GossipRecipients { GossipRecipients(.peer(name)) }
 }
 
 /// What came on a channel.
 public struct GossipMessage: Sendable, Equatable {
   /// How it travels.
-  public enum Way: Sendable {
+  public enum DeliveryMode: Sendable {
     /// From neighbour to neighbour, as long as it is news.
     case gossip
     /// From one peer to all others.
@@ -110,7 +110,7 @@ public struct GossipMessage: Sendable, Equatable {
   /// The channel.
   public let channel: GossipChannel
   /// How it travels.
-  public let way: Way
+  public let way: DeliveryMode
   /// Who said it, as the peers on its way say; of gossip the neighbour.
   public let source: PeerName
   /// The neighbour that it came from.
@@ -120,7 +120,7 @@ public struct GossipMessage: Sendable, Equatable {
 
   /// Describes a message.
   public init(
-    _ payload: [UInt8], on channel: GossipChannel, by way: Way, source: PeerName,
+    _ payload: [UInt8], on channel: GossipChannel, by way: DeliveryMode, source: PeerName,
     neighbour: PeerName
   ) {
     self.payload = payload
@@ -131,10 +131,10 @@ public struct GossipMessage: Sendable, Equatable {
   }
 
   /// Who is to hear what of it was news.
-  public var onward: GossipAudience {
+  public var onward: GossipRecipients {
     switch way {
-    case .gossip: GossipAudience(.neighbours(except: neighbour))
-    case .broadcast: GossipAudience(.tree(of: source, except: neighbour))
+    case .gossip: GossipRecipients(.neighbours(except: neighbour))
+    case .broadcast: GossipRecipients(.tree(of: source, except: neighbour))
     case .unicast: .nobody
     }
   }

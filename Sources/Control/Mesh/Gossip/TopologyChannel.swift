@@ -21,10 +21,10 @@ struct TopologyChannel: Sendable {
   /// Whom each neighbour is to hear of next.
   private var news: [PeerName: Set<PeerName>] = [:]
   /// When they do; nil: there is nothing to tell, or nobody who can take it.
-  private(set) var newsAt: MeshInstant?
+  private(set) var updatesAt: MeshInstant?
 
   /// When something is to be done.
-  var nextDeadline: MeshInstant? { announceAt.earlier(collectAt).earlier(newsAt) }
+  var nextDeadline: MeshInstant? { announceAt.earlier(collectAt).earlier(updatesAt) }
 
   // MARK: About ourselves
 
@@ -42,7 +42,7 @@ struct TopologyChannel: Sendable {
   }
 
   /// What is scheduled is told no later than `pause` after what was told last.
-  mutating func hurry(pause: Duration, now: MeshInstant) {
+  mutating func expedite(pause: Duration, now: MeshInstant) {
     let earliest = max(now.advanced(by: .milliseconds(1)), announcedAt?.advanced(by: pause) ?? now)
     announceAt = announceAt.map { min($0, earliest) }
   }
@@ -63,14 +63,14 @@ struct TopologyChannel: Sendable {
   mutating func passOn(_ names: Set<PeerName>, from neighbour: PeerName, now: MeshInstant) {
     guard !names.isEmpty else { return }
     for name in names { heard[name] = neighbour }
-    newsAt = newsAt ?? now.advanced(by: MeshTiming.news)
+    updatesAt = updatesAt ?? now.advanced(by: MeshTiming.news)
   }
 
   /// Whether there are news for which no neighbours were chosen yet.
   var hasHeardNews: Bool { !heard.isEmpty }
 
   /// The neighbours that are to hear something.
-  var hearers: [PeerName] { Array(news.keys) }
+  var recipients: [PeerName] { Array(news.keys) }
 
   /// These neighbours are to hear the news, except what they have told themselves.
   mutating func share(among neighbours: [PeerName]) {
@@ -85,14 +85,14 @@ struct TopologyChannel: Sendable {
   mutating func collect(_ names: Set<PeerName>, for neighbours: [PeerName], now: MeshInstant) {
     guard !neighbours.isEmpty else { return }
     for neighbour in neighbours { news[neighbour, default: []].formUnion(names) }
-    newsAt = newsAt ?? now.advanced(by: MeshTiming.news)
+    updatesAt = updatesAt ?? now.advanced(by: MeshTiming.news)
   }
 
   /// What neighbours are to hear now, by their names; those that cannot take it keep it for later.
-  mutating func takeNews(
+  mutating func takeUpdates(
     except congested: Set<PeerName>
   ) -> [(neighbour: PeerName, names: Set<PeerName>)] {
-    newsAt = nil
+    updatesAt = nil
     let ready = news.filter { !congested.contains($0.key) }
     for neighbour in ready.keys { news[neighbour] = nil }
     return ready.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
@@ -100,11 +100,11 @@ struct TopologyChannel: Sendable {
 
   /// A neighbour can take something again.
   mutating func resume(_ neighbour: PeerName, now: MeshInstant) {
-    if news[neighbour] != nil { newsAt = now }
+    if news[neighbour] != nil { updatesAt = now }
   }
 
   /// A neighbour asks for descriptions; however often, it is answered once for each input.
-  mutating func noteWanted(_ names: [PeerName], by neighbour: PeerName) {
+  mutating func recordWanted(_ names: [PeerName], by neighbour: PeerName) {
     guard wanted[neighbour]?.count ?? 0 < TopologyUpdate.peerCountMax else { return }
     wanted[neighbour, default: []].formUnion(names)
   }

@@ -29,18 +29,18 @@ struct KeyExchange: Sendable {
   }
 
   /// A connection's key that keys are derived from.
-  private struct Base: Sendable {
+  private struct BaseKey: Sendable {
     let key: SessionKey
     let generation: UInt8
   }
 
   private let layout: FrameKey.Layout
   private let suite: CipherSuite
-  private let terms: SealingTerms
+  private let terms: EncryptionParameters
   private let own: PeerName
   private let remote: PeerName
   /// The newest first, and two before it, which offers on their way may be made with.
-  private var bases: [Base]
+  private var bases: [BaseKey]
   private var offerCount: UInt64 = 0
   private var hasBegun = false
   /// Whether the other end uses the newest key.
@@ -55,11 +55,11 @@ struct KeyExchange: Sendable {
   private var offers = TokenBucket(countMax: 8, pause: .milliseconds(400))
 
   /// The keys of now.
-  private(set) var security: LinkSecurity
+  private(set) var security: LinkKeySet
 
   /// Prepares it with the connection's key.
   init(
-    _ suite: CipherSuite, layout: FrameKey.Layout, terms: SealingTerms, base: SessionKey,
+    _ suite: CipherSuite, layout: FrameKey.Layout, terms: EncryptionParameters, base: SessionKey,
     own: PeerName, remote: PeerName
   ) {
     self.suite = suite
@@ -67,8 +67,8 @@ struct KeyExchange: Sendable {
     self.terms = terms
     self.own = own
     self.remote = remote
-    bases = [Base(key: base, generation: 0)]
-    security = LinkSecurity(
+    bases = [BaseKey(key: base, generation: 0)]
+    security = LinkKeySet(
       suite: suite, sealing: nil, openings: [], renewedAt: MeshInstant(nanoseconds: 0))
   }
 
@@ -102,7 +102,7 @@ struct KeyExchange: Sendable {
     _ key: SessionKey, generation: UInt8, now: MeshInstant
   ) -> [Message] {
     guard terms.isRenewable else { return [] }
-    bases = [Base(key: key, generation: generation)] + bases.prefix(2)
+    bases = [BaseKey(key: key, generation: generation)] + bases.prefix(2)
     return renew(now: now)
   }
 
@@ -123,7 +123,7 @@ struct KeyExchange: Sendable {
     else { return nil }
     nonces = [offer.nonce] + nonces.prefix(Self.nonceCountMax - 1)
     security.sealing = FrameKey(
-      suite, layout: layout, isSealing: true, identifier: offer.identifier, from: base,
+      suite, layout: layout, isEncrypting: true, identifier: offer.identifier, from: base,
       nonce: offer.nonce, info: terms.info(layout, receiver: remote))
     security.renewedAt = now
     return terms.isRenewable ? [.confirmation(offer.identifier.bigEndianBytes)] : []
@@ -175,7 +175,7 @@ struct KeyExchange: Sendable {
     let offer = KeyOffer(nonce: nonce, identifier: identifier, generation: base.generation)
     offerCount += 1
     let key = FrameKey(
-      suite, layout: layout, isSealing: false, identifier: offer.identifier, from: base.key,
+      suite, layout: layout, isEncrypting: false, identifier: offer.identifier, from: base.key,
       nonce: nonce, info: terms.info(layout, receiver: own))
     security.openings.insert(key, at: 0)
     isConfirmed = false

@@ -10,17 +10,17 @@ struct MeshConnection: Sendable {
   /// What there is once the other end has presented itself.
   struct Peering: Sendable {
     /// How it did.
-    let features: Features
+    let features: HandshakeFeatures
     /// The connection's number, the same at both ends.
     let uid: UInt64
     /// The overlays.
-    var overlay: OverlaySwitch
+    var overlay: OverlaySelector
     /// Moves it to another password, if the other end can.
     var reauthentication: Reauthentication?
     /// Whether one of them works.
     var isEstablished = false
     /// Bounds the lines in the log about which of them carries frames.
-    var choiceNotes = NoteBudget(countMax: 10, pause: .seconds(5))
+    var choiceNotes = LogBudget(countMax: 10, pause: .seconds(5))
     /// Whether so much waits to be sent that what can be told together later is.
     var isCongested = false
     /// Channels whose whole state the other end is told then.
@@ -33,16 +33,16 @@ struct MeshConnection: Sendable {
     var silenceMax: Duration = MeshTiming.silence
 
     /// A heartbeat of the session came, which may say in how many seconds the next one does.
-    mutating func hearHeartbeat(_ payload: [UInt8]) {
+    mutating func handleHeartbeat(_ payload: [UInt8]) {
       guard isQuiet, let seconds = payload.first else { return }
       silenceMax = max(MeshTiming.silence, .seconds(2 * Int(seconds)))
     }
 
     /// Lets the overlays do something, where they are; whether the data plane has to know of it.
     mutating func letOverlay(
-      at upkeep: Upkeep, _ work: (inout OverlaySwitch) -> [OverlayEffect]
-    ) -> (effects: [OverlayEffect], isNews: Bool) {
-      overlay.setUpkeep(upkeep)
+      at probeIntervals: ProbeIntervals, _ work: (inout OverlaySelector) -> [OverlayEffect]
+    ) -> (effects: [OverlayEffect], isNew: Bool) {
+      overlay.setProbeIntervals(probeIntervals)
       let before = (overlay.fastdpLink, overlay.sleeveLink, overlay.chosen)
       let effects = work(&overlay)
       return (effects, before != (overlay.fastdpLink, overlay.sleeveLink, overlay.chosen))
@@ -67,13 +67,13 @@ struct MeshConnection: Sendable {
   /// Who is there; nil: a stranger.
   var peering: Peering?
   /// What it waits for before it has a `peering`; nil: for nothing but the other end.
-  var contest: NameContest?
+  var nameConflict: PendingNameConflict?
   /// Whether so much came that it can be the header and the flag of encryption.
   var hasHeader = false
   /// Bytes that came, as far as they decide about `hasHeader`.
   private var headerLength = 0
   /// When the last message came.
-  private var heardAt: MeshInstant
+  private var receivedAt: MeshInstant
   /// When the last message, or heartbeat of an overlay, came.
   private(set) var seenAt: MeshInstant
 
@@ -98,20 +98,20 @@ struct MeshConnection: Sendable {
     self.codec = codec
     self.passwords = passwords
     beganAt = now
-    heardAt = now
+    receivedAt = now
     seenAt = now
   }
 
   /// When the other end must have said something.
   var silenceDeadline: MeshInstant {
-    if let silenceMax = peering?.silenceMax { return heardAt.advanced(by: silenceMax) }
-    if contest != nil { return heardAt.advanced(by: MeshTiming.silence) }
+    if let silenceMax = peering?.silenceMax { return receivedAt.advanced(by: silenceMax) }
+    if nameConflict != nil { return receivedAt.advanced(by: MeshTiming.silence) }
     return beganAt.advanced(by: hasHeader ? MeshTiming.handshake : MeshTiming.header)
   }
 
   /// When something is to be done.
   var nextDeadline: MeshInstant {
-    guard let peering else { return contest?.until ?? silenceDeadline }
+    guard let peering else { return nameConflict?.until ?? silenceDeadline }
     let own: MeshInstant = min(silenceDeadline, peering.heartbeatAt)
     return peering.overlay.nextDeadline.earlier(peering.reauthentication?.nextDeadline).earlier(own)
       ?? own
@@ -137,17 +137,17 @@ struct MeshConnection: Sendable {
     guard let peering else { return false }
     guard !peering.isEstablished else { return peering.overlay.isOverdue(at: now) }
     let pause: Duration = peering.isQuiet ? MeshTiming.heartbeatPending : MeshTiming.heartbeat
-    return heardAt.duration(to: now) > pause + .seconds(1)
+    return receivedAt.duration(to: now) > pause + .seconds(1)
   }
 
   /// A message came.
   mutating func heard(now: MeshInstant) {
-    heardAt = now
+    receivedAt = now
     seenAt = now
   }
 
   /// A special frame came; only a heartbeat names the connection that it is of.
-  mutating func seen(_ special: OverlaySpecial, now: MeshInstant) {
+  mutating func seen(_ special: OverlayControlFrame, now: MeshInstant) {
     guard case .heartbeat(let uid, _) = special.content, uid == peering?.uid else { return }
     seenAt = now
   }
@@ -157,7 +157,7 @@ struct MeshConnection: Sendable {
 ///
 /// There are only so many at once, so that nobody who just connects uses up memory: the oldest one
 /// leaves for the newest.
-struct Strangers: Sendable {
+struct PendingHandshakes: Sendable {
   /// At once, of all hosts.
   static let countMax = 64
   /// At once, of one host.

@@ -71,7 +71,7 @@ public struct MeshReport: Sendable, Equatable {
     /// Special frames that name nobody we are connected with.
     public var unknownDatagrams: UInt64 = 0
     /// The overlays' counts of all connections so far.
-    public var overlays = OverlaySwitch.Counts()
+    public var overlays = OverlaySelector.Counts()
 
     /// Nothing happened.
     public init() {}

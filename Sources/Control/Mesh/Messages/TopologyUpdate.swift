@@ -68,16 +68,16 @@ public struct TopologyUpdate: Sendable, Equatable {
   /// Peers and connections with a name that is not six bytes, or zero, are left out, as are short
   /// numbers of more than 12 bits, and what comes after `peerCountMax` peers.
   ///
-  /// Connections of peers that `isNews`, given a peer without them, says false of are not read:
+  /// Connections of peers that `isNew`, given a peer without them, says false of are not read:
   /// most of what a large mesh passes on is known already.
   public init(
-    gob: [UInt8], isNews: (PeerDescription) -> Bool = { _ in true }
+    gob: [UInt8], isNew: (PeerDescription) -> Bool = { _ in true }
   ) throws(GobError) {
     var decoder = GobDecoder(gob)
     peers = []
     while peers.count < TopologyUpdate.peerCountMax, let summary = try decoder.next() {
       var peer = try PeerDescription(summary.structure(at: decoder.valueOffset))
-      if let known = peer, !isNews(known) {
+      if let known = peer, !isNew(known) {
         guard try decoder.skip() else { throw GobError(.truncated, offset: decoder.offset) }
         peers.append(known)
         continue
@@ -91,7 +91,7 @@ public struct TopologyUpdate: Sendable, Equatable {
   }
 
   /// What one message should have in bytes at most: some of the 10 MiB that it may have.
-  public static let usualLengthMax = 4 << 20
+  public static let defaultLengthMax = 4 << 20
 
   /// The update in parts that have up to `lengthMax` bytes on the wire, unless one peer alone takes
   /// more; nothing if it is about nobody.

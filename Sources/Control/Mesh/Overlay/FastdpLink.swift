@@ -16,13 +16,13 @@ struct FastdpLink: Sendable {
   /// An Ethernet header, the connection's number, the frame's length.
   static let heartbeatLengthMin = 24
 
-  private let options: OverlaySwitch.Options
+  private let options: OverlaySelector.Options
   private var underlayMTU: Int
   private var overlayMTU: Int
   private var announcedLength: Int?
   private var exchange: KeyExchange?
   private var isConfirmed = false
-  private var lengths: HeartbeatLengths = HeartbeatLengths()
+  private var lengths = HeartbeatLengths()
   private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
 
   /// What control messages call it.
@@ -30,23 +30,23 @@ struct FastdpLink: Sendable {
   /// Why it is never used; nil: it may be.
   private(set) var refusal: String?
   /// Whether frames get through.
-  private(set) var pulse: OverlayPulse
+  private(set) var heartbeatMonitor: HeartbeatMonitor
   /// Where datagrams go.
   private(set) var remote: UnderlaySocketAddress
   /// Our port that datagrams come to.
   let localPort: UInt16
   /// How often it is tested.
-  var upkeep: Upkeep = Upkeep()
+  var probeIntervals = ProbeIntervals()
   /// What could not be used.
-  var counts = OverlaySwitch.Counts()
+  var counts = OverlaySelector.Counts()
 
   /// Prepares it.
-  init(_ options: OverlaySwitch.Options, index: UInt8) {
+  init(_ options: OverlaySelector.Options, index: UInt8) {
     self.options = options
     self.index = index
     underlayMTU = options.underlayMTU
     overlayMTU = options.overlayMTU
-    pulse = OverlayPulse(isLively: options.isLively)
+    heartbeatMonitor = HeartbeatMonitor(isLively: options.isLively)
     // Both ends use the port after the one that was dialled.
     let meshPort = options.isOutbound ? options.remoteAddress.port : options.port
     localPort = meshPort &+ 1
@@ -65,7 +65,7 @@ struct FastdpLink: Sendable {
   }
 
   /// Whether it may carry frames.
-  var isWorking: Bool { refusal == nil && pulse.isWorking }
+  var isWorking: Bool { refusal == nil && heartbeatMonitor.isWorking }
 
   /// Longest inner frame that goes in one piece.
   var frameLengthMax: Int {
@@ -84,7 +84,7 @@ struct FastdpLink: Sendable {
   var link: MeshForwarding.Neighbour.Link? {
     guard refusal == nil else { return nil }
     return MeshForwarding.Neighbour.Link(
-      remote: remote, localPort: localPort, isWorking: pulse.isWorking,
+      remote: remote, localPort: localPort, isWorking: heartbeatMonitor.isWorking,
       frameLengthMax: frameLengthMax, datagramLengthMax: 0, mayFragment: false,
       probeLengthMax: max(0, ownLengthMax), security: exchange?.security)
   }
@@ -92,7 +92,7 @@ struct FastdpLink: Sendable {
   /// When something is due; nil: never.
   var nextDeadline: MeshInstant? {
     guard refusal == nil else { return nil }
-    return pulse.nextDeadline.earlier(exchange?.nextDeadline)
+    return heartbeatMonitor.nextDeadline.earlier(exchange?.nextDeadline)
   }
 
   // MARK: Inputs
@@ -100,13 +100,13 @@ struct FastdpLink: Sendable {
   /// Heartbeats may travel from now on.
   mutating func confirm(now: MeshInstant) -> [OverlayEffect] {
     guard refusal == nil else { return [] }
-    pulse.begin(now: now)
+    heartbeatMonitor.begin(now: now)
     isConfirmed = true
     return send(exchange?.begin(now: now)) + heartbeat(now: now)
   }
 
   /// Takes a special frame.
-  mutating func receive(_ special: OverlaySpecial, now: MeshInstant) -> [OverlayEffect] {
+  mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect] {
     guard refusal == nil else { return [] }
     guard case .heartbeat(let connectionUID, let length) = special.content,
       length == special.frameLength
@@ -120,7 +120,7 @@ struct FastdpLink: Sendable {
     }
     let isShort: Bool = options.isQuiet && length == Self.heartbeatLengthMin
     // Only a long one shows that frames get through again.
-    guard pulse.isHeard || !isShort else { return [] }
+    guard heartbeatMonitor.isHeard || !isShort else { return [] }
     if !isShort { announcedLength = length }
     if special.source.address != remote.address,
       special.source.address.family == remote.address.family
@@ -131,8 +131,8 @@ struct FastdpLink: Sendable {
         counts.unfollowedAddresses += 1
       }
     }
-    let isAwaited: Bool = lengths.hear(isShort: isShort)
-    return pulse.hear(now: now) || isAwaited
+    let isAwaited: Bool = lengths.handle(isShort: isShort)
+    return heartbeatMonitor.handle(now: now) || isAwaited
       ? [.control([index, OverlaySubTag.fastdpAcknowledged])] : []
   }
 
@@ -145,11 +145,11 @@ struct FastdpLink: Sendable {
     case OverlaySubTag.keyConfirmed:
       return exchange?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
     case OverlaySubTag.fastdpAcknowledged:
-      guard pulse.acknowledge(now: now) else { return nil }
+      guard heartbeatMonitor.acknowledge(now: now) else { return nil }
       lengths.prove(now: now)
       return []
     case OverlaySubTag.retracted where options.isLively:
-      pulse.retract(now: now)
+      heartbeatMonitor.retract(now: now)
       return []
     default: return nil
     }
@@ -159,10 +159,10 @@ struct FastdpLink: Sendable {
   mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     guard refusal == nil else { return [] }
     var effects: [OverlayEffect] = []
-    if pulse.expire(now: now), options.isLively {
+    if heartbeatMonitor.expire(now: now), options.isLively {
       effects.append(.control([index, OverlaySubTag.retracted]))
     }
-    if pulse.beatAt.isDue(now) { effects += heartbeat(now: now) }
+    if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
     return effects + send(exchange?.advance(now: now))
   }
 
@@ -181,8 +181,9 @@ struct FastdpLink: Sendable {
   /// A heartbeat, if there is a key for it or it needs none.
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
     guard exchange?.canSend != false else { return [] }
-    pulse.beat(now: now, isAligned: upkeep.isLargeMesh)
-    let pause: Duration? = options.isQuiet && pulse.isAcknowledged ? upkeep.longHeartbeat : nil
+    heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
+    let pause: Duration? =
+      options.isQuiet && heartbeatMonitor.isAcknowledged ? probeIntervals.longHeartbeat : nil
     let isShort: Bool = lengths.takeShort(pause: pause, now: now)
     // What does not fit would never tell that shorter frames get through.
     let isPlain: Bool = exchange == nil && !remote.address.isIPv6
@@ -220,7 +221,7 @@ struct FastdpLink: Sendable {
       refusal = "the peer offered a key for fastdp of \(offer.count) bytes instead of 64"
       return []
     }
-    guard isConfirmed, pulse.beatAt == nil else { return send(answer) }
+    guard isConfirmed, heartbeatMonitor.beatAt == nil else { return send(answer) }
     return send(answer) + heartbeat(now: now)
   }
 

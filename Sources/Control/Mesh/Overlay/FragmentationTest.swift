@@ -3,14 +3,14 @@
 /// Finds out whether datagrams that are longer than the path carries arrive in fragments.
 ///
 /// A test is some forty fragments, so one that is lost proves little: what was found before holds
-/// until four in a row remain unanswered. It is tested again at the pace of `Upkeep`.
+/// until four in a row remain unanswered. It is tested again at the pace of `ProbeIntervals`.
 struct FragmentationTest: Sendable {
   /// Bytes of the frame that tests it.
   static let frameLength = 60_001
   /// Tests of a round at most.
   static let tryCountMax = 4
   /// After the first test of a round; twice as long after each further one.
-  static let firstPause = Duration.seconds(1)
+  static let initialDelay = Duration.seconds(1)
 
   /// Whether they arrive, as far as tests have told.
   private(set) var isPassed = false
@@ -18,7 +18,7 @@ struct FragmentationTest: Sendable {
   private(set) var nextDeadline: MeshInstant?
 
   /// Between the first tests of two rounds.
-  var pause: Duration = Upkeep().fragmentationTest
+  var pause: Duration = ProbeIntervals().fragmentationTest
 
   private var nextRound: MeshInstant?
   /// Tests of this round that are not answered; 0 once one was.
@@ -28,7 +28,7 @@ struct FragmentationTest: Sendable {
   mutating func begin(now: MeshInstant) {
     nextRound = now.advanced(by: pause)
     tryCount = 1
-    nextDeadline = now.advanced(by: Self.firstPause)
+    nextDeadline = now.advanced(by: Self.initialDelay)
   }
 
   /// Stops, as nothing arrives at present.
@@ -53,7 +53,7 @@ struct FragmentationTest: Sendable {
       rest()
       return false
     }
-    nextDeadline = now.advanced(by: Self.firstPause * (1 << tryCount))
+    nextDeadline = now.advanced(by: Self.initialDelay * (1 << tryCount))
     tryCount += 1
     return true
   }

@@ -35,7 +35,7 @@ struct HeartbeatLengths: Sendable {
   mutating func doubt() { (provenAt, longCount) = (nil, 0) }
 
   /// One of the other end came; whether it is a long one that waits for an acknowledgement.
-  mutating func hear(isShort: Bool) -> Bool {
+  mutating func handle(isShort: Bool) -> Bool {
     defer { wasShortHeard = isShort }
     return wasShortHeard && !isShort
   }

@@ -11,7 +11,7 @@ public enum OverlayKind: String, Sendable, Hashable, CaseIterable {
 }
 
 /// What came from a neighbour in place of a container's frame: its Ethernet header is all zero.
-public struct OverlaySpecial: Sendable, Equatable {
+public struct OverlayControlFrame: Sendable, Equatable {
   /// What it says.
   public enum Content: Sendable, Equatable {
     /// The path works; by VXLAN it also says how long it is, by sleeve `announcedLength` is 0.

@@ -8,17 +8,17 @@ import Wire
 ///
 /// Only the end that dialled knows where to send to from the start, the other learns it from the
 /// heartbeats that come: so one of them may be behind a NAT, and what it looks like from outside
-/// may change. How long datagrams may be is searched for (`PathSearch`), and whether longer ones
+/// may change. How long datagrams may be is searched for (`PathMTUSearch`), and whether longer ones
 /// arrive in fragments is tested, as soon as frames get through and now and then afterwards. Sealed
 /// with the connection's key it has to agree on nothing, otherwise it sends nothing before the
 /// other end has chosen a key.
 struct SleeveLink: Sendable {
-  private let options: OverlaySwitch.Options
-  private var search: PathSearch
+  private let options: OverlaySelector.Options
+  private var search: PathMTUSearch
   private var fragmentation = FragmentationTest()
   private var exchange: KeyExchange?
   /// Made of the connection's key, if that is what seals.
-  private var sharedSecurity: LinkSecurity?
+  private var sharedSecurity: LinkKeySet?
   private var isConfirmed = false
   private var isTested: Bool = false
   private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
@@ -28,29 +28,31 @@ struct SleeveLink: Sendable {
   /// What control messages call it.
   let index: UInt8
   /// Whether frames get through.
-  private(set) var pulse: OverlayPulse
+  private(set) var heartbeatMonitor: HeartbeatMonitor
   /// Where datagrams go; the end that was dialled has to learn it.
   private(set) var remote: UnderlaySocketAddress?
   /// Its keys; nil if nothing is sealed.
-  var security: LinkSecurity? { exchange?.security ?? sharedSecurity }
+  var security: LinkKeySet? { exchange?.security ?? sharedSecurity }
   /// Whether datagrams arrive in fragments.
   var mayFragment: Bool { fragmentation.isPassed }
   /// How often it is tested.
-  var upkeep: Upkeep = Upkeep() {
+  var probeIntervals: ProbeIntervals = ProbeIntervals() {
     didSet {
-      (search.checkPause, fragmentation.pause) = (upkeep.lengthCheck, upkeep.fragmentationTest)
+      (search.checkPause, fragmentation.pause) = (
+        probeIntervals.lengthCheck, probeIntervals.fragmentationTest
+      )
     }
   }
   /// Whether it only stands by, so that fragments need no test before it carries frames.
   var isSpare: Bool = false
   /// What could not be used.
-  var counts = OverlaySwitch.Counts()
+  var counts = OverlaySelector.Counts()
 
   /// Prepares it.
-  init(_ options: OverlaySwitch.Options, index: UInt8) {
+  init(_ options: OverlaySelector.Options, index: UInt8) {
     self.options = options
     self.index = index
-    pulse = OverlayPulse(isLively: options.isLively)
+    heartbeatMonitor = HeartbeatMonitor(isLively: options.isLively)
     remote = options.isOutbound ? options.remoteAddress : nil
     if let key = options.key {
       if let terms = options.terms, terms.suite != .secretbox {
@@ -64,14 +66,14 @@ struct SleeveLink: Sendable {
     let sealing = options.key == nil ? 0 : 8 + SecretBox.overhead
     let extra: Int = options.remoteAddress.address.extraHeaderLength
     let headers = 20 + 8 + SleeveHeader.length + SleeveRecordHeader.length + EthernetHeader.length
-    search = PathSearch(underlayMTU: options.underlayMTU, overhead: headers + sealing + extra)
+    search = PathMTUSearch(underlayMTU: options.underlayMTU, overhead: headers + sealing + extra)
   }
 
-  private static func security(_ key: SessionKey, isOutbound: Bool) -> LinkSecurity {
-    LinkSecurity(
+  private static func security(_ key: SessionKey, isOutbound: Bool) -> LinkKeySet {
+    LinkKeySet(
       suite: .secretbox,
-      sealing: FrameKey(secretbox: key, isSenderOutbound: isOutbound, isSealing: true),
-      openings: [FrameKey(secretbox: key, isSenderOutbound: !isOutbound, isSealing: false)],
+      sealing: FrameKey(secretbox: key, isSenderOutbound: isOutbound, isEncrypting: true),
+      openings: [FrameKey(secretbox: key, isSenderOutbound: !isOutbound, isEncrypting: false)],
       renewedAt: MeshInstant(nanoseconds: 0))
   }
 
@@ -81,7 +83,7 @@ struct SleeveLink: Sendable {
   /// What the data plane has to know.
   var link: MeshForwarding.Neighbour.Link {
     MeshForwarding.Neighbour.Link(
-      remote: remote, localPort: options.port, isWorking: pulse.isWorking,
+      remote: remote, localPort: options.port, isWorking: heartbeatMonitor.isWorking,
       frameLengthMax: mtu + EthernetHeader.length,
       datagramLengthMax: max(
         0, search.datagramLengthMax - options.remoteAddress.address.extraHeaderLength),
@@ -90,7 +92,7 @@ struct SleeveLink: Sendable {
 
   /// When something is due; nil: never.
   var nextDeadline: MeshInstant? {
-    pulse.nextDeadline.earlier(search.nextDeadline).earlier(fragmentation.nextDeadline)
+    heartbeatMonitor.nextDeadline.earlier(search.nextDeadline).earlier(fragmentation.nextDeadline)
       .earlier(exchange?.nextDeadline)
   }
 
@@ -98,14 +100,14 @@ struct SleeveLink: Sendable {
 
   /// Heartbeats may travel from now on.
   mutating func confirm(now: MeshInstant) -> [OverlayEffect] {
-    pulse.begin(now: now)
+    heartbeatMonitor.begin(now: now)
     isConfirmed = true
     sharedSecurity?.renewedAt = now
     return send(exchange?.begin(now: now)) + heartbeat(now: now)
   }
 
   /// Takes a special frame.
-  mutating func receive(_ special: OverlaySpecial, now: MeshInstant) -> [OverlayEffect] {
+  mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect] {
     switch special.content {
     case .heartbeat(let connectionUID, _):
       guard connectionUID == options.connectionUID,
@@ -131,7 +133,7 @@ struct SleeveLink: Sendable {
   mutating func receiveControl(_ payload: ArraySlice<UInt8>, now: MeshInstant) -> [OverlayEffect]? {
     switch payload.first {
     case OverlaySubTag.sleeveAcknowledged:
-      guard pulse.acknowledge(now: now) else { return nil }
+      guard heartbeatMonitor.acknowledge(now: now) else { return nil }
       return test(now: now)
     case OverlaySubTag.fragmentationReceived:
       fragmentation.verified()
@@ -145,7 +147,7 @@ struct SleeveLink: Sendable {
     case OverlaySubTag.keyConfirmed:
       return exchange?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
     case OverlaySubTag.retracted where options.isLively:
-      pulse.retract(now: now)
+      heartbeatMonitor.retract(now: now)
       rest()
       return []
     default: return nil
@@ -154,24 +156,24 @@ struct SleeveLink: Sendable {
 
   /// A router says what the path carries.
   mutating func tooLong(pathMTU: Int, now: MeshInstant) -> [OverlayEffect] {
-    guard pulse.isWorking, hints.take(now: now) else { return [] }
+    guard heartbeatMonitor.isWorking, hints.take(now: now) else { return [] }
     return lengthTest(search.tooLong(pathMTU: pathMTU, now: now))
   }
 
   /// The underlay carries packets of another length from now on.
   mutating func underlayChanged(_ mtu: Int, now: MeshInstant) -> [OverlayEffect] {
-    search.underlayChanged(mtu, isUsed: pulse.isWorking)
-    return pulse.isWorking ? lengthTest(search.begin(now: now)) : []
+    search.underlayChanged(mtu, isUsed: heartbeatMonitor.isWorking)
+    return heartbeatMonitor.isWorking ? lengthTest(search.begin(now: now)) : []
   }
 
   /// Does what is due.
   mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     var effects: [OverlayEffect] = []
-    if pulse.expire(now: now) {
+    if heartbeatMonitor.expire(now: now) {
       rest()
       if options.isLively { effects.append(.control([index, OverlaySubTag.retracted])) }
     }
-    if pulse.beatAt.isDue(now) { effects += heartbeat(now: now) }
+    if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
     if isSpare { fragmentation.stop() }
     if fragmentation.advance(now: now) { effects.append(fragmentationTest) }
     effects += testFragments(now: now)
@@ -195,7 +197,7 @@ struct SleeveLink: Sendable {
     _ offer: ArraySlice<UInt8>, now: MeshInstant
   ) -> [OverlayEffect]? {
     guard let answer = exchange?.receiveOffer(offer, now: now) else { return nil }
-    guard isConfirmed, pulse.beatAt == nil else { return send(answer) }
+    guard isConfirmed, heartbeatMonitor.beatAt == nil else { return send(answer) }
     return send(answer) + heartbeat(now: now)
   }
 
@@ -215,23 +217,25 @@ struct SleeveLink: Sendable {
     } else if remote != address {
       if changes.take(now: now) { remote = address } else { counts.unfollowedAddresses += 1 }
     }
-    let isWorking = pulse.isWorking
-    if pulse.hear(now: now) { effects.append(.control([index, OverlaySubTag.sleeveAcknowledged])) }
+    let isWorking = heartbeatMonitor.isWorking
+    if heartbeatMonitor.handle(now: now) {
+      effects.append(.control([index, OverlaySubTag.sleeveAcknowledged]))
+    }
     return isWorking ? effects : effects + test(now: now)
   }
 
   /// A heartbeat if there is somewhere to send it, and a key if it needs one.
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
     guard remote != nil, exchange?.canSend != false else { return [] }
-    pulse.beat(now: now, isAligned: upkeep.isLargeMesh)
-    return [probe(SleeveSpecialFrame.heartbeatLength, connectionUID: options.connectionUID)]
+    heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
+    return [probe(SleeveControlFrame.heartbeatLength, connectionUID: options.connectionUID)]
   }
 
   // MARK: Tests
 
   /// Tests the path as soon as frames get through in both directions.
   private mutating func test(now: MeshInstant) -> [OverlayEffect] {
-    guard pulse.isWorking, !isTested else { return [] }
+    guard heartbeatMonitor.isWorking, !isTested else { return [] }
     isTested = true
     return testFragments(now: now) + lengthTest(search.begin(now: now))
   }

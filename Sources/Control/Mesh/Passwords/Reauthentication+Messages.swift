@@ -34,7 +34,7 @@ extension Reauthentication {
       let refusal = Effect.send(Reauthentication.unknown, [data[0]])
       guard isSimultaneous else { return [refusal] }
       if isTried { return [refusal] + proveIfNeeded() }
-      retryAt = now.advanced(by: Reauthentication.retryPause)
+      retryAt = now.advanced(by: Reauthentication.retryDelay)
       return [refusal]
     }
     // The other end's new password has reached us: ours is not proved against it, now or later.
@@ -65,7 +65,7 @@ extension Reauthentication {
     // Another one than that may be ours by now.
     guard pending.password == ring.primary else { return proveIfNeeded() }
     if isProofWanted {
-      retryAt = now.advanced(by: Reauthentication.retryPause)
+      retryAt = now.advanced(by: Reauthentication.retryDelay)
     }
     return []
   }

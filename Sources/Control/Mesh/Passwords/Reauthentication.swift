@@ -21,7 +21,7 @@ public struct Reauthentication: Sendable {
   public static let unknown: UInt8 = 0x85
 
   /// After which time a password that was unknown is proved again.
-  public static let retryPause = Duration.seconds(10)
+  public static let retryDelay = Duration.seconds(10)
   /// How long a connection may last whose password is not accepted any more.
   public static let grace = Duration.seconds(10)
   /// How many proofs of the other end are tried at once, and each second.

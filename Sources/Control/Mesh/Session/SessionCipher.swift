@@ -9,7 +9,7 @@ internal import Sealing
 /// directions may have different keys; which one the other end uses its first message tells.
 struct SessionCipher: Sendable {
   /// How messages of one direction are numbered.
-  private struct Numbering: Sendable {
+  private struct NonceCounter: Sendable {
     /// 0xC0 if the end that dialled is the sender, else 0x40.
     let mark: UInt8
     var count: UInt64 = 0
@@ -35,8 +35,8 @@ struct SessionCipher: Sendable {
   /// Which one of the keys at the start the other end uses, once that is known: if there are
   /// several, when its first message is opened.
   private(set) var openingIndex: Int?
-  private var sent: Numbering
-  private var received: Numbering
+  private var sent: NonceCounter
+  private var received: NonceCounter
 
   /// Which one of the keys at the start is the session's: the one that the end which dialled uses,
   /// so that both ends say the same.
@@ -58,8 +58,8 @@ struct SessionCipher: Sendable {
     sealing = key
     opening = [key] + others
     openingIndex = others.isEmpty ? 0 : nil
-    sent = Numbering(isSenderOutbound: isOutbound)
-    received = Numbering(isSenderOutbound: !isOutbound)
+    sent = NonceCounter(isSenderOutbound: isOutbound)
+    received = NonceCounter(isSenderOutbound: !isOutbound)
   }
 
   /// Seals the next message to the end of `output`.

@@ -41,7 +41,7 @@ public struct SessionCodec: Sendable {
   }
 
   /// What bytes of the other end led to.
-  public struct Progress: Sendable, Equatable {
+  public struct DecodeResult: Sendable, Equatable {
     /// To be sent, before anything that is sealed later.
     public var reply: [UInt8] = []
     /// What was said, in order.
@@ -91,12 +91,12 @@ public struct SessionCodec: Sendable {
   ///
   /// - Throws: what is wrong, and the same at every later call; the connection is to be closed.
   ///   What the same bytes said before that is not told any more.
-  public mutating func receive(_ bytes: [UInt8]) throws(SessionError) -> Progress {
+  public mutating func receive(_ bytes: [UInt8]) throws(SessionError) -> DecodeResult {
     var features: FeatureMap?
     let taken = try stream.receive(bytes) { body throws(SessionError) in
       features = try SessionCodec.features(body)
     }
-    var progress = Progress(reply: taken.reply)
+    var progress = DecodeResult(reply: taken.reply)
     progress.events.reserveCapacity(taken.bodies.count)
     if let features { progress.events.append(.features(features)) }
     for body in taken.bodies.dropFirst(taken.hasFeatures ? 1 : 0) {

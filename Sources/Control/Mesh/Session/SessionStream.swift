@@ -19,7 +19,7 @@ struct SessionStream: Sendable {
   }
 
   /// What bytes led to.
-  struct Progress {
+  struct DecodeResult {
     var reply: [UInt8] = []
     /// Bodies of frames in order; if `hasFeatures`, the first is the features.
     var bodies: [[UInt8]] = []
@@ -73,10 +73,10 @@ struct SessionStream: Sendable {
   /// that the reason does not depend on how much came in one piece.
   mutating func receive(
     _ bytes: [UInt8], features check: ([UInt8]) throws(SessionError) -> Void = { _ in }
-  ) throws(SessionError) -> Progress {
+  ) throws(SessionError) -> DecodeResult {
     if case .failed(let error) = phase { throw error }
     buffer.append(bytes)
-    var progress = Progress()
+    var progress = DecodeResult()
     do throws(SessionError) {
       while try step(&progress, check) {}
     } catch {
@@ -104,7 +104,7 @@ struct SessionStream: Sendable {
 
   /// Takes the next part of the protocol; false if it is not there yet.
   private mutating func step(
-    _ progress: inout Progress, _ check: ([UInt8]) throws(SessionError) -> Void
+    _ progress: inout DecodeResult, _ check: ([UInt8]) throws(SessionError) -> Void
   ) throws(SessionError) -> Bool {
     switch phase {
     case .header: return try takeHeader()
@@ -139,21 +139,21 @@ struct SessionStream: Sendable {
     return true
   }
 
-  private mutating func takeFlag(_ progress: inout Progress) throws(SessionError) -> Bool {
+  private mutating func takeFlag(_ progress: inout DecodeResult) throws(SessionError) -> Bool {
     guard let flag = buffer.take(1)?.first else { return false }
     guard flag <= 1 else { throw .notWeave }
     guard (flag == 1) == (passwords != nil) else {
       throw .passwordMismatch(isOurs: passwords != nil)
     }
     if passwords == nil {
-      try sayFeatures(&progress)
+      try sendFeatures(&progress)
     } else {
       phase = .publicKey
     }
     return true
   }
 
-  private mutating func takePublicKey(_ progress: inout Progress) throws(SessionError) -> Bool {
+  private mutating func takePublicKey(_ progress: inout DecodeResult) throws(SessionError) -> Bool {
     guard let passwords, let keyPair, let publicKey = buffer.take(KeyPair.keyLength) else {
       return false
     }
@@ -162,11 +162,11 @@ struct SessionStream: Sendable {
     guard let keys = found, let key = keys.first else { throw .weakPublicKey }
     cipher = SessionCipher(key, others: Array(keys.dropFirst()), isOutbound: isOutbound)
     self.keyPair = nil
-    try sayFeatures(&progress)
+    try sendFeatures(&progress)
     return true
   }
 
-  private mutating func sayFeatures(_ progress: inout Progress) throws(SessionError) {
+  private mutating func sendFeatures(_ progress: inout DecodeResult) throws(SessionError) {
     progress.reply += try frame(features)
     features = []
     phase = .features

@@ -8,7 +8,7 @@ public import Inet
 /// same ways, so neither the order nor the moment of stopping may be different here.
 public struct Routes: Sendable {
   /// Which connections count.
-  public enum Edges: Sendable {
+  public enum EdgeFilter: Sendable {
     /// Those that one end names: for gossip.
     case all
     /// Those that both ends call established: for frames.
@@ -16,7 +16,7 @@ public struct Routes: Sendable {
   }
 
   /// Which connections count.
-  public let edges: Edges
+  public let edges: EdgeFilter
   /// The first hop to every peer that can be reached; without ourselves.
   public private(set) var unicast: [PeerName: PeerName] = [:]
   /// Connections that were walked over so far: how much work it was.
@@ -27,7 +27,7 @@ public struct Routes: Sendable {
   private var broadcasts: [PeerName: [PeerName]] = [:]
 
   /// Computes the ways from ourselves.
-  public init(_ topology: Topology, edges: Edges) {
+  public init(_ topology: Topology, edges: EdgeFilter) {
     self.edges = edges
     graph = TopologyGraph(topology.peers, edges: edges)
     ownIndex = graph.index(of: topology.ownName)
@@ -76,10 +76,10 @@ struct MeshRoutes: Sendable {
     established = Routes(topology, edges: .established)
   }
 
-  /// The topology changed; in `haste` the pause may be as short as that.
-  mutating func invalidate(now: MeshInstant, haste: Duration? = nil) {
+  /// The topology changed; in `fastConvergence` the pause may be as short as that.
+  mutating func invalidate(now: MeshInstant, fastConvergence: Duration? = nil) {
     isGossipStale = true
-    let pause = pause(atLeast: min(haste ?? MeshTiming.routes, MeshTiming.routes))
+    let pause = pause(atLeast: min(fastConvergence ?? MeshTiming.routes, MeshTiming.routes))
     let due = max(now, calculatedAt?.advanced(by: pause) ?? now)
     dueAt = min(dueAt ?? due, due)
   }

@@ -6,9 +6,9 @@ extension Topology {
   /// Takes an update, as far as `limits` leave room for it; `random` draws short numbers.
   public mutating func merge(
     _ update: TopologyUpdate, random: inout some RandomNumberGenerator
-  ) -> Merge {
+  ) -> MergeResult {
     var taken = news(of: update)
-    var merge = Merge()
+    var merge = MergeResult()
     let (placeholders, leftOutCount) = admit(&taken)
     merge.leftOutCount = leftOutCount
     merge.changed = Set(taken.keys)
@@ -24,7 +24,7 @@ extension Topology {
   }
 
   /// Whether `peer` would replace what is known of it; never so for ourselves.
-  public func isNews(_ peer: PeerDescription) -> Bool {
+  public func isNew(_ peer: PeerDescription) -> Bool {
     guard peer.name != ownName, let known = peers[peer.name] else { return peer.name != ownName }
     if peer.uid != known.uid, peer.uid != 0, recalled.contains(peer.name) { return true }
     return peer.isNewer(than: known)
@@ -34,7 +34,7 @@ extension Topology {
   private func news(of update: TopologyUpdate) -> [PeerName: PeerDescription] {
     var news: [PeerName: PeerDescription] = [:]
     for peer in update.peers where peer.name != ownName && peer.name != .unknown {
-      guard news[peer.name].map(peer.isNewer) ?? isNews(peer) else { continue }
+      guard news[peer.name].map(peer.isNewer) ?? isNew(peer) else { continue }
       news[peer.name] = peer
     }
     return news.mapValues(limited)

@@ -10,7 +10,7 @@ public import Inet
 /// it; what others say about it is ignored.
 public struct Topology: Sendable {
   /// What an update changed.
-  public struct Merge: Sendable, Equatable {
+  public struct MergeResult: Sendable, Equatable {
     /// Peers that were not known before.
     public var found: Set<PeerName> = []
     /// Peers that are new or were replaced: what gossip passes on.
@@ -62,7 +62,7 @@ public struct Topology: Sendable {
   /// Peers that are described from memory, which gives way to a word of any other start of theirs.
   var recalled: Set<PeerName> = []
   /// Our version when `takeOwnChange` was called, and with whom connections have changed since.
-  var untold: (base: UInt64, names: Set<PeerName>) = (0, [])
+  var unreported: (base: UInt64, names: Set<PeerName>) = (0, [])
   var owners = ShortIDOwners()
   private let placeholder: PeerDescription
 
@@ -121,8 +121,8 @@ extension Topology {
     }
     let connection = PeerDescription.Connection(
       peer: remote.name, address: address, isOutbound: isOutbound, isEstablished: false)
-    changeOwnConnections(with: remote.name) { connections, index, isThere in
-      if isThere { connections.remove(at: index) }
+    changeOwnConnections(with: remote.name) { connections, index, exists in
+      if exists { connections.remove(at: index) }
       connections.insert(connection, at: index)
       return true
     }
@@ -130,8 +130,8 @@ extension Topology {
 
   /// An overlay works, or does not any more.
   public mutating func setEstablished(_ isEstablished: Bool, with peer: PeerName) {
-    changeOwnConnections(with: peer) { connections, index, isThere in
-      guard isThere, connections[index].isEstablished != isEstablished else { return false }
+    changeOwnConnections(with: peer) { connections, index, exists in
+      guard exists, connections[index].isEstablished != isEstablished else { return false }
       connections[index].isEstablished = isEstablished
       return true
     }
@@ -139,22 +139,22 @@ extension Topology {
 
   /// Removes a connection of ours.
   public mutating func removeConnection(with peer: PeerName) {
-    changeOwnConnections(with: peer) { connections, index, isThere in
-      if isThere { connections.remove(at: index) }
-      return isThere
+    changeOwnConnections(with: peer) { connections, index, exists in
+      if exists { connections.remove(at: index) }
+      return exists
     }
   }
 
   /// Has `change` look at the place of a peer in our connections; it says whether it did anything.
   private mutating func changeOwnConnections(
     with peer: PeerName,
-    _ change: (inout [PeerDescription.Connection], _ index: Int, _ isThere: Bool) -> Bool
+    _ change: (inout [PeerDescription.Connection], _ index: Int, _ exists: Bool) -> Bool
   ) {
     var own = own
     let index = own.connections.firstIndex { $0.peer >= peer } ?? own.connections.endIndex
-    let isThere = index < own.connections.endIndex && own.connections[index].peer == peer
-    guard change(&own.connections, index, isThere) else { return }
-    untold.names.insert(peer)
+    let exists = index < own.connections.endIndex && own.connections[index].peer == peer
+    guard change(&own.connections, index, exists) else { return }
+    unreported.names.insert(peer)
     replace(own)
     countVersionUp(beyond: own.version)
   }

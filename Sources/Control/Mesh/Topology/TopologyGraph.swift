@@ -12,7 +12,7 @@ struct TopologyGraph: Sendable {
   /// Where the neighbours of each peer begin; at the end, where the last ones end.
   private var starts: [Int] = []
 
-  init(_ peers: [PeerName: PeerDescription], edges: Routes.Edges) {
+  init(_ peers: [PeerName: PeerDescription], edges: Routes.EdgeFilter) {
     names = peers.keys.sorted()
     starts.reserveCapacity(names.count + 1)
     for (index, name) in names.enumerated() {
@@ -30,7 +30,7 @@ struct TopologyGraph: Sendable {
   }
 
   private mutating func appendNeighbours(
-    of index: Int, _ connections: [PeerDescription.Connection], _ edges: Routes.Edges
+    of index: Int, _ connections: [PeerDescription.Connection], _ edges: Routes.EdgeFilter
   ) {
     // Both lists ascend, so that each search goes on where the last one ended.
     var position = 0
@@ -114,14 +114,14 @@ extension TopologyGraph {
     return firstHops
   }
 
-  private enum Standing: UInt8 { case other, wanted, reached }
+  private enum VisitState: UInt8 { case other, wanted, reached }
 
   /// The neighbours of `stop` that are not reached yet when widening from `start` comes to it;
   /// none if it never does.
   ///
   /// `steps` grows by the connections that were walked over.
   func neighbours(of stop: Int, notReachedFrom start: Int, steps: inout Int) -> [Int] {
-    var standings = [Standing](repeating: .other, count: names.count)
+    var standings = [VisitState](repeating: .other, count: names.count)
     let candidates = neighbours[starts[stop]..<starts[stop + 1]]
     for neighbour in candidates { standings[Int(neighbour)] = .wanted }
     var wantedCount = candidates.count - (standings[start] == .wanted ? 1 : 0)

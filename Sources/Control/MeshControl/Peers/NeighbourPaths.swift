@@ -13,7 +13,7 @@ internal import Wire
 /// ways there and the places of keys.
 struct NeighbourPaths {
   /// How each neighbour's underlay address is reached.
-  let ways: [UnderlayAddress: OuterWay]
+  let ways: [UnderlayAddress: UnderlayPath]
   /// Where the data plane keeps keys.
   let places: [FrameKey: UInt16]
   /// The UDP port of sleeve.
@@ -36,22 +36,22 @@ struct NeighbourPaths {
       innerLengthMax: lengthMax)
     let sealing = link.security?.sealing.flatMap { places[$0] }
     // Unsealed it must not leave because there is no key, or was no room for it.
-    guard !neighbour.isSealed || sealing != nil else { return nil }
+    guard !neighbour.isEncrypted || sealing != nil else { return nil }
     path?.sealing = sealing
-    path?.copiedClass = TrafficClass.Copied(ecn: !neighbour.losesMarks, dscp: copiesDSCP)
+    path?.copiedClass = TrafficClass.CopiedBits(ecn: !neighbour.losesMarks, dscp: copiesDSCP)
     guard overlay == .sleeve else {
       // ESP has no ports: the kernel's sockets do not carry it.
       if sealing != nil, case .kernel? = way { return nil }
       if sealing != nil, let mtu = way?.mtu {
         path?.innerLengthMax = min(
           lengthMax,
-          OuterWay.sealedFrameLengthMax(mtu: mtu - remote.address.extraHeaderLength))
+          UnderlayPath.encryptedFrameLengthMax(mtu: mtu - remote.address.extraHeaderLength))
       }
       return path
     }
     // IP and UDP; then names, length and perhaps number and tag.
     let payloadMax = (way?.mtu ?? 0) - 28 - remote.address.extraHeaderLength
-    let overhead = (neighbour.isSealed ? 30 : 6) + 14
+    let overhead = (neighbour.isEncrypted ? 30 : 6) + 14
     path?.innerLengthMax = min(lengthMax, payloadMax - overhead)
     path?.sleeve = EndpointPath.Sleeve(
       sourcePort: sleevePort, datagramLengthMax: min(link.datagramLengthMax, payloadMax),
@@ -82,9 +82,9 @@ struct NeighbourPaths {
   }
 
   /// All that the forwarding tables are to say of the mesh.
-  func picture(
+  func meshState(
     of forwarding: MeshForwarding, name: PeerName, otherPorts: [UInt16]
-  ) -> MeshPicture {
+  ) -> MeshTableState {
     let neighbours = Dictionary(forwarding.neighbours.map { ($0.name, $0) }) { first, _ in first }
     let shortIDs = Dictionary(forwarding.peers.map { ($0.name, $0.shortID) }) { first, _ in first }
     func reachable(_ names: [PeerName]) -> [PeerName] {
@@ -92,8 +92,8 @@ struct NeighbourPaths {
     }
     let links = forwarding.neighbours.flatMap { neighbour in
       neighbour.overlays.map { overlay in
-        MeshPicture.Link(
-          name: MeshPicture.Link.Name(peer: neighbour.name, overlay: Overlay(overlay)),
+        MeshTableState.Link(
+          name: MeshTableState.Link.Name(peer: neighbour.name, overlay: Overlay(overlay)),
           shortID: shortIDs[neighbour.name] ?? nil,
           path: path(to: neighbour, by: overlay, isForProbes: true),
           receives: reception(from: neighbour, by: overlay))
@@ -106,13 +106,13 @@ struct NeighbourPaths {
       }
       path?.sleeve?.finishesChecksums =
         peer.nextHop == peer.name && neighbours[peer.name]?.finishesChecksums == true
-      return MeshPicture.Peer(
+      return MeshTableState.Peer(
         name: peer.name, shortID: peer.shortID, path: path, broadcast: reachable(peer.broadcast),
         hasRoute: peer.nextHop != nil, isNeighbour: peer.nextHop == peer.name,
         isFrameByFrame: neighbours[peer.name]?.isFrameByFrame ?? false,
         outlivesDaemon: neighbours[peer.name]?.outlivesDaemon ?? false)
     }
-    return MeshPicture(
+    return MeshTableState(
       name: name, shortID: forwarding.shortID, vxlanPort: MeshPorts.vxlan(sleevePort),
       sleevePort: sleevePort, otherPorts: otherPorts, sources: forwarding.neighbours.sources,
       links: links, peers: peers, flood: reachable(forwarding.broadcast))
@@ -121,12 +121,12 @@ struct NeighbourPaths {
   /// What is taken from a neighbour by an overlay.
   private func reception(
     from neighbour: MeshForwarding.Neighbour, by overlay: OverlayKind
-  ) -> LinkReception {
+  ) -> LinkReceiveState {
     let openings = neighbour.link(by: overlay)?.security?.openings ?? []
     let known = openings.compactMap { key in places[key].map { (key, $0) } }
-    return LinkReception(
-      isReceiving: !neighbour.isSealed || !known.isEmpty, opening: known.first?.1,
-      formerOpening: known.dropFirst().first?.1,
+    return LinkReceiveState(
+      isReceiving: !neighbour.isEncrypted || !known.isEmpty, opening: known.first?.1,
+      previousReceiveKey: known.dropFirst().first?.1,
       identifiers: overlay == .fastdp ? known.map(\.0.identifier) : [])
   }
 }
@@ -144,7 +144,7 @@ extension [MeshForwarding.Neighbour] {
   fileprivate var sources: [UnderlayAddress: Bool] {
     let sources = filter { $0.fastdp != nil }.flatMap { neighbour in
       [neighbour.fastdp?.remote?.address, neighbour.sleeve?.remote?.address].compactMap(\.self)
-        .map { ($0, neighbour.isSealed) }
+        .map { ($0, neighbour.isEncrypted) }
     }
     // Of two neighbours with one address the stricter one counts.
     return Dictionary(sources) { $0 || $1 }

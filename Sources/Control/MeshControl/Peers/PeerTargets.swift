@@ -12,23 +12,23 @@ struct PeerTargets {
   /// How long to wait before a name that never had an address is looked up again.
   private static let lookUpPause = Duration.seconds(5)
   /// How long a dial waits for the resolver; then its last answer counts.
-  private static let dialPatience = Duration.seconds(3)
+  private static let dialTimeout = Duration.seconds(3)
 
   private let logger: Logger
   /// The port of peers that are named without one.
-  private let usualPort: UInt16
-  private var names = PeerNames()
+  private let defaultPort: UInt16
+  private var names = PeerHostnameCache()
   /// Names that were without an address so far, as far as it was logged.
   private var withoutAddress: Set<String> = []
   /// When names are to be looked up again.
   private var lookUpsAt: [String: MeshInstant] = [:]
   /// Dials that wait for the resolver, with the end of their patience.
-  private var dials: [(dial: PeerNames.Dial, end: MeshInstant)] = []
+  private var dials: [(dial: PeerHostnameCache.PendingDial, end: MeshInstant)] = []
   /// All of them, as typed.
   private(set) var texts: [String] = []
 
-  init(usualPort: UInt16, _ logger: Logger) {
-    self.usualPort = usualPort
+  init(defaultPort: UInt16, _ logger: Logger) {
+    self.defaultPort = defaultPort
     self.logger = logger
   }
 
@@ -37,7 +37,7 @@ struct PeerTargets {
     /// What the machine is to hear.
     var inputs: [MeshInput] = []
     /// What is to be dialled now.
-    var dials: [PeerNames.Dial] = []
+    var dials: [PeerHostnameCache.PendingDial] = []
   }
 
   /// When `advance(to:)` has something to do.
@@ -73,14 +73,14 @@ struct PeerTargets {
   }
 
   /// Whether a dial has to wait: if a name led to its address, that is looked up first.
-  mutating func hold(_ dial: PeerNames.Dial, at now: MeshInstant) -> Bool {
+  mutating func hold(_ dial: PeerHostnameCache.PendingDial, at now: MeshInstant) -> Bool {
     guard names.hold(dial, now: now) else { return false }
-    dials.append((dial, now.advanced(by: Self.dialPatience)))
+    dials.append((dial, now.advanced(by: Self.dialTimeout)))
     return true
   }
 
   /// Looks names up again that are due; gives dials that have waited for too long.
-  mutating func advance(to now: MeshInstant) -> [PeerNames.Dial] {
+  mutating func advance(to now: MeshInstant) -> [PeerHostnameCache.PendingDial] {
     for (name, time) in lookUpsAt where time <= now {
       lookUpsAt[name] = nil
       names.want(name)
@@ -99,7 +99,7 @@ struct PeerTargets {
     var outcome = Outcome()
     if texts.contains(name) {
       let target = MeshTarget(text: name, addresses: answer.addresses, hasPort: found.hasPort)
-      outcome.inputs = follow(target, answer, at: now)
+      outcome.inputs = track(target, answer, at: now)
     } else {
       // Meanwhile it was forgotten.
       forget(name)
@@ -115,8 +115,8 @@ struct PeerTargets {
     return outcome
   }
 
-  private mutating func follow(
-    _ target: MeshTarget, _ answer: PeerNames.Outcome, at now: MeshInstant
+  private mutating func track(
+    _ target: MeshTarget, _ answer: PeerHostnameCache.LookupResult, at now: MeshInstant
   ) -> [MeshInput] {
     let name: Logger.Metadata = ["name": "\(target.text)"]
     guard !target.addresses.isEmpty else {
@@ -127,12 +127,12 @@ struct PeerTargets {
       lookUpsAt[target.text] = now.advanced(by: Self.lookUpPause)
       return []
     }
-    if answer.isNews {
+    if answer.isNew {
       let addresses = target.addresses.map(\.address.description).joined(separator: " ")
       logger.info("peer's name", metadata: name.merging(["addresses": "\(addresses)"]) { $1 })
     }
     if answer.isRetryWanted { return [.connect([target], isReplacing: false)] }
-    return answer.isNews ? [.redirect(target)] : []
+    return answer.isNew ? [.redirect(target)] : []
   }
 
   private func target(_ text: String, addresses: [UnderlayAddress]?) -> MeshTarget {
@@ -140,7 +140,7 @@ struct PeerTargets {
     let found = addresses ?? parsed.flatMap { UnderlayAddress($0.host) }.map { [$0] } ?? []
     return MeshTarget(
       text: text,
-      addresses: found.map { UnderlaySocketAddress($0, port: parsed?.port ?? usualPort) },
+      addresses: found.map { UnderlaySocketAddress($0, port: parsed?.port ?? defaultPort) },
       hasPort: parsed?.port != nil)
   }
 }

@@ -37,7 +37,7 @@ struct RestartingNeighbours {
     let shortID: ShortID
   }
 
-  private struct Kept {
+  private struct RetainedPath {
     let path: Path
     /// Whether it is known that one of both ends restarts.
     ///
@@ -60,13 +60,13 @@ struct RestartingNeighbours {
   private static let unansweredCountMax: Int = 8
 
   /// How long a neighbour that runs is waited for.
-  var patience: Duration
+  var timeout: Duration
   /// When `advance(to:)` has something to do.
   private(set) var deadline: MeshInstant?
 
   /// Connected neighbours whose paths would be kept.
   private var connected: [PeerName: Path] = [:]
-  private var kept: [PeerName: Kept] = [:]
+  private var kept: [PeerName: RetainedPath] = [:]
   /// The numbers of connections whose other ends have said goodbye.
   private var leaving: Set<UInt64> = []
   /// Neighbours that have announced an upgrade, with the number of the connection that is to end.
@@ -76,16 +76,16 @@ struct RestartingNeighbours {
 
   /// Begins with the neighbours of a predecessor, and waits for its other `peers`.
   init(
-    inheriting neighbours: [KernelInheritance.Neighbour], peers: [PeerName] = [],
-    patience: Duration, at now: MeshInstant
+    inheriting neighbours: [InheritedFastPathState.Neighbour], peers: [PeerName] = [],
+    timeout: Duration, at now: MeshInstant
   ) {
-    self.patience = patience
+    self.timeout = timeout
     for one in neighbours {
       let link = MeshForwarding.Neighbour.Link(
         remote: one.remote, localPort: one.local.port, isWorking: true,
         frameLengthMax: one.frameLengthMax, datagramLengthMax: 0, mayFragment: false)
       var neighbour = MeshForwarding.Neighbour(
-        name: one.name, connectionUID: 0, local: one.local, isSealed: false, fastdp: link,
+        name: one.name, connectionUID: 0, local: one.local, isEncrypted: false, fastdp: link,
         sleeve: nil, chosen: .fastdp, losesMarks: one.losesMarks)
       neighbour.outlivesDaemon = true
       keep(Path(neighbour: neighbour, shortID: one.network.destination), isConfirmed: true, at: now)
@@ -134,14 +134,14 @@ struct RestartingNeighbours {
   }
 
   private mutating func keep(_ path: Path, isConfirmed: Bool, at now: MeshInstant) {
-    kept[path.neighbour.name] = Kept(
-      path: path, isConfirmed: isConfirmed, beaconEnd: now.advanced(by: patience))
+    kept[path.neighbour.name] = RetainedPath(
+      path: path, isConfirmed: isConfirmed, beaconEnd: now.advanced(by: timeout))
     if deadline == nil { deadline = now }
   }
 
   /// Keeps those whose connection has just ended while frames passed, and lets go of those that the
   /// machine reaches again, or knows otherwise than they were.
-  mutating func follow(_ forwarding: MeshForwarding, at now: MeshInstant) {
+  mutating func track(_ forwarding: MeshForwarding, at now: MeshInstant) {
     let neighbours = Dictionary(forwarding.neighbours.map { ($0.name, $0) }) { $1 }
     let peers = Dictionary(forwarding.peers.map { ($0.name, $0) }) { $1 }
     for (name, path) in connected
@@ -156,7 +156,7 @@ struct RestartingNeighbours {
     }
     connected = [:]
     for (name, one) in neighbours
-    where one.outlivesDaemon && !one.isSealed && one.chosen == .fastdp {
+    where one.outlivesDaemon && !one.isEncrypted && one.chosen == .fastdp {
       guard let peer = peers[name], peer.nextHop == name, let shortID = peer.shortID else {
         continue
       }
@@ -169,7 +169,7 @@ struct RestartingNeighbours {
       let isReached: Bool = new?.isEstablished == true && peers[name]?.nextHop == name
       let isAlike: Bool =
         new.map {
-          $0.outlivesDaemon && !$0.isSealed
+          $0.outlivesDaemon && !$0.isEncrypted
             && $0.fastdp?.remote == one.path.neighbour.fastdp?.remote
         } ?? true
       return !isReached && isAlike && peers[name]?.shortID ?? shortID == shortID
@@ -206,14 +206,14 @@ struct RestartingNeighbours {
   }
 
   /// A neighbour or its kernel has said something; returns whether its path is kept no more.
-  mutating func hear(_ signal: RestartSignal, from peer: PeerName, at now: MeshInstant) -> Bool {
+  mutating func handle(_ signal: RestartSignal, from peer: PeerName, at now: MeshInstant) -> Bool {
     switch signal {
     case .probe, .upgrade: return false
     case .goodbye:
       if let path = connected[peer] { leaving.insert(path.neighbour.connectionUID) }
       return kept.removeValue(forKey: peer) != nil
     case .answer:
-      kept[peer]?.beaconEnd = now.advanced(by: patience)
+      kept[peer]?.beaconEnd = now.advanced(by: timeout)
       kept[peer]?.beaconCount = 0
     case .beacon:
       guard let one = kept[peer], now < one.beaconEnd else { return false }

@@ -18,7 +18,7 @@ final class ClientConnection: ChannelInboundHandler {
 
   private let table: ConnectionTable
   private var context: ChannelHandlerContext?
-  private var stream = MessageStream()
+  private var stream = TCPMessageFramer()
   private var openCount = 0
   private var unsentCount = 0
   private var isReading = false
@@ -45,21 +45,21 @@ final class ClientConnection: ChannelInboundHandler {
       source = address
     }
     table.add(self)
-    goOn()
+    proceed()
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     isReading = false
     stream.append(unwrapInboundIn(data).readableBytesView)
-    goOn()
+    proceed()
   }
 
   func channelReadComplete(context: ChannelHandlerContext) {
     isReading = false
-    goOn()
+    proceed()
   }
 
-  func channelWritabilityChanged(context: ChannelHandlerContext) { goOn() }
+  func channelWritabilityChanged(context: ChannelHandlerContext) { proceed() }
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
     guard case .some(.inputClosed) = event as? ChannelEvent else {
@@ -67,7 +67,7 @@ final class ClientConnection: ChannelInboundHandler {
     }
     // It may still want its answers.
     isInputClosed = true
-    goOn()
+    proceed()
   }
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -89,14 +89,14 @@ final class ClientConnection: ChannelInboundHandler {
   /// Sends an answer that was expected.
   func deliver(_ answer: [UInt8]) {
     openCount -= 1
-    if let framed = MessageStream.framed(answer) { send(ByteBuffer(bytes: framed)) }
-    goOn()
+    if let framed = TCPMessageFramer.framed(answer) { send(ByteBuffer(bytes: framed)) }
+    proceed()
   }
 
   // MARK: Going on
 
   /// Answers what was asked, reads on if there is room, and closes after the last answer.
-  private func goOn() {
+  private func proceed() {
     guard !isAnswering, let context else { return }
     isAnswering = true
     defer { isAnswering = false }
@@ -124,7 +124,7 @@ final class ClientConnection: ChannelInboundHandler {
     promise.futureResult.assumeIsolated().whenComplete { [self] result in
       unsentCount -= 1
       if case .success = result { lastUse = .now() }
-      if isInputClosed { goOn() }
+      if isInputClosed { proceed() }
     }
     context.writeAndFlush(wrapOutboundOut(answer), promise: promise)
   }

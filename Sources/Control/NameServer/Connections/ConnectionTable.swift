@@ -8,23 +8,24 @@ internal import NIOCore
 final class ConnectionTable {
   private let options: NameServer.Options
   private let loop: any EventLoop
-  private let tally: Tally
-  private let shareLog: ShareLog
+  private let tally: QueryCounters
+  private let quotaLog: QuotaViolationLog
   private let forwarder: Forwarder
-  private var answerer: StreamAnswerer
+  private var answerer: TCPResponder
   private var connections: [ObjectIdentifier: ClientConnection] = [:]
   private var watch: Scheduled<Void>?
 
   init(
-    _ options: NameServer.Options, _ loop: any EventLoop, _ tables: PublishedTable, _ tally: Tally,
-    _ shareLog: ShareLog, _ forwarder: Forwarder
+    _ options: NameServer.Options, _ loop: any EventLoop, _ tables: SharedNameTable,
+    _ tally: QueryCounters,
+    _ quotaLog: QuotaViolationLog, _ forwarder: Forwarder
   ) {
     self.options = options
     self.loop = loop
     self.tally = tally
-    self.shareLog = shareLog
+    self.quotaLog = quotaLog
     self.forwarder = forwarder
-    answerer = StreamAnswerer(tables)
+    answerer = TCPResponder(tables)
   }
 
   /// Takes in a client; if there are too many, the address that has most loses the one that was
@@ -37,7 +38,7 @@ final class ConnectionTable {
       let candidates = connections.values.filter { counts[$0.source] == most }
       if let idle = candidates.min(by: { $0.lastUse < $1.lastUse }) {
         tally.count(.crowded)
-        shareLog.add(idle.source, .connections)
+        quotaLog.add(idle.source, .connections)
         remove(idle)
         idle.close()
       }
@@ -85,7 +86,7 @@ final class ConnectionTable {
     case .forward:
       let client = NIOLoopBound(connection, eventLoop: loop)
       connection.expectAnswer()
-      if !forwarder.ask(query, for: .connection(client), from: connection.source) {
+      if !forwarder.sendQuery(query, for: .connection(client), from: connection.source) {
         connection.close()
       }
       return nil
@@ -100,22 +101,22 @@ final class ConnectionTable {
 }
 
 /// Answers queries in memory that is large enough for any answer.
-private struct StreamAnswerer {
-  private var tables: PublishedTable.Reader
-  private var responder = NameResponder(seed: .random(in: 0 ... .max))
+private struct TCPResponder {
+  private var tables: SharedNameTable.Reader
+  private var responder = DNSResponder(seed: .random(in: 0 ... .max))
   private var memory = [UInt8](repeating: 0, count: 65_535)
 
-  init(_ tables: PublishedTable) { self.tables = PublishedTable.Reader(tables) }
+  init(_ tables: SharedNameTable) { self.tables = SharedNameTable.Reader(tables) }
 
-  mutating func answer(_ query: [UInt8], for source: IPv4Address) -> NameOutcome {
+  mutating func answer(_ query: [UInt8], for source: IPv4Address) -> QueryOutcome {
     tables.refresh()
-    return StreamAnswerer.write(query, source, tables.table, &responder, &memory)
+    return TCPResponder.write(query, source, tables.table, &responder, &memory)
   }
 
   private static func write(
-    _ query: [UInt8], _ source: IPv4Address, _ table: NameTable, _ responder: inout NameResponder,
+    _ query: [UInt8], _ source: IPv4Address, _ table: NameTable, _ responder: inout DNSResponder,
     _ memory: inout [UInt8]
-  ) -> NameOutcome {
+  ) -> QueryOutcome {
     var space = memory.mutableSpan
     return responder.answer(query.span, over: .tcp, from: table, for: source, into: &space)
   }

@@ -20,7 +20,7 @@ final class DatagramSocket: Sendable {
   }
 
   /// `struct sock_filter` of linux/filter.h.
-  private struct Instruction {
+  private struct BPFInstruction {
     let code: UInt16
     var skipsIfTrue: UInt8 = 0
     var skipsIfFalse: UInt8 = 0
@@ -29,15 +29,15 @@ final class DatagramSocket: Sendable {
 
   /// `struct sock_fprog`.
   @unsafe
-  private struct Program {
+  private struct BPFProgram {
     let count: UInt16
-    let instructions: UnsafePointer<Instruction>?
+    let instructions: UnsafePointer<BPFInstruction>?
   }
 
   /// `SO_ATTACH_REUSEPORT_CBPF`.
   private static let attachChooser: Int32 = 51
   /// Bytes of the kernel's queue of answers.
-  private static let answerQueueLength: Int32 = 256 << 10
+  private static let responseQueueLength: Int32 = 256 << 10
 
   let role: Role
   /// The port it is bound to.
@@ -69,7 +69,7 @@ final class DatagramSocket: Sendable {
   static func inherited(_ descriptors: [Int32]) -> [SocketAddress: [DatagramSocket]] {
     Dictionary(grouping: descriptors.map { DatagramSocket($0, .clients, port: 0) }) { socket in
       // An address of IPv4 is where IPv6 has its flow label.
-      let bits: UInt32 = UInt32(bigEndian: name(of: socket.descriptor).sin6_flowinfo)
+      let bits = UInt32(bigEndian: name(of: socket.descriptor).sin6_flowinfo)
       return SocketAddress(IPv4Address(bits: bits), port: socket.port)
     }
   }
@@ -88,7 +88,7 @@ final class DatagramSocket: Sendable {
       return try open(
         at: SocketAddress(IPv4Address(bits: 0), port: 0), for: .servers, isShared: false)
     }
-    var (name, length) = (sockaddr_in6(), answerQueueLength)
+    var (name, length) = (sockaddr_in6(), responseQueueLength)
     name.sin6_family = sa_family_t(AF_INET6)
     var isOnly: Int32 = 0
     unsafe setsockopt(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &isOnly, 4)
@@ -109,7 +109,7 @@ final class DatagramSocket: Sendable {
     var options = clinux_datagram_options(
       address: clinux_address(address.address), port: address.port, is_shared: isShared,
       is_joined: false,
-      is_deaf: false, buffer_length: role == .clients ? 2 << 20 : .init(answerQueueLength))
+      is_deaf: false, buffer_length: role == .clients ? 2 << 20 : .init(responseQueueLength))
     let descriptor = unsafe clinux_open_datagrams(&options)
     guard descriptor >= 0 else { throw SystemFailure(call: "bind", number: -descriptor) }
     // A long answer on a narrow way had better come in pieces than not at all.
@@ -154,14 +154,14 @@ final class DatagramSocket: Sendable {
   /// If it refuses, both are still served.
   func setApart(_ senders: Set<IPv4Address>) {
     // Load the source from the IP header (SKF_NET_OFF + 12); if it is equal, return 1; return 0.
-    var code = [Instruction(code: 0x20, operand: UInt32(bitPattern: -0x10_0000 + 12))]
+    var code = [BPFInstruction(code: 0x20, operand: UInt32(bitPattern: -0x10_0000 + 12))]
     for sender in senders {
-      code.append(Instruction(code: 0x15, skipsIfFalse: 1, operand: sender.bits))
-      code.append(Instruction(code: 0x06, operand: 1))
+      code.append(BPFInstruction(code: 0x15, skipsIfFalse: 1, operand: sender.bits))
+      code.append(BPFInstruction(code: 0x06, operand: 1))
     }
-    code.append(Instruction(code: 0x06, operand: 0))
+    code.append(BPFInstruction(code: 0x06, operand: 0))
     unsafe code.withUnsafeBufferPointer { buffer in
-      let program = unsafe Program(count: UInt16(buffer.count), instructions: buffer.baseAddress)
+      let program = unsafe BPFProgram(count: UInt16(buffer.count), instructions: buffer.baseAddress)
       _ = unsafe withUnsafeBytes(of: program) {
         unsafe setsockopt(
           descriptor, SOL_SOCKET, Self.attachChooser, $0.baseAddress, socklen_t($0.count))
@@ -170,7 +170,7 @@ final class DatagramSocket: Sendable {
   }
 
   /// Sends a query to another server; false if there is no way to it.
-  func ask(_ bytes: [UInt8], of server: UpstreamAddress) -> Bool {
+  func sendQuery(_ bytes: [UInt8], of server: UpstreamAddress) -> Bool {
     guard isDualStack else { return server.ipv4.map { send(bytes, to: $0) } ?? false }
     var name = server.name
     return unsafe Self.withName(&name) {

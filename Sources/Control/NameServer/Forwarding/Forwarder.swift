@@ -20,7 +20,7 @@ enum ForwardingClient: Sendable {
 /// Has other servers answer what is not about our names; lives on the event loop.
 final class Forwarder {
   /// What is known of an open query.
-  private struct Asker: Sendable {
+  private struct PendingQuery: Sendable {
     let query: ForwardedQuery
     let client: ForwardingClient
     let source: IPv4Address
@@ -31,20 +31,20 @@ final class Forwarder {
 
   private let options: NameServer.Options
   private let loop: any EventLoop
-  private let tally: Tally
-  private let note: @Sendable (NameServerNote) -> Void
-  private let shareLog: ShareLog
-  private var questions: OpenQuestions<Asker, UpstreamAddress>
-  private var tables: PublishedTable.Reader
+  private let tally: QueryCounters
+  private let note: @Sendable (NameServerEvent) -> Void
+  private let quotaLog: QuotaViolationLog
+  private var questions: UpstreamQueries<PendingQuery, UpstreamAddress>
+  private var tables: SharedNameTable.Reader
   private var ports: UpstreamPorts
   private var file: ResolverFile
   private var timer: Scheduled<Void>?
-  private var exchanges = Shares<IPv4Address>(count: Forwarder.exchangesMax)
+  private var exchanges = FairShareQuota<IPv4Address>(count: Forwarder.exchangesMax)
   private var repeatedCount: UInt64 = 0
-  private var isMute = false
+  private var isUnresponsive = false
   private var isClosed = false
   /// The servers that were told last; nil before the first time.
-  private var toldServers: [ServerAddress]?
+  private var reportedServers: [ServerAddress]?
   /// When the interfaces of link-local servers were last looked for; nil without such servers.
   private var lastZoneLook: Duration?
 
@@ -52,28 +52,28 @@ final class Forwarder {
   var own: Set<IPv4Address> = [] {
     didSet {
       guard own != oldValue else { return }
-      look(at: NIODeadline.time)
+      inspect(at: NIODeadline.time)
       chooseServers()
     }
   }
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: DatagramSockets,
-    _ tables: PublishedTable, _ tally: Tally, _ shareLog: ShareLog,
-    _ note: @escaping @Sendable (NameServerNote) -> Void
+    _ tables: SharedNameTable, _ tally: QueryCounters, _ quotaLog: QuotaViolationLog,
+    _ note: @escaping @Sendable (NameServerEvent) -> Void
   ) {
-    self.tables = PublishedTable.Reader(tables)
+    self.tables = SharedNameTable.Reader(tables)
     self.options = options
     self.loop = loop
     self.tally = tally
-    self.shareLog = shareLog
+    self.quotaLog = quotaLog
     self.note = note
-    var limits = OpenQuestions<Asker, UpstreamAddress>.Options()
-    limits.patience = options.patience
+    var limits = UpstreamQueries<PendingQuery, UpstreamAddress>.Options()
+    limits.timeout = options.timeout
     limits.countMax = options.openQueriesMax
-    questions = OpenQuestions(
+    questions = UpstreamQueries(
       servers: [], ports: [], options: limits, random: SystemRandomNumberGenerator())
-    ports = UpstreamPorts(sockets, listenTime: options.patience * limits.sendingsMax)
+    ports = UpstreamPorts(sockets, listenTime: options.timeout * limits.sendingsMax)
     file = ResolverFile(options.resolverFile)
   }
 
@@ -85,27 +85,27 @@ final class Forwarder {
     timer?.cancel()
     ports.close()
     // Clients are forgotten with their queries.
-    questions = OpenQuestions(servers: [], ports: [], random: SystemRandomNumberGenerator())
+    questions = UpstreamQueries(servers: [], ports: [], random: SystemRandomNumberGenerator())
   }
 
   // MARK: What comes
 
   /// Takes what the answering thread handed over.
-  func take(_ arrivals: [Arrival]) {
+  func take(_ arrivals: [HandoffMessage]) {
     for arrival in arrivals {
       switch arrival {
       case .query(let query, let client):
-        ask(query, for: .datagrams(client), from: client.remote.address)
+        sendQuery(query, for: .datagrams(client), from: client.remote.address)
       case .answer(let answer, let server, let port):
-        perform(questions.hear(answer.span, from: server, to: port, at: NIODeadline.time))
+        perform(questions.handle(answer.span, from: server, to: port, at: NIODeadline.time))
       }
     }
     finish()
   }
 
-  /// Has a query answered, which `NameResponder` found in order; false if there will be no answer.
+  /// Has a query answered, which `DNSResponder` found in order; false if there will be no answer.
   @discardableResult
-  func ask(_ bytes: [UInt8], for client: ForwardingClient, from source: IPv4Address) -> Bool {
+  func sendQuery(_ bytes: [UInt8], for client: ForwardingClient, from source: IPv4Address) -> Bool {
     guard !isClosed else { return false }
     let query: ForwardedQuery
     do throws(DNSError) {
@@ -114,20 +114,20 @@ final class Forwarder {
       tally.count(.malformed)
       return false
     }
-    let asker = Asker(query: query, client: client, source: source)
+    let asker = PendingQuery(query: query, client: client, source: source)
     guard !isOwn(client) else {
       tally.count(.loop)
       deliver(query.failure(.refused), .refused, to: asker)
       return true
     }
     let now = NIODeadline.time
-    look(at: now)
+    inspect(at: now)
     renewPorts(at: now)
     tables.refresh()
     let servers: [UpstreamAddress] = tables.table.clients[source].servers
       .filter { $0.ipv4.map(own.contains) != true }
       .compactMap { UpstreamAddress($0, port: options.upstreamPort) }
-    perform(questions.ask(query, for: asker, from: source, ownServers: servers, at: now))
+    perform(questions.sendQuery(query, for: asker, from: source, ownServers: servers, at: now))
     finish()
     return true
   }
@@ -142,7 +142,7 @@ final class Forwarder {
 
   // MARK: What follows
 
-  private func perform(_ effects: [OpenQuestions<Asker, UpstreamAddress>.Effect]) {
+  private func perform(_ effects: [UpstreamQueries<PendingQuery, UpstreamAddress>.Effect]) {
     // Before the client knows.
     count()
     for effect in effects {
@@ -151,12 +151,12 @@ final class Forwarder {
         guard !ports.send(bytes, to: server, from: port) else { continue }
         // There is no way to it: that is as if it said that it cannot help, and saves the wait.
         let failure: [UInt8] = [bytes[0], bytes[1], 0x80, 0x02] + [UInt8](repeating: 0, count: 8)
-        perform(questions.hear(failure.span, from: server, to: port, at: NIODeadline.time))
-      case .shareUsedUp(let source): shareLog.add(source, .questions)
+        perform(questions.handle(failure.span, from: server, to: port, at: NIODeadline.time))
+      case .quotaExceeded(let source): quotaLog.add(source, .questions)
       case .answer(let bytes, let asker, let code, let server, let time):
         if server != nil { tally.count(latency: time) }
         if let server, asker.client.transport == .tcp, bytes[2] & 0x02 != 0 {
-          askAgain(asker, at: server)
+          retryQuery(asker, at: server)
         } else {
           deliver(bytes, code, to: asker)
         }
@@ -167,15 +167,15 @@ final class Forwarder {
   /// Asks a server by TCP whose answer was too long for UDP, for a client that takes all of it.
   ///
   /// Clients that asked by UDP hear that something is missing, and come again by TCP.
-  private func askAgain(_ asker: Asker, at server: UpstreamAddress) {
+  private func retryQuery(_ asker: PendingQuery, at server: UpstreamAddress) {
     repeatedCount += 1
     count()
     guard exchanges.take(for: asker.source) else {
-      if exchanges.isHolding(asker.source) { shareLog.add(asker.source, .exchanges) }
+      if exchanges.isHolding(asker.source) { quotaLog.add(asker.source, .exchanges) }
       return deliver(asker.query.failure(.serverFailure), .serverFailure, to: asker)
     }
-    UpstreamExchange.ask(
-      asker.query, at: server, on: loop, timeout: TimeAmount(options.patience * 3)
+    UpstreamExchange.sendQuery(
+      asker.query, at: server, on: loop, timeout: TimeAmount(options.timeout * 3)
     ).assumeIsolated().whenComplete { [self] result in
       exchanges.release(of: asker.source)
       switch result {
@@ -187,7 +187,7 @@ final class Forwarder {
     }
   }
 
-  private func deliver(_ bytes: [UInt8], _ code: ResponseCode, to asker: Asker) {
+  private func deliver(_ bytes: [UInt8], _ code: ResponseCode, to asker: PendingQuery) {
     tally.count(asker.query.question.type, code, over: asker.client.transport)
     switch asker.client {
     case .connection(let connection): connection.value.deliver(bytes)
@@ -221,15 +221,15 @@ final class Forwarder {
 
   // MARK: Servers and ports
 
-  private func look(at now: Duration) {
-    switch file.look(at: now) {
+  private func inspect(at now: Duration) {
+    switch file.inspect(at: now) {
     case .nothing:
       // An interface may come later, or be made anew with another index.
-      if let lastZoneLook, now - lastZoneLook > options.patience { chooseServers() }
+      if let lastZoneLook, now - lastZoneLook > options.timeout { chooseServers() }
     case .missing(let problem): note(.resolverFile(problem))
     case .change:
       // Also if they are the same: that ends what was said of the file before.
-      toldServers = nil
+      reportedServers = nil
       chooseServers()
     }
   }
@@ -241,8 +241,8 @@ final class Forwarder {
     let servers = found.filter { $0.address != nil }.map(\.name)
     questions.servers = found.compactMap(\.address)
     lastZoneLook = named.contains(where: \.isLinkLocal) ? NIODeadline.time : nil
-    if servers != toldServers {
-      toldServers = servers
+    if servers != reportedServers {
+      reportedServers = servers
       note(.servers(servers))
       for (name, address) in found where address == nil {
         note(.resolverFile("\(options.resolverFile): this host has no interface for \(name)"))
@@ -257,11 +257,11 @@ final class Forwarder {
     do throws(SystemFailure) {
       guard try ports.renew(at: now) else { return }
       questions.ports = ports.numbers
-      isMute = false
+      isUnresponsive = false
     } catch {
-      guard !isMute else { return }
-      isMute = true
-      note(.mute(reason: "\(error.call) failed: \(systemErrorText(error.number))"))
+      guard !isUnresponsive else { return }
+      isUnresponsive = true
+      note(.upstreamFailure(reason: "\(error.call) failed: \(systemErrorText(error.number))"))
     }
   }
 }

@@ -15,14 +15,14 @@ struct ResolverFile {
   private let path: String
   private var state: FileState?
   private var isMissing = false
-  private var lastLook: Duration?
+  private var lastCheck: Duration?
   /// What it said when it could last be read; nil if it never could.
   private(set) var configuration: ResolverConfiguration?
 
   init(_ path: String) { self.path = path }
 
   /// What a look found.
-  enum Finding {
+  enum PollResult {
     /// Nothing else than before.
     case nothing
     /// Another content.
@@ -31,9 +31,9 @@ struct ResolverFile {
     case missing(String)
   }
 
-  mutating func look(at now: Duration) -> Finding {
-    if let lastLook, now - lastLook < ResolverFile.pause { return .nothing }
-    lastLook = now
+  mutating func inspect(at now: Duration) -> PollResult {
+    if let lastCheck, now - lastCheck < ResolverFile.pause { return .nothing }
+    lastCheck = now
     let current = FileState(path)
     // A file that was just written may be written again within the same tick of its clock.
     if let current, current == state, !current.isFresh { return .nothing }

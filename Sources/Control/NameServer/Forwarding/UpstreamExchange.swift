@@ -13,7 +13,7 @@ final class UpstreamExchange: ChannelInboundHandler {
   private let identifier = UInt16.random(in: 0 ... .max)
   private let timeout: TimeAmount
   private let promise: EventLoopPromise<ForwardedQuery.Verdict>
-  private var stream = MessageStream()
+  private var stream = TCPMessageFramer()
   private var end: Scheduled<Void>?
 
   private init(
@@ -26,7 +26,7 @@ final class UpstreamExchange: ChannelInboundHandler {
   }
 
   /// Asks; what comes back is an answer or a failure, or an error if nothing does in time.
-  static func ask(
+  static func sendQuery(
     _ query: ForwardedQuery, at server: UpstreamAddress, on loop: any EventLoop,
     timeout: TimeAmount
   ) -> EventLoopFuture<ForwardedQuery.Verdict> {
@@ -52,7 +52,7 @@ final class UpstreamExchange: ChannelInboundHandler {
     end = context.eventLoop.assumeIsolated().scheduleTask(in: timeout) {
       context.close(promise: nil)
     }
-    guard let framed = MessageStream.framed(query.bytes(identifier: identifier)) else { return }
+    guard let framed = TCPMessageFramer.framed(query.bytes(identifier: identifier)) else { return }
     context.writeAndFlush(wrapOutboundOut(ByteBuffer(bytes: framed)), promise: nil)
   }
 
@@ -60,7 +60,7 @@ final class UpstreamExchange: ChannelInboundHandler {
     stream.append(unwrapInboundIn(data).readableBytesView)
     do throws(DNSError) {
       while let message = try stream.next() {
-        let verdict = query.judge(message.span, identifier: identifier)
+        let verdict = query.evaluate(message.span, identifier: identifier)
         // On this connection nothing else was asked: whoever says something else is out of order.
         if verdict != .unrelated { promise.succeed(verdict) }
         return context.close(promise: nil)

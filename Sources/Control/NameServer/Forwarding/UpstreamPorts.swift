@@ -53,7 +53,7 @@ struct UpstreamPorts {
   /// Sends from one of them; false if that cannot be.
   func send(_ bytes: [UInt8], to server: UpstreamAddress, from port: UInt16) -> Bool {
     guard let port = current.first(where: { $0.socket.port == port }) else { return false }
-    return port.socket.ask(bytes, of: server)
+    return port.socket.sendQuery(bytes, of: server)
   }
 
   mutating func close() {

@@ -13,7 +13,7 @@ internal import NIOPosix
 /// tried again and again.
 final class Listeners {
   /// What is open at an address.
-  private struct Place {
+  private struct BoundSockets {
     /// Distinguishes it from an earlier one at the same address.
     let number: Int
     var datagrams: [DatagramSocket] = []
@@ -23,14 +23,14 @@ final class Listeners {
   }
 
   /// A first failure may be due to a socket of ours that is just being closed: it is not told.
-  private static let firstPause = TimeAmount.milliseconds(100)
+  private static let initialDelay = TimeAmount.milliseconds(100)
 
   private let options: NameServer.Options
   private let loop: any EventLoop
   private let sockets: DatagramSockets
   private let clients: NIOLoopBound<ConnectionTable>
-  private let note: @Sendable (NameServerNote) -> Void
-  private var places: [IPv4Address: Place] = [:]
+  private let note: @Sendable (NameServerEvent) -> Void
+  private var places: [IPv4Address: BoundSockets] = [:]
   private var lastNumber = 0
   /// Those that others have opened.
   private var adopted: [any Channel] = []
@@ -39,7 +39,7 @@ final class Listeners {
 
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: DatagramSockets,
-    _ clients: ConnectionTable, _ note: @escaping @Sendable (NameServerNote) -> Void
+    _ clients: ConnectionTable, _ note: @escaping @Sendable (NameServerEvent) -> Void
   ) {
     self.options = options
     self.loop = loop
@@ -67,7 +67,7 @@ final class Listeners {
     }
     for address in addresses.sorted() where places[address] == nil {
       lastNumber += 1
-      places[address] = Place(number: lastNumber)
+      places[address] = BoundSockets(number: lastNumber)
       open(address)
     }
   }
@@ -144,10 +144,10 @@ final class Listeners {
     place.failures += 1
     places[local.address] = place
     if place.failures == 2 {
-      note(.deaf(local, reason: failure.reason(at: local, for: transport)))
+      note(.listenFailure(local, reason: failure.reason(at: local, for: transport)))
     }
     let pause =
-      place.failures == 1 ? Listeners.firstPause : TimeAmount(options.retryInterval)
+      place.failures == 1 ? Listeners.initialDelay : TimeAmount(options.retryInterval)
     loop.assumeIsolated().scheduleTask(in: pause) { [self] in
       if places[local.address]?.number == place.number { open(local.address) }
     }

@@ -3,7 +3,7 @@
 public import DNS
 
 /// Why something got no answer, or not from us.
-public enum NameServerDrop: String, Sendable, CaseIterable {
+public enum QueryDropReason: String, Sendable, CaseIterable {
   /// Not a query: an answer, or too short for a header.
   case malformed = "malformed"
   /// Longer than any query that we take.
@@ -21,7 +21,7 @@ public enum NameServerDrop: String, Sendable, CaseIterable {
   /// A connected client had to go as it did not take its answers.
   case slow = "slow"
 
-  var cell: Int { Tally.firstDrop + (NameServerDrop.allCases.firstIndex(of: self) ?? 0) }
+  var cell: Int { QueryCounters.firstDrop + (QueryDropReason.allCases.firstIndex(of: self) ?? 0) }
 }
 
 /// How long other servers took to answer.
@@ -80,7 +80,7 @@ public struct NameServerCounts: Sendable, Equatable {
   /// Answered queries, without kinds that did not occur.
   public internal(set) var queries: [Kind: UInt64] = [:]
   /// What got no answer.
-  public internal(set) var drops: [NameServerDrop: UInt64] = [:]
+  public internal(set) var drops: [QueryDropReason: UInt64] = [:]
   /// What became of the queries for other servers.
   public internal(set) var forwarding = Forwarding()
   /// How long other servers took.

@@ -15,7 +15,7 @@ extension NameServer {
     public var upstreamPort: UInt16 = 53
     /// How long another server is waited for before the next one is asked as well; after four such
     /// times the client hears that nobody answers.
-    public var patience = Duration.seconds(1)
+    public var timeout = Duration.seconds(1)
     /// Queries that other servers are asked at a time; a client may have as many as are free, and
     /// its others fail at once.
     public var openQueriesMax = 2000

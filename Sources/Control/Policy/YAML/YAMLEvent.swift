@@ -20,7 +20,7 @@ struct YAMLEvent {
   }
 
   var kind: Kind
-  let place: YAMLPlace
+  let place: YAMLPosition
   var anchor: String?
   var tag: String?
 }
@@ -28,11 +28,11 @@ struct YAMLEvent {
 /// Why a text is no YAML, in libyaml's words.
 struct YAMLSyntaxError: Error {
   let problem: String
-  let place: YAMLPlace
+  let place: YAMLPosition
   /// What was being read, like `while parsing a flow mapping`; may be empty.
   let context: String
   /// Where that begins.
-  let contextPlace: YAMLPlace
+  let contextPlace: YAMLPosition
 
   /// Whether a bracket or a comma follows the colon of a key in flow style, as in `{ports:[]}`.
   var isTightColon: Bool { problem == "found unexpected ':'" }

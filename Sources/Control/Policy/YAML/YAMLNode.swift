@@ -3,11 +3,11 @@
 import APICore
 
 /// Where something stands in a file; both count from 1, and columns are characters.
-struct YAMLPlace: Comparable {
+struct YAMLPosition: Comparable {
   var line: Int
   var column: Int
 
-  static func < (left: YAMLPlace, right: YAMLPlace) -> Bool {
+  static func < (left: YAMLPosition, right: YAMLPosition) -> Bool {
     left.line != right.line ? left.line < right.line : left.column < right.column
   }
 }
@@ -21,7 +21,7 @@ struct YAMLNode {
   }
 
   /// For a member of a mapping that of its key.
-  var place: YAMLPlace
+  var place: YAMLPosition
   var content: Content
 
   /// The same without places.
@@ -43,7 +43,7 @@ struct YAMLNode {
   }
 
   /// The place of a field like `spec.ingress[0]`, or of as much of it as there is.
-  func place(of field: String) -> YAMLPlace {
+  func place(of field: String) -> YAMLPosition {
     var node = self
     for step in field.split(whereSeparator: { ".[]".contains($0) }) {
       guard let next = node[String(step)] else { break }
@@ -55,11 +55,11 @@ struct YAMLNode {
 
 /// A mistake in a file, and what to give instead.
 struct YAMLError: Error {
-  let place: YAMLPlace
+  let place: YAMLPosition
   let message: String
   let accepted: String
 
-  init(_ place: YAMLPlace, _ message: String, _ accepted: String) {
+  init(_ place: YAMLPosition, _ message: String, _ accepted: String) {
     self.place = place
     self.message = message
     self.accepted = accepted

@@ -31,24 +31,24 @@ struct YAMLReader: ~Copyable {
     var isMergeKey: Bool = false
     /// Levels of lists and mappings in it.
     var height: Int = 0
-    var size: Size = Size()
+    var size = Size()
   }
 
-  private(set) var text: YAMLText
-  private var events: YAMLEvents
+  private(set) var text: NormalisedYAML
+  private var events: YAMLEventParser
   /// At or before the last event.
-  private var cursor: YAMLText.Cursor = YAMLText.Cursor()
-  private var size: Size = Size()
+  private var cursor = NormalisedYAML.Cursor()
+  private var size = Size()
   /// Those of the document whose values are complete, so that none can contain itself.
   private var anchors: [String: Value] = [:]
   private var syntaxError: YAMLSyntaxError?
 
   // In two steps: where one throws, Swift 6.2 destroys the properties' first values twice.
-  init(_ file: [UInt8]) throws(YAMLError) { self.init(text: try YAMLText(file)) }
+  init(_ file: [UInt8]) throws(YAMLError) { self.init(text: try NormalisedYAML(file)) }
 
-  private init(text: YAMLText) {
+  private init(text: NormalisedYAML) {
     self.text = text
-    events = YAMLEvents(text.bytes[...], at: cursor.place)
+    events = YAMLEventParser(text.bytes[...], at: cursor.place)
   }
 
   /// All documents that are not empty; places are those of `text.bytes`.
@@ -57,8 +57,8 @@ struct YAMLReader: ~Copyable {
       guard let syntaxError, syntaxError.isTightColon else { throw error }
       text.advance(&cursor, to: syntaxError.place)
       text.loosenColons(from: cursor)
-      (cursor, size) = (YAMLText.Cursor(), Size())
-      events = YAMLEvents(text.bytes[...], at: cursor.place)
+      (cursor, size) = (NormalisedYAML.Cursor(), Size())
+      events = YAMLEventParser(text.bytes[...], at: cursor.place)
       return try allDocuments()
     }
   }
@@ -75,10 +75,10 @@ struct YAMLReader: ~Copyable {
       documents.append(try value(first, depth: 0, isInFlow: false).node)
       guard case .mapping(isFlow: true) = first.kind else { continue }
       // jq prints one object after another, which in YAML are as many files.
-      let end: YAMLPlace = try next().place
+      let end: YAMLPosition = try next().place
       text.advance(&cursor, to: end)
       if text.bytes[cursor.index...].first == UInt8(ascii: "{") {
-        events = YAMLEvents(text.bytes[cursor.index...], at: cursor.place)
+        events = YAMLEventParser(text.bytes[cursor.index...], at: cursor.place)
       }
     }
   }
@@ -92,8 +92,8 @@ struct YAMLReader: ~Copyable {
     }
   }
 
-  private static func tabulator(at place: YAMLPlace) -> YAMLError {
-    YAMLError(YAMLPlace(line: place.line, column: 1), "a tab is used for indentation", "spaces")
+  private static func tabulator(at place: YAMLPosition) -> YAMLError {
+    YAMLError(YAMLPosition(line: place.line, column: 1), "a tab is used for indentation", "spaces")
   }
 
   // MARK: Values
@@ -102,7 +102,7 @@ struct YAMLReader: ~Copyable {
   private mutating func value(
     _ event: YAMLEvent, depth: Int, isInFlow: Bool, isKey: Bool = false
   ) throws(YAMLError) -> Value {
-    let (place, before): (YAMLPlace, Size) = (event.place, size)
+    let (place, before): (YAMLPosition, Size) = (event.place, size)
     if !isInFlow, text.tabbedLines.contains(place.line) { throw Self.tabulator(at: place) }
     if let anchor = event.anchor { anchors[anchor] = nil }
     if !isKey { size.valueCount += 1 }
@@ -136,7 +136,7 @@ struct YAMLReader: ~Copyable {
       "the value itself, in quotes if it begins with !")
   }
 
-  private func checkLimits(depth: Int, at place: YAMLPlace) throws(YAMLError) {
+  private func checkLimits(depth: Int, at place: YAMLPosition) throws(YAMLError) {
     guard depth <= Self.depthMax else {
       throw YAMLError(place, "this is nested too deeply", "\(Self.depthMax) levels at most")
     }
@@ -151,7 +151,7 @@ struct YAMLReader: ~Copyable {
     }
   }
 
-  private mutating func alias(_ name: String, at place: YAMLPlace) throws(YAMLError) -> Value {
+  private mutating func alias(_ name: String, at place: YAMLPosition) throws(YAMLError) -> Value {
     guard var value = anchors[name] else {
       throw YAMLError(
         place, "no value before this one in its document has the anchor \(name.cited)",
@@ -166,7 +166,7 @@ struct YAMLReader: ~Copyable {
   }
 
   private mutating func scalar(
-    _ scalar: String, _ isPlain: Bool, at place: YAMLPlace
+    _ scalar: String, _ isPlain: Bool, at place: YAMLPosition
   ) throws(YAMLError) -> Value {
     if isPlain, let first = scalar.unicodeScalars.first, 0x2018...0x201E ~= first.value {
       throw YAMLError(place, "there are typographic quotes", "plain ones")
@@ -197,7 +197,7 @@ struct YAMLReader: ~Copyable {
   }
 
   private mutating func list(
-    at place: YAMLPlace, depth: Int, isFlow: Bool
+    at place: YAMLPosition, depth: Int, isFlow: Bool
   ) throws(YAMLError) -> Value {
     var (items, height): ([YAMLNode], Int) = ([], 0)
     while let event = try nextInside() {
@@ -209,7 +209,7 @@ struct YAMLReader: ~Copyable {
   }
 
   private mutating func mapping(
-    at place: YAMLPlace, depth: Int, isFlow: Bool
+    at place: YAMLPosition, depth: Int, isFlow: Bool
   ) throws(YAMLError) -> Value {
     var (members, height): ([String: YAMLNode], Int) = ([:], 0)
     var merged: YAMLNode?

@@ -3,11 +3,11 @@
 package import Inet
 
 extension API {
-  package static let expose = APIRequest<ExposeRequest, HolderReport>(
+  package static let expose = APIRequest<ExposeRequest, AddressOwnerReport>(
     .post, "/expose", input: .json { try $0.check() }, output: .json, traits: [.cancellable],
     summary: "Gives the host addresses on the overlay, and returns them.")
 
-  package static let hide = APIRequest<HideRequest, HolderReport>(
+  package static let hide = APIRequest<HideRequest, AddressOwnerReport>(
     .delete, "/expose", input: .json { try $0.check() }, output: .json,
     summary: "Removes the given addresses, or all, from the host, and returns them.")
 
@@ -114,10 +114,10 @@ package struct AddressOwners: Codable, Sendable {
 
   package let owned: [Owner]
 
-  package init(_ holders: [HolderReport]) {
+  package init(_ holders: [AddressOwnerReport]) {
     owned = holders.map {
       Owner(
-        containerid: $0.holder == HolderReport.host ? AttachmentReport.host : $0.holder,
+        containerid: $0.holder == AddressOwnerReport.host ? AttachmentReport.host : $0.holder,
         addrs: $0.addresses)
     }
   }

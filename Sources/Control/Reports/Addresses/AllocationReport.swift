@@ -35,7 +35,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   }
 
   /// A part of the range, which one host gives out.
-  package struct Part: Codable, Sendable, Equatable {
+  package struct OwnedRange: Codable, Sendable, Equatable {
     /// Its first address.
     package var first: IPv4Address
     /// How many addresses it has.
@@ -65,7 +65,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   }
 
   /// All that one host gives out.
-  package struct Share: Codable, Sendable, Equatable {
+  package struct PeerTotal: Codable, Sendable, Equatable {
     /// The host.
     package var owner: PeerReference
     /// How many addresses it has to give.
@@ -91,7 +91,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   }
 
   /// Somebody who waits for an address.
-  package struct Waiting: Codable, Sendable, Equatable {
+  package struct PendingRequest: Codable, Sendable, Equatable {
     /// Who it is for.
     package var holder: String
     /// The address that is claimed, or the subnet of which any will do.
@@ -131,20 +131,21 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   /// Nil unless hosts are about to agree.
   package var consensus: Consensus?
   /// The range in the order of addresses; empty until it is divided.
-  package var parts: [Part]
+  package var parts: [OwnedRange]
   /// Who has how much; this host first.
-  package var shares: [Share]
+  package var shares: [PeerTotal]
   /// How many addresses of the range are in use on this host.
   package var activeCount: Int
   /// Who waits, the longest first.
-  package var waiting: [Waiting]
+  package var waiting: [PendingRequest]
   /// What is wrong and what to do about it, a sentence each.
   package var problems: [String]
 
   /// Puts the parts together.
   package init(
     phase: Phase, range: IPv4Prefix, defaultSubnet: IPv4Prefix, consensus: Consensus? = nil,
-    parts: [Part] = [], shares: [Share] = [], activeCount: Int = 0, waiting: [Waiting] = [],
+    parts: [OwnedRange] = [], shares: [PeerTotal] = [], activeCount: Int = 0,
+    waiting: [PendingRequest] = [],
     problems: [String] = []
   ) {
     self.phase = phase
@@ -167,7 +168,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
 }
 
 /// Who has which addresses on this host.
-package struct HolderReport: Codable, Sendable, Equatable {
+package struct AddressOwnerReport: Codable, Sendable, Equatable {
   /// A container's identifier, the path of its network namespace, or `weft:expose`.
   package var holder: String
   /// Its addresses, in their order.

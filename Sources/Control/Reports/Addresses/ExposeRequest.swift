@@ -33,7 +33,7 @@ package struct ExposeRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     addresses = try container.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
     hostname = try container.decodeIfPresent(String.self, forKey: .hostname)
@@ -68,7 +68,7 @@ package struct HideRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     addresses = try container.decodeIfPresent([IPv4Prefix].self, forKey: .addresses) ?? []
   }

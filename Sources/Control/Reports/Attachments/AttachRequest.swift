@@ -49,7 +49,7 @@ package struct AttachRequest: StrictRequest, Hashable {
   package var dpdk: DPDKDevice?
 
   /// Seconds to wait unless something else is asked for: less than `weft` waits for an answer.
-  package static let usualWaitSeconds: Int32 = 20
+  package static let defaultWaitSeconds: Int32 = 20
   /// Seconds that can be asked for.
   package static let waitSecondsMax: Int32 = 3600
 
@@ -120,7 +120,7 @@ package struct AttachRequest: StrictRequest, Hashable {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     netns = try container.decodeIfPresent(String.self, forKey: .netns)
     pid = try container.decodeNumber(Int32.self, forKey: .pid, of: Self.self)
@@ -157,7 +157,7 @@ extension AttachRequest {
     /// A name the kernel accepts, or nil for the usual one.
     package let interface: String?
     /// How long to wait for an address that other hosts have to agree to.
-    package let patience: Duration
+    package let timeout: Duration
     /// The container's names as they were typed; nil: that of its network namespace.
     package let names: [String]?
     /// Where it sends what is for elsewhere; nil: nowhere.
@@ -200,7 +200,7 @@ extension AttachRequest {
         "invalid interface name", field: "interface",
         accepted: Self.accepted("interface"))
     }
-    let wait = waitSeconds ?? Self.usualWaitSeconds
+    let wait = waitSeconds ?? Self.defaultWaitSeconds
     guard 1...Self.waitSecondsMax ~= wait else {
       throw RequestError(
         "a timeout of \(wait) seconds is out of range", field: "wait_seconds",
@@ -230,8 +230,8 @@ extension AttachRequest {
     return Validated(
       namespace: namespace, addresses: typed, subnets: vlan == nil ? subnets : [], mac: mac,
       interface: interface ?? vlan.map { "vlan\($0.number)" }
-        ?? memif.map { _ in MemifName.usualInterface } ?? dpdk.map { _ in "dpdk0" },
-      patience: .seconds(wait), names: names, gateway: gateway, isIsolated: isolated,
+        ?? memif.map { _ in MemifName.defaultInterface } ?? dpdk.map { _ in "dpdk0" },
+      timeout: .seconds(wait), names: names, gateway: gateway, isIsolated: isolated,
       hasMulticastRoute: multicastRoute ?? (vlan == nil), vlan: vlan, memif: memif, dpdk: dpdk,
       bandwidth: bandwidth)
   }
@@ -341,13 +341,13 @@ package enum AddressList {
   private static func check(
     _ prefix: IPv4Prefix, at index: Int, after earlier: ArraySlice<IPv4Prefix>
   ) throws(RequestError) {
-    guard let mistake = mistake(prefix, after: earlier) else { return }
+    guard let mistake = validationError(prefix, after: earlier) else { return }
     throw RequestError(
       "\(prefix) \(mistake)", field: "addresses[\(index)]",
       accepted: "a host's unicast address with a prefix length of 1 to 32 like 10.32.0.1/12")
   }
 
-  private static func mistake(
+  private static func validationError(
     _ prefix: IPv4Prefix, after earlier: ArraySlice<IPv4Prefix>
   ) -> String? {
     if prefix.length == 0 { return "makes every address on-link" }

@@ -14,7 +14,7 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   }
 
   /// Why a text names no device; the words go on from that text.
-  package struct Refusal: Error, Equatable {
+  package struct ParseError: Error, Equatable {
     package let problem: String
   }
 
@@ -35,28 +35,28 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   package let arguments: [Argument]
 
   /// Reads devargs.
-  package init(_ text: String) throws(Refusal) {
+  package init(_ text: String) throws(ParseError) {
     guard text.utf8.count <= 1024 else {
-      throw Refusal(problem: "is \(text.utf8.count) bytes long")
+      throw ParseError(problem: "is \(text.utf8.count) bytes long")
     }
     guard text.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
-      throw Refusal(problem: "contains a space or a character that is not printable ASCII")
+      throw ParseError(problem: "contains a space or a character that is not printable ASCII")
     }
     let words: [String] = Self.words(of: text)
     guard let name = Self.pciAddress(words[0]) ?? Self.virtualName(words[0]) else {
-      throw Refusal(problem: "begins with neither a PCI address nor a name like net_vhost0")
+      throw ParseError(problem: "begins with neither a PCI address nor a name like net_vhost0")
     }
     var arguments: [Argument] = []
     for word in words.dropFirst() {
       let parts: [Substring] = word.split(separator: "=", maxSplits: 1)
       guard parts.count == 2, !word.hasPrefix("=") else {
-        throw Refusal(problem: "has an argument that is not key=value")
+        throw ParseError(problem: "has an argument that is not key=value")
       }
       arguments.append(Argument(key: String(parts[0]), value: String(parts[1])))
     }
     self.name = name
     self.arguments = arguments
-    if let problem = isVhost ? vhostProblem : memifProblem { throw Refusal(problem: problem) }
+    if let problem = isVhost ? vhostProblem : memifProblem { throw ParseError(problem: problem) }
   }
 
   /// Nil for a virtual device.
@@ -98,7 +98,7 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   private static func pciAddress(_ word: String) -> String? {
     let full: String = (word.utf8.count == 7 ? "0000:" : "") + word.lowercased()
     // Domains of Intel's VMD and of Hyper-V have more digits.
-    let shape: String = String(full.map { $0.isHexDigit ? "h" : $0 })
+    let shape = String(full.map { $0.isHexDigit ? "h" : $0 })
     let domain: Int = shape.count - 8
     guard 4...8 ~= domain, !word.contains("h"),
       shape == String(repeating: "h", count: domain) + ":hh:hh.h"

@@ -48,7 +48,7 @@ package struct DetachRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     netns = try container.decodeIfPresent(String.self, forKey: .netns)
     pid = try container.decodeNumber(Int32.self, forKey: .pid, of: Self.self)

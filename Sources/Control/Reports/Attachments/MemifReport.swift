@@ -33,7 +33,7 @@ package enum MemifName {
   /// Where DPDK's client connects unless it is told otherwise.
   package static let usual: String = "@/run/memif.sock"
   /// What a memif port is called in its container unless somebody says otherwise.
-  package static let usualInterface: String = "memif0"
+  package static let defaultInterface: String = "memif0"
   /// Bytes that the kernel has room for, less a terminating zero.
   package static let lengthMax: Int = 107
 

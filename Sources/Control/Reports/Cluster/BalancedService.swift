@@ -7,7 +7,7 @@ package import Inet
 /// It is also what hosts tell each other and keep of it.
 package struct BalancedService: StrictRequest {
   /// How a new connection finds its replica.
-  package enum Balance: String, Codable, CaseIterable, Sendable {
+  package enum Algorithm: String, Codable, CaseIterable, Sendable {
     /// In turn.
     case roundRobin = "round-robin"
     /// By chance.
@@ -33,9 +33,9 @@ package struct BalancedService: StrictRequest {
   /// From its own ports to those of replicas.
   package var ports: [PortMapping] = []
   /// Who answers; of several that choose a replica the last gives its weight.
-  package var replicas: [ReplicaChoice] = []
+  package var replicas: [ReplicaSelector] = []
   /// How a new connection finds its replica.
-  package var balance: Balance = .roundRobin
+  package var balance: Algorithm = .roundRobin
   /// From ports of hosts to its own.
   package var publish: [PortMapping] = []
   /// Where these are open.
@@ -72,13 +72,13 @@ package struct BalancedService: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
     name = try values.decode(String.self, forKey: .name)
     address = try values.decodeIfPresent(AddressArgument.self, forKey: .address) ?? address
     ports = try values.decode([PortMapping].self, forKey: .ports)
-    replicas = try values.decodeIfPresent([ReplicaChoice].self, forKey: .replicas) ?? []
-    balance = try values.decodeIfPresent(Balance.self, forKey: .balance) ?? balance
+    replicas = try values.decodeIfPresent([ReplicaSelector].self, forKey: .replicas) ?? []
+    balance = try values.decodeIfPresent(Algorithm.self, forKey: .balance) ?? balance
     publish = try values.decodeIfPresent([PortMapping].self, forKey: .publish) ?? []
     mode = try values.decodeIfPresent(Mode.self, forKey: .mode) ?? mode
     check = try values.decodeIfPresent(HealthCheck.self, forKey: .check)
@@ -153,9 +153,9 @@ package struct PortMapping: RawRepresentable, Codable, Equatable, Sendable {
 }
 
 /// Some replicas: a name, labels or an address, perhaps with `@WEIGHT`; also in JSON.
-package struct ReplicaChoice: RawRepresentable, Codable, Equatable, Sendable {
+package struct ReplicaSelector: RawRepresentable, Codable, Equatable, Sendable {
   /// By what they are found.
-  package enum Mark: Sendable {
+  package enum Criterion: Sendable {
     /// In small letters, with or without the domain.
     case name(String)
     /// All of these.
@@ -167,7 +167,7 @@ package struct ReplicaChoice: RawRepresentable, Codable, Equatable, Sendable {
   /// As it is typed.
   package let rawValue: String
   /// By what they are found.
-  package let mark: Mark
+  package let mark: Criterion
   /// The share of each; with 0 it gets no new connections.
   package let weight: UInt16
 

@@ -24,7 +24,9 @@ package enum Labels {
     guard labels.count <= countMax else {
       throw RequestError("there are \(labels.count) labels", field: "labels", accepted: accepted)
     }
-    for (key, value) in labels where !isValid(key, value) { throw mistake("\(key)=\(value)") }
+    for (key, value) in labels where !isValid(key, value) {
+      throw validationError("\(key)=\(value)")
+    }
   }
 
   /// Reads words like `app=web`.
@@ -32,7 +34,7 @@ package enum Labels {
   {
     var labels: [String: String] = [:]
     for word in words {
-      guard let sign = word.firstIndex(of: "=") else { throw mistake(String(word)) }
+      guard let sign = word.firstIndex(of: "=") else { throw validationError(String(word)) }
       labels[String(word[..<sign])] = String(word[sign...].dropFirst())
     }
     try check(labels)
@@ -46,7 +48,7 @@ package enum Labels {
     return valid.filter { keys.contains($0.key) }
   }
 
-  private static func mistake(_ text: String) -> RequestError {
+  private static func validationError(_ text: String) -> RequestError {
     let shown = text.unicodeScalars.prefix(128).map { $0.escaped(asASCII: true) }.joined()
     return RequestError("'\(shown)' is not a valid label", field: "labels", accepted: accepted)
   }
@@ -76,7 +78,7 @@ package struct LabelRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
     container = try values.decode(String.self, forKey: .container)
     labels = try values.decodeIfPresent([String: String].self, forKey: .labels) ?? [:]

@@ -58,7 +58,7 @@ package struct ServiceRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     name = try container.decode(String.self, forKey: .name)
     direction = try container.decode(Direction.self, forKey: .direction)
@@ -100,7 +100,7 @@ package struct BindRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     target = try decoder.container(keyedBy: CodingKeys.self)
       .decode(ServiceTarget.self, forKey: .target)
   }

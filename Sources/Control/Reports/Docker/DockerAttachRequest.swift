@@ -47,7 +47,7 @@ package struct DockerAttachRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
     container = try values.decode(String.self, forKey: .container)
     addresses = try values.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
@@ -102,7 +102,7 @@ package enum DockerName {
   /// attaches itself.
   ///
   /// So a container has the same path after each start.
-  package static let linkFolder: String = "containers"
+  package static let linkDirectory: String = "containers"
 
   /// Whether a text is so many hexadecimal digits.
   package static func isIdentifier(_ text: some StringProtocol, length: Int = 64) -> Bool {
@@ -115,10 +115,11 @@ package enum DockerName {
       && text.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 | 0x20 || "-_.".utf8.contains($0) }
   }
 
-  /// The short identifier of the container that a link in `linkFolder` is for; nil for other paths.
+  /// The short identifier of the container that a link in `linkDirectory` is for; nil for other
+  /// paths.
   package static func container(linkedBy path: String) -> String? {
     let parts = path.split(separator: "/").suffix(2)
-    guard let last = parts.last, parts.first == linkFolder[...],
+    guard let last = parts.last, parts.first == linkDirectory[...],
       isIdentifier(last, length: shortLength)
     else { return nil }
     return String(last)

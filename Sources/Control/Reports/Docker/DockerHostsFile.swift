@@ -44,11 +44,11 @@ package struct DockerHostsFile: Equatable, Sendable {
   ) throws(RequestError) {
     guard path.hasSuffix("/containers/\(container)/hosts"), !hostname.isEmpty, !addresses.isEmpty
     else { return }
-    let file: URL = URL(filePath: root + path)
+    let file = URL(filePath: root + path)
     do {
       let size: Any? = try FileManager.default.attributesOfItem(atPath: root + path)[.size]
       guard Int("\(size ?? 0)") ?? 0 <= Self.lengthMax else { return }
-      let old: String = String(decoding: try Data(contentsOf: file), as: UTF8.self)
+      let old = String(decoding: try Data(contentsOf: file), as: UTF8.self)
       let new: String = text(old, addresses, more: more)
       if new != old { try Data(new.utf8).write(to: file) }
     } catch {

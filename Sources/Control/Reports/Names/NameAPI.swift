@@ -4,7 +4,7 @@ package import FoundationEssentials
 package import Inet
 
 extension API {
-  package static let addNames = APIRequest<NameRequest, [NameReport]>(
+  package static let addNames = APIRequest<NameRequest, [DNSEntryReport]>(
     .post, "/names", input: .json { try $0.check() }, output: .json,
     summary: "Adds DNS records, as `weft dns-add` does, and returns them.")
 
@@ -20,7 +20,7 @@ extension API {
     .post, "/balancing", input: .json { try $0.check() }, output: .json,
     summary: "Sets how a name is balanced, with `weights` by address. Returns the request.")
 
-  package static let names = APIRequest<Void, NamesReport>(
+  package static let names = APIRequest<Void, DNSStatusReport>(
     .get, "/status/dns", input: .empty, output: .json, traits: [.weave, .readOnly],
     summary: "Lists the DNS records of all hosts.")
 

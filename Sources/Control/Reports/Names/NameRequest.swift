@@ -36,7 +36,7 @@ package struct NameRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     hostname = try container.decodeIfPresent(String.self, forKey: .hostname)
     self.container = try container.decodeIfPresent(String.self, forKey: .container)
@@ -121,7 +121,7 @@ package struct BalanceRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     hostname = try container.decode(String.self, forKey: .hostname)
     if let word = try container.decodeIfPresent(String.self, forKey: .balancing) {

@@ -32,7 +32,7 @@ package struct ResolverOptions: StrictRequest, Hashable {
 
   /// Decodes options; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     isInternal = try container.decodeIfPresent(Bool.self, forKey: .isInternal) ?? false
     servers = try container.decodeIfPresent([IPv4Address].self, forKey: .servers) ?? []

@@ -67,7 +67,7 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   /// Whether frames are encrypted, or the session while none can pass; nil if there is none.
   package var encrypted: Bool?
   /// How frames are encrypted; nil if they are not, or none pass.
-  package var security: SecurityReport?
+  package var security: EncryptionReport?
   /// Bytes of the longest frame's payload; nil if that is not known.
   package var mtu: Int?
   /// The peer through which frames go; nil if they go directly or not at all.
@@ -83,7 +83,7 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   package init(
     direction: Direction? = nil, address: String? = nil, state: State, peer: PeerReference? = nil,
     overlay: String? = nil, overlayReason: String = "", underlay: String? = nil,
-    underlayReason: String = "", encrypted: Bool? = nil, security: SecurityReport? = nil,
+    underlayReason: String = "", encrypted: Bool? = nil, security: EncryptionReport? = nil,
     mtu: Int? = nil, via: PeerReference? = nil, problem: String = "", retrySeconds: UInt64? = nil
   ) {
     self.direction = direction
@@ -112,9 +112,9 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
 }
 
 /// How frames to and from a peer are encrypted.
-package struct SecurityReport: Codable, Sendable, Equatable {
+package struct EncryptionReport: Codable, Sendable, Equatable {
   /// What sealed packets look like.
-  package enum Packets: String, Codable, Sendable, CaseIterable {
+  package enum PacketFormat: String, Codable, Sendable, CaseIterable {
     /// VXLAN in ESP.
     case esp
     /// Sleeve's datagrams.
@@ -122,7 +122,7 @@ package struct SecurityReport: Codable, Sendable, Equatable {
   }
 
   /// Packets that were not opened, by why.
-  package struct Refused: Codable, Sendable, Equatable {
+  package struct RejectedCounts: Codable, Sendable, Equatable {
     /// Were changed on the way, or sealed with a key that is not ours.
     package var notAuthentic: UInt64
     /// Were opened before, or are too old to tell.
@@ -146,7 +146,7 @@ package struct SecurityReport: Codable, Sendable, Equatable {
   /// The name of the suite, `aes256gcm` for one.
   package var suite: String
   /// What sealed packets look like.
-  package var packets: Packets
+  package var packets: PacketFormat
   /// Seconds since the key was taken with which frames are sealed.
   package var keyAgeSeconds: Int
   /// Packets that were sealed, with all keys of the connection.
@@ -154,12 +154,13 @@ package struct SecurityReport: Codable, Sendable, Equatable {
   /// Packets that were opened, with all keys of the connection.
   package var opened: UInt64
   /// Packets that were not, with all keys of the connection.
-  package var refused: Refused
+  package var refused: RejectedCounts
 
   /// Describes the encryption of a connection.
   package init(
-    suite: String, packets: Packets, keyAgeSeconds: Int, sealed: UInt64 = 0, opened: UInt64 = 0,
-    refused: Refused = Refused()
+    suite: String, packets: PacketFormat, keyAgeSeconds: Int, sealed: UInt64 = 0,
+    opened: UInt64 = 0,
+    refused: RejectedCounts = RejectedCounts()
   ) {
     self.suite = suite
     self.packets = packets

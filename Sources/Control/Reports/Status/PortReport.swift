@@ -56,7 +56,7 @@ package struct PortReport: Codable, Sendable, Equatable {
   /// What the kernel lost before or after us.
   package var kernelDrops: KernelDropReport
   /// What is done to its frames on purpose; nil if nothing.
-  package var faults: FaultReport?
+  package var faults: FaultInjectionReport?
   /// The pod of Kubernetes behind it, as `namespace/name`.
   package var pod: String?
 
@@ -65,7 +65,7 @@ package struct PortReport: Codable, Sendable, Equatable {
     index: UInt32, interface: String, kind: Kind, mode: ProgramMode, reason: String = "",
     zeroCopy: Bool = false, queues: UInt32 = 1, receivedFrames: UInt64 = 0,
     receivedBytes: UInt64 = 0, sentFrames: UInt64 = 0, sentBytes: UInt64 = 0,
-    kernelDrops: KernelDropReport = KernelDropReport(), faults: FaultReport? = nil
+    kernelDrops: KernelDropReport = KernelDropReport(), faults: FaultInjectionReport? = nil
   ) {
     self.index = index
     self.interface = interface
@@ -143,7 +143,7 @@ package struct KernelDropReport: Codable, Sendable, Equatable {
 }
 
 /// What is done on purpose to the frames that come from a port; rates in percent.
-package struct FaultReport: Codable, Sendable, Equatable {
+package struct FaultInjectionReport: Codable, Sendable, Equatable {
   /// Where the generator started.
   package var seed: UInt64
   /// Dropped.
@@ -171,14 +171,14 @@ package struct FaultReport: Codable, Sendable, Equatable {
   }
 }
 
-extension FaultReport: CustomStringConvertible {
+extension FaultInjectionReport: CustomStringConvertible {
   /// `loss 10 %, duplication 0.5 %, seed 7`: the kinds that happen, then the seed.
   package var description: String {
     let kinds = [
       ("loss", loss), ("duplication", duplication), ("reordering", reordering),
       ("corruption", corruption), ("truncation", truncation),
     ]
-    let shown = kinds.filter { $0.1 > 0 }.map { "\($0.0) \(FaultReport.short($0.1)) %" }
+    let shown = kinds.filter { $0.1 > 0 }.map { "\($0.0) \(FaultInjectionReport.short($0.1)) %" }
     return (shown + ["seed \(seed)"]).joined(separator: ", ")
   }
 

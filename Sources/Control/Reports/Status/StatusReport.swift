@@ -27,15 +27,15 @@ package struct StatusReport: Codable, Sendable, Equatable {
   /// The forwarding tables; nil from a daemon that does not tell.
   package var tables: TableReport?
   /// Tracked connections; nil without a filter or a frontend on this host.
-  package var filter: FilterReport?
+  package var filter: ConntrackReport?
   /// What the data plane holds and may hold.
-  package var budget: BudgetReport
+  package var budget: MemoryBudgetReport
   /// The mesh; nil if there is none.
   package var mesh: MeshSummaryReport?
   /// How addresses are given out; nil without a mesh, or if the configuration wants none.
   package var allocation: AllocationReport?
   /// The names of containers, without the names themselves; nil if none are kept.
-  package var names: NamesReport?
+  package var names: DNSStatusReport?
   /// Policies and the services of all hosts; nil if there are none.
   package var cluster: ClusterReport?
   /// What the kernel carries; nil if the configuration wants the engine alone.
@@ -43,7 +43,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
   /// Whether it works with Docker; nil from a daemon that does not tell.
   package var docker: Bool?
   /// What was taken from the daemon by others.
-  package var losses: LossReport
+  package var losses: ResourceLossReport
   /// What became of all frames.
   package var frames: FrameReport
   /// Every drop reason, also those that never happened.
@@ -54,9 +54,9 @@ package struct StatusReport: Codable, Sendable, Equatable {
     version: String = Version.text, hostName: String, uptimeSeconds: UInt64,
     problems: [String] = [], underlay: UnderlayReport, overlayMTU: UInt32,
     workers: [WorkerReport], ports: [PortReport], endpoints: [EndpointReport],
-    macs: MACCountReport, budget: BudgetReport, mesh: MeshSummaryReport? = nil,
-    allocation: AllocationReport? = nil, names: NamesReport? = nil,
-    losses: LossReport = LossReport(),
+    macs: MACCountReport, budget: MemoryBudgetReport, mesh: MeshSummaryReport? = nil,
+    allocation: AllocationReport? = nil, names: DNSStatusReport? = nil,
+    losses: ResourceLossReport = ResourceLossReport(),
     frames: FrameReport, drops: [DropReport]
   ) {
     self.version = version
@@ -111,7 +111,7 @@ package struct FastPathReport: Codable, Sendable, Equatable {
 }
 
 /// The connections that are tracked for policies and services.
-package struct FilterReport: Codable, Sendable, Equatable {
+package struct ConntrackReport: Codable, Sendable, Equatable {
   /// Entries of the table, up to a second ago.
   package var entries: UInt64
   /// Entries that it has room for.
@@ -136,7 +136,7 @@ package struct FilterReport: Codable, Sendable, Equatable {
 }
 
 /// What was taken from the daemon while it ran; all counted since it started.
-package struct LossReport: Codable, Sendable, Equatable {
+package struct ResourceLossReport: Codable, Sendable, Equatable {
   /// Attachments that ended without a detach: the container, its interface or either end went away.
   package var attachments: UInt64
   /// Addresses that somebody took off containers' interfaces.

@@ -5,7 +5,7 @@ package struct TraceReport: Codable, Sendable, Equatable {
   /// One frame's way.
   package struct Frame: Codable, Sendable, Equatable {
     /// What became of it in the end.
-    package enum End: String, Codable, Sendable {
+    package enum Outcome: String, Codable, Sendable {
       /// It left by a port.
       case sent
       /// Copies of it left, or some of them.
@@ -33,14 +33,14 @@ package struct TraceReport: Codable, Sendable, Equatable {
     /// What the stages said, in order.
     package var steps: [Step]
     /// What became of it.
-    package var end: End
+    package var end: Outcome
     /// The identifier of the reason why it, or a copy of it, was dropped.
     package var dropReason: String?
 
     /// Describes one frame's way.
     package init(
       worker: UInt32, milliseconds: Double, port: String, kind: PortReport.Kind, netns: String?,
-      length: UInt32, bytes: String, steps: [Step], end: End, dropReason: String?
+      length: UInt32, bytes: String, steps: [Step], end: Outcome, dropReason: String?
     ) {
       self.worker = worker
       self.milliseconds = milliseconds

@@ -48,7 +48,7 @@ package struct TraceRequest: StrictRequest {
 
   /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
-    try Self.refuseUnknownFields(decoder)
+    try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     guard let count = try container.decodeNumber(Int.self, forKey: .count, of: Self.self) else {
       throw RequestError(

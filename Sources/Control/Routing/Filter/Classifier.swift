@@ -5,7 +5,7 @@ internal import Inet
 /// Some rules as `FilterTables` reads them.
 struct Classifier {
   /// Where a list of ranges begins (+1) or ends (−1).
-  private struct Edge<Position> {
+  private struct RangeBoundary<Position> {
     let position: Position
     let list: Int32
     let change: Int32
@@ -54,14 +54,14 @@ struct Classifier {
   ) -> [(first: Position, set: Int?)] {
     // The rules that have each list.
     var owners: [[Int]] = []
-    var edges: [Edge<Position>] = [Edge(position: 0, list: 0, change: 0)]
+    var edges: [RangeBoundary<Position>] = [RangeBoundary(position: 0, list: 0, change: 0)]
     for (list, rules) in Dictionary(grouping: lists.indices, by: { lists[$0] }) {
-      let number: Int32 = Int32(owners.count)
+      let number = Int32(owners.count)
       owners.append(rules)
       for range in list?.map(numbers) ?? [0...Position.max] {
-        edges.append(Edge(position: range.lowerBound, list: number, change: 1))
+        edges.append(RangeBoundary(position: range.lowerBound, list: number, change: 1))
         guard range.upperBound < Position.max else { continue }
-        edges.append(Edge(position: range.upperBound + 1, list: number, change: -1))
+        edges.append(RangeBoundary(position: range.upperBound + 1, list: number, change: -1))
       }
     }
     edges.sort { $0.position < $1.position }

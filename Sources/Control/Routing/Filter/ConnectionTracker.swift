@@ -5,7 +5,7 @@ public import Inet
 internal import Tables
 
 /// What the kernel's programs have to know beside the table of connections.
-public struct TrackingTerms: Equatable, Sendable {
+public struct ConntrackParameters: Equatable, Sendable {
   /// That of the table.
   public internal(set) var seed: UInt64 = 0
   /// That of the rules.
@@ -27,7 +27,7 @@ public struct TrackingTerms: Equatable, Sendable {
 /// It takes no memory before there is a filter or a frontend.
 public final class ConnectionTracker {
   /// Frames that one rule has refused.
-  public struct Refusal: Sendable {
+  public struct RuleDenials: Sendable {
     /// The rule's name.
     public let rule: String
     /// How many.
@@ -39,13 +39,13 @@ public final class ConnectionTracker {
   }
 
   /// Where the table is kept; a predecessor's connections that are there go on.
-  public var place: WordMemory.Place = .process
+  public var place: WordMemory.Backing = .process
   /// What goes with the rules that were compiled last.
-  public private(set) var terms: TrackingTerms = TrackingTerms()
+  public private(set) var terms = ConntrackParameters()
   /// Entries after the last sweep.
   public var entryCount: Int { sweeper.entryCount }
   /// Who had no room for a new connection at the last sweep, in sentences.
-  public var shareProblems: [String] { sweeper.problems }
+  public var quotaProblems: [String] { sweeper.problems }
   /// Why the table is not at its place.
   private var placeProblem: String?
 
@@ -55,14 +55,14 @@ public final class ConnectionTracker {
   private(set) var isPending: Bool = false
 
   private let seed: UInt64
-  var image: FilterImage = FilterImage()
+  var image = FilterTableBuilder()
   private var memory: WordMemory?
   /// For when the table cannot be had at its place; only addresses until it is used.
-  private var spare: WordMemory? = try? ConnectionTable.memory()
+  private var spare: WordMemory? = try? ConntrackTable.memory()
   private var occupants: [PortIndex: IsolationRules.Identity] = [:]
-  private var sweeper: ConnectionSweeper = ConnectionSweeper()
+  private var sweeper = ConntrackSweeper()
   /// What is entered with the next rules.
-  private var running: [PortIndex: [RunningConnection]] = [:]
+  private var running: [PortIndex: [ExistingConnection]] = [:]
 
   init(seed: UInt64) { self.seed = seed }
 
@@ -94,8 +94,8 @@ public final class ConnectionTracker {
     guard let memory, let old else { return }
     let gone = Set(old.addresses.map(\.address)).subtracting(new?.addresses.map(\.address) ?? [])
     guard !gone.isEmpty else { return }
-    let table = ConnectionTable(memory.words)
-    for slot in 0..<ConnectionTable.slotCount where table.isTaken(slot) {
+    let table = ConntrackTable(memory.words)
+    for slot in 0..<ConntrackTable.slotCount where table.isTaken(slot) {
       guard let one = table.connection(in: slot), one.aliased == nil else { continue }
       if gone.contains(one.key.local.address) { table.remove(one) }
     }
@@ -104,19 +104,19 @@ public final class ConnectionTracker {
   /// The names of the rules that refuse, by their numbers.
   public var ruleNames: [UInt16: String] {
     var names = Dictionary(image.numbers.map { ($0.value, $0.key) }) { $1 }
-    names[FilterImage.sharedNumber] = "other rules"
+    names[FilterTableBuilder.sharedNumber] = "other rules"
     return names
   }
 
   /// Puts filters and frontends into the next snapshot; they stay pending if there is no memory.
   func write(to writer: inout SnapshotWriter) {
     guard isActive else {
-      (terms, isPending) = (TrackingTerms(), false)
+      (terms, isPending) = (ConntrackParameters(), false)
       image.clear()
       return writer.setFilter(nil)
     }
     guard let memory = memory ?? openTable() else { return }
-    let table = ConnectionTable(memory.words)
+    let table = ConntrackTable(memory.words)
     table.version &+= 1
     var pinned: Set<IPv4Address> = []
     let usable: [Frontend] = frontends.compactMap { frontend in
@@ -141,7 +141,7 @@ public final class ConnectionTracker {
   }
 
   private func openTable() -> WordMemory? {
-    do { memory = try ConnectionTable.memory(in: place) } catch {
+    do { memory = try ConntrackTable.memory(in: place) } catch {
       // Without a table no rule would hold. The kernel finds nothing in its own one, and leaves
       // all frames of ports with rules to the workers.
       placeProblem =
@@ -151,23 +151,23 @@ public final class ConnectionTracker {
     }
     spare = nil
     guard let memory else { return nil }
-    let table = ConnectionTable(memory.words)
+    let table = ConntrackTable(memory.words)
     if table.seed == 0 { table.seed = seed | 1 }
-    for rule in 1...FilterImage.sharedNumber { _ = table.takeRefusals(by: rule) }
+    for rule in 1...FilterTableBuilder.sharedNumber { _ = table.takeDenials(by: rule) }
     return memory
   }
 
   /// What was refused since the last call, by the rules' names.
-  public func takeRefusals() -> [Refusal] {
+  public func takeDenials() -> [RuleDenials] {
     guard let memory else { return [] }
     return ruleNames.compactMap { number, name in
-      let table: ConnectionTable = ConnectionTable(memory.words)
-      let (count, sample) = table.takeRefusals(by: number)
+      let table = ConntrackTable(memory.words)
+      let (count, sample) = table.takeDenials(by: number)
       guard count > 0 else { return nil }
       let ipv6 = (sample.isIPv6 ? image.prefix : nil).map {
         (table.expand(sample.local.address, $0), table.expand(sample.remote.address, $0))
       }
-      return Refusal(rule: name, count: count, sample: sample, ipv6: ipv6)
+      return RuleDenials(rule: name, count: count, sample: sample, ipv6: ipv6)
     }.sorted { $0.rule < $1.rule }
   }
 
@@ -175,17 +175,17 @@ public final class ConnectionTracker {
   /// `seconds` have passed since the last call.
   public func sweep(seconds: Int32 = 1) {
     guard let memory, isActive || entryCount > 0 else { return }
-    sweeper.sweep(ConnectionTable(memory.words), seconds: seconds, occupants: occupants)
+    sweeper.sweep(ConntrackTable(memory.words), seconds: seconds, occupants: occupants)
   }
 
   /// Has a port's connections that ran before its first filter be entered with the next commit,
   /// so that rules judge them by who opened them.
-  public func adopt(_ connections: [RunningConnection], at port: PortIndex) {
+  public func adopt(_ connections: [ExistingConnection], at port: PortIndex) {
     running[port] = connections
   }
 
-  private func enterRunning(in table: ConnectionTable) {
-    typealias Flag = Connection.Flag
+  private func enterRunning(in table: ConntrackTable) {
+    typealias Flag = ConntrackEntry.Flag
     for (port, connections) in running {
       let own: Set<IPv4Address> = Set(occupants[port]?.addresses.map(\.address) ?? [])
       // Of the rules before, so that the next frame is judged.
@@ -200,9 +200,9 @@ public final class ConnectionTracker {
         let flags: UInt64 =
           stamp | Flag.passes(.egress) | Flag.passes(.ingress)
           | (one.isOpenedHere ? Flag.openedHere : 0)
-        let new = Connection(one.key, as: one.key, flags: flags, receiver: .zero)
+        let new = ConntrackEntry(one.key, as: one.key, flags: flags, receiver: .zero)
         if let entered = table.insert(new, for: holder) {
-          table.mark(entered.slot, Connection.Mark.answered)
+          table.mark(entered.slot, ConntrackEntry.Mark.answered)
         }
       }
     }
@@ -211,19 +211,19 @@ public final class ConnectionTracker {
 
   /// With the key that frames of IPv6 have; nil if they have none.
   private func shortened(
-    _ one: RunningConnection, at port: PortIndex, in table: ConnectionTable
-  ) -> RunningConnection? {
+    _ one: ExistingConnection, at port: PortIndex, in table: ConntrackTable
+  ) -> ExistingConnection? {
     guard let ipv6 = one.ipv6 else { return one }
-    let holder: ConnectionShares.Holder = .init(openedAt: port)
+    let holder: ConntrackQuotas.ChargedAccounts = .init(openedAt: port)
     guard let prefix = image.prefix, let local = prefix.embedded(in: ipv6.local),
       table.shares.hasRoom(for: holder),
       let remote = table.shorten(ipv6.remote, prefix, for: holder)
     else { return nil }
-    let key: ConnectionKey = ConnectionKey(
+    let key = ConnectionKey(
       local: SocketAddress(local, port: one.key.local.port),
       remote: SocketAddress(remote, port: one.key.remote.port),
       transport: IPv6Transport.of(one.key.transport))
-    return RunningConnection(key, isOpenedHere: one.isOpenedHere)
+    return ExistingConnection(key, isOpenedHere: one.isOpenedHere)
   }
 }
 

@@ -19,7 +19,7 @@ extension Frontend {
     func short(_ one: SocketAddress) -> SocketAddress {
       SocketAddress(known[one.address] ?? one.address, port: one.port)
     }
-    var copy: Frontend = Frontend(
+    var copy = Frontend(
       short(address), isUDP: isUDP, choice: choice,
       replicas: replicas.map { Replica(short($0.address), mac: $0.mac, weight: $0.weight) },
       answersARP: answersARP, affinitySeconds: affinitySeconds, clients: clients)
@@ -42,7 +42,7 @@ extension Frontend {
     // Steps of the golden section come to each point once a round, and spread a heavy one's turns.
     var stride = max(total * 382 / 1000, 1)
     while total > 0, Self.divisor(total, stride) != 1 { stride += 1 }
-    let way: FilterTables.Choice =
+    let way: FilterTables.Algorithm =
       switch total > 1 ? choice : .roundRobin {
       case .roundRobin: .roundRobin
       case .random: .random

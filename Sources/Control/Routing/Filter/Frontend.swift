@@ -7,7 +7,7 @@ public import Inet
 /// A connection is translated at its client's port, so the replica sees the client's address.
 public struct Frontend: Hashable, Sendable {
   /// How a new connection finds its replica; all go by weights.
-  public enum Choice: Hashable, Sendable {
+  public enum Algorithm: Hashable, Sendable {
     /// In turn, on each host.
     case roundRobin
     /// By chance.
@@ -43,7 +43,7 @@ public struct Frontend: Hashable, Sendable {
   /// Whether it is one of UDP, and not of TCP.
   public let isUDP: Bool
   /// How a replica is found.
-  public let choice: Choice
+  public let choice: Algorithm
   /// Without one, clients are told that the port is unreachable.
   ///
   /// Connections of TCP stay with a replica that leaves; those of UDP go to another one.
@@ -59,7 +59,7 @@ public struct Frontend: Hashable, Sendable {
 
   /// Describes a frontend.
   public init(
-    _ address: SocketAddress, isUDP: Bool, choice: Choice, replicas: [Replica],
+    _ address: SocketAddress, isUDP: Bool, choice: Algorithm, replicas: [Replica],
     answersARP: Bool = true, affinitySeconds: Int = 0, clients: [IPv4Prefix] = []
   ) {
     self.address = address

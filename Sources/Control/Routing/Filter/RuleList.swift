@@ -22,7 +22,7 @@ public final class RuleGroup: Hashable, Sendable {
     let longer: Int = Set(rules.compactMap(\.ipv6Peers)).reduce(0) { $0 + 2 * $1.count }
     let ranges: Int = peers.reduce(0) { $0 + $1.count } + ports.reduce(0) { $0 + $1.count }
     entryCount = rules.count + ranges + longer
-    var hasher: Hasher = Hasher()
+    var hasher = Hasher()
     hasher.combine(rules.map(\.name))
     hasher.combine(peers)
     hasher.combine(ports)

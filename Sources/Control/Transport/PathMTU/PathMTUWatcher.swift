@@ -24,7 +24,7 @@ package final class PathMTUWatcher: Sendable {
     package init() {}
   }
 
-  private let inbox: Inbox
+  private let inbox: ICMPProcessor
   private let thread: Mutex<ReceivingThread?>
 
   /// Begins to hear about datagrams that are sent from or to UDP ports of `ports`; `report` is
@@ -33,7 +33,7 @@ package final class PathMTUWatcher: Sendable {
   /// Some datagrams are sent from ports of no meaning, so that those of other hosts belong here as
   /// well. Without the privilege for raw sockets it throws, and nothing is heard.
   package convenience init(
-    ports: Set<UInt16>, report: @escaping @Sendable (PathMTUComplaint) -> Void
+    ports: Set<UInt16>, report: @escaping @Sendable (PacketTooBigReport) -> Void
   ) throws(TransportError) {
     try self.init(ports: ports, now: Self.monotonicNow, report: report)
   }
@@ -41,9 +41,9 @@ package final class PathMTUWatcher: Sendable {
   /// As above, with a clock of the caller's, in nanoseconds.
   init(
     ports: Set<UInt16>, now: @escaping @Sendable () -> UInt64,
-    report: @escaping @Sendable (PathMTUComplaint) -> Void
+    report: @escaping @Sendable (PacketTooBigReport) -> Void
   ) throws(TransportError) {
-    let inbox = Inbox(ports: ports, now: now, report: report)
+    let inbox = ICMPProcessor(ports: ports, now: now, report: report)
     let socket = try ICMPSocket()
     let thread = try ReceivingThread(name: "weft-path-mtu") { event in
       while socket.wait(until: event) {
@@ -83,7 +83,7 @@ package final class PathMTUWatcher: Sendable {
 }
 
 /// Judges packets, and reports complaints at a rate.
-private final class Inbox: Sendable {
+private final class ICMPProcessor: Sendable {
   fileprivate struct State {
     var ports: Set<UInt16>
     /// A hundred at once after a quiet time, and one for each 10 ms.
@@ -92,12 +92,12 @@ private final class Inbox: Sendable {
   }
 
   private let now: @Sendable () -> UInt64
-  private let report: @Sendable (PathMTUComplaint) -> Void
+  private let report: @Sendable (PacketTooBigReport) -> Void
   private let state: Mutex<State>
 
   init(
     ports: Set<UInt16>, now: @escaping @Sendable () -> UInt64,
-    report: @escaping @Sendable (PathMTUComplaint) -> Void
+    report: @escaping @Sendable (PacketTooBigReport) -> Void
   ) {
     self.now = now
     self.report = report
@@ -117,9 +117,9 @@ private final class Inbox: Sendable {
   }
 }
 
-extension Inbox.State {
-  mutating func complaint(_ packet: [UInt8], now: UInt64) -> PathMTUComplaint? {
-    guard let complaint = PathMTUComplaint(packet: packet, ports: ports) else {
+extension ICMPProcessor.State {
+  mutating func complaint(_ packet: [UInt8], now: UInt64) -> PacketTooBigReport? {
+    guard let complaint = PacketTooBigReport(packet: packet, ports: ports) else {
       counts.refused += 1
       return nil
     }

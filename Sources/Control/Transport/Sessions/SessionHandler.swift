@@ -21,7 +21,7 @@ final class SessionHandler: ChannelInboundHandler {
   private var unconsumed = 0
   private var isReading = false
 
-  private var outbox = Outbox()
+  private var outbox = SendBuffer()
   /// The length of the chunk that the kernel is being given.
   private var chunkLength = 0
   private var isPumping = false
@@ -53,7 +53,7 @@ final class SessionHandler: ChannelInboundHandler {
   func channelActive(context: ChannelHandlerContext) {
     guard let remote = context.remoteAddress?.inet, let local = context.localAddress?.inet else {
       // The other end is gone already.
-      return table.ended(self, reason: SessionEnd.closedByOtherEnd)
+      return table.ended(self, reason: DisconnectReason.closedByOtherEnd)
     }
     table.opened(self, remote: remote, local: local)
     readIfWanted()
@@ -80,7 +80,7 @@ final class SessionHandler: ChannelInboundHandler {
 
   func handlerRemoved(context: ChannelHandlerContext) {
     self.context = nil
-    table.disconnected(self, reason: SessionEnd.ofSession(error))
+    table.disconnected(self, reason: DisconnectReason.ofSession(error))
   }
 
   // MARK: What is asked for
@@ -103,7 +103,7 @@ final class SessionHandler: ChannelInboundHandler {
   func close() -> Int {
     watch?.cancel()
     watch = nil
-    outbox = Outbox()
+    outbox = SendBuffer()
     let forgotten = unconsumed
     unconsumed = 0
     context?.close(promise: nil)
@@ -153,7 +153,7 @@ final class SessionHandler: ChannelInboundHandler {
       watch = nil
       guard unsentLength > 0 else { return }
       if chunkCount == before {
-        table.closeAsSlow(self, SessionEnd.stalled(unsentLength, table.options.sendStallMax))
+        table.closeAsSlow(self, DisconnectReason.stalled(unsentLength, table.options.sendStallMax))
       } else {
         startWatch()
       }
@@ -165,7 +165,7 @@ final class SessionHandler: ChannelInboundHandler {
 ///
 /// They lie in chunks, into which small pieces are put together, so that what is held grows with
 /// the bytes and not with the number of calls.
-struct Outbox {
+struct SendBuffer {
   /// The longest chunk; the kernel is given one at a time.
   static let chunkLength = 64 << 10
 

@@ -58,16 +58,16 @@ final class SessionTable {
     guard dialedCount < options.dialedSessionsMax else {
       counter.count { $0.dialsFailed += 1 }
       let reason = "too many connections: \(dialedCount) are dialled already"
-      return tell(session, .dialFailed(session, reason: reason))
+      return emit(session, .dialFailed(session, reason: reason))
     }
     let handler = SessionHandler(session, isDialed: true, table: self)
     insert(handler)
     do {
       try connect(handler, to: remote).assumeIsolated().whenFailure { [self] error in
-        ended(handler, reason: SessionEnd.ofDial(error))
+        ended(handler, reason: DisconnectReason.ofDial(error))
       }
     } catch {
-      ended(handler, reason: SessionEnd.ofDial(error))
+      ended(handler, reason: DisconnectReason.ofDial(error))
     }
   }
 
@@ -112,16 +112,16 @@ final class SessionTable {
     guard has(handler), opened.insert(session).inserted else { return }
     if handler.isDialed {
       counter.count { $0.sessionsDialed += 1 }
-      tell(session, .dialed(session, remote: remote, local: local))
+      emit(session, .dialed(session, remote: remote, local: local))
     } else {
       counter.count { $0.sessionsAccepted += 1 }
-      tell(session, .accepted(session, remote: remote, local: local))
+      emit(session, .accepted(session, remote: remote, local: local))
     }
   }
 
   func received(_ handler: SessionHandler, _ bytes: [UInt8]) {
     counter.count { $0.unconsumedLength += bytes.count }
-    tell(handler.session, .received(handler.session, bytes))
+    emit(handler.session, .received(handler.session, bytes))
   }
 
   /// A connection is no more; one that never was is told by whoever dialled it.
@@ -132,10 +132,10 @@ final class SessionTable {
   func ended(_ handler: SessionHandler, reason: String) {
     guard let wasOpened = remove(handler) else { return }
     if wasOpened {
-      tell(handler.session, .closed(handler.session, reason: reason))
+      emit(handler.session, .closed(handler.session, reason: reason))
     } else if handler.isDialed {
       counter.count { $0.dialsFailed += 1 }
-      tell(handler.session, .dialFailed(handler.session, reason: reason))
+      emit(handler.session, .dialFailed(handler.session, reason: reason))
     }
   }
 
@@ -143,11 +143,11 @@ final class SessionTable {
   func sent(_ handler: SessionHandler, _ length: Int) {
     guard has(handler) else { return }
     change(unsent: -length)
-    followCongestion(of: handler)
+    syncCongestion(of: handler)
   }
 
   /// Tells once that a lot waits on a session, and once that it does not any more.
-  private func followCongestion(of handler: SessionHandler) {
+  private func syncCongestion(of handler: SessionHandler) {
     // Among hundreds the usual length for each would be more than all may have.
     let part: Int = options.unsentLengthTotalMax / 3
     let share: Int = unsentLength > part ? part / max(1, sessions.count) : .max
@@ -155,7 +155,7 @@ final class SessionTable {
     let isCongested = handler.unsentLength > (handler.isCongested ? length / 4 : length)
     guard isCongested != handler.isCongested else { return }
     handler.isCongested = isCongested
-    tell(handler.session, .congested(handler.session, isCongested))
+    emit(handler.session, .congested(handler.session, isCongested))
   }
 
   func closeAsSlow(_ handler: SessionHandler, _ reason: String) {
@@ -170,13 +170,13 @@ final class SessionTable {
     change(unsent: bytes.count)
     handler.send(bytes)
     if handler.unsentLength > options.unsentLengthMax {
-      closeAsSlow(handler, SessionEnd.tooMuch(handler.unsentLength))
+      closeAsSlow(handler, DisconnectReason.tooMuch(handler.unsentLength))
     } else if unsentLength > options.unsentLengthTotalMax,
       let worst = sessions.values.max(by: { $0.unsentLength < $1.unsentLength })
     {
-      closeAsSlow(worst, SessionEnd.tooMuch(worst.unsentLength))
+      closeAsSlow(worst, DisconnectReason.tooMuch(worst.unsentLength))
     }
-    if has(handler) { followCongestion(of: handler) }
+    if has(handler) { syncCongestion(of: handler) }
   }
 
   func consumed(_ count: Int, on session: SessionIdentifier) {
@@ -222,7 +222,7 @@ final class SessionTable {
     }
   }
 
-  private func tell(_ session: SessionIdentifier, _ input: MeshInput) {
+  private func emit(_ session: SessionIdentifier, _ input: MeshInput) {
     if !closing.contains(session) { deliver(input) }
   }
 }

@@ -33,8 +33,8 @@ struct FrameQueue: ~Copyable {
 
   /// Adds the frames of a run, as far as there is room.
   @inline(never)
-  mutating func append(_ run: Run, of batch: inout Batch) -> Transfer {
-    var transfer = Transfer()
+  mutating func append(_ run: TransmitRun, of batch: inout Batch) -> TransmitCounts {
+    var transfer = TransmitCounts()
     for row in run.first..<batch.rows.upperBound {
       guard run.has(row, of: &batch), case nil = append(batch.frames[row]) else { break }
       transfer.count &+= 1
@@ -55,9 +55,9 @@ struct FrameQueue: ~Copyable {
   /// With `isChecked` their checksums are verified, as a frame that is damaged has to stay so.
   func run(
     from start: Int, joinsUDP: Bool, isChecked: Bool, _ memory: borrowing FrameMemory
-  ) -> SegmentRun? {
+  ) -> CoalescedSegments? {
     let first = memory.bytes(of: self[start])
-    guard start &+ 1 < count, !self[start].isChained, var run = SegmentRun(first),
+    guard start &+ 1 < count, !self[start].isChained, var run = CoalescedSegments(first),
       joinsUDP || !run.layout.isUDP
     else { return nil }
     for place in (start &+ 1)..<count {
@@ -83,7 +83,7 @@ struct FrameQueue: ~Copyable {
   /// Adds the segments of a GSO packet to an empty queue, and frees the packet; returns how many
   /// found no chunk.
   mutating func append(
-    segmentsOf packet: Frame, _ offload: Offload, memory: inout FrameMemory
+    segmentsOf packet: Frame, _ offload: GSOMetadata, memory: inout FrameMemory
   ) -> UInt64 {
     for number in 0..<offload.segmentCount {
       if let frame = memory.segment(number, of: packet, offload) { _ = append(frame) }

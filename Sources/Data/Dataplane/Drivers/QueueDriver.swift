@@ -52,7 +52,9 @@ enum QueueDriver: BitwiseCopyable, Sendable {
   }
 
   @inline(__always)
-  func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
+  func transmit(
+    _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
+  ) -> TransmitCounts {
     switch self {
     case .afXDP(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
     case .afPacket(let handle): handle.queue.transmit(run, of: &batch, memory: &memory)
@@ -82,24 +84,24 @@ enum QueueDriver: BitwiseCopyable, Sendable {
   }
 
   /// Takes a GSO packet over; only for a queue that says that it can.
-  func transmit(_ packet: Frame, as offload: Offload, memory: inout FrameMemory) {
+  func transmit(_ packet: Frame, as offload: GSOMetadata, memory: inout FrameMemory) {
     switch self {
     case .afPacket(let handle): handle.queue.transmit(packet, as: offload, memory: &memory)
     case .dpdk(let handle):
-      let fetched: Offload = memory.fetchData(of: packet, offload)
+      let fetched: GSOMetadata = memory.fetchData(of: packet, offload)
       handle.queue.transmit(packet, as: fetched, memory: &memory)
     case .afXDP, .udp, .memif, .tap: assertionFailure("it takes GSO")
     }
   }
 
   @inline(__always)
-  func flush(memory: inout FrameMemory) -> Flush {
+  func flush(memory: inout FrameMemory) -> FlushResult {
     if case .afXDP(let handle) = self { return handle.queue.flush(memory: &memory) }
     return flushAny(memory: &memory)
   }
 
   @inline(never)
-  private func flushAny(memory: inout FrameMemory) -> Flush {
+  private func flushAny(memory: inout FrameMemory) -> FlushResult {
     switch self {
     case .afXDP(let handle): handle.queue.flush(memory: &memory)
     case .afPacket(let handle): handle.queue.flush(memory: &memory)

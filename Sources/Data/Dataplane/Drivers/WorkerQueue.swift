@@ -18,14 +18,14 @@ protocol WorkerQueue: ~Copyable {
 
   /// Takes the frames of a run over, as far as there is room.
   mutating func transmit(
-    _ run: Run, of batch: inout Batch, memory: inout FrameMemory
-  ) -> Transfer
+    _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
+  ) -> TransmitCounts
 
   /// Takes a frame of any length over; if it cannot, it says why, and the frame stays the caller's.
   mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason?
 
   /// Ends a breath in which it received or transmitted, or before which it was unfinished.
-  mutating func flush(memory: inout FrameMemory) -> Flush
+  mutating func flush(memory: inout FrameMemory) -> FlushResult
 
   /// Hears what happens seldom.
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory)
@@ -52,7 +52,7 @@ enum QueueEvent: BitwiseCopyable {
 }
 
 /// The rows of a batch from `first` on that go through one port and are each in one chunk.
-struct Run: BitwiseCopyable {
+struct TransmitRun: BitwiseCopyable {
   let first: Int
   let verdict: Verdict
   /// Bytes of the shortest frame that is no part of it.
@@ -68,13 +68,13 @@ struct Run: BitwiseCopyable {
 }
 
 /// Frames that a queue has taken over.
-struct Transfer: BitwiseCopyable {
+struct TransmitCounts: BitwiseCopyable {
   var count: Int = 0
   var bytes: UInt64 = 0
 }
 
 /// What came of a queue's `flush`.
-struct Flush: BitwiseCopyable {
+struct FlushResult: BitwiseCopyable {
   /// System calls that made the kernel send.
   var calls: Int = 0
   /// Frames that the interface dropped after it was given them.
@@ -93,7 +93,7 @@ struct LossCounter {
   /// Counts frames as received and dropped; not to be called within a change of the worker's block.
   @inline(never)
   func add(_ count: Int = 1, _ reason: DropReason) {
-    let count: UInt64 = UInt64(truncatingIfNeeded: count)
+    let count = UInt64(truncatingIfNeeded: count)
     port.add(count, to: PortCounter.receivedFrames.rawValue)
     worker.begin()
     worker.add(count, to: WorkerCounter.received.rawValue)

@@ -12,7 +12,7 @@ internal import Telemetry
 /// than 16.
 struct FaultInjector: BitwiseCopyable {
   /// A frame that is kept, and the arrivals it still waits for.
-  private struct Waiting: BitwiseCopyable {
+  private struct DelayedFrame: BitwiseCopyable {
     var frame: Frame
     var arrivals: UInt32
   }
@@ -24,11 +24,11 @@ struct FaultInjector: BitwiseCopyable {
   /// The first of `arrived` that was not dealt with.
   private var next = 0
   /// In the order they came; the first `heldCount` are meaningful.
-  private var waiting = [16 of Waiting](
-    repeating: Waiting(frame: Frame(address: 0, length: 0), arrivals: 0))
+  private var waiting = [16 of DelayedFrame](
+    repeating: DelayedFrame(frame: Frame(address: 0, length: 0), arrivals: 0))
   /// Frames kept.
   private(set) var heldCount = 0
-  private var quietBreaths = 0
+  private var quietPolls = 0
 
   /// Later frames that overtake a reordered one at most.
   static var overtakersMax: UInt32 { 8 }
@@ -55,8 +55,8 @@ struct FaultInjector: BitwiseCopyable {
     arrivedCount = batch.count
     next = 0
     batch.count = 0
-    quietBreaths = arrivedCount == 0 ? quietBreaths &+ 1 : 0
-    guard quietBreaths >= FaultInjector.quietBreathsMax || settings.isNone else { return }
+    quietPolls = arrivedCount == 0 ? quietPolls &+ 1 : 0
+    guard quietPolls >= FaultInjector.quietBreathsMax || settings.isNone else { return }
     for index in 0..<heldCount { waiting[index].arrivals = 0 }
   }
 
@@ -131,7 +131,7 @@ struct FaultInjector: BitwiseCopyable {
   }
 
   private mutating func hold(_ frame: Frame, for arrivals: UInt32) {
-    waiting[heldCount] = Waiting(frame: frame, arrivals: arrivals)
+    waiting[heldCount] = DelayedFrame(frame: frame, arrivals: arrivals)
     heldCount &+= 1
   }
 

@@ -11,9 +11,9 @@ extension Conntrack {
   func pass(_ frame: Frame, _ memory: inout FrameMemory, isFlooded: Bool = false) -> Verdict? {
     let type = memory.bytes(of: frame).loadUInt16(at: 12)
     if type == 0x0806 { return direction == .egress ? answerARP(frame, &memory) : nil }
-    guard type == 0x0800, let ends = FlowEnds(memory.bytes(of: frame), at: EthernetHeader.length)
+    guard type == 0x0800, let ends = FlowTuple(memory.bytes(of: frame), at: EthernetHeader.length)
     else {
-      return type == 0x86DD ? passIPv6(frame, &memory, isFlooded: isFlooded) : judgeAlone(nil)
+      return type == 0x86DD ? passIPv6(frame, &memory, isFlooded: isFlooded) : evaluateAlone(nil)
     }
     let codepoint: UInt8 = memory.bytes(of: frame)[ends.start &+ 1] >> 2
     return pass(frame, ends, codepoint: codepoint, &memory, isFlooded: isFlooded)
@@ -22,17 +22,18 @@ extension Conntrack {
   /// The same for a packet whose ends and DSCP are read.
   @inline(__always)
   func pass(
-    _ frame: Frame, _ ends: FlowEnds, codepoint: UInt8, _ memory: inout FrameMemory, isFlooded: Bool
+    _ frame: Frame, _ ends: FlowTuple, codepoint: UInt8, _ memory: inout FrameMemory,
+    isFlooded: Bool
   ) -> Verdict? {
     let receiver = memory.bytes(of: frame).loadMACAddress(at: 0)
     let key = key(from: ends.source, to: ends.destination, ends.transport)
     // Keys name no port, and the entry would be another station's.
     if isFlooded, !receiver.isMulticast, tables.isBystander(port, of: receiver) {
-      return judgeAlone(ends.isLater ? nil : key)
+      return evaluateAlone(ends.isLater ? nil : key)
     }
     if ends.isLater {
       guard let first = connections.find(fragmentKey(of: ends), direction) else {
-        return receiver == FilterTables.frontendMAC ? .drop(.noReplica) : judgeAlone(nil)
+        return receiver == FilterTables.frontendMAC ? .drop(.noReplica) : evaluateAlone(nil)
       }
       if !ends.hasMore, !isFlooded { connections.remove(first) }
       return translate(frame, ends, by: first, &memory)
@@ -41,11 +42,11 @@ extension Conntrack {
 
     let isNoEcho = ends.isICMP && key.ports >> 32 == 0
     guard !receiver.isMulticast, !isNoEcho || receiver == FilterTables.frontendMAC else {
-      let verdict = judgeAlone(key)
+      let verdict = evaluateAlone(key)
       if verdict == nil, ends.hasMore, tables.isFiltered(port) { expectFragments(ends, as: nil) }
       return verdict
     }
-    let hop = Hop(
+    let hop = MACPair(
       sender: memory.bytes(of: frame).loadMACAddress(at: 6), receiver: receiver,
       asksReturn: direction == .ingress && codepoint == FilterTables.returnCodepoint)
     switch decide(ends, hop) {
@@ -62,20 +63,20 @@ extension Conntrack {
   }
 
   /// For what belongs to no connection.
-  func judgeAlone(_ key: ConnectionKey?) -> Verdict? {
+  func evaluateAlone(_ key: ConnectionKey?) -> Verdict? {
     let rule = tables.refusal(of: key, direction, at: port)
     return rule == 0 ? nil : .refuse(by: rule)
   }
 
-  func turn(_ connection: Connection) -> Verdict? {
+  func turn(_ connection: ConntrackEntry) -> Verdict? {
     connection.has(Flag.hairpin) ? .forward(Location(port)) : nil
   }
 
   private func translate(
-    _ frame: Frame, _ ends: FlowEnds, by connection: Connection, _ memory: inout FrameMemory
+    _ frame: Frame, _ ends: FlowTuple, by connection: ConntrackEntry, _ memory: inout FrameMemory
   ) -> Verdict? {
     guard connection.has(Flag.translated) else { return nil }
-    let unfinished = direction == .ingress ? unfinishedChecksum(of: frame, &memory) : nil
+    let unfinished = direction == .ingress ? partialChecksum(of: frame, &memory) : nil
     let new = direction == .egress ? connection.translation : connection.translation.reversed
     var bytes = memory.mutableBytes(at: frame.address, length: Int(frame.headLength))
     var change: UInt64 = UInt64(~ends.source.address.bits) &+ UInt64(new.local.address.bits)
@@ -97,17 +98,17 @@ extension Conntrack {
   }
 
   /// Nil if the frame's checksum is right as it stands, even if it looks unfinished.
-  private func unfinishedChecksum(
+  private func partialChecksum(
     of frame: Frame, _ memory: inout FrameMemory
-  ) -> UnfinishedChecksum? {
-    guard memory.mayBeUnfinished(frame) else { return nil }
-    let found = UnfinishedChecksum(memory.bytes(of: frame), frameLength: Int(frame.length))
+  ) -> PartialChecksum? {
+    guard memory.mayBePartial(frame) else { return nil }
+    let found = PartialChecksum(memory.bytes(of: frame), frameLength: Int(frame.length))
     return memory.finishChecksum(of: frame) ? found : nil
   }
 
   /// Translates an error of ICMP with what it quotes (RFC 5508, section 4.2); returns the admitted
   /// connection that it is about, and else leaves the frame alone.
-  func translateError(_ frame: Frame, _ memory: inout FrameMemory) -> Connection? {
+  func translateError(_ frame: Frame, _ memory: inout FrameMemory) -> ConntrackEntry? {
     guard let ends = ends(in: memory.bytes(of: frame), at: EthernetHeader.length), ends.isError,
       let quoted = self.ends(in: memory.bytes(of: frame), at: ends.payload &+ 8, isQuoted: true),
       quoted.source.address == ends.destination.address,
@@ -129,8 +130,8 @@ extension Conntrack {
 
   // MARK: Fragments
 
-  private func fragmentKey(of ends: FlowEnds) -> ConnectionKey {
-    let number: UInt16 = UInt16(truncatingIfNeeded: ends.identification)
+  private func fragmentKey(of ends: FlowTuple) -> ConnectionKey {
+    let number = UInt16(truncatingIfNeeded: ends.identification)
     let rest: UInt16 =
       ends.isIPv6 ? UInt16(ends.identification >> 16) : 0x100 | UInt16(ends.transport)
     return key(
@@ -140,13 +141,13 @@ extension Conntrack {
   }
 
   /// Has the later fragments of a packet, which show no ports, follow the first one.
-  private func expectFragments(_ ends: FlowEnds, as first: Connection?) {
+  private func expectFragments(_ ends: FlowTuple, as first: ConntrackEntry?) {
     let key = fragmentKey(of: ends)
     if let old = connections.find(key, direction) { connections.remove(old) }
     guard let holder = holder(of: key) else { return }
     let flags = (first?.flags ?? 0) & (Flag.translated | Flag.hairpin) | Flag.passes(direction)
     _ = connections.insert(
-      Connection(
+      ConntrackEntry(
         key, as: first?.translation ?? key, flags: flags,
         receiver: first?.receiver ?? MACAddress(bits: 0)), for: holder)
   }

@@ -5,25 +5,25 @@ internal import Inet
 internal import Wire
 
 // What IPv6 needs before it can be tracked as IPv4 is: 32 bits for each address
-// (`ConnectionTable.shorten`), and neighbour discovery in the place of ARP.
+// (`ConntrackTable.shorten`), and neighbour discovery in the place of ARP.
 extension Conntrack {
   /// As `pass`.
   @inline(never)
   func passIPv6(_ frame: Frame, _ memory: inout FrameMemory, isFlooded: Bool) -> Verdict? {
     let start: Int = EthernetHeader.length
     guard let prefix: ClusterPrefix = tables.prefix,
-      let packet: IPv6Chain = IPv6Chain(memory.bytes(of: frame), at: start)
-    else { return judgeAlone(nil) }
-    if let message: NeighbourMessage = NeighbourMessage(packet, in: memory.bytes(of: frame)) {
+      let packet = IPv6HeaderChain(memory.bytes(of: frame), at: start)
+    else { return evaluateAlone(nil) }
+    if let message: NDPMessage = NDPMessage(packet, in: memory.bytes(of: frame)) {
       return direction == .egress ? answer(message, in: packet, frame, prefix, &memory) : nil
     }
     guard var ends = ends(of: packet, in: memory.bytes(of: frame), at: start, prefix) else {
-      return judgeAlone(nil)
+      return evaluateAlone(nil)
     }
-    let codepoint: UInt8 = UInt8(memory.bytes(of: frame).loadUInt16(at: start) >> 6 & 63)
+    let codepoint = UInt8(memory.bytes(of: frame).loadUInt16(at: start) >> 6 & 63)
     let key: ConnectionKey = key(from: ends.source, to: ends.destination, ends.transport)
-    let isPeerKnown: Bool = key.remote.address != ConnectionTable.unknown
-    if !ends.isLater, !isPeerKnown || key.local.address == ConnectionTable.unknown {
+    let isPeerKnown: Bool = key.remote.address != ConntrackTable.unknown
+    if !ends.isLater, !isPeerKnown || key.local.address == ConntrackTable.unknown {
       if ends.isError, let about = translateError(frame, &memory) { return turn(about) }
       // It has no entry, and what is refused is to cost no alias either.
       let receiver: MACAddress = memory.bytes(of: frame).loadMACAddress(at: 0)
@@ -49,30 +49,30 @@ extension Conntrack {
   }
 
   /// The ends of a packet in a frame, of the version that its EtherType says.
-  func ends(in bytes: Span<UInt8>, at start: Int, isQuoted: Bool = false) -> FlowEnds? {
+  func ends(in bytes: Span<UInt8>, at start: Int, isQuoted: Bool = false) -> FlowTuple? {
     guard bytes.loadUInt16(at: 12) == 0x86DD else {
-      return FlowEnds(bytes, at: start, isQuoted: isQuoted)
+      return FlowTuple(bytes, at: start, isQuoted: isQuoted)
     }
     guard let prefix: ClusterPrefix = tables.prefix,
-      let packet: IPv6Chain = IPv6Chain(bytes, at: start)
+      let packet = IPv6HeaderChain(bytes, at: start)
     else { return nil }
     return ends(of: packet, in: bytes, at: start, prefix, isQuoted: isQuoted)
   }
 
   private func ends(
-    of packet: IPv6Chain, in bytes: Span<UInt8>, at start: Int, _ prefix: ClusterPrefix,
+    of packet: IPv6HeaderChain, in bytes: Span<UInt8>, at start: Int, _ prefix: ClusterPrefix,
     isQuoted: Bool = false
-  ) -> FlowEnds? {
+  ) -> FlowTuple? {
     let source: IPv4Address = connections.shorten(packet.source, prefix)
     let destination: IPv4Address = connections.shorten(packet.destination, prefix)
-    return FlowEnds(packet, in: bytes, at: start, as: (source, destination), isQuoted: isQuoted)
+    return FlowTuple(packet, in: bytes, at: start, as: (source, destination), isQuoted: isQuoted)
   }
 
   /// False if the share of who sends it is used up.
-  private func enterAliases(of packet: IPv6Chain, _ prefix: ClusterPrefix) -> Bool {
+  private func enterAliases(of packet: IPv6HeaderChain, _ prefix: ClusterPrefix) -> Bool {
     let opener: IPv4Address =
-      prefix.embedded(in: packet.source) ?? ConnectionTable.opener(at: packet.source)
-    let holder: ConnectionShares.Holder =
+      prefix.embedded(in: packet.source) ?? ConntrackTable.opener(at: packet.source)
+    let holder: ConntrackQuotas.ChargedAccounts =
       direction == .egress
       ? .init(openedAt: port) : .init(acceptedAt: port, from: opener, seed: connections.seed)
     return connections.shares.hasRoom(for: holder)
@@ -83,10 +83,10 @@ extension Conntrack {
   /// Who the other end of a key counts as in the shares.
   @inline(never)
   func opener(of key: ConnectionKey) -> IPv4Address {
-    guard key.remote.address.bits >= ConnectionTable.aliasBase, let end = expand(key.remote) else {
+    guard key.remote.address.bits >= ConntrackTable.aliasBase, let end = expand(key.remote) else {
       return key.remote.address
     }
-    return ConnectionTable.opener(at: end.address)
+    return ConntrackTable.opener(at: end.address)
   }
 
   /// What an end of a key stands for; nil if its alias is gone.
@@ -99,7 +99,7 @@ extension Conntrack {
 
   /// Turns a solicitation of a frontend's address into its answer (RFC 4861, section 7.2.4).
   private func answer(
-    _ message: NeighbourMessage, in packet: IPv6Chain, _ frame: Frame, _ prefix: ClusterPrefix,
+    _ message: NDPMessage, in packet: IPv6HeaderChain, _ frame: Frame, _ prefix: ClusterPrefix,
     _ memory: inout FrameMemory
   ) -> Verdict? {
     guard message.isSolicitation, packet.source != .unspecified,
@@ -108,7 +108,7 @@ extension Conntrack {
     else { return nil }
     let asker: MACAddress = memory.bytes(of: frame).loadMACAddress(at: 6)
     var bytes = memory.mutableBytes(at: frame.address, length: Int(frame.headLength))
-    NeighbourMessage.advertise(
+    NDPMessage.advertise(
       message.target, at: FilterTables.frontendMAC, to: (packet.source, asker), into: &bytes)
     return .forward(Location(port))
   }

@@ -8,21 +8,21 @@ internal import Wire
 ///
 /// `bpf/connections.h` lets the kernel carry only what has its entry, or needs none.
 struct Conntrack: BitwiseCopyable {
-  typealias Flag = Connection.Flag
-  typealias Mark = Connection.Mark
+  typealias Flag = ConntrackEntry.Flag
+  typealias Mark = ConntrackEntry.Mark
 
   /// What becomes of a frame.
   enum Decision: BitwiseCopyable {
     /// It passes as it is.
     case untracked
     /// It passes as an entry says.
-    case admitted(Connection)
+    case admitted(ConntrackEntry)
     /// It does not pass.
     case ended(Verdict)
   }
 
   /// The stations between which a frame passes.
-  struct Hop: BitwiseCopyable {
+  struct MACPair: BitwiseCopyable {
     let sender: MACAddress
     let receiver: MACAddress
     /// Whether the sender has passed it on, and wants the answers.
@@ -36,7 +36,7 @@ struct Conntrack: BitwiseCopyable {
   /// Ports that are tried for a client whose own one is in use, or is not to be seen.
   private static var portTryCount: UInt64 { 16 }
 
-  var connections: ConnectionTable { tables.connections }
+  var connections: ConntrackTable { tables.connections }
 
   func key(
     from source: SocketAddress, to destination: SocketAddress, _ transport: UInt8
@@ -48,8 +48,8 @@ struct Conntrack: BitwiseCopyable {
 
   /// Who has the entries of a connection that is opened in this direction; nil if its share of the
   /// table is used up.
-  func holder(of key: ConnectionKey) -> ConnectionShares.Holder? {
-    let holder: ConnectionShares.Holder =
+  func holder(of key: ConnectionKey) -> ConntrackQuotas.ChargedAccounts? {
+    let holder: ConntrackQuotas.ChargedAccounts =
       direction == .egress
       ? .init(openedAt: port)
       : .init(
@@ -59,7 +59,7 @@ struct Conntrack: BitwiseCopyable {
   }
 
   /// Decides about a packet that goes to one station.
-  func decide(_ ends: FlowEnds, _ hop: Hop) -> Decision {
+  func decide(_ ends: FlowTuple, _ hop: MACPair) -> Decision {
     let key = key(from: ends.source, to: ends.destination, ends.transport)
     let isRunning = ends.isTCP && !ends.isOpening
     guard let known = connections.find(key, direction) else {
@@ -90,13 +90,13 @@ struct Conntrack: BitwiseCopyable {
   }
 
   /// Whether the rules of now admit a connection that is in the table.
-  func admits(_ known: Connection) -> Bool {
+  func admits(_ known: ConntrackEntry) -> Bool {
     let (real, opening) = origin(of: known)
     return known.has(Flag.hairpin) || tables.refusal(of: real, opening, at: port) == 0
   }
 
   /// What the rules are asked about a connection: who is really at its other end, and who began.
-  private func origin(of known: Connection) -> (ConnectionKey, FlowDirection) {
+  private func origin(of known: ConntrackEntry) -> (ConnectionKey, FlowDirection) {
     (
       direction == .egress ? known.translation : known.key,
       known.has(Flag.openedHere) ? .egress : .ingress
@@ -104,13 +104,13 @@ struct Conntrack: BitwiseCopyable {
   }
 
   func refuse(_ key: ConnectionKey, _ opening: FlowDirection, by rule: UInt16) -> Decision {
-    connections.countRefusal(by: rule, of: opening == .egress ? key : key.reversed)
+    connections.countDenial(by: rule, of: opening == .egress ? key : key.reversed)
     return .ended(.refuse(by: rule))
   }
 
   /// Decides about the first packet that is seen of a connection.
   private func open(
-    _ key: ConnectionKey, _ hop: Hop, insteadOf old: Connection? = nil,
+    _ key: ConnectionKey, _ hop: MACPair, insteadOf old: ConntrackEntry? = nil,
     isBalanced: Bool = true
   ) -> Decision {
     var target = direction == .egress ? tables.target(of: key) : 0
@@ -146,7 +146,7 @@ struct Conntrack: BitwiseCopyable {
   /// Makes the entries of a connection; nil without room.
   private func enter(
     _ key: ConnectionKey, to remote: SocketAddress, at receiver: MACAddress, isHairpin: Bool
-  ) -> Connection? {
+  ) -> ConntrackEntry? {
     guard let holder = holder(of: key) else { return nil }
     var flags = tables.stamp(of: port) | Flag.passes(.egress)
     if direction == .egress { flags |= Flag.openedHere }
@@ -156,7 +156,7 @@ struct Conntrack: BitwiseCopyable {
       if let rival { return rival }
       flags |= Flag.passes(.ingress)
       return connections.insert(
-        Connection(key, as: key, flags: flags, receiver: receiver), for: holder)
+        ConntrackEntry(key, as: key, flags: flags, receiver: receiver), for: holder)
     }
     flags |= Flag.translated | (isHairpin ? Flag.hairpin : 0)
     let address = isHairpin ? key.remote.address : key.local.address
@@ -164,7 +164,7 @@ struct Conntrack: BitwiseCopyable {
       let own = turn == 0 ? key.local.port : UInt16(key.hash(seed: turn) >> 48) | 0x8000
       let translation = ConnectionKey(
         local: SocketAddress(address, port: own), remote: remote, transport: key.transport)
-      let forth = Connection(key, as: translation, flags: flags, receiver: receiver)
+      let forth = ConntrackEntry(key, as: translation, flags: flags, receiver: receiver)
       guard connections.rival(of: forth.inverse) == nil else { continue }
       guard let back = connections.insert(forth.inverse, for: holder) else { return nil }
       if let entered = connections.insert(forth, for: holder) { return entered }
@@ -199,14 +199,14 @@ struct Conntrack: BitwiseCopyable {
     let reached = ConnectionKey(local: client, remote: chosen.address, transport: asked.transport)
     let flags = Flag.passes(.egress) | Flag.openedHere
     _ = connections.insert(
-      Connection(asked, as: reached, flags: flags, receiver: timeout), for: holder)
+      ConntrackEntry(asked, as: reached, flags: flags, receiver: timeout), for: holder)
     return chosen
   }
 
   // MARK: Return paths
 
   /// Whether the client of a connection now comes by another way than answers take.
-  private func hasMoved(_ known: Connection, to hop: Hop) -> Bool {
+  private func hasMoved(_ known: ConntrackEntry, to hop: MACPair) -> Bool {
     if known.hasReturnPath { return known.receiver != hop.sender }
     return hop.asksReturn && !known.has(Flag.openedHere)
       && tables.visibleClient(of: known.key, through: hop.sender) != nil
@@ -216,7 +216,7 @@ struct Conntrack: BitwiseCopyable {
   /// address `client`; returns that of ingress, or nil without room.
   private func enter(
     _ key: ConnectionKey, from client: IPv4Address, returningBy gateway: MACAddress
-  ) -> Connection? {
+  ) -> ConntrackEntry? {
     guard let holder = holder(of: key) else { return nil }
     let flags = tables.stamp(of: port) | Flag.passes(.egress) | Flag.translated
     let isKept = client == key.remote.address
@@ -226,7 +226,7 @@ struct Conntrack: BitwiseCopyable {
       let seen = ConnectionKey(
         local: key.local, remote: isKept ? key.remote : SocketAddress(client, port: other),
         transport: key.transport)
-      let answers = Connection(seen, as: key, flags: flags, receiver: gateway)
+      let answers = ConntrackEntry(seen, as: key, flags: flags, receiver: gateway)
       guard connections.rival(of: answers) == nil else { continue }
       guard let back = connections.insert(answers, for: holder) else { return nil }
       if let entered = connections.insert(answers.inverse, for: holder) { return entered }

@@ -6,8 +6,8 @@ internal import Tables
 internal import Wire
 
 /// What the filter stage has read of a frame of TCP or UDP while its entry is fetched.
-private struct FilterRow: BitwiseCopyable {
-  var key: ConnectionKey = ConnectionKey(addresses: 0, ports: 0)
+private struct ConntrackLookup: BitwiseCopyable {
+  var key = ConnectionKey(addresses: 0, ports: 0)
   var hash: UInt64 = 0
   /// The marks that it leaves; 0 if it needs more than a look at its entry.
   var marks: UInt64 = 0
@@ -16,7 +16,7 @@ private struct FilterRow: BitwiseCopyable {
 /// The filter stage (docs/internals/filter.md). Most frames are of a connection that has its entry
 /// and is not translated. Those are passed here; a `Conntrack` sees to all others.
 struct FilterStage: ~Copyable {
-  private var filterRows = [64 of FilterRow](repeating: FilterRow())
+  private var filterRows = [64 of ConntrackLookup](repeating: ConntrackLookup())
 
   /// Filters a batch that a station has sent; runs before look up.
   @inline(never)
@@ -67,7 +67,7 @@ struct FilterStage: ~Copyable {
     let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .ingress)
     let verdict: Verdict? = conntrack.pass(frame, &io.memory, isFlooded: true)
     if io.watcher.isOn {
-      io.watcher.noteDeparture(
+      io.watcher.recordDeparture(
         of: frame, to: Location(port), drop: verdict?.reasonAndRule, memory: io.memory)
     }
     guard let reason = verdict?.dropReason else { return true }
@@ -92,7 +92,7 @@ struct FilterStage: ~Copyable {
   /// Reads the keys of the whole batch; the memory answers for one while the next is being read.
   @inline(__always)
   private mutating func readRows(
-    _ direction: FlowDirection, _ connections: ConnectionTable, _ batch: inout Batch,
+    _ direction: FlowDirection, _ connections: ConntrackTable, _ batch: inout Batch,
     _ io: inout FrameIO
   ) {
     let seed = connections.seed
@@ -117,19 +117,19 @@ struct FilterStage: ~Copyable {
       let key = ConnectionKey(addresses: addresses, ports: UInt64(ports) << 32 | kind)
       let hash = key.hash(seed: seed)
       connections.prefetch(hash)
-      filterRows[row] = FilterRow(
-        key: key, hash: hash, marks: Connection.Mark.of(tcpFlags: flags, direction))
+      filterRows[row] = ConntrackLookup(
+        key: key, hash: hash, marks: ConntrackEntry.Mark.of(tcpFlags: flags, direction))
     }
   }
 
   @inline(__always)
   private mutating func isAdmitted(
-    _ row: Int, _ direction: FlowDirection, stamp: UInt64, _ connections: ConnectionTable
+    _ row: Int, _ direction: FlowDirection, stamp: UInt64, _ connections: ConntrackTable
   ) -> Bool {
     let read = filterRows[row]
     guard read.marks != 0,
       let (slot, flags) = connections.locate(read.key, hash: read.hash, direction),
-      flags & (Connection.Flag.translated | Connection.Flag.stamp) == stamp
+      flags & (ConntrackEntry.Flag.translated | ConntrackEntry.Flag.stamp) == stamp
     else { return false }
     connections.mark(slot, read.marks)
     return true
@@ -144,7 +144,7 @@ struct FilterStage: ~Copyable {
     let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .egress)
     if let verdict = conntrack.pass(frame, &io.memory) {
       batch.verdicts[row] = verdict
-      if verdict == .drop(.noReplica) { tellUnreachable(frame, at: port, &io) }
+      if verdict == .drop(.noReplica) { sendUnreachable(frame, at: port, &io) }
       return
     }
     let receiver = SnapshotKey.station(io.memory.bytes(of: frame).loadMACAddress(at: 0))
@@ -155,7 +155,7 @@ struct FilterStage: ~Copyable {
   }
 
   /// So a client fails at once; one answer for each frame makes no more of them.
-  private mutating func tellUnreachable(_ frame: Frame, at port: PortIndex, _ io: inout FrameIO) {
+  private mutating func sendUnreachable(_ frame: Frame, at port: PortIndex, _ io: inout FrameIO) {
     var beginning = [128 of UInt8](repeating: 0)
     var bytes = beginning.mutableSpan
     let length = io.memory.read(frame, from: 0, into: &bytes)
@@ -167,7 +167,7 @@ struct FilterStage: ~Copyable {
     answer.length = UInt32(truncatingIfNeeded: written)
     io.counters.add(1, .generated)
     if io.watcher.isOn {
-      io.watcher.noteDeparture(of: answer, to: Location(port), memory: io.memory)
+      io.watcher.recordDeparture(of: answer, to: Location(port), memory: io.memory)
     }
     io.send(answer, to: port)
   }

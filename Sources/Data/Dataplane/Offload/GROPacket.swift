@@ -14,10 +14,10 @@ internal import Wire
 /// nothing of a record is read before it was verified. All other datagrams are copied into chunks
 /// once they are open, and go on as those do that come one by one.
 struct GROPacket {
-  private let offload: Offload
-  private let lent: LentData
+  private let offload: GSOMetadata
+  private let borrowed: BorrowedPayload
   private let link: EndpointIndex
-  private let keys: LinkKeys
+  private let keys: DecryptionKeys
   private let sender: UnderlaySocketAddress
   /// The numbers of the datagrams that were decrypted last, and the first unread one.
   private var opened: Range<Int> = 0..<0
@@ -25,31 +25,33 @@ struct GROPacket {
 
   /// Consecutive segments of one flow.
   struct Segments {
-    fileprivate let run: SegmentRun
-    fileprivate let offload: Offload
+    fileprivate let run: CoalescedSegments
+    fileprivate let offload: GSOMetadata
     /// The offset of the first segment's Ethernet header in the buffer.
     fileprivate let start: Int
     fileprivate let source: PeerName
   }
 
   /// Returns nil unless all datagrams are encrypted sleeve of one link.
-  init?(_ packet: Frame, _ offload: Offload, _ io: inout FrameIO, snapshot: ForwardingSnapshot) {
-    guard let lent = offload.lent, let outer = io.memory.joinedDatagram(packet),
+  init?(_ packet: Frame, _ offload: GSOMetadata, _ io: inout FrameIO, snapshot: ForwardingSnapshot)
+  {
+    guard let borrowed = offload.borrowed, let outer = io.memory.joinedDatagram(packet),
       snapshot.sleevePort != 0, outer.destinationPort == snapshot.sleevePort,
-      let name = Self.sender(ofAll: lent, offload), let link = snapshot.link(to: name, by: .sleeve),
+      let name = Self.sender(ofAll: borrowed, offload),
+      let link = snapshot.link(to: name, by: .sleeve),
       let record = snapshot.record(of: Location(link)), record.isReceiving,
       record.opening != EndpointRecord.noKey
     else { return nil }
-    (self.offload, self.lent, self.link) = (offload, lent, link)
-    (keys, sender) = (LinkKeys(record), outer.source)
+    (self.offload, self.borrowed, self.link) = (offload, borrowed, link)
+    (keys, sender) = (DecryptionKeys(record), outer.source)
   }
 
   /// The peer that all datagrams name; nil if they differ, or one is too short for a record.
-  private static func sender(ofAll lent: LentData, _ offload: Offload) -> PeerName? {
-    let buffer: LentBytes = lent.buffer
+  private static func sender(ofAll borrowed: BorrowedPayload, _ offload: GSOMetadata) -> PeerName? {
+    let buffer: BorrowedBuffer = borrowed.buffer
     var name: PeerName?
     for number in 0..<offload.segmentCount {
-      let datagram: Span<UInt8> = buffer.bytes(lent.range(of: number, offload))
+      let datagram: Span<UInt8> = buffer.bytes(borrowed.range(of: number, offload))
       guard datagram.count >= FrameKey.Layout.sleeveTextOffset &+ SleeveRecordHeader.length,
         let sender = SleeveHeader(datagram)?.sender, sender == name ?? sender
       else { return nil }
@@ -61,8 +63,8 @@ struct GROPacket {
   /// Decrypts the next datagrams; returns false if none is left.
   mutating func openNext(_ decrypt: inout DecryptStage) -> Bool {
     guard next < offload.segmentCount else { return false }
-    opened = next..<min(next &+ SealingBatch.capacity, offload.segmentCount)
-    decrypt.open(opened, of: offload, lent, keys)
+    opened = next..<min(next &+ CryptoBatch.capacity, offload.segmentCount)
+    decrypt.open(opened, of: offload, borrowed, keys)
     return true
   }
 
@@ -72,7 +74,7 @@ struct GROPacket {
   mutating func nextSegments(
     _ decrypt: inout DecryptStage, _ unpack: inout UnpackStage, _ io: inout FrameIO
   ) -> Segments? {
-    let buffer: LentBytes = lent.buffer
+    let buffer: BorrowedBuffer = borrowed.buffer
     while next < opened.upperBound {
       if let reason = decrypt.failure(at: next &- opened.lowerBound) {
         io.counters.add(1, dropped: reason)
@@ -81,7 +83,7 @@ struct GROPacket {
         return segments
       } else if let copy = io.memory.takeChain(length: records(of: next).count) {
         io.memory.scatter(buffer.bytes(records(of: next)), into: copy, at: 0)
-        unpack.append(OpenedDatagram(records: copy, link: link, sender: sender))
+        unpack.append(DecryptedDatagram(records: copy, link: link, sender: sender))
       } else {
         io.counters.add(1, dropped: .noFrameForCopy)
       }
@@ -95,8 +97,8 @@ struct GROPacket {
     _ batch: inout Batch, with segments: Segments, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     (batch.count, batch.relayCount) = (0, 0)
-    let (run, start): (SegmentRun, Int) = (segments.run, segments.start)
-    let (header, buffer): (Int, LentBytes) = (run.layout.headerLength, lent.buffer)
+    let (run, start): (CoalescedSegments, Int) = (segments.run, segments.start)
+    let (header, buffer): (Int, BorrowedBuffer) = (run.layout.headerLength, borrowed.buffer)
     guard let packet = io.memory.takeChain(length: header &+ run.dataLength) else {
       return io.counters.add(run.count, dropped: .noFrameForCopy)
     }
@@ -106,17 +108,18 @@ struct GROPacket {
     run.join(&head)
     let fields = SleeveRecordFields(
       source: segments.source, destination: snapshot.name, frameLength: 0)
-    batch.append(packet, RecordFate(fields, from: snapshot.endpoints[Int(link.number)], snapshot))
+    batch.append(
+      packet, SleeveRecordVerdict(fields, from: snapshot.endpoints[Int(link.number)], snapshot))
     batch.offload = segments.offload
   }
 
   /// Joins datagram `next`, which is authentic, with the datagrams that continue its flow.
   @inline(__always)
   private func join(_ decrypt: inout DecryptStage) -> Segments? {
-    let buffer: LentBytes = lent.buffer
+    let buffer: BorrowedBuffer = borrowed.buffer
     // What the sender sends together is not cut where its GSO packets end.
     guard let (first, source) = segment(in: next),
-      var run = SegmentRun(buffer.bytes(first), passesPush: true)
+      var run = CoalescedSegments(buffer.bytes(first), passesPush: true)
     else { return nil }
     for number in (next &+ 1)..<opened.upperBound {
       guard case nil = decrypt.failure(at: number &- opened.lowerBound),
@@ -127,23 +130,24 @@ struct GROPacket {
     }
     let header: Int = run.layout.headerLength
     guard run.count > 1,
-      var joined = Offload(
+      var joined = GSOMetadata(
         run.layout, segmentSize: run.size, packetLength: header &+ run.dataLength)
     else { return nil }
-    joined.lent = LentData(buffer: buffer, start: first.lowerBound &+ header, stride: lent.stride)
+    joined.borrowed = BorrowedPayload(
+      buffer: buffer, start: first.lowerBound &+ header, stride: borrowed.stride)
     return Segments(run: run, offload: joined, start: first.lowerBound, source: source)
   }
 
   @inline(__always)
   private func records(of number: Int) -> Range<Int> {
-    let datagram: Range<Int> = lent.range(of: number, offload)
+    let datagram: Range<Int> = borrowed.range(of: number, offload)
     return (datagram.lowerBound &+ FrameKey.Layout.sleeveTextOffset)..<datagram.upperBound
   }
 
   /// Returns nil unless the datagram holds exactly one frame, with an unfinished checksum.
   @inline(__always)
   private func segment(in number: Int) -> (frame: Range<Int>, source: PeerName)? {
-    let (records, buffer): (Range<Int>, LentBytes) = (records(of: number), lent.buffer)
+    let (records, buffer): (Range<Int>, BorrowedBuffer) = (records(of: number), borrowed.buffer)
     let frame: Range<Int> = (records.lowerBound &+ SleeveRecordHeader.length)..<records.upperBound
     guard let fields = SleeveRecordFields(beginning: buffer.bytes(records)),
       fields.destination == SleeveRecordFields.unfinishedDestination,
@@ -155,10 +159,10 @@ struct GROPacket {
 
 extension FrameMemory {
   /// The outer headers of datagrams that the kernel has joined.
-  fileprivate func joinedDatagram(_ packet: Frame) -> UDPOpened? {
-    let length: Int = Int(packet.length)
-    guard isIPv6(packet) else { return UDPOpened(leadingWords(of: packet), frameLength: length) }
+  fileprivate func joinedDatagram(_ packet: Frame) -> ParsedUDP? {
+    let length = Int(packet.length)
+    guard isIPv6(packet) else { return ParsedUDP(leadingWords(of: packet), frameLength: length) }
     let head: Span<UInt8> = bytes(of: packet)
-    return IPv6Opened(head, frameLength: length)?.datagram(head)
+    return ParsedIPv6(head, frameLength: length)?.datagram(head)
   }
 }

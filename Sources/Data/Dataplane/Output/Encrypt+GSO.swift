@@ -20,12 +20,12 @@ extension EncryptStage {
   /// The packet stays the caller's.
   @inline(never)
   mutating func sealSegments(
-    of packet: Frame, _ offload: Offload, to receiver: EndpointIndex, from source: PeerName,
+    of packet: Frame, _ offload: GSOMetadata, to receiver: EndpointIndex, from source: PeerName,
     _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) -> Bool {
-    let endpoint: Int = Int(receiver.number)
+    let endpoint = Int(receiver.number)
     // Short segments share their datagrams.
-    guard let lent = offload.lent, offload.segmentSize >= SegmentRun.sizeMin,
+    guard let borrowed = offload.borrowed, offload.segmentSize >= CoalescedSegments.sizeMin,
       endpoint < snapshot.endpoints.count
     else { return false }
     let record: EndpointRecord = snapshot.endpoints[endpoint]
@@ -33,13 +33,13 @@ extension EncryptStage {
     guard record.isResolved, record.overlay == .sleeve,
       offload.frameLengthMax <= min(record.frameLengthMax, hop.frameLengthMax)
     else { return false }
-    let records = SegmentRecords(
-      packet: packet, offload: offload, lent: lent, source: source,
+    let records = SleeveSegmenter(
+      packet: packet, offload: offload, borrowed: borrowed, source: source,
       destination: record.finishesChecksums ? nil : PeerName(bits: record.name))
     guard var sealer = keys.sealer(for: offload.segmentCount, key: hop.sealing) else {
       return false
     }
-    let buffer: LentBytes = lent.buffer
+    let buffer: BorrowedBuffer = borrowed.buffer
     for number in 0..<offload.segmentCount {
       let range: Range<Int> = records.write(number, from: io.memory)
       sendRecord(buffer.bytes(range), sealedBy: &sealer, hop, &io, snapshot: snapshot)
@@ -50,7 +50,7 @@ extension EncryptStage {
   /// Seals a record into a datagram of its own, and sends that.
   @inline(__always)
   private mutating func sendRecord(
-    _ record: Span<UInt8>, sealedBy sealer: inout DatagramSealer, _ hop: SleeveHop,
+    _ record: Span<UInt8>, sealedBy sealer: inout DatagramEncryptor, _ hop: SleeveHop,
     _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     let length: Int = FrameKey.Layout.sleeveTextOffset &+ record.count
@@ -59,17 +59,17 @@ extension EncryptStage {
     }
     var header = io.memory.mutableBytes(at: frame.address, length: hop.outerLength)
     hop.write(into: &header, payloadLength: length, sourcePort: snapshot.sleevePort)
-    let isSealed: Bool
+    let isEncrypted: Bool
     if frame.isChained {
-      isSealed = io.scratch.seal(record, by: &sealer, from: snapshot.name)
+      isEncrypted = io.scratch.seal(record, by: &sealer, from: snapshot.name)
       io.memory.write(io.scratch, length: length, into: frame, at: hop.outerLength)
     } else {
       var datagram = io.memory.mutableBytes(
         at: frame.address &+ UInt32(truncatingIfNeeded: hop.outerLength), length: length)
       SleeveFields(sender: snapshot.name).encode(into: &datagram)
-      isSealed = sealer.seal(record, into: &datagram)
+      isEncrypted = sealer.seal(record, into: &datagram)
     }
-    guard isSealed else { return io.drop(frame, .keyMissing) }
+    guard isEncrypted else { return io.drop(frame, .keyMissing) }
     io.send(frame, by: hop)
   }
 }
@@ -77,7 +77,7 @@ extension EncryptStage {
 extension ScratchMemory {
   /// Makes the first bytes a datagram of `sender` with a record; false if it cannot be sealed.
   fileprivate mutating func seal(
-    _ record: Span<UInt8>, by sealer: inout DatagramSealer, from sender: PeerName
+    _ record: Span<UInt8>, by sealer: inout DatagramEncryptor, from sender: PeerName
   ) -> Bool {
     var datagram = mutableBytes(0..<(FrameKey.Layout.sleeveTextOffset &+ record.count))
     SleeveFields(sender: sender).encode(into: &datagram)
@@ -86,11 +86,11 @@ extension ScratchMemory {
 }
 
 /// Makes the segments of a GSO packet records of sleeve where its lent data are, in their order.
-private struct SegmentRecords {
+private struct SleeveSegmenter {
   /// It has the headers, as the stages have left them.
   let packet: Frame
-  let offload: Offload
-  let lent: LentData
+  let offload: GSOMetadata
+  let borrowed: BorrowedPayload
   let source: PeerName
   /// Nil for the neighbour, if that finishes checksums.
   let destination: PeerName?
@@ -99,10 +99,10 @@ private struct SegmentRecords {
   @inline(__always)
   func write(_ number: Int, from memory: borrowing FrameMemory) -> Range<Int> {
     let (layout, data): (SegmentLayout, Range<Int>) =
-      (offload.layout, lent.range(of: number, offload))
+      (offload.layout, borrowed.range(of: number, offload))
     let frameStart: Int = data.lowerBound &- layout.headerLength
     let start: Int = frameStart &- SleeveRecordHeader.length
-    var buffer: LentBytes = lent.buffer
+    var buffer: BorrowedBuffer = borrowed.buffer
     var header = buffer.mutableBytes(start..<frameStart)
     SleeveRecordFields(
       source: source, destination: destination ?? SleeveRecordFields.unfinishedDestination,

@@ -12,7 +12,7 @@ internal import Wire
 /// call. Chains are encrypted in scratch memory.
 struct EncryptStage: ~Copyable {
   let keys: FrameKeys
-  private var sealing = SealingBatch()
+  private var sealing = CryptoBatch()
   /// The queued packets; only `frames` and `verdicts` are used.
   private var packets = Batch()
   /// One bit for each queued packet that needs a UDP checksum over IPv6 after encryption.
@@ -31,7 +31,7 @@ struct EncryptStage: ~Copyable {
     port: PortIndex
   ) {
     let outer = UInt32(truncatingIfNeeded: outerLength)
-    var sealed = SealingBatch.Packet(
+    var sealed = CryptoBatch.Packet(
       offset: packet.address &+ outer, length: packet.length &- outer, key: key)
     sealed.isFragmentable = isFragmentable
     sealing.append(sealed)
@@ -107,7 +107,7 @@ struct EncryptStage: ~Copyable {
   /// Packs the frames from row `first` on that are our own and go to one endpoint in ESP, with one
   /// look at its record; returns how many they were.
   @inline(never)
-  mutating func packSealedRun(
+  mutating func packEncryptedRun(
     from first: Int, for endpoint: EndpointIndex, _ batch: inout Batch, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) -> Int {
@@ -119,7 +119,7 @@ struct EncryptStage: ~Copyable {
     while row < batch.count, batch.verdicts[row] == verdict,
       !Location(bits: batch.origins[row]).isPeer
     {
-      packSealed(batch.frames[row], record, from: .own(snapshot), &io)
+      packEncrypted(batch.frames[row], record, from: .own(snapshot), &io)
       row &+= 1
     }
     return row &- first
@@ -127,17 +127,17 @@ struct EncryptStage: ~Copyable {
 
   /// Makes a frame a packet that is sealed and sent at the latest by `flush`.
   @inline(__always)
-  mutating func packSealed(
-    _ frame: Frame, _ record: EndpointRecord, from source: MeshEntry, _ io: inout FrameIO
+  mutating func packEncrypted(
+    _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer, _ io: inout FrameIO
   ) {
-    let extra: Int = Int(record.template.extraLength)
-    let headerLength: Int = ESPEnvelope.length &+ extra
-    let longest = min(record.frameLengthMax, UInt32(ESPEnvelope.innerLengthMax &- extra))
+    let extra = Int(record.template.extraLength)
+    let headerLength: Int = ESPEncapsulation.length &+ extra
+    let longest = min(record.frameLengthMax, UInt32(ESPEncapsulation.innerLengthMax &- extra))
     guard frame.length <= longest else { return io.drop(frame, .tooLongForUnderlay) }
-    let trailerLength = ESPEnvelope.trailerLength(innerLength: Int(frame.length))
-    let behind = UInt32(truncatingIfNeeded: trailerLength &+ ESPEnvelope.tagLength)
+    let trailerLength = ESPEncapsulation.trailerLength(innerLength: Int(frame.length))
+    let behind = UInt32(truncatingIfNeeded: trailerLength &+ ESPEncapsulation.tagLength)
     guard frame.length &+ behind <= Frame.roomToChunkEnd(from: frame.address) else {
-      return sendLongSealed(frame, record, from: source, &io)
+      return sendLongEncrypted(frame, record, from: source, &io)
     }
     let sourcePort = EncapsulateStage.sourcePort(of: frame, in: io.memory)
     let packet = Frame(
@@ -149,34 +149,36 @@ struct EncryptStage: ~Copyable {
       source: source.shortID)
     var trailer = io.memory.mutableBytes(
       at: frame.address &+ frame.length, length: trailerLength)
-    ESPEnvelope.writeTrailer(into: &trailer)
+    ESPEncapsulation.writeTrailer(into: &trailer)
     if io.memory.mayPassClass(frame, by: record.template) {
       io.memory.copyClass(
         record.template.copiedClass, outwardsOf: packet, headerLength: headerLength)
     }
     if packets.count == Batch.capacity { flush(&io) }
     append(
-      packet, sealedFrom: ESPEnvelope.outerLength &+ extra, key: record.sealing, port: record.port)
+      packet, sealedFrom: ESPEncapsulation.outerLength &+ extra, key: record.sealing,
+      port: record.port)
   }
 
   /// Seals a frame that is in several chunks, or will be, elsewhere, and sends it after those that
   /// wait.
   @inline(never)
-  private mutating func sendLongSealed(
-    _ frame: Frame, _ record: EndpointRecord, from source: MeshEntry, _ io: inout FrameIO
+  private mutating func sendLongEncrypted(
+    _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer, _ io: inout FrameIO
   ) {
     flush(&io)
-    let extra: Int = Int(record.template.extraLength)
-    let length = ESPEnvelope.packetLength(innerLength: Int(frame.length)) &+ extra
+    let extra = Int(record.template.extraLength)
+    let length = ESPEncapsulation.packetLength(innerLength: Int(frame.length)) &+ extra
     let sourcePort = EncapsulateStage.sourcePort(of: frame, in: io.memory)
-    io.memory.gather(frame, into: &io.scratch, at: ESPEnvelope.length &+ extra)
+    io.memory.gather(frame, into: &io.scratch, at: ESPEncapsulation.length &+ extra)
     io.scratch.writeESP(
       around: Int(frame.length), record, sourcePort: sourcePort, source: source.shortID)
     io.memory.give(frame)
     guard let packet = io.memory.takeChain(length: length) else {
       return io.counters.add(1, dropped: .noFrameForCopy)
     }
-    guard io.scratch.seal((ESPEnvelope.outerLength &+ extra)..<length, record.sealing, of: keys)
+    guard
+      io.scratch.seal((ESPEncapsulation.outerLength &+ extra)..<length, record.sealing, of: keys)
     else {
       return io.drop(packet, .keyMissing)
     }
@@ -208,15 +210,15 @@ extension ScratchMemory {
   mutating func writeESP(
     around innerLength: Int, _ record: EndpointRecord, sourcePort: UInt16, source: ShortID?
   ) {
-    let headerLength: Int = ESPEnvelope.length &+ Int(record.template.extraLength)
+    let headerLength: Int = ESPEncapsulation.length &+ Int(record.template.extraLength)
     var header = mutableBytes(0..<headerLength)
     record.writeESP(
       into: &header, innerLength: innerLength, sourcePort: sourcePort, source: source)
     let end = headerLength &+ innerLength
     var packet = mutableBytes(0..<end)
     passClass(record.template.copiedClass, outwardsOf: &packet, headerLength: headerLength)
-    let length = ESPEnvelope.trailerLength(innerLength: innerLength)
+    let length = ESPEncapsulation.trailerLength(innerLength: innerLength)
     var trailer = mutableBytes(end..<(end &+ length))
-    ESPEnvelope.writeTrailer(into: &trailer)
+    ESPEncapsulation.writeTrailer(into: &trailer)
   }
 }

@@ -6,15 +6,15 @@ internal import Sealing
 internal import Tables
 
 /// The peer at which a frame entered the mesh, as each overlay names it.
-struct MeshEntry: BitwiseCopyable {
+struct IngressPeer: BitwiseCopyable {
   /// For sleeve.
   let name: PeerName
   /// For VXLAN; nil if it is us, as templates have our own number.
   let shortID: ShortID?
 
   /// A frame of our own.
-  static func own(_ snapshot: ForwardingSnapshot) -> MeshEntry {
-    MeshEntry(name: snapshot.name, shortID: nil)
+  static func own(_ snapshot: ForwardingSnapshot) -> IngressPeer {
+    IngressPeer(name: snapshot.name, shortID: nil)
   }
 }
 
@@ -29,9 +29,9 @@ struct Ingress: BitwiseCopyable {
     (origin, network) = (Location(bits: batch.origins[row]), batch.networks[row])
   }
 
-  func entry(_ snapshot: ForwardingSnapshot) -> MeshEntry {
+  func entry(_ snapshot: ForwardingSnapshot) -> IngressPeer {
     guard origin.isPeer, let record = snapshot.record(of: origin) else { return .own(snapshot) }
-    return MeshEntry(name: PeerName(bits: record.name), shortID: network.source)
+    return IngressPeer(name: PeerName(bits: record.name), shortID: network.source)
   }
 }
 
@@ -67,7 +67,7 @@ struct OutputStage: ~Copyable {
   /// nothing done, if the receiver needs such frames.
   @inline(__always)
   mutating func send(
-    _ offload: Offload, of batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ offload: GSOMetadata, of batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) -> Bool {
     let (packet, verdict): (Frame, Verdict) = (batch.frames[0], batch.verdicts[0])
     let receiver = Location(bits: verdict.bits)
@@ -98,7 +98,7 @@ struct OutputStage: ~Copyable {
   ) -> Int {
     let count: Int = io.sendRun(of: &batch, from: first)
     guard count == 0, let endpoint = batch.verdicts[first].packEndpoint else { return count }
-    return encrypt.packSealedRun(from: first, for: endpoint, &batch, &io, snapshot: snapshot)
+    return encrypt.packEncryptedRun(from: first, for: endpoint, &batch, &io, snapshot: snapshot)
   }
 
   /// Consumes the frame in one row.
@@ -168,7 +168,7 @@ struct OutputStage: ~Copyable {
   /// Encapsulates and sends a frame that the worker created, or drops it if it is too long.
   @inline(never)
   mutating func send(
-    _ frame: Frame, to endpoint: EndpointIndex, from entry: MeshEntry, _ io: inout FrameIO,
+    _ frame: Frame, to endpoint: EndpointIndex, from entry: IngressPeer, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) {
     var outer = frame
@@ -189,7 +189,7 @@ struct OutputStage: ~Copyable {
   /// `source` is where the frame entered the mesh.
   @inline(never)
   private mutating func pack(
-    _ frame: Frame, for endpoint: EndpointIndex, from source: MeshEntry, _ io: inout FrameIO,
+    _ frame: Frame, for endpoint: EndpointIndex, from source: IngressPeer, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) {
     let endpoints = snapshot.endpoints
@@ -197,14 +197,14 @@ struct OutputStage: ~Copyable {
     let record = endpoints[Int(endpoint.number)]
     guard record.isResolved else { return io.drop(frame, .nextHopUnresolved) }
     guard record.overlay == .sleeve else {
-      return encrypt.packSealed(frame, record, from: source, &io)
+      return encrypt.packEncrypted(frame, record, from: source, &io)
     }
     packer.packRecord(frame, record, from: source, &encrypt, &io, snapshot: snapshot)
   }
 
   /// Sends a frame, which must fit `hop.frameLengthMax`, in a sleeve datagram of its own.
   mutating func sendAlone(
-    _ frame: Frame, to peer: PeerName, by hop: SleeveHop, from source: MeshEntry,
+    _ frame: Frame, to peer: PeerName, by hop: SleeveHop, from source: IngressPeer,
     _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     packer.sendAlone(frame, to: peer, by: hop, from: source, &encrypt, &io, snapshot: snapshot)

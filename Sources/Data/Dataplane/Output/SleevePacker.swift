@@ -8,7 +8,7 @@ internal import Wire
 internal import XDP
 
 /// A datagram of sleeve that was begun and may take further records.
-struct OpenDatagram: BitwiseCopyable {
+struct PartialDatagram: BitwiseCopyable {
   /// The UDP payload so far; without a byte if it was sent.
   var payload = Frame(address: 0, length: 0)
   /// Bytes that still fit, in the datagram as in the chunk.
@@ -21,7 +21,7 @@ struct OpenDatagram: BitwiseCopyable {
 struct SleeveHop: BitwiseCopyable {
   let template: VXLANTemplate
   /// Its addresses, if it is of IPv6.
-  let ipv6: IPv6Ends
+  let ipv6: IPv6AddressPair
   /// The place of the key; `EndpointRecord.noKey` if nothing is sealed.
   let sealing: UInt16
   let port: PortIndex
@@ -56,7 +56,7 @@ struct SleeveHop: BitwiseCopyable {
   var lengthAround: Int { outerLength &+ overhead &+ SleeveRecordHeader.length }
 
   /// Bytes before the UDP payload.
-  var outerLength: Int { SleeveEnvelope.length &+ Int(template.extraLength) }
+  var outerLength: Int { SleeveEncapsulation.length &+ Int(template.extraLength) }
 
   /// Writes those; `identification` is as for `VXLANTemplate.writeSleeve`.
   @inline(__always)
@@ -78,7 +78,7 @@ struct SleeveHop: BitwiseCopyable {
 
   /// Bytes of the longest frame that a datagram holds.
   var frameLengthMax: UInt32 {
-    let limit = SleeveEnvelope.length &+ SleeveEnvelope.payloadLengthMax &- lengthAround
+    let limit = SleeveEncapsulation.length &+ SleeveEncapsulation.payloadLengthMax &- lengthAround
     return UInt32(truncatingIfNeeded: limit)
   }
 
@@ -104,7 +104,7 @@ struct SleevePacker: ~Copyable {
 
   /// By place: which next hop; means nothing where nothing is open.
   private var keys = [16 of UInt64](repeating: 0)
-  private var datagrams = [16 of OpenDatagram](repeating: OpenDatagram())
+  private var datagrams = [16 of PartialDatagram](repeating: PartialDatagram())
   /// Places that are or were in use since the last flush.
   private(set) var placeCount = 0
   /// Datagrams that are open.
@@ -155,7 +155,8 @@ struct SleevePacker: ~Copyable {
 
   /// Adds a frame to a datagram, which is sent by `flush` at the latest.
   mutating func packRecord(
-    _ frame: Frame, _ record: EndpointRecord, from source: MeshEntry, _ encrypt: inout EncryptStage,
+    _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer,
+    _ encrypt: inout EncryptStage,
     _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     let hop = SleeveHop(record, isFragmentable: false)
@@ -176,7 +177,7 @@ struct SleevePacker: ~Copyable {
     sendOpen(at: freePlace, &encrypt, &io, snapshot: snapshot)
     let limit = min(record.datagramLengthMax, Frame.roomToChunkEnd(from: payload.address))
     keys[freePlace] = hop.key
-    datagrams[freePlace] = OpenDatagram(
+    datagrams[freePlace] = PartialDatagram(
       payload: payload, room: limit &- min(limit, payload.length), hop: hop)
     openCount &+= 1
   }
@@ -184,7 +185,7 @@ struct SleevePacker: ~Copyable {
   /// Sends a frame, which a datagram can hold, as its only record, after what is open to the same
   /// next hop.
   mutating func sendAlone(
-    _ frame: Frame, to peer: PeerName, by hop: SleeveHop, from source: MeshEntry,
+    _ frame: Frame, to peer: PeerName, by hop: SleeveHop, from source: IngressPeer,
     _ encrypt: inout EncryptStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     if let place = place(of: hop) { sendOpen(at: place, &encrypt, &io, snapshot: snapshot) }
@@ -205,7 +206,8 @@ struct SleevePacker: ~Copyable {
     var payload = frame
     let length = overhead &+ SleeveRecordHeader.length
     assert(
-      Int(frame.address) % UMEM.chunkLength >= SleeveEnvelope.length + IPv6Ends.extraLength
+      Int(frame.address) % UMEM.chunkLength >= SleeveEncapsulation.length
+        + IPv6AddressPair.extraLength
         + length,
       "every chunk has room before its frame")
     payload.address &-= UInt32(truncatingIfNeeded: length)
@@ -243,7 +245,7 @@ struct SleevePacker: ~Copyable {
   private mutating func sendOpen(
     at place: Int, _ encrypt: inout EncryptStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
-    let datagram: OpenDatagram = datagrams[place]
+    let datagram: PartialDatagram = datagrams[place]
     guard datagram.payload.length > 0 else { return }
     datagrams[place].payload.length = 0
     openCount &-= 1

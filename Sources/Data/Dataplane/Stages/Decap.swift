@@ -64,12 +64,12 @@ public enum DecapStage {
   /// Opens a frame of VXLAN over IPv4 that has nothing wrong, no options, no mark of congestion and
   /// only one piece; nil otherwise.
   @inline(__always)
-  private static func plain(_ frame: Frame, in memory: borrowing FrameMemory) -> VXLANOpened? {
+  private static func plain(_ frame: Frame, in memory: borrowing FrameMemory) -> ParsedVXLAN? {
     let least = UInt32(VXLANTemplate.length + EthernetHeader.length)
     guard frame.length &- least <= Frame.surelyWholeLengthMax &- least,
       !isMarked(frame, in: memory)
     else { return nil }
-    return VXLANOpened(
+    return ParsedVXLAN(
       memory.leadingWords(of: frame), vxlan: memory.word(of: frame, at: VXLANTemplate.length - 8),
       frameLength: Int(frame.length))
   }
@@ -80,12 +80,12 @@ public enum DecapStage {
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
   ) {
     guard !memory.isIPv6(batch.frames[row]) else { return openIPv6(&batch, row, memory, overlays) }
-    noteMark(&batch, row, memory)
+    recordMark(&batch, row, memory)
     guard !enterPlainSecurity(&batch, row, memory), !enterSleeve(&batch, row, memory, overlays)
     else { return }
-    let opening: VXLANOpening = openVXLAN(batch.frames[row], in: memory)
+    let opening: VXLANParseResult = parseVXLAN(batch.frames[row], in: memory)
     if case .rejected(.notUDP) = opening {
-      return enter(openESP(memory.bytes(of: batch.frames[row])), &batch, row)
+      return enter(parseESP(memory.bytes(of: batch.frames[row])), &batch, row)
     }
     enter(opening, &batch, row, memory, overlays)
   }
@@ -97,11 +97,11 @@ public enum DecapStage {
   ) {
     let frame: Frame = batch.frames[row]
     let head: Span<UInt8> = memory.bytes(of: frame)
-    guard let packet = IPv6Opened(head, frameLength: Int(frame.length)) else {
+    guard let packet = ParsedIPv6(head, frameLength: Int(frame.length)) else {
       batch.verdicts[row] = .drop(.outerMalformed)
       return
     }
-    noteMark(packet.trafficClass, &batch, row)
+    recordMark(packet.trafficClass, &batch, row)
     if packet.nextHeader == IPProtocol.esp { return enter(packet.security(head), &batch, row) }
     guard !enterSleeve(packet.datagram(head), &batch, row, overlays) else { return }
     enter(packet.vxlan(head), &batch, row, memory, overlays)
@@ -109,7 +109,7 @@ public enum DecapStage {
 
   @inline(__always)
   private static func enter(
-    _ opening: VXLANOpening, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opening: VXLANParseResult, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ overlays: OverlayView
   ) {
     switch opening {
@@ -125,14 +125,14 @@ public enum DecapStage {
   }
 
   /// Opens a frame of VXLAN in however many pieces; the headers of a chain have no options.
-  private static func openVXLAN(
+  private static func parseVXLAN(
     _ frame: Frame, in memory: borrowing FrameMemory
-  ) -> VXLANOpening {
-    guard frame.isChained else { return Wire.openVXLAN(memory.bytes(of: frame)) }
-    let opened = VXLANOpened(
+  ) -> VXLANParseResult {
+    guard frame.isChained else { return Wire.parseVXLAN(memory.bytes(of: frame)) }
+    let opened = ParsedVXLAN(
       memory.leadingWords(of: frame), vxlan: memory.word(of: frame, at: VXLANTemplate.length - 8),
       frameLength: Int(frame.length))
-    return opened.map { .opened($0) } ?? Wire.openVXLAN(memory.bytes(of: frame))
+    return opened.map { .opened($0) } ?? Wire.parseVXLAN(memory.bytes(of: frame))
   }
 
   /// Whether what is left of a frame between two headers' ends is in all of its pieces.
@@ -149,19 +149,19 @@ public enum DecapStage {
   /// Goes on with the inner frame, if the endpoint that sent it is known.
   @inline(__always)
   private static func enter(
-    _ opened: VXLANOpened, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opened: ParsedVXLAN, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ overlays: OverlayView
   ) {
     guard !overlays.mayHave(opened.destinationPort) else {
-      return enterByPort(Envelope(opened), &batch, row, memory, overlays)
+      return enterByPort(OuterHeaderFields(opened), &batch, row, memory, overlays)
     }
-    enterFromEndpoint(Envelope(opened), &batch, row, memory, overlays.snapshot)
+    enterFromEndpoint(OuterHeaderFields(opened), &batch, row, memory, overlays.snapshot)
   }
 
   /// Goes on with a frame whose port looks like one of the mesh's.
   @inline(never)
   private static func enterByPort(
-    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ overlays: OverlayView
   ) {
     if opened.destinationPort == overlays.meshPort {
@@ -173,14 +173,14 @@ public enum DecapStage {
 
   @inline(__always)
   private static func enterFromEndpoint(
-    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) {
     let sources = snapshot.sources
     let key = SnapshotKey.source(opened.source, opened.network, seed: sources.seed)
     let value = sources.probe(from: sources.home(of: key), for: key)
     guard value != PagedTableReader.missing else {
-      return enterFromStranger(opened, &batch, row, memory, snapshot)
+      return enterFromUnknownSender(opened, &batch, row, memory, snapshot)
     }
     batch.frames[row].address &+= opened.innerOffset
     batch.frames[row].length = opened.innerLength
@@ -189,8 +189,8 @@ public enum DecapStage {
 
   /// From no endpoint: perhaps from a peer that we dialled at a port of its own.
   @inline(never)
-  private static func enterFromStranger(
-    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+  private static func enterFromUnknownSender(
+    _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) {
     guard snapshot.isOtherMeshPort(opened.destinationPort) else {
@@ -216,13 +216,13 @@ public enum DecapStage {
   /// One that came in ESP was opened with a key of the neighbour's by now.
   @inline(never)
   static func enterFromMesh(
-    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) {
-    let isSealed = batch.verdicts[row] == .decrypt
-    var verdict = judge(opened, isSealed: isSealed, &batch.origins[row], snapshot)
-    if verdict == .drop(.endpointUnknown), !isSealed {
-      verdict = judgeStranger(opened, &batch, row, memory, snapshot)
+    let isEncrypted = batch.verdicts[row] == .decrypt
+    var verdict = evaluate(opened, isEncrypted: isEncrypted, &batch.origins[row], snapshot)
+    if verdict == .drop(.endpointUnknown), !isEncrypted {
+      verdict = evaluateUnknownSender(opened, &batch, row, memory, snapshot)
     }
     batch.verdicts[row] = verdict
     guard verdict.isAlive else { return }
@@ -237,12 +237,13 @@ public enum DecapStage {
   /// Undecided if the frame is for us, a relay if it is for another peer; `origin` becomes the peer
   /// whose frame it is.
   @inline(__always)
-  private static func judge(
-    _ opened: Envelope, isSealed: Bool, _ origin: inout UInt32, _ snapshot: ForwardingSnapshot
+  private static func evaluate(
+    _ opened: OuterHeaderFields, isEncrypted: Bool, _ origin: inout UInt32,
+    _ snapshot: ForwardingSnapshot
   ) -> Verdict {
     let neighbour = snapshot.neighbour(at: opened.source)
     guard neighbour != PagedTableReader.missing else { return .drop(.endpointUnknown) }
-    guard neighbour == 0 || isSealed else { return .drop(.notSealed) }
+    guard neighbour == 0 || isEncrypted else { return .drop(.notSealed) }
     let own = snapshot.shortID
     let (source, destination) = (opened.network.source, opened.network.destination)
     guard own != source.number else { return .drop(.meshLoop) }
@@ -260,15 +261,15 @@ public enum DecapStage {
   /// Undecided if a packet from no neighbour's address may be a neighbour's heartbeat all the same,
   /// from an address that we do not know yet: one to us, over a link that takes what is in clear.
   @inline(never)
-  private static func judgeStranger(
-    _ opened: Envelope, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+  private static func evaluateUnknownSender(
+    _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) -> Verdict {
     let frame = batch.frames[row]
     let inner = Frame(
       address: frame.address &+ opened.innerOffset,
       length: opened.innerLength)
-    guard SleeveSpecialFrame.isSpecial(memory.bytes(of: inner)),
+    guard SleeveControlFrame.isControlFrame(memory.bytes(of: inner)),
       snapshot.shortID != PeerEntry.nobody,
       opened.network.destination.number == snapshot.shortID,
       let sender = snapshot.peer(opened.network.source),
@@ -282,7 +283,7 @@ public enum DecapStage {
   /// routes, two of them would toss it back and forth.
   @inline(__always)
   private static func relay(
-    to peer: EndpointIndex, _ opened: Envelope, _ snapshot: ForwardingSnapshot
+    to peer: EndpointIndex, _ opened: OuterHeaderFields, _ snapshot: ForwardingSnapshot
   ) -> Verdict {
     let endpoints = snapshot.endpoints
     guard Int(peer.number) < endpoints.count else { return .drop(.nextHopUnresolved) }
@@ -302,15 +303,15 @@ public enum DecapStage {
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory
   ) -> Bool {
     let frame = batch.frames[row]
-    guard frame.length >= UInt32(LeadingWords.length),
-      let opened = ESPOpened(memory.leadingWords(of: frame), frameLength: Int(frame.length))
+    guard frame.length >= UInt32(HeaderWords.length),
+      let opened = ParsedESP(memory.leadingWords(of: frame), frameLength: Int(frame.length))
     else { return false }
     enter(opened, &batch, row)
     return true
   }
 
   /// Goes on with what is whole, but no UDP: with a packet of ESP, or not at all.
-  static func enter(_ opening: ESPOpening, _ batch: inout Batch, _ row: Int) {
+  static func enter(_ opening: ESPParseResult, _ batch: inout Batch, _ row: Int) {
     switch opening {
     case .opened(let opened): enter(opened, &batch, row)
     case .tooShort: batch.verdicts[row] = .drop(.outerMalformed)
@@ -319,7 +320,7 @@ public enum DecapStage {
   }
 
   /// The frame is the packet from its SPI on from here on.
-  private static func enter(_ opened: ESPOpened, _ batch: inout Batch, _ row: Int) {
+  private static func enter(_ opened: ParsedESP, _ batch: inout Batch, _ row: Int) {
     guard hasPieces(batch.frames[row], from: opened.offset, length: opened.length) else {
       batch.verdicts[row] = .drop(.outerMalformed)
       return
@@ -330,7 +331,7 @@ public enum DecapStage {
     batch.associations[row] = SecurityAssociation(
       address: opened.destination, identifier: opened.identifier)
     batch.verdicts[row] = .decrypt
-    batch.sealedCount &+= 1
+    batch.encryptedCount &+= 1
   }
 
   /// Goes on with a datagram of sleeve, if that is what came: the frame is its payload from here
@@ -345,7 +346,7 @@ public enum DecapStage {
   /// The same with the row's datagram, if it has one.
   @inline(__always)
   static func enterSleeve(
-    _ opened: UDPOpened?, _ batch: inout Batch, _ row: Int, _ overlays: OverlayView
+    _ opened: ParsedUDP?, _ batch: inout Batch, _ row: Int, _ overlays: OverlayView
   ) -> Bool {
     let frame = batch.frames[row]
     guard overlays.sleevePort != 0, let opened, opened.destinationPort == overlays.sleevePort
@@ -358,26 +359,26 @@ public enum DecapStage {
     batch.frames[row].length = UInt32(truncatingIfNeeded: opened.payloadLength)
     batch.senders[row] = opened.source
     batch.verdicts[row] = .unpack
-    batch.sealedCount &+= 1
+    batch.encryptedCount &+= 1
     return true
   }
 
   /// A whole UDP datagram; of a chain the headers have no options.
   @inline(__always)
-  private static func datagram(_ frame: Frame, in memory: borrowing FrameMemory) -> UDPOpened? {
-    if frame.length >= UInt32(LeadingWords.length),
-      let opened = UDPOpened(memory.leadingWords(of: frame), frameLength: Int(frame.length))
+  private static func datagram(_ frame: Frame, in memory: borrowing FrameMemory) -> ParsedUDP? {
+    if frame.length >= UInt32(HeaderWords.length),
+      let opened = ParsedUDP(memory.leadingWords(of: frame), frameLength: Int(frame.length))
     {
       return opened
     }
-    return frame.isChained ? nil : UDPOpened(memory.bytes(of: frame))
+    return frame.isChained ? nil : ParsedUDP(memory.bytes(of: frame))
   }
 }
 
-/// What is needed of a `VXLANOpened`, in four registers.
+/// What is needed of a `ParsedVXLAN`, in four registers.
 ///
 /// A larger argument goes over the stack, and is put there for every frame, call or no call.
-struct Envelope: BitwiseCopyable {
+struct OuterHeaderFields: BitwiseCopyable {
   let source: UnderlayAddress
   let network: VirtualNetwork
   let destinationPort: UInt16
@@ -387,7 +388,7 @@ struct Envelope: BitwiseCopyable {
   let innerLength: UInt32
 
   @inline(__always)
-  init(_ opened: VXLANOpened) {
+  init(_ opened: ParsedVXLAN) {
     (source, network, destinationPort) = (opened.source, opened.network, opened.destinationPort)
     innerOffset = UInt32(truncatingIfNeeded: opened.innerOffset)
     innerLength = UInt32(truncatingIfNeeded: opened.innerLength)

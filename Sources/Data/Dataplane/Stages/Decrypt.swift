@@ -9,7 +9,7 @@ internal import Wire
 /// Authenticates and decrypts ESP packets and sleeve datagrams in place.
 struct DecryptStage: ~Copyable {
   private let keys: FrameKeys
-  private var packets = SealingBatch()
+  private var packets = CryptoBatch()
   /// By place in `packets`: the batch's row.
   private var rows = [64 of UInt8](repeating: 0)
 
@@ -23,7 +23,7 @@ struct DecryptStage: ~Copyable {
   @inline(never)
   mutating func process(_ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot) {
     packets.removeAll()
-    var link = SecurityLink()
+    var link = ESPLinkCache()
     for row in batch.rows {
       if batch.verdicts[row] == .decrypt {
         gatherPacket(row, &link, &batch, &io, snapshot: snapshot)
@@ -33,7 +33,7 @@ struct DecryptStage: ~Copyable {
     }
     guard packets.count > 0 else { return }
     open(in: &io.memory)
-    for place in 0..<min(packets.count, SealingBatch.capacity) {
+    for place in 0..<min(packets.count, CryptoBatch.capacity) {
       let row = Int(rows[place])
       let outcome = packets.outcome(of: place)
       if batch.verdicts[row] == .decrypt {
@@ -44,17 +44,19 @@ struct DecryptStage: ~Copyable {
     }
   }
 
-  /// Decrypts up to `SealingBatch.capacity` datagrams of a GRO packet in the driver's buffer.
-  mutating func open(_ numbers: Range<Int>, of offload: Offload, _ lent: LentData, _ link: LinkKeys)
-  {
+  /// Decrypts up to `CryptoBatch.capacity` datagrams of a GRO packet in the driver's buffer.
+  mutating func open(
+    _ numbers: Range<Int>, of offload: GSOMetadata, _ borrowed: BorrowedPayload,
+    _ link: DecryptionKeys
+  ) {
     packets.removeAll()
     for number in numbers {
-      let range: Range<Int> = lent.range(of: number, offload)
+      let range: Range<Int> = borrowed.range(of: number, offload)
       let datagram = Frame(address: UInt32(range.lowerBound), length: UInt32(range.count))
       append(datagram, row: 0, keys: link)
     }
-    var buffer: LentBytes = lent.buffer
-    var bytes = buffer.mutableBytes(0..<lent.buffer.count)
+    var buffer: BorrowedBuffer = borrowed.buffer
+    var bytes = buffer.mutableBytes(0..<borrowed.buffer.count)
     keys.open(&packets, in: &bytes)
   }
 
@@ -72,10 +74,10 @@ struct DecryptStage: ~Copyable {
 
   /// Adds the packet in a row, which is in one chunk.
   @inline(__always)
-  private mutating func append(_ frame: Frame, row: Int, keys: LinkKeys) {
-    var packet = SealingBatch.Packet(
+  private mutating func append(_ frame: Frame, row: Int, keys: DecryptionKeys) {
+    var packet = CryptoBatch.Packet(
       offset: frame.address, length: frame.length, key: keys.opening)
-    packet.formerKey = keys.formerOpening
+    packet.formerKey = keys.previousReceiveKey
     rows[packets.count] = UInt8(truncatingIfNeeded: row)
     packets.append(packet)
   }
@@ -86,11 +88,11 @@ struct DecryptStage: ~Copyable {
   /// and one that came over no link is dropped.
   @inline(__always)
   private mutating func gatherPacket(
-    _ row: Int, _ link: inout SecurityLink, _ batch: inout Batch, _ io: inout FrameIO,
+    _ row: Int, _ link: inout ESPLinkCache, _ batch: inout Batch, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) {
     let identifier = batch.associations[row].identifier
-    if !link.isLink(of: identifier) { link = SecurityLink.find(identifier, snapshot) }
+    if !link.isLink(of: identifier) { link = ESPLinkCache.find(identifier, snapshot) }
     let (linkKeys, refusal) = link.keys(from: batch.senders[address: row])
     if let refusal {
       batch.verdicts[row] = .drop(refusal)
@@ -103,7 +105,7 @@ struct DecryptStage: ~Copyable {
 
   @inline(never)
   private mutating func openLongPacket(
-    _ row: Int, _ link: LinkKeys, _ batch: inout Batch, _ io: inout FrameIO,
+    _ row: Int, _ link: DecryptionKeys, _ batch: inout Batch, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) {
     let packet = batch.frames[row]
@@ -112,7 +114,7 @@ struct DecryptStage: ~Copyable {
       batch.verdicts[row] = .drop(Self.reason(ofPacket: outcome))
       return
     }
-    let opened = VXLANOpened(
+    let opened = ParsedVXLAN(
       packet: io.scratch.bytes(Int(packet.length)), source: batch.senders[address: row],
       destination: batch.associations[row].address)
     if let opened {
@@ -125,14 +127,14 @@ struct DecryptStage: ~Copyable {
   /// Goes on with what is in a packet, or drops it.
   @inline(__always)
   private mutating func endPacket(
-    _ row: Int, _ outcome: SealingBatch.Outcome, _ batch: inout Batch, _ io: inout FrameIO,
+    _ row: Int, _ outcome: CryptoBatch.Outcome, _ batch: inout Batch, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) {
     guard outcome == .done else {
       batch.verdicts[row] = .drop(Self.reason(ofPacket: outcome))
       return
     }
-    let opened = VXLANOpened(
+    let opened = ParsedVXLAN(
       packet: io.memory.bytes(of: batch.frames[row]), source: batch.senders[address: row],
       destination: batch.associations[row].address)
     enter(opened, row, &batch, &io, snapshot: snapshot)
@@ -141,14 +143,14 @@ struct DecryptStage: ~Copyable {
   /// Goes on with what was in a packet, if it is what neighbours seal.
   @inline(__always)
   private mutating func enter(
-    _ opened: VXLANOpened?, _ row: Int, _ batch: inout Batch, _ io: inout FrameIO,
+    _ opened: ParsedVXLAN?, _ row: Int, _ batch: inout Batch, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) {
     guard let opened, Self.isMeshPort(opened.destinationPort, snapshot) else {
       batch.verdicts[row] = .drop(.securityUnknown)
       return
     }
-    DecapStage.enterFromMesh(Envelope(opened), &batch, row, io.memory, snapshot)
+    DecapStage.enterFromMesh(OuterHeaderFields(opened), &batch, row, io.memory, snapshot)
   }
 
   @inline(__always)
@@ -156,7 +158,7 @@ struct DecryptStage: ~Copyable {
     port != 0 && (port == snapshot.meshPort || snapshot.isOtherMeshPort(port))
   }
 
-  private static func reason(ofPacket outcome: SealingBatch.Outcome) -> DropReason {
+  private static func reason(ofPacket outcome: CryptoBatch.Outcome) -> DropReason {
     switch outcome {
     case .replayed: .replayed
     case .malformed: .outerMalformed
@@ -189,11 +191,11 @@ struct DecryptStage: ~Copyable {
       return
     }
     batch.links[row] = link
-    gatherDatagram(row, LinkKeys(record), &batch, &io)
+    gatherDatagram(row, DecryptionKeys(record), &batch, &io)
   }
 
   private mutating func gatherDatagram(
-    _ row: Int, _ link: LinkKeys, _ batch: inout Batch, _ io: inout FrameIO
+    _ row: Int, _ link: DecryptionKeys, _ batch: inout Batch, _ io: inout FrameIO
   ) {
     let frame = batch.frames[row]
     if link.opening == EndpointRecord.noKey {
@@ -210,7 +212,7 @@ struct DecryptStage: ~Copyable {
   /// A datagram that opened is its records from here on.
   @inline(__always)
   private mutating func endDatagram(
-    _ row: Int, _ outcome: SealingBatch.Outcome, _ batch: inout Batch
+    _ row: Int, _ outcome: CryptoBatch.Outcome, _ batch: inout Batch
   ) {
     guard let reason = DropReason(datagram: outcome) else {
       return skip(FrameKey.Layout.sleeveTextOffset, of: row, &batch)
@@ -229,7 +231,7 @@ struct DecryptStage: ~Copyable {
 extension DropReason {
   /// Why a datagram of sleeve ends that was to be opened; nil if it has opened.
   @inline(__always)
-  init?(datagram outcome: SealingBatch.Outcome) {
+  init?(datagram outcome: CryptoBatch.Outcome) {
     switch outcome {
     case .done: return nil
     case .replayed: self = .replayed
@@ -240,29 +242,29 @@ extension DropReason {
 }
 
 /// What opens the packets of a link.
-struct LinkKeys: BitwiseCopyable {
+struct DecryptionKeys: BitwiseCopyable {
   let opening: UInt16
-  let formerOpening: UInt16
+  let previousReceiveKey: UInt16
 
   /// None.
   init() {
     opening = FrameKeys.none
-    formerOpening = FrameKeys.none
+    previousReceiveKey = FrameKeys.none
   }
 
   /// The keys of a link's record.
   @inline(__always)
   init(_ record: EndpointRecord) {
     opening = record.opening
-    formerOpening = record.formerOpening
+    previousReceiveKey = record.previousReceiveKey
   }
 }
 
 /// The link that packets of ESP with one SPI come over, so that it is looked up once for packets in
 /// a row.
-private struct SecurityLink: BitwiseCopyable {
+private struct ESPLinkCache: BitwiseCopyable {
   private let identifier: UInt64
-  private let keys: LinkKeys
+  private let keys: DecryptionKeys
   private let address: UnderlayAddress
   private let isResolved: Bool
   /// Why nothing with this SPI is taken, if so.
@@ -274,7 +276,7 @@ private struct SecurityLink: BitwiseCopyable {
   /// There is no link, so nothing is taken.
   private init(identifier: UInt64, refusal: DropReason) {
     self.identifier = identifier
-    keys = LinkKeys()
+    keys = DecryptionKeys()
     address = UnderlayAddress.any
     isResolved = false
     self.refusal = refusal
@@ -282,7 +284,7 @@ private struct SecurityLink: BitwiseCopyable {
 
   private init(identifier: UInt64, _ record: EndpointRecord) {
     self.identifier = identifier
-    keys = LinkKeys(record)
+    keys = DecryptionKeys(record)
     address = record.destination
     isResolved = record.isResolved
     refusal = record.isReceiving ? nil : .endpointUnknown
@@ -294,18 +296,18 @@ private struct SecurityLink: BitwiseCopyable {
 
   /// Looks up the one of an SPI.
   @inline(never)
-  static func find(_ identifier: UInt32, _ snapshot: ForwardingSnapshot) -> SecurityLink {
+  static func find(_ identifier: UInt32, _ snapshot: ForwardingSnapshot) -> ESPLinkCache {
     let endpoints = snapshot.endpoints
     guard let link = snapshot.link(ofSecurity: identifier), Int(link.number) < endpoints.count
-    else { return SecurityLink(identifier: UInt64(identifier), refusal: .securityUnknown) }
-    return SecurityLink(identifier: UInt64(identifier), endpoints[Int(link.number)])
+    else { return ESPLinkCache(identifier: UInt64(identifier), refusal: .securityUnknown) }
+    return ESPLinkCache(identifier: UInt64(identifier), endpoints[Int(link.number)])
   }
 
   /// What opens a packet that came from `source`, or why it is not opened.
   ///
   /// As long as the link is not resolved, its address is not known either.
   @inline(__always)
-  func keys(from source: UnderlayAddress) -> (keys: LinkKeys, refusal: DropReason?) {
+  func keys(from source: UnderlayAddress) -> (keys: DecryptionKeys, refusal: DropReason?) {
     let isOther = isResolved && address != source
     return (keys, refusal ?? (isOther ? .endpointUnknown : nil))
   }

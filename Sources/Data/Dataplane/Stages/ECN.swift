@@ -40,14 +40,14 @@ extension DecapStage {
   }
 
   /// Keeps what the outer header of a row says, until the inner one can be read.
-  static func noteMark(_ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory) {
+  static func recordMark(_ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory) {
     guard isMarked(batch.frames[row], in: memory) else { return }
-    noteMark(UInt8(memory.word(of: batch.frames[row], at: 8) >> 56), &batch, row)
+    recordMark(UInt8(memory.word(of: batch.frames[row], at: 8) >> 56), &batch, row)
   }
 
   /// The same for a traffic class that was read already.
   @inline(__always)
-  static func noteMark(_ outer: UInt8, _ batch: inout Batch, _ row: Int) {
+  static func recordMark(_ outer: UInt8, _ batch: inout Batch, _ row: Int) {
     guard outer & 1 != 0 else { return }
     batch.markedRows |= 1 &<< UInt64(truncatingIfNeeded: row)
     batch.outerClasses[row] = outer

@@ -91,7 +91,7 @@ public enum EncapsulateStage {
     _ frame: Frame, for endpoint: EndpointIndex, _ memory: inout FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) -> UInt32 {
-    if frame.length >= LeadingWords.length, let hash = flowHash(memory.leadingWords(of: frame)) {
+    if frame.length >= HeaderWords.length, let hash = flowHash(memory.leadingWords(of: frame)) {
       // It is IPv4, whose protocol is byte 23.
       let isTCP: Bool = UInt8(memory.word(of: frame, at: 16) >> 56) == IPProtocol.tcp
       guard isTCP, memory.mayBeSYN(frame) else { return hash }
@@ -143,7 +143,7 @@ public enum EncapsulateStage {
 
   @inline(__always)
   private static func hash(of frame: Frame, in memory: borrowing FrameMemory) -> UInt32 {
-    if frame.length >= LeadingWords.length, let hash = flowHash(memory.leadingWords(of: frame)) {
+    if frame.length >= HeaderWords.length, let hash = flowHash(memory.leadingWords(of: frame)) {
       return hash
     }
     return flowHash(memory.bytes(of: frame))

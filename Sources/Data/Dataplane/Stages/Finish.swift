@@ -4,7 +4,7 @@ internal import Forwarding
 internal import Tables
 internal import Wire
 
-/// Finishes checksums that hosts next to us left to a NIC (`UnfinishedChecksum`).
+/// Finishes checksums that hosts next to us left to a NIC (`PartialChecksum`).
 ///
 /// A kernel's VXLAN device does so if its packets go to a veth or to a virtual machine of the same
 /// host: there no NIC comes between, and what says so travels beside the packet, where neither an
@@ -16,15 +16,15 @@ internal import Wire
 /// none came for long.
 struct FinishStage {
   /// Batches of which all checksums are looked at, as one was unfinished lately.
-  private var unfinishedPatience: UInt32 = 0
+  private var unfinishedTimeout: UInt32 = 0
   /// Whether a breath found nothing since a checksum was looked at.
   var isRested: Bool = true
 
   /// Finishes checksums and clamps the MSS of frames from the overlay; runs after look-up.
   @inline(__always)
-  mutating func process(_ batch: inout Batch, _ io: inout FrameIO, breathNumber: UInt32) {
-    if isRested || unfinishedPatience > 0 || breathNumber & Self.checksumMask == 0 {
-      lookAtChecksums(&batch, &io)
+  mutating func process(_ batch: inout Batch, _ io: inout FrameIO, iterationNumber: UInt32) {
+    if isRested || unfinishedTimeout > 0 || iterationNumber & Self.checksumMask == 0 {
+      inspectChecksums(&batch, &io)
     }
     for row in batch.rows
     where batch.verdicts[row].isForPort && io.memory.mayBeSYN(batch.frames[row]) {
@@ -37,26 +37,26 @@ struct FinishStage {
   private static var checksumMask: UInt32 { 7 }
 
   @inline(never)
-  private mutating func lookAtChecksums(_ batch: inout Batch, _ io: inout FrameIO) {
+  private mutating func inspectChecksums(_ batch: inout Batch, _ io: inout FrameIO) {
     isRested = false
-    if unfinishedPatience > 0 || io.memory.mayBeUnfinished(batch.frames[0]) {
+    if unfinishedTimeout > 0 || io.memory.mayBePartial(batch.frames[0]) {
       finishAll(&batch, &io)
     }
   }
 
   /// Batches without an unfinished checksum after which not all frames are looked at any more.
-  private static var unfinishedPatienceMax: UInt32 { 1 << 20 }
+  private static var unfinishedTimeoutMax: UInt32 { 1 << 20 }
 
   /// Finishes the checksums of all frames of the batch that need it, but for those that do not fit
-  /// their port: they may be cut into segments yet (`Output+TooLong.swift`).
+  /// their port: they may be cut into segments yet (`Output+MTU.swift`).
   private mutating func finishAll(_ batch: inout Batch, _ io: inout FrameIO) {
-    unfinishedPatience = max(unfinishedPatience, 1) &- 1
+    unfinishedTimeout = max(unfinishedTimeout, 1) &- 1
     for row in batch.rows where batch.verdicts[row].isAlive && batch.verdicts[row].isFrame {
       let frame = batch.frames[row]
-      guard io.memory.mayBeUnfinished(frame), fits(frame, batch.verdicts[row], &io),
+      guard io.memory.mayBePartial(frame), fits(frame, batch.verdicts[row], &io),
         io.memory.finishChecksum(of: frame)
       else { continue }
-      unfinishedPatience = Self.unfinishedPatienceMax
+      unfinishedTimeout = Self.unfinishedTimeoutMax
     }
   }
 
@@ -82,12 +82,12 @@ struct FinishStage {
 extension FrameMemory {
   /// Whether a frame is worth a look at its checksum.
   @inline(__always)
-  func mayBeUnfinished(_ frame: Frame) -> Bool {
+  func mayBePartial(_ frame: Frame) -> Bool {
     guard frame.length >= FrameMemory.datagramFrameLengthMin else { return false }
     let words = leadingWords(of: frame)
     guard let offset = words.checksumWordOffset else { return words.mayHaveOtherChecksum }
     guard Int(frame.length) >= offset &+ 8 else { return false }
-    return words.mayBeUnfinished(word(of: frame, at: offset))
+    return words.mayBePartial(word(of: frame, at: offset))
   }
 
   /// Ethernet, IPv4 and UDP.
@@ -96,7 +96,7 @@ extension FrameMemory {
   /// Finishes a frame's checksum; false, with nothing done, if it needs nothing.
   @inline(never)
   mutating func finishChecksum(of frame: Frame) -> Bool {
-    guard let found = UnfinishedChecksum(bytes(of: frame), frameLength: Int(frame.length)),
+    guard let found = PartialChecksum(bytes(of: frame), frameLength: Int(frame.length)),
       let checksum = found.finished(sum(of: frame, found.covered))
     else { return false }
     let place = frame.address &+ UInt32(truncatingIfNeeded: found.place)
@@ -134,7 +134,7 @@ extension FrameMemory {
   @inline(__always)
   func mayBeSYN(_ frame: Frame) -> Bool {
     guard frame.length >= FrameMemory.segmentSizeFrameLengthMin else { return false }
-    return leadingWords(of: frame).mayBeSYN(word(of: frame, at: LeadingWords.length))
+    return leadingWords(of: frame).mayBeSYN(word(of: frame, at: HeaderWords.length))
   }
 
   /// Ethernet, IPv4 and TCP with an option.

@@ -13,15 +13,15 @@ internal import Wire
 /// those that come. Each travels by itself, so that its length is the length that is tested, and
 /// without regard to what is believed to fit.
 struct HeartbeatStage: ~Copyable {
-  private var orders: ConsumerRing<ControlOrder>
+  private var controlRequests: ConsumerRing<ControlFrameRequest>
   private var controlFrames: ProducerRing<ControlFrame>
   /// Reports appended since they were last published.
   private(set) var reportCount: UInt64 = 0
   /// Limits the rate of reports about heartbeats from unknown addresses.
   private var strangers = TokenBucket()
 
-  init(_ ends: WorkerEnds) {
-    orders = ends.orders.consumerHalf()
+  init(_ ends: WorkerResources) {
+    controlRequests = ends.controlRequests.consumerHalf()
     controlFrames = ends.controlFrames.producerHalf()
   }
 
@@ -31,28 +31,28 @@ struct HeartbeatStage: ~Copyable {
   private static var ordersMax: Int { 256 }
 
   @inline(__always)
-  mutating func hasOrders() -> Bool { orders.refreshedReadyCount() > 0 }
+  mutating func hasOrders() -> Bool { controlRequests.refreshedReadyCount() > 0 }
 
   /// Makes and sends the frames that the control plane ordered; returns how many orders it took.
   @inline(never)
-  mutating func takeOrders(
+  mutating func takeControlRequests(
     _ output: inout OutputStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) -> Int {
     var count = 0
     io.counters.begin()
-    while count < Self.ordersMax, let order = orders.next() {
-      carryOut(order, &output, &io, snapshot: snapshot)
+    while count < Self.ordersMax, let order = controlRequests.next() {
+      execute(order, &output, &io, snapshot: snapshot)
       count &+= 1
     }
     output.flush(&io, snapshot: snapshot)
     io.counters.end()
-    orders.release()
+    controlRequests.release()
     return count
   }
 
   /// Carries out one order; nothing becomes of it if the link is gone or leads nowhere.
-  private mutating func carryOut(
-    _ order: ControlOrder, _ output: inout OutputStage, _ io: inout FrameIO,
+  private mutating func execute(
+    _ order: ControlFrameRequest, _ output: inout OutputStage, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) {
     let name = PeerName(bits: order.name)
@@ -75,7 +75,7 @@ struct HeartbeatStage: ~Copyable {
   }
 
   /// The frame that was ordered; nil if too few chunks are free.
-  private mutating func make(_ order: ControlOrder, _ io: inout FrameIO) -> Frame? {
+  private mutating func make(_ order: ControlFrameRequest, _ io: inout FrameIO) -> Frame? {
     let length = min(max(Int(order.frameLength), Self.leastLength(of: order)), Int(UInt16.max))
     guard let frame = io.memory.takeChain(length: length) else { return nil }
     io.scratch.clear(length)
@@ -83,7 +83,7 @@ struct HeartbeatStage: ~Copyable {
       var bytes = io.scratch.mutableBytes(0..<length)
       bytes.store(order.connectionUID, at: EthernetHeader.length)
       if order.overlay == .vxlan {
-        bytes.store(UInt16(truncatingIfNeeded: length), at: SleeveSpecialFrame.heartbeatLength)
+        bytes.store(UInt16(truncatingIfNeeded: length), at: SleeveControlFrame.heartbeatLength)
       }
     }
     io.memory.write(io.scratch, length: length, into: frame)
@@ -91,9 +91,9 @@ struct HeartbeatStage: ~Copyable {
   }
 
   /// The Ethernet header; of a heartbeat the connection, too, and by VXLAN the length behind it.
-  private static func leastLength(of order: ControlOrder) -> Int {
+  private static func leastLength(of order: ControlFrameRequest) -> Int {
     guard order.isHeartbeat else { return EthernetHeader.length }
-    return SleeveSpecialFrame.heartbeatLength &+ (order.overlay == .vxlan ? 2 : 0)
+    return SleeveControlFrame.heartbeatLength &+ (order.overlay == .vxlan ? 2 : 0)
   }
 
   // MARK: Reports

@@ -21,7 +21,7 @@ public enum IsolateStage {
       if batch.sourceKeys[row] != own.station {
         batch.verdicts[row] = .drop(.macSpoofed)
       } else if !isIPv4(frame, memory, from: address, mask: .max),
-        let reason = objection(to: memory.bytes(of: frame), own, snapshot)
+        let reason = rejectionReason(to: memory.bytes(of: frame), own, snapshot)
       {
         batch.verdicts[row] = .drop(reason)
       }
@@ -56,12 +56,14 @@ public enum IsolateStage {
     _ port: PortIndex, _ frame: Frame, from origin: Location, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) -> Bool {
-    guard let own = snapshot.guard(of: port), origin != snapshot.guardTerms.gateway else {
+    guard let own = snapshot.guard(of: port), origin != snapshot.isolationParameters.gateway else {
       return true
     }
     let bytes = memory.bytes(of: frame)
     guard let (type, start) = payload(of: bytes) else { return false }
-    if type == ipv6 { return hears(ipv6: bytes.extracting(droppingFirst: start), own, snapshot) }
+    if type == ipv6 {
+      return mayReceive(ipv6: bytes.extracting(droppingFirst: start), own, snapshot)
+    }
     let place = start &+ (type == ipv4 ? 12 : 14)
     guard type == ipv4 || type == arp, place &+ 4 <= bytes.count else { return true }
     return snapshot.isNear(bytes.loadUInt32(at: place), to: own)
@@ -98,8 +100,8 @@ public enum IsolateStage {
 
   /// Why a container may not send a frame that has its MAC address; nil if it may.
   @inline(never)
-  private static func objection(
-    to bytes: Span<UInt8>, _ own: PortGuard, _ snapshot: ForwardingSnapshot
+  private static func rejectionReason(
+    to bytes: Span<UInt8>, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
   ) -> DropReason? {
     guard let (type, start) = payload(of: bytes) else { return .etherTypeRefused }
     let packet = bytes.extracting(droppingFirst: start)
@@ -117,9 +119,9 @@ public enum IsolateStage {
       // A probe names no sender (RFC 5227, section 2.1.1).
       let sender = packet.loadUInt32(at: 14)
       return sender == 0 || snapshot.has(sender, own.addresses) ? nil : .addressSpoofed
-    case ipv6: return objection(toIPv6: packet, own, snapshot)
+    case ipv6: return rejectionReason(toIPv6: packet, own, snapshot)
     default:
-      return snapshot.matches(UInt64(type), snapshot.guardTerms.etherTypes)
+      return snapshot.matches(UInt64(type), snapshot.isolationParameters.etherTypes)
         ? nil : .etherTypeRefused
     }
   }
@@ -128,15 +130,16 @@ public enum IsolateStage {
 extension ForwardingSnapshot {
   /// Nil if the port is not isolated.
   @inline(__always)
-  fileprivate func `guard`(of port: PortIndex) -> PortGuard? {
+  fileprivate func `guard`(of port: PortIndex) -> PortIsolation? {
     guard Int(port.number) < guards.count else { return nil }
     let found = guards[Int(port.number)]
     return found.station == 0 ? nil : found
   }
 
   /// Whether an address is in one of a port's subnets, or in none that is kept apart.
-  func isNear(_ address: UInt32, to own: PortGuard) -> Bool {
-    matches(UInt64(address), own.addresses) || !matches(UInt64(address), guardTerms.subnets)
+  func isNear(_ address: UInt32, to own: PortIsolation) -> Bool {
+    matches(UInt64(address), own.addresses)
+      || !matches(UInt64(address), isolationParameters.subnets)
   }
 
   func matches(_ bits: UInt64, _ list: PatternList) -> Bool {
@@ -156,10 +159,10 @@ extension ForwardingSnapshot {
 // no subnet, so it serves to ask for neighbours and for nothing else.
 extension IsolateStage {
   /// Why a container may not send a packet; nil if it may.
-  static func objection(
-    toIPv6 bytes: Span<UInt8>, _ own: PortGuard, _ snapshot: ForwardingSnapshot
+  static func rejectionReason(
+    toIPv6 bytes: Span<UInt8>, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
   ) -> DropReason? {
-    guard let packet: IPv6Chain = IPv6Chain(bytes, at: 0) else { return .addressSpoofed }
+    guard let packet = IPv6HeaderChain(bytes, at: 0) else { return .addressSpoofed }
     // Who has no address yet asks groups without one (RFC 4862, section 5.4.2).
     let isAsking: Bool = packet.source == .unspecified && packet.destination.isMulticast
     guard isAsking || isOwn(packet.source, own, snapshot) else { return .addressSpoofed }
@@ -169,7 +172,7 @@ extension IsolateStage {
       return .addressSpoofed
     }
     guard type == 135 || type == 136 else { return nil }
-    guard let message: NeighbourMessage = NeighbourMessage(packet, in: bytes) else {
+    guard let message = NDPMessage(packet, in: bytes) else {
       return .addressSpoofed
     }
     if let named = message.station, SnapshotKey.station(named) != own.station { return .macSpoofed }
@@ -178,41 +181,41 @@ extension IsolateStage {
     }
     // Who gets such a one cannot tell from which subnet it is.
     guard !packet.source.isUnicast,
-      let sought: IPv4Address = snapshot.guardTerms.prefix?.embedded(in: message.target)
+      let sought: IPv4Address = snapshot.isolationParameters.prefix?.embedded(in: message.target)
     else { return nil }
     // A router may be in another subnet; it is asked again by a packet's own source.
     return snapshot.isNear(sought.bits, to: own) ? nil : .otherSubnet
   }
 
   /// Whether a container may receive a packet that is not its own host's.
-  static func hears(
-    ipv6 bytes: Span<UInt8>, _ own: PortGuard, _ snapshot: ForwardingSnapshot
+  static func mayReceive(
+    ipv6 bytes: Span<UInt8>, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
   )
     -> Bool
   {
-    guard let prefix: ClusterPrefix = snapshot.guardTerms.prefix, bytes.count >= 40 else {
+    guard let prefix: ClusterPrefix = snapshot.isolationParameters.prefix, bytes.count >= 40 else {
       return true
     }
     let source = IPv6Address(high: bytes.loadUInt64(at: 8), low: bytes.loadUInt64(at: 16))
     if let short = prefix.embedded(in: source) { return snapshot.isNear(short.bits, to: own) }
     if source.isUnicast { return true }
-    guard let packet: IPv6Chain = IPv6Chain(bytes, at: 0),
-      let message: NeighbourMessage = NeighbourMessage(packet, in: bytes), message.isSolicitation,
+    guard let packet = IPv6HeaderChain(bytes, at: 0),
+      let message = NDPMessage(packet, in: bytes), message.isSolicitation,
       let sought: IPv4Address = prefix.embedded(in: message.target)
     else { return false }
     return snapshot.has(sought.bits, own.addresses)
   }
 
   private static func isOwn(
-    _ address: IPv6Address, _ own: PortGuard, _ snapshot: ForwardingSnapshot
+    _ address: IPv6Address, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
   ) -> Bool {
-    if let short: IPv4Address = snapshot.guardTerms.prefix?.embedded(in: address) {
+    if let short: IPv4Address = snapshot.isolationParameters.prefix?.embedded(in: address) {
       return snapshot.has(short.bits, own.addresses)
     }
     // Modified EUI-64 (RFC 4291, appendix A).
     let mac: UInt64 = MACAddress(bits: own.station).bits
     let identifier: UInt64 = (mac >> 24 ^ 0x02_0000) << 40 | 0xFF_FE00_0000 | mac & 0xFF_FFFF
     if address == IPv6Address(high: 0xFE80 << 48, low: identifier) { return true }
-    return snapshot.matches(address.high, snapshot.guardTerms.ipv6Prefixes)
+    return snapshot.matches(address.high, snapshot.isolationParameters.ipv6Prefixes)
   }
 }

@@ -13,7 +13,7 @@ public enum LearnStage {
   @inline(__always)
   public static func process(
     _ batch: inout Batch, snapshot: ForwardingSnapshot, reader: borrowing SnapshotReader,
-    hints: inout HintSender
+    hints: inout LearnEventSender
   ) {
     let stations = snapshot.stations
     // Over `batch.rows` the compiler would compare each index with the end twice here.
@@ -24,12 +24,13 @@ public enum LearnStage {
       guard batch.verdicts[index].isByAddress else { continue }
       let key = batch.sourceKeys[index]
       let value = stations.probe(from: batch.sourceHomes[index], for: key)
-      let station = Station(value: value)
+      let station = MACTableEntry(value: value)
       let origin = Location(bits: batch.origins[index])
       if value != PagedTableReader.missing && station.location == origin {
         reader.mark(entry: station.entry)
       } else {
-        hints.send(Hint(mac: MACAddress(bits: key).bits, location: origin), in: snapshot.generation)
+        hints.send(
+          MACLearnEvent(mac: MACAddress(bits: key).bits, location: origin), in: snapshot.generation)
       }
     }
   }
@@ -40,8 +41,8 @@ public enum LearnStage {
 /// Until the control plane has published a snapshot that knows a station, every frame of it would
 /// bring the same hint. A small direct-mapped table keeps those apart; it forgets with every
 /// snapshot, so a hint that came to nothing is repeated.
-public struct HintSender: ~Copyable {
-  private var ring: ProducerRing<Hint>
+public struct LearnEventSender: ~Copyable {
+  private var ring: ProducerRing<MACLearnEvent>
   /// What was said under `generation`, by the low bits of the hash.
   private var said = [128 of UInt64](repeating: 0)
   private var generation: UInt64 = 0
@@ -51,12 +52,12 @@ public struct HintSender: ~Copyable {
   private var lostCount: UInt64 = 0
 
   /// Reports through `ring`.
-  public init(ring: consuming ProducerRing<Hint>) {
+  public init(ring: consuming ProducerRing<MACLearnEvent>) {
     self.ring = ring
   }
 
   @inline(__always)
-  mutating func send(_ hint: Hint, in generation: UInt64) {
+  mutating func send(_ hint: MACLearnEvent, in generation: UInt64) {
     if generation != self.generation {
       self.generation = generation
       said = .init(repeating: 0)

@@ -19,7 +19,7 @@ extension FrameMemory {
   mutating func encapsulate(
     _ frame: inout Frame, overIPv6 record: EndpointRecord, sourcePort: UInt16
   ) {
-    let (inner, length): (Frame, Int) = (frame, VXLANTemplate.length + IPv6Ends.extraLength)
+    let (inner, length): (Frame, Int) = (frame, VXLANTemplate.length + IPv6AddressPair.extraLength)
     let sum: UInt64 =
       inner.isChained ? sum(of: inner, 0..<Int(inner.length)) : longSum(bytes(of: inner))
     frame.address &-= UInt32(length)
@@ -35,7 +35,8 @@ extension FrameMemory {
   /// Names another peer as the source in such headers.
   @inline(never)
   mutating func setSource(_ source: ShortID, overIPv6 packet: Frame) {
-    var head = mutableBytes(at: packet.address &+ UInt32(IPv6Ends.checksumOffset), length: 10)
+    var head = mutableBytes(
+      at: packet.address &+ UInt32(IPv6AddressPair.checksumOffset), length: 10)
     let old: UInt32 = head.span.loadUInt32(at: 6)
     let new: UInt32 =
       VirtualNetwork(from: source, to: VirtualNetwork(bits: old >> 8).destination).bits << 8
@@ -48,8 +49,10 @@ extension FrameMemory {
   @inline(never)
   mutating func finishOuterChecksum(of packet: Frame) {
     let sum: UInt64 =
-      sum(of: packet, IPv6Ends.addressesOffset..<Int(packet.length)) &+ Self.pseudoRest(of: packet)
-    var field = mutableBytes(at: packet.address &+ UInt32(IPv6Ends.checksumOffset), length: 2)
+      sum(of: packet, IPv6AddressPair.addressesOffset..<Int(packet.length))
+      &+ Self.pseudoRest(of: packet)
+    var field = mutableBytes(
+      at: packet.address &+ UInt32(IPv6AddressPair.checksumOffset), length: 2)
     field.store(finishedChecksum(of: sum), at: 0)
   }
 
@@ -58,18 +61,20 @@ extension FrameMemory {
   mutating func leaveOuterChecksum(of packet: Frame) -> Bool {
     guard packet.length >= 62, isIPv6(packet) else { return false }
     var head = mutableBytes(at: packet.address, length: 62)
-    guard head[20] == IPProtocol.udp, head.span.loadUInt16(at: IPv6Ends.checksumOffset) == 0 else {
+    guard head[20] == IPProtocol.udp, head.span.loadUInt16(at: IPv6AddressPair.checksumOffset) == 0
+    else {
       return false
     }
     let addresses: UInt64 = InternetChecksum.sum(
-      head.span.extracting(IPv6Ends.addressesOffset..<IPv6Ends.headerLength))
+      head.span.extracting(IPv6AddressPair.addressesOffset..<IPv6AddressPair.headerLength))
     head.store(
-      InternetChecksum.fold(addresses &+ Self.pseudoRest(of: packet)), at: IPv6Ends.checksumOffset)
+      InternetChecksum.fold(addresses &+ Self.pseudoRest(of: packet)),
+      at: IPv6AddressPair.checksumOffset)
     return true
   }
 
   /// The sum of what the pseudo-header has beside the addresses.
   private static func pseudoRest(of packet: Frame) -> UInt64 {
-    UInt64(IPProtocol.udp) &+ UInt64(packet.length) &- UInt64(IPv6Ends.headerLength)
+    UInt64(IPProtocol.udp) &+ UInt64(packet.length) &- UInt64(IPv6AddressPair.headerLength)
   }
 }

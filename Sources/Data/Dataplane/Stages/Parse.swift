@@ -48,7 +48,7 @@ public enum ParseStage {
   ) {
     let frame = batch.frames[row]
     let origin = Location(bits: batch.origins[row])
-    guard origin.isPeer, SleeveSpecialFrame.isSpecial(memory.bytes(of: frame)) else {
+    guard origin.isPeer, SleeveControlFrame.isControlFrame(memory.bytes(of: frame)) else {
       batch.verdicts[row] = .drop(.sourceNotStation)
       return
     }
@@ -77,8 +77,8 @@ public enum ParseStage {
     let record = link.record
     if record.takesClear || record.isFrom(source) { return link.index }
     // As long as it is not resolved, its address is not known either, only that it has to seal.
-    let isSealed = snapshot.neighbour(at: source) == 1
-    return !record.isResolved && isSealed ? link.index : nil
+    let isEncrypted = snapshot.neighbour(at: source) == 1
+    return !record.isResolved && isEncrypted ? link.index : nil
   }
 }
 

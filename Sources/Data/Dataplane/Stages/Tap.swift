@@ -57,7 +57,7 @@ enum TapStage {
   @inline(never)
   private static func destination(overIPv6 frame: Frame, _ io: inout FrameIO) -> UInt64 {
     let head: Span<UInt8> = io.memory.bytes(of: frame)
-    guard head.count >= 62, let packet = IPv6Opened(head, frameLength: Int(frame.length)) else {
+    guard head.count >= 62, let packet = ParsedIPv6(head, frameLength: Int(frame.length)) else {
       return 0
     }
     switch packet.nextHeader {

@@ -6,7 +6,7 @@ internal import Tables
 internal import Wire
 
 /// A datagram of sleeve that is open: `records` is what is in it after the sender's name, in clear.
-struct OpenedDatagram: BitwiseCopyable {
+struct DecryptedDatagram: BitwiseCopyable {
   var records = Frame(address: 0, length: 0)
   /// The link that it came over.
   var link = EndpointIndex(0)
@@ -22,14 +22,14 @@ struct OpenedDatagram: BitwiseCopyable {
 struct UnpackStage: ~Copyable {
   /// Queued datagrams, at most `Batch.capacity`.
   private(set) var count: Int = 0
-  private var datagrams = [64 of OpenedDatagram](repeating: OpenedDatagram())
+  private var datagrams = [64 of DecryptedDatagram](repeating: DecryptedDatagram())
   // The current datagram, the offset of its next record, and the records before that offset.
   private var place: Int = 0
   private var offset: Int = 0
   private var recordCount: Int = 0
   private var specialCount: Int = 0
 
-  mutating func append(_ datagram: OpenedDatagram) {
+  mutating func append(_ datagram: DecryptedDatagram) {
     datagrams[count] = datagram
     count &+= 1
   }
@@ -53,7 +53,7 @@ struct UnpackStage: ~Copyable {
     _ batch: inout Batch, _ heartbeats: inout HeartbeatStage, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) -> Bool {
-    let datagram: OpenedDatagram = datagrams[place]
+    let datagram: DecryptedDatagram = datagrams[place]
     let link = snapshot.endpoints[Int(datagram.link.number)]
     let length = Int(datagram.records.length)
     repeat {
@@ -66,10 +66,10 @@ struct UnpackStage: ~Copyable {
         return true
       }
       recordCount &+= 1
-      if record.isSpecial { specialCount &+= 1 }
+      if record.isControlFrame { specialCount &+= 1 }
       let start = offset &+ SleeveRecordHeader.length
       offset = start &+ Int(record.fields.frameLength)
-      if record.isSpecial || Int(record.fields.frameLength) < EthernetHeader.length {
+      if record.isControlFrame || Int(record.fields.frameLength) < EthernetHeader.length {
         end(
           record, of: datagram, at: start, isReported: specialCount <= Self.specialCountMax,
           &heartbeats, &io, snapshot: snapshot)
@@ -82,7 +82,7 @@ struct UnpackStage: ~Copyable {
           fields.destination = snapshot.name
           _ = io.memory.finishChecksum(of: frame)
         }
-        batch.append(frame, RecordFate(fields, from: link, snapshot))
+        batch.append(frame, SleeveRecordVerdict(fields, from: link, snapshot))
       } else {
         io.counters.add(1, dropped: .noFrameForCopy)
       }
@@ -103,18 +103,19 @@ struct UnpackStage: ~Copyable {
   // MARK: One record
 
   /// What a record begins with.
-  private struct RecordBeginning {
+  private struct RecordPrefix {
     let fields: SleeveRecordFields
     /// Whether the frame is one between the ends of the sleeve.
-    let isSpecial: Bool
+    let isControlFrame: Bool
 
     /// Reads a record's header and as much of the frame as an Ethernet header needs, and no more.
     init?(_ bytes: Span<UInt8>) {
       guard let fields = SleeveRecordFields(beginning: bytes) else { return nil }
       self.fields = fields
-      isSpecial =
+      isControlFrame =
         Int(fields.frameLength) >= EthernetHeader.length
-        && SleeveSpecialFrame.isSpecial(bytes.extracting(droppingFirst: SleeveRecordHeader.length))
+        && SleeveControlFrame.isControlFrame(
+          bytes.extracting(droppingFirst: SleeveRecordHeader.length))
     }
   }
 
@@ -122,16 +123,16 @@ struct UnpackStage: ~Copyable {
   @inline(__always)
   private mutating func record(
     of records: Frame, at offset: Int, _ io: inout FrameIO
-  ) -> RecordBeginning? {
+  ) -> RecordPrefix? {
     let left = Int(records.length) &- offset
-    let beginning: RecordBeginning?
+    let beginning: RecordPrefix?
     if records.isChained {
       beginning = Self.beginning(of: records, at: offset, left: left, &io)
     } else {
       let rest = Frame(
         address: records.address &+ UInt32(truncatingIfNeeded: offset),
         length: UInt32(truncatingIfNeeded: left))
-      beginning = RecordBeginning(io.memory.bytes(of: rest))
+      beginning = RecordPrefix(io.memory.bytes(of: rest))
     }
     guard let beginning,
       Int(beginning.fields.frameLength) <= left &- SleeveRecordHeader.length
@@ -143,10 +144,10 @@ struct UnpackStage: ~Copyable {
   @inline(never)
   private static func beginning(
     of records: Frame, at offset: Int, left: Int, _ io: inout FrameIO
-  ) -> RecordBeginning? {
+  ) -> RecordPrefix? {
     let length = SleeveRecordHeader.length + EthernetHeader.length
     io.scratch.load(min(length, left), of: records, from: offset, in: io.memory)
-    return RecordBeginning(io.scratch.bytes(min(length, left)))
+    return RecordPrefix(io.scratch.bytes(min(length, left)))
   }
 
   /// The frame that lies in `range` of a datagram's records: the last one in place, others copied.
@@ -172,10 +173,10 @@ struct UnpackStage: ~Copyable {
   /// is none.
   @inline(never)
   private mutating func end(
-    _ record: RecordBeginning, of datagram: OpenedDatagram, at start: Int, isReported: Bool,
+    _ record: RecordPrefix, of datagram: DecryptedDatagram, at start: Int, isReported: Bool,
     _ heartbeats: inout HeartbeatStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
-    guard record.isSpecial else {
+    guard record.isControlFrame else {
       return io.counters.add(1, dropped: .innerTooShort)
     }
     let sender = PeerName(bits: snapshot.endpoints[Int(datagram.link.number)].name)
@@ -200,20 +201,20 @@ struct UnpackStage: ~Copyable {
   /// What a frame between the ends of a sleeve says.
   private mutating func special(
     of records: Frame, at start: Int, length: Int, _ io: inout FrameIO
-  ) -> SleeveSpecialFrame? {
+  ) -> SleeveControlFrame? {
     guard records.isChained else {
       let frame = Frame(
         address: records.address &+ UInt32(truncatingIfNeeded: start), length: UInt32(length))
-      return SleeveSpecialFrame(io.memory.bytes(of: frame))
+      return SleeveControlFrame(io.memory.bytes(of: frame))
     }
     io.scratch.load(length, of: records, from: start, in: io.memory)
-    return SleeveSpecialFrame(io.scratch.bytes(length))
+    return SleeveControlFrame(io.scratch.bytes(length))
   }
 }
 
 /// What becomes of the frame in a record of sleeve, by the names of the two peers that it is
 /// between: the same as of a packet of VXLAN with two short numbers, which they need not have.
-struct RecordFate {
+struct SleeveRecordVerdict {
   /// Undecided if the frame is for us, a relay if it is for another peer.
   var verdict: Verdict
   /// The peer whose frame it is.
@@ -265,7 +266,7 @@ struct RecordFate {
     }
     network = VirtualNetwork(
       from: source, to: ShortID(truncating: UInt32(record.shortID)))
-    verdict = RecordFate.relay(to: receiver, record, from: link, snapshot)
+    verdict = SleeveRecordVerdict.relay(to: receiver, record, from: link, snapshot)
   }
 
   /// A relay, unless the next hop is the neighbour that the datagram came from, by this overlay or
@@ -297,7 +298,7 @@ struct RecordFate {
 extension Batch {
   /// Appends the frame of a sleeve record, in the state that `DecapStage` leaves VXLAN in.
   @inline(__always)
-  mutating func append(_ frame: Frame, _ fate: RecordFate) {
+  mutating func append(_ frame: Frame, _ fate: SleeveRecordVerdict) {
     (verdicts[count], origins[count]) = (fate.verdict, fate.origin.bits)
     networks[count] = fate.network
     if fate.verdict.relayed != nil { relayCount &+= 1 }

@@ -21,12 +21,12 @@ struct Tracer: ~Copyable {
   /// Where the frames began when they were received.
   private var starts = [64 of UInt32](repeating: 0)
   private var ring: ProducerRing<TraceRecord>
-  private let desk: TraceDesk
+  private let desk: TraceControl
   private let lost: CounterBlock
   private let worker: UInt16
 
   /// The recorder of worker number `worker`, which takes orders from `desk`.
-  init(desk: TraceDesk, worker: Int) {
+  init(desk: TraceControl, worker: Int) {
     ring = desk.recordEnd()
     lost = desk.lost
     self.desk = desk
@@ -81,7 +81,7 @@ struct Tracer: ~Copyable {
   }
 
   /// The frames are what stations see from here on: leaves out those that are not asked for.
-  mutating func noteOpen(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
+  mutating func recordOpen(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
     var left = wanted
     for row in 0..<batch.count where isRecording(row) {
       let frame = batch.frames[row]
@@ -99,7 +99,7 @@ struct Tracer: ~Copyable {
       records[row].innerLength = frame.length
       records[row].origin = Location(bits: batch.origins[row])
     }
-    noteDrops(batch, in: .open)
+    recordDrops(batch, in: .open)
   }
 
   /// A frame that could not be opened shows no station; it is asked for if none is.
@@ -112,7 +112,7 @@ struct Tracer: ~Copyable {
   }
 
   /// Notes which frames ended in a stage.
-  mutating func noteDrops(_ batch: borrowing Batch, in stage: TraceStage) {
+  mutating func recordDrops(_ batch: borrowing Batch, in stage: TraceStage) {
     for row in 0..<batch.count where isRecording(row) && records[row].drop == nil {
       guard let reason = batch.verdicts[row].dropReason else { continue }
       records[row].drop = reason
@@ -122,7 +122,7 @@ struct Tracer: ~Copyable {
   }
 
   /// Notes which frames of a station go to another address of IPv4 than they came with.
-  mutating func noteReplicas(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
+  mutating func recordReplicas(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isAlive {
       let bytes = memory.bytes(of: batch.frames[row])
       guard bytes.count >= 34, bytes.loadUInt16(at: 12) == 0x0800 else { continue }
@@ -133,17 +133,17 @@ struct Tracer: ~Copyable {
   }
 
   /// Notes what the snapshot knows of senders and receivers that got this far.
-  mutating func noteStations(_ batch: borrowing Batch, snapshot: ForwardingSnapshot) {
+  mutating func recordStations(_ batch: borrowing Batch, snapshot: ForwardingSnapshot) {
     let stations = snapshot.stations
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isByAddress {
       let sender = stations.value(for: batch.sourceKeys[row])
-      let home = Station(value: sender).location
+      let home = MACTableEntry(value: sender).location
       if sender == PagedTableReader.missing {
-        records[row].acquaintance = .unknown
+        records[row].learnResult = .unknown
       } else if home == records[row].origin {
-        records[row].acquaintance = .inPlace
+        records[row].learnResult = .inPlace
       } else {
-        records[row].acquaintance = .elsewhere
+        records[row].learnResult = .elsewhere
         records[row].home = home
       }
       let receiver = stations.value(for: batch.destinationKeys[row])
@@ -153,14 +153,14 @@ struct Tracer: ~Copyable {
         records[row].finding = .unknown
       } else {
         records[row].finding = .station
-        records[row].destination = Station(value: receiver).location
+        records[row].destination = MACTableEntry(value: receiver).location
       }
     }
   }
 
   /// Notes where frames of a VLAN go.
-  mutating func noteVLAN(_ batch: borrowing Batch) {
-    noteDrops(batch, in: .lookUp)
+  mutating func recordVLAN(_ batch: borrowing Batch) {
+    recordDrops(batch, in: .lookUp)
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isAlive {
       records[row].finding = .group
       guard let location = batch.verdicts[row].location else { continue }
@@ -171,8 +171,8 @@ struct Tracer: ~Copyable {
   }
 
   /// Notes which frames leave for an endpoint, before they get outer headers.
-  mutating func noteLookUp(_ batch: borrowing Batch) {
-    noteDrops(batch, in: .lookUp)
+  mutating func recordLookUp(_ batch: borrowing Batch) {
+    recordDrops(batch, in: .lookUp)
     for row in 0..<batch.count where isRecording(row) {
       if let peer = batch.verdicts[row].relayed {
         records[row].finding = .relay
@@ -187,8 +187,8 @@ struct Tracer: ~Copyable {
   /// Notes how frames leave, after they got outer headers.
   ///
   /// One that leaves by sleeve or sealed has none yet; its length is that in a packet of its own.
-  mutating func noteEncapsulate(_ batch: borrowing Batch, snapshot: ForwardingSnapshot) {
-    noteDrops(batch, in: .encapsulate)
+  mutating func recordEncapsulate(_ batch: borrowing Batch, snapshot: ForwardingSnapshot) {
+    recordDrops(batch, in: .encapsulate)
     for row in 0..<batch.count where isRecording(row) {
       records[row].sentLength = batch.frames[row].length
       if let location = batch.verdicts[row].location {
@@ -207,13 +207,13 @@ struct Tracer: ~Copyable {
     let packed =
       record.overlay == .sleeve
       ? length &+ SleeveHop(record, isFragmentable: false).lengthAround
-      : ESPEnvelope.packetLength(innerLength: length) &+ Int(record.template.extraLength)
+      : ESPEncapsulation.packetLength(innerLength: length) &+ Int(record.template.extraLength)
     return UInt32(truncatingIfNeeded: packed)
   }
 
   /// Notes a frame's end by what the worker counted for it, and hands its record over.
-  mutating func noteEnd(
-    _ row: Int, in stage: TraceStage = .end, from before: TraceTally, to after: TraceTally
+  mutating func recordEnd(
+    _ row: Int, in stage: TraceStage = .end, from before: TraceCounters, to after: TraceCounters
   ) {
     // An answer that did not leave is not its row's either.
     let sent = UInt64(max(0, after.sent &- before.sent))
@@ -236,11 +236,11 @@ struct Tracer: ~Copyable {
 
   /// Notes the end of a frame that was not for a station, if it was dropped; otherwise there is
   /// nothing to say of it.
-  mutating func noteEnd(
-    ofUnopened row: Int, from before: TraceTally, to after: TraceTally
+  mutating func recordEnd(
+    ofUnopened row: Int, from before: TraceCounters, to after: TraceCounters
   ) {
     for reason in 0..<before.drops.count where before.drops[reason] != after.drops[reason] {
-      return noteEnd(row, in: .open, from: before, to: after)
+      return recordEnd(row, in: .open, from: before, to: after)
     }
   }
 
@@ -252,7 +252,7 @@ struct Tracer: ~Copyable {
 }
 
 /// What a worker had counted at one moment of the frames it was done with.
-struct TraceTally {
+struct TraceCounters {
   let sent: Int
   /// By reason, with room for more; a test holds the number of reasons against it.
   let drops: [48 of UInt64]

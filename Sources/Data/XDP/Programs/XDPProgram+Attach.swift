@@ -5,7 +5,7 @@ public import Forwarding
 internal import Glibc
 
 /// What the kernel answered when it took a program.
-struct TakenInterface {
+struct AttachResult {
   let interfaceIndex: UInt32
   let mode: AttachMode
   let programIdentifier: UInt32
@@ -24,14 +24,14 @@ extension XDPProgram {
   /// zero-copy is decided when it is bound.
   public borrowing func attach(
     interfaceIndex: UInt32, requested: XDPMode, lifetime: AttachmentLifetime
-  ) throws(AttachError) -> Attachment {
+  ) throws(AttachError) -> XDPAttachment {
     switch requested {
     case .native:
       let taken = try take(interfaceIndex, .native, lifetime)
-      return Attachment(taken, lifetime: lifetime, reason: "native: asked for")
+      return XDPAttachment(taken, lifetime: lifetime, reason: "native: asked for")
     case .generic:
       let taken = try take(interfaceIndex, .generic, lifetime)
-      return Attachment(taken, lifetime: lifetime, reason: "generic: asked for")
+      return XDPAttachment(taken, lifetime: lifetime, reason: "generic: asked for")
     case .automatic:
       return try attachNativeOrGeneric(interfaceIndex, lifetime)
     }
@@ -39,14 +39,14 @@ extension XDPProgram {
 
   private borrowing func attachNativeOrGeneric(
     _ interfaceIndex: UInt32, _ lifetime: AttachmentLifetime
-  ) throws(AttachError) -> Attachment {
+  ) throws(AttachError) -> XDPAttachment {
     do {
       let taken = try take(interfaceIndex, .native, lifetime)
-      return Attachment(taken, lifetime: lifetime, reason: "native: supported by the driver")
+      return XDPAttachment(taken, lifetime: lifetime, reason: "native: supported by the driver")
     } catch {
       guard case .refused(_, _, _, let errno, let detail) = error else { throw error }
       let taken = try take(interfaceIndex, .generic, lifetime)
-      return Attachment(
+      return XDPAttachment(
         taken, lifetime: lifetime,
         reason: "generic: the driver refused native mode (\(ErrorText(errno, detail)))")
     }
@@ -54,7 +54,7 @@ extension XDPProgram {
 
   private borrowing func take(
     _ interfaceIndex: UInt32, _ mode: AttachMode, _ lifetime: AttachmentLifetime
-  ) throws(AttachError) -> TakenInterface {
+  ) throws(AttachError) -> AttachResult {
     let call = AttachCall("attaching the XDP program '\(kind)'", interfaceIndex, mode)
     var link: CInt?
     switch lifetime {
@@ -65,7 +65,7 @@ extension XDPProgram {
     case .withDevice:
       try replace(try predecessor(on: interfaceIndex, mode), call)
     }
-    return TakenInterface(
+    return AttachResult(
       interfaceIndex: interfaceIndex, mode: mode,
       programIdentifier: cxdp_program_id(programDescriptor), linkDescriptor: link)
   }

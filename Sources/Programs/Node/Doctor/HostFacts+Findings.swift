@@ -11,16 +11,16 @@ extension HostFacts {
   private static let wallClockMin: Int = 1_735_689_600
 
   /// What follows from the facts.
-  var findings: [HostFinding] {
-    let card: [HostFinding] = interface.map { [queues(of: $0), offloads(of: $0)] } ?? []
+  var findings: [HostCheckResult] {
+    let card: [HostCheckResult] = interface.map { [queues(of: $0), offloads(of: $0)] } ?? []
     return ciphers
       + Array([[kernel, way], card, paths, firewall, [reversePath, clock], limits].joined())
   }
 
-  private var ciphers: [HostFinding] {
+  private var ciphers: [HostCheckResult] {
     guard let cipherProblem, configuration.mesh.password != nil else { return [] }
     return [
-      HostFinding(
+      HostCheckResult(
         .configuration, .problem,
         "\(cipherProblem): there is no aes256gcm and no ESP, and encryption is slower",
         advice: "install one of those, or a newer Weft")
@@ -31,7 +31,8 @@ extension HostFacts {
     // No frame of the overlay passes the tap.
     if configuration.underlay.mode.isTapped { return false }
     guard let interface, configuration.underlay.mode != .socket else { return true }
-    // As `UnderlayChoice` decides: tc takes those that are on top of others, and XDP does not.
+    // As `UnderlayModeSelector` decides: tc takes those that are on top of others, and XDP does
+    // not.
     let stacked: [String?] = configuration.datapath == .engine ? [] : ["bridge", "bond", "vlan"]
     return configuration.underlay.mode != .xdp
       && !([nil, "veth"] + stacked).contains(interface.kind)
@@ -43,66 +44,66 @@ extension HostFacts {
     return configuration.datapath == .engine || configuration.underlay.mode == .xdp
   }
 
-  private var kernel: HostFinding {
+  private var kernel: HostCheckResult {
     if !takesFramesInPieces, interface?.mtu ?? 0 > 3500 {
-      return HostFinding(
+      return HostCheckResult(
         .kernel, .note, "Linux \(release) gives containers no jumbo frames",
         advice: "upgrade to Linux 6.6 or newer")
     }
-    return HostFinding(.kernel, .ok, "Linux \(release)")
+    return HostCheckResult(.kernel, .ok, "Linux \(release)")
   }
 
-  private var way: HostFinding {
+  private var way: HostCheckResult {
     if let socket = configuration.underlay.memif {
-      return HostFinding(.interface, .ok, "memif at \(socket)")
+      return HostCheckResult(.interface, .ok, "memif at \(socket)")
     }
     if let device = configuration.underlay.dpdk {
-      return HostFinding(.interface, .ok, "\(device.name) by DPDK")
+      return HostCheckResult(.interface, .ok, "\(device.name) by DPDK")
     }
     if let interface, !usesSockets || configuration.underlay.mode == .socket {
-      return HostFinding(.interface, .ok, "\(interface.name), driver \(interface.driver)")
+      return HostCheckResult(.interface, .ok, "\(interface.name), driver \(interface.driver)")
     }
     let reason: String = interface.map { "\($0.name) is a \($0.kind ?? "")" } ?? "there is none"
-    return HostFinding(
+    return HostCheckResult(
       .interface, .note, "\(reason), so kernel sockets are used",
       advice: "set underlay.interface to a NIC, which is faster for small frames")
   }
 
-  private func queues(of card: Interface) -> HostFinding {
+  private func queues(of card: Interface) -> HostCheckResult {
     let text: String =
       "\(card.receiveQueues) RX and \(card.transmitQueues) TX; workers: \(workerCount)"
     guard usesXDP, card.transmitQueues < card.receiveQueues || card.receiveQueues < workerCount
-    else { return HostFinding(.queues, .ok, text) }
-    return HostFinding(
+    else { return HostCheckResult(.queues, .ok, text) }
+    return HostCheckResult(
       .queues, .note, "\(text), which have to hand frames to each other",
       advice: "configure \(workerCount) of each with `ethtool -L \(card.name)`")
   }
 
-  private func offloads(of card: Interface) -> HostFinding {
+  private func offloads(of card: Interface) -> HostCheckResult {
     if card.kind == "veth", card.leavesChecksums, usesXDP || usesSockets {
-      return HostFinding(
+      return HostCheckResult(
         .offloads, .note, "\(card.name) is a veth with TX checksum offload",
         advice: "if ping works and TCP does not, run on all hosts: ethtool -K \(card.name) tx off")
     }
     if card.driver == "virtio_net", usesXDP {
-      return HostFinding(
+      return HostCheckResult(
         .offloads, .note, "XDP disables receive coalescing on \(card.name) for the host's own TCP",
         advice: "if that matters more than the overlay, set underlay.mode = \"socket\"")
     }
-    return HostFinding(.offloads, .ok, "no conflicting offloads on \(card.name)")
+    return HostCheckResult(.offloads, .ok, "no conflicting offloads on \(card.name)")
   }
 
-  private var paths: [HostFinding] {
+  private var paths: [HostCheckResult] {
     let overhead: Int = (configuration.mesh.password == nil ? 50 : 84) + (usesIPv6 ? 20 : 0)
     let needed: Int = configuration.overlay.mtu.map { $0 + overhead } ?? interface?.mtu ?? 1500
     var ways: [(name: String, mtu: Int)] = interface.map { [($0.name, $0.mtu)] } ?? []
-    var found: [HostFinding] = []
+    var found: [HostCheckResult] = []
     for (host, route) in routes {
       if let route {
         ways.append(("the route to \(host)", route.mtu))
       } else {
         found.append(
-          HostFinding(
+          HostCheckResult(
             .mtu, .note, "no route leads to \(host)",
             advice: "add a route, or correct the configuration")
         )
@@ -110,96 +111,97 @@ extension HostFacts {
     }
     guard let least = ways.min(by: { $0.mtu < $1.mtu }) else { return found }
     let text: String = "\(least.name) carries \(least.mtu) bytes"
-    guard least.mtu < needed else { return found + [HostFinding(.mtu, .ok, text)] }
+    guard least.mtu < needed else { return found + [HostCheckResult(.mtu, .ok, text)] }
     return found + [
-      HostFinding(
+      HostCheckResult(
         .mtu, .note, "\(text), and containers' packets need up to \(needed)",
         advice: "set overlay.mtu = \((least.mtu - overhead) & ~3) on all hosts")
     ]
   }
 
-  private var firewall: [HostFinding] {
+  private var firewall: [HostCheckResult] {
     guard let filter else {
       let list: String = ports.map(\.description).joined(separator: ", ")
       return [
-        HostFinding(
+        HostCheckResult(
           .firewall, .note, "nftables rules were not checked",
           advice: "check that they accept \(list)")
       ]
     }
-    let found: [HostFinding] =
+    let found: [HostCheckResult] =
       [.input, .output].flatMap { way in
         ports.flatMap { port in
           (usesIPv4 ? closings(of: port, way, by: filter) : [])
             + (usesIPv6 ? closings(of: port, way, by: filter, overIPv6: true) : [])
         }
       }
-      + obstaclesToNames.map { HostFinding(.firewall, .problem, $0) }
+      + blockersToNames.map { HostCheckResult(.firewall, .problem, $0) }
     return found.isEmpty
-      ? [HostFinding(.firewall, .ok, "no local rule blocks Weft's ports")] : found
+      ? [HostCheckResult(.firewall, .ok, "no local rule blocks Weft's ports")] : found
   }
 
   /// The chains that keep a port closed in one direction.
   private func closings(
-    of port: Port, _ direction: FirstPacket.Direction, by filter: Ruleset, overIPv6: Bool = false
-  ) -> [HostFinding] {
+    of port: Port, _ direction: SimulatedPacket.Direction, by filter: Ruleset,
+    overIPv6: Bool = false
+  ) -> [HostCheckResult] {
     let (isUDP, isOutbound) = (port.kind == "udp", direction == .output)
-    func obstacles(with host: IPv4Address?) -> [Ruleset.Obstacle] {
-      var packet = FirstPacket(direction, by: interface?.name, isUDP: isUDP, port: port.number)
+    func blockers(with host: IPv4Address?) -> [Ruleset.BlockingChain] {
+      var packet = SimulatedPacket(direction, by: interface?.name, isUDP: isUDP, port: port.number)
       let other: IPv4Prefix? = host.map { IPv4Prefix($0, clamping: 32) }
       packet.isIPv6 = overIPv6
       if isOutbound { packet.destination = other } else { packet.source = other }
-      return filter.obstacles(to: packet)
+      return filter.blockers(to: packet)
     }
     // Rules for some addresses only will do if they are for all hosts of the file.
     let hosts: [IPv4Address] = overIPv6 ? [] : routes.compactMap(\.host.ipv4)
-    let isOpenToAll: Bool = !hosts.isEmpty && hosts.allSatisfy { obstacles(with: $0).isEmpty }
-    return obstacles(with: nil).filter { $0.isCertain || !isOpenToAll }.map { obstacle in
+    let isOpenToAll: Bool = !hosts.isEmpty && hosts.allSatisfy { blockers(with: $0).isEmpty }
+    return blockers(with: nil).filter { $0.isCertain || !isOpenToAll }.map { blocker in
       // What passes the underlay's port never meets the filter, but fragments do.
-      let bites: Bool = obstacle.isCertain && (!isUDP || usesSockets)
+      let bites: Bool = blocker.isCertain && (!isUDP || usesSockets)
       let commands: [String] =
-        [obstacle.opening(port: port.number, isUDP: isUDP, isOutbound: isOutbound)]
-        + obstacle.closingCommands
-      return HostFinding(
+        [blocker.opening(port: port.number, isUDP: isUDP, isOutbound: isOutbound)]
+        + blocker.closingCommands
+      return HostCheckResult(
         .firewall, bites ? .problem : .note,
-        "\(obstacle.owner) \(obstacle.isCertain ? "drops" : "may drop") what"
+        "\(blocker.owner) \(blocker.isCertain ? "drops" : "may drop") what"
           + " \(isOutbound ? "is sent" : "comes") to \(port)\(overIPv6 ? " over IPv6" : "")",
         advice: "run: \(commands.joined(separator: " && "))")
     }
   }
 
-  private var reversePath: HostFinding {
-    guard isReversePathStrict else { return HostFinding(.reversePath, .ok, "not strict") }
+  private var reversePath: HostCheckResult {
+    guard isReversePathStrict else { return HostCheckResult(.reversePath, .ok, "not strict") }
     let ways: Set<String> = Set(routes.compactMap(\.route?.interface) + [interface?.name ?? "lo"])
     guard uplinkCount > 1 || ways.subtracting(["lo"]).count > 1 else {
-      return HostFinding(.reversePath, .ok, "strict, with a single path to other hosts")
+      return HostCheckResult(.reversePath, .ok, "strict, with a single path to other hosts")
     }
-    return HostFinding(
+    return HostCheckResult(
       .reversePath, .note, "strict: asymmetrically routed packets from peers are dropped",
       advice: "run: sysctl net.ipv4.conf.all.rp_filter=2")
   }
 
-  private var clock: HostFinding {
+  private var clock: HostCheckResult {
     let advice: String = "run: timedatectl set-ntp true"
     guard wallClock >= Self.wallClockMin else {
-      return HostFinding(
+      return HostCheckResult(
         .clock, .problem, "the clock is years behind, and DNS records are timestamped with it",
         advice: advice)
     }
     guard isClockKept == false else {
-      return HostFinding(.clock, .ok, isClockKept == nil ? "set" : "synchronised")
+      return HostCheckResult(.clock, .ok, isClockKept == nil ? "set" : "synchronised")
     }
-    return HostFinding(
+    return HostCheckResult(
       .clock, .note, "not synchronised; Weave Net routers reject peers with a large clock skew",
       advice: advice)
   }
 
-  private var limits: [HostFinding] {
+  private var limits: [HostCheckResult] {
     tables.map { name, count, limit, setting in
       guard count >= limit - limit / 10 else {
-        return HostFinding(.limits, .ok, "\(count) of \(limit) \(name)")
+        return HostCheckResult(.limits, .ok, "\(count) of \(limit) \(name)")
       }
-      return HostFinding(
+      return HostCheckResult(
         .limits, .problem, "the kernel's table of \(limit) \(name) is nearly full",
         advice: "run: sysctl \(setting)=\(limit * 4)")
     }

@@ -46,7 +46,7 @@ struct HostFacts {
   /// Nil if it cannot be read.
   var filter: Ruleset?
   /// Who drops containers' queries, where the daemon does not look at the packet filter itself.
-  var obstaclesToNames: [String] = []
+  var blockersToNames: [String] = []
   var isReversePathStrict: Bool = false
   /// Interfaces by which routes lead to routers.
   var uplinkCount: Int = 1
@@ -63,14 +63,14 @@ extension HostFacts {
   /// Looks around; what cannot be read is left out.
   init(_ configuration: Configuration, workerCount: Int, wallClock: Int) {
     self.init(configuration: configuration, workerCount: workerCount, wallClock: wallClock)
-    release = (try? KernelSetting("kernel/osrelease").value()) ?? ""
+    release = (try? Sysctl("kernel/osrelease").value()) ?? ""
     takesFramesInPieces = UMEM.isMultiPieceKnown
-    isClockKept = KernelSurvey.isClockKept
+    isClockKept = KernelProbes.isClockKept
     cipherProblem = CipherSuite.libraryProblem
-    try? lookAtNetwork()
+    try? checkNetwork()
     filter = try? Ruleset.read()
-    if !configuration.firewall.isEnabled, let filter, let names = NameOptions(configuration) {
-      obstaclesToNames = OtherFirewalls.obstacles(
+    if !configuration.firewall.isEnabled, let filter, let names = DNSOptions(configuration) {
+      blockersToNames = ThirdPartyFirewalls.blockers(
         to: FirewallRules.NameServer(
           port: names.config.port, addresses: Set(names.config.addresses)), in: filter)
     }
@@ -78,7 +78,7 @@ extension HostFacts {
       ["all", interface?.name ?? "default"].compactMap {
         Self.number("net/ipv4/conf/\($0)/rp_filter")
       }.max() == 1
-    let neighbours: String? = KernelSurvey.lines(of: "/proc/net/stat/arp_cache").last?.first
+    let neighbours: String? = KernelProbes.lines(of: "/proc/net/stat/arp_cache").last?.first
     note(
       "neighbours", neighbours.flatMap { Int($0, radix: 16) }, "net/ipv4/neigh/default/gc_thresh3")
     note(
@@ -106,7 +106,7 @@ extension HostFacts {
 
   /// A setting of the kernel.
   static func number(_ path: String) -> Int? {
-    (try? KernelSetting(path).value()).flatMap { Int($0) }
+    (try? Sysctl(path).value()).flatMap { Int($0) }
   }
 
   private mutating func note(_ name: String, _ count: Int?, _ setting: String) {
@@ -114,8 +114,8 @@ extension HostFacts {
     tables.append((name, count, limit, setting.replacing("/", with: ".")))
   }
 
-  private mutating func lookAtNetwork() throws(HostNetworkError) {
-    var netlink: NetlinkSocket = try NetlinkSocket()
+  private mutating func checkNetwork() throws(HostNetworkError) {
+    var netlink = try NetlinkSocket()
     let peers: [UnderlayAddress] = configuration.mesh.peers.compactMap { UnderlayAddress($0.host) }
     for host in peers + configuration.vteps.map(\.address) {
       routes.append((host, try netlink.socketRoute(to: host)))
@@ -124,7 +124,7 @@ extension HostFacts {
     guard let name = configuration.underlay.interface, let link = try netlink.link(named: name)
     else { return }
     let queues: QueueCounts = try QueueCounter().counts(of: link)
-    let offloads: Offloads = try Offloads()
+    let offloads = try Offloads()
     interface = Interface(
       name: link.name, kind: link.kind, mtu: link.mtu, receiveQueues: queues.receive,
       transmitQueues: queues.transmit, driver: (try? offloads.driver(link.name)) ?? "",
@@ -143,7 +143,7 @@ extension HostFacts.Port {
   /// The inode of a socket that has this port at an address, by proc_net(5); nil if it is free.
   func socket(at address: UnderlayAddress) -> String? {
     let sockets: [[String]] = ["", "6"].flatMap {
-      KernelSurvey.lines(of: "/proc/net/\(kind)\($0)")
+      KernelProbes.lines(of: "/proc/net/\(kind)\($0)")
     }
     let taker: [String]? = sockets.first { fields in
       guard fields.count > 9, kind == "udp" || fields[3] == "0A",

@@ -7,13 +7,13 @@ internal import Reports
 actor HostProblems {
   private let logger: Logger
   private let clock: @Sendable () -> ContinuousClock.Instant
-  private let look: @Sendable () -> [HostFinding]
+  private let look: @Sendable () -> [HostCheckResult]
   private var known: [String] = []
-  private var lookedAt: ContinuousClock.Instant?
+  private var checkedAt: ContinuousClock.Instant?
 
   init(
     logger: Logger, clock: @escaping @Sendable () -> ContinuousClock.Instant,
-    look: @escaping @Sendable () -> [HostFinding]
+    look: @escaping @Sendable () -> [HostCheckResult]
   ) {
     self.logger = logger
     self.clock = clock
@@ -22,12 +22,12 @@ actor HostProblems {
 
   /// A sentence for each; a host that was found well is not looked at again.
   func current() -> [String] {
-    if let lookedAt, known.isEmpty || clock() < lookedAt + .seconds(1) { return known }
+    if let checkedAt, known.isEmpty || clock() < checkedAt + .seconds(1) { return known }
     let found: [String] = look().filter { $0.level == .problem }.map(\.sentence)
     for problem in found where !known.contains(problem) {
       logger.warning("host", metadata: ["problem": "\(problem)"])
     }
-    (known, lookedAt) = (found, clock())
+    (known, checkedAt) = (found, clock())
     return found
   }
 

@@ -10,7 +10,7 @@ enum Processes {
 
   /// The name of one's program.
   static func name(of process: Int32) -> String {
-    KernelSurvey.lines(of: "/proc/\(process)/comm").joined().joined(separator: " ")
+    KernelProbes.lines(of: "/proc/\(process)/comm").joined().joined(separator: " ")
   }
 
   /// Who has a socket open; nil for the kernel's own.

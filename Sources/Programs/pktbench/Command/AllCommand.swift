@@ -5,13 +5,13 @@ import HostNetwork
 
 /// `pktbench all`: the standard set, with the competitors that are there.
 struct AllCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "all", abstract: "Run the standard benchmark set (under ten minutes).",
     discussion: """
-      \(StandardSet.usualSteps.map { "  " + $0.title }.joined(separator: "\n"))
+      \(StandardSuite.defaultSteps.map { "  " + $0.title }.joined(separator: "\n"))
 
       With --full also:
-      \(StandardSet.furtherSteps.map { "  " + $0.title }.joined(separator: "\n"))
+      \(StandardSuite.furtherSteps.map { "  " + $0.title }.joined(separator: "\n"))
 
       Competitors that are not installed are skipped, with installation instructions. If a step \
       fails, the others still run and are reported, and the exit status is 1. Requires root and \
@@ -32,7 +32,7 @@ struct AllCommand: ParsableCommand {
 
   @OptionGroup(title: "Results") var results: ResultOptions
 
-  private var set: StandardSet { StandardSet(pairs: pairs, seconds: seconds, isFull: full) }
+  private var set: StandardSuite { StandardSuite(pairs: pairs, seconds: seconds, isFull: full) }
 
   func validate() throws {
     do throws(OptionProblems) { _ = try set.plans(without: []) } catch {
@@ -42,7 +42,7 @@ struct AllCommand: ParsableCommand {
 
   func run() throws {
     try ScenarioRunner(name: "all", needsRoot: true, results: results).run { run, report in
-      _ = try LaboratoryCores.available()
+      _ = try BenchmarkCores.available()
       try set.measure(in: run, into: &report)
     }
   }

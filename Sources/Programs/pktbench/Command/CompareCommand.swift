@@ -6,7 +6,7 @@ import Reports
 
 /// `pktbench compare`: what has changed between two runs beyond noise.
 struct CompareCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "compare",
     abstract: "Report significant differences between two result files.",
     discussion: """
@@ -41,29 +41,34 @@ struct CompareCommand: ParsableCommand {
   }
 
   func run() throws {
-    try ScenarioRunner.told {
-      let comparison: RunComparison = RunComparison(
-        try Report(file: before), try Report(file: after), threshold: threshold / 100,
+    try ScenarioRunner.reportingErrors {
+      let comparison = RunComparison(
+        try BenchmarkReport(file: before), try BenchmarkReport(file: after),
+        threshold: threshold / 100,
         usesRatios: !absolute)
       print(comparison.lines.joined(separator: "\n"))
-      try comparison.judge()
+      try comparison.evaluate()
     }
   }
 }
 
 /// The differences of all measures that two runs share.
 struct RunComparison {
-  let differences: [Difference]
+  let differences: [ResultDifference]
   /// What bears on them.
   private let notes: [String]
   /// What the later run has no figure for, as it has failed.
   private let failures: [String]
 
-  init(_ before: Report, _ after: Report, threshold: Double, usesRatios: Bool = true) {
-    let earlier: [String: Measure] = Dictionary(before.measures.map { ($0.subject, $0) }) { $1 }
+  init(
+    _ before: BenchmarkReport, _ after: BenchmarkReport, threshold: Double, usesRatios: Bool = true
+  ) {
+    let earlier: [String: BenchmarkResult] = Dictionary(before.measures.map { ($0.subject, $0) }) {
+      $1
+    }
     differences = after.measures.compactMap { later in
       earlier[later.subject].map {
-        Difference(from: $0, to: later, threshold: threshold, usesRatios: usesRatios)
+        ResultDifference(from: $0, to: later, threshold: threshold, usesRatios: usesRatios)
       }
     }
     let shared: Set<String> = Set(differences.map(\.after.subject))
@@ -76,7 +81,7 @@ struct RunComparison {
     }
     // A search gives no figure without loss if it has found no such rate.
     let gone: [String] = before.measures.filter { lossless in
-      var partner: Measure = lossless
+      var partner: BenchmarkResult = lossless
       partner.name = String(lossless.name.dropLast(".none".count))
       return lossless.name.hasSuffix(".none") && !shared.contains(lossless.subject)
         && shared.contains(partner.subject)
@@ -87,7 +92,7 @@ struct RunComparison {
 
   /// A table, and the notes.
   var lines: [String] {
-    var table: TextTable = TextTable(columns: [
+    var table = TextTable(columns: [
       ("MEASURE", .left), ("BEFORE", .right), ("AFTER", .right), ("UNIT", .left),
       ("CHANGE", .right), ("VERDICT", .left),
     ])
@@ -105,7 +110,7 @@ struct RunComparison {
   }
 
   /// Throws if CI is not to pass.
-  func judge() throws(ScenarioError) {
+  func evaluate() throws(ScenarioError) {
     let bad: Int = differences.count { $0.verdict == .worse || $0.verdict == .void }
     guard bad == 0 else {
       throw ScenarioError(.failed, "\(bad) of \(differences.count) measures are worse or void")

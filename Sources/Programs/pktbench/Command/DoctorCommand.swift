@@ -8,7 +8,7 @@ import Tuning
 
 /// `pktbench doctor`: what limits the figures of this machine.
 struct DoctorCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "doctor", abstract: "Check this machine's tuning and suggest improvements.",
     discussion: """
       Checks the two cores that scenarios use (the first two in this process's affinity mask) and, \
@@ -23,9 +23,9 @@ struct DoctorCommand: ParsableCommand {
   var json: Bool = false
 
   func run() throws {
-    try ScenarioRunner.told {
-      let found: [HostFinding] = try Self.findings(interface: interface)
-      guard !json else { return print(try JSONForm.pretty(["findings": found])) }
+    try ScenarioRunner.reportingErrors {
+      let found: [HostCheckResult] = try Self.findings(interface: interface)
+      guard !json else { return print(try JSONCoding.pretty(["findings": found])) }
       for finding in found {
         print((finding.level == .ok ? "ok    " : "note  ") + finding.text)
         if !finding.advice.isEmpty { print("      " + finding.advice) }
@@ -34,19 +34,19 @@ struct DoctorCommand: ParsableCommand {
   }
 
   /// What is right and what is not, for the cores that scenarios take.
-  static func findings(interface: String? = nil) throws -> [HostFinding] {
-    let machine: Machine = try Machine()
+  static func findings(interface: String? = nil) throws -> [HostCheckResult] {
+    let machine = try SystemInfo()
     let name: String? = try interface.map { wanted in
       guard let link = machine.links.first(where: { $0.isNamed(wanted) }) else {
         throw ScenarioError(
           .usage,
-          "--interface: there is no \(Quoted.text(wanted)); accepted: "
+          "--interface: there is no \(SafeQuoting.text(wanted)); accepted: "
             + listed(machine.links.map(\.name), "or"))
       }
       return link.name
     }
-    let cores: LaboratoryCores = try LaboratoryCores.available()
-    return TuningExamination(
+    let cores: BenchmarkCores = try BenchmarkCores.available()
+    return TuningCheck(
       pollers: [cores.generator, cores.worker], on: machine, interface: name
     ) {
       "run: taskset -c \($0.map(String.init).joined(separator: ",")) pktbench …"

@@ -7,7 +7,7 @@ import HostNetwork
 
 /// `pktbench load`: sends through a daemon that somebody else has started.
 struct LoadCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "load",
     abstract: "Send load through a running weftd, from a memif port to a VXLAN underlay.",
     discussion: """
@@ -44,28 +44,28 @@ struct LoadCommand: ParsableCommand {
   }
 
   func run() throws {
-    let run: ScenarioRun = ScenarioRun()
+    let run = ScenarioRun()
     defer { run.cleanUps.run() }
-    try ScenarioRunner.told { print(try send(in: run)) }
+    try ScenarioRunner.reportingErrors { print(try send(in: run)) }
   }
 
   private func send(in run: ScenarioRun) throws -> String {
-    guard Machine.isRoot else { throw ScenarioError(.permission, "load requires root") }
+    guard SystemInfo.isRoot else { throw ScenarioError(.permission, "load requires root") }
     // The load program has a /run of its own.
     let root: String = "/proc/\(ProcessInfo.processInfo.processIdentifier)/root"
     let sockets: [PortSocket] = [port, underlay].map {
       PortSocket(path: root + URL(filePath: $0).resolvingSymlinksInPath().path, kind: .memif)
     }
-    let load: LoadProcess = try LoadProcess(
+    let load = try LoadProcess(
       try LoadClient.own(), at: .init(entrance: sockets[0], outlet: sockets[1]), of: "weftd",
-      core: try Machine().cores.first ?? 0, in: run)
+      core: try SystemInfo().cores.first ?? 0, in: run)
     try load.begin(.encap, size: size, flows: 1)
-    let slices: [LoadSlice] = try load.slices(seconds: seconds)
+    let slices: [LoadSample] = try load.slices(seconds: seconds)
     let lost: Int = slices.reduce(0) { $0 + $1.lost }
     guard lost == 0 else { throw ScenarioError(.failed, "\(lost) frames are lost") }
     try load.prove()
     return
-      "\(figure(LoadSlice.median(slices) { $0.rate })) frames/s of \(size) bytes from memif into "
+      "\(figure(LoadSample.median(slices) { $0.rate })) frames/s of \(size) bytes from memif into "
       + "VXLAN; \(slices.reduce(0) { $0 + $1.frames }) frames, none lost"
   }
 }
@@ -73,7 +73,7 @@ struct LoadCommand: ParsableCommand {
 /// The load program with our own client, which pktbench starts as a process of its own.
 struct LoadServer: ParsableCommand {
   static let name: String = "serve-load"
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: name, shouldDisplay: false)
 
   func run() { claboratory_serve_load() }

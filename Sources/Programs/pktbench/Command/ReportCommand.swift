@@ -5,7 +5,7 @@ import Foundation
 
 /// `pktbench report`: shows results that were measured before.
 struct ReportCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "report", abstract: "Render a result file as a table or an HTML page.",
     discussion: ExitStatus.help)
 
@@ -29,10 +29,10 @@ struct ReportCommand: ParsableCommand {
   var markdown: [String] = []
 
   func run() throws {
-    try ScenarioRunner.told {
-      let output: ReportOutput = ReportOutput(json: nil, html: html)
+    try ScenarioRunner.reportingErrors {
+      let output = ReportOutput(json: nil, html: html)
       try output.check()
-      let report: Report = try Report(file: file)
+      let report = try BenchmarkReport(file: file)
       if html != nil || (svg == nil && markdown.isEmpty) { try output.write(report) }
       for path in markdown { try MarkdownPage(path: path).write(report) }
       guard let svg else { return }

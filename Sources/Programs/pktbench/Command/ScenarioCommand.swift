@@ -123,7 +123,7 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
     help: Self.help(
       "With memif or dpdk: the underlay's port type, if different.", "memif|dpdk",
       if: Measured.description.hasSharedMemory))
-  var underlay: SharedPort?
+  var underlay: SharedMemoryPortKind?
 
   @Option(
     parsing: .upToNextOption,
@@ -181,26 +181,26 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
 
   /// The help of an option that only some scenarios have.
   private static func help(
-    _ text: String, _ valueName: String?, if isThere: Bool
+    _ text: String, _ valueName: String?, if exists: Bool
   ) -> ArgumentHelp {
-    ArgumentHelp(text, valueName: valueName, visibility: isThere ? .default : .hidden)
+    ArgumentHelp(text, valueName: valueName, visibility: exists ? .default : .hidden)
   }
 
   /// What was said, without what was not.
-  var wishes: ScenarioWishes {
-    ScenarioWishes(
+  var requested: ScenarioRequest {
+    ScenarioRequest(
       sizes: sizes.isEmpty ? nil : sizes, entries: entries.isEmpty ? nil : entries,
       batches: batches.isEmpty ? nil : batches, peers: peers.isEmpty ? nil : peers,
       wireMTU: wireMTU, isEncrypted: encrypted ? true : nil,
       against: against.isEmpty ? nil : against == ["none"] ? [] : against, pairs: pairs,
       seconds: seconds,
-      streams: StreamWishes(
+      streams: StreamOptions(
         hasOffloads: offloads?.isOn, hostCount: hosts, paths: paths.isEmpty ? nil : paths,
         counts: streams.isEmpty ? nil : streams, isBothWays: bothWays ? true : nil,
         hasTunnelSegmentation: tunnelSegmentation?.isOn, isWire: wire ? true : nil,
         isRoundTrip: roundTrip ? true : nil, isIsolated: isolation ? true : nil,
         datapaths: datapaths.isEmpty ? nil : datapaths, ipv6: ipv6),
-      sharedMemory: SharedMemoryWishes(
+      sharedMemory: SharedMemoryOptions(
         ports: ports, underlay: underlay, flows: flows.isEmpty ? nil : flows,
         hasPolicy: policy ? true : nil,
         silentCount: silent, client: client, program: weftd, holdSeconds: hold))
@@ -250,7 +250,7 @@ struct ScenarioCommand<Measured: Scenario>: ParsableCommand {
 
   private func plan() throws -> ScenarioPlan {
     do throws(OptionProblems) {
-      return try Measured.description.plan(for: options.wishes)
+      return try Measured.description.plan(for: options.requested)
     } catch {
       throw ValidationError(error.commandLineText)
     }
@@ -291,7 +291,7 @@ extension ScenarioDescription {
     } else if competitorsOfEncrypted != nil {
       lines.append("  --encrypted  Weft uses VXLAN in ESP; default: plain VXLAN")
     }
-    let usual = usualCompetitors.isEmpty ? "none" : usualCompetitors.joined(separator: " ")
+    let usual = defaultCompetitors.isEmpty ? "none" : defaultCompetitors.joined(separator: " ")
     if !competitors.isEmpty {
       lines.append("  --against  \(accepted("against")); default: \(usual)")
     }

@@ -32,12 +32,12 @@ struct ScenarioFile {
   ) throws(ConfigurationErrors) -> ScenarioFile {
     var reader = ScenarioFileReader(file: file, members: members)
     let scenario = reader.scenario(among: scenarios)
-    let wishes = reader.wishes()
+    let requested = reader.requested()
     reader.reportUnknownKeys()
     var plan: ScenarioPlan?
     if let scenario {
       do throws(OptionProblems) {
-        plan = try scenario.description.plan(for: wishes)
+        plan = try scenario.description.plan(for: requested)
       } catch {
         for problem in error.problems { reader.add(problem) }
       }
@@ -62,7 +62,7 @@ private struct ScenarioFileReader {
 
   mutating func scenario(among scenarios: [any Scenario.Type]) -> (any Scenario.Type)? {
     let names = scenarios.map { $0.description.name }
-    let accepted = listed(names.map(Quoted.text), "or")
+    let accepted = listed(names.map(SafeQuoting.text), "or")
     guard let node = members["scenario"] else {
       issues.add(line: nil, key: "scenario", "is missing", accepted: accepted)
       return nil
@@ -75,23 +75,23 @@ private struct ScenarioFileReader {
     if let scenario = scenarios.first(where: { $0.description.name == name }) { return scenario }
     let hint = nearestWord(to: name, among: names).map { "; did you mean \($0)?" } ?? ""
     issues.add(
-      line: node.line, key: "scenario", "\(Quoted.text(name)) is not a scenario\(hint)",
+      line: node.line, key: "scenario", "\(SafeQuoting.text(name)) is not a scenario\(hint)",
       accepted: accepted)
     return nil
   }
 
-  mutating func wishes() -> ScenarioWishes {
-    var wishes = ScenarioWishes()
-    wishes.sizes = list("size", of: "whole numbers") { $0.wholeNumber }
-    wishes.entries = list("entries", of: "whole numbers") { $0.wholeNumber }
-    wishes.batches = list("batch", of: "whole numbers") { $0.wholeNumber }
-    wishes.peers = list("peers", of: "whole numbers") { $0.wholeNumber }
-    wishes.wireMTU = value("wire-mtu", "a whole number") { $0.wholeNumber }
-    wishes.isEncrypted = value("encrypted", "true or false") { $0.flag }
-    wishes.against = list("against", of: "names in quotes") { $0.name }
-    wishes.pairs = value("pairs", "a whole number") { $0.wholeNumber }
-    wishes.seconds = value("seconds", "a number") { $0.number }
-    wishes.streams = StreamWishes(
+  mutating func requested() -> ScenarioRequest {
+    var requested = ScenarioRequest()
+    requested.sizes = list("size", of: "whole numbers") { $0.wholeNumber }
+    requested.entries = list("entries", of: "whole numbers") { $0.wholeNumber }
+    requested.batches = list("batch", of: "whole numbers") { $0.wholeNumber }
+    requested.peers = list("peers", of: "whole numbers") { $0.wholeNumber }
+    requested.wireMTU = value("wire-mtu", "a whole number") { $0.wholeNumber }
+    requested.isEncrypted = value("encrypted", "true or false") { $0.flag }
+    requested.against = list("against", of: "names in quotes") { $0.name }
+    requested.pairs = value("pairs", "a whole number") { $0.wholeNumber }
+    requested.seconds = value("seconds", "a number") { $0.number }
+    requested.streams = StreamOptions(
       hasOffloads: value("offloads", #""on" or "off""#) { $0.isOn },
       hostCount: value("hosts", "a whole number") { $0.wholeNumber },
       paths: list("path", of: #""overlay", "local", "outward", "inward" or "host""#) {
@@ -108,16 +108,18 @@ private struct ScenarioFileReader {
       },
       ipv6: value("ipv6", #""inside", "outside" or "both""#) { StreamIPv6(rawValue: $0.name ?? "") }
     )
-    wishes.sharedMemory = SharedMemoryWishes(
+    requested.sharedMemory = SharedMemoryOptions(
       ports: value("ports", #""veth", "memif" or "dpdk""#) { PortChoice(rawValue: $0.name ?? "") },
-      underlay: value("underlay", #""memif" or "dpdk""#) { SharedPort(rawValue: $0.name ?? "") },
+      underlay: value("underlay", #""memif" or "dpdk""#) {
+        SharedMemoryPortKind(rawValue: $0.name ?? "")
+      },
       flows: list("flows", of: "whole numbers") { $0.wholeNumber },
       hasPolicy: value("policy", "true or false") { $0.flag },
       silentCount: value("silent", "a whole number") { $0.wholeNumber },
       client: value("client", #""dpdk" or "own""#) { ClientChoice(rawValue: $0.name ?? "") },
       program: value("weftd", "a path in quotes") { $0.name },
       holdSeconds: value("hold", "a number") { $0.number })
-    return wishes
+    return requested
   }
 
   mutating func reportUnknownKeys() {
@@ -126,7 +128,7 @@ private struct ScenarioFileReader {
       let nearest = nearestWord(to: key, among: ScenarioFile.keys)
       let hint = nearest.map { "; did you mean \($0)?" } ?? ""
       issues.add(
-        line: node.line, key: Quoted.key(key), "is not a known key\(hint)",
+        line: node.line, key: SafeQuoting.key(key), "is not a known key\(hint)",
         accepted: listed(ScenarioFile.keys, "and"))
     }
   }

@@ -6,12 +6,12 @@ import Foundation
 /// `pktbench connections`: what policies and services cost.
 enum ConnectionsScenario: Scenario {
   /// Whom it is compared with.
-  enum Rival: String, CaseIterable {
+  enum Competitor: String, CaseIterable {
     case plain, iptables, nftables
     case kernel = "kernel-vxlan"
   }
 
-  static let description: ScenarioDescription = ScenarioDescription(
+  static let description = ScenarioDescription(
     name: "connections",
     abstract: "Policy and service performance, compared with iptables and nftables.",
     method: """
@@ -31,61 +31,66 @@ enum ConnectionsScenario: Scenario {
       """,
     entries: NumberSetting(range: 1...50_000, fallback: [1, 5000], unit: "services"),
     entriesMeaning: "Services in the iptables ruleset",
-    competitors: Rival.allCases.map(\.rawValue),
-    usualCompetitors: [Rival.plain, .iptables, .kernel].map(\.rawValue), pairs: 5, seconds: 1,
+    competitors: Competitor.allCases.map(\.rawValue),
+    defaultCompetitors: [Competitor.plain, .iptables, .kernel].map(\.rawValue), pairs: 5,
+    seconds: 1,
     needsRoot: true)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    let rivals: [Rival] = plan.against.compactMap(Rival.init)
-    if rivals.contains(.iptables) || rivals.contains(.kernel) { try Tool.require("iptables") }
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    let competitors: [Competitor] = plan.against.compactMap(Competitor.init)
+    if competitors.contains(.iptables) || competitors.contains(.kernel) {
+      try ExternalTool.require("iptables")
+    }
     func compare(
-      _ name: String, _ unit: Measure.Unit, entries: Int? = nil, _ rival: Rival?,
+      _ name: String, _ unit: BenchmarkResult.Unit, entries: Int? = nil, _ competitor: Competitor?,
       ours: () throws -> Sample, theirs: (() throws -> Sample)?
-    ) throws -> Measure {
-      let subject: AlternatingPairs.Subject = .init(
-        name: "connections.\(name)", entries: entries, against: rival?.rawValue, unit: unit)
-      return try AlternatingPairs(subject: subject, count: plan.pairs)
+    ) throws -> BenchmarkResult {
+      let subject: PairedBenchmark.Parameters = .init(
+        name: "connections.\(name)", entries: entries, against: competitor?.rawValue, unit: unit)
+      return try PairedBenchmark(subject: subject, count: plan.pairs)
         .measure(in: run, ours: ours, theirs: theirs)
     }
-    var measures: [Measure] = []
-    if rivals.contains(.nftables) {
-      let (program, room): (String, Room) = (
-        try DaemonPair.path(of: "microbenchmarks"), try Room("nft")
+    var measures: [BenchmarkResult] = []
+    if competitors.contains(.nftables) {
+      let (program, netns): (String, LabNamespace) = (
+        try DaemonPair.path(of: "microbenchmarks"), try LabNamespace("nft")
       )
       measures.append(
         try compare(
           "decision", .nanosecondsPerFrame, .nftables,
-          ours: { try decision(by: program, in: room) },
-          theirs: { try lookUpInSet(in: room) }))
-      if rivals == [.nftables] { return measures }
+          ours: { try decision(by: program, in: netns) },
+          theirs: { try lookUpInSet(in: netns) }))
+      if competitors == [.nftables] { return measures }
     }
-    let weft: ServedNetwork = try ServedNetwork(isWeft: true, seconds: plan.seconds, in: run)
+    let weft = try ServiceTestbed(isWeft: true, seconds: plan.seconds, in: run)
     defer { weft.close() }
-    if rivals.contains(.plain) {
+    if competitors.contains(.plain) {
       let direct = { try weft.stream(to: nil) }
       measures.append(
         try compare("policy", .bytesPerSecond, .plain, ours: weft.streamUnderPolicy, theirs: direct)
       )
       try weft.makeStreamService()
-      let served = { try weft.stream(to: ServedNetwork.streamService) }
+      let served = { try weft.stream(to: ServiceTestbed.streamService) }
       measures.append(
         try compare("service-stream", .bytesPerSecond, .plain, ours: served, theirs: direct))
     }
     try weft.makeService()
-    let ours = { try weft.connections(to: ServedNetwork.service) }
-    if rivals.isEmpty {
+    let ours = { try weft.connections(to: ServiceTestbed.service) }
+    if competitors.isEmpty {
       return [try compare("service", .connectionsPerSecond, nil, ours: ours, theirs: nil)]
     }
-    for rival in rivals where rival == .iptables || rival == .kernel {
-      let network: ServedNetwork =
-        rival == .iptables ? weft : try ServedNetwork(isWeft: false, seconds: plan.seconds, in: run)
-      defer { if rival == .kernel { network.close() } }
+    for competitor in competitors where competitor == .iptables || competitor == .kernel {
+      let network: ServiceTestbed =
+        competitor == .iptables
+        ? weft : try ServiceTestbed(isWeft: false, seconds: plan.seconds, in: run)
+      defer { if competitor == .kernel { network.close() } }
       for count in plan.entries {
         try network.setDNAT(serviceCount: count)
-        let theirs = { try network.connections(to: ServedNetwork.translated) }
+        let theirs = { try network.connections(to: ServiceTestbed.translated) }
         measures.append(
           try compare(
-            "service", .connectionsPerSecond, entries: count, rival, ours: ours, theirs: theirs))
+            "service", .connectionsPerSecond, entries: count, competitor, ours: ours, theirs: theirs
+          ))
       }
       try network.setDNAT(serviceCount: 0)
     }
@@ -93,9 +98,9 @@ enum ConnectionsScenario: Scenario {
   }
 
   /// What it adds to a frame that a worker decides and enters its connection.
-  private static func decision(by program: String, in room: Room) throws -> Sample {
+  private static func decision(by program: String, in netns: LabNamespace) throws -> Sample {
     let names: [String] = ["unfiltered", "opened"].map { "Dataplane.connections.\($0)" }
-    let times: [Double] = try room.output(of: [program, "time"] + names).split(separator: "\n")
+    let times: [Double] = try netns.output(of: [program, "time"] + names).split(separator: "\n")
       .compactMap {
         $0.split(whereSeparator: \.isWhitespace).dropFirst().first.flatMap(Double.init)
       }
@@ -104,8 +109,8 @@ enum ConnectionsScenario: Scenario {
   }
 
   /// The same for that benchmark's rules as one set of nftables, by datagrams to oneself.
-  private static func lookUpInSet(in room: Room) throws -> Sample {
-    try room.run("ip link set lo up", "ip address replace 10.33.0.1/32 dev lo")
+  private static func lookUpInSet(in netns: LabNamespace) throws -> Sample {
+    try netns.run("ip link set lo up", "ip address replace 10.33.0.1/32 dev lo")
     let elements: [String] = (0..<1000).map {
       "10.\(33 + $0 >> 7).\($0 * 2 & 255).0/24 . \(2000 - $0 * 2)"
     }
@@ -113,8 +118,8 @@ enum ConnectionsScenario: Scenario {
     let times: [Double] = try ["accept", rule].map { body in
       let chain: String =
         "chain arriving { type filter hook input priority 0; policy drop; \(body); }"
-      try room.output(of: ["nft", "flush ruleset; table ip bench { \(chain); }"])
-      return try room.visit {
+      try netns.output(of: ["nft", "flush ruleset; table ip bench { \(chain); }"])
+      return try netns.visit {
         let socket: Int32 = claboratory_open_datagrams(0x0A21_0001, 0x0A21_0001, 2000)
         defer { close(socket) }
         let all: [Double] = try (UInt64(0)..<50_000).map {
@@ -122,7 +127,7 @@ enum ConnectionsScenario: Scenario {
           guard time >= 0 else { throw ScenarioError(.failed, "nftables: errno \(-time)") }
           return Double(time)
         }
-        return Spread(all)?.median ?? 0
+        return SampleStatistics(all)?.median ?? 0
       }
     }
     return Sample(value: max(1, times[1] - times[0]))

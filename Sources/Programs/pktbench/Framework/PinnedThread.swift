@@ -11,7 +11,7 @@ enum PinnedThread {
   static func onLastCore<Result>(
     _ run: ScenarioRun, for name: String, _ body: () throws -> Result
   ) throws -> Result {
-    let machine = try Machine()
+    let machine = try SystemInfo()
     guard let core = machine.cores.last else {
       throw ScenarioError(.unavailable, "there is no core to run on")
     }
@@ -23,15 +23,15 @@ enum PinnedThread {
 }
 
 /// Work on one core of a room, beside what else is done, with an outcome to be waited for.
-final class Errand<Value: Sendable>: Sendable {
+final class PinnedTask<Value: Sendable>: Sendable {
   private let outcome = Mutex<Result<Value, any Error>?>(nil)
   private let isDone = DispatchSemaphore(value: 0)
 
   /// Begins at once, on any core if none is named; `body` ends by itself.
-  init(in room: Room, core: Int?, _ body: @escaping @Sendable () throws -> Value) {
+  init(in netns: LabNamespace, core: Int?, _ body: @escaping @Sendable () throws -> Value) {
     Thread.detachNewThread { [self] in
       let result = Result {
-        try room.visit {
+        try netns.visit {
           if let core { _ = clinux_pin_thread(UInt32(core)) }
           return try body()
         }

@@ -12,7 +12,7 @@ protocol Scenario: SendableMetatype {
   ///
   /// What it makes on the machine it registers with `run.atEnd` before it makes it, and it looks
   /// for interruptions between any two steps that take long.
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure]
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult]
 }
 
 /// Numbers that an option takes.
@@ -50,14 +50,14 @@ struct ScenarioDescription: Sendable {
   var wireMTU: NumberSetting?
   /// Whom it can be compared with besides if frames are to travel encrypted; nil if they cannot.
   var competitorsOfEncrypted: [String]?
-  /// Whether it takes `StreamWishes`.
+  /// Whether it takes `StreamOptions`.
   var hasStreams = false
-  /// Whether it takes `SharedMemoryWishes`.
+  /// Whether it takes `SharedMemoryOptions`.
   var hasSharedMemory = false
   /// Whom it can be compared with.
   var competitors: [String]
   /// Whom it is compared with if nothing is said.
-  var usualCompetitors: [String]
+  var defaultCompetitors: [String]
   /// How many pairs are measured if nothing is said; rounds, without a competitor.
   let pairs: Int
   /// How long a side of a pair is measured if nothing is said.
@@ -71,9 +71,9 @@ enum Scenarios {
   /// In the order of the help.
   static let all: [any Scenario.Type] = [
     PipelineScenario.self, TableScenario.self, PublishScenario.self, WorkersScenario.self,
-    SealScenario.self, EncapScenario.self, DecapScenario.self, BridgeScenario.self,
+    CipherScenario.self, EncapScenario.self, DecapScenario.self, BridgeScenario.self,
     StreamScenario.self, SleeveScenario.self, EncryptedScenario.self, LatencyScenario.self,
     LossScenario.self, IdleScenario.self, PortsScenario.self, ConnectionsScenario.self,
-    NamesScenario.self, AddressesScenario.self, CrowdScenario.self,
+    DNSScenario.self, IPAMScenario.self, ManyContainersScenario.self,
   ]
 }

@@ -3,7 +3,7 @@
 import TOML
 
 /// What somebody asked of a scenario, on the command line or in a file; nil where nothing was said.
-struct ScenarioWishes: Equatable, Sendable {
+struct ScenarioRequest: Equatable, Sendable {
   var sizes: [Int]?
   var entries: [Int]?
   var batches: [Int]?
@@ -15,8 +15,8 @@ struct ScenarioWishes: Equatable, Sendable {
   var against: [String]?
   var pairs: Int?
   var seconds: Double?
-  var streams = StreamWishes()
-  var sharedMemory = SharedMemoryWishes()
+  var streams = StreamOptions()
+  var sharedMemory = SharedMemoryOptions()
 }
 
 /// What a scenario is to measure: wishes that were checked, and its own values for the rest.
@@ -30,7 +30,7 @@ struct ScenarioPlan: Equatable, Sendable {
   /// Peers that packets go to; empty if the scenario has no use for it.
   var peers: [Int] = []
   /// The MTU of the wire between two hosts, where there are two.
-  var wireMTU = TwoHosts.usualWireMTU
+  var wireMTU = TwoHostTopology.defaultWireMTU
   /// Whether frames travel encrypted, which only some scenarios can have.
   var isEncrypted = false
   /// Competitors; empty to measure ours alone.
@@ -70,8 +70,8 @@ extension ScenarioDescription {
   static let valuesMax = 16
 
   /// The plan for these wishes; throws everything that is wrong with them at once.
-  func plan(for wishes: ScenarioWishes) throws(OptionProblems) -> ScenarioPlan {
-    try over(wireMTU: wishes.wireMTU).between(portsOf: wishes).checked(wishes)
+  func plan(for requested: ScenarioRequest) throws(OptionProblems) -> ScenarioPlan {
+    try over(wireMTU: requested.wireMTU).between(portsOf: requested).checked(requested)
   }
 
   /// The same over a wire of another MTU than the usual one, whose longest frames are others.
@@ -88,7 +88,7 @@ extension ScenarioDescription {
     return description
   }
 
-  private func checked(_ wishes: ScenarioWishes) throws(OptionProblems) -> ScenarioPlan {
+  private func checked(_ requested: ScenarioRequest) throws(OptionProblems) -> ScenarioPlan {
     var problems: [OptionProblem] = []
     func add(_ option: String, _ message: String?) {
       guard let message else { return }
@@ -96,46 +96,51 @@ extension ScenarioDescription {
         OptionProblem(option: option, message: message, accepted: accepted(option)))
     }
     for (option, wished) in [
-      ("size", wishes.sizes), ("entries", wishes.entries), ("batch", wishes.batches),
-      ("peers", wishes.peers), ("wire-mtu", wishes.wireMTU.map { [$0] }),
+      ("size", requested.sizes), ("entries", requested.entries), ("batch", requested.batches),
+      ("peers", requested.peers), ("wire-mtu", requested.wireMTU.map { [$0] }),
     ] {
       guard let wished else { continue }
       let setting = setting(option)
       add(option, setting.map { problem(wished, in: $0) } ?? "\(name) has no such option")
     }
-    let isEncrypted = wishes.isEncrypted ?? false
+    let isEncrypted = requested.isEncrypted ?? false
     let others = isEncrypted ? competitorsOfEncrypted ?? [] : []
     if isEncrypted, competitorsOfEncrypted == nil {
       add("encrypted", "\(name) has no such option")
     }
-    add("against", wishes.against.flatMap { problem($0, among: competitors + others) })
-    let pairs = wishes.pairs ?? self.pairs
+    add("against", requested.against.flatMap { problem($0, among: competitors + others) })
+    let pairs = requested.pairs ?? self.pairs
     add("pairs", Self.pairsRange.contains(pairs) ? nil : "\(pairs) is out of range")
-    let seconds = wishes.seconds ?? self.seconds
+    let seconds = requested.seconds ?? self.seconds
     add("seconds", Self.secondsRange.contains(seconds) ? nil : "\(seconds) is out of range")
     if hasStreams {
-      add("hosts", wishes.streams.hostCount.flatMap { problem([$0], in: StreamSetting.hostCounts) })
-      add("streams", wishes.streams.counts.flatMap { problem($0, in: StreamSetting.counts) })
-      problems += wishes.streamProblems
+      add(
+        "hosts", requested.streams.hostCount.flatMap { problem([$0], in: StreamSetting.hostCounts) }
+      )
+      add("streams", requested.streams.counts.flatMap { problem($0, in: StreamSetting.counts) })
+      problems += requested.streamProblems
     } else {
-      for option in (wishes.streams.hasOffloads == nil ? [] : ["offloads"]) + wishes.streams.given {
+      for option in (requested.streams.hasOffloads == nil ? [] : ["offloads"])
+        + requested.streams.given
+      {
         problems.append(
           OptionProblem(
             option: option, message: "\(name) has no such option", accepted: "it with stream only"))
       }
     }
-    problems += sharedMemoryProblems(wishes)
-    let usual = wishes.usualStreamRivals ?? usualCompetitors
+    problems += sharedMemoryProblems(requested)
+    let usual = requested.defaultStreamCompetitors ?? defaultCompetitors
     guard problems.isEmpty else { throw OptionProblems(problems: problems) }
     return ScenarioPlan(
-      sizes: wishes.sizes ?? sizes?.fallback ?? [],
-      entries: wishes.entries ?? entries?.fallback ?? [],
-      batches: wishes.batches ?? batches?.fallback ?? [],
-      peers: wishes.peers ?? peers?.fallback ?? [],
-      wireMTU: wishes.wireMTU ?? wireMTU?.fallback.first ?? TwoHosts.usualWireMTU,
+      sizes: requested.sizes ?? sizes?.fallback ?? [],
+      entries: requested.entries ?? entries?.fallback ?? [],
+      batches: requested.batches ?? batches?.fallback ?? [],
+      peers: requested.peers ?? peers?.fallback ?? [],
+      wireMTU: requested.wireMTU ?? wireMTU?.fallback.first ?? TwoHostTopology.defaultWireMTU,
       isEncrypted: isEncrypted,
-      against: wishes.against ?? others + usual, pairs: pairs, seconds: seconds,
-      streams: hasStreams ? wishes.streamSetting : nil, sharedMemory: wishes.sharedMemorySetting)
+      against: requested.against ?? others + usual, pairs: pairs, seconds: seconds,
+      streams: hasStreams ? requested.streamSetting : nil,
+      sharedMemory: requested.sharedMemorySetting)
   }
 
   /// The numbers that an option of this scenario takes; nil if it has no such option.
@@ -188,11 +193,11 @@ extension ScenarioDescription {
 
   private func problem(_ names: [String], among competitors: [String]) -> String? {
     for (index, name) in names.enumerated() {
-      if names[..<index].contains(name) { return "\(Quoted.text(name)) is given twice" }
+      if names[..<index].contains(name) { return "\(SafeQuoting.text(name)) is given twice" }
       guard !competitors.contains(name) else { continue }
       let nearest = nearestWord(to: name, among: competitors)
       let hint = nearest.map { "; did you mean \($0)?" } ?? ""
-      return "\(Quoted.text(name)) is not a competitor of \(self.name)\(hint)"
+      return "\(SafeQuoting.text(name)) is not a competitor of \(self.name)\(hint)"
     }
     return nil
   }

@@ -35,16 +35,16 @@ final class ScenarioRun: Sendable {
   func atEnd(_ body: @escaping @Sendable () -> Void) { cleanUps.add(body) }
 
   /// Makes a folder that is gone when the run is over, with a path short enough for sockets.
-  func makeFolder() throws -> String {
-    let folder: String = Self.newFolder().path
-    atEnd { try? FileManager.default.removeItem(atPath: folder) }
+  func makeDirectory() throws -> String {
+    let directory: String = Self.newDirectory().path
+    atEnd { try? FileManager.default.removeItem(atPath: directory) }
     try FileManager.default.createDirectory(
-      atPath: folder, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
-    return folder
+      atPath: directory, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
+    return directory
   }
 
   /// A place for a folder, which the next run removes if this process is killed.
-  static func newFolder() -> URL {
+  static func newDirectory() -> URL {
     URL(filePath: "\(top)/\(folderStart)\(getpid())-\(UUID().uuidString.prefix(8))")
   }
 

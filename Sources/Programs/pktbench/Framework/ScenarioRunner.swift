@@ -23,9 +23,9 @@ struct ScenarioRunner {
   }
 
   /// Has `measure` fill a report, and shows that; throws the status to exit with.
-  func run(_ measure: (ScenarioRun, inout Report) throws -> Void) throws {
+  func run(_ measure: (ScenarioRun, inout BenchmarkReport) throws -> Void) throws {
     try perform { run in
-      let report: Report = try measured(measure, in: run)
+      let report: BenchmarkReport = try measured(measure, in: run)
       try output.write(report)
       guard report.lost == 0 else {
         throw ScenarioError(
@@ -39,17 +39,17 @@ struct ScenarioRunner {
 
   /// Gives `body` a run that ^C interrupts, and cleans up after it; throws the status to exit with.
   func perform(_ body: (ScenarioRun) throws -> Void) throws {
-    try Self.told {
+    try Self.reportingErrors {
       try output.check()
-      guard !needsRoot || Machine.isRoot else {
+      guard !needsRoot || SystemInfo.isRoot else {
         throw ScenarioError(
           .permission, "\(name) requires root to create interfaces and namespaces; start it as root"
         )
       }
       let run: ScenarioRun = ScenarioRun { [isQuiet] line in
-        if !isQuiet { ScenarioRunner.complain(line) }
+        if !isQuiet { ScenarioRunner.logError(line) }
       }
-      let trap: SignalTrap = SignalTrap(run)
+      let trap = SignalTrap(run)
       defer {
         run.cleanUps.run()
         extendLifetime(trap)
@@ -60,11 +60,11 @@ struct ScenarioRunner {
   }
 
   private func measured(
-    _ measure: (ScenarioRun, inout Report) throws -> Void, in run: ScenarioRun
-  ) throws -> Report {
+    _ measure: (ScenarioRun, inout BenchmarkReport) throws -> Void, in run: ScenarioRun
+  ) throws -> BenchmarkReport {
     defer { run.cleanUps.run() }
-    let watch = MachineWatch()
-    var report: Report = Report(machine: watch.report(), measures: [])
+    let watch = MachineLoadMonitor()
+    var report = BenchmarkReport(machine: watch.report(), measures: [])
     try measure(run, &report)
     try run.check()
     report.machine = watch.report()
@@ -74,16 +74,16 @@ struct ScenarioRunner {
   }
 
   /// Runs `body`; tells its error, and throws that one's status to exit with.
-  static func told(_ body: () throws -> Void) throws {
+  static func reportingErrors(_ body: () throws -> Void) throws {
     do { try body() } catch {
       let known = error as? ScenarioError ?? ScenarioError(.failed, "\(error)")
-      complain(known.description)
+      logError(known.description)
       throw ArgumentParser.ExitCode(known.status.rawValue)
     }
   }
 
   /// Writes a line to standard error.
-  static func complain(_ line: String) {
+  static func logError(_ line: String) {
     FileHandle.standardError.write(Data("pktbench: \(line)\n".utf8))
   }
 }

@@ -12,18 +12,18 @@ final class DaemonPair: Sendable {
   static let programs = ["weftd", "weft"]
 
   /// The process of the first daemon.
-  var process: RoomProcess { daemons[0].process }
+  var process: LabProcess { daemons[0].process }
 
-  private let daemons: [RoomDaemon]
-  private let hosts: TwoHosts
-  private let containers: [Room]
+  private let daemons: [LabDaemon]
+  private let hosts: TwoHostTopology
+  private let containers: [LabNamespace]
 
   /// A program that was built with this one, at whose side it is; nil if it is not there.
   static func program(_ name: String) -> URL? {
     let own = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath()
-    let folder = own.deletingLastPathComponent()
+    let directory = own.deletingLastPathComponent()
     // Installed, weftd is in sbin.
-    return [folder, folder.deletingLastPathComponent().appending(path: "sbin")]
+    return [directory, directory.deletingLastPathComponent().appending(path: "sbin")]
       .map { $0.appending(path: name) }.first {
         FileManager.default.isExecutableFile(atPath: $0.path)
       }
@@ -38,20 +38,20 @@ final class DaemonPair: Sendable {
   }
 
   /// Starts both, has them find each other, and attaches `count` containers to the first.
-  init(containers count: Int, cores: LaboratoryCores, in run: ScenarioRun) throws {
-    let hosts = try TwoHosts("weftd", mtu: 1450)
+  init(containers count: Int, cores: BenchmarkCores, in run: ScenarioRun) throws {
+    let hosts = try TwoHostTopology("weftd", mtu: 1450)
     self.hosts = hosts
     try hosts.addressWires()
-    containers = try (0..<count).map { _ in try Room("silent container") }
+    containers = try (0..<count).map { _ in try LabNamespace("silent container") }
     daemons = try [cores.worker, cores.generator].enumerated().map { number, core in
-      try RoomDaemon(.init(datapath: "engine"), on: number, of: hosts, core: core, in: run)
+      try LabDaemon(.init(datapath: "engine"), on: number, of: hosts, core: core, in: run)
     }
     try daemons[0].awaitPeer()
-    for (number, room) in containers.enumerated() {
-      _ = try room.furnish { (_) throws(HostNetworkError) in
-        try KernelSetting("net/ipv6/conf/default/disable_ipv6").set("1")
+    for (number, netns) in containers.enumerated() {
+      _ = try netns.configure { (_) throws(HostNetworkError) in
+        try Sysctl("net/ipv6/conf/default/disable_ipv6").set("1")
       }
-      try daemons[0].attach(room, as: IPv4Address(bits: 0x0A20_0001 + UInt32(number)))
+      try daemons[0].attach(netns, as: IPv4Address(bits: 0x0A20_0001 + UInt32(number)))
     }
   }
 

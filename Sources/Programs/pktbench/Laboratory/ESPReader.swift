@@ -26,14 +26,14 @@ final class ESPReader {
 
   /// The frame in a packet; nil if the packet is not as it should be.
   func frame(in packet: [UInt8]) -> [UInt8]? {
-    guard case .opened(let opened) = openESP(packet.span), opened.source.ipv4 == tunnel.local,
+    guard case .opened(let opened) = parseESP(packet.span), opened.source.ipv4 == tunnel.local,
       opened.destination.ipv4 == tunnel.remote, let ethernet = EthernetHeader(packet.span),
       ethernet.source == tunnel.localMAC, ethernet.destination == tunnel.remoteMAC
     else { return nil }
     var sealed = Array(packet[opened.offset..<opened.offset + opened.length])
     var bytes = sealed.mutableSpan
     guard keys.open(&bytes, key: place) == .done,
-      let inner = VXLANOpened(
+      let inner = ParsedVXLAN(
         packet: sealed.span, source: opened.source, destination: opened.destination),
       inner.destinationPort == WeftTransport.meshPort, inner.network == network
     else { return nil }

@@ -4,19 +4,20 @@ import HostNetwork
 
 /// Frames of one size from the first host's container, counted at the second one's.
 struct FrameSource {
-  private let generator: Generator
-  private let sink: Sink
+  private let generator: TrafficGenerator
+  private let sink: TrafficSink
   /// Frames in a second; nil for as many as the kernel takes.
   private var pace: Double?
 
-  init(_ hosts: TwoHosts, size: Int, core: Int) throws {
+  init(_ hosts: TwoHostTopology, size: Int, core: Int) throws {
     let (first, second) = (hosts.sides[0], hosts.sides[1])
-    let index = try second.container.furnish { (netlink) throws(HostNetworkError) in
+    let index = try second.container.configure { (netlink) throws(HostNetworkError) in
       try netlink.index(of: "eth0")
     }
-    sink = try second.container.visit { try Sink(interface: index) }
-    generator = try Generator(
-      room: first.container, interface: "eth0", flows: Flows(size: size, way: .bridge), core: core)
+    sink = try second.container.visit { try TrafficSink(interface: index) }
+    generator = try TrafficGenerator(
+      netns: first.container, interface: "eth0", flows: TrafficProfile(size: size, way: .bridge),
+      core: core)
   }
 
   /// Chooses the pace at which the most arrives.
@@ -43,7 +44,7 @@ struct FrameSource {
   private func sample(_ seconds: Double, pace: Double?) throws -> Sample {
     let before = try sink.count()
     let processor = ProcessorTimes.now()
-    let sent = try generator.run(Load(seconds: seconds, pace: pace))
+    let sent = try generator.run(OfferedLoad(seconds: seconds, pace: pace))
     let arrived = Int(try sink.count() - before)
     return Sample(
       frames: arrived, seconds: sent.seconds,

@@ -7,43 +7,43 @@ import Inet
 ///
 /// Everything is entered beforehand: stations, endpoint, neighbour. The path is the kernel's
 /// fastest, without learning at the tunnel and without checksums.
-struct KernelSwitch: Forwarder {
-  let bench: Bench
+struct KernelSwitch: SwitchUnderTest {
+  let bench: ForwardingTestbed
 
   /// Builds it between the bench's two ports.
   ///
   /// Packets from the generator are handled on `cores` (RPS), or if nil where they arrive.
-  init(bench: Bench, cores: [Int]?) throws {
+  init(bench: ForwardingTestbed, cores: [Int]?) throws {
     self.bench = bench
     let (near, far, way) = (bench.nearPort.index, bench.farPort.index, bench.flows.way)
-    try bench.host.furnish { (netlink) throws(HostNetworkError) in
+    try bench.host.configure { (netlink) throws(HostNetworkError) in
       // Where br_netfilter is loaded, bridged packets would go through the firewall's hooks.
       for family in ["ip", "ip6", "arp"] {
-        try KernelSetting("net/bridge/bridge-nf-call-\(family)tables").set("0")
+        try Sysctl("net/bridge/bridge-nf-call-\(family)tables").set("0")
       }
       let bridge = try netlink.createBridge("bridge0", mtu: 1500)
       let other = way == .bridge ? far : try netlink.createTunnel(.ofBench, over: far)
       for interface in [near, other] { try netlink.setMaster(bridge, of: interface) }
-      for destination in Flows.destinations {
+      for destination in TrafficProfile.destinations {
         try netlink.addStation(destination, on: way == .decap ? near : other)
         guard way == .encap else { continue }
-        try netlink.addStation(destination, on: other, behind: Bench.remoteAddress)
+        try netlink.addStation(destination, on: other, behind: ForwardingTestbed.remoteAddress)
       }
       for interface in [bridge, other] { try netlink.change(interface, .up) }
-      try KernelSetting("net/ipv6/conf/bridge0/disable_ipv6").set("1")
+      try Sysctl("net/ipv6/conf/bridge0/disable_ipv6").set("1")
     }
     guard let cores else { return }
     try bench.host.spreadReceiving(at: way == .decap ? "port1" : "port0", over: cores)
   }
 
-  func sample(_ load: Load) throws -> Sample { try bench.run(load, dropped: dropped) }
+  func sample(_ load: OfferedLoad) throws -> Sample { try bench.run(load, dropped: dropped) }
 
   func close() { bench.close() }
 
   /// Frames dropped on the way through bridge and tunnel.
   func dropped() throws -> UInt64 {
     let hasTunnel = bench.flows.way != .bridge
-    return try bench.host.furnish { (netlink) throws(HostNetworkError) in
+    return try bench.host.configure { (netlink) throws(HostNetworkError) in
       let atBridge = try netlink.transmitDropped("bridge0")
       return hasTunnel ? try atBridge + netlink.transmitDropped("vxlan0") : atBridge
     }
@@ -63,7 +63,7 @@ extension NetlinkSocket {
       VXLANDevice(
         name: "vxlan0", network: tunnel.network.bits, local: tunnel.local, port: Tunnel.port,
         underlay: wire, mtu: tunnel.innerMTU))
-    try KernelSetting("net/ipv6/conf/vxlan0/disable_ipv6").set("1")
+    try Sysctl("net/ipv6/conf/vxlan0/disable_ipv6").set("1")
     return device
   }
 }

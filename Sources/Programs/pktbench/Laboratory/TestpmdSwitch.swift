@@ -7,9 +7,9 @@ import HostNetwork
 /// of them: what the sockets alone cost.
 ///
 /// It polls without a pause, on the core of our worker; so it is stopped but for its samples.
-struct TestpmdSwitch: Forwarder {
-  let bench: Bench
-  private let process: RoomProcess
+struct TestpmdSwitch: SwitchUnderTest {
+  let bench: ForwardingTestbed
+  private let process: LabProcess
 
   /// What has to be installed for it.
   static let packages = "dpdk-dev and librte-net-af-xdp23"
@@ -27,9 +27,9 @@ struct TestpmdSwitch: Forwarder {
   }
 
   /// Starts it between the bench's two ports and leaves it stopped.
-  init(bench: Bench, cores: LaboratoryCores, in run: ScenarioRun) throws {
+  init(bench: ForwardingTestbed, cores: BenchmarkCores, in run: ScenarioRun) throws {
     self.bench = bench
-    let process = try RoomProcess(
+    let process = try LabProcess(
       "testpmd", TestpmdSwitch.command(cores: cores), in: bench.host)
     self.process = process
     run.atEnd { process.end() }
@@ -43,7 +43,7 @@ struct TestpmdSwitch: Forwarder {
     process.pause()
   }
 
-  private static func command(cores: LaboratoryCores) -> [String] {
+  private static func command(cores: BenchmarkCores) -> [String] {
     let devices = ["port0", "port1"].enumerated().map { number, port in
       "--vdev=net_af_xdp\(number),iface=\(port),start_queue=0,queue_count=1"
     }
@@ -61,7 +61,7 @@ struct TestpmdSwitch: Forwarder {
 
   func rest() { process.pause() }
 
-  func sample(_ load: Load) throws -> Sample {
+  func sample(_ load: OfferedLoad) throws -> Sample {
     let before = try statistics()
     var after = before
     var sample = try bench.run(load, dropped: dropped) { after = try statistics() }
@@ -71,14 +71,14 @@ struct TestpmdSwitch: Forwarder {
 
   /// Frames that the kernel could not give it, and those that it could not send.
   private func dropped() throws -> UInt64 {
-    let missed = try bench.host.furnish { (netlink) throws(HostNetworkError) in
+    let missed = try bench.host.configure { (netlink) throws(HostNetworkError) in
       try netlink.receiveDropped("port0")
     }
     return missed + (try statistics().dropped)
   }
 
   private func statistics() throws -> TestpmdStatistics {
-    try process.say("show fwd stats all")
+    try process.sendMessage("show fwd stats all")
     let text = try process.output(endingWith: TestpmdSwitch.prompt, seconds: 10)
     guard let statistics = TestpmdStatistics(text) else {
       throw ScenarioError(.failed, "testpmd's statistics are not as expected: \(text)")

@@ -20,8 +20,10 @@ struct Tunnel: Equatable, Sendable {
 
   /// The tunnel of a bench with one host under test, with room for frames of any length.
   static let ofBench = Tunnel(
-    network: Bench.network, local: Bench.hostAddress, localMAC: Bench.wireMAC,
-    remote: Bench.remoteAddress, remoteMAC: Bench.remoteMAC, wireMTU: Bench.wireMTU,
+    network: ForwardingTestbed.network, local: ForwardingTestbed.hostAddress,
+    localMAC: ForwardingTestbed.wireMAC,
+    remote: ForwardingTestbed.remoteAddress, remoteMAC: ForwardingTestbed.remoteMAC,
+    wireMTU: ForwardingTestbed.wireMTU,
     innerMTU: 1500)
 
   /// The UDP port of VXLAN (RFC 7348).
@@ -30,8 +32,8 @@ struct Tunnel: Equatable, Sendable {
   static let overhead = 20 + 8 + 8
 
   /// Bytes of the longest frame that goes over the wire in one piece.
-  func frameLengthMax(by overlay: Overlay, isSealed: Bool) -> Int {
-    switch (overlay, isSealed) {
+  func frameLengthMax(by overlay: Overlay, isEncrypted: Bool) -> Int {
+    switch (overlay, isEncrypted) {
     case (.vxlan, false): wireMTU - Tunnel.overhead
     case (.vxlan, true):
       // The text is a multiple of 4 bytes: UDP, VXLAN, the frame, and at least 2 behind it.

@@ -5,17 +5,17 @@ import HostNetwork
 
 /// A real Weave Net router on one of the two hosts, with the container on its bridge.
 final class WeaveHost {
-  private let process: RoomProcess
-  private let folder: URL
+  private let process: LabProcess
+  private let directory: URL
 
   /// Starts one on each host; the second dials the first.
-  static func pair(on hosts: TwoHosts, isSealed: Bool) throws -> [WeaveHost] {
+  static func pair(on hosts: TwoHostTopology, isEncrypted: Bool) throws -> [WeaveHost] {
     guard let program = WeaveProgram.path else {
       throw ScenarioError(
         .unavailable, "\"weave\" needs WEAVE_ROUTER, the path of a Weave Net 2.8 router (weaver)")
     }
     let (first, second) = (hosts.sides[0], hosts.sides[1])
-    let secret = isSealed ? ["--password=nobody shall know"] : []
+    let secret = isEncrypted ? ["--password=nobody shall know"] : []
     return [
       try WeaveHost(program, 1, first, secret),
       try WeaveHost(program, 2, second, secret + ["\(second.tunnel.remote)"]),
@@ -23,30 +23,30 @@ final class WeaveHost {
   }
 
   private init(
-    _ program: String, _ number: Int, _ side: TwoHosts.Side, _ arguments: [String]
+    _ program: String, _ number: Int, _ side: TwoHostTopology.Side, _ arguments: [String]
   ) throws {
-    folder = ScenarioRun.newFolder()
-    try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-    try Data().write(to: folder.appendingPathComponent("resolv.conf"))
+    directory = ScenarioRun.newDirectory()
+    try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+    try Data().write(to: directory.appendingPathComponent("resolv.conf"))
     let port = side.port.index
-    try side.host.furnish { (netlink) throws(HostNetworkError) in
+    try side.host.configure { (netlink) throws(HostNetworkError) in
       // It listens there, too.
       try netlink.change(try netlink.index(of: "lo"), .up)
       let bridge = try netlink.createBridge("weave", mtu: 65_535)
       try netlink.setMaster(bridge, of: port)
       try netlink.change(bridge, .up)
     }
-    process = try RoomProcess(
-      "weaver", WeaveHost.command(program, number, folder) + arguments, in: side.host)
+    process = try LabProcess(
+      "weaver", WeaveHost.command(program, number, directory) + arguments, in: side.host)
   }
 
-  private static func command(_ program: String, _ number: Int, _ folder: URL) -> [String] {
+  private static func command(_ program: String, _ number: Int, _ directory: URL) -> [String] {
     [
-      "unshare", "--pid", "--fork", "--mount-proc", "--kill-child", "env", "-C", folder.path,
+      "unshare", "--pid", "--fork", "--mount-proc", "--kill-child", "env", "-C", directory.path,
       "CHECKPOINT_DISABLE=1", program, "--no-fastdp", "--weave-bridge=weave", "--host=0.0.0.0",
       "--port=6783", "--name=02:00:00:00:00:0\(number)", "--nickname=weave\(number)",
-      "--docker-api=", "--db-prefix=\(folder.path)/weavedb",
-      "--resolv-conf=\(folder.path)/resolv.conf", "--ipalloc-range=10.32.0.0/12",
+      "--docker-api=", "--db-prefix=\(directory.path)/weavedb",
+      "--resolv-conf=\(directory.path)/resolv.conf", "--ipalloc-range=10.32.0.0/12",
       "--ipalloc-init=consensus=2", "--no-dns", "--http-addr=127.0.0.1:6784",
       "--status-addr=127.0.0.1:6782",
     ]
@@ -55,6 +55,6 @@ final class WeaveHost {
   /// Ends it.
   func end() {
     process.end()
-    try? FileManager.default.removeItem(at: folder)
+    try? FileManager.default.removeItem(at: directory)
   }
 }

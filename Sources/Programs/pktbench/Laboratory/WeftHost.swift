@@ -16,7 +16,7 @@ import XDP
 final class WeftHost: Sendable {
   /// What it connects, and where it works.
   struct Options: Sendable {
-    let room: Room
+    let netns: LabNamespace
     /// The host's end of a container's veth.
     let near: Link
     /// The host's end of the wire, or of another container's veth.
@@ -55,7 +55,7 @@ final class WeftHost: Sendable {
   ///
   /// `begin` gives keys to the data plane.
   private func fill(
-    _ model: inout ForwardingModel, begin: (WeftTransport.PeerLink) throws -> WeftHost.KeyPlaces?
+    _ model: inout ForwardingModel, begin: (WeftTransport.PeerLink) throws -> WeftHost.KeySlots?
   ) throws {
     model.addPort(WeftHost.nearPort, receivesFloods: true)
     model.addPort(WeftHost.farPort, receivesFloods: options.tunnel == nil)
@@ -71,7 +71,7 @@ final class WeftHost: Sendable {
     }
     for (stations, location) in [(options.nearStations, near), (options.farStations, far)] {
       for station in stations {
-        model.learn(Hint(mac: station.bits, location: location), nowSeconds: 0)
+        model.learn(MACLearnEvent(mac: station.bits, location: location), nowSeconds: 0)
       }
     }
     guard model.commit() else {
@@ -120,7 +120,7 @@ final class WeftHost: Sendable {
         options.far, port: WeftHost.farPort, kind: options.tunnel == nil ? .station : .underlay)
     )
     let sockets = socketRequest
-    try options.room.visit {
+    try options.netns.visit {
       try engine.openPort(near)
       if let sockets { try engine.openSockets(sockets) } else { try engine.openPort(far) }
     }
@@ -148,7 +148,7 @@ final class WeftHost: Sendable {
 
   /// Frames dropped by the kernel before our sockets, and by the worker.
   func dropped() throws -> UInt64 {
-    let account = FrameAccount(values: try counters())
+    let account = FrameAccounting(values: try counters())
     guard account.isBalanced else {
       throw ScenarioError(.failed, "the worker's frames do not add up: \(account)")
     }
@@ -159,9 +159,9 @@ final class WeftHost: Sendable {
   func budget() throws -> MemoryBudget { try engine().budget() }
 
   /// The worker's turns so far.
-  func work() throws -> WorkerTurns {
+  func work() throws -> WorkerLoopCounts {
     let values = try counters()
-    return WorkerTurns(
+    return WorkerLoopCounts(
       all: values[WorkerCounter.breaths.rawValue],
       idle: values[WorkerCounter.idleBreaths.rawValue],
       busyTicks: values[WorkerCounter.busyTicks.rawValue], ticks: try engine().ticks,
@@ -190,7 +190,7 @@ final class WeftHost: Sendable {
   /// The engine, which runs.
   func engine() throws(ScenarioError) -> Engine {
     guard let engine = running.withLock({ $0 }) else {
-      throw ScenarioError(.failed, "the data plane on \(options.room.name) is not running")
+      throw ScenarioError(.failed, "the data plane on \(options.netns.name) is not running")
     }
     return engine
   }
@@ -205,7 +205,7 @@ extension PortStatus {
 }
 
 /// A worker's breaths, those of them that found nothing, and how long the others took.
-struct WorkerTurns: Equatable, Sendable {
+struct WorkerLoopCounts: Equatable, Sendable {
   var all: UInt64
   var idle: UInt64
   /// Spent in breaths that found something, by the worker's clock.
@@ -215,13 +215,13 @@ struct WorkerTurns: Equatable, Sendable {
   var nanoseconds: UInt64
 
   /// The share of empty ones since an earlier look, from 0 to 1.
-  func idleShare(since earlier: WorkerTurns) -> Double {
+  func idleShare(since earlier: WorkerLoopCounts) -> Double {
     let turns = all &- earlier.all
     return turns > 0 ? Double(idle &- earlier.idle) / Double(turns) : 0
   }
 
   /// Time at work since an earlier look.
-  func busySeconds(since earlier: WorkerTurns) -> Double {
+  func busySeconds(since earlier: WorkerLoopCounts) -> Double {
     let passed = ticks &- earlier.ticks
     guard passed > 0 else { return 0 }
     let share = Double(busyTicks &- earlier.busyTicks) / Double(passed)
@@ -231,11 +231,11 @@ struct WorkerTurns: Equatable, Sendable {
 
 extension WeftHost {
   /// Where the data plane has the keys.
-  typealias KeyPlaces = (sealing: UInt16, opening: UInt16)
+  typealias KeySlots = (sealing: UInt16, opening: UInt16)
 
   /// Adds the other host as a peer that is reached over a link.
   func addPeer(
-    over link: WeftTransport.PeerLink, _ tunnel: Tunnel, keys: KeyPlaces?,
+    over link: WeftTransport.PeerLink, _ tunnel: Tunnel, keys: KeySlots?,
     to model: inout ForwardingModel
   ) throws -> EndpointIndex {
     let port = options.transport.usesSockets ? WeftHost.socketPort : WeftHost.farPort
@@ -250,7 +250,7 @@ extension WeftHost {
       sleevePort: WeftTransport.sleevePort, name: link.own)
     model.setLink(
       place, shortID: number, path: path,
-      receives: LinkReception(
+      receives: LinkReceiveState(
         isReceiving: true, opening: keys?.opening,
         identifiers: securityAssociations.map(\.identifier)))
     model.setPeer(peer, shortID: number, path: path, broadcast: [])
@@ -267,7 +267,7 @@ extension WeftHost {
       source: UnderlayAddress(tunnel.local),
       destination: UnderlayAddress(tunnel.remote), destinationPort: options.transport.udpPort,
       network: VirtualNetwork(bits: 0),
-      innerLengthMax: tunnel.frameLengthMax(by: link.overlay, isSealed: sealing != nil))
+      innerLengthMax: tunnel.frameLengthMax(by: link.overlay, isEncrypted: sealing != nil))
     path.sealing = sealing
     guard link.overlay == .sleeve else { return path }
     path.sleeve = EndpointPath.Sleeve(

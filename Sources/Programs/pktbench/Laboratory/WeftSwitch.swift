@@ -4,8 +4,8 @@ import Dataplane
 import Forwarding
 
 /// Our way: the data plane of weftd with one worker, between a bench's two ports.
-struct WeftSwitch: Forwarder {
-  let bench: Bench
+struct WeftSwitch: SwitchUnderTest {
+  let bench: ForwardingTestbed
   let host: WeftHost
   /// Whether it may run only while it is measured, as it never leaves its core to others.
   private let isSpinning: Bool
@@ -16,17 +16,18 @@ struct WeftSwitch: Forwarder {
   ///
   /// If it `isEncrypted`, VXLAN is sent in ESP.
   init(
-    bench: Bench, core: Int, idle: IdleMode = .adaptive, isEncrypted: Bool = false
+    bench: ForwardingTestbed, core: Int, idle: IdleMode = .adaptive, isEncrypted: Bool = false
   ) throws {
     self.bench = bench
     reader = isEncrypted ? try ESPReader(.ofBench) : nil
     isSpinning = idle == .spin
     let (near, far) =
       bench.flows.way == .decap
-      ? (Flows.destinations, [Flows.source]) : ([Flows.source], Flows.destinations)
+      ? (TrafficProfile.destinations, [TrafficProfile.source])
+      : ([TrafficProfile.source], TrafficProfile.destinations)
     host = try WeftHost(
       WeftHost.Options(
-        room: bench.host, near: bench.nearPort, far: bench.farPort,
+        netns: bench.host, near: bench.nearPort, far: bench.farPort,
         tunnel: bench.flows.way == .bridge ? nil : .ofBench, nearStations: near,
         farStations: far, core: core, idle: idle,
         transport: isEncrypted ? .esp(isFirst: true) : WeftTransport()))
@@ -48,15 +49,15 @@ struct WeftSwitch: Forwarder {
   /// Frames dropped by the kernel before our socket, and by the worker.
   func dropped() throws -> UInt64 { try host.dropped() }
 
-  func sample(_ load: Load) throws -> Sample {
-    let losses = try Losses(of: host)
+  func sample(_ load: OfferedLoad) throws -> Sample {
+    let losses = try FrameLosses(of: host)
     let before = try host.work()
     var after = before
     var sample = try bench.run(load, dropped: dropped) { after = try host.work() }
     sample.idleShare = after.idleShare(since: before)
     sample.busySeconds = after.busySeconds(since: before)
     sample.drops = sample.drops.map { drops in
-      ((try? Losses(of: host))?.since(losses)).map { "\(drops) (\($0.text))" } ?? drops
+      ((try? FrameLosses(of: host))?.since(losses)).map { "\(drops) (\($0.text))" } ?? drops
     }
     return sample
   }

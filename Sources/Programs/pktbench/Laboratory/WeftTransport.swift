@@ -68,12 +68,12 @@ struct WeftTransport: Sendable {
         .unavailable,
         "\(suite.name) is unavailable on this machine, or there is no memory for its keys")
     }
-    let key = { (isFromFirst: Bool, isSealing: Bool) in
+    let key = { (isFromFirst: Bool, isEncrypting: Bool) in
       let direction: UInt8 = isFromFirst ? 1 : 2
       return suite == .secretbox
-        ? FrameKey(secretbox: base, isSenderOutbound: isFromFirst, isSealing: isSealing)
+        ? FrameKey(secretbox: base, isSenderOutbound: isFromFirst, isEncrypting: isEncrypting)
         : FrameKey(
-          suite, layout: layout, isSealing: isSealing,
+          suite, layout: layout, isEncrypting: isEncrypting,
           identifier: (layout == .esp ? 0x1000 : 0) + UInt32(direction), from: base,
           nonce: Array(repeating: direction, count: 32), info: Array(repeating: 0, count: 8))
     }

@@ -40,7 +40,7 @@ struct WireGuardGo: Equatable, Sendable {
 
   /// The version that it gives itself, like `v0.0.20250522`.
   func version() throws -> String {
-    let text: String = try Room("wireguard-go").output(of: [program, "--version"])
+    let text: String = try LabNamespace("wireguard-go").output(of: [program, "--version"])
     return text.prefix { $0 != "\n" }.split(separator: " ").last.map { String($0) } ?? "unknown"
   }
 }

@@ -7,7 +7,8 @@ enum EncryptedScenario: Scenario {
   static let description: ScenarioDescription = {
     var description = base
     description.wireMTU = NumberSetting(
-      range: TwoHosts.usualWireMTU...65_535, fallback: [TwoHosts.usualWireMTU], unit: "bytes")
+      range: TwoHostTopology.defaultWireMTU...65_535, fallback: [TwoHostTopology.defaultWireMTU],
+      unit: "bytes")
     return description
   }()
 
@@ -36,30 +37,30 @@ enum EncryptedScenario: Scenario {
     competitors: [
       "vxlan", "sleeve", "sleeve-aes256gcm", "sleeve-chacha20poly1305", "wireguard-go", "nebula",
     ],
-    usualCompetitors: ["vxlan", "sleeve"], pairs: 5, seconds: 2, needsRoot: true)
+    defaultCompetitors: ["vxlan", "sleeve"], pairs: 5, seconds: 2, needsRoot: true)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    let cores = try LaboratoryCores.available()
-    var measures: [Measure] = []
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    let cores = try BenchmarkCores.available()
+    var measures: [BenchmarkResult] = []
     for size in plan.sizes {
-      let contest = HostContest(size: size, plan: plan, run: run, cores: cores)
-      if plan.against.isEmpty { measures.append(try contest.measure(.esp, nil)) }
+      let testCase = TunnelComparison(size: size, plan: plan, run: run, cores: cores)
+      if plan.against.isEmpty { measures.append(try testCase.measure(.esp, nil)) }
       for theirs in plan.against.compactMap({ competitor($0, size: size) }) {
         try run.check()
-        measures.append(try contest.measure(.esp, theirs))
+        measures.append(try testCase.measure(.esp, theirs))
       }
     }
     return measures
   }
 
   /// The competitor of this name; nil if it takes no part at this size.
-  private static func competitor(_ name: String, size: Int) -> HostJoint? {
+  private static func competitor(_ name: String, size: Int) -> TunnelKind? {
     switch name {
     case "vxlan": .vxlan
     case "sleeve": .sleeve(.secretbox)
     case "sleeve-aes256gcm": .sleeve(.aes256gcm)
     case "sleeve-chacha20poly1305": .sleeve(.chacha20poly1305)
-    default: size < HostContest.streamSizeMin ? nil : .routed(name)
+    default: size < TunnelComparison.streamSizeMin ? nil : .routed(name)
     }
   }
 }

@@ -19,8 +19,8 @@ enum EncapScenario: Scenario {
     return description
   }()
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    try Way.encap.measures(plan, in: run)
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    try TrafficDirection.encap.measures(plan, in: run)
   }
 }
 
@@ -33,8 +33,8 @@ enum DecapScenario: Scenario {
       + "frame size. The competitor is a VXLAN device with a bridge.",
     competitor: "kernel-vxlan")
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    try Way.decap.measures(plan, in: run)
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    try TrafficDirection.decap.measures(plan, in: run)
   }
 }
 
@@ -47,7 +47,7 @@ enum BridgeScenario: Scenario {
       + "competitor is a Linux bridge.",
     competitor: "kernel-bridge")
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    try Way.bridge.measures(plan, in: run)
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    try TrafficDirection.bridge.measures(plan, in: run)
   }
 }

@@ -16,18 +16,18 @@ enum IdleScenario: Scenario {
       connected to one peer. It is skipped unless weftd and weft are next to pktbench.
       """,
     sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
-    competitors: [], usualCompetitors: [], pairs: 3, seconds: 3, needsRoot: true)
+    competitors: [], defaultCompetitors: [], pairs: 3, seconds: 3, needsRoot: true)
 
   /// How many containers the daemon has.
   static let containerCount = 32
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    let cores = try LaboratoryCores.available()
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    let cores = try BenchmarkCores.available()
     let measures = try plan.sizes.map { try worker(size: $0, plan, cores, run) }
     let missing = DaemonPair.programs.filter { DaemonPair.program($0) == nil }
     guard missing.isEmpty else {
       // It is to be heard with --quiet, too.
-      ScenarioRunner.complain(
+      ScenarioRunner.logError(
         "idle.daemon is NOT measured: beside pktbench there is no \(listed(missing, "and")); "
           + "build all products (swift build -c release) and start it from there")
       return measures
@@ -37,10 +37,10 @@ enum IdleScenario: Scenario {
 
   /// The thread of a worker with two ports.
   private static func worker(
-    size: Int, _ plan: ScenarioPlan, _ cores: LaboratoryCores, _ run: ScenarioRun
-  ) throws -> Measure {
-    let bench = try Bench(
-      "weft", flows: Flows(size: size, way: .encap), generatorCore: cores.generator)
+    size: Int, _ plan: ScenarioPlan, _ cores: BenchmarkCores, _ run: ScenarioRun
+  ) throws -> BenchmarkResult {
+    let bench = try ForwardingTestbed(
+      "weft", flows: TrafficProfile(size: size, way: .encap), generatorCore: cores.generator)
     let ours = try WeftSwitch(bench: bench, core: cores.worker)
     defer { ours.close() }
     try bench.prove()
@@ -57,8 +57,8 @@ enum IdleScenario: Scenario {
 
   /// A whole daemon with silent containers.
   private static func daemon(
-    _ plan: ScenarioPlan, _ cores: LaboratoryCores, _ run: ScenarioRun
-  ) throws -> Measure {
+    _ plan: ScenarioPlan, _ cores: BenchmarkCores, _ run: ScenarioRun
+  ) throws -> BenchmarkResult {
     run.report("idle.daemon: two weftd with \(containerCount) containers are set up")
     let daemons = try DaemonPair(containers: containerCount, cores: cores, in: run)
     defer { daemons.end() }
@@ -69,8 +69,8 @@ enum IdleScenario: Scenario {
 
   /// The share of a core that all threads of a daemon take.
   static func share(
-    of daemon: RoomProcess, named name: String, _ plan: ScenarioPlan, _ run: ScenarioRun
-  ) throws -> Measure {
+    of daemon: LabProcess, named name: String, _ plan: ScenarioPlan, _ run: ScenarioRun
+  ) throws -> BenchmarkResult {
     // What there is to do after a start is done soon.
     try run.wait(seconds: min(2, plan.seconds))
     return try shares(name, plan, run) {
@@ -88,17 +88,17 @@ enum IdleScenario: Scenario {
   /// The share of a core in each round; `sample` gives processor seconds.
   private static func shares(
     _ name: String, _ plan: ScenarioPlan, _ run: ScenarioRun, _ sample: () throws -> Double
-  ) throws -> Measure {
+  ) throws -> BenchmarkResult {
     let shares = try (1...plan.pairs).map { round in
       run.report("\(name): round \(round) of \(plan.pairs)")
       let started = Stopwatch.now
       let seconds = try sample()
       return seconds / (Double(Stopwatch.now - started) / 1e9) * 100
     }
-    guard let spread = Spread(shares) else {
+    guard let spread = SampleStatistics(shares) else {
       throw ScenarioError(.failed, "\(name): there is no figure")
     }
-    var measure = Measure(
+    var measure = BenchmarkResult(
       name: name, size: nil, ours: spread.median, unit: "% of a core", lost: 0)
     measure.isLessBetter = true
     measure.range = .init(min: spread.min, max: spread.max, rounds: spread.count)

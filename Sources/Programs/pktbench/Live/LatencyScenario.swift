@@ -20,13 +20,13 @@ enum LatencyScenario: Scenario {
       within half a second.
       """,
     sizes: NumberSetting(range: 60...1464, fallback: [106], unit: "bytes"), entries: nil,
-    competitors: ["spin", "kernel-vxlan"], usualCompetitors: ["spin", "kernel-vxlan"], pairs: 5,
+    competitors: ["spin", "kernel-vxlan"], defaultCompetitors: ["spin", "kernel-vxlan"], pairs: 5,
     seconds: 2.5, needsRoot: true)
 
   /// What lets workers fall asleep.
   fileprivate static let pause = 0.002
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
     try LatencyComparison(plan, in: run).measures()
   }
 }
@@ -35,22 +35,22 @@ enum LatencyScenario: Scenario {
 private struct LatencyComparison {
   let plan: ScenarioPlan
   let run: ScenarioRun
-  private let cores: LaboratoryCores
+  private let cores: BenchmarkCores
   private let mtu = 1450
 
   init(_ plan: ScenarioPlan, in run: ScenarioRun) throws {
     self.plan = plan
     self.run = run
-    cores = try LaboratoryCores.available()
+    cores = try BenchmarkCores.available()
   }
 
-  func measures() throws -> [Measure] {
+  func measures() throws -> [BenchmarkResult] {
     let ours = try weft("weft", .adaptive)
     defer { ours.close() }
     return try plan.sizes.flatMap { size in
       try ["latency": 0, "latency.pause": LatencyScenario.pause].sorted { $0.key < $1.key }
         .flatMap { name, pause in
-          let sample = { (junction: Junction) in
+          let sample = { (junction: VXLANTestbed) in
             try self.sample(junction, size: size, pause: pause)
           }
           guard !plan.against.isEmpty else {
@@ -59,7 +59,7 @@ private struct LatencyComparison {
           return try plan.against.map { competitor in
             let theirs =
               competitor == "spin"
-              ? try weft(competitor, .spin) : try Junction(kernel: competitor, mtu: mtu)
+              ? try weft(competitor, .spin) : try VXLANTestbed(kernel: competitor, mtu: mtu)
             defer { theirs.close() }
             return try pairs(name, size, competitor).measure(in: run) {
               try sample(ours)
@@ -71,23 +71,23 @@ private struct LatencyComparison {
     }
   }
 
-  private func weft(_ name: String, _ idle: IdleMode) throws -> Junction {
-    try Junction(weft: name, mtu: mtu, cores: [cores.generator, cores.worker], idle: idle)
+  private func weft(_ name: String, _ idle: IdleMode) throws -> VXLANTestbed {
+    try VXLANTestbed(weft: name, mtu: mtu, cores: [cores.generator, cores.worker], idle: idle)
   }
 
-  private func pairs(_ name: String, _ size: Int, _ competitor: String?) -> AlternatingPairs {
-    AlternatingPairs(
+  private func pairs(_ name: String, _ size: Int, _ competitor: String?) -> PairedBenchmark {
+    PairedBenchmark(
       subject: .init(
         name: name, size: size, against: competitor, unit: .microseconds),
       count: plan.pairs)
   }
 
-  private func sample(_ junction: Junction, size: Int, pause: Double) throws -> Sample {
+  private func sample(_ junction: VXLANTestbed, size: Int, pause: Double) throws -> Sample {
     try junction.awake {
-      let echo = try Echo(between: junction.hosts, cores: cores, in: run)
+      let echo = try RoundTripProbe(between: junction.hosts, cores: cores, in: run)
       defer { echo.close() }
       let sample = try echo.sample(
-        of: junction.hosts.name, length: size - Echo.headersLength, pause: pause,
+        of: junction.hosts.name, length: size - RoundTripProbe.headersLength, pause: pause,
         seconds: plan.seconds)
       _ = try junction.losses()
       return sample

@@ -8,22 +8,23 @@ import Forwarding
 /// What `encap`, `decap` and `bridge` have in common, which differ in the way frames go, and
 /// `loss`, which differs from `encap` in what it looks for.
 struct LiveComparison {
-  let way: Way
+  let way: TrafficDirection
   let plan: ScenarioPlan
   let run: ScenarioRun
   /// The scenario's name.
   let name: String
   /// Measures ours and, if there is a competitor, theirs; both are awake.
-  typealias Pairing = ([any Forwarder], AlternatingPairs.Subject) throws -> [Measure]
+  typealias Pairing = ([any SwitchUnderTest], PairedBenchmark.Parameters) throws ->
+    [BenchmarkResult]
   /// Nil: as much as goes, one side after the other.
   let pairing: Pairing?
-  let cores: LaboratoryCores
+  let cores: BenchmarkCores
 
   /// Takes two cores, which must be there, as must be competitors that are programs.
   ///
   /// Measures as much as goes, if nothing else is said.
   init(
-    _ way: Way, _ plan: ScenarioPlan, in run: ScenarioRun, name: String? = nil,
+    _ way: TrafficDirection, _ plan: ScenarioPlan, in run: ScenarioRun, name: String? = nil,
     pairing: Pairing? = nil
   ) throws {
     self.way = way
@@ -31,15 +32,15 @@ struct LiveComparison {
     self.run = run
     self.name = name ?? way.rawValue + (plan.isEncrypted ? ".encrypted" : "")
     self.pairing = pairing
-    cores = try LaboratoryCores.available()
+    cores = try BenchmarkCores.available()
     if plan.against.contains("testpmd") { try TestpmdSwitch.check() }
   }
 
   /// Every size with every competitor, or alone.
-  func measures() throws -> [Measure] {
-    var measures: [Measure] = []
+  func measures() throws -> [BenchmarkResult] {
+    var measures: [BenchmarkResult] = []
     for size in plan.sizes {
-      let flows = Flows(size: size, way: way)
+      let flows = TrafficProfile(size: size, way: way)
       let ours = try weft("weft", flows, .adaptive, isEncrypted: plan.isEncrypted)
       defer { ours.close() }
       try ours.prove()
@@ -54,7 +55,7 @@ struct LiveComparison {
     return measures
   }
 
-  private func compare(_ ours: WeftSwitch, with competitor: String) throws -> [Measure] {
+  private func compare(_ ours: WeftSwitch, with competitor: String) throws -> [BenchmarkResult] {
     let flows = ours.bench.flows
     let theirs = try forwarder(competitor, flows)
     defer { theirs.close() }
@@ -63,8 +64,8 @@ struct LiveComparison {
   }
 
   private func measure(
-    _ ours: WeftSwitch, _ theirs: (any Forwarder)?, _ pairs: AlternatingPairs
-  ) throws -> [Measure] {
+    _ ours: WeftSwitch, _ theirs: (any SwitchUnderTest)?, _ pairs: PairedBenchmark
+  ) throws -> [BenchmarkResult] {
     guard let pairing else {
       let other: (() throws -> Sample)? = theirs.map { theirs in { try sample(theirs) } }
       return [try pairs.measure(in: run, ours: { try sample(ours) }, theirs: other)]
@@ -76,18 +77,18 @@ struct LiveComparison {
   }
 
   /// Measures one side once, and has it awake meanwhile.
-  func sample(_ forwarder: any Forwarder) throws -> Sample {
-    try forwarder.awake { try forwarder.sample(Load(seconds: plan.seconds)) }
+  func sample(_ forwarder: any SwitchUnderTest) throws -> Sample {
+    try forwarder.awake { try forwarder.sample(OfferedLoad(seconds: plan.seconds)) }
   }
 
   /// Builds a competitor on a bench of its own.
-  private func forwarder(_ name: String, _ flows: Flows) throws -> any Forwarder {
+  private func forwarder(_ name: String, _ flows: TrafficProfile) throws -> any SwitchUnderTest {
     switch name {
     case "spin": return try weft(name, flows, .spin, isEncrypted: plan.isEncrypted)
     case "vxlan": return try weft(name, flows, .adaptive, isEncrypted: false)
     case "testpmd":
       // It changes nothing in a frame: what arrives is what was sent.
-      let bench = try bench(name, Flows(size: flows.size, way: .bridge))
+      let bench = try bench(name, TrafficProfile(size: flows.size, way: .bridge))
       return try closing(bench) { try TestpmdSwitch(bench: bench, cores: cores, in: run) }
     default:
       let bench = try bench(name, flows)
@@ -98,7 +99,7 @@ struct LiveComparison {
   }
 
   private func weft(
-    _ name: String, _ flows: Flows, _ idle: IdleMode, isEncrypted: Bool
+    _ name: String, _ flows: TrafficProfile, _ idle: IdleMode, isEncrypted: Bool
   ) throws -> WeftSwitch {
     let bench = try bench(name, flows)
     return try closing(bench) {
@@ -106,27 +107,29 @@ struct LiveComparison {
     }
   }
 
-  private func bench(_ name: String, _ flows: Flows) throws -> Bench {
-    try Bench(name, flows: flows, generatorCore: cores.generator)
+  private func bench(_ name: String, _ flows: TrafficProfile) throws -> ForwardingTestbed {
+    try ForwardingTestbed(name, flows: flows, generatorCore: cores.generator)
   }
 
   /// What is built on the bench, which is closed if that fails.
-  private func closing<Built>(_ bench: Bench, _ build: () throws -> Built) throws -> Built {
+  private func closing<Built>(
+    _ bench: ForwardingTestbed, _ build: () throws -> Built
+  ) throws -> Built {
     do { return try build() } catch {
       bench.close()
       throw error
     }
   }
 
-  private func pairs(_ flows: Flows, _ competitor: String?) -> AlternatingPairs {
-    AlternatingPairs(
+  private func pairs(_ flows: TrafficProfile, _ competitor: String?) -> PairedBenchmark {
+    PairedBenchmark(
       subject: .init(name: name, size: flows.size, against: competitor), count: plan.pairs)
   }
 }
 
-extension Way {
+extension TrafficDirection {
   /// Measures frames that go this way, between the ports that the plan asks for.
-  func measures(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
+  func measures(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
     guard let setting = plan.sharedMemory else {
       return try LiveComparison(self, plan, in: run).measures()
     }
@@ -137,7 +140,7 @@ extension Way {
 extension ScenarioDescription {
   /// A live scenario: what it measures, how, and against which kernel switch.
   static func live(
-    _ way: Way, abstract: String, method: String, competitor: String
+    _ way: TrafficDirection, abstract: String, method: String, competitor: String
   ) -> ScenarioDescription {
     ScenarioDescription(
       name: way.rawValue, abstract: abstract,
@@ -146,7 +149,7 @@ extension ScenarioDescription {
       hasSharedMemory: true,
       competitors: [competitor, competitor + "-rps", "spin"]
         + (way == .decap ? [] : ["testpmd"]),
-      usualCompetitors: [competitor, competitor + "-rps"], pairs: 5, seconds: 1, needsRoot: true)
+      defaultCompetitors: [competitor, competitor + "-rps"], pairs: 5, seconds: 1, needsRoot: true)
   }
 
   private static func liveMethod(hasTestpmd: Bool) -> [String] {

@@ -23,12 +23,12 @@ enum LossScenario: Scenario {
       """,
     sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
     hasSharedMemory: true,
-    competitors: ["kernel-vxlan", "kernel-vxlan-rps"], usualCompetitors: ["kernel-vxlan"],
+    competitors: ["kernel-vxlan", "kernel-vxlan-rps"], defaultCompetitors: ["kernel-vxlan"],
     pairs: 5, seconds: 1, needsRoot: true)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
     if let setting = plan.sharedMemory {
-      let pacing: SharedMemoryPacing = SharedMemoryPacing(plan: plan, run: run)
+      let pacing = SharedMemoryRateTest(plan: plan, run: run)
       return try SharedMemoryComparison(.encap, plan, setting, in: run, pacing: pacing).measures()
     }
     return try LiveComparison(.encap, plan, in: run, name: "loss") { forwarders, subject in
@@ -38,9 +38,9 @@ enum LossScenario: Scenario {
   }
 
   private static func side(
-    of forwarder: any Forwarder, _ plan: ScenarioPlan, _ run: ScenarioRun
+    of forwarder: any SwitchUnderTest, _ plan: ScenarioPlan, _ run: ScenarioRun
   ) -> LossSearches.Side {
-    func trial(_ load: Load) throws -> (RateSearch.Trial, unaccounted: Int) {
+    func trial(_ load: OfferedLoad) throws -> (RateSearch.Trial, unaccounted: Int) {
       let sample: Sample = try forwarder.sample(load)
       let trial: RateSearch.Trial = .init(
         sent: sample.offered ?? 0, seconds: sample.seconds, arrived: sample.delivered ?? 0)
@@ -50,9 +50,9 @@ enum LossScenario: Scenario {
       return (trial, sample.lost)
     }
     return LossSearches.Side(name: forwarder.bench.name) {
-      try trial(Load(seconds: plan.seconds / 2)).0.rate
+      try trial(OfferedLoad(seconds: plan.seconds / 2)).0.rate
     } trial: {
-      try trial(Load(seconds: $0.seconds, pace: $0.load))
+      try trial(OfferedLoad(seconds: $0.seconds, pace: $0.load))
     }
   }
 }

@@ -33,10 +33,10 @@ enum PortsScenario: Scenario {
       """,
     sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"),
     entries: NumberSetting(range: 2...2000, fallback: [1000], unit: "ports"),
-    competitors: ["alone"], usualCompetitors: ["alone"], pairs: 5, seconds: 1, needsRoot: true)
+    competitors: ["alone"], defaultCompetitors: ["alone"], pairs: 5, seconds: 1, needsRoot: true)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    var measures: [Measure] = []
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    var measures: [BenchmarkResult] = []
     for size in plan.sizes {
       for count in plan.entries {
         measures += try PortsComparison(size: size, count: count, plan, in: run).measures()
@@ -53,7 +53,7 @@ private struct PortsComparison {
   let run: ScenarioRun
   let plan: ScenarioPlan
   let live: LiveComparison
-  private let flows: Flows
+  private let flows: TrafficProfile
 
   init(size: Int, count: Int, _ plan: ScenarioPlan, in run: ScenarioRun) throws {
     self.size = size
@@ -61,18 +61,18 @@ private struct PortsComparison {
     self.plan = plan
     self.run = run
     live = try LiveComparison(.bridge, plan, in: run)
-    flows = Flows(size: size, way: .bridge)
+    flows = TrafficProfile(size: size, way: .bridge)
     try requireRoom()
   }
 
-  func measures() throws -> [Measure] {
+  func measures() throws -> [BenchmarkResult] {
     let before = try KernelMemory.settled(in: run)
     let residentBefore = KernelMemory.resident()
     let many = try makeSwitch("weft-many")
     defer { many.close() }
-    let crowd = try Crowd(count - 2, at: many.bench.host, in: run)
+    let crowd = try IdlePorts(count - 2, at: many.bench.host, in: run)
     let opening = try many.host.serve(crowd, in: run)
-    try many.host.hear(crowd, in: run)
+    try many.host.handle(crowd, in: run)
     let after = try KernelMemory.settled(in: run)
     let budget = try many.host.budget()
     var measures = [
@@ -83,18 +83,19 @@ private struct PortsComparison {
     ]
     measures.append(try rate(many))
     measures += [
-      times("ports.open", opening), times("ports.status", try many.host.look(at: crowd, in: run)),
+      times("ports.open", opening),
+      times("ports.status", try many.host.inspect(at: crowd, in: run)),
       times("ports.close", try many.host.leave(crowd, in: run)),
     ].compactMap(\.self)
     return measures
   }
 
   /// The two busy ports among the others, and alone.
-  private func rate(_ many: WeftSwitch) throws -> Measure {
+  private func rate(_ many: WeftSwitch) throws -> BenchmarkResult {
     try many.bench.prove()
-    let subject = AlternatingPairs.Subject(
+    let subject = PairedBenchmark.Parameters(
       name: "ports.rate", size: size, entries: count, against: plan.against.first)
-    let pairs = AlternatingPairs(subject: subject, count: plan.pairs)
+    let pairs = PairedBenchmark(subject: subject, count: plan.pairs)
     guard subject.against != nil else {
       return try pairs.measure(in: run) { try live.sample(many) }
     }
@@ -110,13 +111,13 @@ private struct PortsComparison {
 
   private func makeSwitch(_ name: String) throws -> WeftSwitch {
     try WeftSwitch(
-      bench: Bench(name, flows: flows, generatorCore: live.cores.generator),
+      bench: ForwardingTestbed(name, flows: flows, generatorCore: live.cores.generator),
       core: live.cores.worker)
   }
 
   /// Throws if the machine has not enough memory or files for so many ports.
   private func requireRoom() throws {
-    let files = Machine.raiseOpenFileLimit()
+    let files = SystemInfo.raiseOpenFileLimit()
     guard files >= count * 4 + 200 else {
       throw ScenarioError(
         .unavailable,
@@ -134,15 +135,17 @@ private struct PortsComparison {
     }
   }
 
-  private func bytes(_ name: String, _ bytes: Int) -> Measure {
-    var measure = Measure(name: name, size: size, ours: Double(bytes), unit: "bytes", lost: 0)
+  private func bytes(_ name: String, _ bytes: Int) -> BenchmarkResult {
+    var measure = BenchmarkResult(
+      name: name, size: size, ours: Double(bytes), unit: "bytes", lost: 0)
     measure.entries = count
     return measure
   }
 
-  private func times(_ name: String, _ seconds: [Double]) -> Measure? {
-    guard let spread = Spread(seconds.map { $0 * 1e6 }) else { return nil }
-    var measure = Measure(name: name, size: size, ours: spread.median, unit: "us/port", lost: 0)
+  private func times(_ name: String, _ seconds: [Double]) -> BenchmarkResult? {
+    guard let spread = SampleStatistics(seconds.map { $0 * 1e6 }) else { return nil }
+    var measure = BenchmarkResult(
+      name: name, size: size, ours: spread.median, unit: "us/port", lost: 0)
     measure.entries = count
     measure.range = .init(min: spread.min, max: spread.max, rounds: spread.count)
     return measure

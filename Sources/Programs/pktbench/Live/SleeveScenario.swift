@@ -31,36 +31,36 @@ enum SleeveScenario: Scenario {
       """,
     sizes: NumberSetting(range: 60...1428, fallback: [64, 1428], unit: "bytes"), entries: nil,
     competitors: ["weave", "vxlan", "xdp", "wireguard-go", "nebula"],
-    usualCompetitors: WeaveProgram.path == nil ? ["vxlan"] : ["weave", "vxlan"], pairs: 5,
+    defaultCompetitors: WeaveProgram.path == nil ? ["vxlan"] : ["weave", "vxlan"], pairs: 5,
     seconds: 2, needsRoot: true)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    let cores = try LaboratoryCores.available()
-    var measures: [Measure] = []
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    let cores = try BenchmarkCores.available()
+    var measures: [BenchmarkResult] = []
     for size in plan.sizes {
-      for (ours, theirs) in contests(plan.against, size: size) {
+      for (ours, theirs) in testCases(plan.against, size: size) {
         try run.check()
-        let contest = HostContest(size: size, plan: plan, run: run, cores: cores)
-        measures.append(try contest.measure(ours, theirs))
+        let testCase = TunnelComparison(size: size, plan: plan, run: run, cores: cores)
+        measures.append(try testCase.measure(ours, theirs))
       }
     }
     return measures
   }
 
   /// What is measured beside what.
-  static func contests(
+  static func testCases(
     _ against: [String], size: Int
-  ) -> [(ours: HostJoint, theirs: HostJoint?)] {
+  ) -> [(ours: TunnelKind, theirs: TunnelKind?)] {
     let both: [CipherSuite?] = [nil, .secretbox]
     guard !against.isEmpty else { return both.map { (.sleeve($0), nil) } }
-    return against.flatMap { name -> [(HostJoint, HostJoint?)] in
+    return against.flatMap { name -> [(TunnelKind, TunnelKind?)] in
       switch name {
       case "weave":
         (both + CipherSuite.available.filter { $0 == .aes256gcm }).map {
-          (.sleeve($0), .weave(isSealed: $0 != nil))
+          (.sleeve($0), .weave(isEncrypted: $0 != nil))
         }
       case "vxlan": [(.sleeve(nil), .vxlan)]
-      case _ where size < HostContest.streamSizeMin: []
+      case _ where size < TunnelComparison.streamSizeMin: []
       case "xdp": [(.sockets, .offloadedXDP)]
       default: [(.sleeve(.secretbox), .routed(name))]
       }

@@ -47,7 +47,7 @@ enum StreamScenario: Scenario {
         kernel-bridge  a bridge, and NAT by nftables; all other paths
         wireguard-go   \(WireGuardGo.variable), or from PATH; overlay, with Weft encrypted
         engine         the same weftd with datapath = "engine"
-        other-build    the weftd at \(DaemonStreams.otherBuild), configured identically
+        other-build    the weftd at \(DaemonStreamBenchmark.otherBuild), configured identically
 
       A veth passes 64 KiB GSO packets unsegmented. With --wire the link between two machines does \
       not, for both sides: GSO, TSO and the segmentation of UDP and tunnels are off, and GRO is \
@@ -67,11 +67,14 @@ enum StreamScenario: Scenario {
       """,
     sizes: NumberSetting(range: 590...1464, fallback: [1464], unit: "bytes"), entries: nil,
     competitorsOfEncrypted: [], hasStreams: true,
-    competitors: StreamRival.allCases.map(\.rawValue), usualCompetitors: ["kernel-vxlan"], pairs: 7,
+    competitors: StreamCompetitor.allCases.map(\.rawValue), defaultCompetitors: ["kernel-vxlan"],
+    pairs: 7,
     seconds: 2, needsRoot: true)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    if let setting = plan.streams { return try DaemonStreams.measures(plan, setting, in: run) }
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    if let setting = plan.streams {
+      return try DaemonStreamBenchmark.measures(plan, setting, in: run)
+    }
     return try StreamComparison(plan, in: run).measures()
   }
 }
@@ -80,18 +83,18 @@ enum StreamScenario: Scenario {
 private struct StreamComparison {
   let plan: ScenarioPlan
   let run: ScenarioRun
-  private let cores: LaboratoryCores
+  private let cores: BenchmarkCores
 
   init(_ plan: ScenarioPlan, in run: ScenarioRun) throws {
     self.plan = plan
     self.run = run
-    cores = try LaboratoryCores.available()
+    cores = try BenchmarkCores.available()
   }
 
-  func measures() throws -> [Measure] {
+  func measures() throws -> [BenchmarkResult] {
     try plan.sizes.flatMap { size in
       let mtu = size - 14
-      let ours = try Junction(
+      let ours = try VXLANTestbed(
         weft: "weft", mtu: mtu, cores: [cores.generator, cores.worker], idle: .adaptive)
       defer { ours.close() }
       try prove(ours)
@@ -99,7 +102,7 @@ private struct StreamComparison {
         return [try pairs(size, nil).measure(in: run) { try sample(ours) }]
       }
       return try plan.against.map { name in
-        let theirs = try Junction(kernel: name, mtu: mtu)
+        let theirs = try VXLANTestbed(kernel: name, mtu: mtu)
         defer { theirs.close() }
         try prove(theirs)
         return try pairs(size, name).measure(in: run) {
@@ -111,29 +114,29 @@ private struct StreamComparison {
     }
   }
 
-  private func pairs(_ size: Int, _ competitor: String?) -> AlternatingPairs {
-    AlternatingPairs(
+  private func pairs(_ size: Int, _ competitor: String?) -> PairedBenchmark {
+    PairedBenchmark(
       subject: .init(name: "stream", size: size, against: competitor, unit: .bytesPerSecond),
       count: plan.pairs)
   }
 
   /// A short stream, of which every byte arrives.
-  private func prove(_ junction: Junction) throws {
+  private func prove(_ junction: VXLANTestbed) throws {
     _ = try stream(through: junction, start: 0, seconds: 0.05)
   }
 
-  private func sample(_ junction: Junction) throws -> Sample {
+  private func sample(_ junction: VXLANTestbed) throws -> Sample {
     // Half a second is enough for TCP to find its pace over a wire without delay.
     try stream(through: junction, start: min(0.5, plan.seconds / 2), seconds: plan.seconds)
   }
 
   private func stream(
-    through junction: Junction, start: Double, seconds: Double
+    through junction: VXLANTestbed, start: Double, seconds: Double
   ) throws -> Sample {
     let before = try junction.losses()
     let begin = Stopwatch.now + UInt64(start * 1e9)
-    let timetable = ByteStream.Timetable(begin: begin, end: begin + UInt64(seconds * 1e9))
-    let stream = try ByteStream(between: junction.hosts, cores: cores, timetable, in: run)
+    let timetable = TCPTestStream.Schedule(begin: begin, end: begin + UInt64(seconds * 1e9))
+    let stream = try TCPTestStream(between: junction.hosts, cores: cores, timetable, in: run)
     let busy = Result { try timetable.busySeconds(in: run) }
     let outcome = try stream.outcome()
     try run.check()

@@ -22,7 +22,7 @@ enum StreamPath: String, CaseIterable, Sendable, ExpressibleByArgument {
   var hasLink: Bool { self == .overlay || isTranslated }
 
   /// The kernel's own way to do the same.
-  var kernelRival: StreamRival { self == .overlay ? .kernelVXLAN : .kernelBridge }
+  var kernelRival: StreamCompetitor { self == .overlay ? .kernelVXLAN : .kernelBridge }
 
   /// What it is called in results.
   var measureName: String {
@@ -56,7 +56,7 @@ enum StreamIPv6: String, CaseIterable, Sendable, ExpressibleByArgument {
 }
 
 /// The competitors of `stream`.
-enum StreamRival: String, CaseIterable, Sendable {
+enum StreamCompetitor: String, CaseIterable, Sendable {
   case kernelVXLAN = "kernel-vxlan"
   case kernelBridge = "kernel-bridge"
   case wireGuard = "wireguard-go"
@@ -74,7 +74,7 @@ enum StreamRival: String, CaseIterable, Sendable {
 }
 
 /// What was said about streams through whole daemons; nil where nothing was.
-struct StreamWishes: Equatable, Sendable {
+struct StreamOptions: Equatable, Sendable {
   var hasOffloads: Bool?
   var hostCount: Int?
   var paths: [StreamPath]?
@@ -131,32 +131,32 @@ struct StreamSetting: Equatable, Sendable {
   /// Nil if all is IPv4.
   var ipv6: StreamIPv6?
 
-  static let hostCounts: NumberSetting = NumberSetting(range: 1...2, fallback: [2], unit: "hosts")
-  static let counts: NumberSetting = NumberSetting(range: 1...16, fallback: [1], unit: "streams")
+  static let hostCounts = NumberSetting(range: 1...2, fallback: [2], unit: "hosts")
+  static let counts = NumberSetting(range: 1...16, fallback: [1], unit: "streams")
 
   /// Each path beside each competitor that has it, or alone if there is none.
-  func contests(against rivals: [StreamRival]) -> [StreamContest] {
-    guard !rivals.isEmpty else { return (paths ?? [.overlay]).map { contest(on: $0, nil) } }
-    guard let paths else { return rivals.map { contest(on: $0.paths[0], $0) } }
+  func testCases(against competitors: [StreamCompetitor]) -> [StreamTestCase] {
+    guard !competitors.isEmpty else { return (paths ?? [.overlay]).map { testCase(on: $0, nil) } }
+    guard let paths else { return competitors.map { testCase(on: $0.paths[0], $0) } }
     return paths.flatMap { path in
-      rivals.filter { $0.paths.contains(path) }.map { contest(on: path, $0) }
+      competitors.filter { $0.paths.contains(path) }.map { testCase(on: path, $0) }
     }
   }
 
   /// Leaves out what means nothing on the path; some competitors can only encrypt.
-  private func contest(on path: StreamPath, _ rival: StreamRival?) -> StreamContest {
+  private func testCase(on path: StreamPath, _ competitor: StreamCompetitor?) -> StreamTestCase {
     var setting: StreamSetting = self
-    setting.isEncrypted = path == .overlay && (isEncrypted || rival == .wireGuard)
+    setting.isEncrypted = path == .overlay && (isEncrypted || competitor == .wireGuard)
     if link == .cut ? path != .overlay : !path.hasLink { setting.link = .veth }
     if path != .overlay { setting.datapaths = Array(datapaths.prefix(1)) }
-    return StreamContest(path: path, rival: rival, setting: setting)
+    return StreamTestCase(path: path, competitor: competitor, setting: setting)
   }
 }
 
 /// Ours on one path, beside one competitor or alone.
-struct StreamContest: Equatable, Sendable {
+struct StreamTestCase: Equatable, Sendable {
   let path: StreamPath
-  let rival: StreamRival?
+  let competitor: StreamCompetitor?
   let setting: StreamSetting
 
   /// What so many streams are called in results.
@@ -173,23 +173,27 @@ struct StreamContest: Equatable, Sendable {
   }
 }
 
-extension ScenarioWishes {
-  private var rivals: [StreamRival] { (against ?? []).compactMap { StreamRival(rawValue: $0) } }
+extension ScenarioRequest {
+  private var competitors: [StreamCompetitor] {
+    (against ?? []).compactMap { StreamCompetitor(rawValue: $0) }
+  }
 
   /// Those that were given and that only whole daemons can follow.
   private var optionsOfDaemons: [String] {
     var options: [String] = streams.given
     if isEncrypted == true { options.append("encrypted") }
     if sharedMemory.program != nil { options.append("weftd") }
-    if rivals.contains(where: { $0 != .kernelVXLAN }) { options.append("against") }
+    if competitors.contains(where: { $0 != .kernelVXLAN }) { options.append("against") }
     return options
   }
 
   /// The kernel's ways on the paths that were named; nil if none was.
-  var usualStreamRivals: [String]? {
+  var defaultStreamCompetitors: [String]? {
     streams.namedPaths.map { paths in
-      StreamRival.allCases.filter { rival in paths.contains { $0.kernelRival == rival } }
-        .map { $0.rawValue }
+      StreamCompetitor.allCases.filter { competitor in
+        paths.contains { $0.kernelRival == competitor }
+      }
+      .map { $0.rawValue }
     }
   }
 
@@ -227,8 +231,8 @@ extension ScenarioWishes {
     }
     if setting.ipv6 != nil,
       setting.isIsolated
-        || setting.contests(against: rivals).contains(where: {
-          $0.path != .overlay || $0.rival == .wireGuard
+        || setting.testCases(against: competitors).contains(where: {
+          $0.path != .overlay || $0.competitor == .wireGuard
         })
     {
       add(
@@ -260,13 +264,13 @@ extension ScenarioWishes {
       add(paths.isEmpty ? "no path is given" : "a path is given twice", StreamPath.allCases)
       return problems
     }
-    for rival in rivals where Set(rival.paths).isDisjoint(with: paths) {
-      let hosts: String = "\(rival.paths == [.overlay] ? 2 : 1), or leave it out"
-      add("\(rival.rawValue) is for another path", rival.paths, hosts: hosts)
+    for competitor in competitors where Set(competitor.paths).isDisjoint(with: paths) {
+      let hosts: String = "\(competitor.paths == [.overlay] ? 2 : 1), or leave it out"
+      add("\(competitor.rawValue) is for another path", competitor.paths, hosts: hosts)
     }
     guard problems.isEmpty else { return problems }
     let covered: [StreamPath] = StreamPath.allCases.filter { path in
-      rivals.isEmpty || rivals.contains { $0.paths.contains(path) }
+      competitors.isEmpty || competitors.contains { $0.paths.contains(path) }
     }
     for path in paths where !covered.contains(path) {
       add("no competitor has \(path.rawValue); \(path.kernelRival.rawValue) does", covered)

@@ -53,7 +53,7 @@ struct MachineReport: Codable, Equatable, Sendable {
 }
 
 /// Looks at the machine when a run begins and when it ends.
-struct MachineWatch {
+struct MachineLoadMonitor {
   /// Gives a file of `/proc`, or nothing if it cannot be read.
   private let read: (String) -> String
   private let times: ProcessorTimes?
@@ -61,9 +61,9 @@ struct MachineWatch {
   private let started: ContinuousClock.Instant
 
   /// Begins to watch.
-  init(reading read: @escaping (String) -> String = MachineWatch.contents) {
+  init(reading read: @escaping (String) -> String = MachineLoadMonitor.contents) {
     self.read = read
-    times = MachineWatch.times(read)
+    times = MachineLoadMonitor.times(read)
     load = LoadAverage(read("/proc/loadavg")).oneMinute
     started = .now
   }
@@ -71,7 +71,7 @@ struct MachineWatch {
   /// What the machine is, and what happened since.
   func report() -> MachineReport {
     let processors = ProcessorList(read("/proc/cpuinfo"))
-    let now = MachineWatch.times(read)
+    let now = MachineLoadMonitor.times(read)
     let kernel = read("/proc/sys/kernel/osrelease").prefix { $0 != "\n" }
     return MachineReport(
       cpu: processors.model, cores: processors.count, kernel: String(kernel),

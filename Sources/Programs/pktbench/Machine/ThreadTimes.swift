@@ -30,12 +30,12 @@ struct ThreadTimes: Equatable {
 
   /// The threads that a process has now, by its number; none if there is no such process.
   init(ofProcess process: String) {
-    let folder = "/proc/\(process)/task"
-    let threads = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+    let directory = "/proc/\(process)/task"
+    let threads = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
     entries = threads.compactMap { thread in
       Entry(
-        thread: thread, comm: ThreadTimes.contents("\(folder)/\(thread)/comm"),
-        schedstat: ThreadTimes.contents("\(folder)/\(thread)/schedstat"))
+        thread: thread, comm: ThreadTimes.contents("\(directory)/\(thread)/comm"),
+        schedstat: ThreadTimes.contents("\(directory)/\(thread)/schedstat"))
     }
   }
 

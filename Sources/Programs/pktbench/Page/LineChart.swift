@@ -49,8 +49,10 @@ struct LineChart {
     return Self.bottom - (Self.bottom - Self.top) * (scale(value) - low) / (high - low)
   }
 
-  var markup: Markup {
-    let legend: [Markup] = curves.map { #"<span class="key \#($0.style)">\#($0.name)</span>"# }
+  var markup: HTMLFragment {
+    let legend: [HTMLFragment] = curves.map {
+      #"<span class="key \#($0.style)">\#($0.name)</span>"#
+    }
     return """
       <figure class="card"><h3>\(title)</h3>
       <svg viewBox="0 0 420 250" role="img" aria-label="\(title)">
@@ -61,14 +63,14 @@ struct LineChart {
 
   /// A file of its own, with title and legend, for light and dark pages.
   var svg: String {
-    let legend: [Markup] = curves.enumerated().map { number, curve in
+    let legend: [HTMLFragment] = curves.enumerated().map { number, curve in
       let start: Double = Self.left + 120 * Double(number)
       return """
         <g class="\(curve.style)"><polyline points="\(start),264 \(start + 18),264"/></g>
         <text x="\(start + 24)" y="268">\(curve.name)</text>
         """
     }
-    let picture: Markup = """
+    let picture: HTMLFragment = """
       <svg xmlns="http://www.w3.org/2000/svg" viewBox="-12 -36 444 316" width="560" role="img">
       <title>\(title)</title>
       <style>\(markup: PageStyle.colours)
@@ -84,9 +86,9 @@ struct LineChart {
     return picture.source
   }
 
-  private var plot: Markup {
+  private var plot: HTMLFragment {
     let ticks: [Double] = ticks
-    let grid: [Markup] = ticks.map { tick in
+    let grid: [HTMLFragment] = ticks.map { tick in
       let height: Double = y(tick, ticks)
       return """
         <path class="grid" d="M\(Self.left) \(height)H\(Self.right)"/>
@@ -94,7 +96,7 @@ struct LineChart {
         \(String(format: "%g", tick))</text>
         """
     }
-    let labels: [Markup] = steps.enumerated().map {
+    let labels: [HTMLFragment] = steps.enumerated().map {
       #"<text x="\#(x($0))" y="\#(Self.bottom + 17)" text-anchor="middle">\#($1)</text>"#
     }
     return """
@@ -104,12 +106,12 @@ struct LineChart {
       """
   }
 
-  private func drawn(_ curve: Curve, _ ticks: [Double]) -> Markup {
+  private func drawn(_ curve: Curve, _ ticks: [Double]) -> HTMLFragment {
     let points: [(step: Int, value: Double)] = curve.values.enumerated().compactMap { step, value in
       value.map { (step, $0) }
     }
-    let line: [Markup] = points.map { "\(x($0.step)),\(y($0.value, ticks))" }
-    let dots: [Markup] = points.map {
+    let line: [HTMLFragment] = points.map { "\(x($0.step)),\(y($0.value, ticks))" }
+    let dots: [HTMLFragment] = points.map {
       """
       <circle cx="\(x($0.step))" cy="\(y($0.value, ticks))" r="3.5">
       <title>\(curve.name): \(digits($0.value)) \(unit)</title></circle>

@@ -13,7 +13,7 @@ struct MarkdownPage {
   let path: String
 
   /// Rewrites the file.
-  func write(_ report: Report) throws(ScenarioError) {
+  func write(_ report: BenchmarkReport) throws(ScenarioError) {
     guard let data = FileManager.default.contents(atPath: path),
       let text = String(validating: data, as: UTF8.self)
     else { throw ScenarioError(.file, "--markdown: \(path) is missing, or no text in UTF-8") }
@@ -24,7 +24,7 @@ struct MarkdownPage {
   }
 
   /// The page's text with new tables.
-  func filled(_ text: String, from report: Report) throws(ScenarioError) -> String {
+  func filled(_ text: String, from report: BenchmarkReport) throws(ScenarioError) -> String {
     var rest: ArraySlice<Substring> = text.split(separator: "\n", omittingEmptySubsequences: false)[
       ...]
     var (lines, isChanged): ([String], Bool) = ([], false)
@@ -38,7 +38,7 @@ struct MarkdownPage {
       guard let expression = try? Regex(String(pattern)) else {
         throw ScenarioError(.file, "\(place): \(pattern) is no regular expression")
       }
-      let chosen: [Measure] = report.plotted.filter { $0.subject.starts(with: expression) }
+      let chosen: [BenchmarkResult] = report.plotted.filter { $0.subject.starts(with: expression) }
       lines += [""] + (pattern == "machine" ? Self.machine(report) : Self.table(chosen)) + [""]
       (rest, isChanged) = (rest[end...], true)
     }
@@ -48,11 +48,11 @@ struct MarkdownPage {
     return lines.joined(separator: "\n")
   }
 
-  private static func machine(_ report: Report) -> [String] {
+  private static func machine(_ report: BenchmarkReport) -> [String] {
     (report.machine.lines + report.versions).map { "    " + $0.filter { !$0.isNewline } }
   }
 
-  private static func table(_ measures: [Measure]) -> [String] {
+  private static func table(_ measures: [BenchmarkResult]) -> [String] {
     guard !measures.isEmpty else { return ["This run has not measured it."] }
     let isCompared: Bool = measures.contains { $0.ratio != nil }
     let titles: [String] = ["what", "Weft"] + (isCompared ? ["against", "they", "ratio"] : [])

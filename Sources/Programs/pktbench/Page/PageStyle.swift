@@ -7,14 +7,14 @@ enum PageStyle {
   /// Where a ratio lies on a track from a quarter to eight, in percent.
   static func place(of ratio: Double) -> Double { min(100, max(0, 20 * (log2(ratio) + 2))) }
 
-  static let colours: Markup = """
+  static let colours: HTMLFragment = """
     :root { color-scheme: light dark; --page: #f6f7f9; --card: #fff; --ink: #1b2230;
       --dim: #5b6577; --line: #dde1e8; --ours: #1c64d8; --other: #c85a0a; --third: #7d8798 }
     @media (prefers-color-scheme: dark) { :root { --page: #10141b; --card: #1a202b; --ink: #e6eaf1;
       --dim: #98a3b6; --line: #303949; --ours: #62a2ff; --other: #ff9d4d; --third: #8691a3 } }
     """
 
-  static let curves: Markup = """
+  static let curves: HTMLFragment = """
     text { fill: var(--dim) } .grid { stroke: var(--line) }
     .ours { --curve: var(--ours) } .theirs0 { --curve: var(--other) }
     .theirs1 { --curve: var(--third) } circle { fill: var(--curve) }
@@ -22,7 +22,7 @@ enum PageStyle {
     .dashed polyline { stroke-dasharray: 5 4 }
     """
 
-  static let sheet: Markup = """
+  static let sheet: HTMLFragment = """
     \(markup: colours)
     \(markup: curves)
     body { margin: 0; background: var(--page); color: var(--ink);

@@ -2,15 +2,15 @@
 
 /// A run as one file of HTML, which loads nothing and runs no script.
 struct ReportPage {
-  private let report: Report
+  private let report: BenchmarkReport
 
   /// A ratio within this factor of 1 is called level.
   private static let levelFactor: Double = 1.1
 
-  init(_ report: Report) { self.report = report }
+  init(_ report: BenchmarkReport) { self.report = report }
 
   var html: String {
-    let page: Markup = """
+    let page: HTMLFragment = """
       <!doctype html>
       <html lang="en"><meta charset="utf-8">
       <meta name="viewport" content="width=device-width, initial-scale=1">
@@ -37,13 +37,13 @@ struct ReportPage {
   }
 
   /// Of measures that make a curve only the first, and none of latency under load.
-  private var compared: [Measure] {
-    let all: [Measure] = report.plotted.filter { $0.ratio != nil && $0.latencyPoint == nil }
-    let real: [Measure] = all.filter(\.hasRealCompetitor)
+  private var compared: [BenchmarkResult] {
+    let all: [BenchmarkResult] = report.plotted.filter { $0.ratio != nil && $0.latencyPoint == nil }
+    let real: [BenchmarkResult] = all.filter(\.hasRealCompetitor)
     return (real.isEmpty ? all : real).grouped { "\($0.name) \($0.competitor)" }.map { $0[0] }
   }
 
-  private static func verdict(of measure: Measure) -> String {
+  private static func verdict(of measure: BenchmarkResult) -> String {
     let ratio: Double = measure.ratio?.median ?? 1
     return ratio >= levelFactor ? "faster" : ratio <= 1 / levelFactor ? "slower" : "level"
   }
@@ -61,11 +61,12 @@ struct ReportPage {
   }
 
   /// A row for each, with its ratio on a logarithmic scale from a quarter to eight.
-  private var comparisons: Markup {
+  private var comparisons: HTMLFragment {
     guard !compared.isEmpty else { return "" }
-    let marks: [Markup] = [(0.25, "¼"), (0.5, "½"), (1, "1"), (2, "2"), (4, "4"), (8, "8")].map {
-      #"<span style="left:\#(PageStyle.place(of: $0))%">\#($1)×</span>"#
-    }
+    let marks: [HTMLFragment] = [(0.25, "¼"), (0.5, "½"), (1, "1"), (2, "2"), (4, "4"), (8, "8")]
+      .map {
+        #"<span style="left:\#(PageStyle.place(of: $0))%">\#($1)×</span>"#
+      }
     return """
       <div class="card rows"><div class="row head"><span></span>\
       <span class="scale">\(markup: marks)</span><span></span>\
@@ -78,7 +79,7 @@ struct ReportPage {
       """
   }
 
-  private func row(_ measure: Measure) -> Markup {
+  private func row(_ measure: BenchmarkResult) -> HTMLFragment {
     guard let ratio = measure.ratio else { return "" }
     let place: (Double) -> Double = PageStyle.place(of:)
     let (even, median): (Double, Double) = (place(1), place(ratio.median))
@@ -99,10 +100,12 @@ struct ReportPage {
   }
 
   /// What each stage takes, with the smallest table.
-  private var stages: [Markup] {
-    let all: [Measure] = report.plotted.filter { $0.stage != nil }.grouped(by: \.name).map { $0[0] }
+  private var stages: [HTMLFragment] {
+    let all: [BenchmarkResult] = report.plotted.filter { $0.stage != nil }.grouped(by: \.name).map {
+      $0[0]
+    }
     guard let longest = all.map(\.ours).max() else { return [] }
-    let rows: [Markup] = all.map { one in
+    let rows: [HTMLFragment] = all.map { one in
       let cycles: String =
         report.machine.gigahertz.map { ", \(digits(one.ours * $0)) cycles" } ?? ""
       return """
@@ -119,17 +122,17 @@ struct ReportPage {
     ]
   }
 
-  private func section(_ title: String, _ cards: [Markup]) -> Markup {
+  private func section(_ title: String, _ cards: [HTMLFragment]) -> HTMLFragment {
     cards.isEmpty ? "" : #"<h2>\#(title)</h2><div class="cards">\#(markup: cards)</div>"#
   }
 
-  private func list(_ title: String, _ sentences: [String]?) -> Markup {
+  private func list(_ title: String, _ sentences: [String]?) -> HTMLFragment {
     guard let sentences, !sentences.isEmpty else { return "" }
     return "<h2>\(title)</h2><ul>\(markup: sentences.map { "<li>\($0)</li>" })</ul>"
   }
 
-  private var table: Markup {
-    let rows: [Markup] = report.measures.map { one in
+  private var table: HTMLFragment {
+    let rows: [HTMLFragment] = report.measures.map { one in
       let ratio: String? = one.ratio.map {
         "\(digits($0.median)) (\(digits($0.min)) to \(digits($0.max)))"
       }

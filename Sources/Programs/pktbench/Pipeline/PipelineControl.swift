@@ -25,9 +25,10 @@ final class PipelineControl: Sendable {
   /// Moves far station `number` to another endpoint and publishes that; false if it was refused.
   func move(_ number: Int, round: Int) -> Bool {
     withModel { model in
-      let endpoint = EndpointIndex(UInt16((number + round) % PipelineCast.endpointCount))
+      let endpoint = EndpointIndex(UInt16((number + round) % PipelineTopology.endpointCount))
       model.learn(
-        Hint(mac: PipelineCast.farMAC(number).bits, location: Location(endpoint)), nowSeconds: 0)
+        MACLearnEvent(mac: PipelineTopology.farMAC(number).bits, location: Location(endpoint)),
+        nowSeconds: 0)
       return model.commit()
     }
   }

@@ -45,19 +45,20 @@ enum PipelineScenario: Scenario {
       """,
     sizes: NumberSetting(range: 64...3790, fallback: [64, 512, 1350], unit: "bytes"),
     entries: NumberSetting(range: 16...65_536, fallback: [16, 1024, 65_536], unit: "entries"),
-    competitors: [FlatTable.name], usualCompetitors: [], pairs: 5, seconds: 0.1, needsRoot: false)
+    competitors: [CTableBaseline.name], defaultCompetitors: [], pairs: 5, seconds: 0.1,
+    needsRoot: false)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
     try PinnedThread.onLastCore(run, for: description.name) {
-      var measures: [Measure] = []
+      var measures: [BenchmarkResult] = []
       for size in plan.sizes {
         for entries in plan.entries {
-          for way in PipelineWay.allCases {
+          for way in PipelinePath.allCases {
             let options = PipelineSwitch.Options(way: way, size: size, entries: entries)
             let isCompared = way == .encapsulate && !plan.against.isEmpty
-            measures.append(try (isCompared ? compared : wholeWay)(options, plan, run))
+            measures.append(try (isCompared ? compared : fullPipeline)(options, plan, run))
           }
-          for way in [PipelineWay.decapsulate, .encapsulate] {
+          for way in [PipelinePath.decapsulate, .encapsulate] {
             let options = PipelineSwitch.Options(way: way, size: size, entries: entries)
             measures += try singleStages(options, plan, run)
           }
@@ -70,15 +71,15 @@ enum PipelineScenario: Scenario {
   /// A whole way, in turn with the C probe.
   private static func compared(
     _ options: PipelineSwitch.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
-  ) throws -> Measure {
-    let theirs = try FlatTable(TableCast(entries: options.entries, seed: 1))
-    var way = try WholeWay(options)
+  ) throws -> BenchmarkResult {
+    let theirs = try CTableBaseline(LookupWorkload(entries: options.entries, seed: 1))
+    var way = try FullPipelineBenchmark(options)
     _ = try way.round(seconds: plan.seconds, in: run)
     _ = try theirs.writeHeaders(seconds: plan.seconds, in: run)
-    let pairs = AlternatingPairs(
+    let pairs = PairedBenchmark(
       subject: .init(
         name: "pipeline.\(options.way)", size: options.size, entries: options.entries,
-        against: FlatTable.name, unit: .nanosecondsPerFrame),
+        against: CTableBaseline.name, unit: .nanosecondsPerFrame),
       count: plan.pairs)
     var measure = try pairs.measure(in: run) {
       let perFrame = try way.round(seconds: plan.seconds, in: run)
@@ -90,11 +91,11 @@ enum PipelineScenario: Scenario {
     return measure
   }
 
-  private static func wholeWay(
+  private static func fullPipeline(
     _ options: PipelineSwitch.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
-  ) throws -> Measure {
+  ) throws -> BenchmarkResult {
     run.report("\(options.way): \(options.size) bytes, \(options.entries) entries")
-    var way = try WholeWay(options)
+    var way = try FullPipelineBenchmark(options)
     _ = try way.round(seconds: plan.seconds, in: run)
     var rounds: [Double] = []
     for _ in 0..<plan.pairs {
@@ -105,9 +106,9 @@ enum PipelineScenario: Scenario {
 
   private static func singleStages(
     _ options: PipelineSwitch.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
-  ) throws -> [Measure] {
+  ) throws -> [BenchmarkResult] {
     run.report("stages of \(options.way): \(options.size) bytes, \(options.entries) entries")
-    var stages = try SingleStages(options)
+    var stages = try StageBenchmark(options)
     _ = try stages.round(seconds: plan.seconds, in: run)
     var rounds: [[Double]] = []
     for _ in 0..<plan.pairs {
@@ -122,11 +123,11 @@ enum PipelineScenario: Scenario {
 
   private static func measure(
     _ name: String, _ options: PipelineSwitch.Options, _ rounds: [Double], lost: Int
-  ) throws -> Measure {
-    guard let spread = Spread(rounds) else {
+  ) throws -> BenchmarkResult {
+    guard let spread = SampleStatistics(rounds) else {
       throw ScenarioError(.failed, "\(name): no round was measured")
     }
-    var measure = Measure(
+    var measure = BenchmarkResult(
       name: name, size: options.size, ours: spread.median, unit: "ns/frame", lost: lost)
     measure.entries = options.entries
     measure.range = .init(min: spread.min, max: spread.max, rounds: spread.count)

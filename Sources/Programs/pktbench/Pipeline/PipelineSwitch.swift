@@ -23,7 +23,7 @@ struct PipelineTables: Sendable {
 final class PipelineSwitch {
   /// What is built.
   struct Options: Equatable {
-    var way: PipelineWay
+    var way: PipelinePath
     var size: Int
     var entries: Int
   }
@@ -34,7 +34,7 @@ final class PipelineSwitch {
   static let chunkCount = 4096
 
   let options: Options
-  let ends: WorkerEnds
+  let ends: WorkerResources
   let snapshots: SnapshotMemory
   /// Where frames arrive.
   let input: MemoryPort
@@ -51,9 +51,9 @@ final class PipelineSwitch {
   /// Builds it; with `shared`, another switch of the same options, with its tables.
   init(_ options: Options, sharing shared: PipelineTables? = nil) throws {
     self.options = options
-    ends = try WorkerEnds(frameCount: PipelineSwitch.chunkCount)
+    ends = try WorkerResources(frameCount: PipelineSwitch.chunkCount)
     // A page of the table holds 256 entries when it is full; there is room for two sparse tables.
-    let stationCount = options.entries + PipelineCast.nearCount
+    let stationCount = options.entries + PipelineTopology.nearCount
     snapshots =
       try shared?.snapshots
       ?? SnapshotMemory(pageCount: 1024 + options.entries / 16, entryCountMax: stationCount)
@@ -118,23 +118,24 @@ final class PipelineSwitch {
     model.addPort(near, receivesFloods: true)
     model.addPort(PortIndex(1), receivesFloods: options.way == .local)
     if options.way != .local {
-      for number in 0..<PipelineCast.endpointCount { try addEndpoint(number, to: &model) }
+      for number in 0..<PipelineTopology.endpointCount { try addEndpoint(number, to: &model) }
     }
-    for number in 0..<PipelineCast.nearCount {
+    for number in 0..<PipelineTopology.nearCount {
       model.learn(
-        Hint(mac: PipelineCast.nearMAC(number).bits, location: Location(near)), nowSeconds: 0)
+        MACLearnEvent(mac: PipelineTopology.nearMAC(number).bits, location: Location(near)),
+        nowSeconds: 0)
     }
     for number in 0..<options.entries {
       let location =
         options.way == .local
         ? Location(PortIndex(1))
-        : Location(EndpointIndex(UInt16(number % PipelineCast.endpointCount)))
+        : Location(EndpointIndex(UInt16(number % PipelineTopology.endpointCount)))
       model.learn(
-        Hint(mac: PipelineCast.farMAC(number).bits, location: location), nowSeconds: 0)
+        MACLearnEvent(mac: PipelineTopology.farMAC(number).bits, location: location), nowSeconds: 0)
       // Nobody reads yet, so that each publication gives the pages of the one before back.
       if number % 1024 == 1023 { _ = model.commit() }
     }
-    let wanted = UInt64(options.entries + PipelineCast.nearCount)
+    let wanted = UInt64(options.entries + PipelineTopology.nearCount)
     guard model.commit(), model.counts.learned == wanted else {
       throw ScenarioError(
         .failed, "the table took \(model.counts.learned) of \(wanted) entries; it is full")
@@ -144,17 +145,17 @@ final class PipelineSwitch {
   private static func addEndpoint(_ number: Int, to model: inout ForwardingModel) throws {
     guard
       let index = model.addEndpoint(
-        address: UnderlayAddress(PipelineCast.endpointAddress(number)),
-        network: PipelineCast.network,
+        address: UnderlayAddress(PipelineTopology.endpointAddress(number)),
+        network: PipelineTopology.network,
         underlayPort: PortIndex(1))
     else { throw ScenarioError(.failed, "the table took \(number) endpoints; it is full") }
     model.setEndpoint(
       index,
       reached: EndpointPath(
-        sourceMAC: PipelineCast.ownMAC, destinationMAC: PipelineCast.endpointMAC(number),
-        source: UnderlayAddress(PipelineCast.ownAddress),
-        destination: UnderlayAddress(PipelineCast.endpointAddress(number)),
-        destinationPort: PipelineCast.vxlanPort, network: PipelineCast.network,
+        sourceMAC: PipelineTopology.ownMAC, destinationMAC: PipelineTopology.endpointMAC(number),
+        source: UnderlayAddress(PipelineTopology.ownAddress),
+        destination: UnderlayAddress(PipelineTopology.endpointAddress(number)),
+        destinationPort: PipelineTopology.vxlanPort, network: PipelineTopology.network,
         innerLengthMax: UMEM.frameLengthMax))
   }
 }

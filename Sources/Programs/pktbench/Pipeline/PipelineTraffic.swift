@@ -5,7 +5,7 @@ import Inet
 import Wire
 
 /// A way that frames take through the switch.
-enum PipelineWay: String, CaseIterable, Sendable {
+enum PipelinePath: String, CaseIterable, Sendable {
   /// From a container to stations behind endpoints.
   case encapsulate
   /// From stations behind endpoints to a container.
@@ -18,7 +18,7 @@ enum PipelineWay: String, CaseIterable, Sendable {
 ///
 /// A few stations are behind the first port. As many as the table shall have entries are behind
 /// endpoints, evenly, or behind the second port.
-enum PipelineCast {
+enum PipelineTopology {
   /// Stations behind the first port.
   static let nearCount = 16
   /// Endpoints that stations are behind.
@@ -48,7 +48,7 @@ enum PipelineCast {
 
 /// Frames of one way, one after the other, with far stations in random order.
 struct PipelineTraffic {
-  private let way: PipelineWay
+  private let way: PipelinePath
   private let farCount: Int
   private var random: SeededRandom
   /// The frame of this moment; it is changed into the next one.
@@ -60,7 +60,7 @@ struct PipelineTraffic {
   private static let sourcePortOffset = 34
 
   /// Frames of `size` bytes, the inner ones where there are two.
-  init(_ way: PipelineWay, size: Int, farCount: Int, seed: UInt64) {
+  init(_ way: PipelinePath, size: Int, farCount: Int, seed: UInt64) {
     self.way = way
     self.size = size
     self.farCount = farCount
@@ -68,10 +68,11 @@ struct PipelineTraffic {
     let offset = way == .decapsulate ? VXLANTemplate.length : 0
     bytes = [UInt8](repeating: 0, count: offset + size)
     envelopes =
-      way == .decapsulate ? (0..<PipelineCast.endpointCount).map(PipelineTraffic.envelope) : []
+      way == .decapsulate ? (0..<PipelineTopology.endpointCount).map(PipelineTraffic.envelope) : []
     var span = bytes.mutableSpan
     EthernetFields(
-      destination: PipelineCast.nearMAC(0), source: PipelineCast.nearMAC(0), etherType: .ipv4
+      destination: PipelineTopology.nearMAC(0), source: PipelineTopology.nearMAC(0),
+      etherType: .ipv4
     ).encode(into: &span, at: offset)
     IPv4Fields(
       source: IPv4Address(bits: 0x0A20_0001), destination: IPv4Address(bits: 0x0A20_0002),
@@ -83,14 +84,14 @@ struct PipelineTraffic {
 
   /// Turns `bytes` into the next frame.
   mutating func advance() {
-    let near = PipelineCast.nearMAC(random.number(below: PipelineCast.nearCount))
+    let near = PipelineTopology.nearMAC(random.number(below: PipelineTopology.nearCount))
     let number = random.number(below: farCount)
-    let far = PipelineCast.farMAC(number)
+    let far = PipelineTopology.farMAC(number)
     let flow = UInt16(truncatingIfNeeded: random.next())
     let isInbound = way == .decapsulate
     let length = size
     let offset = isInbound ? VXLANTemplate.length : 0
-    let envelope = isInbound ? envelopes[number % PipelineCast.endpointCount] : nil
+    let envelope = isInbound ? envelopes[number % PipelineTopology.endpointCount] : nil
     var span = bytes.mutableSpan
     span.store(isInbound ? near : far, at: offset)
     span.store(isInbound ? far : near, at: offset + 6)
@@ -102,8 +103,8 @@ struct PipelineTraffic {
 
   private static func envelope(_ endpoint: Int) -> VXLANTemplate {
     VXLANTemplate(
-      sourceMAC: PipelineCast.endpointMAC(endpoint), destinationMAC: PipelineCast.ownMAC,
-      source: PipelineCast.endpointAddress(endpoint), destination: PipelineCast.ownAddress,
-      destinationPort: PipelineCast.vxlanPort, network: PipelineCast.network)
+      sourceMAC: PipelineTopology.endpointMAC(endpoint), destinationMAC: PipelineTopology.ownMAC,
+      source: PipelineTopology.endpointAddress(endpoint), destination: PipelineTopology.ownAddress,
+      destinationPort: PipelineTopology.vxlanPort, network: PipelineTopology.network)
   }
 }

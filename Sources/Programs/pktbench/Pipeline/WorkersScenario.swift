@@ -32,17 +32,17 @@ enum WorkersScenario: Scenario {
       """,
     sizes: NumberSetting(range: 64...3790, fallback: [64], unit: "bytes"),
     entries: NumberSetting(range: 16...65_536, fallback: [65_536], unit: "entries"),
-    competitors: [alone], usualCompetitors: [alone], pairs: 9, seconds: 0.3, needsRoot: false)
+    competitors: [alone], defaultCompetitors: [alone], pairs: 9, seconds: 0.3, needsRoot: false)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    let cores = try Machine().cores
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    let cores = try SystemInfo().cores
     guard cores.count >= 2 else {
       throw ScenarioError(
         .unavailable,
         "workers needs two cores, one for each worker, and this process may use \(cores.count); "
           + "run it with more (taskset, cpuset)")
     }
-    var measures: [Measure] = []
+    var measures: [BenchmarkResult] = []
     for size in plan.sizes {
       for entries in plan.entries {
         let options = PipelineSwitch.Options(way: .encapsulate, size: size, entries: entries)
@@ -61,18 +61,21 @@ enum WorkersScenario: Scenario {
 
   private static func curve(
     _ options: PipelineSwitch.Options, cores: [Int], _ plan: ScenarioPlan, in run: ScenarioRun
-  ) throws -> [Measure] {
-    var lanes: [Lane] = []
+  ) throws -> [BenchmarkResult] {
+    var lanes: [BenchmarkWorker] = []
     return try counts(coreCount: cores.count).map { count in
       for index in lanes.count..<count {
         lanes.append(
-          try Lane(options, sharing: lanes.first?.tables, index: index, core: cores[index]))
+          try BenchmarkWorker(
+            options, sharing: lanes.first?.tables, index: index, core: cores[index]))
       }
-      _ = try Lane.measure(lanes, seconds: plan.seconds, in: run)
-      var measure: Measure = try AlternatingPairs(
+      _ = try BenchmarkWorker.measure(lanes, seconds: plan.seconds, in: run)
+      var measure: BenchmarkResult = try PairedBenchmark(
         subject: .init(name: "workers.curve", size: options.size, entries: options.entries),
         count: plan.pairs
-      ).measure(in: run) { try Lane.measure(lanes, seconds: plan.seconds, in: run).whole }
+      ).measure(in: run) {
+        try BenchmarkWorker.measure(lanes, seconds: plan.seconds, in: run).whole
+      }
       measure.workers = count
       measure.lost += try lanes.reduce(0) { $0 + (try $1.lost()) }
       return measure
@@ -81,24 +84,24 @@ enum WorkersScenario: Scenario {
 
   private static func compare(
     _ options: PipelineSwitch.Options, cores: [Int], _ plan: ScenarioPlan, in run: ScenarioRun
-  ) throws -> [Measure] {
-    let first = try Lane(options, index: 0, core: cores[0])
-    let second = try Lane(options, sharing: first.tables, index: 1, core: cores[1])
+  ) throws -> [BenchmarkResult] {
+    let first = try BenchmarkWorker(options, index: 0, core: cores[0])
+    let second = try BenchmarkWorker(options, sharing: first.tables, index: 1, core: cores[1])
     let lanes = [first, second]
-    var subject = AlternatingPairs.Subject(
+    var subject = PairedBenchmark.Parameters(
       name: "workers", size: options.size, entries: options.entries, against: plan.against.first)
-    let pairs = AlternatingPairs(subject: subject, count: plan.pairs)
+    let pairs = PairedBenchmark(subject: subject, count: plan.pairs)
     // Each station is seen once, so that no mark is left to be set.
-    _ = try Lane.measure(lanes, seconds: plan.seconds, in: run)
+    _ = try BenchmarkWorker.measure(lanes, seconds: plan.seconds, in: run)
     var middle: (ours: [Sample], theirs: [Sample]) = ([], [])
     func ours() throws -> Sample {
-      let samples = try Lane.measure(lanes, seconds: plan.seconds, in: run)
+      let samples = try BenchmarkWorker.measure(lanes, seconds: plan.seconds, in: run)
       middle.ours.append(samples.middle)
       return samples.whole
     }
     func theirs() throws -> Sample {
       let lane = lanes[middle.theirs.count % 2]
-      let samples = try Lane.measure([lane], seconds: plan.seconds, in: run)
+      let samples = try BenchmarkWorker.measure([lane], seconds: plan.seconds, in: run)
       middle.theirs.append(samples.middle)
       return samples.whole
     }
@@ -106,7 +109,7 @@ enum WorkersScenario: Scenario {
     whole.lost += try first.lost() + second.lost()
     subject.name = "workers.middle"
     let others = plan.against.isEmpty ? middle.ours.map { _ in nil } : middle.theirs.map(\.self)
-    let undisturbed = try AlternatingPairs.measure(
+    let undisturbed = try PairedBenchmark.measure(
       of: subject, from: zip(middle.ours, others).map { .init(ours: $0, theirs: $1) })
     return [whole, undisturbed]
   }

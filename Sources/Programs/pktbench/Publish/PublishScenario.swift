@@ -30,7 +30,7 @@ enum PublishScenario: Scenario {
     sizes: NumberSetting(range: 64...3790, fallback: [64], unit: "bytes"),
     entries: NumberSetting(range: 16...2_000_000, fallback: [1_000_000], unit: "entries"),
     competitors: [Competitor.copy.rawValue, Competitor.quiet.rawValue],
-    usualCompetitors: [Competitor.copy.rawValue, Competitor.quiet.rawValue], pairs: 7,
+    defaultCompetitors: [Competitor.copy.rawValue, Competitor.quiet.rawValue], pairs: 7,
     seconds: 0.5, needsRoot: false)
 
   /// Seconds of breathing between two changes, in `publish.cost`.
@@ -41,10 +41,10 @@ enum PublishScenario: Scenario {
     case copy, quiet
   }
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
-    let cores = try LaboratoryCores.available()
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
+    let cores = try BenchmarkCores.available()
     return try PinnedThread.onLastCore(run, for: description.name) {
-      var measures: [Measure] = []
+      var measures: [BenchmarkResult] = []
       for entries in plan.entries {
         if plan.against.isEmpty || plan.against.contains(Competitor.copy.rawValue) {
           measures.append(try publishing(entries, plan, run, readerCore: cores.generator))
@@ -63,14 +63,14 @@ enum PublishScenario: Scenario {
 
   private static func publishing(
     _ entries: Int, _ plan: ScenarioPlan, _ run: ScenarioRun, readerCore: Int
-  ) throws -> Measure {
+  ) throws -> BenchmarkResult {
     run.report("publish: \(entries) entries")
-    var changes = try Changes(entries: entries)
+    var changes = try TableUpdateBenchmark(entries: entries)
     let isCompared = !plan.against.isEmpty
-    let copier = isCompared ? try Copier(length: changes.length) : nil
+    let copier = isCompared ? try MemcpyBaseline(length: changes.length) : nil
     let reader = changes.startReader(core: readerCore)
     defer { reader.end() }
-    let pairs = AlternatingPairs(
+    let pairs = PairedBenchmark(
       subject: .init(
         name: "publish", size: nil, entries: entries,
         against: isCompared ? Competitor.copy.rawValue : nil, unit: .nanosecondsPerChange),
@@ -87,14 +87,15 @@ enum PublishScenario: Scenario {
 
   private static func cost(
     _ options: PipelineSwitch.Options, _ plan: ScenarioPlan, _ run: ScenarioRun, writerCore: Int
-  ) throws -> Measure {
+  ) throws -> BenchmarkResult {
     run.report("publish.cost: \(options.size) bytes, \(options.entries) entries")
-    var way = try WholeWay(options)
+    var way = try FullPipelineBenchmark(options)
     _ = try way.round(seconds: plan.seconds, in: run)
-    let publisher = Publisher(way.pipeline.control, entries: options.entries, core: writerCore)
+    let publisher = SnapshotPublisher(
+      way.pipeline.control, entries: options.entries, core: writerCore)
     defer { publisher.end() }
     let isCompared = !plan.against.isEmpty
-    let pairs = AlternatingPairs(
+    let pairs = PairedBenchmark(
       subject: .init(
         name: "publish.cost", size: options.size, entries: options.entries,
         against: isCompared ? Competitor.quiet.rawValue : nil),

@@ -77,7 +77,7 @@ struct ReplayFaults: ExpressibleByArgument {
 }
 
 /// Which file a path leads to, however it is written: links and detours are followed.
-enum FilePlace: Hashable {
+enum ResolvedFile: Hashable {
   /// A file that is there, whatever its names.
   case existing(device: UInt64, inode: UInt64)
   /// A file that is not there yet, by its path.

@@ -35,10 +35,10 @@ final class ReplaySwitch {
   static let hopMAC = MACAddress(bits: 0x02_00_00_00_00_02)
 
   let ports: [PcapPort]
-  private let ends: WorkerEnds
+  private let ends: WorkerResources
   private var worker: Worker
   private var model: ForwardingModel
-  private var hints: ConsumerRing<Hint>
+  private var hints: ConsumerRing<MACLearnEvent>
   private let snapshots: SnapshotMemory
 
   init(_ options: Options) throws {
@@ -47,10 +47,10 @@ final class ReplaySwitch {
     var limits = ForwardingModel.Options()
     limits.stationCountMax = 131_072
     var model = try ForwardingModel(memory: snapshots, seed: 1, options: limits)
-    let ends = try WorkerEnds(frameCount: frameCount)
+    let ends = try WorkerResources(frameCount: frameCount)
     self.ends = ends
-    let worker = ends.makeWorker(snapshot: snapshots, index: 0, hintEvent: -1)
-    hints = ends.hintEnd()
+    let worker = ends.makeWorker(snapshot: snapshots, index: 0, learnEventFD: -1)
+    hints = ends.learnConsumer()
     ports = try ReplaySwitch.files(options).map { try PcapPort($0, frames: ends.frames) }
     for port in ports {
       model.addPort(port.options.port, receivesFloods: port.options.kind == .station)
@@ -107,7 +107,7 @@ final class ReplaySwitch {
         guard commands.append(command) else { throw ReplayError.stuck }
       }
       commands.publish()
-      try breathe(at: 0)
+      try runIteration(at: 0)
     }
   }
 
@@ -120,15 +120,15 @@ final class ReplaySwitch {
       while try !port.deliver() {
         attempts += 1
         guard attempts < 1000 else { throw ReplayError.stuck }
-        try breathe(at: last)
+        try runIteration(at: last)
       }
-      try breathe(at: last)
+      try runIteration(at: last)
     }
     // What a fault keeps goes on after some hundred breaths without a frame.
-    for _ in 0..<10_000 where try breathe(at: last) > 0 {}
+    for _ in 0..<10_000 where try runIteration(at: last) > 0 {}
     for port in ports { try port.finish() }
     guard let values = ends.counters.values() else { throw ReplayError.stuck }
-    return ReplayResult(account: FrameAccount(values: values), ports: ports)
+    return ReplayResult(account: FrameAccounting(values: values), ports: ports)
   }
 
   /// The port whose next frame is the oldest; the first of them if there are several.
@@ -143,8 +143,8 @@ final class ReplaySwitch {
   }
 
   @discardableResult
-  private func breathe(at nanoseconds: UInt64) throws -> Int {
-    let drawn = worker.breathe()
+  private func runIteration(at nanoseconds: UInt64) throws -> Int {
+    let drawn = worker.runIteration()
     for port in ports { try port.collect(at: nanoseconds) }
     var hasLearned = false
     while let hint = hints.next() {

@@ -19,23 +19,23 @@ struct ReportOutput: Equatable {
     }
     let manager = FileManager.default
     for (option, path) in files where path != "-" {
-      var isFolder = false
-      if manager.fileExists(atPath: path, isDirectory: &isFolder), isFolder {
+      var isDirectory = false
+      if manager.fileExists(atPath: path, isDirectory: &isDirectory), isDirectory {
         throw ScenarioError(
           .cannotWrite, "\(option): \(path) is a directory; accepted: a file's path or -")
       }
-      let folder = URL(filePath: path).deletingLastPathComponent().path
-      guard manager.isWritableFile(atPath: folder) else {
+      let directory = URL(filePath: path).deletingLastPathComponent().path
+      guard manager.isWritableFile(atPath: directory) else {
         throw ScenarioError(
           .cannotWrite,
-          "\(option): cannot create a file in \(folder); accepted: a path in a writable directory, "
-            + "or - for standard output")
+          "\(option): cannot create a file in \(directory); accepted: a path in a writable "
+            + "directory, or - for standard output")
       }
     }
   }
 
   /// Writes all; whoever reads a file at the same time sees the old or the new one whole.
-  func write(_ report: Report) throws(ScenarioError) {
+  func write(_ report: BenchmarkReport) throws(ScenarioError) {
     if !files.contains(where: { $0.path == "-" }) { print(report.text(), terminator: "") }
     for (option, path) in files {
       do {

@@ -3,7 +3,7 @@
 import Foundation
 import Reports
 
-extension Report {
+extension BenchmarkReport {
   /// The report for people: a line about the machine, a line for each measure.
   func text() -> String {
     let remarks: [String] = (warnings + notes + (absent ?? [])).flatMap { ["", $0] }
@@ -28,10 +28,10 @@ extension Report {
   /// A row for each measure, without the columns that no measure has anything for.
   private var table: TextTable {
     let rows = measures.map(\.cells)
-    let columns = Measure.columns.indices.filter { column in
-      rows.contains { $0[column] != Measure.nothing }
+    let columns = BenchmarkResult.columns.indices.filter { column in
+      rows.contains { $0[column] != BenchmarkResult.nothing }
     }
-    var table = TextTable(columns: columns.map { Measure.columns[$0] })
+    var table = TextTable(columns: columns.map { BenchmarkResult.columns[$0] })
     for row in rows { table.append(columns.map { row[$0] }) }
     return table
   }
@@ -39,13 +39,13 @@ extension Report {
   /// What the figures alone would not tell.
   var notes: [String] {
     var notes: [String] = caveats ?? []
-    if measures.contains(where: { ($0.idleBreaths ?? 0) > Measure.idleBreathsMax }) {
+    if measures.contains(where: { ($0.idleBreaths ?? 0) > BenchmarkResult.idleBreathsMax }) {
       notes.append(
         "Where IDLE is above 5 % the generator was the limit: the ratio is a lower bound.")
     }
     let waiting: [Double] = measures.compactMap { $0.generatorWaiting }
       .map { min($0.ours, $0.theirs ?? 1) }
-    if waiting.contains(where: { $0 <= Measure.generatorWaitingMin }) {
+    if waiting.contains(where: { $0 <= BenchmarkResult.generatorWaitingMin }) {
       notes.append(
         "Where WAITING is 5 % or less the generator was the limit: that rate is a lower bound.")
     }
@@ -61,7 +61,7 @@ extension Report {
   }
 }
 
-extension Measure {
+extension BenchmarkResult {
   /// From here on the generator was the limit, not the worker.
   static let idleBreathsMax = 0.05
 
@@ -93,24 +93,24 @@ extension Measure {
       idleBreaths.map { String(format: "%.1f %%", $0 * 100) }, generatorWaiting.map(percents),
       longestPacket.map(lengths), "\(lost)", isNoisy ? "yes" : nil,
     ]
-    return cells.map { $0 ?? Measure.nothing }
+    return cells.map { $0 ?? BenchmarkResult.nothing }
   }
 
-  private func distance(_ cores: Cores) -> String {
+  private func distance(_ cores: CoreDistance) -> String {
     (cores.place.map { "\($0.rawValue), " } ?? "") + String(format: "%.0f ns", cores.nanoseconds)
   }
 
-  private func percents(_ sides: Sides) -> String {
+  private func percents(_ sides: ValuePair) -> String {
     [sides.ours, sides.theirs].compactMap { $0 }.map { String(format: "%.0f %%", $0 * 100) }
       .joined(separator: " : ")
   }
 
-  private func lengths(_ sides: Sides) -> String {
+  private func lengths(_ sides: ValuePair) -> String {
     [sides.ours, sides.theirs].compactMap { $0 }.map { String(format: "%.0f", $0) }.joined(
       separator: " : ")
   }
 
-  private func sides(_ sides: Sides) -> String {
+  private func sides(_ sides: ValuePair) -> String {
     figure(sides.ours) + (sides.theirs.map { " : \(figure($0))" } ?? "")
   }
 }

@@ -19,7 +19,7 @@ struct LatencyHistogram: Equatable, Sendable {
   func microseconds(at percentile: Double) -> Double? {
     let total: Int = counts.values.reduce(0, +)
     // The nearest rank; the allowance is for 99.9, which is no binary fraction.
-    var rank: Int = Int((Double(total) * percentile / 100 - 1e-6).rounded(.up))
+    var rank = Int((Double(total) * percentile / 100 - 1e-6).rounded(.up))
     for (limit, count) in counts.sorted(by: { $0.key < $1.key }) {
       rank -= count
       if rank <= 0 { return Double(limit) / 1000 }

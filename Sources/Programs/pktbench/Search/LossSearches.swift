@@ -8,7 +8,7 @@ struct LossSearches {
     /// Gives the frames in a second that the generator gets rid of at most.
     let loadMax: () throws -> Double
     /// Makes a trial; also gives the frames that nobody can account for.
-    let trial: (RateSearch.Order) throws -> (RateSearch.Trial, unaccounted: Int)
+    let trial: (RateSearch.TrialRequest) throws -> (RateSearch.Trial, unaccounted: Int)
   }
 
   /// Ours, and perhaps a competitor.
@@ -18,7 +18,7 @@ struct LossSearches {
 
   /// A measure for each goal that all sides have met in all rounds; the one without loss is called
   /// `NAME.none`.
-  func measures(of subject: AlternatingPairs.Subject) throws -> [Measure] {
+  func measures(of subject: PairedBenchmark.Parameters) throws -> [BenchmarkResult] {
     var rounds: [[RateSearch]] = []
     var unaccounted: Int = 0
     for round in 1...plan.pairs {
@@ -36,15 +36,15 @@ struct LossSearches {
       rounds.append(searches)
     }
     return try RateSearch.Goal.allCases.compactMap { goal in
-      var measure: Measure? = try measure(goal, of: subject, from: rounds)
+      var measure: BenchmarkResult? = try measure(goal, of: subject, from: rounds)
       measure?.lost = goal == .partialDrop ? unaccounted : 0
       return measure
     }
   }
 
   private func measure(
-    _ goal: RateSearch.Goal, of subject: AlternatingPairs.Subject, from rounds: [[RateSearch]]
-  ) throws -> Measure? {
+    _ goal: RateSearch.Goal, of subject: PairedBenchmark.Parameters, from rounds: [[RateSearch]]
+  ) throws -> BenchmarkResult? {
     let rates: [[Double]] = rounds.map { $0.compactMap { $0.rate(for: goal) } }
     guard rates.allSatisfy({ $0.count == sides.count }) else {
       guard goal == .partialDrop else { return nil }
@@ -53,9 +53,9 @@ struct LossSearches {
         "\(subject.title): more than 0.5 % is lost even at a hundredth of the sender's rate: the"
           + " machine is too noisy (see pktbench doctor), or the path of send needs a lower --rate")
     }
-    var subject: AlternatingPairs.Subject = subject
+    var subject: PairedBenchmark.Parameters = subject
     if goal == .noDrop { subject.name += ".none" }
-    return try AlternatingPairs.measure(
+    return try PairedBenchmark.measure(
       of: subject,
       from: rates.map { .init(ours: Sample(value: $0[0]), theirs: $0[1...].first.map(Sample.init)) }
     )

@@ -11,7 +11,7 @@
 /// searches on several sides can take turns (`inTurn`).
 struct RateSearch {
   /// A trial to make.
-  struct Order: Equatable {
+  struct TrialRequest: Equatable {
     /// Frames in a second.
     var load: Double
     var seconds: Double
@@ -57,7 +57,7 @@ struct RateSearch {
     let number: Int
   }
 
-  private enum Class { case lower, upper, undecided }
+  private enum BoundKind { case lower, upper, undecided }
 
   /// How far apart the bounds may be at the end, as a share of the upper one.
   static let width: Double = 0.02
@@ -75,7 +75,7 @@ struct RateSearch {
   private var records: [Double: [Record]] = [:]
   private(set) var trialCount: Int = 0
   /// Nil if the search is over.
-  private(set) var next: Order?
+  private(set) var next: TrialRequest?
 
   /// Searches up to `loadMax` frames a second, with full trials of so many seconds.
   init(loadMax: Double, seconds: Double) {
@@ -85,7 +85,7 @@ struct RateSearch {
 
   /// Runs searches whose trials take turns; which side goes first changes from turn to turn.
   static func inTurn(
-    _ searches: inout [RateSearch], _ trial: (_ side: Int, Order) throws -> Trial
+    _ searches: inout [RateSearch], _ trial: (_ side: Int, TrialRequest) throws -> Trial
   ) rethrows {
     var sides: [Int] = Array(searches.indices)
     while searches.contains(where: { $0.next != nil }) {
@@ -113,7 +113,7 @@ struct RateSearch {
     Goal.allCases.filter { $0.rawValue <= goal.rawValue }.compactMap { goal in
       guard let lower = bounds(Target(goal: goal, isRough: false)).lower else { return nil }
       let good: [Record] = records[lower, default: []].filter { $0.isFull && meets($0, goal) }
-      return Spread(good.map(\.trial.rate))?.median
+      return SampleStatistics(good.map(\.trial.rate))?.median
     }.max()
   }
 
@@ -122,7 +122,7 @@ struct RateSearch {
   }
 
   /// The draft's load classification, in units of a full trial.
-  private func classify(_ load: Double, _ target: Target) -> Class {
+  private func classify(_ load: Double, _ target: Target) -> BoundKind {
     var (good, bad, shortExcess): (Double, Double, Double) = (0, 0, 0)
     for record in records[load, default: []] {
       let isGood: Bool = meets(record, target.goal)
@@ -146,14 +146,14 @@ struct RateSearch {
     return (below.filter { classify($0, target) == .lower }.max(), upper)
   }
 
-  private func choose() -> Order? {
+  private func choose() -> TrialRequest? {
     guard loadMax > 0 else { return nil }
     for isRough in [true, false] {
       // Once trials have full length, the rough bounds are of no more use.
       if isRough, records.values.joined().contains(where: \.isFull) { continue }
       for goal in Goal.allCases {
         guard let load = load(for: Target(goal: goal, isRough: isRough)) else { continue }
-        return Order(load: load, seconds: isRough ? seconds * Self.shortShare : seconds)
+        return TrialRequest(load: load, seconds: isRough ? seconds * Self.shortShare : seconds)
       }
     }
     return nil
@@ -173,7 +173,7 @@ struct RateSearch {
       return begun
     }
     // What short trials have found: the best load that held, and then the next above it.
-    let rough: Target = Target(goal: target.goal, isRough: true)
+    let rough = Target(goal: target.goal, isRough: true)
     if let hint = open.last(where: { classify($0, rough) == .lower }) ?? open.first { return hint }
     guard let upper else { return loadMax }
     return lower.map { ($0 * upper).squareRoot() } ?? max(loadMin, upper * 0.7)

@@ -25,7 +25,7 @@ struct LoadClient: Sendable {
       return try build(in: run)
     } catch let error as ScenarioError where error.status == .unavailable && wish == nil {
       // It is to be heard with --quiet, too.
-      ScenarioRunner.complain("the client is NOT DPDK's but our own: \(error)")
+      ScenarioRunner.logError("the client is NOT DPDK's but our own: \(error)")
       return try own()
     }
   }
@@ -33,25 +33,25 @@ struct LoadClient: Sendable {
   /// What the compiler needs to find DPDK.
   static func compilerFlags() throws -> String {
     let command: [String] = ["pkg-config", "--cflags", "--libs-only-L", "libdpdk"]
-    guard let flags = try? Room("compiler").output(of: command) else {
+    guard let flags = try? LabNamespace("compiler").output(of: command) else {
       throw ScenarioError(.unavailable, "pkg-config does not know libdpdk; \(advice)")
     }
     return flags
   }
 
   private static func build(in run: ScenarioRun) throws -> LoadClient {
-    let (room, flags): (Room, String) = (try Room("compiler"), try compilerFlags())
+    let (netns, flags): (LabNamespace, String) = (try LabNamespace("compiler"), try compilerFlags())
     let root: String = try repository()
     let shared: [String] = ["load", "load_distance", "load_frames", "load_memif"].map {
       "\(root)/Sources/C/CLaboratory/\($0).c"
     }
-    let program: String = try run.makeFolder() + "/dpdk-load"
+    let program: String = try run.makeDirectory() + "/dpdk-load"
     run.report("building \(source)")
     var command: [String] = ["cc", "-o", program, "\(root)/\(source)"] + shared
     command += flags.split { $0.isWhitespace }.map { String($0) }
     command += ["-O3", "-g", "-march=native", "-pthread"]
     command += ["-lrte_ethdev", "-lrte_mbuf", "-lrte_mempool", "-lrte_eal"]
-    try room.output(of: command)
+    try netns.output(of: command)
     return LoadClient(choice: .dpdk, program: program)
   }
 
@@ -61,8 +61,8 @@ struct LoadClient: Sendable {
       var parts: [Substring] = URL(filePath: start).resolvingSymlinksInPath().path
         .split(separator: "/")
       while !parts.isEmpty {
-        let folder: String = "/" + parts.joined(separator: "/")
-        for root in [folder, folder + "/share/weft-pktbench"]
+        let directory: String = "/" + parts.joined(separator: "/")
+        for root in [directory, directory + "/share/weft-pktbench"]
         where FileManager.default.fileExists(atPath: "\(root)/\(source)") { return root }
         parts.removeLast()
       }
@@ -91,7 +91,7 @@ enum DPDK {
 
   /// Of 2 MiB; Open vSwitch takes about 400, each other program about 20.
   private static let hugePages: Int = 768
-  private static var limit: KernelSetting { KernelSetting("vm/nr_overcommit_hugepages") }
+  private static var limit: Sysctl { Sysctl("vm/nr_overcommit_hugepages") }
   /// A file in a run's folder, by which a later run knows that the limit was not set back.
   static let hugePageMark: String = "huge-pages"
 
@@ -102,7 +102,7 @@ enum DPDK {
     guard let before = try limit.value().flatMap({ Int($0) }) else {
       throw ScenarioError(.unavailable, "DPDK needs huge pages, and this kernel has none")
     }
-    let mark: String = try run.makeFolder() + "/" + hugePageMark
+    let mark: String = try run.makeDirectory() + "/" + hugePageMark
     try limit.set("\(before + hugePages)")
     _ = FileManager.default.createFile(atPath: mark, contents: nil)
     run.atEnd { withdrawHugePages() }

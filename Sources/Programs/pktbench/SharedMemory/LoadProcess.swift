@@ -12,11 +12,11 @@ struct LoadProcess: Sendable {
   }
 
   /// What the switch has to do to a frame.
-  enum Job: String, Sendable {
+  enum SwitchOperation: String, Sendable {
     case plain, encap, decap, seal
     case encapOverIPv6 = "encap6"
 
-    init(_ way: Way, isEncrypted: Bool = false) {
+    init(_ way: TrafficDirection, isEncrypted: Bool = false) {
       self =
         switch way {
         case .encap: isEncrypted ? .seal : .encap
@@ -36,7 +36,7 @@ struct LoadProcess: Sendable {
 
   /// The switch, in messages.
   let name: String
-  private let process: RoomProcess
+  private let process: LabProcess
   private let run: ScenarioRun
 
   /// Starts it on a core and has it connect.
@@ -47,22 +47,22 @@ struct LoadProcess: Sendable {
     let arguments: [String] =
       client.choice == .own
       ? [LoadServer.name] : ["-l", "\(core)"] + client.pages.options + devices
-    let process: RoomProcess = try RoomProcess(
-      "the load of \(name)", [client.program] + arguments, in: try Room("load"))
+    let process = try LabProcess(
+      "the load of \(name)", [client.program] + arguments, in: try LabNamespace("load"))
     run.atEnd { process.end() }
     (self.name, self.process, self.run) = (name, process, run)
     _ = try answer()
-    try ask("core \(core)")
+    try query("core \(core)")
     guard client.choice == .own else { return }
-    for (number, socket) in sockets.both.enumerated() { try ask("port \(number) \(socket.path)") }
+    for (number, socket) in sockets.both.enumerated() { try query("port \(number) \(socket.path)") }
   }
 
   /// Gives a command, and returns the numbers in each line of its answer.
   ///
   /// Nothing here runs for the first `seconds`, so that both cores are left alone.
   @discardableResult
-  func ask(_ command: String, taking seconds: Double = 0) throws -> [[Int]] {
-    try process.say(command)
+  func query(_ command: String, taking seconds: Double = 0) throws -> [[Int]] {
+    try process.sendMessage(command)
     try run.wait(seconds: seconds)
     return try answer().split(separator: "\n")
       .filter { ["slice ", "proof ", "paced ", "bucket "].contains(where: $0.hasPrefix) }
@@ -74,20 +74,20 @@ struct LoadProcess: Sendable {
   }
 
   /// Changes to other frames, and brings the switch to where it knows both ends and all flows.
-  func begin(_ job: Job, size: Int, flows: Int) throws {
-    try ask("traffic \(job.rawValue) \(size) \(flows)")
+  func begin(_ job: SwitchOperation, size: Int, flows: Int) throws {
+    try query("traffic \(job.rawValue) \(size) \(flows)")
     // Until the switch is ready, frames are lost.
     for _ in 0..<8 {
-      try ask("answer 1")
-      if try ask("prove") == [[0, 0]] { break }
+      try query("answer 1")
+      if try query("prove") == [[0, 0]] { break }
     }
     try prove()
-    try ask("answer \(flows)")
+    try query("answer \(flows)")
   }
 
   /// Throws unless frames of all flows arrive, each once and right in all bytes.
   func prove() throws {
-    let proof: [Int] = try ask("prove").first ?? []
+    let proof: [Int] = try query("prove").first ?? []
     guard proof.count == 2 else { throw ScenarioError(.failed, "\(name): the load has no proof") }
     guard proof == [0, 0] else {
       throw ScenarioError(
@@ -96,24 +96,24 @@ struct LoadProcess: Sendable {
   }
 
   /// Sends at a pace, and drops what is due while too many are under way.
-  func trial(_ order: RateSearch.Order) throws -> (RateSearch.Trial, unaccounted: Int) {
+  func trial(_ order: RateSearch.TrialRequest) throws -> (RateSearch.Trial, unaccounted: Int) {
     let total: [Int] = try paced("pace", order)[0]
     return (.init(sent: total[0], seconds: Double(total[2]) / 1e9, arrived: total[1]), total[3])
   }
 
   /// Sends at a pace, and tells how long after it was due each frame arrived.
-  func latencies(_ order: RateSearch.Order) throws -> LatencyHistogram {
+  func latencies(_ order: RateSearch.TrialRequest) throws -> LatencyHistogram {
     let lines: [[Int]] = try paced("time", order)
     guard lines[0][3] == 0 else {
       throw ScenarioError(.failed, "\(name): \(lines[0][3]) frames are unaccounted for")
     }
-    var histogram: LatencyHistogram = LatencyHistogram()
+    var histogram = LatencyHistogram()
     for line in lines[1...] where line.count == 2 { histogram.add(line[1], upTo: line[0]) }
     return histogram
   }
 
-  private func paced(_ command: String, _ order: RateSearch.Order) throws -> [[Int]] {
-    let lines: [[Int]] = try ask(
+  private func paced(_ command: String, _ order: RateSearch.TrialRequest) throws -> [[Int]] {
+    let lines: [[Int]] = try query(
       "\(command) \(max(1, Int(order.load))) \(Int(order.seconds * 1e6))", taking: order.seconds)
     guard let total = lines.first, total.count == 5, total[4] == 0 else {
       throw ScenarioError(.failed, "\(name): frames have arrived wrong: \(lines.first ?? [])")
@@ -122,17 +122,17 @@ struct LoadProcess: Sendable {
   }
 
   /// Sends as fast as frames come back; throws if one is wrong.
-  func slices(seconds: Double) throws -> [LoadSlice] {
+  func slices(seconds: Double) throws -> [LoadSample] {
     let count: Int = max(1, Int((seconds * 10).rounded()))
     let microseconds: Int = Int(seconds * 1e6) / count
-    return try ask("run \(count) \(microseconds)", taking: seconds).map { numbers in
+    return try query("run \(count) \(microseconds)", taking: seconds).map { numbers in
       guard numbers.count == 7, numbers[1] > 0 else {
         throw ScenarioError(.failed, "\(name): the load says \(numbers) of a slice")
       }
       guard numbers[4] == 0 else {
         throw ScenarioError(.failed, "\(name): \(numbers[4]) frames have arrived wrong")
       }
-      return LoadSlice(
+      return LoadSample(
         frames: numbers[0], seconds: Double(numbers[1]) / 1e9,
         waiting: Double(numbers[2]) / Double(numbers[1]), lost: numbers[3],
         distances: numbers[5...].map { Double($0) })

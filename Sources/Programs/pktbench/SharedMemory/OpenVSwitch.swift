@@ -7,12 +7,12 @@ import HostNetwork
 /// second one for the underlay.
 ///
 /// It runs from a folder, so that no service of the machine starts.
-struct OpenVSwitch: SharedMemorySide {
+struct OpenVSwitch: SharedMemorySwitch {
   /// The variable of the environment that names the folder.
   static let variable: String = "WEFT_OVS"
 
   let load: LoadProcess
-  let spinner: RoomProcess?
+  let spinner: LabProcess?
   private let tools: Tools
   private let bench: SharedMemoryBench
 
@@ -26,23 +26,23 @@ struct OpenVSwitch: SharedMemorySide {
   /// Its programs, with their files in a folder of ours.
   private struct Tools {
     let root: String
-    let folder: String
-    let room: Room
+    let directory: String
+    let netns: LabNamespace
 
     func command(_ program: String, _ arguments: [String]) -> [String] {
-      let places: [String] = ["RUN", "LOG", "DB", "SYSCONF"].map { "OVS_\($0)DIR=\(folder)" }
+      let places: [String] = ["RUN", "LOG", "DB", "SYSCONF"].map { "OVS_\($0)DIR=\(directory)" }
       return ["env"] + places + [root + program] + arguments
     }
 
     /// Changes its database; the words of `lines` have blanks between them and none within.
     func change(_ lines: [String], then last: [String] = []) throws {
       let words: [String] = lines.flatMap { $0.split(separator: " ") }.map { String($0) }
-      try room.output(of: command("/usr/bin/ovs-vsctl", ["--timeout=60"] + words + last))
+      try netns.output(of: command("/usr/bin/ovs-vsctl", ["--timeout=60"] + words + last))
     }
 
-    func tell(_ words: String...) throws {
-      let options: [String] = ["--timeout=60", "-t", folder + "/control"]
-      try room.output(of: command("/usr/bin/ovs-appctl", options + words))
+    func runCommand(_ words: String...) throws {
+      let options: [String] = ["--timeout=60", "-t", directory + "/control"]
+      try netns.output(of: command("/usr/bin/ovs-appctl", options + words))
     }
   }
 
@@ -62,12 +62,13 @@ struct OpenVSwitch: SharedMemorySide {
 
   /// Starts it with one thread that polls, and leaves it stopped.
   init(on bench: SharedMemoryBench) throws {
-    let tools: Tools = Tools(
-      root: try Self.root(), folder: try bench.run.makeFolder(), room: try Room("ovs-dpdk"))
-    let process: RoomProcess = try Self.start(tools, on: bench)
+    let tools = Tools(
+      root: try Self.root(), directory: try bench.run.makeDirectory(),
+      netns: try LabNamespace("ovs-dpdk"))
+    let process: LabProcess = try Self.start(tools, on: bench)
     try Self.connect(tools, way: bench.way)
-    let near: PortSocket = PortSocket(path: tools.folder + "/near", kind: .dpdk)
-    let far: PortSocket = PortSocket(path: tools.folder + "/far", kind: .dpdk)
+    let near = PortSocket(path: tools.directory + "/near", kind: .dpdk)
+    let far = PortSocket(path: tools.directory + "/far", kind: .dpdk)
     let sockets: LoadProcess.Sockets = .init(
       entrance: bench.way == .decap ? far : near, outlet: bench.way == .decap ? near : far)
     load = try bench.load(at: sockets, of: "ovs-dpdk", server: process)
@@ -75,14 +76,16 @@ struct OpenVSwitch: SharedMemorySide {
     process.pause()
   }
 
-  private static func start(_ tools: Tools, on bench: SharedMemoryBench) throws -> RoomProcess {
-    let (database, socket): (String, String) = (tools.folder + "/db", tools.folder + "/db.sock")
+  private static func start(_ tools: Tools, on bench: SharedMemoryBench) throws -> LabProcess {
+    let (database, socket): (String, String) = (
+      tools.directory + "/db", tools.directory + "/db.sock"
+    )
     let schema: String = tools.root + "/usr/share/openvswitch/vswitch.ovsschema"
-    try tools.room.output(of: tools.command("/usr/bin/ovsdb-tool", ["create", database, schema]))
-    let server: RoomProcess = try bench.start(
+    try tools.netns.output(of: tools.command("/usr/bin/ovsdb-tool", ["create", database, schema]))
+    let server: LabProcess = try bench.start(
       "ovsdb-server",
       tools.command("/usr/sbin/ovsdb-server", [database, "--remote=punix:\(socket)"]),
-      in: tools.room)
+      in: tools.netns)
     try server.wait(until: "listens", in: bench.run) {
       FileManager.default.fileExists(atPath: socket)
     }
@@ -99,11 +102,11 @@ struct OpenVSwitch: SharedMemorySide {
       ], then: ["other_config:dpdk-extra=\"\(DPDK.Pages.huge.options.joined(separator: " "))\""])
     return try bench.start(
       "ovs-vswitchd",
-      tools.command(daemon, ["unix:\(socket)", "--unixctl=\(tools.folder)/control"]),
-      in: tools.room)
+      tools.command(daemon, ["unix:\(socket)", "--unixctl=\(tools.directory)/control"]),
+      in: tools.netns)
   }
 
-  private static func connect(_ tools: Tools, way: Way) throws {
+  private static func connect(_ tools: Tools, way: TrafficDirection) throws {
     func bridge(_ name: String) -> String {
       "-- add-br \(name) -- set bridge \(name) datapath_type=netdev"
         + " other_config:mac-aging-time=3600"
@@ -111,8 +114,8 @@ struct OpenVSwitch: SharedMemorySide {
     func port(_ name: String, of bridge: String, type: String = "dpdkvhostuser") -> String {
       "-- add-port \(bridge) \(name) -- set interface \(name) type=\(type)"
     }
-    _ = try tools.room.furnish { (_) throws(HostNetworkError) in
-      try KernelSetting("net/ipv6/conf/default/disable_ipv6").set("1")
+    _ = try tools.netns.configure { (_) throws(HostNetworkError) in
+      try Sysctl("net/ipv6/conf/default/disable_ipv6").set("1")
     }
     try tools.change([bridge("inner"), port("near", of: "inner")])
     guard way != .bridge else { return try tools.change([port("far", of: "inner")]) }
@@ -122,33 +125,33 @@ struct OpenVSwitch: SharedMemorySide {
       "options:remote_ip=\(far.address) options:key=\(LoadProcess.network)",
       bridge("outer"), "other_config:hwaddr=\(near.mac)", port("far", of: "outer"),
     ])
-    try tools.room.run("ip address add \(near.address)/24 dev outer", "ip link set outer up")
-    try tools.tell("ovs/route/add", "\(far.address)/32", "outer")
-    try tools.tell("tnl/neigh/aging", "3600")
-    try tools.tell("tnl/neigh/set", "outer", far.address, far.mac)
-    try tools.tell("fdb/add", "outer", "far", "0", far.mac)
+    try tools.netns.run("ip address add \(near.address)/24 dev outer", "ip link set outer up")
+    try tools.runCommand("ovs/route/add", "\(far.address)/32", "outer")
+    try tools.runCommand("tnl/neigh/aging", "3600")
+    try tools.runCommand("tnl/neigh/set", "outer", far.address, far.mac)
+    try tools.runCommand("fdb/add", "outer", "far", "0", far.mac)
   }
 
   /// Tries each setting twice, and stays with the one that had the best slices.
   func begin(size: Int, flows: Int) throws -> String? {
     try load.begin(.init(bench.way), size: size, flows: flows)
     let order: [Int] = Array(Self.settings.indices)
-    var trials: [[LoadSlice]] = order.map { _ in [] }
+    var trials: [[LoadSample]] = order.map { _ in [] }
     for number in order + order.reversed() {
       try choose(Self.settings[number])
       // The first one fills the caches.
       trials[number] += try load.slices(seconds: 0.3).dropFirst()
     }
     // Settings are compared at one distance, if all were seen at it.
-    let all: [LoadSlice] = trials.flatMap { $0 }
-    let heaps: [[[LoadSlice]]] =
-      LikePairs.limit(all.flatMap { $0.distances }).map { limit in
+    let all: [LoadSample] = trials.flatMap { $0 }
+    let heaps: [[[LoadSample]]] =
+      ComparablePairs.limit(all.flatMap { $0.distances }).map { limit in
         [true, false].map { isNear in
           trials.map { $0.filter { $0.distances.allSatisfy { ($0 < limit) == isNear } } }
         }
       } ?? []
-    let like: [[LoadSlice]] = heaps.first { heap in heap.allSatisfy { !$0.isEmpty } } ?? trials
-    let rates: [Double] = like.map { slices in LoadSlice.median(slices) { $0.rate } }
+    let like: [[LoadSample]] = heaps.first { heap in heap.allSatisfy { !$0.isEmpty } } ?? trials
+    let rates: [Double] = like.map { slices in LoadSample.median(slices) { $0.rate } }
     let best: [String] = Self.settings[order.max { rates[$0] < rates[$1] } ?? 0]
     for (setting, rate) in zip(Self.settings, rates) {
       bench.run.report("  ovs-dpdk, \(setting.joined(separator: " ")): \(figure(rate)) frames/s")

@@ -7,51 +7,54 @@ struct SharedMemoryComparison {
   private let plan: ScenarioPlan
   private let setting: SharedMemorySetting
   private let bench: SharedMemoryBench
-  private let rivals: [SharedMemoryRival]
+  private let competitors: [SharedMemoryCompetitor]
   private let program: String
   /// Nil: as much as goes.
-  private let pacing: SharedMemoryPacing?
+  private let pacing: SharedMemoryRateTest?
 
   private var run: ScenarioRun { bench.run }
 
   /// Finds or builds all that it takes; what is missing is told before anything has taken its time.
   init(
-    _ way: Way, _ plan: ScenarioPlan, _ setting: SharedMemorySetting, in run: ScenarioRun,
-    pacing: SharedMemoryPacing? = nil
+    _ way: TrafficDirection, _ plan: ScenarioPlan, _ setting: SharedMemorySetting,
+    in run: ScenarioRun,
+    pacing: SharedMemoryRateTest? = nil
   ) throws {
     (self.plan, self.setting, self.pacing) = (plan, setting, pacing)
-    let cores: LaboratoryCores = try LaboratoryCores.available()
-    let rivals: [SharedMemoryRival] = plan.against.compactMap { SharedMemoryRival(rawValue: $0) }
+    let cores: BenchmarkCores = try BenchmarkCores.available()
+    let competitors: [SharedMemoryCompetitor] = plan.against.compactMap {
+      SharedMemoryCompetitor(rawValue: $0)
+    }
     let program: String = try setting.program ?? DaemonPair.path(of: "weftd")
     guard FileManager.default.isExecutableFile(atPath: program) else {
       throw ScenarioError(.unavailable, "--weftd: \(program) is not executable; accepted: a weftd")
     }
-    if rivals.contains(.openVSwitch) { _ = try OpenVSwitch.root() }
-    if rivals.contains(.testpmd) { try TestpmdSwitch.check() }
-    if rivals.contains(.otherBuild) { _ = try DaemonStreams.otherProgram() }
-    let hasVhostUser: Bool = setting.ports.hasDPDK || rivals.contains(.openVSwitch)
+    if competitors.contains(.openVSwitch) { _ = try OpenVSwitch.root() }
+    if competitors.contains(.testpmd) { try TestpmdSwitch.check() }
+    if competitors.contains(.otherBuild) { _ = try DaemonStreamBenchmark.otherProgram() }
+    let hasVhostUser: Bool = setting.ports.hasDPDK || competitors.contains(.openVSwitch)
     var client: LoadClient = try LoadClient.prepare(hasVhostUser ? .dpdk : setting.client, in: run)
     client.pages = setting.pages
-    if client.pages == .huge, client.choice == .dpdk || rivals.contains(.testpmd) {
+    if client.pages == .huge, client.choice == .dpdk || competitors.contains(.testpmd) {
       try DPDK.allowHugePages(in: run)
     }
-    (self.rivals, self.program) = (rivals, URL(filePath: program).path)
+    (self.competitors, self.program) = (competitors, URL(filePath: program).path)
     bench = SharedMemoryBench(
       way: way, ports: setting.ports, client: client, cores: cores, run: run)
   }
 
-  private var burden: SharedMemoryWeft.Burden {
+  private var features: SharedMemoryWeft.EnabledFeatures {
     .init(
       isEncrypted: plan.isEncrypted, hasPolicy: setting.hasPolicy, silentCount: setting.silentCount,
-      isOverIPv6: rivals.contains(.ipv4))
+      isOverIPv6: competitors.contains(.ipv4))
   }
 
   private var name: String {
-    let ports: SharedPorts = setting.ports
+    let ports: SharedMemoryPorts = setting.ports
     let parts: [String?] = [
       pacing == nil ? bench.way.rawValue : "loss", ports.containers.rawValue,
       ports.underlay == ports.containers ? nil : "underlay-\(ports.underlay.rawValue)",
-      plan.isEncrypted ? "encrypted" : nil, burden.isOverIPv6 ? "ipv6" : nil,
+      plan.isEncrypted ? "encrypted" : nil, features.isOverIPv6 ? "ipv6" : nil,
       setting.hasPolicy ? "policy" : nil,
       setting.silentCount > 0 ? "silent-\(setting.silentCount)" : nil,
     ]
@@ -59,12 +62,12 @@ struct SharedMemoryComparison {
   }
 
   /// Every size and number of flows with every competitor, or alone.
-  func measures() throws -> [Measure] {
+  func measures() throws -> [BenchmarkResult] {
     run.report("\(name): starting the switches")
-    let ours: SharedMemoryWeft = try SharedMemoryWeft("weft", program: program, burden, on: bench)
-    let others: [(any SharedMemorySide)?] =
-      rivals.isEmpty ? [nil] : try rivals.map { try start($0) }
-    var measures: [Measure] = []
+    let ours = try SharedMemoryWeft("weft", program: program, features, on: bench)
+    let others: [(any SharedMemorySwitch)?] =
+      competitors.isEmpty ? [nil] : try competitors.map { try start($0) }
+    var measures: [BenchmarkResult] = []
     for size in plan.sizes {
       for flows in setting.flows {
         for theirs in others {
@@ -75,43 +78,44 @@ struct SharedMemoryComparison {
     guard setting.silentCount > 0, setting.holdSeconds == nil, ours.spinner == nil else {
       return measures
     }
-    var idle: Measure = try IdleScenario.share(
+    var idle: BenchmarkResult = try IdleScenario.share(
       of: ours.host.process, named: "idle.memif.silent-\(setting.silentCount)", plan, run)
     idle.client = bench.client.choice.rawValue
     return measures + [idle]
   }
 
-  private func start(_ rival: SharedMemoryRival) throws -> any SharedMemorySide {
-    switch rival {
+  private func start(_ competitor: SharedMemoryCompetitor) throws -> any SharedMemorySwitch {
+    switch competitor {
     case .openVSwitch: try OpenVSwitch(on: bench)
     case .testpmd: try SharedMemoryTestpmd(on: bench)
-    case .plain: try SharedMemoryWeft(rival.rawValue, program: program, .init(), on: bench)
+    case .plain: try SharedMemoryWeft(competitor.rawValue, program: program, .init(), on: bench)
     case .ipv4:
       try SharedMemoryWeft(
-        rival.rawValue, program: program,
+        competitor.rawValue, program: program,
         .init(hasPolicy: setting.hasPolicy, silentCount: setting.silentCount), on: bench)
     case .otherBuild:
-      try SharedMemoryWeft(rival.rawValue, program: DaemonStreams.otherProgram(), burden, on: bench)
+      try SharedMemoryWeft(
+        competitor.rawValue, program: DaemonStreamBenchmark.otherProgram(), features, on: bench)
     }
   }
 
   private func compare(
-    _ ours: SharedMemoryWeft, with theirs: (any SharedMemorySide)?, size: Int, flows: Int
-  ) throws -> [Measure] {
-    let subject: AlternatingPairs.Subject = .init(
+    _ ours: SharedMemoryWeft, with theirs: (any SharedMemorySwitch)?, size: Int, flows: Int
+  ) throws -> [BenchmarkResult] {
+    let subject: PairedBenchmark.Parameters = .init(
       name: name, size: size, against: theirs?.load.name)
     run.report(
       "\(subject.title), \(flows) flows" + (subject.against.map { ", against \($0)" } ?? ""))
     var chosen: String?
     if let theirs { chosen = try theirs.awake { try theirs.begin(size: size, flows: flows) } }
     _ = try ours.awake { try ours.begin(size: size, flows: flows) }
-    let measures: [Measure] =
+    let measures: [BenchmarkResult] =
       try pacing?.measures(of: [ours] + (theirs.map { [$0] } ?? []), subject)
       ?? rates(ours, theirs, subject)
     try ours.awake { try ours.verify(flows: flows) }
     if let theirs { try theirs.awake { try theirs.verify(flows: flows) } }
     return measures.map { found in
-      var measure: Measure = found
+      var measure: BenchmarkResult = found
       (measure.flows, measure.theirSetting) = (flows, chosen)
       measure.client = bench.client.choice.rawValue
       return measure
@@ -120,26 +124,29 @@ struct SharedMemoryComparison {
 
   /// A measure for each distance that the cores had.
   private func rates(
-    _ ours: SharedMemoryWeft, _ theirs: (any SharedMemorySide)?, _ subject: AlternatingPairs.Subject
-  ) throws -> [Measure] {
-    let pairs: [SlicedPair] =
+    _ ours: SharedMemoryWeft, _ theirs: (any SharedMemorySwitch)?,
+    _ subject: PairedBenchmark.Parameters
+  ) throws -> [BenchmarkResult] {
+    let pairs: [LoadSamplePair] =
       try setting.holdSeconds.map { seconds in try ours.awake { try hold(ours, seconds: seconds) } }
       ?? alternate(ours, theirs)
-    var measures: [Measure] = try LikePairs.sorted(pairs).map { try $0.measure(of: subject) }
+    var measures: [BenchmarkResult] = try ComparablePairs.sorted(pairs).map {
+      try $0.measure(of: subject)
+    }
     // Also of the slices that were left out.
     measures[0].lost = pairs.flatMap { $0.slices }.reduce(0) { $0 + $1.lost }
     return measures
   }
 
   private func alternate(
-    _ ours: SharedMemoryWeft, _ theirs: (any SharedMemorySide)?
-  ) throws -> [SlicedPair] {
-    var pairs: [SlicedPair] = []
+    _ ours: SharedMemoryWeft, _ theirs: (any SharedMemorySwitch)?
+  ) throws -> [LoadSamplePair] {
+    var pairs: [LoadSamplePair] = []
     while pairs.count < 2 * plan.pairs,
-      !LikePairs.sorted(pairs).contains(where: { $0.pairs.count >= plan.pairs })
+      !ComparablePairs.sorted(pairs).contains(where: { $0.pairs.count >= plan.pairs })
     {
       let isOursFirst: Bool = pairs.count % 2 == 0
-      var pair: SlicedPair = SlicedPair(ours: isOursFirst ? try sample(ours) : [])
+      var pair = LoadSamplePair(ours: isOursFirst ? try sample(ours) : [])
       pair.theirs = try theirs.map { try sample($0) }
       if !isOursFirst { pair.ours = try sample(ours) }
       pairs.append(pair)
@@ -149,32 +156,32 @@ struct SharedMemoryComparison {
     return pairs
   }
 
-  private func sample(_ side: any SharedMemorySide) throws -> [LoadSlice] {
+  private func sample(_ side: any SharedMemorySwitch) throws -> [LoadSample] {
     try side.awake {
       // The other side has had the caches.
-      let warming: [LoadSlice] = try side.load.slices(seconds: min(0.1, plan.seconds))
-      var slices: [LoadSlice] = try side.load.slices(seconds: plan.seconds)
+      let warming: [LoadSample] = try side.load.slices(seconds: min(0.1, plan.seconds))
+      var slices: [LoadSample] = try side.load.slices(seconds: plan.seconds)
       if !slices.isEmpty { slices[0].lost += warming.reduce(0) { $0 + $1.lost } }
       return slices
     }
   }
 
   /// Keeps ours busy for a profiler; each second is a round.
-  private func hold(_ ours: SharedMemoryWeft, seconds: Double) throws -> [SlicedPair] {
-    ScenarioRunner.complain(
+  private func hold(_ ours: SharedMemoryWeft, seconds: Double) throws -> [LoadSamplePair] {
+    ScenarioRunner.logError(
       "holding for \(seconds) s: weftd is process \(ours.host.process.identifier), "
         + "its worker has core \(bench.cores.worker)")
     return try stride(from: 0, to: seconds, by: 1).map { passed in
-      let slices: [LoadSlice] = try ours.load.slices(seconds: max(0.1, min(1, seconds - passed)))
+      let slices: [LoadSample] = try ours.load.slices(seconds: max(0.1, min(1, seconds - passed)))
       run.report("  " + words(slices))
-      return SlicedPair(ours: slices)
+      return LoadSamplePair(ours: slices)
     }
   }
 
-  private func words(_ slices: [LoadSlice]) -> String {
-    let rate: Double = LoadSlice.median(slices) { $0.rate }
-    let waiting: Int = Int(LoadSlice.median(slices) { $0.waiting * 100 })
-    let distance: Int = Int(LoadSlice.median(slices) { $0.distances.last ?? 0 })
+  private func words(_ slices: [LoadSample]) -> String {
+    let rate: Double = LoadSample.median(slices) { $0.rate }
+    let waiting = Int(LoadSample.median(slices) { $0.waiting * 100 })
+    let distance = Int(LoadSample.median(slices) { $0.distances.last ?? 0 })
     return "\(figure(rate)) frames/s (waiting \(waiting) %, \(distance) ns)"
   }
 }

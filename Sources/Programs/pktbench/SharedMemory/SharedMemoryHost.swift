@@ -8,24 +8,24 @@ import Reports
 /// namespace.
 struct SharedMemoryHost {
   /// A MAC address and an address of IP.
-  typealias End = (mac: String, address: String)
+  typealias AddressPair = (mac: String, address: String)
 
   /// A container's port.
   struct Port {
     /// Also that of its socket.
     var name: String
-    var end: End
-    var kind: SharedPort = .memif
+    var end: AddressPair
+    var kind: SharedMemoryPortKind = .memif
   }
 
   /// What its file says.
   struct Layout {
     var program: String
     var core: Int
-    var underlay: End
-    var underlayKind: SharedPort = .memif
+    var underlay: AddressPair
+    var underlayKind: SharedMemoryPortKind = .memif
     /// The other host.
-    var nextHop: End
+    var nextHop: AddressPair
     var ports: [Port]
     var mesh: Mesh = .absent
   }
@@ -38,50 +38,52 @@ struct SharedMemoryHost {
     case encrypted(dials: Bool)
   }
 
-  let process: RoomProcess
+  let process: LabProcess
   private let layout: Layout
-  private let room: Room
-  private let folder: String
+  private let netns: LabNamespace
+  private let directory: String
   private let run: ScenarioRun
 
   private static let tap: String = "wire0"
 
   /// Starts it and waits until all its ports are there.
   init(_ layout: Layout, on bench: SharedMemoryBench) throws {
-    let folder: String = try bench.run.makeFolder()
-    let room: Room = try Room("weftd")
-    _ = try room.furnish { (netlink) throws(HostNetworkError) in
+    let directory: String = try bench.run.makeDirectory()
+    let netns = try LabNamespace("weftd")
+    _ = try netns.configure { (netlink) throws(HostNetworkError) in
       try netlink.change(try netlink.index(of: "lo"), .up)
       guard layout.underlay.address.contains(":") else {
-        return try KernelSetting("net/ipv6/conf/default/disable_ipv6").set("1")
+        return try Sysctl("net/ipv6/conf/default/disable_ipv6").set("1")
       }
       // What the host says into its tap would count as wrong frames, so it is over at once.
-      _ = try KernelSetting("net/ipv6/conf/default/addr_gen_mode").set("1")
-      _ = try KernelSetting("net/ipv6/conf/default/router_solicitations").set("0")
-      return try KernelSetting("net/ipv6/conf/default/mldv2_unsolicited_report_interval").set("1")
+      _ = try Sysctl("net/ipv6/conf/default/addr_gen_mode").set("1")
+      _ = try Sysctl("net/ipv6/conf/default/router_solicitations").set("0")
+      return try Sysctl("net/ipv6/conf/default/mldv2_unsolicited_report_interval").set("1")
     }
     _ = FileManager.default.createFile(
-      atPath: folder + "/password", contents: Data("this one is not secret at all".utf8),
+      atPath: directory + "/password", contents: Data("this one is not secret at all".utf8),
       attributes: [.posixPermissions: 0o600])
-    let file: String = folder + "/weft.toml"
-    try Data(Self.text(of: layout, in: folder).utf8).write(to: URL(filePath: file))
-    process = try bench.start("weftd", [layout.program, "--config", file], in: room)
-    (self.layout, self.room, self.folder, run) = (layout, room, folder, bench.run)
-    let wanted: [SharedPort] = [layout.underlayKind] + layout.ports.map { $0.kind }
+    let file: String = directory + "/weft.toml"
+    try Data(Self.text(of: layout, in: directory).utf8).write(to: URL(filePath: file))
+    process = try bench.start("weftd", [layout.program, "--config", file], in: netns)
+    (self.layout, self.netns, self.directory, run) = (layout, netns, directory, bench.run)
+    let wanted: [SharedMemoryPortKind] = [layout.underlayKind] + layout.ports.map { $0.kind }
     try process.wait(until: "opens its ports", seconds: 30 + layout.ports.count / 2, in: run) {
-      guard FileManager.default.fileExists(atPath: folder + "/weft.sock") else { return false }
-      let modes: [SharedPort] = try status().ports.compactMap { .init(rawValue: $0.mode.rawValue) }
-      return SharedPort.allCases.allSatisfy { kind in
+      guard FileManager.default.fileExists(atPath: directory + "/weft.sock") else { return false }
+      let modes: [SharedMemoryPortKind] = try status().ports.compactMap {
+        .init(rawValue: $0.mode.rawValue)
+      }
+      return SharedMemoryPortKind.allCases.allSatisfy { kind in
         modes.count { $0 == kind } == wanted.count { $0 == kind }
       }
     }
-    let next: End = layout.nextHop
-    try room.run("ip neighbour replace \(next.address) lladdr \(next.mac) dev \(Self.tap)")
+    let next: AddressPair = layout.nextHop
+    try netns.run("ip neighbour replace \(next.address) lladdr \(next.mac) dev \(Self.tap)")
   }
 
-  private static func text(of layout: Layout, in folder: String) -> String {
-    func device(_ name: String, _ kind: SharedPort, number: Int) -> String {
-      let socket: PortSocket = PortSocket(path: "\(folder)/\(name)", kind: kind)
+  private static func text(of layout: Layout, in directory: String) -> String {
+    func device(_ name: String, _ kind: SharedMemoryPortKind, number: Int) -> String {
+      let socket = PortSocket(path: "\(directory)/\(name)", kind: kind)
       return "\(kind.rawValue) = '\(kind == .memif ? socket.path : socket.server(number))'"
     }
     var lines: [String] = [
@@ -95,7 +97,7 @@ struct SharedMemoryHost {
       [workers]
       cores = [\(layout.core)]
       [api]
-      socket = "\(folder)/weft.sock"
+      socket = "\(directory)/weft.sock"
       [isolation]
       attachments = "all"
       subnets = ["10.32.0.0/12"]
@@ -105,7 +107,7 @@ struct SharedMemoryHost {
       lines += ["[ipam]", "range = ''", "[mesh]", "name = '\(layout.underlay.mac)'"]
     }
     if case .encrypted(let dials) = layout.mesh {
-      lines.append("password_file = '\(folder)/password'")
+      lines.append("password_file = '\(directory)/password'")
       if dials { lines.append("peers = ['\(layout.nextHop.address)']") }
     } else {
       lines += [
@@ -126,21 +128,21 @@ struct SharedMemoryHost {
 
   /// The socket of a port, or of the "underlay".
   func socket(_ name: String) -> PortSocket {
-    let kind: SharedPort? = layout.ports.first { $0.name == name }?.kind
-    return PortSocket(path: "\(folder)/\(name)", kind: kind ?? layout.underlayKind)
+    let kind: SharedMemoryPortKind? = layout.ports.first { $0.name == name }?.kind
+    return PortSocket(path: "\(directory)/\(name)", kind: kind ?? layout.underlayKind)
   }
 
-  func status() throws -> StatusReport { try ask(["status"]) }
+  func status() throws -> StatusReport { try query(["status"]) }
 
   /// Whether frames pass to the other host in ESP.
   func hasESP() throws -> Bool {
-    let connections: [ConnectionReport] = try ask(["status", "connections"])
+    let connections: [ConnectionReport] = try query(["status", "connections"])
     return connections.contains { $0.state == .established && $0.security?.packets == .esp }
   }
 
   /// Whether all its ports have a client, and are kept to their addresses.
   func arePortsReady() throws -> Bool {
-    let attachments: [AttachmentReport] = try ask(["ps"])
+    let attachments: [AttachmentReport] = try query(["ps"])
     return attachments.count {
       $0.isolated == true && ($0.memif?.connected ?? $0.dpdk?.connected) == true
     }
@@ -165,16 +167,16 @@ struct SharedMemoryHost {
             ports: [{protocol: UDP, port: 9}]
 
       """
-    try Data(policy.utf8).write(to: URL(filePath: folder + "/policy.yaml"))
-    _ = try weft(["policy", "apply", folder + "/policy.yaml"])
+    try Data(policy.utf8).write(to: URL(filePath: directory + "/policy.yaml"))
+    _ = try weft(["policy", "apply", directory + "/policy.yaml"])
   }
 
   private func weft(_ words: [String]) throws -> String {
-    try room.output(
-      of: [DaemonPair.path(of: "weft")] + words + ["--socket", folder + "/weft.sock"])
+    try netns.output(
+      of: [DaemonPair.path(of: "weft")] + words + ["--socket", directory + "/weft.sock"])
   }
 
-  private func ask<Answer: Decodable>(_ words: [String]) throws -> Answer {
-    try JSONForm.decode(Answer.self, from: Data(try weft(words + ["--json"]).utf8))
+  private func query<Answer: Decodable>(_ words: [String]) throws -> Answer {
+    try JSONCoding.decode(Answer.self, from: Data(try weft(words + ["--json"]).utf8))
   }
 }

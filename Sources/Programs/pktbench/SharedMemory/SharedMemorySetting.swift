@@ -13,7 +13,7 @@ enum ClientChoice: String, CaseIterable, Sendable, ExpressibleByArgument {
 }
 
 /// The competitors between ports in shared memory.
-enum SharedMemoryRival: String, CaseIterable, Sendable {
+enum SharedMemoryCompetitor: String, CaseIterable, Sendable {
   case openVSwitch = "ovs-dpdk"
   case testpmd
   /// Our own daemon without encryption, policy and silent ports.
@@ -24,9 +24,9 @@ enum SharedMemoryRival: String, CaseIterable, Sendable {
 }
 
 /// What was said about ports in shared memory; nil where nothing was.
-struct SharedMemoryWishes: Equatable, Sendable {
+struct SharedMemoryOptions: Equatable, Sendable {
   var ports: PortChoice?
-  var underlay: SharedPort?
+  var underlay: SharedMemoryPortKind?
   var flows: [Int]?
   var hasPolicy: Bool?
   var silentCount: Int?
@@ -47,7 +47,7 @@ struct SharedMemoryWishes: Equatable, Sendable {
 
 /// How a whole daemon is measured between ports in shared memory.
 struct SharedMemorySetting: Equatable, Sendable {
-  var ports: SharedPorts = SharedPorts()
+  var ports = SharedMemoryPorts()
   /// Flows of UDP that take turns; each number is measured.
   var flows: [Int] = [1]
   var hasPolicy: Bool = false
@@ -69,14 +69,15 @@ struct SharedMemorySetting: Equatable, Sendable {
   static let holdRange: ClosedRange<Double> = 0.1...3600
 }
 
-extension ScenarioWishes {
+extension ScenarioRequest {
   /// What is measured between ports in shared memory; nil between veths.
   var sharedMemorySetting: SharedMemorySetting? {
-    guard let kind = sharedMemory.ports.flatMap({ SharedPort(rawValue: $0.rawValue) }) else {
+    guard let kind = sharedMemory.ports.flatMap({ SharedMemoryPortKind(rawValue: $0.rawValue) })
+    else {
       return nil
     }
     return SharedMemorySetting(
-      ports: SharedPorts(containers: kind, underlay: sharedMemory.underlay ?? kind),
+      ports: SharedMemoryPorts(containers: kind, underlay: sharedMemory.underlay ?? kind),
       flows: sharedMemory.flows ?? SharedMemorySetting.flowCounts.fallback,
       hasPolicy: sharedMemory.hasPolicy ?? false,
       silentCount: sharedMemory.silentCount ?? 0, client: sharedMemory.client,
@@ -87,11 +88,11 @@ extension ScenarioWishes {
 
 extension ScenarioDescription {
   /// The same between ports in shared memory, if the wishes ask for those.
-  func between(portsOf wishes: ScenarioWishes) -> ScenarioDescription {
-    guard hasSharedMemory, let setting = wishes.sharedMemorySetting else { return self }
+  func between(portsOf requested: ScenarioRequest) -> ScenarioDescription {
+    guard hasSharedMemory, let setting = requested.sharedMemorySetting else { return self }
     let isBurdened: Bool =
-      wishes.isEncrypted == true || setting.hasPolicy || setting.silentCount > 0
-    let usual: [SharedMemoryRival] =
+      requested.isEncrypted == true || setting.hasPolicy || setting.silentCount > 0
+    let usual: [SharedMemoryCompetitor] =
       if setting.holdSeconds != nil { [] } else if isBurdened { [.plain] } else {
         setting.client == .own ? [.testpmd] : [.openVSwitch, .testpmd]
       }
@@ -100,32 +101,32 @@ extension ScenarioDescription {
       range: SharedMemorySetting.sizes.range,
       fallback: sizes?.fallback.count == 1 ? [64] : SharedMemorySetting.sizes.fallback,
       unit: "bytes")
-    description.competitors = SharedMemoryRival.allCases.map { $0.rawValue }
-    description.usualCompetitors = usual.map { $0.rawValue }
+    description.competitors = SharedMemoryCompetitor.allCases.map { $0.rawValue }
+    description.defaultCompetitors = usual.map { $0.rawValue }
     description.competitorsOfEncrypted = competitorsOfEncrypted.map { _ in [] }
     return description
   }
 
   /// What is wrong with the options of ports in shared memory.
-  func sharedMemoryProblems(_ wishes: ScenarioWishes) -> [OptionProblem] {
+  func sharedMemoryProblems(_ requested: ScenarioRequest) -> [OptionProblem] {
     guard hasSharedMemory else {
       let given: [String] =
-        (wishes.sharedMemory.ports == nil ? [] : ["ports"]) + wishes.sharedMemory.given
+        (requested.sharedMemory.ports == nil ? [] : ["ports"]) + requested.sharedMemory.given
       return given.filter { !hasStreams || $0 != "weftd" }.map {
         OptionProblem(
           option: $0, message: "\(name) has no such option",
           accepted: "it with \($0 == "weftd" ? "stream, " : "")encap, decap, bridge and loss only")
       }
     }
-    guard let setting = wishes.sharedMemorySetting else {
-      return wishes.sharedMemory.given.map {
+    guard let setting = requested.sharedMemorySetting else {
+      return requested.sharedMemory.given.map {
         OptionProblem(
           option: $0, message: "veths have no such option", accepted: "it with memif or dpdk")
       }
     }
-    let against: [String] = wishes.against ?? []
+    let against: [String] = requested.against ?? []
     let hasVhostUser: Bool =
-      setting.ports.hasDPDK || against.contains(SharedMemoryRival.openVSwitch.rawValue)
+      setting.ports.hasDPDK || against.contains(SharedMemoryCompetitor.openVSwitch.rawValue)
     let hold: Double? = setting.holdSeconds
     let checks: [(option: String, message: String?, accepted: String)] = [
       (
@@ -151,13 +152,14 @@ extension ScenarioDescription {
       ),
       (
         "against",
-        against.contains(SharedMemoryRival.ipv4.rawValue)
-          && (name != Way.encap.rawValue || wishes.isEncrypted == true || against.count > 1)
+        against.contains(SharedMemoryCompetitor.ipv4.rawValue)
+          && (name != TrafficDirection.encap.rawValue || requested.isEncrypted == true
+            || against.count > 1)
           ? "ipv4 has ours put frames into VXLAN over IPv6" : nil, "it alone, with encap in clear"
       ),
       (
         "underlay",
-        name == Way.bridge.rawValue && wishes.sharedMemory.underlay != nil
+        name == TrafficDirection.bridge.rawValue && requested.sharedMemory.underlay != nil
           ? "no frame of \(name) passes the underlay" : nil, "it with encap and decap"
       ),
     ]
@@ -197,7 +199,8 @@ extension ScenarioDescription {
     "ovs-dpdk" is Open vSwitch doing the same work on vhost-user, with the best of four cache \
     settings; set \(OpenVSwitch.variable) to the directory of its unpacked packages. "testpmd" \
     forwards plain frames without reading them, over the same port types. "plain" is weftd without \
-    --encrypted, --policy and --silent; "other-build" is the weftd at \(DaemonStreams.otherBuild) \
+    --encrypted, --policy and --silent; \
+    "other-build" is the weftd at \(DaemonStreamBenchmark.otherBuild) \
     with them. Silent ports use memif; without DPDK ports, idle CPU usage is then also measured. \
     "ipv4" compares weftd on an IPv6 underlay with weftd on IPv4.
 

@@ -3,9 +3,9 @@
 import Reports
 
 /// Our side: a whole `weftd` between two ports in shared memory, and with a password its peer.
-struct SharedMemoryWeft: SharedMemorySide {
+struct SharedMemoryWeft: SharedMemorySwitch {
   /// What it bears besides forwarding.
-  struct Burden: Equatable {
+  struct EnabledFeatures: Equatable {
     var isEncrypted: Bool = false
     var hasPolicy: Bool = false
     var silentCount: Int = 0
@@ -14,19 +14,21 @@ struct SharedMemoryWeft: SharedMemorySide {
 
   let load: LoadProcess
   let host: SharedMemoryHost
-  private let burden: Burden
+  private let features: EnabledFeatures
   private let bench: SharedMemoryBench
 
   /// Its worker polls DPDK's ports; beside memif alone it sleeps by itself.
-  var spinner: RoomProcess? { bench.ports.hasDPDK ? host.process : nil }
+  var spinner: LabProcess? { bench.ports.hasDPDK ? host.process : nil }
 
   /// Starts it and connects all clients; one that never sleeps is left stopped.
-  init(_ name: String, program: String, _ burden: Burden, on bench: SharedMemoryBench) throws {
+  init(
+    _ name: String, program: String, _ features: EnabledFeatures, on bench: SharedMemoryBench
+  ) throws {
     typealias Port = SharedMemoryHost.Port
-    let kind: SharedPort = bench.ports.containers
-    let sender: Port = Port(name: "sender", end: LoadProcess.sender, kind: kind)
-    let receiver: Port = Port(name: "receiver", end: LoadProcess.receiver, kind: kind)
-    let silent: [Port] = (0..<burden.silentCount).map { number in
+    let kind: SharedMemoryPortKind = bench.ports.containers
+    let sender = Port(name: "sender", end: LoadProcess.sender, kind: kind)
+    let receiver = Port(name: "receiver", end: LoadProcess.receiver, kind: kind)
+    let silent: [Port] = (0..<features.silentCount).map { number in
       let (high, low): (Int, Int) = (10 + number / 90, 10 + number % 90)
       return Port(
         name: "silent-\(number)", end: ("02:00:00:01:\(high):\(low)", "10.32.\(high).\(low)"))
@@ -34,30 +36,31 @@ struct SharedMemoryWeft: SharedMemorySide {
     var layout: SharedMemoryHost.Layout = .init(
       program: program, core: bench.cores.worker, underlay: LoadProcess.nearHost,
       underlayKind: bench.ports.underlay, nextHop: LoadProcess.farHost, ports: silent)
-    if burden.isOverIPv6 {
+    if features.isOverIPv6 {
       (layout.underlay.address, layout.nextHop.address) = LoadProcess.ipv6Hosts
     }
     if bench.way != .decap { layout.ports.append(sender) }
     if bench.way != .encap { layout.ports.append(receiver) }
-    layout.mesh = burden.isEncrypted ? .encrypted(dials: true) : burden.hasPolicy ? .alone : .absent
+    layout.mesh =
+      features.isEncrypted ? .encrypted(dials: true) : features.hasPolicy ? .alone : .absent
     // The peer only shakes hands and opens samples, so it has memif and the generator's core.
     let far: SharedMemoryHost.Layout = .init(
       program: program, core: bench.cores.generator, underlay: LoadProcess.farHost,
       nextHop: LoadProcess.nearHost, ports: [Port(name: receiver.name, end: receiver.end)],
       mesh: .encrypted(dials: false))
-    let peer: SharedMemoryHost? = burden.isEncrypted ? try SharedMemoryHost(far, on: bench) : nil
-    let host: SharedMemoryHost = try SharedMemoryHost(layout, on: bench)
+    let peer: SharedMemoryHost? = features.isEncrypted ? try SharedMemoryHost(far, on: bench) : nil
+    let host = try SharedMemoryHost(layout, on: bench)
     let sockets: LoadProcess.Sockets = .init(
       entrance: host.socket(bench.way == .decap ? "underlay" : sender.name),
       outlet: host.socket(bench.way == .encap ? "underlay" : receiver.name))
     load = try bench.load(at: sockets, of: name, server: host.process)
-    (self.host, self.burden, self.bench) = (host, burden, bench)
+    (self.host, self.features, self.bench) = (host, features, bench)
     defer { spinner?.pause() }
-    for port in silent { try load.ask("silent \(host.socket(port.name).path)") }
-    if burden.hasPolicy { try host.applyPolicy() }
+    for port in silent { try load.query("silent \(host.socket(port.name).path)") }
+    if features.hasPolicy { try host.applyPolicy() }
     guard let peer else { return }
-    try load.ask("port 2 \(peer.socket("underlay").path)")
-    try load.ask("port 3 \(peer.socket(receiver.name).path)")
+    try load.query("port 2 \(peer.socket("underlay").path)")
+    try load.query("port 3 \(peer.socket(receiver.name).path)")
     try host.process.wait(until: "reaches its peer by ESP", in: bench.run) {
       try host.hasESP() && peer.hasESP()
     }
@@ -66,7 +69,7 @@ struct SharedMemoryWeft: SharedMemorySide {
   func begin(size: Int, flows: Int) throws -> String? {
     do {
       try load.begin(
-        burden.isOverIPv6 ? .encapOverIPv6 : .init(bench.way, isEncrypted: burden.isEncrypted),
+        features.isOverIPv6 ? .encapOverIPv6 : .init(bench.way, isEncrypted: features.isEncrypted),
         size: size, flows: flows)
     } catch let error as ScenarioError where error.status == .failed {
       throw ScenarioError(.failed, "\(error); \(account(try host.status()))")
@@ -75,7 +78,7 @@ struct SharedMemoryWeft: SharedMemorySide {
   }
 
   func verify(flows: Int) throws {
-    if burden.hasPolicy {
+    if features.hasPolicy {
       // Entries are counted once a second.
       try host.process.wait(until: "tracks \(flows) connections", or: .failed, in: bench.run) {
         try host.status().filter?.entries ?? 0 >= flows

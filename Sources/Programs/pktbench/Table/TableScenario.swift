@@ -21,20 +21,21 @@ enum TableScenario: Scenario {
       """,
     sizes: nil,
     entries: NumberSetting(range: 16...2_000_000, fallback: [1024, 65_536], unit: "entries"),
-    competitors: [FlatTable.name], usualCompetitors: [FlatTable.name], pairs: 7, seconds: 0.1,
+    competitors: [CTableBaseline.name], defaultCompetitors: [CTableBaseline.name], pairs: 7,
+    seconds: 0.1,
     needsRoot: false)
 
-  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [Measure] {
+  static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
     try PinnedThread.onLastCore(run, for: description.name) {
       try plan.entries.map { entries in
         run.report("table: \(entries) entries")
-        let cast = TableCast(entries: entries, seed: 1)
-        let ours = try PublishedStations(cast)
-        let theirs = plan.against.isEmpty ? nil : try FlatTable(cast)
+        let workload = LookupWorkload(entries: entries, seed: 1)
+        let ours = try MACLookupBenchmark(workload)
+        let theirs = plan.against.isEmpty ? nil : try CTableBaseline(workload)
         // Each side's memory is in the caches as far as it fits when the first pair begins.
         _ = try ours.lookUp(seconds: 0, in: run)
         _ = try theirs?.lookUp(seconds: 0, in: run)
-        let pairs = AlternatingPairs(
+        let pairs = PairedBenchmark(
           subject: .init(
             name: "table.lookup", size: nil, entries: entries, against: plan.against.first,
             unit: .nanosecondsPerKey),

@@ -6,7 +6,7 @@ import Inet
 
 /// `pktbench send`: load on a real port, accounted for with the tester at the other end.
 struct SendCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "send", abstract: "Generate traffic on a port and account for every frame.",
     discussion: """
       The remote end is `pktbench sink`, `pktbench reflect`, or any MAC-swapping reflector. Frames \
@@ -29,7 +29,7 @@ struct SendCommand: ParsableCommand {
   @OptionGroup(title: "Port") var port: TesterPortOptions
 
   @Option(help: ArgumentHelp("The destination IP address.", valueName: "address"))
-  var to: String = "\(TesterPort.usualReceiver)"
+  var to: String = "\(TesterPort.defaultReceiver)"
 
   @Option(
     help: ArgumentHelp("The gateway (default: from the routing table).", valueName: "address"))
@@ -96,9 +96,9 @@ struct SendCommand: ParsableCommand {
     pcap.map { .capture(path: $0) } ?? (imix ? .imix : .sizes(sizes.isEmpty ? [64] : sizes))
   }
 
-  private func target() throws -> Sender.Target {
-    Sender.Target(
-      address: try option("--to", address: to) ?? TesterPort.usualReceiver,
+  private func target() throws -> TrafficSender.Target {
+    TrafficSender.Target(
+      address: try option("--to", address: to) ?? TesterPort.defaultReceiver,
       mac: try option("--to-mac", mac: toMac), gateway: try option("--gateway", address: gateway),
       answers: !oneWay)
   }
@@ -127,7 +127,7 @@ struct SendCommand: ParsableCommand {
       (search && count != nil, "--search and --count"),
       (search && lossMax != nil, "--search and --loss-max"),
     ]
-    for (isThere, names) in conflicts where isThere {
+    for (exists, names) in conflicts where exists {
       throw ValidationError("Give only one of \(names).")
     }
     guard search || (rounds == nil && results.html == nil) else {
@@ -136,9 +136,9 @@ struct SendCommand: ParsableCommand {
   }
 
   func run() throws {
-    let runner: ScenarioRunner = ScenarioRunner(name: "send", needsRoot: true, results: results)
+    let runner = ScenarioRunner(name: "send", needsRoot: true, results: results)
     guard search else { return try runner.perform(sendOnce) }
-    let plan: ScenarioPlan = ScenarioPlan(
+    let plan = ScenarioPlan(
       sizes: imix || pcap != nil || sizes.count > 1 ? [] : [sizes.first ?? 64], entries: [],
       against: [], pairs: rounds ?? 5, seconds: seconds ?? 1)
     try runner.run { run, report in
@@ -150,22 +150,22 @@ struct SendCommand: ParsableCommand {
     }
   }
 
-  private func sender(in run: ScenarioRun) throws -> Sender {
+  private func sender(in run: ScenarioRun) throws -> TrafficSender {
     try load.check()
-    let taken: TesterPort = try TesterPort(port, usual: TesterPort.usualSender, in: run)
+    let taken = try TesterPort(port, usual: TesterPort.defaultSender, in: run)
     run.report("sending by \(taken.title)")
-    return try Sender(taken, to: try target(), load: load, in: run)
+    return try TrafficSender(taken, to: try target(), load: load, in: run)
   }
 
   private func sendOnce(in run: ScenarioRun) throws {
-    let sender: Sender = try sender(in: run)
-    var order: Sender.Order = Sender.Order(
+    let sender: TrafficSender = try sender(in: run)
+    var order = TrafficSender.RunParameters(
       rate: rate?.value, count: count.map { UInt64($0.value) }, seconds: seconds,
       flows: Int(flows?.value ?? 1))
     if count == nil, seconds == nil {
       if pcap == nil { order.seconds = 5 } else { order.count = UInt64(sender.frameCount) }
     }
-    let account: RunAccount = try sender.send(order, showsProgress: true)
+    let account: RunFrameCounts = try sender.send(order, showsProgress: true)
     if results.json != "-" { print(account.text(verb: "sent to")) }
     try TesterReport(sender.port, runs: [account]).write(json: results.json)
     if let void = account.void { throw ScenarioError(.failed, "the run is void: \(void)") }

@@ -7,7 +7,7 @@ import Inet
 
 /// `pktbench sink`: the other end of `send`.
 struct SinkCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "sink", abstract: "Count the frames received on a port.",
     discussion: ReceivingOptions.help)
 
@@ -18,7 +18,7 @@ struct SinkCommand: ParsableCommand {
 
 /// `pktbench reflect`: a sink that sends frames back.
 struct ReflectCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "reflect", abstract: "Count the frames received on a port and send them back.",
     discussion: """
       Swaps the addresses and ports of pktbench traffic, and of any IPv4 UDP datagram sent to its \
@@ -70,14 +70,14 @@ struct ReceivingOptions: ParsableArguments {
   }
 
   fileprivate func receive(as name: String, isReflecting: Bool) throws {
-    let runner: ScenarioRunner = ScenarioRunner(
+    let runner = ScenarioRunner(
       name: name, needsRoot: true, output: ReportOutput(json: json, html: nil), isQuiet: quiet)
     try runner.perform { run in
-      let taken: TesterPort = try TesterPort(port, usual: TesterPort.usualReceiver, in: run)
+      let taken = try TesterPort(port, usual: TesterPort.defaultReceiver, in: run)
       taken.tester.setReflecting(isReflecting)
       // Whoever waits for this line may send; it is to be heard with --quiet, too.
-      ScenarioRunner.complain("ready on \(taken.title)")
-      var (runs, voidCount): ([RunAccount], Int) = ([], 0)
+      ScenarioRunner.logError("ready on \(taken.title)")
+      var (runs, voidCount): ([RunFrameCounts], Int) = ([], 0)
       let outcome: Result<Void, any Error> = Result {
         try serve(taken, in: run) { account in
           if json != "-" {
@@ -94,7 +94,9 @@ struct ReceivingOptions: ParsableArguments {
     }
   }
 
-  private func serve(_ port: TesterPort, in run: ScenarioRun, _ tell: (RunAccount) -> Void) throws {
+  private func serve(
+    _ port: TesterPort, in run: ScenarioRun, _ emit: (RunFrameCounts) -> Void
+  ) throws {
     let end: UInt64 = seconds.map { Stopwatch.now + UInt64($0 * 1e9) } ?? .max
     var (shown, received): (UInt64, UInt64) = (Stopwatch.now, 0)
     while true {
@@ -103,7 +105,7 @@ struct ReceivingOptions: ParsableArguments {
       let isOver: Bool = now >= end || run.interruption.isRequested
       let isSilent: Bool = Double(now) - Double(state.last_heard) > Self.silence * 1e9
       if state.phase == TESTER_CLOSED || (state.phase != TESTER_WAITING && (isOver || isSilent)) {
-        tell(Self.account(of: state, isOver: isOver))
+        emit(Self.account(of: state, isOver: isOver))
         port.tester.awaitRun()
         if once { return }
       }
@@ -115,8 +117,8 @@ struct ReceivingOptions: ParsableArguments {
     }
   }
 
-  private static func account(of state: tester_state, isOver: Bool) -> RunAccount {
-    var account: RunAccount = RunAccount(
+  private static func account(of state: tester_state, isOver: Bool) -> RunFrameCounts {
+    var account = RunFrameCounts(
       peer: "\(IPv4Address(bits: state.other.address))", frames: state.tally.frames,
       bytes: state.tally.bytes, seconds: Double(state.tally.nanoseconds) / 1e9)
     if state.phase == TESTER_RUNNING {

@@ -41,7 +41,7 @@ enum TesterLoad: Equatable, Sendable {
   func check() throws(ScenarioError) {
     guard case .capture(let path) = self else { return }
     do throws(PcapError) {
-      var reader: PcapReader = try PcapReader(path: path)
+      var reader = try PcapReader(path: path)
       if try reader.next() != nil { return }
     } catch { throw ScenarioError(.file, "--pcap: \(error)") }
     throw ScenarioError(.file, "--pcap: \(path) has no frame")
@@ -52,7 +52,7 @@ enum TesterLoad: Equatable, Sendable {
   ) throws -> Int {
     var (count, skipped, total): (Int, Int, Int) = (0, 0, 0)
     do {
-      var reader: PcapReader = try PcapReader(path: path)
+      var reader = try PcapReader(path: path)
       while let record = try reader.next() {
         try run.check()
         let isTagged: Bool = record.bytes.dropFirst(12).starts(with: [0x81, 0])
@@ -70,7 +70,7 @@ enum TesterLoad: Equatable, Sendable {
     } catch let error as PcapError { throw ScenarioError(.file, "--pcap: \(error)") }
     let reason: String = "longer than \(port.lengthMax) bytes, or without a header"
     guard count > 0 else { throw ScenarioError(.file, "--pcap: all frames are \(reason)") }
-    if skipped > 0 { ScenarioRunner.complain("\(skipped) frames are left out: \(reason)") }
+    if skipped > 0 { ScenarioRunner.logError("\(skipped) frames are left out: \(reason)") }
     return count
   }
 }

@@ -69,7 +69,7 @@ struct TesterPortOptions: ParsableArguments {
 
   fileprivate func device() throws -> DPDKDevice? {
     guard let dpdk else { return nil }
-    do throws(DPDKDevice.Refusal) { return try DPDKDevice(dpdk) } catch {
+    do throws(DPDKDevice.ParseError) { return try DPDKDevice(dpdk) } catch {
       throw ValidationError("--dpdk: it \(error.problem); accepted: \(DPDKDevice.accepted)")
     }
   }
@@ -79,7 +79,8 @@ struct TesterPortOptions: ParsableArguments {
 func option(_ name: String, address text: String?) throws -> IPv4Address? {
   guard let text else { return nil }
   if let address = IPv4Address(text), address.isUnicast { return address }
-  throw ValidationError("\(name): \(Quoted.text(text)) is not a host address; accepted: 198.18.0.2")
+  throw ValidationError(
+    "\(name): \(SafeQuoting.text(text)) is not a host address; accepted: 198.18.0.2")
 }
 
 /// The value of an option that is a station's MAC address.
@@ -87,12 +88,12 @@ func option(_ name: String, mac text: String?) throws -> MACAddress? {
   guard let text else { return nil }
   if let mac = MACAddress(text), mac.isStation { return mac }
   throw ValidationError(
-    "\(name): \(Quoted.text(text)) is not a unicast MAC address; accepted: 02:00:00:00:00:0a")
+    "\(name): \(SafeQuoting.text(text)) is not a unicast MAC address; accepted: 02:00:00:00:00:0a")
 }
 
 /// A port that was taken, and what is known of it.
 struct TesterPort {
-  let tester: Tester
+  let tester: TrafficTester
   let mac: MACAddress
   let address: IPv4Address
   /// Bytes of the longest frame without a tag.
@@ -103,17 +104,17 @@ struct TesterPort {
   private(set) var daemon: ControlClient?
 
   /// Addresses for benchmarks (RFC 2544, C.2.2).
-  static let usualSender: IPv4Address = IPv4Address(bits: 0xC612_0001)
-  static let usualReceiver: IPv4Address = IPv4Address(bits: 0xC612_0002)
+  static let defaultSender = IPv4Address(bits: 0xC612_0001)
+  static let defaultReceiver = IPv4Address(bits: 0xC612_0002)
 
   /// Takes it, and waits for its link; `usual` is its address if it has none.
   init(_ options: TesterPortOptions, usual: IPv4Address, in run: ScenarioRun) throws {
     var found: (mac: MACAddress?, address: IPv4Address?) = (nil, nil)
     let wished: MACAddress? = try option("--mac", mac: options.mac)
     if let name = options.interface {
-      let survey: InterfaceSurvey = try Self.permit(name, isConfirmed: options.yes)
-      let queueCount: Int = try Machine().queueCount(of: name) ?? 1
-      tester = try Tester(.xdp(interface: survey.link.name, queueCount: queueCount))
+      let survey: InterfaceUsage = try Self.permit(name, isConfirmed: options.yes)
+      let queueCount: Int = try SystemInfo().queueCount(of: name) ?? 1
+      tester = try TrafficTester(.xdp(interface: survey.link.name, queueCount: queueCount))
       (found, interface) = ((survey.link.mac, survey.address), survey.link.index)
       lengthMax = min(lengthMax, survey.link.mtu + 14)
       if let wished, !tester_admit_mac(survey.link.index.rawValue, wished.bits) {
@@ -123,19 +124,21 @@ struct TesterPort {
       // Drivers such as net_af_packet and net_af_xdp work on an interface of the kernel.
       for argument in device.arguments
       where argument.key.contains("iface") || argument.key == "remote" {
-        guard try Machine().links.contains(where: { $0.isNamed(argument.value) }) else { continue }
-        let survey: InterfaceSurvey = try Self.permit(argument.value, isConfirmed: options.yes)
+        guard try SystemInfo().links.contains(where: { $0.isNamed(argument.value) }) else {
+          continue
+        }
+        let survey: InterfaceUsage = try Self.permit(argument.value, isConfirmed: options.yes)
         found.mac = survey.link.mac
       }
-      ScenarioRunner.complain("taking \(device.name) over by DPDK")
-      tester = try Tester(.dpdk(name: device.name, arguments: "\(device)"))
+      ScenarioRunner.logError("taking \(device.name) over by DPDK")
+      tester = try TrafficTester(.dpdk(name: device.name, arguments: "\(device)"))
     } else if let socket = options.memif {
       guard socket.hasPrefix("@") || FileManager.default.fileExists(atPath: socket) else {
         throw ScenarioError(.unavailable, "--memif: there is no \(socket); start its server first")
       }
-      tester = try Tester(.memif(socket: socket))
+      tester = try TrafficTester(.memif(socket: socket))
     } else {
-      let client: ControlClient = ControlClient(
+      let client = ControlClient(
         socketPath: options.socket ?? ProcessInfo.processInfo.environment["WEFT_SOCKET"]
           ?? ControlClient.defaultSocketPath)
       let report: AttachmentReport
@@ -147,7 +150,7 @@ struct TesterPort {
       wished ?? found.mac ?? tester.portMAC
       ?? MACAddress(bits: 0x0200_0000_0000 | .random(in: 1..<1 << 40))
     address = try options.ownAddress() ?? found.address ?? usual
-    tester.become(mac, address)
+    tester.setIdentity(mac, address)
     try awaitLink(in: run)
   }
 
@@ -164,8 +167,8 @@ struct TesterPort {
   }
 
   /// Says what is about to happen to an interface, and asks if the host has it in use.
-  private static func permit(_ name: String, isConfirmed: Bool) throws -> InterfaceSurvey {
-    let survey: InterfaceSurvey = try InterfaceSurvey(of: name)
+  private static func permit(_ name: String, isConfirmed: Bool) throws -> InterfaceUsage {
+    let survey = try InterfaceUsage(of: name)
     let name: String = survey.link.name
     guard survey.link.isUp else {
       throw ScenarioError(.unavailable, "\(name) is down; run: ip link set \(name) up")
@@ -188,32 +191,32 @@ struct TesterPort {
         throw ScenarioError(.interrupted, "\(name) was left alone")
       }
     }
-    ScenarioRunner.complain("taking \(name) over: the host gets no frame from it until this ends")
+    ScenarioRunner.logError("taking \(name) over: the host gets no frame from it until this ends")
     return survey
   }
 
   /// The port is in a namespace of this process, so weftd forgets it however the process ends.
   private static func attach(
     to client: ControlClient, _ options: TesterPortOptions, mac: MACAddress?, in run: ScenarioRun
-  ) throws -> (Tester, AttachmentReport) {
-    let room: Room = try Room("port")
+  ) throws -> (TrafficTester, AttachmentReport) {
+    let netns = try LabNamespace("port")
     // A capture has any addresses.
-    var request: AttachRequest = AttachRequest(
-      netns: room.path,
+    var request = AttachRequest(
+      netns: netns.path,
       addresses: options.address.flatMap(IPv4Prefix.init).map { [.address($0)] }
         ?? [], mac: mac, names: [], isolated: false)
     request.memif = MemifName.usual
-    run.atEnd { _ = try? client.call(API.detach, DetachRequest(netns: room.path)) }
+    run.atEnd { _ = try? client.call(API.detach, DetachRequest(netns: netns.path)) }
     let report: AttachmentReport
     do { report = try client.call(API.attach, request) } catch {
       throw ScenarioError(.unavailable, "--attach: \(error)")
     }
     let own: NetworkNamespace = try NetworkNamespace.own()
-    guard clinux_enter_network_namespace(room.namespace.rawDescriptor) == 0 else {
+    guard clinux_enter_network_namespace(netns.namespace.rawDescriptor) == 0 else {
       throw ScenarioError(.failed, "--attach: the port's network namespace cannot be entered")
     }
     defer { _ = clinux_enter_network_namespace(own.rawDescriptor) }
-    return (try Tester(.memif(socket: MemifName.usual)), report)
+    return (try TrafficTester(.memif(socket: MemifName.usual)), report)
   }
 
   /// A NIC takes seconds to come back after its rings were made anew.

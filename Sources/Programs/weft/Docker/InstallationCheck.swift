@@ -34,13 +34,13 @@ struct InstallationCheck {
   }
 
   /// A sentence for each, with what to do.
-  var obstacles: [String] {
+  var blockers: [String] {
     var found: [String] = []
     for (place, words) in commands {
-      let own: String = Self.value(of: "--config-file", in: words) ?? Environment.usualSettings
+      let own: String = Self.value(of: "--config-file", in: words) ?? EnvCommand.defaultSettings
       guard own == settings else {
         // A file that was named is for whichever Docker the user knows of.
-        if settings == Environment.usualSettings {
+        if settings == EnvCommand.defaultSettings {
           found.append("\(place) reads \(own), not \(settings): give --settings \(own)")
         }
         continue

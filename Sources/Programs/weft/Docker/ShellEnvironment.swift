@@ -18,7 +18,7 @@ enum ShellEnvironment {
 
   /// Prints what leads to the proxy.
   static func enter() {
-    guard isProxyThere() else { return }
+    guard isProxyRunning() else { return }
     if let other = ownDockerHost, !other.hasPrefix("unix://") {
       StandardError.write("weft: docker now uses this host's daemon instead of \(other)")
     }
@@ -27,7 +27,7 @@ enum ShellEnvironment {
 
   /// Prints the same as an option of `docker`.
   static func showOption() {
-    if isProxyThere() { print("-H=\(ProxyService.address)") }
+    if isProxyRunning() { print("-H=\(ProxyService.address)") }
   }
 
   /// Prints what leads back, unless `DOCKER_HOST` has been set otherwise since.
@@ -39,15 +39,15 @@ enum ShellEnvironment {
   }
 
   /// Starts it if it should run, as after an upgrade from a version without one; else says why not.
-  private static func isProxyThere() -> Bool {
+  private static func isProxyRunning() -> Bool {
     if ProxyService.isRunning { return true }
-    let file: LaunchFile? = try? LaunchFile.read()
+    let file: GeneratedConfigFile? = try? GeneratedConfigFile.read()
     let advice: String
     if let file, ControlClient(socketPath: file.socketPath).isServed() {
       if file.proxySettings == nil {
         advice =
           "\(file.hasDocker ? "remove proxy = false from" : "add the line [docker] to")"
-          + " \(LaunchFile.path), and run 'weft stop && weft launch'"
+          + " \(GeneratedConfigFile.path), and run 'weft stop && weft launch'"
       } else if geteuid() == 0, (try? ProxyService.start()) != nil {
         return true
       } else {

@@ -17,10 +17,10 @@ struct ChildProgram {
   init?(_ name: String, preferring folders: [String] = []) {
     let usual = "\(LaunchOptions.variable("PATH") ?? ""):/usr/local/sbin:/usr/sbin:/usr/bin"
     let all = folders + usual.split(separator: ":").map(String.init).filter { $0.hasPrefix("/") }
-    guard let folder = all.first(where: { unsafe access("\($0)/\(name)", X_OK) == 0 }) else {
+    guard let directory = all.first(where: { unsafe access("\($0)/\(name)", X_OK) == 0 }) else {
       return nil
     }
-    path = "\(folder)/\(name)"
+    path = "\(directory)/\(name)"
   }
 
   /// The one at a path.

@@ -8,8 +8,8 @@ import Reports
 /// This host's weftd: a unit of systemd where there is one, else a process by itself.
 struct DaemonService {
   private static let unit: String = "weft.service"
-  static let logFolder: String = "/var/lib/weft"
-  private static let logPath: String = "\(logFolder)/weftd.log"
+  static let logDirectory: String = "/var/lib/weft"
+  private static let logPath: String = "\(logDirectory)/weftd.log"
   /// For a start or a stop; as long as systemd waits.
   private static let secondsMax: Int = 90
 
@@ -34,7 +34,7 @@ struct DaemonService {
     guard geteuid() == 0 else {
       throw LaunchFailure("starting and stopping Weft requires root: use sudo", code: .permission)
     }
-    try WholeFile.lockUntilExit(folder: "/run/weft")
+    try WholeFile.lockUntilExit(directory: "/run/weft")
   }
 
   /// The weftd that was installed with this program, else any.
@@ -58,8 +58,8 @@ struct DaemonService {
   /// Starts the daemon and waits until it answers; if it does not, nothing is left running.
   func start() throws {
     if let systemctl { return try start(by: systemctl) }
-    try WholeFile.makeFolder(Self.logFolder, mode: 0o700)
-    let id = try Self.program().detach(["--config", LaunchFile.path], log: Self.logPath)
+    try WholeFile.makeDirectory(Self.logDirectory, mode: 0o700)
+    let id = try Self.program().detach(["--config", GeneratedConfigFile.path], log: Self.logPath)
     let isOver = Self.wait(seconds: Self.secondsMax) { Self.hasEnded(id) || client.isServed() }
     if isOver, !Self.hasEnded(id) { return }
     kill(id, SIGKILL)
@@ -93,14 +93,15 @@ struct DaemonService {
     return all.compactMap { pid_t($0) }.first { id in
       WholeFile.text("/proc/\(id)/comm") == "weftd\n"
         && link("/proc/\(id)/ns/net") == link("/proc/self/ns/net")
-        && WholeFile.text("/proc/\(id)/cmdline").contains("\0--config\0\(LaunchFile.path)\0")
+        && WholeFile.text("/proc/\(id)/cmdline").contains(
+          "\0--config\0\(GeneratedConfigFile.path)\0")
     }
   }
 
   private func stopServing() throws -> Bool {
     let didRun = client.isServed()
     try order("stop")
-    guard let id = SocketQuestions.listener(at: client.socketPath) else { return didRun }
+    guard let id = SocketQueries.listener(at: client.socketPath) else { return didRun }
     guard id > 0, WholeFile.text("/proc/\(id)/comm") == "weftd\n", kill(id, SIGTERM) == 0 else {
       throw LaunchFailure(
         "the process listening on \(client.socketPath) is not a weftd visible from here: stop it "

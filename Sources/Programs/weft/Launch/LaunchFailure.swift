@@ -22,7 +22,7 @@ struct LaunchFailure: Error {
   }
 
   /// Runs a command's work; a failure is printed and becomes the exit code.
-  static func told(_ work: () throws -> Void) throws {
+  static func reportingErrors(_ work: () throws -> Void) throws {
     do {
       try work()
     } catch let failure as LaunchFailure {

@@ -149,7 +149,7 @@ struct LaunchOptions: ParsableArguments {
   ///
   /// A host that was launched without it stays so, as its policies may admit hosts in the place of
   /// their clients.
-  func firewall(after old: LaunchFile?) -> [LaunchFile.Entry] {
+  func firewall(after old: GeneratedConfigFile?) -> [GeneratedConfigFile.Entry] {
     let before: Bool = old?.isStarter != false || old?.texts(of: "firewall.keep_source") == ["true"]
     return [.plain("firewall", "keep_source", keepSource ?? before ? true : nil)].compactMap { $0 }
   }
@@ -197,8 +197,8 @@ struct LaunchOptions: ParsableArguments {
   }
 
   /// The keys that the flags set.
-  func settings() throws -> [LaunchFile.Entry] {
-    let entries: [LaunchFile.Entry?] = [
+  func settings() throws -> [GeneratedConfigFile.Entry] {
+    let entries: [GeneratedConfigFile.Entry?] = [
       .text("", "log_level", logLevel),
       .text("underlay", "interface", interface),
       .plain("overlay", "mtu", mtu == 0 ? nil : mtu),
@@ -223,16 +223,16 @@ struct LaunchOptions: ParsableArguments {
   var namesDocker: Bool { dockerApi != nil || noProxy || noDefaultIpalloc || withoutDns }
 
   /// The section for Docker, which may be installed later.
-  func docker() throws -> [LaunchFile.Entry] {
+  func docker() throws -> [GeneratedConfigFile.Entry] {
     let local = ShellEnvironment.ownDockerHost.flatMap { $0.hasPrefix("unix://") ? $0 : nil }
-    let usual = LaunchFile.usualEngineSocket
+    let usual = GeneratedConfigFile.defaultEngineSocket
     let socket = dockerApi ?? local ?? usual
     guard !socket.isEmpty else { return [] }
     let path = String(socket.trimmingPrefix("unix://"))
     guard path.hasPrefix("/") else {
       throw ValidationError("--docker-api is '\(socket)': give a unix socket like \(usual)")
     }
-    let entries: [LaunchFile.Entry?] = [
+    let entries: [GeneratedConfigFile.Entry?] = [
       .text("docker", "engine", path), .plain("docker", "proxy", noProxy ? false : nil),
       .plain("docker", "attach_all", noDefaultIpalloc ? false : nil),
       .plain("docker", "set_resolver", withoutDns ? false : nil),
@@ -240,7 +240,7 @@ struct LaunchOptions: ParsableArguments {
     return entries.compactMap { $0 }
   }
 
-  private func division() throws -> LaunchFile.Entry? {
+  private func division() throws -> GeneratedConfigFile.Entry? {
     guard let mode = ipallocInit, mode != "consensus" else { return nil }
     if mode == "observer" { return .plain("ipam", "observer", true) }
     let parts = mode.split(separator: "=", maxSplits: 1).map(String.init)
@@ -252,7 +252,7 @@ struct LaunchOptions: ParsableArguments {
       "--ipalloc-init is '\(mode)': give consensus, consensus=N, seed=MAC,... or observer")
   }
 
-  private func names() throws -> [LaunchFile.Entry?] {
+  private func names() throws -> [GeneratedConfigFile.Entry?] {
     guard !noDns else { return [.text("dns", "domain", "")] }
     let place = dnsListenAddress?.split(separator: ":", omittingEmptySubsequences: false) ?? []
     let port = place.count == 2 ? Int(place[1]) : nil

@@ -8,7 +8,7 @@ import Reports
 
 /// What is said once weftd answers: how it is, and what to do next.
 struct LaunchSummary {
-  let file: LaunchFile
+  let file: GeneratedConfigFile
   let service: DaemonService
 
   /// Flags that the next host needs as well, by their keys.
@@ -19,14 +19,15 @@ struct LaunchSummary {
     "ipam.ipv6_prefix": "--ipv6-prefix ", "dns.domain": "--dns-domain ",
   ]
 
-  private var isSealed: Bool { !file.texts(of: "mesh.password_file").isEmpty }
+  private var isEncrypted: Bool { !file.texts(of: "mesh.password_file").isEmpty }
 
   /// Asks weftd, and prints it.
   func show() throws {
     let status: StatusReport
-    do { status = try service.client.call(API.status) } catch { throw Failure.exit(error) }
+    do { status = try service.client.call(API.status) } catch { throw FailureExit.exit(error) }
     let way = status.underlay.interface.map { "on \($0)" } ?? "through the kernel's sockets"
-    print("Weft \(status.version) is running \(way), \(isSealed ? "encrypted" : "not encrypted").")
+    print(
+      "Weft \(status.version) is running \(way), \(isEncrypted ? "encrypted" : "not encrypted").")
     print("Log: \(service.logPlace)")
     for problem in status.problems { print("Problem: \(TextTable.printable(problem))") }
     if file.socketPath != LaunchOptions.variable("WEFT_SOCKET") ?? ControlClient.defaultSocketPath {
@@ -38,7 +39,7 @@ struct LaunchSummary {
     }
     guard status.mesh != nil, !RangeOverlap.warn(of: status.allocation) else { return }
     if !file.peers.isEmpty { showConnections() }
-    print("\nTo join from the next host\(isSealed ? ", with the same password in FILE" : ""):")
+    print("\nTo join from the next host\(isEncrypted ? ", with the same password in FILE" : ""):")
     print("    \(joining(status))")
   }
 
@@ -61,7 +62,7 @@ struct LaunchSummary {
   }
 
   private func joining(_ status: StatusReport) -> String {
-    var words = ["weft launch"] + (isSealed ? ["--password-file FILE"] : [])
+    var words = ["weft launch"] + (isEncrypted ? ["--password-file FILE"] : [])
     for (key, flag) in Self.shared where !file.texts(of: key).isEmpty {
       let value = file.texts(of: key).joined(separator: ",")
       words.append(flag + (value.isEmpty ? "''" : value))

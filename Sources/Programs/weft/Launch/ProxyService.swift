@@ -7,12 +7,12 @@ import Glibc
 /// This host's `weft proxy`: a unit of systemd where there is one, else a process by itself.
 enum ProxyService {
   /// What `DOCKER_HOST` is for its clients.
-  static let address: String = "unix://\(ProxyServer.usualSocketPath)"
+  static let address: String = "unix://\(ProxyServer.defaultSocketPath)"
   private static let unit: String = "weft-proxy.service"
-  private static let logPath: String = "\(DaemonService.logFolder)/proxy.log"
+  private static let logPath: String = "\(DaemonService.logDirectory)/proxy.log"
 
   /// Whether it listens.
-  static var isRunning: Bool { SocketQuestions.listener(at: ProxyServer.usualSocketPath) != nil }
+  static var isRunning: Bool { SocketQueries.listener(at: ProxyServer.defaultSocketPath) != nil }
 
   /// Starts it unless it runs, and waits until it listens.
   static func start() throws {
@@ -22,8 +22,8 @@ enum ProxyService {
       logPlace = "'journalctl -u \(unit)'"
       _ = try systemctl.run(["start", unit])
     } else {
-      try WholeFile.makeFolder(DaemonService.logFolder, mode: 0o700)
-      _ = try ChildProgram(path: ContainerRuntime.program).detach(["proxy"], log: logPath)
+      try WholeFile.makeDirectory(DaemonService.logDirectory, mode: 0o700)
+      _ = try ChildProgram(path: OCIRuntimeWrapper.program).detach(["proxy"], log: logPath)
     }
     guard DaemonService.wait(seconds: 20, until: { isRunning }) else {
       throw LaunchFailure(
@@ -35,11 +35,11 @@ enum ProxyService {
   /// Has it take no more connections; those that it has go on.
   static func stop() throws {
     _ = try DaemonService.manager(of: unit)?.run(["stop", unit])
-    if let id = SocketQuestions.listener(at: ProxyServer.usualSocketPath) {
+    if let id = SocketQueries.listener(at: ProxyServer.defaultSocketPath) {
       // From other namespaces it cannot be seen, and is not ours to end.
       guard id > 0, kill(id, SIGTERM) == 0 else { return }
       _ = DaemonService.wait(seconds: 20) { !isRunning }
     }
-    try? FileManager.default.removeItem(atPath: ProxyServer.usualSocketPath)
+    try? FileManager.default.removeItem(atPath: ProxyServer.defaultSocketPath)
   }
 }

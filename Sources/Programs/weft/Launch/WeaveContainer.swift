@@ -37,13 +37,13 @@ struct WeaveContainer {
       $0.hasPrefix("--") && $0.hasSuffix("=") ? [String($0.dropLast()), ""] : [$0]
     }
     do {
-      let launch: Launch = try Launch.parse(words)
+      let launch: LaunchCommand = try LaunchCommand.parse(words)
       options = launch.options
-      peers = try RetiredFlags.peers(among: launch.words, options: &options, isQuiet: true)
+      peers = try ObsoleteFlags.peers(among: launch.words, options: &options, isQuiet: true)
     } catch {
       throw LaunchFailure(
         "cannot migrate Weave Net's flags; pass your own, with --weave-data:",
-        code: .configuration, quoting: Launch.message(for: error))
+        code: .configuration, quoting: LaunchCommand.message(for: error))
     }
     options.password = password?.isEmpty == false ? password : nil
     for mount in container["Mounts"].elements {
@@ -67,7 +67,7 @@ struct WeaveContainer {
 }
 
 /// Questions to this host's Docker.
-struct DockerQuestions {
+struct DockerQueries {
   /// Nil without Docker.
   let socketPath: String?
 
@@ -77,13 +77,13 @@ struct DockerQuestions {
   }
 
   /// Those that run in a network namespace of their own.
-  func running() throws -> [WeaveRemains.Known] {
+  func running() throws -> [WeaveMigrationState.RunningContainer] {
     try get("/containers/json").elements.compactMap(\.["Id"].string).compactMap { identifier in
       let found: JSONValue = try get("/containers/\(FormParameters.encoded(identifier))/json")
       guard case .integer(let process) = found["State"]["Pid"], process > 0,
         let sandbox = found["NetworkSettings"]["SandboxKey"].string, !sandbox.isEmpty
       else { return nil }
-      return WeaveRemains.Known(
+      return WeaveMigrationState.RunningContainer(
         identifier: String(identifier.prefix(DockerName.shortLength)),
         namespace: "/proc/\(process)/ns/net", sandbox: sandbox)
     }
@@ -92,12 +92,12 @@ struct DockerQuestions {
   /// Null if Docker does not run, or knows no such thing.
   private func get(_ path: String) throws -> JSONValue {
     guard let socketPath, ControlClient(socketPath: socketPath).isServed() else { return .null }
-    let exchange: HTTPExchange = HTTPExchange(
-      socketPath: socketPath, timeout: .seconds(10), answerLengthMax: JSONValue.fileLengthMax)
-    let answer: HTTPAnswer? = try? exchange.send("GET", path)
+    let exchange = HTTPExchange(
+      socketPath: socketPath, timeout: .seconds(10), responseLengthMax: JSONValue.fileLengthMax)
+    let answer: HTTPClientResponse? = try? exchange.send("GET", path)
     if answer?.status == 404 { return .null }
     guard let answer, answer.status == 200,
-      let value = try? JSONForm.decode(JSONValue.self, from: Data(answer.body))
+      let value = try? JSONCoding.decode(JSONValue.self, from: Data(answer.body))
     else {
       throw LaunchFailure("cannot list Docker's containers: launch again when `docker ps` works")
     }

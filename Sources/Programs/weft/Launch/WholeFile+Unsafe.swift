@@ -55,14 +55,14 @@ enum WholeFile {
   }
 
   /// Makes a folder unless it is there.
-  static func makeFolder(_ path: String, mode: mode_t) throws {
+  static func makeDirectory(_ path: String, mode: mode_t) throws {
     guard unsafe mkdir(path, mode) == 0 || errno == EEXIST else { throw failure("make", path) }
   }
 
   /// Waits for the lock in a folder, and has it until this program ends.
-  static func lockUntilExit(folder: String) throws {
-    try makeFolder(folder, mode: 0o755)
-    let path = "\(folder)/launch.lock"
+  static func lockUntilExit(directory: String) throws {
+    try makeDirectory(directory, mode: 0o755)
+    let path = "\(directory)/launch.lock"
     let file = unsafe open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
     guard file >= 0, flock(file, LOCK_EX) == 0 else { throw failure("lock", path) }
   }

@@ -24,7 +24,7 @@ struct NetavarkEndpoint {
   private var client: ControlClient { network.client }
 
   /// Seconds for which weftd is waited for, as at boot or while it is upgraded.
-  private static let patienceSeconds: Int = 15
+  private static let timeoutSeconds: Int = 15
 
   /// Reads a call; throws for what can never succeed.
   init(_ call: JSONValue, in netns: String) throws(RequestError) {
@@ -40,7 +40,7 @@ struct NetavarkEndpoint {
         try one.read("--ip", like: "an IPv4 address like 10.40.0.5") as IPv4Address?
       }.compactMap(\.self) + fixedIPv6.map { IPv4Address(bits: UInt32(truncatingIfNeeded: $0.low)) }
     )
-    holder = HolderReport.attachment(netns: netns, interface: interface)
+    holder = AddressOwnerReport.attachment(netns: netns, interface: interface)
     var request = AttachRequest(netns: netns, in: network)
     request.interface = interface
     request.mac = try own["static_mac"].read("--mac-address", like: AttachRequest.accepted("mac"))
@@ -64,9 +64,9 @@ struct NetavarkEndpoint {
 
   /// Attaches the container; returns netavark's status block.
   func setUp() throws -> JSONValue {
-    _ = DaemonService.wait(seconds: Self.patienceSeconds) { client.isServed() }
+    _ = DaemonService.wait(seconds: Self.timeoutSeconds) { client.isServed() }
     var request: AttachRequest = request
-    let names: NamesReport? = network.hasNames ? try client.call(API.status).names : nil
+    let names: DNSStatusReport? = network.hasNames ? try client.call(API.status).names : nil
     request.names = names?.names(among: words, ofContainer: identifier) ?? []
     try checkFixed()
     let isRouted: Bool = network.hasDefaultRoute && request.gateway == nil
@@ -78,10 +78,10 @@ struct NetavarkEndpoint {
       report = try client.call(API.attach, request)
     } catch {
       // What was taken from a range; an interface that is there has its addresses by now.
-      let isThere = try client.call(API.listAttachments).contains {
+      let exists = try client.call(API.listAttachments).contains {
         $0.netns == request.netns && $0.interface == request.interface
       }
-      if !isThere { try? client.call(API.release, holder) }
+      if !exists { try? client.call(API.release, holder) }
       throw error
     }
     let server: IPv4Address? = names.flatMap { $0.server(behind: report.interface) ?? host }
@@ -111,7 +111,7 @@ struct NetavarkEndpoint {
     let held: IPv4Prefix? = try client.call(API.listHostAttachments).flatMap(\.addresses).first {
       whole.means($0, defaultSubnet: nil)
     }
-    return try held?.address ?? expose([any(of: subnet, for: HolderReport.host)])
+    return try held?.address ?? expose([any(of: subnet, for: AddressOwnerReport.host)])
   }
 
   private func expose(_ addresses: [AddressArgument]) throws -> IPv4Address? {
@@ -142,7 +142,7 @@ struct NetavarkEndpoint {
       $0.split(whereSeparator: \.isWhitespace)
     }
     let hosts = lines.last { $0.first == "search" || $0.first == "domain" }?.dropFirst() ?? []
-    return [NamesReport.searchDomain] + hosts.filter { $0 != "." }.map(String.init)
+    return [DNSStatusReport.searchDomain] + hosts.filter { $0 != "." }.map(String.init)
   }
 
   private func status(

@@ -151,10 +151,10 @@ struct NetavarkNetwork {
 
   /// The subnets of podman's networks with this driver, where it keeps those of root by default.
   private static func otherSubnets(of driver: JSONValue) -> [IPv4Prefix] {
-    let folder: String = "/etc/containers/networks"
-    let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
+    let directory: String = "/etc/containers/networks"
+    let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
     return names.filter { $0.hasSuffix(".json") }
-      .compactMap { try? JSONValue(file: "\(folder)/\($0)") }.filter { $0["driver"] == driver }
+      .compactMap { try? JSONValue(file: "\(directory)/\($0)") }.filter { $0["driver"] == driver }
       .flatMap(\.["subnets"].elements).compactMap { IPv4Prefix($0["subnet"].string ?? "") }
   }
 

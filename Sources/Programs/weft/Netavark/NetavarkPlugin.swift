@@ -41,7 +41,7 @@ enum NetavarkPlugin {
       if case ControlClientError.permissionDenied(let path) = error {
         text = "no permission to open \(path): Weft networks require rootful podman"
       }
-      write(.object(["error": .text(Terminal.line(text))]))
+      write(.object(["error": .text(TerminalSanitiser.line(text))]))
       exit(1)
     }
   }
@@ -64,7 +64,7 @@ enum NetavarkPlugin {
       throw RequestError("this command is for podman and netavark", accepted: accepted)
     }
     guard let bytes = try? WholeFile.rest(of: STDIN_FILENO, named: "standard input"),
-      let value = try? JSONForm.decode(JSONValue.self, from: Data(bytes)), case .object = value
+      let value = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)), case .object = value
     else {
       throw RequestError("standard input is not a JSON object of at most 2 MiB", accepted: accepted)
     }
@@ -72,7 +72,7 @@ enum NetavarkPlugin {
   }
 
   private static func write(_ value: JSONValue) {
-    print(String(decoding: (try? JSONForm.compact(value)) ?? Data(), as: UTF8.self))
+    print(String(decoding: (try? JSONCoding.compact(value)) ?? Data(), as: UTF8.self))
   }
 }
 

@@ -8,7 +8,7 @@ import Reports
 
 /// `weft capture`.
 struct CaptureCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "capture",
     abstract: "Capture traffic as pcapng, for Wireshark, tshark or tcpdump.",
     usage: """
@@ -68,11 +68,11 @@ struct CaptureCommand: ParsableCommand {
   var filter: [String] = []
 
   private func request() throws -> CaptureRequest {
-    var request: CaptureRequest = CaptureRequest()
+    var request = CaptureRequest()
     (request.ports, request.peers, request.count) = (port, peer, count)
     // As for tcpdump.
     request.snapLength = snapLength == 0 ? nil : snapLength
-    try Reading.check { () throws(RequestError) in
+    try ArgumentParsers.check { () throws(RequestError) in
       if !filter.isEmpty { request.filter = try PcapFilter.compile(filter.joined(separator: " ")) }
       try request.check()
     }
@@ -85,15 +85,15 @@ struct CaptureCommand: ParsableCommand {
       throw ValidationError(
         "cannot write pcapng to a terminal: use -w FILE, or add | tcpdump -n -r -")
     }
-    let interruption: Interruption = Interruption()
+    let interruption = SignalBlocker()
     var report: CaptureReport = try daemon.call(API.startCapture, request)
     // Only now, so that a refusal leaves an earlier file alone.
-    var output: CaptureOutput = CaptureOutput(file)
+    var output = CaptureOutput(file)
     if output.isOpen { StandardError.write("weft: capturing") }
     let end: ContinuousClock.Instant = .now + .seconds(seconds ?? .max)
     var isStopped: Bool = false
     while !report.ended {
-      try daemon.ask { client throws(ControlClientError) in
+      try daemon.withClient { client throws(ControlClientError) in
         if !isStopped, interruption.hasCome || !output.isOpen || .now >= end {
           (report, isStopped) = (try client.call(API.stopCapture, report.id), true)
         }

@@ -22,7 +22,7 @@ struct CaptureOutput {
     descriptor =
       unsafe path == "-" ? STDOUT_FILENO : open(path, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
     if descriptor < 0 { fail() }
-    var facts: stat = stat()
+    var facts = stat()
     guard path != "-", unsafe fstat(descriptor, &facts) == 0, facts.st_mode & S_IFMT == S_IFREG
     else { return }
     // It may have been there. Some file systems have no modes.
@@ -31,7 +31,7 @@ struct CaptureOutput {
 
   /// Whether somebody takes more.
   var isOpen: Bool {
-    var state: pollfd = pollfd(fd: descriptor, events: 0, revents: 0)
+    var state = pollfd(fd: descriptor, events: 0, revents: 0)
     return unsafe descriptor >= 0 && poll(&state, 1, 0) <= 0
   }
 
@@ -57,12 +57,12 @@ struct CaptureOutput {
 /// Holds back the signals that would end the program, so that it can finish its file.
 ///
 /// Sound: each set of signals is a local value that lives for the call.
-struct Interruption {
+struct SignalBlocker {
   private static let signals: [Int32] = [SIGINT, SIGTERM, SIGHUP]
 
   /// From now on, and SIGPIPE as well.
   init() {
-    var held: sigset_t = sigset_t()
+    var held = sigset_t()
     for number in Self.signals + [SIGPIPE] { unsafe sigaddset(&held, number) }
     unsafe sigprocmask(SIG_BLOCK, &held, nil)
   }

@@ -8,7 +8,7 @@ import Glibc
 import Reports
 
 /// Which flows somebody means.
-struct FlowConditions: ParsableArguments {
+struct FlowFilterOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "Only flows of this container, pod, host or service.",
@@ -42,7 +42,7 @@ struct FlowConditions: ParsableArguments {
 
 /// `weft flows`.
 struct FlowsCommand: ParsableCommand {
-  static let configuration: CommandConfiguration = CommandConfiguration(
+  static let configuration = CommandConfiguration(
     commandName: "flows", abstract: "Show the network flows on this host.",
     usage: """
       weft flows [--follow | --summary] [-n <count>] [--name <name>] [--from <name>]
@@ -84,7 +84,7 @@ struct FlowsCommand: ParsableCommand {
       "Maximum number of lines (default: 50, or all with --summary).", valueName: "count"))
   var count: Int?
 
-  @OptionGroup var conditions: FlowConditions
+  @OptionGroup var conditions: FlowFilterOptions
 
   @Flag(help: "Stop on-demand recording and discard the recorded flows.")
   var stop: Bool = false
@@ -103,13 +103,14 @@ struct FlowsCommand: ParsableCommand {
     guard [follow, summary, stop].count(where: \.self) <= 1 else {
       throw ValidationError("give only one of --follow, --summary and --stop")
     }
-    try Reading.check { () throws(RequestError) in try FlowQuery(FormParameters(parameters)) }
+    try ArgumentParsers.check { () throws(RequestError) in try FlowQuery(FormParameters(parameters))
+    }
   }
 
   func run() throws {
     guard !stop else { return try stopRecording() }
     let start: FlowPage = try daemon.call(API.startRecording)
-    if follow { return try follow(from: start) }
+    if follow { return try track(from: start) }
     if start.recordingSeconds == 0 {
       StandardError.write(
         "weft: flow recording has just started; earlier connections are not shown")
@@ -117,7 +118,7 @@ struct FlowsCommand: ParsableCommand {
     }
     let page: FlowPage = try daemon.call(
       summary ? API.summarizeFlows : API.listFlows, FormParameters(parameters))
-    var text: FlowText = FlowText(isSummary: summary)
+    var text = FlowFormatter(isSummary: summary)
     try show(page.flows, &text)
     Self.warn(missing: page.lost + page.missed)
   }
@@ -129,11 +130,11 @@ struct FlowsCommand: ParsableCommand {
       "weft: still recording, because of [flows] in the configuration or a report-only policy")
   }
 
-  private func follow(from start: FlowPage) throws {
-    var (last, text): (FlowPage, FlowText) = (start, FlowText(isSummary: false))
+  private func track(from start: FlowPage) throws {
+    var (last, text): (FlowPage, FlowFormatter) = (start, FlowFormatter(isSummary: false))
     var left: Int = count ?? .max
     while left > 0 {
-      let page: FlowPage = try daemon.ask { client throws(ControlClientError) in
+      let page: FlowPage = try daemon.withClient { client throws(ControlClientError) in
         _ = try client.call(API.startRecording)
         return try client.call(
           API.listFlows, FormParameters(parameters + [("after", String(last.next))]))
@@ -146,9 +147,9 @@ struct FlowsCommand: ParsableCommand {
     }
   }
 
-  private func show(_ flows: [FlowReport], _ text: inout FlowText) throws {
+  private func show(_ flows: [FlowReport], _ text: inout FlowFormatter) throws {
     guard json else { return print(text.text(of: flows), terminator: "") }
-    for flow in flows { print(String(decoding: try JSONForm.compact(flow), as: UTF8.self)) }
+    for flow in flows { print(String(decoding: try JSONCoding.compact(flow), as: UTF8.self)) }
   }
 
   /// Says that what is printed is not all.

@@ -11,20 +11,20 @@ import Reports
 /// is a count and a pointer to as many instructions of 8 bytes. What libpcap allocates goes with
 /// the program.
 enum PcapFilter {
-  private typealias Open = @convention(c) (Int32, Int32) -> OpaquePointer?
-  private typealias Compile =
+  private typealias OpenFunction = @convention(c) (Int32, Int32) -> OpaquePointer?
+  private typealias CompileFunction =
     @convention(c) (OpaquePointer?, UnsafeMutableRawPointer?, UnsafePointer<CChar>?, Int32, UInt32)
     -> Int32
-  private typealias Explain = @convention(c) (OpaquePointer?) -> UnsafePointer<CChar>?
+  private typealias ErrorFunction = @convention(c) (OpaquePointer?) -> UnsafePointer<CChar>?
 
   /// The instructions for frames of Ethernet, each as `[code, jt, jf, k]`.
   static func compile(_ text: String) throws(RequestError) -> [[UInt32]] {
     // Debian and its kin have kept the older name.
     guard
       let library = unsafe dlopen("libpcap.so.1", RTLD_NOW) ?? dlopen("libpcap.so.0.8", RTLD_NOW),
-      let open = unsafe unsafeBitCast(dlsym(library, "pcap_open_dead"), to: Open?.self),
-      let compile = unsafe unsafeBitCast(dlsym(library, "pcap_compile"), to: Compile?.self),
-      let explain = unsafe unsafeBitCast(dlsym(library, "pcap_geterr"), to: Explain?.self),
+      let open = unsafe unsafeBitCast(dlsym(library, "pcap_open_dead"), to: OpenFunction?.self),
+      let compile = unsafe unsafeBitCast(dlsym(library, "pcap_compile"), to: CompileFunction?.self),
+      let explain = unsafe unsafeBitCast(dlsym(library, "pcap_geterr"), to: ErrorFunction?.self),
       let handle = unsafe open(1, Int32(CaptureRequest.snapLengthMax))
     else {
       throw RequestError(

@@ -4,8 +4,8 @@ public import Inet
 
 /// What a snapshot says of filters and frontends, with the connections that were admitted.
 ///
-/// Its words are written by `FilterImage` in `Routing`. A pair is two numbers of 32 bits, the first
-/// one above; a place is the index of a word.
+/// Its words are written by `FilterTableBuilder` in `Routing`. A pair is two numbers of 32 bits,
+/// the first one above; a place is the index of a word.
 ///
 /// - **The head**: the words of `Head`, then for each port the pair of places of its lists for
 ///   ingress and egress, and its container's MAC address; 0 for none.
@@ -32,7 +32,7 @@ public import Inet
 /// - **A table of Maglev**: `maglevLength` numbers of replicas, the first lowest in its word.
 public struct FilterTables: BitwiseCopyable, Sendable {
   /// The places of the first words.
-  public enum Head: Int, Sendable {
+  public enum HeaderOffset: Int, Sendable {
     /// Another one for each change.
     case version
     /// Ports that are described.
@@ -49,8 +49,8 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     case ports
   }
 
-  /// How a frontend chooses, as `Frontend.Choice`.
-  public enum Choice: UInt64, Sendable {
+  /// How a frontend chooses, as `Frontend.Algorithm`.
+  public enum Algorithm: UInt64, Sendable {
     /// In turn.
     case roundRobin
     /// By chance.
@@ -74,15 +74,15 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   @usableFromInline let words: SharedWords
   /// What was admitted, also by earlier snapshots.
-  public let connections: ConnectionTable
+  public let connections: ConntrackTable
 
   /// Whether there is any frontend or return path.
-  public var hasFrontends: Bool { words[Head.targets.rawValue] != 0 }
+  public var hasFrontends: Bool { words[HeaderOffset.targets.rawValue] != 0 }
 
   /// Nil if containers have no addresses of IPv6; then that belongs to no connection.
   public var prefix: ClusterPrefix? {
     let base = IPv6Address(
-      high: words[Head.prefixHigh.rawValue], low: words[Head.prefixLow.rawValue])
+      high: words[HeaderOffset.prefixHigh.rawValue], low: words[HeaderOffset.prefixLow.rawValue])
     return base.high == 0 ? nil : ClusterPrefix(of: base)
   }
 
@@ -92,24 +92,24 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   /// Whether a port has rules, and is known to be another station's.
   public func isBystander(_ port: PortIndex, of station: MACAddress) -> Bool {
     guard isFiltered(port) else { return false }
-    let own = words[Head.ports.rawValue &+ Int(port.number) &* 2 &+ 1]
+    let own = words[HeaderOffset.ports.rawValue &+ Int(port.number) &* 2 &+ 1]
     return own != 0 && own != station.bits
   }
 
   /// What connections of a port are stamped with when these rules admit them.
   public func stamp(of port: PortIndex) -> UInt64 {
-    Self.stamp(of: port, version: words[Head.version.rawValue])
+    Self.stamp(of: port, version: words[HeaderOffset.version.rawValue])
   }
 
   /// The same for a version of the rules.
   @inline(__always)
   public static func stamp(of port: PortIndex, version: UInt64) -> UInt64 {
-    (version &+ UInt64(port.number) &* 324_027) & Connection.Flag.stamp
+    (version &+ UInt64(port.number) &* 324_027) & ConntrackEntry.Flag.stamp
   }
 
   private func classifiers(of port: PortIndex) -> UInt64 {
-    port.number < words[Head.portCount.rawValue]
-      ? words[Head.ports.rawValue &+ Int(port.number) &* 2] : 0
+    port.number < words[HeaderOffset.portCount.rawValue]
+      ? words[HeaderOffset.ports.rawValue &+ Int(port.number) &* 2] : 0
   }
 
   private func pair(_ place: Int) -> (Int, Int) {
@@ -261,7 +261,9 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   @inline(__always)
   private func place(of key: UInt64) -> Int {
-    let (start, mask) = (pair(Head.targets.rawValue).1, pair(Head.targetMask.rawValue).1)
+    let (start, mask) = (
+      pair(HeaderOffset.targets.rawValue).1, pair(HeaderOffset.targetMask.rawValue).1
+    )
     guard start != 0 else { return 0 }
     var slot = Self.home(of: key) & mask
     while words[start &+ slot &* 2] != key, words[start &+ slot &* 2] != 0 {
@@ -283,14 +285,14 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     let ((number, count), (stride, total)) = (pair(frontend), pair(frontend &+ 1))
     guard total > 0 else { return nil }
     let (choice, first) = (UInt64(number & 0xFF), frontend &+ 3)
-    guard choice >= Choice.connectionHash.rawValue else {
+    guard choice >= Algorithm.connectionHash.rawValue else {
       let turn = words.add(1, at: frontend &+ 2)
       let point =
-        choice == Choice.random.rawValue
+        choice == Algorithm.random.rawValue
         ? key.hash(seed: connections.seed ^ turn) >> 8 : turn % UInt64(total) &* UInt64(stride)
       return replica(at: search(Int(point % UInt64(total)), from: first, count: count, stride: 2))
     }
-    let ports = choice == Choice.clientHash.rawValue ? 0 : key.ports
+    let ports = choice == Algorithm.clientHash.rawValue ? 0 : key.ports
     let hash = ConnectionKey(addresses: key.addresses >> 32, ports: ports).hash(seed: 0)
     let (width, table) = pair(first &+ count &* 2)
     guard table != 0 else {
@@ -323,7 +325,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   }
 
   /// Whether a station's connection leads where a new one might.
-  public func isCurrent(_ connection: Connection) -> Bool {
+  public func isCurrent(_ connection: ConntrackEntry) -> Bool {
     let (asked, reached) = (connection.key.remote, connection.translation.remote)
     let frontend = target(of: connection.key)
     guard frontend > 1 else { return asked == reached }

@@ -50,7 +50,7 @@ public struct SharedWords: BitwiseCopyable, Sendable {
 /// Keeps `SharedWords` mapped.
 public final class WordMemory: Sendable {
   /// Where words are kept.
-  public enum Place: Sendable, Equatable {
+  public enum Backing: Sendable, Equatable {
     /// In this process alone; they begin as zero.
     case process
     /// In a map of BPF, by its descriptor.
@@ -63,7 +63,7 @@ public final class WordMemory: Sendable {
   public let words: SharedWords
 
   /// Maps `count` words, which fill whole pages if `privateCount` more of this process follow.
-  public init(count: Int, in place: Place = .process, privateCount: Int = 0) throws(MemoryError) {
+  public init(count: Int, in place: Backing = .process, privateCount: Int = 0) throws(MemoryError) {
     let descriptor: CInt =
       switch place {
       case .process: -1

@@ -40,7 +40,7 @@ final class AFPacketQueueOwner: QueueOwner {
     let (isUplink, isUnderlay) = (request.vlanRole == .uplink, request.kind == .underlay)
     // By the other lane's socket: none sees a frame of its own again, as a container that bridges
     // would bring it back.
-    let exit = PacketOutbox.Exit(
+    let exit = PacketTransmitter.Egress(
       descriptor: sockets.descriptors[isUnderlay ? 1 : 0],
       interface: Int32(clamping: request.interfaceIndex), isUnderlay: isUnderlay,
       joinsUDP: joinsUDP, tag: request.tag)

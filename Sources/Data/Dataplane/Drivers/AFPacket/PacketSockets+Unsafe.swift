@@ -17,8 +17,8 @@ internal import Wire
 final class PacketSockets: @unchecked Sendable {
   /// Of the underlay, and of all stations.
   let descriptors: [CInt]
-  fileprivate let inboxes: UnsafeMutablePointer<PacketInbox>
-  fileprivate let outbox: UnsafeMutablePointer<PacketOutbox>
+  fileprivate let inboxes: UnsafeMutablePointer<PacketReceiver>
+  fileprivate let outbox: UnsafeMutablePointer<PacketTransmitter>
   /// Kept for the inboxes.
   private let backlogs: WordMemory?
 
@@ -30,12 +30,12 @@ final class PacketSockets: @unchecked Sendable {
     for lane in descriptors.indices {
       let isUnderlay = lane == 0 && descriptors.count == PuntReader.laneCount
       unsafe (inboxes + lane).initialize(
-        to: PacketInbox(
+        to: PacketReceiver(
           descriptor: descriptors[lane], isUnderlay: isUnderlay,
           backlogs: backlogs.map { PuntBacklogs($0.words) }))
     }
     unsafe outbox = .allocate(capacity: 1)
-    unsafe outbox.initialize(to: PacketOutbox())
+    unsafe outbox.initialize(to: PacketTransmitter())
   }
 
   deinit {
@@ -101,7 +101,7 @@ final class PacketSockets: @unchecked Sendable {
 /// The sockets at the punt path as their worker reads them; each is a lane.
 @safe
 struct PuntReader: BitwiseCopyable {
-  fileprivate let inboxes: UnsafeMutablePointer<PacketInbox>
+  fileprivate let inboxes: UnsafeMutablePointer<PacketReceiver>
 
   static var laneCount: Int { 2 }
 
@@ -122,16 +122,16 @@ struct PuntReader: BitwiseCopyable {
 /// Only an uplink receives here; frames of all others come by the punt path.
 @safe
 struct AFPacketQueue: ~Copyable, WorkerQueue {
-  private var waiting: FrameQueue = FrameQueue()
+  private var waiting = FrameQueue()
   /// What was done since the last flush.
-  private var done: Flush = Flush()
-  private let exit: PacketOutbox.Exit
-  private let outbox: UnsafeMutablePointer<PacketOutbox>
+  private var done = FlushResult()
+  private let exit: PacketTransmitter.Egress
+  private let outbox: UnsafeMutablePointer<PacketTransmitter>
   /// An uplink's own.
-  private let inbox: UnsafeMutablePointer<PacketInbox>?
+  private let inbox: UnsafeMutablePointer<PacketReceiver>?
 
   /// A queue that `sockets` outlives.
-  init(_ sockets: PacketSockets, exit: PacketOutbox.Exit, receives: Bool) {
+  init(_ sockets: PacketSockets, exit: PacketTransmitter.Egress, receives: Bool) {
     self.exit = exit
     unsafe outbox = sockets.outbox
     unsafe inbox = receives ? sockets.inboxes : nil
@@ -148,7 +148,9 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
     return unsafe inbox.pointee.draw(into: &batch, memory: &memory, losses: losses)
   }
 
-  mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
+  mutating func transmit(
+    _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
+  ) -> TransmitCounts {
     waiting.append(run, of: &batch)
   }
 
@@ -157,7 +159,7 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
   }
 
   /// Sends a GSO packet at once, after the frames that wait.
-  mutating func transmit(_ packet: Frame, as offload: Offload, memory: inout FrameMemory) {
+  mutating func transmit(_ packet: Frame, as offload: GSOMetadata, memory: inout FrameMemory) {
     // Read first: with the thread sanitizer, the compiler takes it for an access to all of `self`.
     let (outbox, exit) = unsafe (self.outbox, self.exit)
     unsafe outbox.pointee.send(&waiting, by: exit, memory: &memory, &done)
@@ -170,10 +172,10 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
   }
 
   @inline(never)
-  mutating func flush(memory: inout FrameMemory) -> Flush {
+  mutating func flush(memory: inout FrameMemory) -> FlushResult {
     let (outbox, exit) = unsafe (self.outbox, self.exit)
     unsafe outbox.pointee.send(&waiting, by: exit, memory: &memory, &done)
-    defer { done = Flush() }
+    defer { done = FlushResult() }
     return done
   }
 

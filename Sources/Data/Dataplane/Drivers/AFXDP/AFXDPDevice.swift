@@ -18,7 +18,7 @@ final class AFXDPDevice: PortDevice {
   private struct ZeroCopy {
     var interface: ZeroCopyInterface?
     /// Of the first queue that copies.
-    var refusal: ZeroCopyRefusal?
+    var refusal: CopyModeReason?
   }
 
   /// If any step fails nothing is left behind, but for a station's program: it drops all frames, so
@@ -107,7 +107,8 @@ final class AFXDPDevice: PortDevice {
     let host = engine.hosts[queue % engine.workerCount]
     do {
       let socket = try bind(UInt32(queue), of: request, on: host, engine)
-      let isBusyPolling: Bool = socket.isZeroCopy && noteZeroCopy(of: request, engine).isBusyPolled
+      let isBusyPolling: Bool =
+        socket.isZeroCopy && recordZeroCopy(of: request, engine).isBusyPolled
       if isBusyPolling { try socket.preferBusyPolling(budget: Batch.capacity) }
       try program.program.setSocket(socket.descriptor, queue: UInt32(queue))
       return AFXDPQueueOwner(
@@ -124,7 +125,7 @@ final class AFXDPDevice: PortDevice {
   }
 
   /// The interface, which is set up when its first zero-copy socket is there.
-  private func noteZeroCopy(of request: PortRequest, _ engine: Engine) -> ZeroCopyInterface {
+  private func recordZeroCopy(of request: PortRequest, _ engine: Engine) -> ZeroCopyInterface {
     zeroCopy.withLock { found in
       let interface: ZeroCopyInterface =
         found.interface ?? ZeroCopyInterface(request.interface, idle: engine.options.idle)
@@ -139,19 +140,19 @@ final class AFXDPDevice: PortDevice {
   /// A zero-copy socket needs a registration of the frames of its own, because the first socket of
   /// a registration fixes the mode of all others.
   private func bind(
-    _ queue: UInt32, of request: PortRequest, on host: WorkerHost, _ engine: Engine
+    _ queue: UInt32, of request: PortRequest, on host: WorkerHandle, _ engine: Engine
   ) throws -> XDPSocket {
     var options = XDPSocket.Options(
       interface: request.interface, queue: queue, ringCapacity: UMEM.ringCapacity)
-    let patience = request.busyPatienceMilliseconds
+    let timeout = request.busyTimeoutMilliseconds
     if request.kind == .underlay {
-      var refusal: ZeroCopyRefusal = .genericMode
+      var refusal: CopyModeReason = .genericMode
       let choices: [Bool] = program.mode == .native ? Self.zeroCopyChoices(request, engine) : []
       options.zeroCopy = true
       for isMultiPiece in choices {
         do throws(XDPError) {
-          let frames: UMEM = try UMEM(memory: host.ends.frames, isMultiPiece: isMultiPiece)
-          return try Self.bind(options, umem: frames, patience)
+          let frames = try UMEM(memory: host.ends.frames, isMultiPiece: isMultiPiece)
+          return try Self.bind(options, umem: frames, timeout)
         } catch {
           refusal = .refused(queue: Int(queue), number: error.number, needsPieces: isMultiPiece)
         }
@@ -160,10 +161,10 @@ final class AFXDPDevice: PortDevice {
       options.zeroCopy = false
     }
     do {
-      return try Self.bind(options, umem: try host.umem(), patience)
+      return try Self.bind(options, umem: try host.umem(), timeout)
     } catch let error as XDPError where error.number == EBADF {
       // The registration's first socket lost its interface, and nobody can share it any more.
-      return try Self.bind(options, umem: try host.renewedUMEM(), patience)
+      return try Self.bind(options, umem: try host.renewedUMEM(), timeout)
     }
   }
 
@@ -177,9 +178,9 @@ final class AFXDPDevice: PortDevice {
   /// Binds, and waits for a queue whose last socket was closed only just now: the kernel frees it a
   /// moment later.
   private static func bind(
-    _ options: XDPSocket.Options, umem: UMEM, _ patienceMilliseconds: Int
+    _ options: XDPSocket.Options, umem: UMEM, _ timeoutMilliseconds: Int
   ) throws(XDPError) -> XDPSocket {
-    for _ in 0..<(patienceMilliseconds / 5) {
+    for _ in 0..<(timeoutMilliseconds / 5) {
       do throws(XDPError) {
         return try XDPSocket(umem: umem, options: options)
       } catch {
@@ -222,7 +223,7 @@ extension PortRequest {
   var sendingQueueCount: Int { max(1, min(queues.transmit, queues.receive)) }
 
   /// How long a queue is waited for that another socket has, which the kernel may be freeing.
-  var busyPatienceMilliseconds: Int { isRetry ? 200 : 2000 }
+  var busyTimeoutMilliseconds: Int { isRetry ? 200 : 2000 }
 }
 
 extension UnderlaySocketAddress {

@@ -35,7 +35,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
 
   // Cold.
   /// The fill target before an overload lowered it; 0 if none did.
-  private var usualFillTarget: UInt32 = 0
+  private var defaultFillTarget: UInt32 = 0
   private var fillTargetMin: UInt32
   private let fillTargetMax: UInt32
   /// Chunks on the fill ring for long frames, if it is a station's and so begins modestly.
@@ -68,7 +68,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   // MARK: Receiving
 
   /// Frames in one piece, the rule, pay for looking at the options of all descriptors together; if
-  /// they say that there is a chain, all are looked at once more (`drawChains`).
+  /// they say that there is a chain, all are looked at once more (`receiveChains`).
   ///
   /// A descriptor that leaves the memory cannot come from a sound kernel; it is left out, and its
   /// chunk comes back when the queue is closed.
@@ -88,7 +88,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     if options & XDPDescriptor.continued == 0 {
       rings.receive.advance(by: ready)
     } else {
-      bytes = drawChains(ready, into: &batch, memory: &memory, losses: losses)
+      bytes = receiveChains(ready, into: &batch, memory: &memory, losses: losses)
     }
     rings.receive.release()
     fullBatches = batch.count == Batch.capacity ? fullBatches &+ 1 : 0
@@ -140,7 +140,9 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   }
 
   @inline(__always)
-  mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
+  mutating func transmit(
+    _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
+  ) -> TransmitCounts {
     let room = Int(rings.transmit.room(for: UInt32(Batch.capacity)))
     let end = min(batch.rows.upperBound, run.first &+ room)
     let (descriptors, slot) = (rings.transmit.upcoming, slot)
@@ -158,13 +160,13 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     rings.transmit.advance(by: UInt32(truncatingIfNeeded: count))
     unpublished &+= count
     inFlight &+= count
-    return Transfer(count: count, bytes: bytes)
+    return TransmitCounts(count: count, bytes: bytes)
   }
 
   /// Has the kernel send, takes the chunks of what it has sent back, and tops the fill ring up.
   @inline(__always)
-  mutating func flush(memory: inout FrameMemory) -> Flush {
-    var flush = Flush()
+  mutating func flush(memory: inout FrameMemory) -> FlushResult {
+    var flush = FlushResult()
     if unpublished > 0 || owesWakeup {
       unpublished = 0
       rings.transmit.publish()
@@ -174,7 +176,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     replenish(memory: &memory)
     flush.isUnfinished =
       flush.isOwing || inFlight > 0 || rings.fill.outstandingCountSeen < fillTarget
-      || usualFillTarget > 0
+      || defaultFillTarget > 0
     return flush
   }
 
@@ -188,9 +190,9 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   /// A copying socket sends inside the call and may stop early; the call is repeated while it does,
   /// a bounded number of times, and the rest is owed.
   @inline(never)
-  private mutating func wakeKernel(memory: inout FrameMemory) -> Flush {
-    if let calls = waker?.wake(for: &rings) { return Flush(calls: calls) }
-    var flush = Flush(isOwing: true)
+  private mutating func wakeKernel(memory: inout FrameMemory) -> FlushResult {
+    if let calls = waker?.wake(for: &rings) { return FlushResult(calls: calls) }
+    var flush = FlushResult(isOwing: true)
     while flush.calls < Self.wakeupsMax {
       flush.calls &+= 1
       let error = cxdp_wakeup(descriptor)
@@ -266,7 +268,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   private mutating func replenish(memory: inout FrameMemory) {
     if isOverloaded {
       lowerForOverload()
-    } else if usualFillTarget > 0 {
+    } else if defaultFillTarget > 0 {
       endOverload(memory: &memory)
     }
     let there = rings.fill.outstandingCount()
@@ -286,7 +288,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   private mutating func lowerForOverload() {
     let lowered = max(fillTargetMin, Self.overloadFill)
     guard fillTarget > lowered else { return }
-    usualFillTarget = fillTarget
+    defaultFillTarget = fillTarget
     fillTarget = lowered
   }
 
@@ -294,8 +296,8 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   /// next burst is as long as the last.
   @inline(never)
   private mutating func endOverload(memory: inout FrameMemory) {
-    let usual = usualFillTarget
-    usualFillTarget = 0
+    let usual = defaultFillTarget
+    defaultFillTarget = 0
     guard usual > fillTarget, Self.hasRoom(for: usual, memory) else { return }
     fillTarget = usual
     // Here, so that what is missing does not look as if a burst had used it up.

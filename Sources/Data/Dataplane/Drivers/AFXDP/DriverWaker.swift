@@ -44,7 +44,7 @@ struct DriverWaker: BitwiseCopyable, Sendable {
     guard unsent > 0, flags.isWantedForTransmit else { return 0 }
     waited &+= 1
     let published: UInt32 = flags.transmitCursor
-    guard published != publishedSeen || unsent != unsentSeen || waited >= Self.patience else {
+    guard published != publishedSeen || unsent != unsentSeen || waited >= Self.timeout else {
       return 0
     }
     publishedSeen = published
@@ -58,5 +58,5 @@ struct DriverWaker: BitwiseCopyable, Sendable {
 
   /// Breaths after which a driver that was woken and has taken nothing is woken again: each time
   /// costs an interrupt, and without a carrier it takes nothing for long.
-  private static var patience: UInt32 { 256 }
+  private static var timeout: UInt32 { 256 }
 }

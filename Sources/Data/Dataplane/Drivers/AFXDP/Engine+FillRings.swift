@@ -6,7 +6,7 @@ internal import Synchronization
 /// How the workers' chunks are shared among fill rings.
 extension Engine {
   /// Chunks that a queue's fill ring begins with while there are plenty.
-  func firstFill(of request: PortRequest, on host: WorkerHost) -> Int {
+  func firstFill(of request: PortRequest, on host: WorkerHandle) -> Int {
     let all = options.frameCount
     let more = longFrameFill(of: request)
     guard request.kind == .underlay else {
@@ -22,14 +22,16 @@ extension Engine {
   }
 
   /// What the open ports with fill rings hold, and one more if there is a request for it.
-  func fillRingBudget(adding wanted: PortRequest? = nil, snapshotBytes: Int = 0) -> Budget {
+  func fillRingBudget(
+    adding wanted: PortRequest? = nil, snapshotBytes: Int = 0
+  ) -> EngineMemoryBudget {
     let open: [OpenPort] = ports.withLock { $0.values.compactMap { ($0 as? AFXDPDevice)?.port } }
     var all: [(request: PortRequest, queueCount: Int)] = open.map { ($0.request, $0.queues.count) }
     if let wanted { all.append((wanted, wanted.queues.receive)) }
     let longFill: Int = all.reduce(0) { sum, port in
       sum + longFrameFill(of: port.request) * ((port.queueCount + workerCount - 1) / workerCount)
     }
-    return Budget(
+    return EngineMemoryBudget(
       options: options, ports: all.map { (kind: $0.request.kind, queueCount: $0.queueCount) },
       snapshotBytes: snapshotBytes, longFrameFill: longFill)
   }

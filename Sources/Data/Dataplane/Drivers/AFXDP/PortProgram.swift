@@ -14,15 +14,15 @@ final class PortProgram: Sendable {
   private let attachment: Mutex<Slot>
 
   private struct Slot: ~Copyable {
-    var attachment: Attachment?
+    var attachment: XDPAttachment?
   }
 
   /// Attaches a program to a port's interface: to the underlay for as long as this process lives,
   /// to a station's for as long as the interface does.
   init(
-    _ program: consuming XDPProgram, for request: PortRequest, _ settled: SettledMode
+    _ program: consuming XDPProgram, for request: PortRequest, _ settled: SelectedXDPMode
   ) throws(EngineFailure) {
-    let made: Attachment
+    let made: XDPAttachment
     do {
       made = try program.attach(
         interfaceIndex: request.interfaceIndex, requested: settled.mode,

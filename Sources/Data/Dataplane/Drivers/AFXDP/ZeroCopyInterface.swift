@@ -7,7 +7,7 @@ internal import XDP
 struct ZeroCopyInterface: Sendable {
   /// Whether it is polled busily, or why not; nil if the workers sleep, and need interrupts.
   private(set) var remark: String?
-  private var folder: InterfaceFolder?
+  private var directory: InterfaceSysfs?
   private var deferral: IRQDeferral?
   private var missedBefore: UInt64 = 0
 
@@ -16,11 +16,11 @@ struct ZeroCopyInterface: Sendable {
   /// Defers its interrupts if the workers spin.
   init(_ interface: String, idle: IdleMode) {
     do throws(XDPError) {
-      let folder: InterfaceFolder = try InterfaceFolder(interface: interface)
-      self.folder = folder
-      missedBefore = (try? folder.number(Self.missedName)) ?? 0
+      let directory = try InterfaceSysfs(interface: interface)
+      self.directory = directory
+      missedBefore = (try? directory.number(Self.missedName)) ?? 0
       guard idle == .spin else { return }
-      deferral = try IRQDeferral(folder)
+      deferral = try IRQDeferral(directory)
       remark = "busy polling"
     } catch {
       if idle == .spin { remark = IRQDeferral.advice(after: error) }
@@ -32,7 +32,7 @@ struct ZeroCopyInterface: Sendable {
 
   /// Frames for which the NIC had no chunk since then; no socket counts those.
   var missedCount: UInt64 {
-    let now: UInt64 = (try? folder?.number(Self.missedName)) ?? 0
+    let now: UInt64 = (try? directory?.number(Self.missedName)) ?? 0
     // Some drivers begin anew when the NIC is reset.
     return now < missedBefore ? now : now - missedBefore
   }

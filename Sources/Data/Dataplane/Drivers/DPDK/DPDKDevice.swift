@@ -20,7 +20,7 @@ final class DPDKDevice: PortDevice {
     /// The link that the queues are fit for; nil before the first look.
     var link: weft_dpdk_link?
     /// Why they are not.
-    var trouble: String?
+    var problem: String?
   }
 
   let port: OpenPort
@@ -42,11 +42,11 @@ final class DPDKDevice: PortDevice {
     handle = try DPDKHandle(device, for: port.request, engine: engine)
     do throws(EngineFailure) {
       try start()
-      followLink()
+      syncLink()
       let thread = try EventThread(
         "weft-dpdk", for: port.request.interface, upon: handle.facts.event,
         orAfter: Self.lookMilliseconds
-      ) { [self] in followLink() }
+      ) { [self] in syncLink() }
       follower.withLock { $0 = thread }
     } catch {
       _ = close(keepsProgram: false)
@@ -56,9 +56,9 @@ final class DPDKDevice: PortDevice {
 
   var status: PortStatus {
     let state: State = state.withLock { $0 }
-    let isUp: Bool = state.trouble == nil && state.link?.sending_count ?? 0 > 0
+    let isUp: Bool = state.problem == nil && state.link?.sending_count ?? 0 > 0
     let condition: String? =
-      state.trouble ?? (isUp ? nil : absence)
+      state.problem ?? (isUp ? nil : absence)
     var status = PortStatus(
       mode: .dpdk, reason: handle.summary + (condition.map { "; \($0)" } ?? ""),
       programIdentifier: 0, zeroCopy: handle.facts.is_zero_copy, queueCount: 0,
@@ -112,20 +112,20 @@ final class DPDKDevice: PortDevice {
   }
 
   /// Makes the queues fit for the link as it is now.
-  private func followLink() {
+  private func syncLink() {
     let (link, known) = (handle.link, state.withLock { $0 })
     guard !link.needs_reset else {
-      var next: State = State()
-      do { try restart() } catch { next.trouble = "it was reset, and \(error)" }
+      var next = State()
+      do { try restart() } catch { next.problem = "it was reset, and \(error)" }
       return state.withLock { $0 = next }
     }
-    guard known.trouble != nil || known.link.map({ !$0.isSame(as: link) }) ?? true else { return }
-    var trouble: String?
+    guard known.problem != nil || known.link.map({ !$0.isSame(as: link) }) ?? true else { return }
+    var problem: String?
     if !handle.facts.keeps_chunks {
-      do { try renewQueues(for: link) } catch { trouble = error.description }
+      do { try renewQueues(for: link) } catch { problem = error.description }
     }
-    handle.admit(link.sending_count > 0 && trouble == nil, epoch: link.epoch)
-    state.withLock { $0 = State(link: link, trouble: trouble) }
+    handle.admit(link.sending_count > 0 && problem == nil, epoch: link.epoch)
+    state.withLock { $0 = State(link: link, problem: problem) }
   }
 
   private func renewQueues(for link: weft_dpdk_link) throws(EngineFailure) {

@@ -23,12 +23,12 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   /// The frames, or the pieces of one, of the next call that sends.
   private let parts: UnsafeMutablePointer<Frame>
   private var partCount: Int = 0
-  private var waiting: FrameQueue = FrameQueue()
+  private var waiting = FrameQueue()
   /// Why the device has refused a frame; it is asked again after its next turn to receive.
   private var refusal: DropReason?
   private var droppedCount: UInt64 = 0
   /// A GSO packet that is cut batch by batch, and the number of its next segment.
-  private var cutting: (packet: Frame, offload: Offload, next: Int)?
+  private var cutting: (packet: Frame, offload: GSOMetadata, next: Int)?
 
   init(_ queue: OpaquePointer, isUnderlay: Bool, takesGSO: Bool) {
     unsafe self.queue = queue
@@ -104,8 +104,9 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     _ packet: Frame, _ layout: SegmentLayout?, segmentSize: Int, _ batch: inout Batch,
     _ memory: inout FrameMemory, _ losses: LossCounter
   ) -> UInt64 {
-    let length: Int = Int(packet.length)
-    guard let layout, let offload = Offload(layout, segmentSize: segmentSize, packetLength: length)
+    let length = Int(packet.length)
+    guard let layout,
+      let offload = GSOMetadata(layout, segmentSize: segmentSize, packetLength: length)
     else {
       batch.count = 0
       memory.give(packet)
@@ -118,7 +119,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
       batch.offload = offload
       return UInt64(packet.length)
     }
-    var piece: FramePiece = memory.firstPiece(of: packet)
+    var piece: FrameBufferCursor = memory.firstPiece(of: packet)
     repeat { memory.setOwner(of: piece.address, slot) } while memory.advance(&piece)
     (cutting, batch.count) = ((packet, offload, 0), 0)
     return cut(into: &batch, &memory, losses)
@@ -146,9 +147,11 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   // MARK: Sending
 
   @inline(never)
-  mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
+  mutating func transmit(
+    _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
+  ) -> TransmitCounts {
     if waiting.count > 0, !takesGSO { sendWaiting(&memory) }
-    guard case nil = refusal else { return Transfer() }
+    guard case nil = refusal else { return TransmitCounts() }
     guard !takesGSO else { return waiting.append(run, of: &batch) }
     var (end, bytes): (Int, UInt64) = (run.first, 0)
     while end < batch.rows.upperBound, run.has(end, of: &batch) {
@@ -162,9 +165,9 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
       return unsafe cdpdk_send(queue, &chunks, first, UInt32(truncatingIfNeeded: count))
     }
     unsafe memory.resume(after: chunks)
-    let sent: Int = note(result, of: count)
+    let sent: Int = record(result, of: count)
     for row in (run.first &+ sent)..<end { bytes &-= UInt64(batch.frames[row].length) }
-    return Transfer(count: sent, bytes: bytes)
+    return TransmitCounts(count: sent, bytes: bytes)
   }
 
   mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
@@ -173,7 +176,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
 
   /// Takes a GSO packet over; only if it `takesGSO`.
   @inline(never)
-  mutating func transmit(_ packet: Frame, as offload: Offload, memory: inout FrameMemory) {
+  mutating func transmit(_ packet: Frame, as offload: GSOMetadata, memory: inout FrameMemory) {
     sendWaiting(&memory)
     guard offload.layout.isUDP else {
       memory.leaveChecksum(of: packet, offload)
@@ -187,15 +190,15 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   }
 
   @inline(never)
-  mutating func flush(memory: inout FrameMemory) -> Flush {
+  mutating func flush(memory: inout FrameMemory) -> FlushResult {
     if waiting.count > 0 { sendWaiting(&memory) }
     defer { droppedCount = 0 }
-    return Flush(droppedCount: droppedCount)
+    return FlushResult(droppedCount: droppedCount)
   }
 
   /// How many of `count` a call has sent.
   @inline(__always)
-  private mutating func note(_ result: CInt, of count: Int) -> Int {
+  private mutating func record(_ result: CInt, of count: Int) -> Int {
     if result < count { refusal = result < 0 ? .linkDown : .transmitRingFull }
     return max(0, min(Int(result), count))
   }
@@ -244,7 +247,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     var chunks = unsafe memory.chunks(for: slot)
     let result = unsafe cdpdk_send(queue, &chunks, parts, UInt32(truncatingIfNeeded: partCount))
     unsafe memory.resume(after: chunks)
-    for place in note(result, of: partCount)..<partCount {
+    for place in record(result, of: partCount)..<partCount {
       memory.give(unsafe parts[place])
       droppedCount &+= 1
     }
@@ -252,8 +255,9 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   }
 
   /// Sends frames that wait as one GSO packet.
-  private mutating func send(_ run: SegmentRun, from start: Int, _ memory: inout FrameMemory) {
-    let skipped: UInt32 = UInt32(truncatingIfNeeded: run.layout.headerLength)
+  private mutating func send(_ run: CoalescedSegments, from start: Int, _ memory: inout FrameMemory)
+  {
+    let skipped = UInt32(truncatingIfNeeded: run.layout.headerLength)
     var head = memory.mutableBytes(at: waiting[start].address, length: run.layout.headerLength)
     run.join(&head)
     addPart(waiting[start])
@@ -270,7 +274,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   private mutating func send(
     _ frame: Frame, _ offload: weft_dpdk_offload?, _ memory: inout FrameMemory
   ) -> Bool {
-    var piece: FramePiece = memory.firstPiece(of: frame)
+    var piece: FrameBufferCursor = memory.firstPiece(of: frame)
     repeat {
       addPart(Frame(address: piece.address, length: piece.length))
     } while memory.advance(
@@ -284,7 +288,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   ) -> Bool {
     defer { partCount = 0 }
     var chunks = unsafe memory.chunks(for: slot)
-    let count: UInt32 = UInt32(truncatingIfNeeded: partCount)
+    let count = UInt32(truncatingIfNeeded: partCount)
     let result: CInt
     if var offload {
       result = unsafe cdpdk_send_pieces(queue, &chunks, parts, count, &offload)
@@ -292,7 +296,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
       result = unsafe cdpdk_send_pieces(queue, &chunks, parts, count, nil)
     }
     unsafe memory.resume(after: chunks)
-    guard note(result, of: 1) == 0 else { return true }
+    guard record(result, of: 1) == 0 else { return true }
     for place in 0..<partCount { memory.give(unsafe parts[place].address) }
     return false
   }

@@ -40,9 +40,9 @@ final class MemifMemory: @unchecked Sendable {
   private(set) var toClient: [MemifRing] = []
   private var mapped: [cmemif_region] = unsafe []
 
-  init() throws(MemifRefusal) {
+  init() throws(MemifProtocolError) {
     let alarm = clinux_event()
-    guard alarm >= 0 else { throw MemifRefusal("no event counter: \(errorText(-alarm))") }
+    guard alarm >= 0 else { throw MemifProtocolError("no event counter: \(errorText(-alarm))") }
     self.alarm = alarm
     regions = unsafe MemifRegions(regions: .allocate(capacity: MemifLimits.regionCount))
     unsafe regions.regions.initialize(
@@ -61,9 +61,9 @@ final class MemifMemory: @unchecked Sendable {
   var isLost: Bool { unsafe mapped.indices.contains { unsafe cmemif_is_lost(&mapped[$0]) } }
 
   /// Maps the next region; the descriptor stays the caller's.
-  func addRegion(_ index: Int, length wanted: UInt64, file: CInt) throws(MemifRefusal) {
+  func addRegion(_ index: Int, length wanted: UInt64, file: CInt) throws(MemifProtocolError) {
     guard unsafe index == mapped.count, index < MemifLimits.regionCount else {
-      throw MemifRefusal(
+      throw MemifProtocolError(
         "region \(index) is out of turn; number them from 0, at most \(MemifLimits.regionCount)")
     }
     let length = Int(min(wanted, UInt64(MemifLimits.regionLength)))
@@ -71,42 +71,44 @@ final class MemifMemory: @unchecked Sendable {
     switch unsafe -cmemif_map(file, length, alarm, &region) {
     case 0: unsafe mapped.append(region)
     case EMEDIUMTYPE:
-      throw MemifRefusal(
+      throw MemifProtocolError(
         "region \(index) is no memory; give a memfd, or a file of tmpfs or hugetlbfs")
-    case ERANGE: throw MemifRefusal("region \(index) is empty, or its file has not \(wanted) bytes")
-    case let number: throw MemifRefusal("region \(index) cannot be mapped: \(errorText(number))")
+    case ERANGE:
+      throw MemifProtocolError("region \(index) is empty, or its file has not \(wanted) bytes")
+    case let number:
+      throw MemifProtocolError("region \(index) cannot be mapped: \(errorText(number))")
     }
     let small: Int = unsafe mapped.reduce(0) { unsafe $0 + ($1.is_huge ? 0 : $1.length) }
     guard small <= MemifLimits.smallPagesLength else {
-      throw MemifRefusal("its regions have more than 1 GiB; share less, or use huge pages")
+      throw MemifProtocolError("its regions have more than 1 GiB; share less, or use huge pages")
     }
     unsafe regions.regions[index] = UnsafeMutableRawBufferPointer(start: region.base, count: length)
   }
 
   /// Finds the next ring of one direction; the descriptor stays the caller's.
-  func addRing(_ ring: MemifMessage.Ring, event: CInt) throws(MemifRefusal) {
+  func addRing(_ ring: MemifMessage.Ring, event: CInt) throws(MemifProtocolError) {
     let name = "ring \(ring.index) \(ring.isFromClient ? "from" : "to") the client"
     guard ring.index == (ring.isFromClient ? fromClient : toClient).count,
       ring.index < MemifLimits.queueCount
     else {
-      throw MemifRefusal(
+      throw MemifProtocolError(
         "\(name) is out of turn; number them from 0, at most \(MemifLimits.queueCount)")
     }
     guard ring.order <= MemifLimits.ringOrder, ring.privateLength == 0 else {
-      throw MemifRefusal(
+      throw MemifProtocolError(
         "\(name) has a private header, or more than \(1 << MemifLimits.ringOrder) descriptors")
     }
     let length = UInt64(MemifRing.length(order: ring.order))
     let place = MemifRing.Descriptor(
       word: UInt64(ring.region) << 16 | length << 32, offset: UInt32(ring.offset))
     guard ring.offset % 16 == 0, let base = unsafe regions.buffer(of: place) else {
-      throw MemifRefusal("\(name) is not within a region, at a multiple of 16 bytes")
+      throw MemifProtocolError("\(name) is not within a region, at a multiple of 16 bytes")
     }
-    guard cmemif_adopt_event(event) else { throw MemifRefusal("\(name) has no eventfd") }
+    guard cmemif_adopt_event(event) else { throw MemifProtocolError("\(name) has no eventfd") }
     let own = fcntl(event, F_DUPFD_CLOEXEC, 0)
-    guard own >= 0 else { throw MemifRefusal("\(name) cannot be kept: \(errorText(errno))") }
+    guard own >= 0 else { throw MemifProtocolError("\(name) cannot be kept: \(errorText(errno))") }
     let found = unsafe MemifRing(at: base, order: ring.order, event: own)
     if ring.isFromClient { fromClient.append(found) } else { toClient.append(found) }
-    guard found.hasCookie else { throw MemifRefusal("\(name) lacks the cookie of memif") }
+    guard found.hasCookie else { throw MemifProtocolError("\(name) lacks the cookie of memif") }
   }
 }

@@ -34,9 +34,9 @@ enum MemifMessage: Equatable {
   static var version: UInt16 { 0x0200 }
 
   /// Reads a message.
-  init(_ bytes: [UInt8]) throws(MemifRefusal) {
+  init(_ bytes: [UInt8]) throws(MemifProtocolError) {
     guard bytes.count == Self.length else {
-      throw MemifRefusal("a message of \(bytes.count) bytes; memif's have \(Self.length)")
+      throw MemifProtocolError("a message of \(bytes.count) bytes; memif's have \(Self.length)")
     }
     func number(_ range: Range<Int>) -> UInt64 {
       bytes[range].reversed().reduce(0) { $0 << 8 | UInt64($1) }
@@ -56,7 +56,7 @@ enum MemifMessage: Equatable {
     case 6: self = .connect
     case 8: self = .disconnect(reason: Self.text(bytes[6..<102]))
     case let type:
-      throw MemifRefusal("a message of type \(type), which no client sends; be the client")
+      throw MemifProtocolError("a message of type \(type), which no client sends; be the client")
     }
   }
 
@@ -119,7 +119,7 @@ enum MemifLimits {
 }
 
 /// Why a client is cut off, as it is told and as the port's status says.
-struct MemifRefusal: Error, Equatable {
+struct MemifProtocolError: Error, Equatable {
   let sentence: String
 
   init(_ sentence: String) { self.sentence = sentence }

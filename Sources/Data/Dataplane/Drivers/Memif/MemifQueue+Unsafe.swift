@@ -25,7 +25,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   /// Whether frames were put on the outward ring since the last flush.
   private var hasSent: Bool = false
   /// Whether the client may have gone to sleep without seeing the last of them.
-  private var owesLook: Bool = false
+  private var needsCheck: Bool = false
 
   /// Queue number `number` of a client, whose memory outlives it.
   init(_ number: Int, of memory: MemifMemory) {
@@ -176,9 +176,11 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   // MARK: Sending
 
   @inline(never)
-  mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
+  mutating func transmit(
+    _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
+  ) -> TransmitCounts {
     guard var ring = outward, ring.refresh(wanting: batch.count &- run.first) else {
-      return Transfer()
+      return TransmitCounts()
     }
     let (regions, end) = (regions, min(batch.rows.upperBound, run.first &+ ring.readyCount))
     var (row, bytes): (Int, UInt64) = (run.first, 0)
@@ -209,7 +211,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     ring.tail &+= UInt16(truncatingIfNeeded: row &- run.first)
     outward = ring
     hasSent = hasSent || row > run.first
-    return Transfer(count: row &- run.first, bytes: bytes)
+    return TransmitCounts(count: row &- run.first, bytes: bytes)
   }
 
   /// A frame that is longer than a buffer goes on in the next.
@@ -252,13 +254,13 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   /// A client that asks only just now may not have seen the frames, nor we its request. A barrier
   /// between both would cost every batch; so there is one more look, after the last batch of a row.
   @inline(never)
-  mutating func flush(memory: inout FrameMemory) -> Flush {
-    guard let ring = outward, hasSent || owesLook else { return Flush() }
+  mutating func flush(memory: inout FrameMemory) -> FlushResult {
+    guard let ring = outward, hasSent || needsCheck else { return FlushResult() }
     if hasSent { ring.publish() } else { cintrinsics_fence_full() }
     let isAsking = ring.wantsInterrupts
     if isAsking { cmemif_interrupt(ring.event) }
-    (owesLook, hasSent) = (hasSent && !isAsking, false)
-    return Flush(calls: isAsking ? 1 : 0, isUnfinished: owesLook)
+    (needsCheck, hasSent) = (hasSent && !isAsking, false)
+    return FlushResult(calls: isAsking ? 1 : 0, isUnfinished: needsCheck)
   }
 
   // MARK: Interrupts

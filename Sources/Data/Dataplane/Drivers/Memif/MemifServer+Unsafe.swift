@@ -22,14 +22,14 @@ final class MemifServer: Sendable {
   }
 
   /// What the port's status tells.
-  struct Condition {
+  struct LinkStatus {
     var isLinkUp: Bool = false
     var sentence: String = "waiting for a client"
     /// Clients that came while this one was connected.
     var refusedCount: Int = 0
   }
 
-  let condition: Lock<Condition> = Lock(Condition())
+  let condition: Lock<LinkStatus> = Lock(LinkStatus())
   private let port: OpenPort
   private let listener: CInt
   private let stopEvent: CInt
@@ -82,11 +82,11 @@ final class MemifServer: Sendable {
     while true {
       let watched = [stopEvent, client?.session.memory.alarm, client?.connection, listener]
       let ready = Self.wait(for: watched.map { $0 ?? -1 })
-      if ready[0] { return end(&client, MemifRefusal("the port is closed")) }
+      if ready[0] { return end(&client, MemifProtocolError("the port is closed")) }
       if ready[1] {
-        end(&client, client?.session.trouble)
+        end(&client, client?.session.problem)
       } else if ready[2] {
-        converse(&client)
+        handleNextMessage(&client)
       } else if ready[3] {
         accept(&client)
       }
@@ -109,10 +109,10 @@ final class MemifServer: Sendable {
     guard client?.session.isConnected != true else {
       condition.withLock { $0.refusedCount += 1 }
       Self.refuse(
-        connection, MemifRefusal("the port has a client already, and takes one at a time"))
+        connection, MemifProtocolError("the port has a client already, and takes one at a time"))
       return pause()
     }
-    end(&client, MemifRefusal("another one came before it had connected"))
+    end(&client, MemifProtocolError("another one came before it had connected"))
     do {
       client = Client(
         connection: connection, session: try MemifSession(interface: port.request.interface))
@@ -124,18 +124,20 @@ final class MemifServer: Sendable {
   }
 
   /// Hears and answers one message.
-  private func converse(_ client: inout Client?) {
+  private func handleNextMessage(_ client: inout Client?) {
     guard let connection = client?.connection else { return }
     var bytes = [UInt8](repeating: 0, count: MemifMessage.length)
     var descriptor: CInt = -1
     let length = unsafe cmemif_receive(connection, &bytes, MemifMessage.length, &descriptor)
     defer { if descriptor >= 0 { close(descriptor) } }
     guard length != -EAGAIN else { return }
-    do throws(MemifRefusal) {
-      guard length != -EMSGSIZE else { throw MemifRefusal("a message of more than 128 bytes") }
+    do throws(MemifProtocolError) {
+      guard length != -EMSGSIZE else {
+        throw MemifProtocolError("a message of more than 128 bytes")
+      }
       guard length > 0 else { return end(&client, nil) }
       let message = try MemifMessage(Array(bytes.prefix(Int(length))))
-      let reply = try client?.session.hear(message, descriptor: descriptor < 0 ? nil : descriptor)
+      let reply = try client?.session.handle(message, descriptor: descriptor < 0 ? nil : descriptor)
       guard let reply, let session = client?.session else { return end(&client, nil) }
       if session.isConnected { try start(session) }
       Self.send(reply, to: connection)
@@ -144,21 +146,21 @@ final class MemifServer: Sendable {
     }
   }
 
-  private func start(_ session: MemifSession) throws(MemifRefusal) {
+  private func start(_ session: MemifSession) throws(MemifProtocolError) {
     do {
       try port.pool.requireAnswers()
       for queue in session.makeQueues() { try port.add(queue) }
       try port.connectWorkers()
     } catch {
-      throw MemifRefusal(error.description)
+      throw MemifProtocolError(error.description)
     }
     let name: String = session.name.flatMap { $0.isEmpty ? nil : $0 } ?? "a client"
-    condition.withLock { $0 = Condition(isLinkUp: true, sentence: "connected to \(name)") }
+    condition.withLock { $0 = LinkStatus(isLinkUp: true, sentence: "connected to \(name)") }
   }
 
   /// Takes a client's rings from the workers and ends its connection; without a refusal it has
   /// left.
-  private func end(_ client: inout Client?, _ refusal: MemifRefusal?) {
+  private func end(_ client: inout Client?, _ refusal: MemifProtocolError?) {
     guard let ended = client.take() else { return }
     if ended.session.isConnected {
       // A worker that does not answer keeps its queue, and with that the memory.
@@ -168,13 +170,13 @@ final class MemifServer: Sendable {
     let fate: String = refusal.map { "was cut off: \($0.sentence)" } ?? "left"
     // Who only looks whether anybody listens is no client.
     if refusal != nil || ended.session.name != nil {
-      condition.withLock { $0 = Condition(sentence: "waiting for a client; the last one \(fate)") }
+      condition.withLock { $0 = LinkStatus(sentence: "waiting for a client; the last one \(fate)") }
     }
     Self.refuse(ended.connection, refusal)
     pause()
   }
 
-  private static func refuse(_ connection: CInt, _ refusal: MemifRefusal?) {
+  private static func refuse(_ connection: CInt, _ refusal: MemifProtocolError?) {
     if let refusal { send(.disconnect(reason: refusal.sentence), to: connection) }
     close(connection)
   }

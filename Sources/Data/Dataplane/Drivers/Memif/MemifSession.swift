@@ -13,7 +13,7 @@ struct MemifSession {
   private let interface: String
 
   /// A client of the port with this name.
-  init(interface: String) throws(MemifRefusal) {
+  init(interface: String) throws(MemifProtocolError) {
     self.interface = interface
     memory = try MemifMemory()
   }
@@ -21,26 +21,27 @@ struct MemifSession {
   /// The answer to a message; nil if the client leaves.
   ///
   /// The descriptor stays the caller's.
-  mutating func hear(_ message: MemifMessage, descriptor: CInt?) throws(MemifRefusal) -> MemifReply?
-  {
+  mutating func handle(
+    _ message: MemifMessage, descriptor: CInt?
+  ) throws(MemifProtocolError) -> MemifReply? {
     switch (message, descriptor) {
     case (.disconnect, _): return nil
     case _ where isConnected:
-      throw MemifRefusal("a message after CONNECT; connect anew for changes")
+      throw MemifProtocolError("a message after CONNECT; connect anew for changes")
     case (.initialise(let version, let interface, let mode, let name), _) where self.name == nil:
       self.name = name
       try Self.check(version: version, interface: interface, mode: mode)
     case _ where name == nil, (.initialise, _):
-      throw MemifRefusal("INIT has to be the first message, and no other")
+      throw MemifProtocolError("INIT has to be the first message, and no other")
     case (.addRegion(let index, let length), let file?):
       try memory.addRegion(index, length: length, file: file)
     case (.addRing(let ring), let event?): try memory.addRing(ring, event: event)
     case (.addRegion, nil), (.addRing, nil):
-      throw MemifRefusal(
+      throw MemifProtocolError(
         "a region or a ring without its descriptor, or weftd has too many open files")
     case (.connect, _):
       guard !memory.fromClient.isEmpty, !memory.toClient.isEmpty else {
-        throw MemifRefusal("CONNECT without a ring in each direction")
+        throw MemifProtocolError("CONNECT without a ring in each direction")
       }
       isConnected = true
       return .connected(interface: interface)
@@ -48,15 +49,17 @@ struct MemifSession {
     return .acknowledge
   }
 
-  private static func check(version: UInt16, interface: UInt32, mode: UInt8) throws(MemifRefusal) {
+  private static func check(
+    version: UInt16, interface: UInt32, mode: UInt8
+  ) throws(MemifProtocolError) {
     guard version == MemifMessage.version else {
-      throw MemifRefusal("version \(version >> 8).\(version & 255) of memif; use 2.0")
+      throw MemifProtocolError("version \(version >> 8).\(version & 255) of memif; use 2.0")
     }
     guard interface == 0 else {
-      throw MemifRefusal(
+      throw MemifProtocolError(
         "interface id \(interface); each port has a socket of its own, so use id 0")
     }
-    guard mode == 0 else { throw MemifRefusal("mode \(mode); use the mode for Ethernet") }
+    guard mode == 0 else { throw MemifProtocolError("mode \(mode); use the mode for Ethernet") }
   }
 
   /// Queue *q* has the rings with index *q*.
@@ -67,8 +70,8 @@ struct MemifSession {
   }
 
   /// Why the client is cut off when its memory's alarm was signalled.
-  var trouble: MemifRefusal {
-    MemifRefusal(
+  var problem: MemifProtocolError {
+    MemifProtocolError(
       memory.isLost
         ? "its memory shrank, or a huge page of it could not be had"
         : "a ring makes no sense: its head, a frame without end, or a buffer outside of its memory")

@@ -39,7 +39,8 @@ public final class MemoryPort {
 
   /// The port as the worker shall see it; taken once.
   public func queue(
-    frameLengthMax: Int, fillTarget: UInt32, counters ends: WorkerEnds, role: VLANRole = .outside
+    frameLengthMax: Int, fillTarget: UInt32, counters ends: WorkerResources,
+    role: VLANRole = .outside
   ) -> PortQueue {
     let memory = QueueMemory(
       AFXDPQueue(

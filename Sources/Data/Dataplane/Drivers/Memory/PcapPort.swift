@@ -67,7 +67,7 @@ public final class PcapPort {
   /// The port as the worker shall see it, in the slot of its number; taken once.
   ///
   /// The object must outlive it.
-  public func queue(counters ends: WorkerEnds) -> PortQueue {
+  public func queue(counters ends: WorkerResources) -> PortQueue {
     port.queue(frameLengthMax: Frame.lengthMax, fillTarget: 64, counters: ends)
   }
 

@@ -52,8 +52,8 @@ struct TapQueue: ~Copyable, WorkerQueue {
   private let addresses: UnsafePointer<UInt64>
   private let buffer: UnsafeMutableRawPointer
   /// Looks since a frame came; few of them ask the kernel, which costs as much as ten frames.
-  private var emptyLooks: UInt32 = 0
-  private var done: Flush = Flush()
+  private var emptyReads: UInt32 = 0
+  private var done = FlushResult()
 
   /// A queue that `addresses` outlives.
   init(descriptor: CInt, addresses: OverlayAddressTable) {
@@ -78,13 +78,13 @@ struct TapQueue: ~Copyable, WorkerQueue {
     into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
   ) -> UInt64? {
     batch.count = 0
-    emptyLooks &+= 1
-    guard emptyLooks & 63 == 1 else { return nil }
+    emptyReads &+= 1
+    guard emptyReads & 63 == 1 else { return nil }
     var bytes: UInt64 = 0
     for _ in 0..<Batch.capacity {
       let length = unsafe read(descriptor, buffer, Frame.lengthMax)
       guard length > 0 else { break }
-      emptyLooks = 0
+      emptyReads = 0
       guard length <= Frame.lengthMax, let frame = memory.takeChain(length: length) else {
         losses.add(1, .noFrameForCopy)
         continue
@@ -93,12 +93,14 @@ struct TapQueue: ~Copyable, WorkerQueue {
       batch.append(frame)
       bytes &+= UInt64(frame.length)
     }
-    return emptyLooks == 0 ? bytes : nil
+    return emptyReads == 0 ? bytes : nil
   }
 
   /// Frames come one by one.
-  mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
-    Transfer()
+  mutating func transmit(
+    _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
+  ) -> TransmitCounts {
+    TransmitCounts()
   }
 
   @inline(never)
@@ -109,17 +111,17 @@ struct TapQueue: ~Copyable, WorkerQueue {
     done.calls &+= 1
     guard unsafe write(descriptor, buffer, length) == length else { return .linkDown }
     // The host may have answered by now.
-    emptyLooks = 0
+    emptyReads = 0
     memory.give(frame)
     return nil
   }
 
-  mutating func flush(memory: inout FrameMemory) -> Flush {
-    defer { done = Flush() }
+  mutating func flush(memory: inout FrameMemory) -> FlushResult {
+    defer { done = FlushResult() }
     return done
   }
 
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {
-    if case .polled = event { emptyLooks = 0 }
+    if case .polled = event { emptyReads = 0 }
   }
 }

@@ -7,15 +7,15 @@ internal import Forwarding
 /// Its frames are whole outer packets, as those of any underlay: it puts headers in front of what
 /// it receives, and takes them off what it sends.
 struct UDPQueue: ~Copyable, WorkerQueue {
-  var sockets: UDPSockets = UDPSockets()
-  private var inbox: UDPInbox
-  private var outbox: UDPOutbox
-  private var waiting: FrameQueue = FrameQueue()
+  var sockets = UDPSockets()
+  private var inbox: UDPReceiveBuffer
+  private var outbox: UDPTransmitter
+  private var waiting = FrameQueue()
   private var slot: UInt16 = 0
   /// Frames at the end of `waiting` that came in this breath.
   private var newCount: Int = 0
 
-  init(inbox: consuming UDPInbox, outbox: consuming UDPOutbox) {
+  init(inbox: consuming UDPReceiveBuffer, outbox: consuming UDPTransmitter) {
     self.inbox = inbox
     self.outbox = outbox
   }
@@ -27,7 +27,9 @@ struct UDPQueue: ~Copyable, WorkerQueue {
     inbox.receive(from: sockets, into: &batch, memory: &memory)
   }
 
-  mutating func transmit(_ run: Run, of batch: inout Batch, memory: inout FrameMemory) -> Transfer {
+  mutating func transmit(
+    _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
+  ) -> TransmitCounts {
     let transfer = waiting.append(run, of: &batch)
     newCount &+= transfer.count
     return transfer
@@ -40,7 +42,7 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   }
 
   @inline(never)
-  mutating func flush(memory: inout FrameMemory) -> Flush {
+  mutating func flush(memory: inout FrameMemory) -> FlushResult {
     // What the kernel does not take at once may still be here when the queue is closed.
     for place in (waiting.count &- newCount)..<waiting.count {
       var piece = memory.firstPiece(of: waiting[place])
@@ -49,7 +51,7 @@ struct UDPQueue: ~Copyable, WorkerQueue {
     newCount = 0
     let calls = outbox.transmit(from: &waiting, through: &sockets, memory: &memory)
     let isOwing = outbox.isOwing || inbox.isStarved
-    return Flush(calls: calls, isOwing: isOwing, isUnfinished: isOwing)
+    return FlushResult(calls: calls, isOwing: isOwing, isUnfinished: isOwing)
   }
 
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {

@@ -55,7 +55,7 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   /// Maps what a part of a port without sockets needs.
   public init(_ options: Options) throws(MemoryError) {
     self.options = options
-    buffers = try MappedMemory(length: UDPInbox.length, name: "weft-datagrams")
+    buffers = try MappedMemory(length: UDPReceiveBuffer.length, name: "weft-datagrams")
     poller = clinux_poller()
     guard poller >= 0 else { throw MemoryError(call: "epoll_create1", number: -poller) }
     descriptors = Array(repeating: -1, count: UDPQueueOwner.udpPortCountMax)
@@ -66,8 +66,8 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     counters = unsafe CounterBlock(words: words, count: UDPCounter.allCases.count)
     memory = QueueMemory(
       UDPQueue(
-        inbox: unsafe UDPInbox(buffers: buffers.base, counters: counters),
-        outbox: UDPOutbox(counters: counters)))
+        inbox: unsafe UDPReceiveBuffer(buffers: buffers.base, counters: counters),
+        outbox: UDPTransmitter(counters: counters)))
   }
 
   deinit {
@@ -79,7 +79,7 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   var capabilities: QueueCapabilities { QueueCapabilities(descriptor: poller, keepsChunks: true) }
 
   /// The queue for a slot of a worker that is not an engine's; the object must outlive it.
-  public func queue(for slot: UInt16, of ends: WorkerEnds) -> PortQueue {
+  public func queue(for slot: UInt16, of ends: WorkerResources) -> PortQueue {
     PortQueue(driver, capabilities, port: options.port, kind: .underlay, slot: slot, of: ends)
   }
 

@@ -13,32 +13,32 @@ struct PCIDevice {
   /// Nil if there is none at this address.
   init?(_ address: String, in files: SystemFiles) {
     (self.address, self.files) = (address, files)
-    guard files.exists(folder) else { return nil }
+    guard files.exists(directory) else { return nil }
   }
 
-  var folder: String { "\(Self.bus)/\(address)" }
+  var directory: String { "\(Self.bus)/\(address)" }
   /// The kernel's driver that it is bound to.
-  var driver: String? { files.name(behind: "\(folder)/driver") }
+  var driver: String? { files.name(behind: "\(directory)/driver") }
   /// Nil without an IOMMU.
-  var group: String? { files.name(behind: "\(folder)/iommu_group") }
+  var group: String? { files.name(behind: "\(directory)/iommu_group") }
   /// Its NUMA node; nil where the firmware does not say.
-  var node: Int? { files.number("\(folder)/numa_node").flatMap { $0 < 0 ? nil : $0 } }
+  var node: Int? { files.number("\(directory)/numa_node").flatMap { $0 < 0 ? nil : $0 } }
   /// By the PCI base class of network controllers.
-  var isNIC: Bool { files.number("\(folder)/class").map { $0 >> 16 == 2 } ?? false }
+  var isNIC: Bool { files.number("\(directory)/class").map { $0 >> 16 == 2 } ?? false }
   /// Whether it can make virtual functions (SR-IOV).
-  var offersFunctions: Bool { files.number("\(folder)/sriov_totalvfs") ?? 0 > 0 }
+  var offersFunctions: Bool { files.number("\(directory)/sriov_totalvfs") ?? 0 > 0 }
   /// Whether vfio has it, also by one of the variants of `vfio-pci`.
   var isOnVFIO: Bool { driver?.contains("vfio") ?? false }
 
   /// Whether it is given physical addresses: by uio, or by vfio in its mode without an IOMMU.
   var isWithoutIOMMU: Bool {
     ["uio_pci_generic", "igb_uio"].contains(driver)
-      || files.word("\(folder)/iommu_group/name") == "vfio-noiommu"
+      || files.word("\(directory)/iommu_group/name") == "vfio-noiommu"
   }
 
   /// The others of its IOMMU group whose drivers keep vfio from opening that.
-  var obstaclesInGroup: [PCIDevice] {
-    files.entries(of: "\(folder)/iommu_group/devices").compactMap { PCIDevice($0, in: files) }
+  var blockersInGroup: [PCIDevice] {
+    files.entries(of: "\(directory)/iommu_group/devices").compactMap { PCIDevice($0, in: files) }
       .filter { other in
         other.address != address && !other.isOnVFIO
           && ![nil, "pci-stub", "pcieport"].contains(other.driver)
@@ -48,14 +48,14 @@ struct PCIDevice {
   /// Its interfaces in this network namespace; nil if it has none in any.
   var interfaces: [String]? {
     // Those of virtio belong to a device below it.
-    let owners: [String] = ["."] + files.entries(of: folder).filter { $0.hasPrefix("virtio") }
-    return owners.map { "\(folder)/\($0)/net" }.first(where: files.exists).map(files.entries)
+    let owners: [String] = ["."] + files.entries(of: directory).filter { $0.hasPrefix("virtio") }
+    return owners.map { "\(directory)/\($0)/net" }.first(where: files.exists).map(files.entries)
   }
 
   /// The kernel's driver for it, whichever it is bound to; nil if that cannot be told.
   var ownDriver: String? {
-    guard let vendor = files.number("\(folder)/vendor"),
-      let model = files.number("\(folder)/device")
+    guard let vendor = files.number("\(directory)/vendor"),
+      let model = files.number("\(directory)/device")
     else { return nil }
     // One driver takes all devices of virtio, and it is often no module.
     if vendor == 0x1AF4 { return "virtio-pci" }

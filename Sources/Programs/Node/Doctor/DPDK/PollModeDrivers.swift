@@ -20,9 +20,9 @@ struct PollModeDrivers {
     "virtio_user": "virtio",
   ]
   #if arch(arm64)
-  static let folder: String = "/usr/lib/aarch64-linux-gnu/dpdk"
+  static let directory: String = "/usr/lib/aarch64-linux-gnu/dpdk"
   #else
-  static let folder: String = "/usr/lib/x86_64-linux-gnu/dpdk"
+  static let directory: String = "/usr/lib/x86_64-linux-gnu/dpdk"
   #endif
 
   let files: SystemFiles
@@ -38,11 +38,11 @@ struct PollModeDrivers {
   /// The package to install for a driver; nil if it is there, or if DPDK is not Debian's.
   func missingPackage(for driver: String) -> String? {
     // `pmds-23.0` has those of ABI 23, with which the names of their packages end.
-    let versions: [Int] = files.entries(of: Self.folder).compactMap { name in
+    let versions: [Int] = files.entries(of: Self.directory).compactMap { name in
       name.hasPrefix("pmds-") ? Int(name.dropFirst("pmds-".count).prefix { $0 != "." }) : nil
     }
     guard let abi = versions.max(),
-      !files.exists("\(Self.folder)/pmds-\(abi).0/librte_net_\(driver).so.\(abi)")
+      !files.exists("\(Self.directory)/pmds-\(abi).0/librte_net_\(driver).so.\(abi)")
     else { return nil }
     let dash: String = driver.last?.isNumber == true ? "-" : ""
     return "librte-net-\(driver.replacing("_", with: "-"))\(dash)\(abi)"

@@ -52,7 +52,7 @@ struct TestFrames {
   var arrivedCount: Int { Int(number - firstNumber) - awaited.count }
 
   /// Notes an arrived frame, if it is one of ours and whole.
-  mutating func note(_ frame: [UInt8]) {
+  mutating func record(_ frame: [UInt8]) {
     guard frame.count == length, frame.starts(with: header) else { return }
     let number = frame[header.count..<header.count + 8].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
     guard awaited.contains(number) else { return }

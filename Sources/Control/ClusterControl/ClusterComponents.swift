@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlEvents
+package import ControlTypes
+internal import Forwarding
+package import Mesh
+package import Policy
+package import Reports
+package import Store
+
+/// What was known of the cluster when weftd stopped.
+package struct SavedCluster {
+  /// The name of the record of `clock`.
+  static let clockName: String = "removals"
+
+  /// By key.
+  var documents: [String: ReplicatedRecord] = [:]
+  /// By hardware address.
+  var containerIdentities: [String: ContainerIdentity] = [:]
+  /// By hardware address.
+  var restrictions: [String: [FilterDirection]] = [:]
+  var kubernetes: KubernetesObjects?
+  /// What the store has of them.
+  var records = KubernetesRecords()
+  /// What `Tombstones.clock` said lately.
+  var clock: Int = 0
+  /// Why the store cannot be read; nil if it can.
+  package var failure: String?
+
+  package init() {}
+
+  package init(_ stored: StoredState, from path: String) throws(StoreError) {
+    documents = try stored.records(.document, from: path)
+      .merging(try stored.records(.reportOnlyPolicy, from: path)) { first, _ in first }
+    containerIdentities = try stored.records(.labels, from: path)
+    restrictions = try stored.records(.restriction, from: path)
+    (kubernetes, records) = try KubernetesRecords.read(stored, from: path)
+    let clocks: [String: UInt32] = try stored.records(.clock, from: path)
+    clock = Int(clocks[Self.clockName] ?? 0)
+  }
+}
+
+/// The parts for what holds on all hosts, in the order in which they hear of things.
+package final class ClusterComponents {
+  package let restrictions: FailClosedController
+  package let directory: ClusterStateReplicator
+  package let policies: PolicyController
+  package let sources = SourceIPPreserver()
+  private let addresses: NodeAddressMonitor
+  package let balancer = LoadBalancerController()
+  package let health = NodeHealthController()
+  package let checks: HealthChecker
+
+  package init(
+    _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredName],
+    _ dependencies: Dependencies
+  ) {
+    restrictions = FailClosedController(options, saved: saved, dependencies)
+    directory = ClusterStateReplicator(options, saved: saved, names: names, dependencies)
+    policies = PolicyController(options)
+    addresses = NodeAddressMonitor(dependencies)
+    checks = HealthChecker(dependencies)
+  }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    restrictions.handle(event, at: now, &outbox)
+    directory.handle(event, at: now, &outbox)
+    sources.handle(event, at: now, &outbox)
+    addresses.handle(event, at: now, &outbox)
+    balancer.handle(event, at: now, &outbox)
+    health.handle(event, at: now, &outbox)
+    checks.handle(event, at: now, &outbox)
+  }
+
+  /// Passes the directory's current view to the parts that derive their state from it.
+  package func applyView(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let view: ClusterView = directory.currentView
+    let services: [BalancedServiceReport] = view.replicas()
+    policies.apply(view, at: now, &outbox)
+    // Before the balancer: the packet filter has to know a server before it leads anybody there.
+    sources.apply(view, &outbox)
+    addresses.apply(view, &outbox)
+    balancer.apply(view, services, &outbox)
+    health.apply(view, &outbox)
+    checks.apply(view, services, &outbox)
+  }
+
+  /// Nil without a policy or service, unless it is a node of Kubernetes.
+  package var report: ClusterReport? {
+    let kubernetes: ClusterReport.Kubernetes? = directory.kubernetesReport
+    guard policies.count + balancer.count > 0 || kubernetes != nil else { return nil }
+    var report = ClusterReport(
+      policies: policies.count, restricted: policies.restrictedCount, services: balancer.count,
+      own: balancer.reports)
+    report.kubernetes = kubernetes
+    return report
+  }
+
+  /// What is wrong with them.
+  package func problems(at now: MeshInstant, hasFirewall: Bool) -> [String] {
+    restrictions.problems + directory.problems + policies.problems(at: now)
+      + balancer.problems(hasFirewall: hasFirewall) + health.problems
+  }
+
+  /// What would become of a connection.
+  package func answers(
+    to question: PolicyTestRequest
+  ) throws(ControlPlaneError) -> [PolicyTestResult] {
+    do { return try policies.answers(to: question, frontends: balancer.frontends) } catch {
+      throw .request(error)
+    }
+  }
+}

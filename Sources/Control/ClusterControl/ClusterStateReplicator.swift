@@ -1,0 +1,489 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+package import ControlEvents
+package import ControlTypes
+internal import DNS
+package import Forwarding
+internal import Inet
+internal import Logging
+package import Mesh
+internal import Policy
+package import Reports
+internal import Store
+
+/// What all hosts know alike: policies, services and each other's containers.
+///
+/// All of it is stored, so a start goes on where the last run ended before it has heard anybody.
+/// While there is no policy and no service it sleeps: it says nothing, and makes no view.
+package final class ClusterStateReplicator: Component {
+  /// Only Weft's hosts know it.
+  static let channel = GossipChannel("weft-directory")
+  package static let channels: [GossipChannel] = [channel]
+
+  /// Seconds from one record of `Tombstones.clock` to the next; a restart loses what is between.
+  private static let clockSeconds: Int = 3600
+
+  /// What is to be done, and when.
+  private struct PendingWork {
+    /// Whether `ReplicatorRequest.directoryDue` is on its way.
+    var isDue: Bool = false
+    /// Whether the last view had something in it.
+    var wasAwake: Bool = false
+    /// Seconds for which it stays awake without a policy or service.
+    var vigil: Int = 0
+    /// Seconds for which the status says that something found no room.
+    var overflow: Int = 0
+    /// The last document with an impossible version, and for how many seconds the status names it.
+    var refusal: (problem: String, seconds: Int) = ("", 0)
+    /// What `FailClosedRequest.policiesInDoubt` said last.
+    var wasInDoubt: Bool = false
+    /// When `Tombstones.clock` was 0, in seconds of the host's monotonic clock.
+    var clockZero: Int = 0
+    /// What the store has of that clock.
+    var storedClock: Int = 0
+    var hostRecord = Throttle()
+    /// For what other hosts change.
+    var view = Throttle()
+  }
+
+  private let dependencies: Dependencies
+  private let name: PeerName
+  private let keepsSource: Bool
+  private var documents: ReplicatedRecords
+  private var log: ClusterAuditLog
+  private var localContainers: LocalContainers
+  private var membership: MeshMembership
+  /// What of a view is this host's own.
+  private var base = ClusterView()
+  /// The last view that was told.
+  private var view = ClusterView()
+  private var records: KubernetesRecords
+  private var feed = KubernetesSyncState()
+  private var pendingWork = PendingWork()
+
+  init(
+    _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredName],
+    _ dependencies: Dependencies
+  ) {
+    self.dependencies = dependencies
+    name = options.mesh?.name ?? .unknown
+    keepsSource = options.config.firewall.keepsSource
+    localContainers = LocalContainers(containerIdentities: saved.containerIdentities, names: names)
+    membership = MeshMembership(at: dependencies.clock())
+    documents = ReplicatedRecords(Array(saved.documents.values), clock: saved.clock)
+    log = ClusterAuditLog(dependencies.logger)
+    records = saved.records
+    pendingWork.storedClock = documents.removals.clock
+    pendingWork.clockZero = Int(dependencies.clock().seconds) - documents.removals.clock
+    (base.kubernetes, base.prefix) = (saved.kubernetes, options.ipv6Prefix)
+    base.own.health = documents.hostRecords[name]?.health ?? [:]
+    base.suffix = options.names.map { ".\($0.zone.domain)".dropLast().lowercased() } ?? ""
+  }
+
+  // MARK: Events
+
+  package var deadline: MeshInstant? {
+    [pendingWork.hostRecord.deadline, pendingWork.view.deadline].compactMap(\.self).min()
+  }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .occupant(let port, let one):
+      guard localContainers.record(one?.identity, at: port, isGuarded: isAwake, &outbox) else {
+        return
+      }
+    case .introduced(let port, let containerIdentity)
+    where containerIdentity != localContainers.containerIdentity(at: port):
+      localContainers.set(containerIdentity, at: port, &outbox)
+    case .overlayAddresses(let addresses): base.own.addresses = addresses
+    case .hostStation(let mac) where keepsSource: base.own.gateway = mac
+    case .configured where !localContainers.isComplete: localContainers.complete(&outbox)
+    default: return track(event, at: now, &outbox)
+    }
+    renew(&outbox)
+  }
+
+  package func handle(
+    _ request: ReplicatorRequest, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    switch request {
+    case .named(let entries): for entry in entries { localContainers.record(entry) }
+    case .health(let health): base.own.health = health
+    case .kubernetes(let state):
+      feed.begin(at: state.revision, now: now)
+      guard changeKubernetes(&outbox, by: { $0.replace(by: state) }) else { return }
+    case .kubernetesChanged(let change, let length):
+      feed.advance(by: change, length: length, now: now)
+      guard changeKubernetes(&outbox, by: { $0.apply(change) }) else { return }
+    case .held(let held): base.held = held
+    case .policiesOutdated: base.isOutdated = true
+    case .membersWanted:
+      guard pendingWork.vigil < 30 else { return }
+      wake(.everybody, &outbox)
+      return runPacedUpdates(at: now, &outbox)
+    case .directoryDue:
+      emitView(&outbox)
+      return runPacedUpdates(at: now, &outbox)
+    }
+    renew(&outbox)
+  }
+
+  /// Changes what is known of Kubernetes, and has that stored; false if it is no news.
+  private func changeKubernetes(
+    _ outbox: inout EventOutbox, by change: (inout KubernetesObjects) -> Void
+  ) -> Bool {
+    var objects: KubernetesObjects = base.kubernetes ?? KubernetesObjects()
+    change(&objects)
+    let changes: [StoreChange] = records.changes(for: objects)
+    if !changes.isEmpty { outbox.save(changes) }
+    guard objects != base.kubernetes || base.isOutdated else { return false }
+    log.record(
+      kubernetes: objects.policies, after: base.kubernetes?.policies ?? ShardedDictionary())
+    (base.kubernetes, base.isOutdated) = (objects, false)
+    return true
+  }
+
+  /// Hears what is no change of this host, and so may wait for others of its kind.
+  private func track(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .heard(let message) where message.channel == Self.channel: handle(message, &outbox)
+    case .stateWanted(Self.channel, let audience):
+      let turn = UInt8(truncatingIfNeeded: now.seconds)
+      sendGossip(
+        documents.lacked(by: audience, withHosts: isReported, turn: turn), to: audience, &outbox)
+    case .digestWanted(Self.channel):
+      let digest: GossipDigest = documents.digest(withHosts: isReported)
+      // Policies that may be outdated are trusted again only once a neighbour has told its own.
+      outbox.send(
+        .peers(.digest(Self.channel, base.isOutdated ? digest.unlikeOthers(than: name) : digest)))
+    case .peersFound(let peers), .peersRestarting(let peers): record(peers, arePresent: true)
+    case .peersForgotten(let peers): record(peers, arePresent: false)
+    case .second:
+      if membership.endTrust(at: now) && isAwake || pendingWork.vigil == 1 { renew(&outbox) }
+      pendingWork.vigil = max(0, pendingWork.vigil - 1)
+      pendingWork.overflow = max(0, pendingWork.overflow - 1)
+      pendingWork.refusal.seconds = max(0, pendingWork.refusal.seconds - 1)
+      documents.removals.clock = Int(now.seconds) - pendingWork.clockZero
+    case .minute: sweep(at: now, &outbox)
+    case .due: break
+    default: return
+    }
+    runPacedUpdates(at: now, &outbox)
+  }
+
+  /// Rebuilds the view and announces the roster, if they changed and their rate limits allow it.
+  private func runPacedUpdates(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    // The more there is, the longer each turn takes.
+    if pendingWork.view.take(at: now, pause: .milliseconds(10 + documents.hostRecords.count)) {
+      renew(&outbox)
+    }
+    if pendingWork.hostRecord.take(at: now, pause: .milliseconds(10 + base.ports.count)) {
+      do { try write(.host, ["\(name)": ReplicatedRecord.body(base.own)], &outbox) } catch {
+        pendingWork.overflow = 60
+      }
+    }
+  }
+
+  /// Whether a host's roster is passed on; that of one that is gone would be brought back to those
+  /// who have forgotten it.
+  private func isReported(_ host: PeerName) -> Bool {
+    host == name || membership.present.contains(host)
+  }
+
+  private func record(_ peers: [PeerName], arePresent: Bool) {
+    membership.record(peers, arePresent: arePresent)
+    if isAwake { pendingWork.view.isWanted = true }
+  }
+
+  private func handle(_ message: GossipMessage, _ outbox: inout EventOutbox) {
+    if message.payload.isEmpty, message.way == .broadcast { return wake(message.onward, &outbox) }
+    guard let heard = ReplicatedRecord.read(withAges: message.payload) else {
+      return outbox.send(.peers(.refuse(message, problem: "not a list of records")))
+    }
+    var (news, passed): ([ReplicatedRecord], [ReplicatedRecord]) = ([], [])
+    for (one, age) in heard {
+      guard one.hasPossibleVersion else {
+        refuse(one)
+        continue
+      }
+      passed.append(one)
+      // A broadcast comes straight from its writer.
+      if let kept = take(one, age: message.way == .broadcast ? 0 : age) { news.append(kept) }
+    }
+    if base.isOutdated, message.way != .broadcast, passed.contains(where: { $0.kind == .policy }) {
+      base.isOutdated = false
+      pendingWork.view.isWanted = true
+    }
+    // Those further down a broadcast's tree may not have heard what we have.
+    sendGossip(message.way == .broadcast ? passed : news, to: message.onward, &outbox)
+    guard !news.isEmpty else { return }
+    store(news, &outbox)
+    pendingWork.view.isWanted = true
+  }
+
+  /// Keeps a document that was heard if it is news; returns it as it is to be stored.
+  private func take(_ heard: ReplicatedRecord, age: Int?) -> ReplicatedRecord? {
+    var (one, known): (ReplicatedRecord, ReplicatedRecord?) = (heard, documents.all[heard.key])
+    guard documents.isNew(one) else {
+      if let known { log.record(overruled: one, by: known) }
+      return nil
+    }
+    if one.isRemoval, one.kind != .host {
+      guard known != nil || documents.removals.wants(age: age) else { return nil }
+      one.removedAt = documents.removals.clock - (age ?? 0)
+    }
+    guard documents.put(one) else {
+      pendingWork.overflow = 60
+      if documents.leaveOut(one) { pendingWork.view.isWanted = true }
+      return nil
+    }
+    log.record(one, after: known)
+    return one
+  }
+
+  /// Its host stays a peer: it may only be passing it on.
+  private func refuse(_ document: ReplicatedRecord) {
+    let problem: String =
+      "the \(document.key) of \(document.writer) has the invalid version \(document.version), and "
+      + "is refused; run this version of Weft on all hosts, and then apply or remove it again"
+    if pendingWork.refusal.seconds == 0 {
+      dependencies.logger.warning("directory", metadata: ["problem": "\(problem)"])
+    }
+    pendingWork.refusal = (problem, 60)
+  }
+
+  /// Has documents stored that were just kept, without the removals that go for them.
+  private func store(_ kept: [ReplicatedRecord], _ outbox: inout EventOutbox) {
+    let surplus: [String] = documents.removals.takeSurplus()
+    outbox.save(kept.map { StoreChange(.of(document: $0.key), $0.key, $0) } + drop(surplus))
+  }
+
+  /// Forgets documents; returns what has the store do the same.
+  private func drop(_ keys: [String]) -> [StoreChange] {
+    for key in keys { documents.drop(key) }
+    return keys.map { StoreChange(.of(document: $0), $0, ReplicatedRecord?.none) }
+  }
+
+  /// Rosters go first, so that no policy refuses somebody for being unknown.
+  private func sendGossip(
+    _ some: [ReplicatedRecord], to audience: GossipRecipients, _ outbox: inout EventOutbox
+  ) {
+    for part in [some.filter { $0.kind == .host }, some.filter { $0.kind != .host }]
+    where !part.isEmpty {
+      let payload: [UInt8] = ReplicatedRecord.payload(part) { documents.removals.age(of: $0.key) }
+      outbox.send(.peers(.sendGossip(Self.channel, payload, to: audience)))
+    }
+  }
+
+  private func sweep(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let others = documents.all.values.filter { $0.kind == .host && $0.writer != name }
+    let lost = Set(membership.lost(of: others.map(\.writer), at: now))
+    let gone: [String] = others.filter { lost.contains($0.writer) }.map(\.key)
+    var changes: [StoreChange] = drop(gone + documents.removals.expired)
+    let clock: Int = documents.removals.clock
+    if !documents.removals.isEmpty, clock - pendingWork.storedClock >= Self.clockSeconds {
+      pendingWork.storedClock = clock
+      changes.append(StoreChange(.clock, SavedCluster.clockName, clock))
+    }
+    if !changes.isEmpty { outbox.save(changes) }
+    if !gone.isEmpty { renew(&outbox) }
+  }
+
+  // MARK: The view
+
+  /// Has a view made before the next snapshot.
+  private func renew(_ outbox: inout EventOutbox) {
+    guard localContainers.isComplete, !pendingWork.isDue,
+      isAwake || pendingWork.wasAwake || documents.hostRecords[name] != nil
+    else { return }
+    pendingWork.isDue = true
+    outbox.send(.directory(.directoryDue))
+  }
+
+  private func emitView(_ outbox: inout EventOutbox) {
+    (pendingWork.isDue, pendingWork.view.isWanted, pendingWork.wasAwake) = (false, false, isAwake)
+    guard isInDoubt == pendingWork.wasInDoubt else {
+      // The view is made upon the answer, so that none opens a container for a moment.
+      (pendingWork.wasInDoubt, pendingWork.wasAwake) = (isInDoubt, true)
+      return outbox.send(.restrictions(.policiesInDoubt(isInDoubt)))
+    }
+    guard isAwake else {
+      // It is not kept true any more, so nobody may go by it later.
+      pendingWork.hostRecord.isWanted = false
+      // It takes less room than the roster did.
+      try? write(.host, ["\(name)": ""], &outbox)
+      view = ClusterView()
+      return outbox.send(.clusterViewChanged)
+    }
+    if let objects = base.kubernetes {
+      localContainers.recognise(base.held.keys, among: objects, &outbox)
+    }
+    base.ports = members
+    base.own.isNode = base.kubernetes == nil ? nil : true
+    base.own.nodeAddresses = base.kubernetes?.node?.addresses
+    base.own.nodeIPv6Addresses = base.prefix == nil ? nil : base.kubernetes?.node?.ipv6Addresses
+    base.own.members = base.ports.values.filter { $0.labels != nil }
+      .sorted { $0.mac.bits < $1.mac.bits }
+    pendingWork.hostRecord.isWanted = base.own != documents.hostRecords[name]
+    let before: ClusterView = view
+    view = base
+    view.policies = documents.policies.sorted { $0.key < $1.key }.map(\.value)
+    view.reportOnlyPolicies = documents.reportOnlyPolicies.sorted { $0.key < $1.key }.map(\.value)
+    view.services = documents.services.sorted { $0.key < $1.key }.map(\.value)
+    var hosts: [ClusterView.HostEntry] = [
+      .init(hostRecord: base.own, isLocal: true, isReachable: true, peer: name)
+    ]
+    let others = documents.hostRecords.filter { $0.key != name }.sorted { $0.key < $1.key }
+    // The addresses of a host that is gone may be those of other containers by now.
+    for isPresent in [true, false] {
+      for (peer, hostRecord) in others where membership.present.contains(peer) == isPresent {
+        let isReachable: Bool = membership.isReachable(peer)
+        hosts.append(
+          .init(hostRecord: hostRecord, isLocal: false, isReachable: isReachable, peer: peer))
+      }
+    }
+    view.indexContainers(hosts, after: before)
+    outbox.send(.clusterViewChanged)
+  }
+
+  // MARK: Requests
+
+  /// Has hosts tell of their containers for a minute, also without a policy or service.
+  package func wake(_ audience: GossipRecipients, _ outbox: inout EventOutbox) {
+    pendingWork.vigil = 60
+    outbox.send(.peers(.sendGossip(Self.channel, [], to: audience)))
+    renew(&outbox)
+  }
+
+  /// Gives documents new bodies by name, all or none; an empty one removes its document.
+  package func write(
+    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) {
+    let drafts = bodies.sorted { $0.key < $1.key }
+      .map { documents.draft(kind, $0, $1, by: name, wallClock: dependencies.wallClock()) }
+    if let stuck = drafts.first(where: { !$0.hasPossibleVersion }) {
+      throw .serviceInTheWay(
+        "the \(stuck.key) has reached the maximum version; remove it and use another name")
+    }
+    guard drafts.map(documents.growth).reduce(0, +) <= documents.room(for: kind) else {
+      throw .serviceInTheWay(
+        """
+        policies and services are limited to \(ReplicatedRecords.ruleSizeMax >> 20) MiB in \
+        total; remove \
+        some first
+        """)
+    }
+    // Those that shrink go first, so that there is room at each step.
+    for draft in drafts.sorted(by: { documents.growth($0) < documents.growth($1) }) {
+      log.record(draft, after: documents.all[draft.key])
+      _ = documents.put(draft)
+    }
+    if kind == .policy { base.isOutdated = false }
+    store(drafts, &outbox)
+    sendGossip(drafts, to: .everybody, &outbox)
+    if kind != .host { renew(&outbox) }
+  }
+}
+
+// MARK: - Reports
+
+extension ClusterStateReplicator {
+  /// Whether anybody needs to know of containers.
+  package var isAwake: Bool {
+    pendingWork.vigil > 0 || base.kubernetes != nil || !documents.policies.isEmpty
+      || !documents.services.isEmpty || !base.held.isEmpty || isInDoubt
+      || !documents.reportOnlyPolicies.isEmpty
+  }
+
+  /// Whether policies may hold that are not known here.
+  private var isInDoubt: Bool { base.isOutdated || documents.lacksPolicies }
+
+  /// Whether every host of the mesh has told of its containers.
+  package var hasHeardAll: Bool {
+    membership.present.allSatisfy { documents.hostRecords[$0] != nil }
+  }
+
+  /// This host's containers.
+  package var members: [PortIndex: ContainerRecord] { localContainers.members(base.short) }
+
+  /// The last view that was told.
+  package var currentView: ClusterView { view }
+
+  /// What pods and Services are called.
+  package var kubernetesNames: KubernetesNames { KubernetesNames(view) }
+
+  /// The pod of Kubernetes behind a port, as `namespace/name`.
+  package func pod(at port: PortIndex) -> String? {
+    guard let objects = base.kubernetes else { return nil }
+    return localContainers.containerIdentity(at: port).pod
+      ?? base.ports[port]?.addresses.first.flatMap { objects.pod(at: $0)?.fullName }
+  }
+
+  /// What the next change of Kubernetes has to name; nil: only a whole state is taken.
+  package var kubernetesRevision: UInt64? { feed.revision }
+
+  /// Nil outside of Kubernetes.
+  var kubernetesReport: ClusterReport.Kubernetes? {
+    guard let objects = base.kubernetes else { return nil }
+    let silence: Duration? = feed.receivedAt?.duration(to: dependencies.clock())
+    return ClusterReport.Kubernetes(
+      pods: objects.pods.count, policies: objects.policies.count, services: objects.services.count,
+      isListed: feed.hasBegun, ageSeconds: silence.map { UInt64(clamping: $0.components.seconds) })
+  }
+
+  /// Who is behind a port.
+  package func containerIdentity(at port: PortIndex) -> ContainerIdentity {
+    localContainers.containerIdentity(at: port)
+  }
+
+  /// What is wrong, and what to do.
+  package var problems: [String] {
+    let full = "the cluster has too many policies, services or labels; remove some"
+    return (pendingWork.overflow > 0 ? [full] : []) + [kubernetesReport?.problem].compactMap(\.self)
+      + (pendingWork.refusal.seconds > 0 ? [pendingWork.refusal.problem] : [])
+      + documents.unreadable.sorted().prefix(8).map {
+        "the \($0) cannot be read and is ignored here; run the same Weft version on all hosts"
+      }
+  }
+}
+
+// What requests about labels mean. The ports are always those of one container.
+extension ClusterStateReplicator {
+  /// Who a container is that was just attached: what the request says, and else what is known.
+  package func containerIdentity(
+    for request: AttachRequest, at ports: [PortIndex]
+  ) -> ContainerIdentity {
+    var (labels, pod) = (request.labels ?? [:], request.pod)
+    for known in ports.map({ containerIdentity(at: $0) }) {
+      labels.merge(known.labels ?? [:]) { given, _ in given }
+      pod = pod ?? known.pod
+    }
+    return ContainerIdentity(labels: Labels.usable(labels), pod: pod)
+  }
+
+  /// All labels of a container.
+  package func labels(at ports: [PortIndex]) -> [String: String] {
+    var labels: [String: String] = [:]
+    for port in ports { labels.merge(containerIdentity(at: port).labels ?? [:]) { $1 } }
+    return labels
+  }
+
+  /// Changes the labels of a container; returns all that it has then.
+  package func label(
+    _ request: LabelRequest, at ports: [PortIndex], isDockers: Bool, _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) -> [String: String] {
+    if isDockers || ports.contains(where: { containerIdentity(at: $0).pod != nil }) {
+      throw .request(
+        RequestError(
+          "that container's labels are managed by Docker or Kubernetes", field: "container",
+          accepted: "them by `docker run --label`, `weft attach --label` or `kubectl label`"))
+    }
+    var labels: [String: String] = self.labels(at: ports)
+    for key in request.remove { labels[key] = nil }
+    labels.merge(request.labels) { $1 }
+    do { try Labels.check(labels) } catch { throw .request(error) }
+    for port in ports { outbox.emit(.introduced(port, ContainerIdentity(labels: labels))) }
+    return labels
+  }
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlEvents
+internal import Inet
+internal import Logging
+package import Mesh
+internal import Reports
+internal import Transport
+
+/// Finds out which replicas are healthy: this host's, and those that are no containers.
+package final class HealthChecker: Component {
+  /// Probes that are under way at most; the others wait, the longest first.
+  private static let openCountMax: Int = 256
+
+  private struct CheckedReplica {
+    let service: BalancedService
+    let server: SocketAddress
+    /// In seconds of `HealthChecker.time`.
+    var next: Int
+    var failureCount: Int
+  }
+
+  private let logger: Logger
+  private var checkedReplicas: [String: CheckedReplica] = [:]
+  /// Nil until the first view, which has that of the last run.
+  private var health: ReplicaHealth?
+  private var open: Set<String> = []
+  /// Who is due, the last one first.
+  private var queue: [String] = []
+  /// Seconds that were heard.
+  private var time: Int = 0
+
+  init(_ dependencies: Dependencies) { logger = dependencies.logger }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    guard case .second = event else { return }
+    time += 1
+    lineUp()
+    startQueuedChecks(&outbox)
+  }
+
+  func apply(_ view: ClusterView, _ services: [BalancedServiceReport], _ outbox: inout EventOutbox)
+  {
+    admit(services, view)
+    let known = health ?? view.own.health
+    let kept = known.filter { checkedReplicas[$0.key] != nil }
+    if kept != known { outbox.send(.directory(.health(kept))) }
+    health = kept
+    lineUp()
+    startQueuedChecks(&outbox)
+  }
+
+  package func checkFinished(_ key: String, hasPassed: Bool, _ outbox: inout EventOutbox) {
+    record(key, hasPassed: hasPassed, &outbox)
+    startQueuedChecks(&outbox)
+  }
+
+  private func startQueuedChecks(_ outbox: inout EventOutbox) {
+    while open.count < Self.openCountMax, let key = queue.popLast(), let one = checkedReplicas[key]
+    {
+      open.insert(key)
+      checkedReplicas[key]?.next = time + Int(one.service.interval)
+      let seconds = Int64(min(max(one.service.interval, 2), 5))
+      let probe = HealthProbe(one.server, path: one.service.check?.path, seconds: seconds)
+      outbox.perform(.check(key, probe))
+    }
+  }
+
+  private func admit(_ services: [BalancedServiceReport], _ view: ClusterView) {
+    let before = checkedReplicas
+    checkedReplicas = [:]
+    for report in services where report.service.check != nil && view.isExposed(to: report.service) {
+      let service = report.service
+      guard let port = service.checkedPort else { continue }
+      for replica in report.replicas where view.containerEntries[replica.address]?.isLocal != false
+      {
+        let key = service.key(of: replica.address)
+        let server = SocketAddress(replica.address, port: port)
+        checkedReplicas[key] =
+          before[key]?.service == service
+          ? before[key]
+          : CheckedReplica(service: service, server: server, next: time, failureCount: 0)
+      }
+    }
+  }
+
+  private func lineUp() {
+    queue = checkedReplicas.filter { $1.next <= time && !open.contains($0) }
+      .sorted { $0.value.next > $1.value.next }.map(\.key)
+  }
+
+  private func record(_ key: String, hasPassed: Bool, _ outbox: inout EventOutbox) {
+    open.remove(key)
+    guard var one = checkedReplicas[key] else { return }
+    one.failureCount = hasPassed ? 0 : one.failureCount + 1
+    checkedReplicas[key] = one
+    let wasHealthy = health?[key]
+    let isHealthy = hasPassed || wasHealthy == true && one.failureCount < one.service.failures
+    guard isHealthy != wasHealthy else { return }
+    health?[key] = isHealthy
+    logger.notice(
+      isHealthy ? "replica is healthy" : "replica failed its health check",
+      metadata: ["service": "\(one.service.name)", "replica": "\(one.server)"])
+    outbox.send(.directory(.health(health ?? [:])))
+  }
+}

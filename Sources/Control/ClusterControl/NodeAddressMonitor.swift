@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+internal import HostNetwork
+internal import Inet
+internal import Mesh
+
+/// Which addresses the interfaces of a node of Kubernetes have; Services depend on that.
+final class NodeAddressMonitor: Component {
+  /// Where kube-proxy with IPVS puts the addresses of all Services, for which nobody stands in.
+  private static let ipvsInterface: String = "kube-ipvs0"
+
+  private let host: any HostNetworking
+  /// Nil outside of Kubernetes.
+  private var lastEmitted: Set<UnderlayAddress>?
+
+  init(_ dependencies: Dependencies) { host = dependencies.host }
+
+  func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .hostChanged(let events)
+    where lastEmitted != nil && events.contains(where: Self.isConcern): break
+    case .minute where lastEmitted != nil: break
+    default: return
+    }
+    refresh(&outbox)
+  }
+
+  func apply(_ view: ClusterView, _ outbox: inout EventOutbox) {
+    guard lastEmitted == nil, view.kubernetes != nil else { return }
+    lastEmitted = []
+    refresh(&outbox)
+  }
+
+  private func refresh(_ outbox: inout EventOutbox) {
+    guard let found = try? read(), found != lastEmitted else { return }
+    lastEmitted = found
+    outbox.send(.localAddresses(found))
+  }
+
+  private static func isConcern(_ event: NetworkEvent) -> Bool {
+    switch event {
+    case .addressChanged, .overflow: true
+    case .ipv6Changed(let interface, _): interface != nil
+    default: false
+    }
+  }
+
+  /// An address counts if some other interface than that of IPVS has it.
+  private func read() throws(HostNetworkError) -> Set<UnderlayAddress> {
+    var counts: [UnderlayAddress: Int] = [:]
+    for one in try host.underlayAddresses(of: nil) { counts[one.address, default: 0] += 1 }
+    if let ipvs = try host.link(named: Self.ipvsInterface) {
+      for one in try host.underlayAddresses(of: ipvs.index) { counts[one.address, default: 0] -= 1 }
+    }
+    return Set(counts.filter { $0.value > 0 }.keys)
+  }
+}

@@ -1,0 +1,282 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+internal import ControlEvents
+internal import ControlTypes
+internal import Forwarding
+internal import Inet
+package import Mesh
+package import Policy
+internal import PolicyRules
+package import Reports
+internal import Routing
+
+/// Which connections each container may open and accept.
+///
+/// Owns the filters. They follow from the view of the cluster alone.
+package final class PolicyController: Component {
+  /// Connections that one question is answered for at most.
+  private static let answerCountMax: Int = 1024
+
+  /// Where this host answers queries for names; nil if it does not.
+  private let namePort: UInt16?
+  /// A view has it only while there is a policy or a service.
+  private let prefix: ClusterPrefix?
+  private var view = ClusterView()
+  /// Empty while there is no policy.
+  private var workloadTracker = WorkloadTracker()
+  private var lastEmitted: [PortIndex: PortFilter] = [:]
+  /// Since when containers have been closed because it is not known who they are.
+  private var unknown: [PortIndex: MeshInstant] = [:]
+  /// The policies that there is no room for, by `namespace/name`.
+  private var omitted: Set<String> = []
+  /// The containers that have more rules than they may, by their first addresses.
+  private var overlong: Set<IPv4Address> = []
+  private let limits: RuleLimits
+
+  init(_ options: ControlPlaneOptions, limits: RuleLimits = RuleLimits()) {
+    (namePort, prefix) = (options.names?.config.port, options.ipv6Prefix)
+    self.limits = limits
+  }
+
+  /// For the last view, or one that has other policies.
+  private func evaluator(of view: ClusterView) -> PolicyEvaluator {
+    var evaluator = PolicyEvaluator(
+      view, namePort: namePort, workloadIndex: isActive ? workloadTracker.workloadIndex : nil)
+    (evaluator.compiler.limits, evaluator.compiler.prefix) = (limits, prefix)
+    for filter in lastEmitted.values {
+      evaluator.compiler.earlier.formUnion(filter.ingress.groups + filter.egress.groups)
+    }
+    return evaluator
+  }
+
+  private var isActive: Bool { count > 0 || !view.held.isEmpty }
+
+  func apply(_ view: ClusterView, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    var unchanged: ClusterView = self.view
+    self.view = view
+    unchanged.kubernetes = view.kubernetes.flatMap { unchanged.kubernetes?.withServices(of: $0) }
+    // Most changes of a cluster are those of endpoints.
+    if view.kubernetes != nil, view.held.isEmpty, view == unchanged { return }
+    var filters: [PortIndex: PortFilter] = [:]
+    let before = unknown
+    unknown = [:]
+    var known: [PortIndex: Set<FilterDirection>] = [:]
+    (omitted, overlong) = ([], [])
+    if isActive {
+      workloadTracker.track(view)
+      var evaluator = evaluator(of: view)
+      filters = evaluator.filters()
+      workloadTracker.workloadIndex = evaluator.compiler.workloadIndex
+      (omitted, overlong) = (evaluator.compiler.omitted, evaluator.compiler.overlong)
+      for (port, member) in view.ports where filters[port] != nil {
+        if view.held[port]?.isEmpty == false {
+          let directions = evaluator.restrictedDirections(of: member)
+          if !directions.isEmpty { known[port] = directions }
+        } else if view.workload(of: member) == nil {
+          unknown[port] = before[port] ?? now
+        }
+      }
+    } else {
+      workloadTracker = WorkloadTracker()
+    }
+    if filters != lastEmitted { outbox.emit(.filters(filters)) }
+    lastEmitted = filters
+    if !known.isEmpty { outbox.send(.restrictions(.rulesKnown(known))) }
+  }
+}
+
+// MARK: - Requests
+
+extension PolicyController {
+  /// Throws if there is no room for policies, in the place of those with their names.
+  ///
+  /// What other hosts have room for only they know. Where there is too little already, a change is
+  /// taken that makes it no worse.
+  package func checkRoom(for new: [NetworkPolicy]) throws(RequestError) {
+    let names: Set<String> = Set(new.map(\.fullName))
+    var next: ClusterView = view
+    next.policies = view.policies.filter { !names.contains($0.fullName) } + new
+    var evaluator: PolicyEvaluator = evaluator(of: next)
+    for policy in new where !evaluator.compiler.fits(policy) {
+      throw RequestError(
+        "\(policy.fullName) is too large",
+        accepted: "at most \(limits.ruleCountMax) rules in each direction, expanding to at most "
+          + "\(limits.policyEntryCountMax) entries with their address and port ranges")
+    }
+    _ = evaluator.filters()
+    if let address = evaluator.compiler.overlong.subtracting(overlong).min() {
+      throw RequestError(
+        "the container \(address) would have too many rules",
+        accepted:
+          "at most \(limits.ruleCountMax) in each direction, across all policies that select it")
+    }
+    if let name = evaluator.compiler.omitted.subtracting(omitted).min() {
+      throw RequestError(
+        "the rules of \(name) would exceed this host's capacity",
+        accepted:
+          "at most \(limits.entryCountMax) rules, address ranges and port ranges, across all "
+          + "policies that select its containers")
+    }
+  }
+}
+
+// MARK: - Reports
+
+extension PolicyController {
+  /// How many there are.
+  package var count: Int { view.policies.count + (view.kubernetes?.policies.count ?? 0) }
+
+  /// Containers of this host that have a filter.
+  var restrictedCount: Int { lastEmitted.count }
+
+  /// All policies.
+  package var reports: [PolicyReport] {
+    let workloads = Dictionary(grouping: view.workloads, by: \.namespace)
+    func report(_ policy: NetworkPolicy, _ source: PolicyReport.Source) -> PolicyReport {
+      let subjects = workloads[policy.namespace]?.count(where: policy.selects) ?? 0
+      return PolicyReport(policy, source: source, subjects: subjects)
+    }
+    return view.policies.map { report($0, .weft) }
+      + view.reportOnlyPolicies.map { report($0, .reportOnly) }
+      + (view.kubernetes?.policies.sorted ?? []).map { report($0, .kubernetes) }
+  }
+
+  /// Those of a source, by `namespace/name`.
+  package func reports(of source: PolicyReport.Source, called names: Set<String>) -> [PolicyReport]
+  {
+    reports.filter { $0.source == source && names.contains($0.policy.fullName) }
+  }
+
+  /// What is wrong, and what to do.
+  package func problems(at now: MeshInstant) -> [String] {
+    func title(_ port: PortIndex) -> String {
+      "the container \(view.ports[port]?.addresses.first?.description ?? "without an address")"
+    }
+    let closed = unknown.filter { $0.value.duration(to: now) > .seconds(10) }.keys.map {
+      "\(title($0)) is blocked because its labels are not known; check the connection to Docker or "
+        + "weft-kube, or attach it again"
+    }
+    let long: String? = overlong.sorted().map(\.description).abridged.map {
+      "containers have more than \(limits.ruleCountMax) rules in one direction, and the excess "
+        + "rules allow nothing: \($0); merge rules or remove policies"
+    }
+    let large: String? = omitted.sorted().abridged.map {
+      "policies exceed this host's rule capacity and allow nothing: \($0); the limit on rules, "
+        + "address ranges and port ranges is \(limits.policyEntryCountMax) per policy and "
+        + "\(limits.entryCountMax) in total"
+    }
+    let byName = view.policies.first { namePort == nil && $0.spec.podSelector?.matchNames != nil }
+    let blind = byName.map {
+      ["\($0.fullName) selects by name, but DNS is disabled on this host; set dns.domain"]
+    }
+    return (closed + [long, large].compactMap(\.self) + (blind ?? [])).sorted()
+  }
+
+  /// What would become of each connection that a question may mean.
+  func answers(
+    to question: PolicyTestRequest, frontends: [Frontend]
+  ) throws(RequestError) -> [PolicyTestResult] {
+    let (transport, port) = try question.numbers()
+    var evaluator = evaluator(of: view)
+    evaluator.compiler.omitted = omitted
+    let clients = try evaluator.addresses(of: question.from, field: "from")
+    let source: IPv6Address? = IPv6Address(question.from)
+    if let prefix, let part = ipv6Part(called: question.to, isPreferred: source != nil) {
+      let found: KubernetesService.Port? = part.ports.first {
+        $0.port == port && $0.transport.number == transport
+      }
+      let servers: [KubernetesService.Endpoint] =
+        found?.servers(in: view.kubernetes?.node?.zone) ?? []
+      try Self.checkCounts(clients.count, servers.count)
+      return clients.flatMap { (client: IPv4Address) -> [PolicyTestResult] in
+        servers.map { (one: KubernetesService.Endpoint) -> PolicyTestResult in
+          let short: IPv4Address? = one.ipv6.flatMap { prefix.embedded(in: $0) }
+          let target = SocketAddress(short ?? IPv4Address(bits: 0), port: one.address.port)
+          return evaluator.answer(
+            from: client, to: target, transport: transport, typed: (source, one.ipv6))
+        }
+      }
+    }
+    let service: IPv4Address? = service(called: question.to)
+    let servers: [IPv4Address]
+    if let service {
+      servers = [service]
+    } else {
+      servers = try evaluator.addresses(of: question.to, field: "to")
+    }
+    if let name = self.service(withNodePort: port, transport: transport),
+      servers.contains(where: { evaluator.compiler.nodes[$0] != nil })
+        || IPv6Address(question.to).flatMap({ evaluator.compiler.ipv6Nodes[$0] }) != nil
+    {
+      throw RequestError(
+        "that is a node port, where policies apply to the connection to an endpoint", field: "to",
+        accepted: "service/\(name), with the Service's own port")
+    }
+    let targets = servers.flatMap { address -> [SocketAddress] in
+      let target = SocketAddress(address, port: port)
+      if let endpoints = endpoints(behind: target, transport: transport) { return endpoints }
+      let frontend = frontends.first { $0.address == target && transport == ($0.isUDP ? 17 : 6) }
+      return frontend?.replicas.map(\.address) ?? (service == nil ? [target] : [])
+    }
+    try Self.checkCounts(clients.count, targets.count)
+    let typed: (IPv6Address?, IPv6Address?) = (source, IPv6Address(question.to))
+    return clients.flatMap { client in
+      targets.map { evaluator.answer(from: client, to: $0, transport: transport, typed: typed) }
+    }
+  }
+
+  private static func checkCounts(_ clients: Int, _ targets: Int) throws(RequestError) {
+    guard 1...answerCountMax ~= clients * targets else {
+      throw RequestError(
+        targets == 0
+          ? "the service has no replica at that port" : "these names match too many containers",
+        accepted: "the address of a container")
+    }
+  }
+
+  /// The address of a service of Weft, or of a Service of Kubernetes.
+  private func service(called text: String) -> IPv4Address? {
+    let name: String = view.short(text)
+    if let own = view.services.first(where: { $0.name == name })?.prefix { return own.address }
+    return clusterService(called: name)?.clusterIP
+  }
+
+  /// The part in IPv6 of the Service that has this cluster IP, or this name and no other part;
+  /// with `isPreferred` also of one that has both.
+  private func ipv6Part(called text: String, isPreferred: Bool) -> KubernetesService.IPv6Settings? {
+    if let address: IPv6Address = IPv6Address(text) {
+      return view.kubernetes?.services.first { $0.ipv6?.clusterIP == address }?.ipv6
+    }
+    guard let service: KubernetesService = clusterService(called: view.short(text)) else {
+      return nil
+    }
+    return isPreferred || !service.hasIPv4 ? service.ipv6 : nil
+  }
+
+  /// By `service/namespace/name`, or by `namespace/name` if no pod is called so.
+  private func clusterService(called name: String) -> KubernetesService? {
+    guard let objects = view.kubernetes, objects.pods[name] == nil else { return nil }
+    let parts: [Substring] = name.split(separator: "/")
+    let isSpelled: Bool = parts.count == 3 && ["service", "svc"].contains(parts[0])
+    return objects.services[isSpelled ? "\(parts[1])/\(parts[2])" : name]
+  }
+
+  private func service(withNodePort number: UInt16, transport: UInt8) -> String? {
+    view.kubernetes?.services.first { service in
+      (service.ports + (service.ipv6?.ports ?? [])).contains {
+        $0.nodePort == number && $0.transport.number == transport
+      }
+    }?.name
+  }
+
+  /// Who serves a port of a cluster IP, for a client on any node; nil at other addresses.
+  private func endpoints(behind target: SocketAddress, transport: UInt8) -> [SocketAddress]? {
+    guard let objects = view.kubernetes, let name = objects.serviceName(at: target.address)
+    else { return nil }
+    let port: KubernetesService.Port? = objects.services[name]?.ports.first {
+      $0.port == target.port && $0.transport.number == transport
+    }
+    return port?.servers(in: view.kubernetes?.node?.zone).map(\.address) ?? []
+  }
+}

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Policy
+internal import PolicyRules
+
+/// Who the containers and pods of all hosts are to policies, from one view to the next.
+struct WorkloadTracker {
+  /// Of the last view that it has followed.
+  var workloadIndex = WorkloadIndex()
+
+  private var view = ClusterView()
+  /// Where hosts say that each pod is, by `namespace/name`.
+  private var places: [String: [IPv4Address]] = [:]
+
+  /// Looks again at the addresses that something has changed about.
+  mutating func track(_ new: ClusterView) {
+    // These say who everybody is.
+    if new.suffix != view.suffix || (new.kubernetes == nil) != (view.kubernetes == nil) {
+      self = WorkloadTracker()
+    }
+    let old: ClusterView = view
+    view = new
+    var changed: [IPv4Address] = new.containerEntries.changes(since: old.containerEntries)
+    for address in changed {
+      let (before, now) = (
+        old.containerEntries[address]?.member.pod, new.containerEntries[address]?.member.pod
+      )
+      guard before != now else { continue }
+      if let before {
+        let rest: [IPv4Address] = places[before]?.filter { $0 != address } ?? []
+        places[before] = rest.isEmpty ? nil : rest
+      }
+      if let now { places[now, default: []].append(address) }
+    }
+    if let objects = new.kubernetes {
+      let earlier: KubernetesObjects = old.kubernetes ?? KubernetesObjects()
+      for name in objects.namespaces.changes(since: earlier.namespaces) {
+        workloadIndex.set(labels: objects.namespaces[name], of: name)
+      }
+      for name in objects.pods.changes(since: earlier.pods) {
+        changed += places[name] ?? []
+        changed += [earlier, objects].flatMap { $0.pods[name]?.addresses ?? [] }
+      }
+    }
+    // A workload is chosen with all of its addresses.
+    var all: Set<IPv4Address> = Set(changed)
+    for address in all {
+      all.formUnion(old.containerEntries[address]?.member.addresses ?? [])
+      all.formUnion(new.containerEntries[address]?.member.addresses ?? [])
+      all.formUnion(new.kubernetes?.pod(at: address)?.addresses ?? [])
+    }
+    workloadIndex.set(all.map { ($0, new.workload(at: $0)) })
+  }
+}
+
+extension ClusterView {
+  /// Containers and pods of all hosts; no address comes twice.
+  package var workloads: [Workload] {
+    Set(containerEntries.keys + (kubernetes?.pods.flatMap(\.addresses) ?? [])).compactMap {
+      address in
+      workload(at: address).flatMap { $0.addresses.first == address ? $0 : nil }
+    }
+  }
+
+  /// Who has an address, with all that are theirs; nil while that is not known.
+  package func workload(at address: IPv4Address) -> Workload? {
+    // A host knows sooner than the API server who has an address.
+    guard let one = containerEntries[address] else {
+      guard var pod = kubernetes?.pod(at: address) else { return nil }
+      if pod.addresses.count > 1 { pod.addresses.removeAll { containerEntries[$0] != nil } }
+      return pod
+    }
+    guard !isForeignPod(one), var found = workload(of: one.member) else { return nil }
+    if found.addresses.count > 1 {
+      found.addresses.removeAll { containerEntries[$0]?.member != one.member }
+    }
+    return found
+  }
+
+  /// Who a container is; nil while that is not known.
+  package func workload(of member: ContainerRecord) -> Workload? {
+    guard let labels = member.labels else { return nil }
+    if var pod = pod(of: member) {
+      pod.addresses = member.addresses
+      return pod
+    }
+    guard member.pod == nil || kubernetes == nil else { return nil }
+    return Workload(
+      names: member.names + member.names.map { $0 + suffix }, labels: labels,
+      addresses: member.addresses)
+  }
+
+  /// A host outside of Kubernetes knows no labels of pods, which would so pass a `NotIn`.
+  func isForeignPod(_ one: ContainerEntry) -> Bool {
+    kubernetes == nil && one.home.isNode == true && one.member.pod != nil
+  }
+
+  /// One that an earlier version attached is known by its address alone.
+  private func pod(of member: ContainerRecord) -> Workload? {
+    if let name = member.pod { return kubernetes?.pods[name] }
+    return member.addresses.first.flatMap { kubernetes?.pod(at: $0) }
+  }
+}

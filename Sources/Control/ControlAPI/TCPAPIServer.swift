@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Logging
+import NIOCore
+import NIOHTTP1
+
+/// The API at a port of TCP: all of it on loopback, or its status and metrics anywhere.
+package struct TCPAPIServer: Sendable {
+  private let routes: ControlRoutes
+  private let address: Inet.SocketAddress
+  private let logger: Logger
+  /// Where it says who has used up a share of the connections.
+  package var limitLog = ConnectionLimitLog()
+  package var shutdown = ShutdownDeadline()
+
+  /// A server that is not yet running.
+  package init(
+    _ service: some ControlService, at address: Inet.SocketAddress, isReadOnly: Bool, logger: Logger
+  ) {
+    routes = ControlRoutes(service, isReadOnly: isReadOnly)
+    self.address = address
+    self.logger = logger
+  }
+
+  /// Serves until the task is cancelled; throws if it cannot listen.
+  package func run(onRunning: @escaping @Sendable () -> Void) async throws {
+    let server = HTTPServer(
+      shares: ConnectionLimiter(at: "\(address)", limitLog, logger), shutdown: shutdown,
+      logger: logger,
+      route: handler)
+    try await server.run(
+      at: .init(ipAddress: "\(address.address)", port: Int(address.port)), onListening: onRunning)
+  }
+
+  private func handler(for request: HTTPRequestHead) -> RequestHandler {
+    guard !isOfForeignPage(request) else {
+      return .text(
+        "requests of web pages are refused; ask for \(address) without the header Origin\n",
+        status: 403)
+    }
+    return routes.handler(for: request)
+  }
+
+  /// Any page can have a browser on this host send a form to loopback, or read from there under a
+  /// name of its own that leads there (DNS rebinding).
+  private func isOfForeignPage(_ request: HTTPRequestHead) -> Bool {
+    let site: String? = request.headers.first(name: "Sec-Fetch-Site")
+    if request.header("Origin") != nil || site ?? "none" != "none" { return true }
+    // Others know a host by any name.
+    guard address.address.bits >> 24 == 127, let host = request.host else { return false }
+    return host != "localhost" && IPv4Address(host) == nil
+  }
+}

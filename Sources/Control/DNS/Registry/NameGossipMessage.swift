@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Gob
+import Inet
+
+/// What travels on the channel `nameserver`: entries, with the sender's time.
+struct NameGossipMessage {
+  /// Seconds since 1970.
+  var timestamp: Int64
+  var entries: [NameEntry]
+
+  /// Bytes of entries in one message, about: well below what a peer takes, which is 10 MiB.
+  static let sizeMax = 1 << 20
+
+  /// The types as Weave defines them.
+  private static let type = GobType.structure(
+    name: "GossipData",
+    fields: [
+      GobField("Timestamp", .int),
+      GobField(
+        "Entries",
+        .sequence(
+          name: "Entries",
+          element: .structure(
+            name: "Entry",
+            fields: [
+              GobField("ContainerID", .string), GobField("Origin", .uint), GobField("Addr", .uint),
+              GobField("Hostname", .string), GobField("Version", .int),
+              GobField("Tombstone", .int),
+            ]))),
+    ])
+
+  /// The definitions that each message begins with: what is there before an empty value.
+  private static let definitions: [UInt8] = {
+    var encoder = GobEncoder()
+    encoder.encode(.structure(GobStructure([:])), as: type)
+    return encoder.bytes.dropLast(4)
+  }()
+
+  init(timestamp: Int64, entries: [NameEntry]) {
+    self.timestamp = timestamp
+    self.entries = entries
+  }
+
+  /// Reads a message.
+  init(gob: [UInt8]) throws(GobError) {
+    var scan = NameGossipParser(gob)
+    if let message = scan.message() {
+      self = message
+      return
+    }
+    var decoder = GobDecoder(gob)
+    guard let value = try decoder.next() else {
+      throw GobError(.truncated, offset: decoder.offset)
+    }
+    let message = try value.structure(at: decoder.valueOffset)
+    timestamp = try message.int("Timestamp")
+    entries = []
+    for value in try message.sequence("Entries") {
+      let entry = try value.structure(at: decoder.valueOffset)
+      let address = try entry.uint("Addr")
+      let origin = try entry.uint("Origin")
+      guard let bits = UInt32(exactly: address), origin >> 48 == 0 else {
+        throw GobError(.malformed("an address or a peer that is too large"), offset: entry.offset)
+      }
+      entries.append(
+        NameEntry(
+          hostname: try entry.string("Hostname"), container: try entry.string("ContainerID"),
+          origin: PeerName(bits: origin), address: IPv4Address(bits: bits),
+          version: try entry.int("Version"), tombstone: try entry.int("Tombstone")))
+    }
+  }
+
+  /// Messages with all entries; none if there are none.
+  ///
+  /// They are in the order that Weave wants, and no key is there twice, not even in another case:
+  /// Weave would take the second for a new one each time, and end itself over it.
+  static func gobs(
+    _ entries: [NameEntry], timestamp: Int64, areUnique: Bool = false
+  ) -> [[UInt8]] {
+    var gobs: [[UInt8]] = []
+    var body: [UInt8] = []
+    var count = 0
+    for entry in areUnique ? ordered(entries) : prepared(entries) {
+      body.append(entry)
+      count += 1
+      if body.count >= sizeMax {
+        gobs.append(gob(timestamp, count, body))
+        body = []
+        count = 0
+      }
+    }
+    if count > 0 { gobs.append(gob(timestamp, count, body)) }
+    return gobs
+  }
+
+  /// One message; its second type is the structure's number, 65, as a signed one.
+  private static func gob(_ timestamp: Int64, _ count: Int, _ body: [UInt8]) -> [UInt8] {
+    var value: [UInt8] = [0xFF, 0x82]
+    var field: UInt8 = 1
+    if timestamp == 0 {
+      field = 2
+    } else {
+      value.append(1)
+      value.append(signed: timestamp)
+    }
+    value.append(field)
+    value.append(unsigned: UInt64(count))
+    var gob = definitions
+    gob.append(unsigned: UInt64(value.count + body.count + 1))
+    return gob + value + body + [0]
+  }
+
+  /// Entries whose keys differ, in their order, in which they mostly are.
+  private static func ordered(_ entries: [NameEntry]) -> [NameEntry] {
+    let isInOrder = zip(entries, entries.dropFirst()).allSatisfy(NameEntry.precedes)
+    return isInOrder ? entries : entries.sorted(by: NameEntry.precedes)
+  }
+
+  /// The entries that are sent, in their order.
+  private static func prepared(_ entries: [NameEntry]) -> [NameEntry] {
+    // Mostly they are fine: in order, so that no key is there twice, and without capitals.
+    let isFine =
+      zip(entries, entries.dropFirst()).allSatisfy(NameEntry.precedes)
+      && !entries.contains { $0.hostname.utf8.contains { 65...90 ~= $0 } }
+    return isFine ? entries : chosen(entries).sorted(by: NameEntry.precedes)
+  }
+
+  /// Of entries with one key the latest.
+  private static func chosen(_ entries: [NameEntry]) -> some Collection<NameEntry> {
+    var chosen: [NameEntry: NameEntry] = [:]
+    for entry in entries {
+      let isLatest = chosen[entry.key].map { $0.isOlder(than: entry) } ?? true
+      if isLatest { chosen[entry.key] = entry }
+    }
+    return chosen.values
+  }
+}
+
+extension [UInt8] {
+  /// Appends an entry as the definitions describe it; fields that are zero are left out.
+  fileprivate mutating func append(_ entry: NameEntry) {
+    var previous: UInt8 = 0
+    func delta(_ field: UInt8) -> UInt8 {
+      defer { previous = field }
+      return field - previous
+    }
+    if !entry.container.isEmpty {
+      append(delta(1))
+      append(text: entry.container)
+    }
+    if entry.origin.bits > 0 {
+      append(delta(2))
+      append(unsigned: entry.origin.bits)
+    }
+    if entry.address.bits > 0 {
+      append(delta(3))
+      append(unsigned: UInt64(entry.address.bits))
+    }
+    append(delta(4))
+    append(text: entry.hostname)
+    if entry.version != 0 {
+      append(delta(5))
+      append(signed: entry.version)
+    }
+    if entry.tombstone != 0 {
+      append(delta(6))
+      append(signed: entry.tombstone)
+    }
+    append(0)
+  }
+
+  private mutating func append(text: String) {
+    append(unsigned: UInt64(text.utf8.count))
+    append(contentsOf: text.utf8)
+  }
+
+  /// A number up to 127 is its byte; otherwise one says how many follow, from 255 for one.
+  fileprivate mutating func append(unsigned number: UInt64) {
+    guard number > 127 else { return append(UInt8(number)) }
+    let count = (71 - number.leadingZeroBitCount) / 8
+    append(UInt8(256 - count))
+    for index in (0..<count).reversed() {
+      append(UInt8(truncatingIfNeeded: number >> UInt64(8 * index)))
+    }
+  }
+
+  /// The lowest bit says whether all others are inverted.
+  fileprivate mutating func append(signed number: Int64) {
+    let doubled = UInt64(bitPattern: number) << 1
+    append(unsigned: number < 0 ? ~doubled : doubled)
+  }
+}

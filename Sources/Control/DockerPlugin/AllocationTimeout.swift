@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlAPI
+
+/// Ends the wait for an address that other hosts have to agree to; unless a `limit` is given, a
+/// little before Docker would.
+func withAllocationTimeout<Value: Sendable>(
+  _ limit: Duration = .seconds(20), _ body: @escaping @Sendable () async throws -> Value
+) async throws -> Value {
+  try await withThrowingTaskGroup(of: Value?.self) { group in
+    group.addTask { try await body() }
+    group.addTask {
+      try? await Task.sleep(for: limit)
+      return nil
+    }
+    defer { group.cancelAll() }
+    guard let first = try await group.next(), let value = first else {
+      throw ServiceError(
+        .unavailable, "no address yet; see `weft status ipam`")
+    }
+    return value
+  }
+}

@@ -1,0 +1,469 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlAPI
+import ControlPlane
+import FoundationEssentials
+import Inet
+package import Logging
+package import Reports
+
+/// Follows Docker's containers: gives them names, attaches those that want it by `WEAVE_CIDR` or
+/// were attached by hand, and takes back what removed ones had.
+///
+/// It has no answer to each kind of event. Whatever is heard of a container, what Docker says of it
+/// now is compared with what it has, and what is missing is done.
+package actor ContainerWatcher {
+  struct Name: Hashable {
+    let hostname: String
+    let address: IPv4Address
+  }
+
+  /// What a container had at the last look.
+  struct ContainerState {
+    let identifier: String
+    let sandbox: String?
+    let names: Set<Name>
+    /// Whether it was given name servers, so that those of Docker's settings do not count.
+    let hasOwnServers: Bool
+  }
+
+  let service: any DockerService
+  let engine: DockerEngineClient
+  private let networks: NetworkDriver
+  private let resolver: DockerDNSSync
+  let fixed: StaticIPReservations
+  private let stopped: StoppedContainers
+  let links: NamespaceSymlinks
+  private let logger: Logger
+  // All by short identifier.
+  private(set) var records: [String: DockerRecords.Container]
+  var known: [String: ContainerState] = [:]
+  /// Why a container is not as it wants to be; it is looked at again.
+  private var failures: [String: String] = [:]
+  /// Containers that are being changed, with who waits for a turn.
+  private var turns: [String: [CheckedContinuation<Void, Never>]] = [:]
+  /// By the endpoint's identifier.
+  var arrivals: [String: PendingEndpoint] = [:]
+  /// For how many looks in a row a container has had addresses and no interface.
+  var absences: [String: Int] = [:]
+
+  /// Containers that are looked at at a time.
+  private static let lookCountMax: Int = 16
+
+  /// Works for the Docker whose API is at `engineSocket` and whose daemon.json is at `settings`;
+  /// `directory` is that of our own socket.
+  package init(
+    _ service: any DockerService, _ driver: DockerDriver, called name: String,
+    records: DockerRecords,
+    engineSocket: String, settings: String, directory: String, logger: Logger
+  ) {
+    self.service = service
+    self.records = records.containers
+    self.logger = logger
+    networks = driver.networks
+    resolver = DockerDNSSync(service, settings: settings)
+    engine = DockerEngineClient(socketPath: engineSocket)
+    fixed = driver.fixed
+    stopped = StoppedContainers(engine, driver, called: name, logger: logger)
+    links = NamespaceSymlinks(directory: "\(directory)/\(DockerName.linkDirectory)")
+  }
+
+  // MARK: Following
+
+  /// Follows Docker, also through its restarts, until the task is cancelled.
+  package func run() async {
+    await resolver.readSettings()
+    async let retries: Void = checkEnvironment()
+    repeat {
+      await withTaskGroup(of: Void.self) { group in
+        var count = 0
+        for await news in engine.news() {
+          guard let identifiers = try? await containers(concernedBy: news) else { break }
+          for identifier in identifiers {
+            if count < Self.lookCountMax { count += 1 } else { await group.next() }
+            group.addTask { await self.reconcile(at: identifier) }
+          }
+        }
+      }
+    } while (try? await Task.sleep(for: .milliseconds(500))) != nil
+    await retries
+  }
+
+  /// Does every few seconds what no event asks for.
+  private func checkEnvironment() async {
+    var swarm = SwarmAddresses()
+    while (try? await Task.sleep(for: .seconds(5))) != nil {
+      for identifier in failures.keys { await reconcile(at: identifier) }
+      await resolver.readSettings()
+      if await fixed.isInUse { await stopped.reconcile() }
+      await releaseEnded()
+      await swarm.reconcile(service, engine)
+    }
+  }
+
+  private func containers(
+    concernedBy news: DockerEngineClient.Update
+  ) async throws(ServiceError) -> Set<String> {
+    if case .changed(let identifier) = news { return [Self.short(identifier)] }
+    await resolver.readSettings()
+    // Docker removes a network also if its driver does not answer.
+    for network in await networks.identifiers where try await !engine.hasNetwork(network) {
+      do { try await networks.forget(network) } catch {
+        logger.warning(
+          "network", metadata: ["network": "\(network)", "problem": "\(error.message)"])
+      }
+    }
+    await stopped.reconcile()
+    Task { [stopped] in await stopped.startFailed() }
+    let holding = await service.holders().compactMap { DockerName.container(linkedBy: $0.holder) }
+    return Set(try await engine.running().map(Self.short) + holding)
+      .union(records.keys).union(known.keys)
+  }
+
+  private func reconcile(at short: String) async {
+    guard !Task.isCancelled else { return }
+    do throws(ServiceError) {
+      // Not within its turn: a container's start waits for one, and this for that start.
+      let container = try await inspect(short)
+      let ours: [String: Bool] = await networks.internals
+      let isDetached: Bool = records[short]?.addresses.isEmpty == true
+      await resolver.record(
+        short, asksOnHost: container?.asksOnHost(among: ours, isDetached: isDetached) ?? false)
+      try await inTurn(of: short) { () throws(ServiceError) in
+        guard let container else { return try await forget(short) }
+        guard container.hasNamespace, NamespaceSymlinks.lives(container.State.Pid) else { return }
+        if !(await isAttached(short, in: NamespaceSymlinks.namespace(of: container.State.Pid))),
+          let wanted = try wishes(of: short, Self.wishes(in: container))
+        {
+          _ = try await attach(short, process: container.State.Pid, wanted)
+        }
+        if records[short]?.hosts != nil || (try? Self.wishes(in: container)) != nil {
+          await rewriteHosts(of: container)
+        }
+        try await name(container)
+      }
+      failures[short] = nil
+      // It may be a network that has gone, too.
+      if container == nil { await stopped.reconcile() }
+    } catch {
+      guard failures.updateValue(error.message, forKey: short) != error.message else { return }
+      logger.warning(
+        "container", metadata: ["container": "\(short)", "problem": "\(error.message)"])
+    }
+  }
+
+  /// What Docker says of a container, once that has no endpoint of another one.
+  private func inspect(_ short: String) async throws(ServiceError) -> DockerContainer? {
+    guard let container = try await engine.container(short) else { return nil }
+    return try await renewEndpoint(of: container) ? try await engine.container(short) : container
+  }
+
+  /// What a container is to have at a start: what was chosen for it goes before its environment.
+  func wishes(of short: String, _ own: [AddressArgument]?) -> [AddressArgument]? {
+    guard let record = records[short] else { return own }
+    return record.addresses.isEmpty ? nil : record.addresses.map { .address($0) }
+  }
+
+  static func wishes(
+    in container: DockerContainer
+  ) throws(ServiceError) -> [AddressArgument]? {
+    let isProxys = container.NetworkSettings.Networks?[ProxyEndpoint.network] != nil
+    let environment = (isProxys ? ["WEAVE_CIDR="] : []) + (container.Config.Env ?? [])
+    do { return try DockerAttachRequest.addresses(in: environment) } catch {
+      throw ServiceError(.invalidRequest, error.description)
+    }
+  }
+
+  /// Has a container's host name lead to its addresses on the overlay; a failure ends no start.
+  func rewrite(_ file: DockerHostsFile, of container: String, _ addresses: [IPv4Prefix]) {
+    let (own, more) = (addresses.map(\.address), records[Self.short(container)]?.hosts ?? [])
+    if (try? file.rewrite(for: container, own, more: more)) != nil { return }
+    // As a service of systemd we see Docker's data read-only.
+    do { try file.rewrite(for: container, own, more: more, below: "/proc/1/root") } catch {
+      logger.warning(
+        "container", metadata: ["container": "\(Self.short(container))", "problem": "\(error)"])
+    }
+  }
+
+  private func rewriteHosts(of container: DockerContainer) async {
+    let file = DockerHostsFile(
+      path: container.HostsPath ?? "", hostname: container.Config.Hostname,
+      domain: container.Config.Domainname)
+    rewrite(file, of: container.Id, await addresses(in: links.path(container.shortIdentifier)))
+  }
+
+  func isAttached(_ short: String, in namespace: String) async -> Bool {
+    guard links.leads(short, to: namespace) else { return false }
+    return await !addresses(in: links.path(short)).isEmpty
+  }
+
+  func addresses(in namespace: String?) async -> [IPv4Prefix] {
+    await service.attachments().filter { $0.netns == namespace && $0.vlan == nil }.flatMap(
+      \.addresses)
+  }
+
+  private func attach(
+    _ short: String, process: Int32, _ addresses: [AddressArgument],
+    as request: DockerAttachRequest? = nil
+  ) async throws(ServiceError) -> AttachmentReport {
+    try await relink(short, to: NamespaceSymlinks.namespace(of: process))
+    let interface = await attachment(of: short)?.interface ?? NamespaceSymlinks.interface
+    let wanted = AttachRequest(
+      netns: links.path(short), addresses: addresses, interface: interface,
+      names: [], isolated: request?.isolated ?? records[short]?.isolated,
+      multicastRoute: request?.multicastRoute ?? records[short]?.multicastRoute)
+    do { return try await service.control.attach(wanted) } catch { throw error.serviceError }
+  }
+
+  /// The interface that a container has by its link; Docker may have chosen its name.
+  func attachment(of short: String) async -> AttachmentReport? {
+    await service.attachments().first { $0.netns == links.path(short) }
+  }
+
+  func relink(_ short: String, to namespace: String) async throws(ServiceError) {
+    guard !links.leads(short, to: namespace) else { return }
+    // The interface of its last run may outlive that for a moment, with the same addresses.
+    links.remove(short)
+    _ = try? await service.detach(DetachRequest(netns: links.path(short)))
+    try links.make(short, to: namespace)
+  }
+
+  /// Gives a container its names and labels, and takes the names that it had from us before.
+  private func name(_ container: DockerContainer) async throws(ServiceError) {
+    let (short, sandbox) = (container.shortIdentifier, container.NetworkSettings.SandboxKey)
+    await service.record(
+      container.resolverOptions(among: await networks.internals),
+      inNamespaces: [sandbox, links.path(short)].compactMap(\.self))
+    var names: Set<Name> = []
+    if let domain = await service.nameService()?.domain {
+      for (namespace, chosen) in [(sandbox, nil), (links.path(short), records[short]?.names)] {
+        for address in await addresses(in: namespace).map(\.address) {
+          let hostnames = chosen ?? container.names(at: address, in: domain)
+          names.formUnion(hostnames.map { Name(hostname: $0, address: address) })
+        }
+      }
+    }
+    let gone = known[short]?.names.subtracting(names) ?? []
+    known[short] = ContainerState(
+      identifier: container.Id, sandbox: sandbox, names: names,
+      hasOwnServers: !container.servers.isEmpty)
+    for name in Array(gone) + Array(names) {
+      let request = NameRequest(
+        hostname: name.hostname, container: container.Id, addresses: [name.address])
+      do throws(ServiceError) {
+        if gone.contains(name) {
+          _ = try await service.removeNames(request)
+        } else {
+          try await service.addAlias(request)
+        }
+      } catch {
+        // Its labels are not to wait for a disk.
+        if error.isDone { continue }
+        // Docker takes names that DNS does not, and the container may have ended.
+        guard [.invalidRequest, .notFound].contains(error.kind) else { throw error }
+        logger.info("no name", metadata: ["container": "\(short)", "reason": "\(error.message)"])
+      }
+    }
+    var labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
+    labels[ProxyEndpoint.label] = nil
+    await service.introduce(
+      [sandbox, links.path(short)].compactMap(\.self), labels: Labels.usable(labels))
+  }
+
+  /// Takes back what a container had that Docker has removed.
+  private func forget(_ short: String) async throws(ServiceError) {
+    links.remove(short)
+    do { _ = try await service.detach(DetachRequest(netns: links.path(short))) } catch {
+      // An interface that stays has its addresses still.
+      guard error.kind != .failed else { throw error }
+    }
+    // Programs that know Weave Net ask for addresses by a container's identifier.
+    let named = await service.holders().map(\.holder).filter {
+      $0.hasPrefix(short) && $0.count == 64
+    }
+    for holder in [links.path(short)] + named {
+      try await service.takeBack(nil, of: holder)
+    }
+    try await record(nil, of: short)
+    known[short] = nil
+  }
+
+  func record(
+    _ record: DockerRecords.Container?, of short: String
+  ) async throws(ServiceError) {
+    guard records[short] != record else { return }
+    try await service.step { () throws(ServiceError) in
+      try await service.keep(container: record, as: short)
+    }
+    records[short] = record
+  }
+
+  /// Runs a change of a container when all earlier ones have ended.
+  func inTurn<Value: Sendable>(
+    of short: String, _ body: () async throws(ServiceError) -> Value
+  ) async throws(ServiceError) -> Value {
+    if turns[short] == nil {
+      turns[short] = []
+    } else {
+      await withCheckedContinuation { turns[short]?.append($0) }
+    }
+    defer {
+      if turns[short]?.isEmpty == false {
+        turns[short]?.removeFirst().resume()
+      } else {
+        turns[short] = nil
+      }
+    }
+    return try await body()
+  }
+
+  static func short(_ identifier: String) -> String {
+    String(identifier.prefix(DockerName.shortLength))
+  }
+}
+
+// MARK: - Requests
+
+extension ContainerWatcher {
+  /// Attaches a container, now and after each of its starts.
+  package func attach(_ request: DockerAttachRequest) async throws(ServiceError) -> AttachmentReport
+  {
+    if let process = request.pid {
+      let short = Self.short(request.container)
+      return try await inTurn(of: short) { () throws(ServiceError) in
+        // Docker may have done it, for the proxy's network.
+        if await isAttached(short, in: NamespaceSymlinks.namespace(of: process)),
+          let report = await attachment(of: short)
+        {
+          return report
+        }
+        // One that was detached by hand has what its environment says again.
+        if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
+        return try await attach(short, process: process, wishes(of: short, request.addresses) ?? [])
+      }
+    }
+    let container = try await running(request.container)
+    let short = container.shortIdentifier
+    try await service.checkNames(request.names ?? [])
+    return try await inTurn(of: short) { () throws(ServiceError) in
+      var report = try await attach(
+        short, process: container.State.Pid, request.addresses, as: request)
+      report.pid = container.State.Pid
+      var chosen = records[short] ?? .init(addresses: [])
+      chosen.addresses = report.addresses
+      chosen.names = request.names ?? chosen.names
+      if let more = request.labels { chosen.labels = (chosen.labels ?? [:]).merging(more) { $1 } }
+      // At its next start the addresses are as good as typed.
+      chosen.isolated = request.isolated ?? (report.isolated == true ? true : chosen.isolated)
+      chosen.multicastRoute = request.multicastRoute ?? chosen.multicastRoute
+      chosen.hosts = request.hosts ?? chosen.hosts
+      try await record(chosen, of: short)
+      if chosen.hosts != nil { await rewriteHosts(of: container) }
+      try await name(container)
+      return report
+    }
+  }
+
+  /// Takes addresses from a container for good, or all of them; returns what was taken.
+  package func detach(
+    _ request: DockerAttachRequest
+  ) async throws(ServiceError) -> [AttachmentReport] {
+    let container = try await running(request.container)
+    let (short, path) = (container.shortIdentifier, links.path(container.shortIdentifier))
+    let usual = await service.allocation()?.defaultSubnet
+    return try await inTurn(of: short) { () throws(ServiceError) in
+      let held = await addresses(in: path)
+      let meant = held.filter { prefix in
+        request.addresses.isEmpty
+          || request.addresses.contains { $0.means(prefix, defaultSubnet: usual) }
+      }
+      guard !meant.isEmpty else {
+        throw ServiceError(
+          .notFound,
+          "\(request.container) has no such address from `weft attach` or WEAVE_CIDR; `weft ps`"
+            + " lists what it has, and `docker network disconnect` takes it off a network")
+      }
+      let left = held.filter { !meant.contains($0) }
+      var chosen = DockerRecords.Container(addresses: left)
+      if !left.isEmpty {
+        let isIsolated = await service.attachments().contains {
+          $0.netns == path && $0.isolated == true
+        }
+        chosen = records[short] ?? .init(addresses: left, isolated: isIsolated ? true : nil)
+        chosen.addresses = left
+      }
+      try await record(chosen, of: short)
+      let ours: [String: Bool] = await networks.internals
+      await resolver.record(
+        short, asksOnHost: container.asksOnHost(among: ours, isDetached: left.isEmpty))
+      let taken = try await service.detach(
+        DetachRequest(
+          netns: path, addresses: meant, interface: await attachment(of: short)?.interface))
+      for prefix in meant {
+        _ = try? await service.removeNames(
+          NameRequest(container: container.Id, addresses: [prefix.address]))
+        try await service.takeBack(prefix.address, of: path)
+      }
+      return taken
+    }
+  }
+
+  private func running(_ name: String) async throws(ServiceError) -> DockerContainer {
+    guard let container = try await engine.container(name) else {
+      throw ServiceError(
+        .notFound,
+        "Docker has no container \(name); `docker ps` lists them, and --netns names a namespace")
+    }
+    guard container.hasNamespace else {
+      throw ServiceError(
+        .conflict,
+        """
+        \(name) is not running, or has no network namespace of its own; start it without --network \
+        host
+        """)
+    }
+    return container
+  }
+
+  /// The same request with identifier and addresses, if it names an attached container of Docker.
+  package func resolved(_ request: NameRequest) async -> NameRequest {
+    guard let name = request.container, DockerName.isName(name),
+      let container = try? await engine.container(name)
+    else { return request }
+    var held = await addresses(in: container.NetworkSettings.SandboxKey)
+    held += await addresses(in: links.path(container.shortIdentifier))
+    guard !held.isEmpty else { return request }
+    return NameRequest(
+      hostname: request.hostname, container: container.Id,
+      addresses: request.addresses.isEmpty ? held.map(\.address) : request.addresses)
+  }
+
+  /// The same attachments, with the identifiers of those that are Docker's.
+  package func identified(_ attachments: [AttachmentReport]) -> [AttachmentReport] {
+    let containers = Dictionary(known.map { ($1.sandbox, $0) }) { first, _ in first }
+    return attachments.map { attachment in
+      var attachment = attachment
+      attachment.container =
+        DockerName.container(linkedBy: attachment.netns) ?? containers[attachment.netns]
+      return attachment
+    }
+  }
+
+  /// What is wrong with containers and networks, and with the file of Docker's settings at a path.
+  package func problems(settings path: String) async -> [String] {
+    var found = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
+    found += await networks.problems
+    let deaf = known.filter { !$1.names.isEmpty && !$1.hasOwnServers }.keys.sorted()
+    guard let first = deaf.first, let exposed = await service.nameService()?.addresses
+    else { return found }
+    let servers: [JSONValue]
+    do { servers = try JSONValue(file: path)["dns"].elements } catch { return found + ["\(error)"] }
+    let ours = [DNSStatusReport.resolverAddress] + exposed.map(\.address)
+    guard !ours.contains(where: { servers.contains(.text("\($0)")) }) else { return found }
+    return found + [
+      "Docker does not ask weftd for the names of other hosts' containers, as for \(first); create"
+        + " containers after `eval $(weft env)` (with compose: up --force-recreate), or run"
+        + " `weft env --install` and restart Docker"
+    ]
+  }
+}

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import FoundationEssentials
+import Inet
+import Reports
+
+/// What is done before and after Docker creates a container.
+struct CreateInterceptor {
+  /// What goes to Docker in the place of a request's body.
+  struct RewrittenRequest {
+    let body: [UInt8]
+    /// Whether the container is to be connected with the `ProxyNetwork` then.
+    let isJoining: Bool
+  }
+
+  /// What is read of `docker inspect`.
+  private struct InspectResponse: Decodable {
+    struct Configuration: Decodable {
+      let Hostname: String?
+      let Domainname: String?
+      let Env: [String]?
+    }
+
+    struct Settings: Decodable {
+      struct Endpoint: Decodable {}
+
+      let Networks: [String: Endpoint]?
+    }
+
+    let Name: String
+    let Config: Configuration
+    let NetworkSettings: Settings
+  }
+
+  private let settings: ProxySettings
+  private let docker: DockerClient
+  /// Docker before 25 makes two networks of one name for two who ask at once.
+  private let lockPath: String
+
+  init(_ settings: ProxySettings, lockPath: String) {
+    self.settings = settings
+    self.lockPath = lockPath
+    docker = DockerClient(socketPath: settings.engineSocket)
+  }
+
+  /// Nil if the request is to pass as it is.
+  func change(_ message: BufferedMessage) throws(ProxyError) -> RewrittenRequest? {
+    guard var request = CreateRequest(target: message.head.target, body: message.content),
+      let networks = request.networks, let isOnOverlay = try hasOverlay(among: networks)
+    else { return nil }
+    let isAsked: Bool = request.environment.contains { $0.hasPrefix("WEAVE_CIDR=") }
+    if isAsked, try Self.wishes(in: request.environment) == nil { return nil }
+    // Whoever makes networks keeps containers apart by them, which the overlay would undo.
+    let isJoining: Bool = isAsked || settings.attachesAll && networks == ["bridge"]
+    guard isJoining || isOnOverlay else { return nil }
+    if let domain = try domain(), settings.setsResolver {
+      request.put(resolver: DNSStatusReport.resolverAddress)
+      if isJoining {
+        request.putHostName(in: domain)
+        request.put(label: ProxyEndpoint.label)
+      }
+    }
+    return (try? JSONCoding.compact(request.body)).map {
+      RewrittenRequest(body: Array($0), isJoining: isJoining)
+    }
+  }
+
+  private static func wishes(in environment: [String]) throws(ProxyError) -> [AddressArgument]? {
+    do { return try DockerAttachRequest.addresses(in: ["WEAVE_CIDR="] + environment) } catch {
+      throw ProxyError(400, error.description)
+    }
+  }
+
+  /// Whether one is Weft's and no VLAN; nil if one is not there, or gives no network of one's own.
+  private func hasOverlay(among networks: some Sequence<String>) throws(ProxyError) -> Bool? {
+    var isFound: Bool = false
+    for name in networks where name != "bridge" {
+      guard let network: DockerClient.Network = try docker.network(name),
+        network.Driver != "host", network.Driver != "null"
+      else { return nil }
+      let isOurs: Bool = network.Driver == settings.driver || network.Driver.hasPrefix("weft-swarm")
+      if isOurs, network.Options?["parent"] == nil { isFound = true }
+    }
+    return isFound
+  }
+
+  /// That of containers' names, without its dot; nil if weftd answers no container's queries.
+  private func domain() throws(ProxyError) -> String? {
+    let client = ControlClient(socketPath: settings.daemonSocket)
+    do {
+      guard try client.call(API.dnsAddressAndPort).hasSuffix(":53") else { return nil }
+      return try client.call(API.domain).split(separator: ".").joined(separator: ".")
+    } catch {
+      if case .refused(404, _) = error { return nil }
+      throw ProxyError(
+        503, "\(error); for a container without Weft run: eval $(weft env --restore)")
+    }
+  }
+
+  /// Connects the container that Docker's answer names; if that fails it is removed.
+  func join(_ answer: BufferedMessage) throws(ProxyError) {
+    let created: JSONValue? = try? JSONCoding.decode(JSONValue.self, from: Data(answer.content))
+    guard let identifier = created?["Id"].string, DockerName.isIdentifier(identifier) else {
+      throw ProxyError(502, "Docker's response has no container ID")
+    }
+    // Docker 28.0, with version 1.48 of the API, began to make the namespace first.
+    let version: String = answer.head.values(of: "api-version").first ?? ""
+    let isLate: Bool = Int(version.trimmingPrefix("1.")).map { $0 < 48 } ?? false
+    do { try join(identifier, hasLateNamespace: isLate) } catch {
+      _ = try? docker.send("DELETE", "/containers/\(identifier)?v=1")
+      throw error
+    }
+  }
+
+  private func join(_ identifier: String, hasLateNamespace: Bool) throws(ProxyError) {
+    // Its image may have WEAVE_CIDR, too, and Docker may have chosen its name.
+    guard let container: InspectResponse = try docker.get("/containers/\(identifier)/json"),
+      let addresses = try Self.wishes(in: container.Config.Env ?? [])
+    else { return }
+    let network = ProxyNetwork(docker, driver: settings.driver)
+    var root: String? = try network.dataRoot()
+    if root == nil {
+      let lock: Descriptor? = try? Descriptor.locking(lockPath, isWaiting: true)
+      defer { lock?.close() }
+      root = try network.dataRoot()
+      if root == nil { root = try network.create() }
+    }
+    // Docker refuses to set an interface up whose subnet reaches into that of another one.
+    let isOnOverlay: Bool? = try hasOverlay(among: (container.NetworkSettings.Networks ?? [:]).keys)
+    let endpoint = ProxyEndpoint(
+      container: identifier, addresses: addresses,
+      name: String(container.Name.trimmingPrefix("/")),
+      hosts: DockerHostsFile(
+        path: "\(root ?? "")/containers/\(identifier)/hosts",
+        hostname: container.Config.Hostname, domain: container.Config.Domainname),
+      isMoved: hasLateNamespace && isOnOverlay != true)
+    try network.connect(identifier, options: endpoint.options)
+  }
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Finds the end of a body, by its length or its chunks (RFC 9112, 6.2 and 7.1).
+struct HTTPBodyParser {
+  /// What comes next in the stream.
+  enum Step: Equatable {
+    /// So many bytes of the body, which need not have arrived; `content` are those without framing.
+    case piece(count: Int, content: Range<Int>)
+    case incomplete
+    case malformed
+    case end
+  }
+
+  private enum ParserState {
+    case whole(length: Int)
+    case chunk, trailer, end
+  }
+
+  /// Bytes of the longest line before a chunk or after the last one, as in Docker.
+  private static let lineLengthMax: Int = 4096
+
+  private var place: ParserState
+
+  /// A body of chunks.
+  init() { place = .chunk }
+
+  /// A body of so many bytes.
+  init(length: Int) { place = length == 0 ? .end : .whole(length: length) }
+
+  /// Looks at what has arrived behind the last piece.
+  mutating func next(in bytes: ArraySlice<UInt8>) -> Step {
+    if case .end = place { return .end }
+    if case .whole(let length) = place {
+      place = .end
+      return .piece(count: length, content: 0..<length)
+    }
+    guard let end = bytes.prefix(Self.lineLengthMax).firstIndex(of: HTTPMessageHead.lineFeed) else {
+      return bytes.count < Self.lineLengthMax ? .incomplete : .malformed
+    }
+    let line: ArraySlice<UInt8> = bytes[...end]
+    if case .trailer = place {
+      if HTTPMessageHead.trimmed(line).isEmpty { place = .end }
+      return .piece(count: line.count, content: 0..<0)
+    }
+    let digits: ArraySlice<UInt8> = HTTPMessageHead.trimmed(line.prefix { $0 != UInt8(ascii: ";") })
+    guard let size = Int(HTTPMessageHead.text(digits), radix: 16), 0..<(1 << 60) ~= size else {
+      return .malformed
+    }
+    if size == 0 { place = .trailer }
+    return .piece(
+      count: line.count + (size == 0 ? 0 : size + 2), content: line.count..<line.count + size)
+  }
+}
+
+/// A message that is kept back until all of it has arrived.
+struct BufferedMessage {
+  /// How far it is.
+  enum Progress { case incomplete, complete, malformed, tooLong }
+
+  /// Bytes of the longest one, with head and framing.
+  static let lengthMax: Int = 16 << 20
+
+  let head: HTTPMessageHead
+  /// Its body so far, without framing.
+  private(set) var content: [UInt8] = []
+  /// Its bytes so far.
+  private(set) var length: Int
+  private var frames: HTTPBodyParser
+
+  init(_ head: HTTPMessageHead, length: Int, _ frames: HTTPBodyParser) {
+    self.head = head
+    self.length = length
+    self.frames = frames
+  }
+
+  /// Reads on in bytes that begin with its head.
+  mutating func read(_ bytes: [UInt8]) -> Progress {
+    while true {
+      var after: HTTPBodyParser = frames
+      switch after.next(in: bytes[length...]) {
+      case .end: return .complete
+      case .incomplete: return .incomplete
+      case .malformed: return .malformed
+      case .piece(let count, let part):
+        guard count <= Self.lengthMax - length else { return .tooLong }
+        guard length + count <= bytes.count else { return .incomplete }
+        content += bytes[length + part.lowerBound..<length + part.upperBound]
+        (frames, length) = (after, length + count)
+      }
+    }
+  }
+}

@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CPrograms
+import CXDP
+import Forwarding
+import Glibc
+package import HostNetwork
+import Tables
+
+/// The programs of `bpf/fastpath.bpf.c`, loaded, with their maps.
+///
+/// Sound: the object is only read after `init`, and closed once, with this value. A `KernelMap` is
+/// made only where the kernel's sizes of keys and values are those of its types.
+@safe
+package final class TCPrograms: @unchecked Sendable {
+  /// A program, by its name.
+  enum Program: String {
+    case station = "weft_station"
+    case puntSink = "weft_detour"
+    case outer = "weft_outer"
+    case decapsulated = "weft_opened"
+    case tunnel = "weft_tunnel"
+    case datagram = "weft_datagram"
+  }
+
+  private let object: OpaquePointer
+  /// The memory of the `PuntBacklogs`.
+  let backlogs: WordMemory
+
+  var interfaces: KernelMap<UInt32, UInt32> { map("interfaces") }
+  var ports: KernelMap<UInt32, cprograms_port> { map("ports") }
+  var stations: KernelMap<UInt64, cprograms_station> { map("stations") }
+  var paths: KernelMap<UInt32, cprograms_path> { map("ways") }
+  var sources: KernelMap<cprograms_source_key, cprograms_source> { map("sources") }
+  var ipv6Paths: KernelMap<UInt32, cprograms_ipv6_path> { map("ipv6_ways") }
+  var ipv6Sources: KernelMap<cprograms_ipv6_source_key, cprograms_source> { map("ipv6_sources") }
+  var addresses: KernelMap<cprograms_overlay_address, UInt32> { map("addresses") }
+  var associations: KernelMap<cprograms_security_association, UInt32> { map("associations") }
+  var tunnels: KernelMap<UInt32, cprograms_tunnel> { map("tunnels") }
+  var guards: KernelMap<UInt32, cprograms_guard> { map("guards") }
+  var isolationParameters: KernelMap<UInt32, cprograms_guard_terms> { map("guard_terms") }
+  var lease: KernelMap<UInt32, cprograms_lease> { map("lease_2") }
+  var tracking: KernelMap<UInt32, cprograms_tracking> { map("tracking") }
+  var filtered: KernelMap<UInt32, UInt32> { map("filtered") }
+  var targets: KernelMap<UInt64, UInt32> { map("targets") }
+  var connections: KernelMap<UInt32, cprograms_connection> { map("connections_1") }
+  /// These two hold a map each, which is written by its descriptor.
+  var flowTable: KernelMap<UInt32, UInt32> { map("flow_table") }
+  var captureRing: KernelMap<UInt32, UInt32> { map("capture_ring") }
+  var captureLosses: KernelMap<UInt32, UInt64> { map("capture_losses") }
+  /// The descriptor of a map that `CaptureBuffers` write.
+  var captureTerms: Int32 { unsafe bpf_object__find_map_fd_by_name(object, "capture_terms") }
+
+  fileprivate static let silence: Void = ctraffic_silence()
+
+  /// What this kernel lacks for them, as a clause; nil if it has the newest of what they need.
+  package static var lack: String? {
+    ctraffic_tells_marks() ? nil : "SO_RCVMARK of Linux 5.19 is missing"
+  }
+
+  /// Has the kernel check and load them.
+  package init() throws(HostNetworkError) {
+    if let lack = Self.lack {
+      throw .system(
+        SystemError(call: "setsockopt", errno: ENOPROTOOPT, subject: "the fast path", detail: lack))
+    }
+    _ = Self.silence
+    let file = unsafe cprograms_fastpath()
+    let opened = unsafe bpf_object__open_mem(file.bytes, Int(file.size), nil)
+    unsafe ctraffic_inherit(opened, "connections_1")
+    let result = unsafe opened.map { unsafe bpf_object__load($0) } ?? -errno
+    guard let loaded = unsafe opened, result == 0 else {
+      unsafe bpf_object__close(opened)
+      throw .system(SystemError(call: "bpf", errno: -result, subject: "tc programs"))
+    }
+    do {
+      let map: Int32 = unsafe bpf_object__find_map_fd_by_name(loaded, "backlogs")
+      backlogs = try PuntBacklogs.memory(in: .kernel(map))
+    } catch {
+      unsafe bpf_object__close(opened)
+      throw .system(SystemError(call: error.call, errno: error.number, subject: "a BPF map"))
+    }
+    unsafe object = loaded
+  }
+
+  deinit { unsafe bpf_object__close(object) }
+
+  func map<Key, Value>(_ name: String) -> KernelMap<Key, Value> {
+    let found = unsafe bpf_object__find_map_by_name(object, name)
+    precondition(
+      unsafe found != nil && bpf_map__key_size(found) == MemoryLayout<Key>.size
+        && bpf_map__value_size(found) == MemoryLayout<Value>.size, "a map as bpf/ declares it")
+    return KernelMap(descriptor: unsafe bpf_map__fd(found))
+  }
+
+  /// What was counted for a port by each processor; nothing if it cannot be read.
+  func counts(of port: UInt32) -> [cprograms_counts] {
+    values(of: map("counts"), at: port, zero: cprograms_counts())
+  }
+
+  /// Frames that have come out of the decap device.
+  var deliveredCount: UInt64 { values(of: map("opened"), at: 0, zero: UInt64(0)).reduce(0, +) }
+
+  /// Those of a map that has one for each processor, of a multiple of 8 bytes.
+  private func values<Value>(
+    of map: KernelMap<UInt32, Value>, at key: UInt32, zero: Value
+  ) -> [Value] {
+    let count = Int(libbpf_num_possible_cpus())
+    guard count > 0 else { return [] }
+    var values = [Value](repeating: zero, count: count)
+    return unsafe bpf_map_lookup_elem(map.descriptor, [key], &values) == 0 ? values : []
+  }
+
+  /// That of a program; valid as long as this value lives.
+  func descriptor(of program: Program) -> Int32 {
+    unsafe bpf_program__fd(bpf_object__find_program_by_name(object, program.rawValue))
+  }
+
+  /// Has a program judge all that arrives at an interface, also after this process has ended;
+  /// returns whether a place for filters, a hook, had to be made.
+  @discardableResult
+  func attach(
+    _ program: Program, to index: Int32, named name: String
+  ) throws(HostNetworkError) -> Bool {
+    let result = ctraffic_attach(index, descriptor(of: program))
+    guard result < 0 else { return result == 1 }
+    throw .system(
+      SystemError(
+        call: "tc filter", errno: -result, subject: name,
+        detail: "it needs sch_ingress and cls_bpf, and priority 7 at its ingress"))
+  }
+
+  /// Whether an interface has one of our programs.
+  static func isAttached(to index: Int32) -> Bool { ctraffic_is_attached(index) == 1 }
+
+  /// Takes it off; one that stays lets all pass once its lease has ended.
+  ///
+  /// The hook goes only if no other filter has come to it.
+  static func detach(from index: Int32, withHook: Bool = false) {
+    _ = silence
+    ctraffic_detach(index)
+    if withHook { ctraffic_remove_idle_hook(index) }
+  }
+}
+
+/// A map that programs read; valid as long as its `TCPrograms` live, or until it is closed.
+struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
+  let descriptor: Int32
+
+  fileprivate init(descriptor: Int32) { self.descriptor = descriptor }
+
+  /// Opens the one of a name that our filter at an interface uses, whoever has loaded that; nil if
+  /// there is none with keys and values of these sizes.
+  init?(named name: String, at interface: Int32) {
+    _ = TCPrograms.silence
+    descriptor = unsafe ctraffic_open_map(
+      interface, name, UInt32(MemoryLayout<Key>.size), UInt32(MemoryLayout<Value>.size))
+    if descriptor < 0 { return nil }
+  }
+
+  /// An entry; one that cannot be written is removed, so that no old value holds in its place.
+  subscript(key: Key) -> Value? {
+    get {
+      unsafe withUnsafeTemporaryAllocation(of: Value.self, capacity: 1) { value in
+        unsafe bpf_map_lookup_elem(descriptor, [key], value.baseAddress) == 0 ? value[0] : nil
+      }
+    }
+    nonmutating set {
+      if let newValue, unsafe bpf_map_update_elem(descriptor, [key], [newValue], 0) == 0 { return }
+      unsafe bpf_map_delete_elem(descriptor, [key])
+    }
+  }
+}
+
+extension KernelMap where Key: FixedWidthInteger {
+  /// All entries; of a map that changes meanwhile, those that stay and some of the others.
+  var entries: [Key: Value] {
+    var (found, key): ([Key: Value], Key) = ([:], 0)
+    var result: Int32 = unsafe bpf_map_get_next_key(descriptor, nil, &key)
+    // The kernel begins anew after a key that was removed, which must not go on for ever.
+    for _ in 0..<1 << 19 {
+      guard result == 0 else { break }
+      found[key] = self[key]
+      result = unsafe bpf_map_get_next_key(descriptor, [key], &key)
+    }
+    return found
+  }
+}
+
+extension cprograms_path {
+  /// The outer headers.
+  var bytes: [UInt8] { unsafe withUnsafeBytes(of: outer) { unsafe Array($0) } }
+
+  /// Takes the outer headers' bytes, as far as they fit.
+  init(outer bytes: [UInt8], lengthMax: Int, copiedClass: UInt8) {
+    self.init()
+    copied_class = copiedClass
+    length_max = UInt16(clamping: lengthMax)
+    unsafe withUnsafeMutableBytes(of: &outer) { unsafe $0.copyBytes(from: bytes.prefix($0.count)) }
+  }
+}
+
+extension cprograms_patterns {
+  /// Takes as many as fit.
+  init(_ all: [cprograms_pattern]) {
+    self.init()
+    let taken = all.prefix(Int(CPROGRAMS_PATTERN_COUNT))
+    count = UInt64(taken.count)
+    unsafe withUnsafeMutableBytes(of: &at) { target in
+      unsafe taken.withUnsafeBytes { unsafe target.copyMemory(from: $0) }
+    }
+  }
+}

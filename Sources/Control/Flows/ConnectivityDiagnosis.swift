@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Policy
+package import Reports
+
+/// Why somebody does not reach somebody else, as far as one host can tell: the answer to
+/// `POST /diagnosis`.
+package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
+  /// One thing that was looked at.
+  package struct Finding: Codable, Equatable, Sendable {
+    /// What it means for the connection.
+    package enum Level: String, Codable, Sendable {
+      case ok, note, problem
+    }
+
+    /// What it means for the connection.
+    package let level: Level
+    /// `name`, `service`, `subnet`, `policy`, `host` or `traffic`.
+    package let topic: String
+    /// What was found, and what to do about it.
+    package let sentence: String
+  }
+
+  /// In the order in which a connection meets them.
+  package private(set) var findings: [Finding] = []
+
+  /// One without findings.
+  package init() {}
+
+  /// Whether something is in the way.
+  package var hasProblem: Bool { findings.contains { $0.level == .problem } }
+
+  /// A line for each finding.
+  package var text: String {
+    var table = TextTable([.left, .left, .left])
+    for one in findings {
+      table.append([
+        one.level == .problem ? "PROBLEM" : one.level.rawValue, one.topic, one.sentence,
+      ])
+    }
+    return table.text()
+  }
+
+  private mutating func add(_ level: Finding.Level, _ topic: String, _ sentence: String) {
+    let finding = Finding(level: level, topic: topic, sentence: sentence)
+    if !findings.contains(finding) { findings.append(finding) }
+  }
+
+  /// A question cannot be answered; that may be the fault of hosts which are not heard.
+  package mutating func record(unanswerable reason: String, connections: [ConnectionReport]) {
+    add(.problem, "name", reason)
+    for one in connections.filter({ $0.state != .established && $0.via == nil }).prefix(8) {
+      record(host: one.peer?.nickname ?? one.address ?? "a peer", reachedBy: [one])
+    }
+  }
+
+  /// The server is a service of Weft.
+  package mutating func record(
+    _ report: BalancedServiceReport, port: UInt16, isUDP: Bool, title: (IPv4Address) -> String
+  ) {
+    let (name, ports): (String, [PortMapping]) = (report.service.name, report.service.ports)
+    guard ports.contains(where: { $0.port == port && $0.isUDP == isUDP }) else {
+      let all: String = ports.map(\.rawValue).joined(separator: ", ")
+      return add(.problem, "service", "\(name) does not have this port; it has \(all)")
+    }
+    let upCount: Int = report.replicas.count { $0.state == .up }
+    if upCount > 0, report.service.check == nil {
+      return add(
+        .note, "service",
+        "the \(report.replicas.count) replicas of \(name) have no health check, so dead ones also "
+          + "get connections; run `weft service update \(name) --check tcp`")
+    }
+    add(
+      upCount > 0 ? .ok : .problem, "service",
+      report.replicas.isEmpty
+        ? "\(name) has no replica; `weft service ls` shows its selectors"
+        : "\(upCount) of the \(report.replicas.count) replicas of \(name) are up")
+    for replica in report.replicas.filter({ $0.state != .up }).prefix(8) {
+      let reason: String =
+        switch replica.state {
+        case .failing: "fails its health check; check that its process is running and listening"
+        case .unreachable: "is on a host that has left the mesh"
+        default: "has not been checked yet"
+        }
+      add(
+        upCount > 0 ? .note : .problem, "service", "the replica \(title(replica.address)) \(reason)"
+      )
+    }
+  }
+
+  /// A container of this host has to send to an address.
+  package mutating func record(
+    _ own: [AttachmentReport], called name: String, sendingTo other: IPv4Address, of title: String
+  ) {
+    for one in own where one.state == .down {
+      add(.problem, "subnet", "the interface of \(name) is down: \(one.detail)")
+    }
+    record(
+      own.compactMap(\.gateway), in: own.flatMap(\.addresses), called: name, sendingTo: other,
+      of: title)
+  }
+
+  private mutating func record(
+    _ gateways: [IPv4Address], in subnets: [IPv4Prefix], called name: String,
+    sendingTo other: IPv4Address, of title: String
+  ) {
+    if let shared = subnets.first(where: { $0.contains(other) }) {
+      return add(.ok, "subnet", "\(title) is in the subnet of \(name), \(Self.subnet(shared))")
+    }
+    let fact: String =
+      "\(title) has \(other), which is outside the subnet of \(name),"
+      + " \(subnets.map(Self.subnet).joined(separator: " and "))"
+    guard let gateway = gateways.first else {
+      return add(.problem, "subnet", "\(fact); attach both to one subnet")
+    }
+    add(
+      .note, "subnet",
+      "\(fact); it is reachable only if the gateway \(gateway) forwards the traffic")
+  }
+
+  /// Each end has the other in its subnets, or neither; where one lies within the other, it is not
+  /// so.
+  package mutating func record(
+    _ ends: [(title: String, address: IPv4Address, subnets: [IPv4Prefix])]
+  ) {
+    for (own, other) in zip(ends, ends.reversed())
+    where !own.subnets.isEmpty && other.subnets.contains(where: { $0.contains(own.address) })
+      && !own.subnets.contains(where: { $0.contains(other.address) })
+    {
+      findings.removeAll { $0.topic == "subnet" && $0.level == .ok }
+      record([], in: own.subnets, called: own.title, sendingTo: other.address, of: other.title)
+    }
+  }
+
+  private static func subnet(_ prefix: IPv4Prefix) -> String {
+    "\(prefix.network)/\(prefix.length)"
+  }
+
+  /// What policies say.
+  package mutating func record(_ answer: PolicyTestResult, from client: String, to server: String) {
+    let ends = [(client, answer.verdict.egress), (server, answer.verdict.ingress)]
+    for (name, end) in ends where !end.admits {
+      add(
+        .problem, "policy",
+        "refused at \(name): \(end.rule ?? ""); add a rule that admits \(client) to \(server)"
+          + (answer.to.port == 0 ? "" : " at port \(answer.to.port)"))
+    }
+    guard answer.verdict.admits else { return }
+    let rules: String = ends.compactMap(\.1.rule).joined(separator: " and ")
+    add(.ok, "policy", rules.isEmpty ? "no policy restricts them" : "admitted by \(rules)")
+  }
+
+  /// What policies would say if those that only report were in force.
+  package mutating func record(tried verdict: PolicyVerdict) {
+    guard let end = [verdict.egress, verdict.ingress].first(where: { !$0.admits }) else { return }
+    add(.note, "policy", "a report-only policy would refuse it: \(end.rule ?? "")")
+  }
+
+  /// One end is on another host.
+  package mutating func record(host: String, reachedBy connections: [ConnectionReport]) {
+    if let direct = connections.first(where: { $0.state == .established }) {
+      guard direct.silent != true else {
+        return add(
+          .problem, "host", "heartbeats from \(host) have just stopped; try again in 10 s")
+      }
+      return add(.ok, "host", "frames pass to \(host), by \(direct.overlay ?? "its connection")")
+    }
+    if let via = connections.compactMap(\.via).first {
+      return add(.ok, "host", "frames pass to \(host), through \(via.nickname)")
+    }
+    if connections.contains(where: { $0.state == .restarting }) {
+      return add(.note, "host", "weftd on \(host) is restarting")
+    }
+    let pending: ConnectionReport? = connections.first { $0.state == .pending }
+    if let pending, pending.silent != true {
+      return add(
+        .problem, "host",
+        "\(host) answers on TCP only; open the mesh's UDP ports, usually 6783 and 6784, in every "
+          + "firewall between the two hosts")
+    }
+    let problem: String? =
+      pending == nil
+      ? connections.map(\.problem).first { !$0.isEmpty } : "it stopped responding on TCP"
+    add(
+      .problem, "host",
+      "there is no connection with \(host)\(problem.map { " (\($0))" } ?? ""); check that weftd is "
+        + "running there and that no firewall blocks the mesh's ports, usually 6783 and 6784")
+  }
+
+  /// Neither end is on this host.
+  package mutating func recordOtherHosts() {
+    add(
+      .note, "host",
+      "neither is on this host; run this on one of their hosts to check subnets and traffic")
+  }
+
+  /// What became of the latest connection with each server; none if there was none.
+  package mutating func record(latest flows: [FlowReport], wasRecording: Bool) {
+    if flows.isEmpty {
+      add(
+        .note, "traffic",
+        (wasRecording
+          ? "no matching connection was seen recently" : "connections are recorded from now on")
+          + "; try to connect, then run this again")
+    }
+    for flow in flows {
+      let start: String =
+        "the connection to \(flow.server.title) at \(flow.time.dropFirst(11).prefix(8)) UTC"
+      switch (flow.verdict, flow.state) {
+      // Whether a policy refuses the next one is a finding of its own.
+      case (.refused, _): add(.note, "traffic", "\(start) was refused: \(flow.rule ?? "")")
+      case (.dropped, _):
+        add(.problem, "traffic", "\(start) was dropped as \(flow.dropReason ?? "")")
+      case (_, .rejected):
+        add(.problem, "traffic", "\(start) was reset: nothing is listening on that port")
+      case (_, .unanswered):
+        add(flow.transport == "tcp" ? .problem : .note, "traffic", "\(start) got no answer")
+      default:
+        add(
+          hasProblem ? .note : .ok, "traffic", "\(start) was \(hasProblem ? "still " : "")answered")
+      }
+    }
+  }
+}
+
+extension ConnectionReport {
+  /// Whether it is a target that leads to this host, as where all hosts have one list of peers.
+  package var isWithOurselves: Bool { problem.hasPrefix("this is ourselves") }
+}

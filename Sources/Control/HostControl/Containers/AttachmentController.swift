@@ -1,0 +1,583 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+package import ControlEvents
+package import ControlTypes
+package import Forwarding
+internal import HostNetwork
+package import Inet
+internal import Logging
+package import Mesh
+package import Reports
+
+/// The containers on the switch, and the port of each.
+///
+/// Owns the ports from 2 on. What others do to the interfaces is followed by comparing: upon any
+/// event that may concern one, and slowly without one, what is there is compared with its record
+/// (`InterfaceDrift`), and what is missing is done.
+package final class AttachmentController: Component {
+  /// Containers that are looked at in a second without a reason, one after the other.
+  private static let checksPerSecond = 8
+
+  private let dependencies: Dependencies
+  /// Those of the file as it was at the start, for ports that are taken over.
+  private let devices: [DPDKDevice]
+  /// Nil if containers have no names.
+  private let resolver: IPv4Prefix?
+  private var maker: InterfaceFactory
+  private var faults: PortFaultInjection
+  private var overlayMTU = 0
+  private var attachments: [PortIndex: ContainerAttachment] = [:]
+  /// Where the slow look at all containers goes on.
+  private var nextCheck: UInt16 = 0
+  private var conflicts = AddressConflicts()
+  /// Why a pair that was to be detached is still there, by port.
+  private var refusals: [PortIndex: HostNetworkError] = [:]
+  private var losses = LossCounts()
+  private var firstFilters = ExistingConnectionScanner()
+
+  /// What was taken from us since the start.
+  private struct LossCounts {
+    var attachments: UInt64 = 0
+    var addresses: UInt64 = 0
+  }
+
+  package init(
+    _ options: ControlPlaneOptions, random: any RandomNumberGenerator & Sendable,
+    _ dependencies: Dependencies
+  ) {
+    self.dependencies = dependencies
+    devices = options.config.ports.compactMap(\.dpdk)
+    resolver = options.names.map { _ in DNSStatusReport.resolverAddresses }
+    maker = InterfaceFactory(random: random, dependencies)
+    faults = PortFaultInjection(options.config.faults, dependencies)
+  }
+
+  // MARK: Events
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .underlay(let facts): overlayMTU = facts.overlayMTU
+    case .faults(let wanted):
+      faults.set(wanted)
+      for port in attachments.keys { applyFaults(to: port) }
+    case .portOpened(let port, _): if attachments[port] != nil { applyFaults(to: port) }
+    case .portClosing(let port): close(port, at: now, &outbox)
+    case .hostChanged(let events):
+      reconcile(at: events.flatMap(attachments.ports(concernedBy:)), at: now, &outbox)
+    case .containersChanged(let events):
+      reconcile(at: events.flatMap(attachments.ports(concernedBy:)), at: now, &outbox)
+      for port in Set(events.flatMap(attachments.ports(reroutedBy:))) { readRoutes(port, &outbox) }
+    case .attached(let report):
+      if let port = port(behind: report.hostInterface) { readRoutes(port, &outbox) }
+    case .filters(let filters):
+      firstFilters.track(Set(filters.keys), attachments, dependencies, &outbox)
+    case .second:
+      firstFilters.isAsking = true
+      checkEnvironment(at: now, &outbox)
+      guard !conflicts.rivals.isEmpty else { return }
+      let held = Set(attachments.values.flatMap { $0.interface.record.addresses.map(\.address) })
+      let due = conflicts.track(held: held.contains, now: now.seconds)
+      if !due.isEmpty { outbox.send(.hostPort(.askFor(due))) }
+    default: break
+    }
+  }
+
+  package func handle(
+    _ request: AttachmentsRequest, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    switch request {
+    case .recheck(let ports): reconcile(at: ports, at: now, &outbox)
+    case .claims(let claims):
+      for claim in claims {
+        guard let holder = attachments.holder(of: claim.address),
+          claim.mac != holder.interface.record.mac
+        else { continue }
+        outbox.send(.tables(.claimed(claim, holder: holder.port)))
+      }
+    case .rival(let claim): record(claim, at: now)
+    }
+  }
+
+  private func applyFaults(to port: PortIndex) {
+    faults.apply(
+      to: port, configuredAs: FaultInjectionRule.containers, interface: interfaceName(of: port))
+  }
+
+  /// Routes that cannot be read, as the namespace's path is gone, count as none.
+  private func readRoutes(_ port: PortIndex, _ outbox: inout EventOutbox) {
+    guard let attachment = attachments[port], attachment.departure == nil else { return }
+    let routes = (try? dependencies.host.routes(of: attachment.interface)) ?? ContainerRoutes()
+    attachments[port]?.routes = routes
+    if routes.gateway != attachment.routes.gateway { attachment.mirror(dependencies) }
+    guard routes.isOnlyWayOut != attachment.routes.isOnlyWayOut else { return }
+    outbox.send(.onlyWayOut(port, routes.isOnlyWayOut))
+  }
+
+  // MARK: Start
+
+  /// Serves again what a predecessor that died, or was told to keep its attachments, left behind,
+  /// and removes what it left half made.
+  ///
+  /// Throws if it cannot be listed: to go on would be to forget their labels and addresses.
+  package func takeOver(_ outbox: inout EventOutbox) throws(ControlPlaneError) {
+    let logger = dependencies.logger
+    let listing: AttachmentListing
+    do { listing = try dependencies.host.attachments() } catch { throw .host(error) }
+    do {
+      for name in try dependencies.host.removeUnfinished(of: listing) {
+        logger.notice("incomplete interface removed", metadata: ["interface": "\(name)"])
+      }
+    } catch {
+      logger.error("cannot remove incomplete interfaces", metadata: ["problem": "\(error)"])
+    }
+    // A predecessor's programs, and its entries of conntrack, know ports by their numbers.
+    let known: [UInt32: PortIndex] = dependencies.engine.kernelTable?.inheritance?.ports ?? [:]
+    let numbered: [(interface: ContainerInterface, port: PortIndex?)] = listing.attachments.map {
+      ($0, known[UInt32($0.hostEndIndex.rawValue)])
+    }
+    for (interface, before) in numbered.filter({ $0.port != nil })
+      + numbered.filter({ $0.port == nil })
+    {
+      guard let port = before ?? attachments.freePort else { return }
+      var attachment = ContainerAttachment(interface, at: port)
+      attachment.device = devices.first { $0.path == interface.record.namespacePath }
+      attachments[port] = attachment
+      logger.notice("attachment taken over", metadata: attachment.metadata)
+      attachment.emit(&outbox)
+      takeOver(attachment, &outbox)
+    }
+    for ignored in listing.ignored {
+      logger.warning(
+        "interface with a damaged record",
+        metadata: ["interface": "\(ignored.interface)", "reason": "\(ignored.reason)"])
+    }
+  }
+
+  private func takeOver(_ attachment: ContainerAttachment, _ outbox: inout EventOutbox) {
+    do {
+      if try dependencies.host.wasMoved(attachment.interface) {
+        return leave(attachment.port, .moved, &outbox)
+      }
+    } catch {
+      warn(of: attachment, error)
+    }
+    attachments[attachment.port]?.offloads = .unknown
+    attachment.lead(to: resolver, dependencies)
+    // Its port opens when a snapshot says what it may send.
+    outbox.sendOncePublished(.containers(.recheck([attachment.port])))
+  }
+
+  // MARK: Following
+
+  /// Looks at some containers that nothing was heard of, in case that something was missed, and at
+  /// those that have trouble.
+  private func checkEnvironment(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    // Ports are given out lowest first, so a window of numbers has about as many of them.
+    let count = AttachmentController.checksPerSecond
+    let window =
+      attachments.count <= count ? PortIndex.containers : nextCheck..<nextCheck + UInt16(count)
+    nextCheck = attachments.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
+    var due: [PortIndex] = []
+    for (port, one) in attachments {
+      let isTurn = window.contains(port.number) && one.mayChangeUnheard(dependencies)
+      if isTurn || one.problem != nil || one.mtu != one.servedMTU { due.append(port) }
+    }
+    reconcile(at: due, at: now, &outbox)
+  }
+
+  private func reconcile(
+    at ports: [PortIndex], at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    for port in Set(ports).sorted(by: { $0.number < $1.number }) {
+      reconcile(at: port, at: now, &outbox)
+    }
+  }
+
+  /// Looks at a container and does what follows from how it is found.
+  private func reconcile(
+    at port: PortIndex, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    guard let attachment = attachments[port] else { return }
+    // What could not be deleted is tried again.
+    if let departure = attachment.departure { return leave(port, departure, &outbox) }
+    do {
+      switch try dependencies.host.inspect(attachment.interface) {
+      case nil: return
+      case .gone: leave(port, .gone, &outbox)
+      case .moved: leave(port, attachment.isDockers ? .detach : .moved, &outbox)
+      case .awaited(let hostEnd): wait(attachment, on: hostEnd, at: now, &outbox)
+      case .arrived(let presence): arrive(attachment, presence, at: now, &outbox)
+      case .present where attachment.isAbandoned(dependencies): leave(port, .abandoned, &outbox)
+      case .present(let presence): track(attachment, presence, at: now, &outbox)
+      }
+    } catch {
+      warn(of: attachment, error)
+    }
+  }
+
+  /// Keeps the port of an interface open that somebody else is to move into its container.
+  private func wait(
+    _ attachment: ContainerAttachment, on hostEnd: Link, at now: MeshInstant,
+    _ outbox: inout EventOutbox
+  ) {
+    var attachment = attachment
+    attachment.mtu = hostEnd.mtu
+    attachment.problem =
+      attachment.serve(on: hostEnd, at: now, dependencies, &outbox) ?? "waiting for its container"
+    attachments[attachment.port] = attachment
+  }
+
+  /// An interface has come to its container.
+  private func arrive(
+    _ attachment: ContainerAttachment, _ presence: ContainerLinkState.LinkDetails,
+    at now: MeshInstant,
+    _ outbox: inout EventOutbox
+  ) {
+    var attachment = attachment
+    do throws(HostNetworkError) {
+      attachment.interface = try dependencies.host.adopt(attachment.interface, presence)
+    } catch {
+      return warn(of: attachment, error)
+    }
+    attachment.problem = nil
+    attachment.lead(to: resolver, dependencies)
+    attachments[attachment.port] = attachment
+    dependencies.logger.info("attached", metadata: attachment.metadata)
+    attachment.emit(&outbox)
+    // Who cannot be told, as the namespace's path is hidden from us, asks in time.
+    try? dependencies.host.announce(attachment.interface, nil)
+    // It may have been given further addresses just now.
+    var presence = presence
+    presence.addresses = attachment.interface.record.addresses
+    track(attachment, presence, at: now, &outbox)
+  }
+
+  private func track(
+    _ attachment: ContainerAttachment, _ presence: ContainerLinkState.LinkDetails,
+    at now: MeshInstant,
+    _ outbox: inout EventOutbox
+  ) {
+    var attachment = attachment
+    let lostBefore = attachment.lostCount
+    let findings = InterfaceDrift(
+      attachment.interface.record, InterfaceDrift.VethState(presence))
+    attachment.interface.recordHostEnd(presence.hostEnd.name)
+    let unrecorded = attachment.record(findings, dependencies)
+    losses.addresses += UInt64(attachment.lostCount - lostBefore)
+    attachment.mtu = findings.mtu
+    let problem =
+      attachment.serve(on: presence.hostEnd, at: now, dependencies, &outbox) ?? findings.problem
+      ?? unrecorded
+    attachment.finishFrames(dependencies)
+    attachment.track(presence.containerEnd.mac, &outbox)
+    if problem != attachment.problem {
+      attachment.problem = problem
+      if problem == nil { attachment.lead(to: resolver, dependencies) }
+      dependencies.logger.notice(
+        "container",
+        metadata: attachment.metadata.merging(["problem": "\(problem ?? "none any more")"]) { $1 })
+    }
+    attachments[attachment.port] = attachment
+    if attachment.lostCount > lostBefore { attachment.emit(&outbox) }
+  }
+
+  private func warn(of attachment: ContainerAttachment, _ error: HostNetworkError) {
+    dependencies.logger.warning(
+      "container", metadata: attachment.metadata.merging(["problem": "\(error)"]) { $1 })
+  }
+
+  // MARK: Leaving
+
+  /// Takes a container off the switch: first nothing is sent there any more, then the port is
+  /// closed, and the pair deleted, whose frames are dropped in between.
+  private func leave(
+    _ port: PortIndex, _ departure: ContainerAttachment.CloseAction, _ outbox: inout EventOutbox
+  ) {
+    attachments[port]?.departure = departure
+    attachments[port]?.isOpen = false
+    outbox.send(.tables(.portLeft(port)))
+    outbox.sendOncePublished(.event(.portClosing(port)))
+  }
+
+  private func close(
+    _ port: PortIndex, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    guard let attachment = attachments[port], let departure = attachment.departure else { return }
+    switch departure {
+    case .reopen:
+      dependencies.closePort(port)
+      attachments[port]?.departure = nil
+      return reconcile(at: port, at: now, &outbox)
+    case .gone:
+      dependencies.closePort(port)
+      recordLoss(of: attachment, because: "its interface is gone")
+    case .moved, .abandoned, .detach:
+      dependencies.closePort(port, keepsProgram: true)
+      do {
+        try dependencies.host.delete(attachment.interface)
+      } catch {
+        return keep(attachment, error)
+      }
+      if departure == .moved {
+        recordLoss(of: attachment, because: "its interface was moved to another namespace")
+      } else if departure == .abandoned {
+        recordLoss(
+          of: attachment, because: "its namespace is gone from its path, and its client too")
+      }
+    }
+    dependencies.removeSocket(attachment.memif)
+    attachments[port] = nil
+    conflicts.recordEnd(of: attachment.interface.record.mac, now: now.seconds)
+    outbox.emit(.occupant(port, nil))
+    guard attachment.vlan == nil else { return }
+    outbox.emit(.detached(attachment.report, isWanted: departure == .detach))
+  }
+
+  /// If a pair cannot be deleted the attachment stays, to be looked at again.
+  private func keep(_ attachment: ContainerAttachment, _ error: HostNetworkError) {
+    var kept = attachment
+    kept.problem = "\(attachment.interface.hostEnd) cannot be deleted: \(error)"
+    if kept.departure == .detach {
+      kept.departure = nil
+      refusals[attachment.port] = error
+    } else {
+      warn(of: attachment, error)
+    }
+    attachments[attachment.port] = kept
+  }
+
+  private func recordLoss(of attachment: ContainerAttachment, because reason: String) {
+    losses.attachments += 1
+    dependencies.logger.notice(
+      "container lost", metadata: attachment.metadata.merging(["reason": "\(reason)"]) { $1 })
+  }
+
+  // MARK: Addresses that are used twice
+
+  private func record(_ claim: ARPClaim, at now: MeshInstant) {
+    guard let holder = attachments.holder(of: claim.address) else { return }
+    let rival = AddressConflicts.ConflictingOwner(mac: claim.mac, seenAt: now.seconds)
+    guard conflicts.record(claim.address, rival) else { return }
+    dependencies.logger.warning(
+      "address is used twice",
+      metadata: holder.metadata.merging(
+        ["address": "\(claim.address)", "also_at": "\(claim.mac)"]) { $1 })
+  }
+
+  // MARK: Requests
+
+  /// Gives a container more addresses; if that fails it has none of them.
+  package func add(
+    _ addresses: [IPv4Prefix], at port: PortIndex, _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) {
+    guard var attachment = attachments[port] else { return }
+    var added: [IPv4Prefix] = []
+    do throws(HostNetworkError) {
+      for address in addresses {
+        try dependencies.host.change(&attachment.interface, .add(address))
+        added.append(address)
+      }
+    } catch {
+      for address in added {
+        try? dependencies.host.change(&attachment.interface, .remove(address))
+      }
+      throw .host(error)
+    }
+    attachment.mirror(dependencies)
+    attachments[port] = attachment
+    attachment.emit(&outbox)
+  }
+
+  /// Makes a container's pair and opens its port while both ends are down.
+  package func prepare(
+    _ request: AttachRequest.Validated, for endpoint: DockerEndpoint? = nil, mtu: Int? = nil
+  ) throws(ControlPlaneError) -> InterfaceFactory.PendingInterface {
+    guard let port = attachments.freePort else { throw .tablesFull }
+    let wanted: Int = mtu ?? overlayMTU
+    return try maker.prepare(
+      request, at: port, mtu: request.vlan == nil ? min(wanted, overlayMTU) : wanted, for: endpoint)
+  }
+
+  /// Gives a prepared pair up.
+  package func discard(_ preparation: InterfaceFactory.PendingInterface) {
+    maker.discard(preparation)
+  }
+
+  /// Brings both ends up, and the container onto the switch.
+  package func finish(
+    _ preparation: InterfaceFactory.PendingInterface, _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) -> PortIndex {
+    let attachment = try maker.finish(preparation)
+    attachment.lead(to: resolver, dependencies)
+    let port = attachment.port
+    attachments[port] = attachment
+    outbox.emit(.portOpened(port, receivesFloods: attachment.vlan == nil))
+    attachment.emit(&outbox)
+    return port
+  }
+
+  /// Tells the segment where a container's addresses are, now that it can be reached.
+  package func announce(_ port: PortIndex) throws(ControlPlaneError) {
+    guard let attachment = attachments[port] else { return }
+    do { try dependencies.host.announce(attachment.interface, nil) } catch { throw .host(error) }
+    dependencies.logger.info("attached", metadata: attachment.metadata)
+  }
+
+  /// Takes addresses from a container, and begins to take it off the switch with the last of them.
+  ///
+  /// No addresses means all. Returns what is taken, nil if it has none of them.
+  package func detach(
+    _ addresses: [IPv4Prefix], at port: PortIndex, _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) -> AttachmentReport? {
+    guard var attachment = attachments[port] else { return nil }
+    let held = attachment.interface.record.addresses
+    let wanted =
+      addresses.isEmpty
+      ? held : held.filter { one in addresses.contains { $0.address == one.address } }
+    // One whose addresses somebody took away is detached as well.
+    guard !wanted.isEmpty || addresses.isEmpty else { return nil }
+    var report = attachment.report
+    report.addresses = wanted
+    guard wanted.count < held.count else {
+      leave(port, .detach, &outbox)
+      return report
+    }
+    do throws(HostNetworkError) {
+      for address in wanted {
+        try dependencies.host.change(&attachment.interface, .remove(address))
+      }
+    } catch {
+      throw .host(error)
+    }
+    attachment.mirror(dependencies)
+    attachments[port] = attachment
+    attachment.emit(&outbox)
+    return report
+  }
+
+  /// Throws why a container is still on the switch that was to be taken off it.
+  package func confirmDetached(_ port: PortIndex) throws(ControlPlaneError) {
+    if let refusal = refusals.removeValue(forKey: port) { throw .host(refusal) }
+  }
+
+  /// Closes the ports that no two daemons can have at once: all but those with a filter of tc.
+  package func closeExclusivePorts() {
+    for (port, attachment) in attachments where attachment.isOpen {
+      let hasFilter: Bool =
+        attachment.interface.record.isVeth
+        && dependencies.engine.status(of: port)?.mode == .segments
+      if !hasFilter { dependencies.closePort(port, keepsProgram: true) }
+    }
+  }
+
+  /// Closes all ports and deletes the pairs, whatever fails; gives what is left behind.
+  package func removeAll() -> [(what: String, problem: String)] {
+    var left: [(String, String)] = []
+    for attachment in attachments.values.sorted(by: { $0.port.number < $1.port.number }) {
+      for failure in dependencies.engine.closePort(attachment.port, keepsProgram: true) {
+        left.append(("a port", "\(failure)"))
+      }
+      dependencies.removeSocket(attachment.memif)
+      do {
+        try dependencies.host.delete(attachment.interface)
+      } catch {
+        left.append((attachment.interface.hostEnd, "\(error)"))
+      }
+    }
+    attachments = [:]
+    return left
+  }
+}
+
+// MARK: - Reports
+
+extension AttachmentController {
+  /// Whether there is none.
+  package var isEmpty: Bool { attachments.isEmpty }
+
+  /// The ports of all containers, in order.
+  package var ports: [PortIndex] { attachments.keys.sorted { $0.number < $1.number } }
+
+  /// All of them, by port.
+  package var all: [PortIndex: ContainerAttachment] { attachments }
+
+  /// The longest packet that some container may send on the overlay.
+  package var longestMTU: Int { attachments.values.filter { $0.vlan == nil }.map(\.mtu).max() ?? 0 }
+
+  /// What was lost since the start: attachments, and addresses.
+  package var lossCounts: (attachments: UInt64, addresses: UInt64) {
+    (losses.attachments, losses.addresses)
+  }
+
+  /// The port of a host's end; nil if there is none.
+  package func port(behind hostEnd: String) -> PortIndex? {
+    attachments.values.first { $0.interface.hostEnd == hostEnd }?.port
+  }
+
+  /// The host's end of a container's pair.
+  package func interfaceName(of port: PortIndex) -> String {
+    attachments[port]?.interface.hostEnd ?? ""
+  }
+
+  /// A container's namespace.
+  package func namespacePath(of port: PortIndex) -> String? {
+    attachments[port]?.interface.record.namespacePath
+  }
+
+  package func report(of port: PortIndex) -> AttachmentReport? {
+    guard var report = attachments[port]?.report(in: dependencies.prefix) else { return nil }
+    if report.memif != nil || report.dpdk != nil {
+      let isLinkUp: Bool = dependencies.engine.status(of: port)?.isLinkUp == true
+      report.memif?.connected = isLinkUp
+      report.dpdk?.connected = isLinkUp
+    }
+    return report
+  }
+
+  /// A container by its hardware address, for people.
+  package func place(of mac: MACAddress) -> String? {
+    attachments.values.first { $0.interface.record.mac == mac }?.place
+  }
+
+  /// Addresses that somebody else uses, too: who of ours has each, and who else.
+  package var rivals: [(address: IPv4Address, holder: String, mac: MACAddress)] {
+    conflicts.rivals.sorted { $0.key.bits < $1.key.bits }.compactMap { address, rival in
+      attachments.holder(of: address).map { (address, $0.place, rival.mac) }
+    }
+  }
+}
+
+// MARK: - Requests
+
+extension AttachmentController {
+  /// The ports of the container that has this host interface, without those of Docker.
+  package func ports(ofContainerBehind hostEnd: String) -> [PortIndex] {
+    let own: ContainerAttachment? = port(behind: hostEnd).flatMap { all[$0] }
+    guard let namespace = own?.interface.record.container else { return [] }
+    return Array(all.filter { $1.matches(namespace) && !$1.isDockers }.keys)
+  }
+
+  /// The ports of the containers that some paths lead to.
+  package func ports(inNamespaces paths: [String]) -> [PortIndex] {
+    all.compactMap { paths.contains($1.interface.record.namespacePath) ? $0 : nil }
+  }
+
+  /// Throws if a container is attached otherwise than to a VLAN.
+  package func checkNoneIsOnOverlay() throws(ControlPlaneError) {
+    guard all.values.allSatisfy({ $0.vlan != nil }) else {
+      throw .alreadyAttached(
+        "containers on this host still have addresses; detach them first (see `weft ps`), or run "
+          + "`weft reset --force`")
+    }
+  }
+
+  /// Throws if a container has one of these addresses.
+  package func checkNoneHas(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
+    for prefix in prefixes {
+      if let holder = all.holder(of: prefix.address) {
+        throw .alreadyAttached("\(prefix.address) is in use: \(holder.place) has it")
+      }
+    }
+  }
+}

@@ -1,0 +1,315 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+package import ControlEvents
+package import ControlTypes
+package import Forwarding
+internal import HostNetwork
+package import Inet
+internal import Logging
+package import Mesh
+package import Reports
+internal import Routing
+package import Store
+
+/// What was wanted of the packet filter when weftd stopped.
+package struct SavedFirewall {
+  /// By name.
+  var services: [String: ServiceRequest] = [:]
+  /// By the text of an address of the host; one that is not here masquerades.
+  var masquerades: [String: Bool] = [:]
+  /// By the hardware address of a container.
+  var published: [String: PublishedPorts.Record] = [:]
+
+  package init() {}
+
+  package init(_ stored: StoredState, from path: String) throws(StoreError) {
+    services = try stored.records(.service, from: path)
+    masquerades = try stored.records(.masquerade, from: path)
+    published = try stored.records(.publishedPorts, from: path)
+  }
+}
+
+/// What the host forwards between the overlay and the rest of the world.
+///
+/// Owns the services and the published ports. The rules follow from them and from the host's
+/// addresses on the overlay. It has the packet filter compared with them at each change and every
+/// few seconds, as other programs flush it.
+package final class FirewallController: Component {
+  /// Seconds from one look at the packet filter to the next.
+  private static let checkSeconds: Int = 5
+
+  private let logger: Logger
+  private let nameServer: FirewallRules.NameServer?
+  private let keepsSource: Bool
+  private let prefix: ClusterPrefix?
+  private var wanted: SavedFirewall
+  private var published: PublishedPorts
+  private var exposed: [IPv4Prefix] = []
+  /// Nil unless containers on Docker's bridges ask the resolver.
+  private var bridgesResolver: IPv4Address?
+  /// Where isolated containers may be.
+  private var isolated: [IPv4Prefix] = []
+  /// What the names of services' targets stand for.
+  private var targets: [String: [IPv4Address]] = [:]
+  /// Where it leads into the services of all hosts.
+  private var hostFrontends: [ServiceFrontend] = []
+  private var servers: FirewallRules.NoSNATBackends?
+  /// This node's pods, and those that the packet filter is known to have.
+  private var pods: (wanted: [IPv4Address], enforced: [IPv4Address]) = ([], [])
+  /// What the packet filter was told last; nil while a predecessor's rules may be there.
+  private var lastEmitted: FirewallRules? = FirewallRules()
+  /// Looks that have not ended.
+  private var openCount: Int = 0
+  private var secondsToCheck: Int = FirewallController.checkSeconds
+  private var findings = FirewallSyncResult()
+
+  package init(saved: SavedFirewall, _ options: ControlPlaneOptions, _ dependencies: Dependencies) {
+    nameServer = options.names.map {
+      FirewallRules.NameServer(port: $0.config.port, addresses: Set($0.config.addresses))
+    }
+    (keepsSource, prefix) = (options.config.firewall.keepsSource, options.ipv6Prefix)
+    logger = dependencies.logger
+    wanted = saved
+    published = PublishedPorts(saved: saved.published)
+  }
+
+  /// A predecessor's rules may be there: they stay until the first look, by when the host has its
+  /// addresses again and has heard the names of others.
+  package func takeOver() { lastEmitted = nil }
+
+  // MARK: Events
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .hostAddresses(let prefixes):
+      setMasquerade(true, of: exposed.filter { !prefixes.contains($0) }, &outbox)
+      exposed = prefixes
+    case .isolation(let rules): isolated = rules.subnets
+    case .occupant(let port, let occupant):
+      guard published.record(occupant, at: port, &outbox) else { return }
+    // It comes after the containers that a predecessor left.
+    case .configured: return published.forgetAbsent(&outbox)
+    case .second:
+      requestTargets(&outbox)
+      secondsToCheck -= 1
+      if secondsToCheck <= 0, openCount == 0, hasRules { reconcile(&outbox) }
+      return
+    case .enforced(let found):
+      record(found)
+      guard openCount == 0 else { return }
+    default: return
+    }
+    if let lastEmitted, lastEmitted != rules { reconcile(&outbox) }
+  }
+
+  package func handle(_ request: FirewallRequest, _ outbox: inout EventOutbox) {
+    switch request {
+    case .bridgesResolver(let address): bridgesResolver = address
+    case .hostFrontends(let all):
+      hostFrontends = all
+      // They may change faster than they can be written.
+      guard openCount == 0 else { return }
+    case .servers(let all):
+      servers = all
+      guard openCount == 0 else { return }
+    case .localPods(let addresses):
+      pods.wanted = addresses
+      guard openCount == 0 else { return }
+    case .namesKnown(let known): targets = known
+    }
+    if let lastEmitted, lastEmitted != rules { reconcile(&outbox) }
+  }
+
+  /// Has the packet filter compared with the rules, and mended.
+  package func reconcile(_ outbox: inout EventOutbox) {
+    let rules = rules
+    lastEmitted = rules
+    openCount += 1
+    secondsToCheck = Self.checkSeconds
+    outbox.perform(.enforce(rules))
+  }
+
+  private func requestTargets(_ outbox: inout EventOutbox) {
+    let names = Set(wanted.services.values.map(\.target.host)).filter { IPv4Address($0) == nil }
+    if !names.isEmpty { outbox.send(.names(.namesWanted(names))) }
+    // Only their own hosts know whether targets can answer without source NAT.
+    if keepsSource, wanted.services.values.contains(where: { $0.direction == .export }) {
+      outbox.send(.directory(.membersWanted))
+    }
+  }
+
+  private func record(_ found: FirewallSyncResult) {
+    openCount -= 1
+    if openCount == 0 { pods.enforced = lastEmitted?.localPods ?? [] }
+    let known = problems
+    findings = found
+    if found.wasChanged {
+      logger.warning("nftables table ip weft was modified externally; restored")
+    }
+    for problem in problems where !known.contains(problem) {
+      logger.warning("firewall", metadata: ["problem": "\(problem)"])
+    }
+  }
+
+  private var rules: FirewallRules {
+    var rules = FirewallRules()
+    guard !exposed.isEmpty || bridgesResolver != nil else { return rules }
+    (rules.nameServer, rules.bridgesResolver) = (nameServer, bridgesResolver)
+    guard !exposed.isEmpty else { return rules }
+    rules.exposures = exposed.map {
+      FirewallRules.ExposedAddress($0, masquerades: wanted.masquerades["\($0.address)"] ?? true)
+    }
+    (rules.unrouted, rules.prefix) = (isolated, prefix)
+    rules.hostFrontends = hostFrontends
+    rules.publications = published.publications(from: exposed)
+    (rules.localPods, rules.servers) = (pods.wanted, servers)
+    rules.redirections = services.map { report in
+      FirewallRules.PortForward(
+        port: report.service.port, isUDP: report.service.transport == .udp,
+        isForOverlay: report.service.direction == .import, targets: report.addresses,
+        targetPort: report.service.target.port)
+    }
+    return rules
+  }
+
+  // MARK: Requests
+
+  /// Chooses whether addresses of the host masquerade, from the next look on.
+  package func setMasquerade(_ isOn: Bool, of prefixes: [IPv4Prefix], _ outbox: inout EventOutbox) {
+    let value: Bool? = isOn ? nil : false
+    for name in prefixes.map({ "\($0.address)" }) where wanted.masquerades[name] != value {
+      wanted.masquerades[name] = value
+      outbox.save([StoreChange(.masquerade, name, value)])
+    }
+  }
+
+  /// Throws if a service is in another one's way; the same one may be asked for again.
+  package func check(_ service: ServiceRequest) throws(ControlPlaneError) {
+    guard wanted.services[service.name] != service else { return }
+    guard wanted.services[service.name] == nil else {
+      throw .serviceInTheWay(
+        "the service \(service.name) already exists; change its target with `weft service bind`, "
+          + "or remove it with `weft service rm`")
+    }
+    let rival = wanted.services.values.first {
+      $0.port == service.port && $0.transport == service.transport
+    }
+    if let rival {
+      throw .serviceInTheWay(
+        "the service \(rival.name) has port \(service.port); choose another port")
+    }
+    guard wanted.services.count < ServiceRequest.countMax else {
+      throw .serviceInTheWay("this host has \(ServiceRequest.countMax) services; remove one first")
+    }
+    try published.check([PortBinding(service)], for: nil)
+  }
+
+  /// Throws if a service, or a container other than that of `netns`, has one of these ports.
+  package func check(_ bindings: [PortBinding], for netns: String) throws(ControlPlaneError) {
+    for rival in wanted.services.values where bindings.contains(where: PortBinding(rival).overlaps)
+    {
+      throw .serviceInTheWay(
+        "the service \(rival.name) has port \(rival.port); choose another port")
+    }
+    try published.check(bindings, for: netns)
+  }
+
+  /// Has ports lead to the container at a port from the next look on, until it is detached.
+  package func publish(
+    _ record: PublishedPorts.Record, at port: PortIndex, _ outbox: inout EventOutbox
+  ) {
+    published.set(record, at: port, &outbox)
+  }
+
+  /// Has a service be so from the next look on, or with nil be gone.
+  package func set(_ service: ServiceRequest?, called name: String, _ outbox: inout EventOutbox) {
+    wanted.services[name] = service
+    outbox.save([StoreChange(.service, name, service)])
+    requestTargets(&outbox)
+  }
+}
+
+// MARK: - Reports
+
+extension FirewallController {
+  /// Whether the packet filter may have something of ours.
+  package var hasRules: Bool { lastEmitted != FirewallRules() }
+
+  /// Whether the packet filter has been told all that is wanted.
+  package var isReported: Bool { lastEmitted == rules }
+
+  /// Whether a look has not ended.
+  package var isChecking: Bool { openCount > 0 }
+
+  /// Whether a pod of this node has an address for which the rules are still to be written.
+  package func isPending(pod address: IPv4Address) -> Bool {
+    (lastEmitted == nil || isChecking) && pods.wanted.contains(address)
+      && !pods.enforced.contains(address)
+  }
+
+  /// Why the rules do not hold; nil if they do.
+  package var failure: String? {
+    findings.failure.map {
+      "the host cannot forward container traffic: \($0); use a kernel with nftables and NAT, or "
+        + "set firewall.enabled = false"
+    }
+  }
+
+  /// All services, by name.
+  package var services: [ServiceReport] {
+    wanted.services.values.sorted { $0.name < $1.name }.map { service in
+      let host = service.target.host
+      return ServiceReport(
+        service, addresses: IPv4Address(host).map { [$0] } ?? targets[host] ?? [])
+    }
+  }
+
+  /// What is wrong, and what to do.
+  package var problems: [String] {
+    let unreached = services.compactMap { report -> String? in
+      let service = report.service
+      guard lastEmitted != nil else { return nil }
+      if exposed.isEmpty {
+        return "the service \(service.name) needs this host on the overlay; run `weft expose`"
+      }
+      let far = report.addresses.first { address in !exposed.contains { $0.contains(address) } }
+      guard service.direction == .export, let far else { return nil }
+      return "the service \(service.name) forwards to \(far), and this host has no address in its "
+        + "subnet; run `weft expose net:SUBNET`"
+    }
+    return [failure].compactMap(\.self) + findings.blockers + unreached
+      + (lastEmitted == nil ? [] : published.problems(from: exposed))
+  }
+}
+
+// MARK: - Requests
+
+extension FirewallController {
+  /// The names of all imports, in order.
+  package var importNames: [String] {
+    services.map(\.service).filter { $0.direction == .import }.map(\.name)
+  }
+
+  /// The service of a name.
+  package func service(called name: String) throws(ControlPlaneError) -> ServiceReport {
+    guard let report = services.first(where: { $0.service.name == name }) else {
+      throw .noService(name)
+    }
+    return report
+  }
+
+  /// Throws if the rules do not hold, and so the service of this name does not work.
+  package func checkWorks(for name: String) throws(ControlPlaneError) {
+    guard let failure else { return }
+    throw .noFirewall("\(failure). The service is kept until `weft service rm \(name)`")
+  }
+
+  /// Throws if an export or import has the name or a port of a service of all hosts.
+  package func checkRoom(for service: BalancedService) throws(ControlPlaneError) {
+    for other in services where service.collides(with: other.service) {
+      throw .serviceInTheWay(
+        "the local service \(other.service.name) already uses that name or port")
+    }
+  }
+}

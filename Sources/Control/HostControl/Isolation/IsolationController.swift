@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+package import ControlEvents
+package import ControlTypes
+package import Forwarding
+internal import IPAM
+internal import Inet
+package import Mesh
+internal import Routing
+
+/// Which containers are kept to their own addresses and subnets.
+///
+/// Owns the rules for that. They follow from who is behind each port and from the configuration.
+package final class IsolationController: Component {
+  /// Subnets that a worker goes through for a frame at most; with more every sender counts as being
+  /// in one.
+  private static let subnetCountMax: Int = 1024
+
+  private var options: Configuration.Isolation
+  /// What hosts give out; nil if the range may be somebody else's network.
+  private let range: IPv4Prefix?
+  private let prefix: ClusterPrefix?
+  private var occupants: [PortIndex: AttachedContainer] = [:]
+  private var lastEmitted = IsolationRules()
+  /// Whether `Message.isolationDue` is on its way: a start takes hundreds over at once.
+  private var isDue: Bool = false
+
+  package init(_ options: ControlPlaneOptions) {
+    (self.options, prefix) = (options.config.isolation, options.ipv6Prefix)
+    range = options.allocation.flatMap { $0.isRangeInDoubt ? nil : $0.settings.range }
+  }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .occupant(let port, let occupant) where occupants[port] != occupant:
+      occupants[port] = occupant
+    case .configured(let wanted): options = wanted.config.isolation
+    default: return
+    }
+    if !isDue { outbox.send(.isolationDue) }
+    isDue = true
+  }
+
+  package func updateRules(_ outbox: inout EventOutbox) {
+    let rules = rules
+    if rules != lastEmitted { outbox.emit(.isolation(rules)) }
+    (lastEmitted, isDue) = (rules, false)
+  }
+
+  private var rules: IsolationRules {
+    var rules = IsolationRules()
+    rules.prefix = prefix
+    guard options.scope != .off else { return rules }
+    rules.ports = occupants.compactMapValues {
+      $0.isIsolated ?? (options.scope == .all) ? $0.identity : nil
+    }
+    // Also without a port, as the host is not to route between other hosts' containers.
+    rules.subnets = subnets(
+      rules.ports.isEmpty ? [] : occupants.values.flatMap(\.identity.addresses))
+    rules.ipv6Prefixes = options.ipv6Prefixes
+    rules.etherTypes = options.otherEtherTypes == .pass ? nil : options.etherTypes
+    rules.gateway = .host
+    return rules
+  }
+
+  /// The subnets of the configuration and of these addresses, without those that are within
+  /// another.
+  private func subnets(_ addresses: [IPv4Prefix]) -> [IPv4Prefix] {
+    let all = addresses + options.subnets + [range].compactMap(\.self)
+    let known = Set(all.map { IPv4Prefix($0.network, clamping: $0.length) })
+      .sorted { ($0.address.bits, $0.length) < ($1.address.bits, $1.length) }
+    var widest: [IPv4Prefix] = []
+    for subnet in known where widest.last?.contains(subnet.address) != true {
+      widest.append(subnet)
+    }
+    return widest.count > Self.subnetCountMax
+      ? [IPv4Prefix(IPv4Address(bits: 0), clamping: 0)] : widest
+  }
+
+  /// Whether the container at a port is isolated.
+  package func isIsolated(_ port: PortIndex) -> Bool { lastEmitted.ports[port] != nil }
+}

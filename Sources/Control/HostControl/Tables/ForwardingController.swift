@@ -1,0 +1,415 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+package import ControlEvents
+internal import ControlTypes
+package import Forwarding
+internal import HostNetwork
+package import Inet
+internal import Logging
+package import Mesh
+package import Reports
+package import Routing
+
+/// The forwarding tables: where every station is, and how every port, endpoint and peer is reached.
+///
+/// Alone writes the forwarding model and publishes it, once after each event however much changed.
+/// It hears what is to be so, and makes the difference; it also learns from the workers' hints.
+package final class ForwardingController: Component {
+  private var model: ForwardingModel
+  private let dependencies: Dependencies
+  /// Whether workers can read all that the model says.
+  private var isPublished = true
+  private var lastSnapshot: (generation: UInt64, at: MeshInstant)?
+  private var endpoints: [EndpointRoute.Name: EndpointIndex] = [:]
+  private var peers: [PeerName: EndpointIndex] = [:]
+  private var links: [MeshTableState.Link.Name: EndpointIndex] = [:]
+  /// What there was no room for; tried again each second.
+  private var leftOver = DeferredUpdates()
+  /// Nil without a fast path.
+  private var kernel: FastPathTableWriter?
+  private var refusals = PolicyDenialLog()
+  private var isHeld: Bool = false
+  /// The hardware address that each container was given.
+  private var occupants: [PortIndex: MACAddress] = [:]
+
+  /// What was to be so when there was no room for it.
+  private struct DeferredUpdates {
+    var endpoints: [EndpointRoute]?
+    var meshState: MeshTableState?
+  }
+
+  package init(_ model: consuming ForwardingModel, _ dependencies: Dependencies) {
+    self.model = model
+    self.model.shares = MACTableQuotas()
+    self.model.tracker.setPrefix(dependencies.prefix)
+    self.dependencies = dependencies
+    kernel = dependencies.engine.kernelTable.map { FastPathTableWriter($0) }
+  }
+
+  /// Publishes nothing until the configuration is told: ports that are taken over pass frames
+  /// before their rules are known, which are to reach nobody.
+  package func hold() { isHeld = true }
+
+  /// Publishes what changed.
+  package func publish() {
+    guard !isHeld else { return }
+    model.compileFilter()
+    kernel?.track(model.tracker.terms)
+    kernel?.withdraw(model.takeChangedStations())
+    let wasPublished: Bool = isPublished
+    isPublished = model.commit()
+    if lastSnapshot?.generation != model.generation {
+      lastSnapshot = (model.generation, dependencies.clock())
+    }
+    if isPublished {
+      kernel?.enter()
+    } else if wasPublished {
+      dependencies.logger.error(
+        "tables", metadata: ["problem": "no memory left for the next snapshot"])
+    }
+  }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .portOpened(let port, let receivesFloods):
+      model.addPort(port, receivesFloods: receivesFloods)
+      if receivesFloods { learnOccupants([port], at: now) }
+    // Who has the port has closed it. Stations that were seen behind it until now are refused, as
+    // nothing has its index yet.
+    case .portClosing: learn(at: now)
+    case .workersReported: learn(at: now)
+    case .isolation(let rules):
+      kernel?.track(rules)
+      model.setIsolation(rules)
+    case .occupant(let port, let occupant):
+      occupants[port] = occupant?.identity.mac
+      model.tracker.setOccupant(occupant?.identity, of: port)
+    case .filters(let filters):
+      refusals.collect(from: model.tracker, at: now, dependencies.logger)
+      model.setFilters(filters)
+    case .configured(let options):
+      isHeld = false
+      kernel?.vxlanPort = options.config.underlay.vxlanPort
+      dependencies.engine.kernelTable?.setCarrying(options.isKernelCarrying)
+      dependencies.engine.kernelTable?.setLease(seconds: options.config.attachments.leaseSeconds)
+    case .second:
+      dependencies.engine.kernelTable?.renew()
+      learnOccupants(Array(occupants.keys), at: now)
+      model.tracker.sweep()
+      refusals.collect(from: model.tracker, at: now, dependencies.logger)
+      if let routes = leftOver.endpoints { track(routes, at: now) }
+      if let meshState = leftOver.meshState { track(meshState, at: now) }
+    case .minute: sweep(at: now)
+    default: break
+    }
+  }
+
+  package func handle(
+    _ request: ForwardingRequest, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    switch request {
+    case .portLeft(let port): model.removePort(port)
+    case .vlans(let table): model.setVLANs(table)
+    case .endpoints(let routes): track(routes, at: now)
+    case .meshState(let meshState): track(meshState, at: now)
+    case .running(let port, let connections): model.tracker.adopt(connections, at: port)
+    case .frontends(let frontends): model.setFrontends(frontends)
+    case .returnPaths(let paths): model.tracker.setReturnPaths(paths)
+    case .stationsInherited(let stations): learn(stations, at: now)
+    case .claimed(let claim, let holder):
+      // It may have been heard for the first time just now.
+      learn(at: now)
+      // A container may have given itself another hardware address.
+      if location(of: claim.mac, at: now) != Location(holder) {
+        outbox.send(.containers(.rival(claim)))
+      }
+    case .readersWanted:
+      outbox.send(
+        .peers(.readers(published: isPublished ? model.generation : nil, oldest: model.oldestRead)))
+    }
+  }
+
+  /// Learns what the workers saw.
+  private func learn(at now: MeshInstant) {
+    var hints: [MACLearnEvent] = []
+    dependencies.engine.takeLearnEvents { hints.append($0) }
+    for hint in hints { model.learn(hint, nowSeconds: now.seconds) }
+  }
+
+  /// Learns what a predecessor knew, as far as its places are there.
+  private func learn(
+    _ stations: [MACAddress: InheritedFastPathState.MACLocation], at now: MeshInstant
+  ) {
+    for (mac, place) in stations {
+      let location: Location? =
+        switch place {
+        case .port(let port): Location(port)
+        case .peer(let name): peers[name].map { Location(peer: $0) }
+        case .endpoint(let address, let network):
+          endpoints[EndpointRoute.Name(address: address, network: network)].map { Location($0) }
+        }
+      guard let location else { continue }
+      model.learn(MACLearnEvent(mac: mac.bits, location: location), nowSeconds: now.seconds)
+    }
+  }
+
+  /// Enters containers without a hint while somebody floods the table, whose hints crowd theirs out
+  /// of the rings.
+  private func learnOccupants(_ ports: [PortIndex], at now: MeshInstant) {
+    guard !model.crowded.isEmpty else { return }
+    for port in ports {
+      guard let mac = occupants[port], model.location(of: mac) == nil else { continue }
+      model.learn(MACLearnEvent(mac: mac.bits, location: Location(port)), nowSeconds: now.seconds)
+    }
+  }
+
+  /// Forgets stations that neither the workers nor the kernel have seen for long.
+  private func sweep(at now: MeshInstant) {
+    if let table = dependencies.engine.kernelTable {
+      for station in stations(at: now) where table.takeMark(of: station.mac) {
+        model.learn(
+          MACLearnEvent(mac: station.mac.bits, location: station.location), nowSeconds: now.seconds)
+      }
+    }
+    model.sweep(nowSeconds: now.seconds)
+  }
+
+  /// Makes the indices of endpoints that were removed long enough ago available again.
+  ///
+  /// The order matters: hints that mean the former owner of an index have been taken, and refused,
+  /// before another endpoint can get it.
+  private func recoverIndices(at now: MeshInstant) {
+    let vanished = model.vanishedEndpoints
+    guard !vanished.isEmpty else { return }
+    learn(at: now)
+    model.reuseEndpoints(vanished)
+  }
+
+  // MARK: Configured endpoints
+
+  private func track(_ routes: [EndpointRoute], at now: MeshInstant) {
+    recoverIndices(at: now)
+    let wanted = Set(routes.map(\.name))
+    for (name, index) in endpoints where !wanted.contains(name) {
+      model.removeEndpoint(index)
+      endpoints[name] = nil
+    }
+    var isShort = false
+    for route in routes {
+      let index =
+        endpoints[route.name]
+        ?? model.addEndpoint(
+          address: route.name.address, network: route.name.network, underlayPort: .underlay)
+      guard let index else {
+        if leftOver.endpoints == nil { recordRefusal(of: route.name) }
+        isShort = true
+        continue
+      }
+      endpoints[route.name] = index
+      model.setEndpoint(index, reached: route.path)
+    }
+    leftOver.endpoints = isShort ? routes : nil
+    kernel?.track(routes, at: endpoints)
+  }
+
+  private func recordRefusal(of name: EndpointRoute.Name) {
+    dependencies.logger.error(
+      "endpoint not added",
+      metadata: [
+        "address": "\(name.address)", "vni": "\(name.network)",
+        "problem": "the forwarding tables are full",
+      ])
+  }
+
+  // MARK: The mesh
+
+  private func track(_ meshState: MeshTableState, at now: MeshInstant) {
+    recoverIndices(at: now)
+    let peersThere = Set(meshState.peers.map(\.name))
+    for (name, index) in peers where !peersThere.contains(name) {
+      model.removeEndpoint(index)
+      peers[name] = nil
+    }
+    let linksThere = Set(meshState.links.map(\.name))
+    for (name, index) in links where !linksThere.contains(name) {
+      model.removeEndpoint(index)
+      links[name] = nil
+    }
+    let hasRoom = add(meshState.peers) && add(meshState.links)
+    if !hasRoom, leftOver.meshState == nil {
+      dependencies.logger.error(
+        "peers not added", metadata: ["problem": "the forwarding tables are full for now"])
+    }
+    leftOver.meshState = hasRoom ? nil : meshState
+    describe(meshState)
+    kernel?.track(meshState, at: peers)
+  }
+
+  /// Adds peers that frames can come from, neighbours first, as who is far away may be invented;
+  /// false if there is no room for all.
+  private func add(_ wanted: [MeshTableState.Peer]) -> Bool {
+    let new = wanted.filter {
+      peers[$0.name] == nil && ($0.shortID != nil || $0.hasRoute || $0.isAwaited)
+    }
+    for peer in new.filter(\.isNeighbour) + new.filter({ !$0.isNeighbour }) {
+      guard let index = model.addPeer(named: peer.name, underlayPort: .sockets) else {
+        return false
+      }
+      peers[peer.name] = index
+    }
+    return true
+  }
+
+  private func add(_ wanted: [MeshTableState.Link]) -> Bool {
+    for link in wanted where links[link.name] == nil {
+      let (peer, overlay) = (link.name.peer, link.name.overlay)
+      guard let index = model.addLink(to: peer, by: overlay, underlayPort: .sockets) else {
+        return false
+      }
+      links[link.name] = index
+    }
+    return true
+  }
+
+  private func describe(_ meshState: MeshTableState) {
+    model.setMesh(
+      shortID: meshState.shortID, port: meshState.vxlanPort, sleevePort: meshState.sleevePort,
+      name: meshState.name, otherPorts: meshState.otherPorts)
+    model.setNeighbours(meshState.sources)
+    for link in meshState.links {
+      guard let index = links[link.name] else { continue }
+      model.setLink(index, shortID: link.shortID, path: link.path, receives: link.receives)
+    }
+    for peer in meshState.peers {
+      guard let index = peers[peer.name] else { continue }
+      model.setPeer(
+        index, shortID: peer.shortID, path: peer.path,
+        broadcast: peer.broadcast.compactMap { peers[$0] })
+    }
+    model.setMeshFlood(meshState.flood.compactMap { peers[$0] })
+  }
+}
+
+// MARK: - Reports
+
+extension ForwardingController {
+  /// Who is behind the indices that stations and records of traces name.
+  package struct EndpointLookup {
+    package var endpoints: [EndpointIndex: EndpointRoute.Name]
+    package var peers: [EndpointIndex: PeerName]
+  }
+
+  /// Stations the tables hold at most.
+  package static let stationCountMax = 131_072
+
+  package var names: EndpointLookup {
+    EndpointLookup(
+      endpoints: Dictionary(endpoints.map { ($0.value, $0.key) }) { $1 },
+      peers: Dictionary(peers.map { ($0.value, $0.key) }) { $1 })
+  }
+
+  /// Whether there was no room for some configured endpoint.
+  package var isShortOfEndpoints: Bool { leftOver.endpoints != nil }
+
+  /// Pages that are free for further snapshots.
+  var freePageCount: Int { model.freePageCount }
+
+  /// Whether frames of a peer can be taken and sent.
+  package func knows(_ peer: PeerName) -> Bool { peers[peer] != nil }
+
+  /// Whether the kernel's table has a way to a peer.
+  func hasKernelWay(to peer: PeerName) -> Bool {
+    peers[peer].flatMap { kernel?.leads(to: Location(peer: $0)) } ?? false
+  }
+
+  /// Every station that is known.
+  func stations(at now: MeshInstant) -> [ForwardingModel.MACEntrySummary] {
+    model.stations(nowSeconds: now.seconds)
+  }
+
+  /// Where a station is; nil if nobody knows.
+  package func location(of station: MACAddress, at now: MeshInstant) -> Location? {
+    model.location(of: station)
+  }
+
+  package func report(of workers: [WorkerStatus], at now: MeshInstant) -> TableReport {
+    var report = TableReport()
+    report.snapshots = model.generation
+    report.ageSeconds = UInt64(clamping: lastSnapshot?.at.duration(to: now).components.seconds ?? 0)
+    report.hintsLost = workers.reduce(0) { $0 + $1.counters[WorkerCounter.hintsLost.rawValue] }
+    if kernel != nil { report.kernelStations = UInt64(model.stationCount) }
+    return report
+  }
+
+  /// What has used up its share of a table; `place` tells people where a location is.
+  package func problems(place: (Location) -> String) -> [String] {
+    let counts = model.crowded.map { (count: model.stationCount(at: $0), bits: $0.bits) }
+    let full: [String] = counts.filter { $0.count > 0 }.sorted(by: >).map {
+      "\($0.count) \(place(Location(bits: $0.bits)))"
+    }
+    let stations: String? = full.abridged.map {
+      "MAC table quota reached, so frames to further addresses are flooded: \($0); stop or isolate "
+        + "the source of these addresses"
+    }
+    return [stations].compactMap(\.self) + model.tracker.imageProblems
+  }
+
+  /// The names of the rules that records of traces know by number.
+  package var ruleNames: [UInt16: String] { model.tracker.ruleNames }
+
+  /// Who has used up a share of the conntrack table or of the punt path.
+  package var quotaProblems: [String] {
+    model.tracker.quotaProblems + (dependencies.engine.kernelTable?.quotaProblems ?? [])
+  }
+
+  /// Nil without a filter or a frontend.
+  package var filterReport: ConntrackReport? {
+    let tracker = model.tracker
+    guard tracker.isActive else { return nil }
+    return ConntrackReport(
+      entries: UInt64(tracker.entryCount), limit: UInt64(ConntrackQuotas.capacity),
+      refused: refusals.totals, problem: tracker.problem)
+  }
+
+  package func macCountReport() -> MACCountReport {
+    MACCountReport(
+      count: UInt64(model.stationCount), limit: UInt64(ForwardingController.stationCountMax),
+      learned: model.counts.learned, moved: model.counts.moved, aged: model.counts.aged,
+      refused: model.counts.refused)
+  }
+}
+
+extension ForwardingController {
+  /// Where every known station is.
+  package func macReports(at now: MeshInstant, interfaceName: (PortIndex) -> String) -> [MACReport]
+  {
+    let names = self.names
+    return stations(at: now).compactMap { station in
+      guard station.location.isEndpoint else {
+        return MACReport(
+          mac: station.mac, port: interfaceName(station.location.port),
+          ageSeconds: station.ageSeconds)
+      }
+      if let peer = names.peers[station.location.endpoint] {
+        return MACReport(mac: station.mac, peer: peer, ageSeconds: station.ageSeconds)
+      }
+      guard let endpoint = names.endpoints[station.location.endpoint] else { return nil }
+      return MACReport(
+        mac: station.mac, endpoint: endpoint.address, network: endpoint.network,
+        ageSeconds: station.ageSeconds)
+    }
+  }
+
+  /// Says of each direct connection whether the kernel carries its frames, and else why not.
+  package func recordKernelWays(in report: inout MeshReport, blocker: String?) {
+    for (place, connection) in report.connections.enumerated() where connection.underlay == "xdp" {
+      let hasWay = connection.peer.map { hasKernelWay(to: $0) } ?? false
+      let reason =
+        blocker
+        ?? (hasWay ? nil : "the kernel forwards only unencrypted VXLAN, for hosts with a fast path")
+      report.connections[place].underlay = reason == nil ? "kernel" : "segments"
+      report.connections[place].underlayReason = reason ?? ""
+    }
+  }
+}

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+package import ControlEvents
+package import ControlTypes
+package import Forwarding
+package import HostNetwork
+internal import Inet
+package import Mesh
+package import Reports
+
+/// The way to the other hosts: the interface, which is used through AF_XDP where it can carry that,
+/// the kernel's sockets, and how each host is reached.
+///
+/// Owns the ports `underlay` and `sockets`. What may have been missed is looked at once a second.
+package final class UnderlayController: Component {
+  private let dependencies: Dependencies
+  private var settings: UnderlaySettings
+  private var interface: UnderlayInterface
+  private var sockets: UDPSockets
+  private var ways: NextHops
+  /// UDP ports of peers, beside the mesh's own.
+  private var meshPorts: [UInt16] = []
+  /// The UDP ports that were wanted when it was last told who is to know of them.
+  private var reportedPorts: [UInt16]
+  private var lastEmitted: UnderlayProperties?
+  private var faults: PortFaultInjection
+
+  package init(_ options: ControlPlaneOptions, _ dependencies: Dependencies) {
+    self.dependencies = dependencies
+    settings = UnderlaySettings(options)
+    reportedPorts = settings.udpPorts(besides: [])
+    interface = UnderlayInterface(settings, ports: reportedPorts, dependencies)
+    sockets = UDPSockets(at: settings.socketAddress, dependencies)
+    ways = NextHops(dependencies)
+    faults = PortFaultInjection(options.config.faults, dependencies)
+  }
+
+  /// Finds the interface; the MTU of containers follows from it.
+  package func find() throws(ControlPlaneError) -> Link? { try interface.find() }
+
+  /// Begins to use the interface, or to wait until it is there and up, and opens the sockets.
+  package func begin(
+    on found: Link?, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) {
+    try interface.begin(on: found, at: now, &outbox)
+    syncIPsec(isRead: true, &outbox)
+    record(try sockets.open(reportedPorts), &outbox)
+    outbox.perform(.watchPathMTU(Set(reportedPorts)))
+    emitProperties(&outbox)
+  }
+
+  /// Has the kernel forget every hardware address that it was asked to keep; the port is closed.
+  package func end() throws(HostNetworkError) {
+    defer { interface.end() }
+    try dependencies.host.forgetNeighbours(except: [], on: nil)
+  }
+
+  // MARK: Events
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .configured(let options):
+      settings.adopt(options)
+      interface.adopt(settings)
+      syncPorts(&outbox)
+      emitProperties(&outbox)
+    case .faults(let wanted):
+      faults.set(wanted)
+      for port in [PortIndex.underlay, .sockets] { applyFaults(to: port) }
+    case .portOpened(.underlay, _): applyFaults(to: .underlay)
+    case .portOpened(.sockets, _): applyFaults(to: .sockets)
+    case .hostChanged(let events):
+      let concerns = PendingChecks(events, link: interface.link, name: settings.interface)
+      if concerns.interface { track(at: now, &outbox) }
+      refreshWays(&outbox)
+      if concerns.ways { outbox.send(.peers(.reachable)) }
+    case .second:
+      track(at: now, &outbox)
+      if ways.isIncomplete { refreshWays(&outbox) }
+      syncPorts(&outbox)
+      if !interface.areEncryptedPacketsKnown { emitEncryptedPackets(&outbox) }
+    case .minute: ways.forgetOthers(on: interface.link)
+    case .portClosing(.underlay):
+      dependencies.closePort(.underlay)
+      // What interrupted it may be over, and something else be there.
+      track(at: now, &outbox)
+    case .portClosing(.sockets): dependencies.closePort(.sockets)
+    default: break
+    }
+    switch event {
+    case .minute: syncIPsec(isRead: true, &outbox)
+    case .second: syncIPsec(isRead: ways.ipsec.failure != nil, &outbox)
+    case .configured, .hostChanged: syncIPsec(isRead: false, &outbox)
+    default: break
+    }
+  }
+
+  package func handle(_ request: UnderlayRequest, _ outbox: inout EventOutbox) {
+    switch request {
+    case .reach(let hosts, let destination): want(hosts, for: destination, &outbox)
+    case .encryptedPackets(let identifiers):
+      interface.setEncryptedPackets(identifiers)
+      outbox.send(.peers(.encryptedPacketsKnown(interface.areEncryptedPacketsKnown)))
+    case .meshPorts(let ports):
+      meshPorts = ports
+      syncPorts(&outbox)
+      syncIPsec(isRead: false, &outbox)
+    case .ipsecChanged: syncIPsec(isRead: true, &outbox)
+    }
+  }
+
+  /// What is to be looked at after changes of the host's network, once however many there were.
+  private struct PendingChecks {
+    var interface = false
+    /// Whether hosts may be reached that were not.
+    var ways = false
+
+    init(_ events: [NetworkEvent], link: Link?, name: String?) {
+      for event in events {
+        switch event {
+        case .linkRemoved(let index, let removed):
+          if index == link?.index || removed == name { interface = true }
+        case .linkChanged(let changed):
+          let isOurs = changed.isNamed(name)
+          if isOurs || changed.index == link?.index { interface = true }
+          // A new bridge says that it has a carrier, and tells only by such news of its first port.
+          if isOurs, changed.hasCarrier { ways = true }
+        case .addressChanged(let address, let presence):
+          // While the port is closed nobody knows which interface it will be open on.
+          if link.map({ $0.index == address.interface }) ?? true { interface = true }
+          // One without a subnet brings a way by a route only; hosts have many for containers.
+          if presence == .present, address.prefix.length < 32 { ways = true }
+        case .routeChanged(let route, .present) where route.isDefault: ways = true
+        case .ipv6Changed(let index, let isNewWay):
+          if let index, link.map({ $0.index == index }) ?? true { interface = true }
+          if isNewWay { ways = true }
+        case .overflow: (interface, ways) = (true, true)
+        case .neighbourChanged, .routeChanged: break
+        }
+      }
+    }
+  }
+
+  private func track(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let wasOpen = interface.link != nil
+    interface.track(at: now, &outbox)
+    // What goes through AF_XDP and what through sockets has changed.
+    if wasOpen != (interface.link != nil) { refreshWays(&outbox) }
+    emitProperties(&outbox)
+  }
+
+  private func emitProperties(_ outbox: inout EventOutbox) {
+    let facts = facts
+    guard facts != lastEmitted else { return }
+    lastEmitted = facts
+    outbox.emit(.underlay(facts))
+  }
+
+  // MARK: What comes in
+
+  /// Has packets come to the ports that are wanted now, if they are others than before, and tries
+  /// those again that somebody else had.
+  private func syncPorts(_ outbox: inout EventOutbox) {
+    let ports = settings.udpPorts(besides: meshPorts)
+    record(sockets.track(ports), &outbox)
+    guard ports != reportedPorts else { return }
+    reportedPorts = ports
+    interface.setPorts(ports)
+    outbox.perform(.watchPathMTU(Set(ports)))
+  }
+
+  private func record(_ change: UDPSockets.Change?, _ outbox: inout EventOutbox) {
+    switch change {
+    case .opened?: outbox.emit(.portOpened(.sockets, receivesFloods: false))
+    case .closed?:
+      outbox.send(.tables(.portLeft(.sockets)))
+      outbox.sendOncePublished(.event(.portClosing(.sockets)))
+    case nil: break
+    }
+  }
+
+  private func emitEncryptedPackets(_ outbox: inout EventOutbox) {
+    interface.emitEncryptedPackets()
+    outbox.send(.peers(.encryptedPacketsKnown(interface.areEncryptedPacketsKnown)))
+  }
+
+  private func applyFaults(to port: PortIndex) {
+    faults.apply(to: port, configuredAs: settings.interface, interface: interfaceName(of: port))
+  }
+
+  // MARK: What goes out
+
+  private func want(
+    _ hosts: Set<UnderlayAddress>, for destination: NextHopClient, _ outbox: inout EventOutbox
+  ) {
+    let hasLeft = ways.want(
+      hosts, for: destination, over: interface.link, refusal: interface.directRefusal)
+    syncReception()
+    outbox.emit(.ways(ways.known))
+    if hasLeft { ways.forgetOthers(on: interface.link) }
+  }
+
+  private func refreshWays(_ outbox: inout EventOutbox) {
+    guard ways.refresh(over: interface.link, refusal: interface.directRefusal) else { return }
+    outbox.emit(.ways(ways.known))
+  }
+
+  // MARK: The host's own IPsec
+
+  /// Compares its policies, read anew if `isRead`, with our addresses and ports as they are now.
+  private func syncIPsec(isRead: Bool, _ outbox: inout EventOutbox) {
+    let before = ways.ipsec
+    if isRead { ways.ipsec.read(from: dependencies.host) }
+    ways.ipsec.addresses = interface.ownAddresses
+    ways.ipsec.ports = settings.udpPortsOfBothEnds(besides: meshPorts)
+    guard ways.ipsec != before else { return }
+    syncReception()
+    refreshWays(&outbox)
+  }
+
+  /// The port's program takes packets whoever sent them, so one host with a policy decides for all.
+  private func syncReception() {
+    let ipsec = ways.ipsec
+    let judged = ways.known.keys.filter { ipsec.needsSockets(for: $0) }.min()
+    interface.setReceptionBlocker(
+      judged.map { "receiving through the kernel's sockets because of the IPsec policy for \($0)" })
+  }
+}
+
+// MARK: - Reports
+
+extension UnderlayController {
+  /// What others need to know now.
+  package var facts: UnderlayProperties {
+    UnderlayProperties(
+      overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
+      onlyFamily: interface.onlyFamily)
+  }
+
+  /// What containers get that are attached now, in bytes.
+  package var overlayMTU: Int { interface.overlayMTU }
+
+  /// The UDP ports whose sockets are open.
+  var socketPorts: [UInt16] { sockets.ports }
+
+  /// Times that the interface could not be used for a while.
+  package var interruptionCount: UInt64 { interface.interruptionCount }
+
+  /// The name of one of its ports.
+  package func interfaceName(of port: PortIndex) -> String {
+    port == .sockets ? "UDP sockets" : interface.link?.name ?? settings.interface ?? ""
+  }
+
+  /// Why nothing goes through AF_XDP now; nil if the port is open.
+  var refusalReason: String? { interface.refusalReason }
+
+  /// How it is now, and what is wrong, a sentence each, for containers with up to `longestMTU`.
+  package func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [String]) {
+    let (report, problems) = interface.report(longestMTU: longestMTU)
+    return (report, problems + [ways.ipsec.failure].compactMap(\.self))
+  }
+}

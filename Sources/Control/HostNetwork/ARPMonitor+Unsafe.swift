@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import Glibc
+package import Inet
+
+/// Somebody on the segment says that it has an address.
+package struct ARPClaim: Hashable, Sendable {
+  /// The address.
+  package let address: IPv4Address
+  /// Who says so.
+  package let mac: MACAddress
+
+  /// Names both.
+  package init(address: IPv4Address, mac: MACAddress) {
+    self.address = address
+    self.mac = mac
+  }
+
+  /// Reads an Ethernet frame with ARP for IPv4 in it; nil if it is something else.
+  package init?(frame: some Collection<UInt8>) {
+    let bytes = Array(frame.prefix(42))
+    // Type, then the kinds of addresses and their lengths.
+    guard bytes.count == 42, bytes[12..<20] == [0x08, 0x06, 0, 1, 0x08, 0, 6, 4] else {
+      return nil
+    }
+    func number(_ range: Range<Int>) -> UInt64 { bytes[range].reduce(0) { $0 << 8 | UInt64($1) } }
+    mac = MACAddress(bits: number(22..<28))
+    address = IPv4Address(bits: UInt32(truncatingIfNeeded: number(28..<32)))
+    guard address.bits != 0 else { return nil }
+  }
+}
+
+/// Asks who has an address on a segment, and hears who says so unasked (RFC 5227, section 2).
+///
+/// Unsafe here: frames that are handed to the kernel, or written by it, for the length of a call
+/// and with their true length.
+package final class ARPMonitor {
+  /// The interface on the segment.
+  package let interface: InterfaceIndex
+  private let mac: MACAddress
+  private let socket: FileDescriptor
+
+  /// Listens on an interface of the calling thread's namespace.
+  package init(on link: Link) throws(HostNetworkError) {
+    interface = link.index
+    mac = link.mac ?? .zero
+    let index = link.index.rawValue
+    socket = FileDescriptor(
+      owning: try shimCall("socket", subject: "ARP on \(link.name)") {
+        clinux_listen_to_arp(index)
+      })
+  }
+
+  /// Asks who has an address; whoever does answers, whatever its subnet is.
+  package func sendQuery(_ address: IPv4Address) throws(HostNetworkError) {
+    let frame = GratuitousARP.frame(address, at: mac, isProbe: true)
+    let (descriptor, index) = (socket.rawValue, interface.rawValue)
+    try shimCall("sendto", subject: "ARP for \(address)") {
+      unsafe frame.withUnsafeBytes { bytes in
+        unsafe clinux_send_packet(descriptor, index, bytes.baseAddress, bytes.count)
+      }
+    }
+  }
+
+  /// What was said since the last call, up to 1024 frames of it; waits at most so long for the
+  /// first one.
+  package func claims(waitingFor milliseconds: Int32 = 0) -> Set<ARPClaim> {
+    if milliseconds > 0 {
+      var wanted = pollfd(fd: socket.rawValue, events: Int16(POLLIN), revents: 0)
+      _ = unsafe poll(&wanted, 1, milliseconds)
+    }
+    var claims: Set<ARPClaim> = []
+    var frame = [UInt8](repeating: 0, count: 64)
+    for _ in 0..<1024 {
+      let descriptor = socket.rawValue
+      let count = unsafe frame.withUnsafeMutableBytes { bytes in
+        unsafe recv(descriptor, bytes.baseAddress, bytes.count, 0)
+      }
+      guard count >= 0 else { return claims }
+      if let claim = ARPClaim(frame: frame.prefix(count)) { claims.insert(claim) }
+    }
+    return claims
+  }
+}

@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import Inet
+
+/// A flow of UDP in the kernel's conntrack table.
+///
+/// Rules of NAT see only its first packet, and it lasts as long as its client sends. So it follows
+/// a change of the rules only if its entry is deleted. Numbers are those of
+/// linux/netfilter/nfnetlink_conntrack.h.
+struct ConntrackFlow {
+  /// Who sends.
+  let client: SocketAddress
+  /// What the client has asked for.
+  let asked: SocketAddress
+  /// Who gets it.
+  let target: SocketAddress
+  /// Whom the target sees as the sender.
+  let seen: SocketAddress
+  /// What names this entry and no later one: the original tuple, its zone and its number.
+  private let identity: [NetlinkAttribute]
+
+  private static let call: String = "ctnetlink"
+
+  /// What stands for an address of IPv6.
+  typealias IPv6Mapping = (IPv6Address) -> IPv4Address
+
+  private init?(_ reply: NetlinkReply, _ shorten: IPv6Mapping?) throws(HostNetworkError) {
+    let attributes = try reply.attributes(after: NetfilterHeader.self, call: Self.call)
+    guard let original = try Self.ends(attributes[type: 1], shorten),
+      let answer = try Self.ends(attributes[type: 2], shorten)
+    else { return nil }
+    (client, asked) = original
+    (target, seen) = answer
+    identity = attributes.filter { [1, 12, 18].contains($0.type) }
+  }
+
+  /// Source and destination of a tuple; nil unless it is one of UDP.
+  private static func ends(
+    _ tuple: NetlinkAttribute?, _ shorten: IPv6Mapping?
+  ) throws(HostNetworkError) -> (SocketAddress, SocketAddress)? {
+    func address(_ type: Int, in all: [NetlinkAttribute]) -> IPv4Address? {
+      guard let shorten else { return all[type: type]?.address }
+      return all[type: type + 2].flatMap { IPv6Address(bytes: $0.payload) }.map(shorten)
+    }
+    guard let parts = try tuple?.nested(call: call),
+      let addresses = try parts[type: 1]?.nested(call: call),
+      let ports = try parts[type: 2]?.nested(call: call),
+      ports[type: 1]?.uint8 == UInt8(IPPROTO_UDP),
+      let source = address(1, in: addresses), let destination = address(2, in: addresses),
+      let sourcePort = ports[type: 2]?.bigEndian, let port = ports[type: 3]?.bigEndian
+    else { return nil }
+    return (
+      SocketAddress(source, port: UInt16(clamping: sourcePort)),
+      SocketAddress(destination, port: UInt16(clamping: port))
+    )
+  }
+
+  /// Deletes the entries that are stale; the next packet of each meets the rules anew.
+  ///
+  /// With `shorten` it is about those of IPv6.
+  static func delete(
+    shortening shorten: IPv6Mapping? = nil, where isStale: (ConntrackFlow) -> Bool
+  ) throws(HostNetworkError) {
+    let header = NetfilterHeader(isIPv6: shorten != nil)
+    var netlink = try NetlinkSocket(family: .netfilter)
+    var listing = NetlinkMessage(type: 0x101, header: header)
+    // The kernel leaves out what is not of this protocol (CTA_FILTER).
+    listing.nest(1) { $0.nest(2) { $0.append(1, UInt8(IPPROTO_UDP)) } }
+    listing.nest(25) { $0.append(1, UInt32(1 << 3)) }
+    let stale = try netlink.dump(listing, call: call) { (reply) throws(HostNetworkError) in
+      try ConntrackFlow(reply, shorten).flatMap { isStale($0) ? $0 : nil }
+    }
+    for flow in stale {
+      var deletion = NetlinkMessage(type: 0x102, header: header)
+      for part in flow.identity {
+        deletion.append(part.type == 1 ? 0x8001 : part.type, bytes: Array(part.payload))
+      }
+      do {
+        try netlink.request(deletion, call: call, subject: "the flow from \(flow.client)")
+      } catch {
+        // It may have ended meanwhile.
+        guard case .system(let failure) = error, failure.errno == ENOENT else { throw error }
+      }
+    }
+  }
+}
+
+/// Tells the flows that were translated otherwise than the rules would do it now.
+struct StaleFlows {
+  /// The rules, as far as they translate UDP.
+  struct Translations: Equatable {
+    /// By what clients ask for; 0.0.0.0 stands for every address of the host.
+    fileprivate var hostFrontends: [SocketAddress: ServiceFrontend] = [:]
+    fileprivate let exposures: [FirewallRules.ExposedAddress]
+    fileprivate let prefix: ClusterPrefix?
+
+    init(_ rules: FirewallRules) {
+      (exposures, prefix) = (rules.exposures, rules.prefix)
+      // As in the rules, a port of this host comes before one of all hosts.
+      let published: [ServiceFrontend] = rules.publications.reversed().flatMap(\.udpFrontends)
+      for one in rules.hostFrontends + rules.redirected + published where one.key.transport == .udp
+      {
+        hostFrontends[SocketAddress(one.key.address ?? IPv4Address(bits: 0), port: one.key.port)] =
+          one
+      }
+    }
+  }
+
+  /// Nil if it is not known what flows have met.
+  let before: Translations?
+  let now: Translations
+  /// The addresses of the host.
+  let local: Set<IPv4Address>
+
+  /// What stands for each of the host's addresses of IPv6 outside of the overlay.
+  static let ownOutside = IPv4Address(bits: 0xC000_0201)
+
+  /// Has flows of IPv6 be told as those of IPv4 are; all strangers look alike.
+  static func shortening(
+    for rules: [Translations], own: Set<IPv6Address>
+  ) -> ConntrackFlow.IPv6Mapping {
+    let named = rules.flatMap(\.hostFrontends.values).flatMap { $0.ipv6 ?? [:] }.map { ($1, $0) }
+    let known: [IPv6Address: IPv4Address] = Dictionary(named) { $1 }
+    let prefix: ClusterPrefix? = rules.compactMap(\.prefix).last
+    return { address in
+      prefix?.embedded(in: address) ?? known[address]
+        ?? (own.contains(address) ? ownOutside : .faraway)
+    }
+  }
+
+  func contains(_ flow: ConntrackFlow) -> Bool {
+    let (old, new) = (before.flatMap { entrance(of: flow, $0) }, entrance(of: flow, now))
+    let isTranslated = flow.target != flow.asked
+    if let new {
+      guard new.leads(to: flow.target) else { return isTranslated || !new.targets.isEmpty }
+      if let old, (old.localTargets == nil) != (new.localTargets == nil) { return true }
+    } else if isTranslated, old?.leads(to: flow.target) == true {
+      return true
+    }
+    let isMasqueraded = flow.seen.address != flow.client.address
+    if isMasqueraded, !local.contains(flow.seen.address),
+      before?.exposures.contains(where: { $0.prefix.address == flow.seen.address }) == true
+    {
+      return true
+    }
+    return !isTranslated && masquerades(flow).map { $0 != isMasqueraded } == true
+  }
+
+  private func entrance(of flow: ConntrackFlow, _ translations: Translations) -> ServiceFrontend? {
+    if let exact = translations.hostFrontends[flow.asked] { return exact }
+    guard local.contains(flow.asked.address), flow.asked.address.bits >> 24 != 127 else {
+      return nil
+    }
+    return translations.hostFrontends[SocketAddress(IPv4Address(bits: 0), port: flow.asked.port)]
+  }
+
+  /// Whether a flow that is forwarded into or out of a subnet is to seem the host's; nil if it is
+  /// not such a one, or nothing has changed for that subnet.
+  private func masquerades(_ flow: ConntrackFlow) -> Bool? {
+    let ends = [flow.client.address, flow.target.address]
+    guard local.isDisjoint(with: ends), flow.target.address.isUnicast else { return nil }
+    let crossed = now.exposures.filter {
+      $0.prefix.contains(ends[0]) != $0.prefix.contains(ends[1])
+    }
+    guard let narrowest = crossed.max(by: { $0.prefix.length < $1.prefix.length }),
+      before?.exposures.contains(narrowest) != true
+    else { return nil }
+    // Unless we masqueraded before, the NAT of such a flow is somebody else's.
+    let wasOurs: Bool = before?.exposures.contains(where: \.masquerades) == true
+    return narrowest.masquerades || wasOurs ? narrowest.masquerades : nil
+  }
+}

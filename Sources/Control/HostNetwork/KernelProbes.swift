@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import Glibc
+
+/// Questions to the kernel that change nothing on the host.
+package enum KernelProbes {
+  /// Whether something keeps the clock right; nil if this process may not ask.
+  package static var isClockKept: Bool? {
+    let answer: Int32 = csurvey_clock_is_kept()
+    return answer < 0 ? nil : answer == 1
+  }
+
+  /// Throws unless there are sockets of AF_XDP.
+  package static func tryXDPSocket() throws(HostNetworkError) {
+    try shimCall("socket", subject: "AF_XDP") { csurvey_try_packet_socket() }
+  }
+
+  /// Throws unless a veth pair can be made, in a namespace that goes at once, and `use` succeeds
+  /// there with the names of its ends.
+  package static func tryPair(
+    _ use: @escaping @Sendable ([String]) throws -> Void = { _ in }
+  ) throws {
+    try NetworkNamespace.make().run { () throws(HostNetworkError) -> Result<Void, any Error> in
+      var netlink = try NetlinkSocket()
+      _ = try netlink.createVethPair(VethOptions(name: "one", peerName: "other"))
+      return Result { try use(["one", "other"]) }
+    }.get()
+  }
+
+  /// Throws unless the kernel has nftables.
+  package static func tryNftables() throws(HostNetworkError) {
+    var netlink = try NetlinkSocket(family: .netfilter)
+    _ = try netlink.nftablesGeneration()
+  }
+
+  /// The words of each line of a file of the kernel, up to 32 MiB; none if it cannot be read.
+  package static func lines(of path: String) -> [[String]] {
+    guard let file = try? FileDescriptor.open(path, flags: O_RDONLY) else { return [] }
+    var text: String = ""
+    while text.utf8.count < 32 << 20, let piece = try? file.read(limit: 8192, subject: path),
+      !piece.isEmpty
+    { text += piece }
+    return text.utf8.split(separator: 10).map { line in
+      line.split { $0 <= 32 }.map { String(decoding: $0, as: UTF8.self) }
+    }
+  }
+}

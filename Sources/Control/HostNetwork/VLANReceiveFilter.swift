@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import Glibc
+package import Inet
+
+/// Has a NIC take the frames of a VLAN's containers, without being promiscuous.
+///
+/// It lasts as long as this object. The addresses belong to a socket, so they also go with a
+/// process that is killed.
+package final class VLANReceiveFilter {
+  /// Begins the names of VLAN interfaces of ours.
+  static let namePrefix: String = "weftq"
+
+  private let socket: FileDescriptor
+  private let parent: Link
+  private let number: UInt16
+  private var stations: Set<MACAddress> = []
+
+  /// Begins with all multicast: the host does not know which groups containers join.
+  init(_ number: UInt16, on parent: Link) throws(HostNetworkError) {
+    let descriptor = try shimCall("socket", subject: parent.name) { clinux_open_packet_socket() }
+    socket = FileDescriptor(owning: descriptor)
+    self.parent = parent
+    self.number = number
+    try set(0, isWanted: true)
+  }
+
+  deinit {
+    guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: name) else {
+      return
+    }
+    _ = try? netlink.deleteLink(link.index)
+  }
+
+  /// Has it take frames for these stations, and for no others of the VLAN.
+  package func admit(_ wanted: Set<MACAddress>) throws(HostNetworkError) {
+    for mac in stations.symmetricDifference(wanted) {
+      try set(mac.bits, isWanted: wanted.contains(mac))
+      stations.formSymmetricDifference([mac])
+    }
+  }
+
+  /// Has a NIC that filters by tags take the VLAN's.
+  ///
+  /// The kernel tells a NIC only of VLANs that have an interface. So one is made, which stays down
+  /// and takes nothing, unless the host has its own.
+  package func admitTag() throws(HostNetworkError) {
+    guard try Offloads().isOn("rx-vlan-filter", at: parent.name) else { return }
+    var message = NetlinkMessage(
+      type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
+    message.append(IFLA_IFNAME, name: name)
+    message.append(IFLA_LINK, UInt32(parent.index.rawValue))
+    message.nest(IFLA_LINKINFO) { information in
+      information.append(IFLA_INFO_KIND, text: "vlan")
+      information.nest(IFLA_INFO_DATA) { data in
+        data.append(IFLA_VLAN_ID, number)
+        // VLAN_FLAG_LOOSE_BINDING, as value and as mask: else it comes up with its parent.
+        data.append(IFLA_VLAN_FLAGS, bytes: [4, 0, 0, 0, 4, 0, 0, 0])
+      }
+    }
+    var netlink = try NetlinkSocket()
+    do {
+      try netlink.request(message, call: "RTM_NEWLINK", subject: name)
+    } catch .system(let error) where error.errno == EEXIST {
+      return
+    }
+  }
+
+  /// Whether the NIC takes tags off before a program of XDP sees the frame.
+  package var hidesTags: Bool {
+    (try? Offloads().isOn("rx-vlan-hw-parse", at: parent.name)) == true
+  }
+
+  private var name: String {
+    "\(Self.namePrefix)\(String(parent.index.rawValue, radix: 36).suffix(5)).\(number)"
+  }
+
+  private func set(_ station: UInt64, isWanted: Bool) throws(HostNetworkError) {
+    let (descriptor, index) = (socket.rawValue, parent.index.rawValue)
+    try shimCall("setsockopt", subject: parent.name) {
+      clinux_set_reception(descriptor, index, station, isWanted)
+    }
+  }
+}

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+
+// How a request is met: from what is free here, or by asking others.
+extension AddressAllocator {
+  enum Outcome {
+    case done(Result<IPv4Prefix, AddressError>)
+    case wait(WaitReason)
+  }
+
+  mutating func attempt(_ request: inout AddressRequest) -> Outcome {
+    switch request.wish {
+    case .any(let subnet): allocate(from: subnet, for: request.holder)
+    case .one(let prefix): claim(prefix, &request)
+    }
+  }
+
+  private mutating func allocate(from subnet: IPv4Prefix, for holder: String) -> Outcome {
+    let isNamed = holder != Self.nameless
+    if isNamed, let known = allocations.address(of: holder, in: subnet) {
+      return .done(.success(known))
+    }
+    if hasLeft { return .done(.failure(.hasLeft)) }
+    if let reason = blocker() { return .wait(reason) }
+    let hosts = AddressRange(hostsOf: subnet)
+    // An address within a smaller subnet would be on that network, too.
+    let apart: [AddressRange] = [hosts].subtracting(allocations.subnets(within: subnet))
+    guard let address = apart.lazy.compactMap(free.lowest).first ?? free.lowest(in: hosts),
+      let prefix = IPv4Prefix(IPv4Address(bits: address), length: Int(subnet.length))
+    else { return .wait(seekSpace(hosts.intersection(allocationRange))) }
+    hold(prefix, for: isNamed ? holder : prefix.address.description)
+    return .done(.success(prefix))
+  }
+
+  private mutating func claim(_ prefix: IPv4Prefix, _ request: inout AddressRequest) -> Outcome {
+    let address = prefix.address.bits
+    let known = allocations[address]
+    if let known, known.holder != request.holder {
+      return .done(.failure(.held(prefix.address, holder: known.holder)))
+    }
+    guard allocationRange.contains(address), known == nil || ring.owner(of: address) != name else {
+      if known?.prefix != prefix { hold(prefix, for: request.holder) }
+      return .done(.success(prefix))
+    }
+    if hasLeft { return .done(.failure(.hasLeft)) }
+    if let reason = blocker() { return .wait(reason) }
+    if usable.contains(address) {
+      hold(prefix, for: request.holder)
+      return .done(.success(prefix))
+    }
+    guard let owner = ring.owner(of: address), owner != name else {
+      return .wait(doubt(about: AddressRange(single: address)) ?? .space)
+    }
+    return queryOwner(owner, for: prefix.address, &request)
+  }
+
+  /// Asks another peer for one address of its own; a refusal ends the request.
+  private mutating func queryOwner(
+    _ owner: PeerName, for address: IPv4Address, _ request: inout AddressRequest
+  ) -> Outcome {
+    let range = AddressRange(single: address.bits)
+    if refused[range]?.contains(owner) == true {
+      return .done(.failure(.owned(address, peer: title(of: owner))))
+    }
+    guard asked[range, default: []].insert(owner).inserted else { return .wait(.peer(owner)) }
+    guard isHere(owner) else {
+      request.failures += 1
+      return request.failures > 5
+        ? .done(.failure(.unreachable(address, peer: title(of: owner))))
+        : .wait(.unreachable([owner]))
+    }
+    outbox.add(.request(owner, range))
+    return .wait(.peer(owner))
+  }
+
+  /// Why nothing can be given out now, whatever is free; nil if it can.
+  mutating func blocker() -> WaitReason? {
+    if ring.isEmpty {
+      elect()
+      updateSpace()
+    }
+    if ring.isEmpty {
+      return .ring(known: election?.votes.count ?? 0, quorum: election?.quorum ?? 0)
+    }
+    if listensUntil != nil { return .listening }
+    if isCutOff { return .majority }
+    return incompatiblePeers.first { $0.value.isStronger }.map { .stranger($0.key) }
+  }
+
+  /// Asks somebody for space of a range, at random, the more likely the more is free there; if many
+  /// wait, several.
+  ///
+  /// Those who left a request unanswered come last.
+  private mutating func seekSpace(_ range: AddressRange) -> WaitReason {
+    let donors = ring.donors(of: range, except: name).sorted { $0.key < $1.key }
+    var asked = asked[range] ?? []
+    let tried = asked.union(refused[range] ?? [])
+    var others: [(peer: PeerName, weight: Double)] = []
+    for (peer, free) in donors where isHere(peer) && !tried.contains(peer) {
+      let weight = Double(free) * Double(random.next() >> 11)
+      others.append((peer, silent.contains(peer) ? -1 / (1 + weight) : weight))
+    }
+    others.sort { $0.weight > $1.weight }
+    let count = min(requests.count + 1, Self.askedMax) - asked.count
+    for (peer, _) in others.prefix(max(0, count)) {
+      asked.insert(peer)
+      outbox.add(.request(peer, range))
+    }
+    if let peer = asked.min() {
+      self.asked[range] = asked
+      return .peer(peer)
+    }
+    if let doubt = doubt(about: range) { return doubt }
+    let gone = donors.map(\.key).filter { !isHere($0) }
+    return gone.isEmpty ? .space : .unreachable(gone)
+  }
+
+  /// Why something of a range that is ours is not used.
+  private func doubt(about range: AddressRange) -> WaitReason? {
+    for (peer, takeover) in takeovers.sorted(by: { $0.key < $1.key })
+    where !takeover.ranges.intersecting([range]).isEmpty {
+      return .takeover(from: peer, awaiting: takeover.awaits.sorted())
+    }
+    for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key })
+    where !dispute.ranges.intersecting([range]).isEmpty {
+      return .dispute(peer)
+    }
+    return nil
+  }
+
+  // MARK: Space
+
+  private mutating func hold(_ prefix: IPv4Prefix, for holder: String) {
+    allocations.insert(AllocatedAddress(prefix, holder: holder))
+    free.remove(AddressRange(single: prefix.address.bits))
+    outbox.saves.append(.held(prefix, holder: holder))
+  }
+
+  mutating func drop(_ address: UInt32) {
+    allocations.remove(address)
+    if usable.contains(address) {
+      free.insert(AddressRange(single: address))
+      if let index = ring.index(covering: address) {
+        announceSpace(at: index, isAwaited: hasRefused)
+      }
+      hasRefused = false
+    }
+    outbox.saves.append(.released(IPv4Address(bits: address)))
+    if let other = duplicates.removeValue(forKey: address) { leave(address, to: other) }
+  }
+
+  /// Ends the double use of an address that was released here: the peer that still has it becomes
+  /// its owner, or hears by a request for it, which no holder makes, that it is the only one.
+  private mutating func leave(_ address: UInt32, to peer: PeerName) {
+    let range = AddressRange(single: address)
+    guard ring.owner(of: address) == name else { return outbox.add(.request(peer, range)) }
+    ring.assign(range, to: peer)
+    outbox.isNew = true
+  }
+
+  /// Finds out again what is ours without a doubt, if anything about that has changed.
+  mutating func updateSpace() {
+    guard !isSpaceCurrent else { return }
+    let mine = ring.ranges(of: name)
+    limitDoubts(to: mine)
+    isSpaceCurrent = true
+    let doubtful =
+      takeovers.values.flatMap(\.ranges) + disputes.values.flatMap(\.ranges)
+      + duplicates.keys.map { AddressRange(single: $0) }
+    let current = mine.subtracting(doubtful.joined())
+    guard current != usable else { return }
+    for range in usable.subtracting(current) { free.remove(range) }
+    for range in current.subtracting(usable) {
+      for free in [range].subtracting(allocations.ranges(in: range)) { self.free.insert(free) }
+    }
+    usable = current
+    for index in ring.entries.indices where ring.entries[index].peer == name {
+      announceSpace(at: index)
+    }
+  }
+
+  /// Tells everybody if something is free in an entry of ours that says that nothing is, or if it
+  /// `isAwaited` by somebody who was refused.
+  ///
+  /// Nobody asks for space of such an entry, and the next gossip may be half a minute away.
+  private mutating func announceSpace(at index: Int, isAwaited: Bool = false) {
+    guard isAwaited || ring.entries[index].free == 0, free.lowest(in: ring.range(at: index)) != nil
+    else {
+      return
+    }
+    outbox.isNew = true
+  }
+
+  /// Forgets doubts about what is not ours any more.
+  private mutating func limitDoubts(to mine: [AddressRange]) {
+    for (peer, takeover) in takeovers where !takeover.ranges.isEmpty {
+      let ranges = takeover.ranges.intersecting(mine)
+      guard ranges != takeover.ranges else { continue }
+      takeovers[peer]?.ranges = ranges
+      finishTakeover(of: peer)
+    }
+    for (peer, dispute) in disputes {
+      let ranges = dispute.ranges.intersecting(mine)
+      guard ranges != dispute.ranges else { continue }
+      disputes[peer]?.ranges = ranges
+      if ranges.isEmpty { disputes[peer] = nil }
+    }
+  }
+}

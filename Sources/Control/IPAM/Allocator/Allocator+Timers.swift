@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+
+extension AddressAllocator {
+  /// When `tick` is to be called next; nil if nothing waits for the time to pass.
+  public var deadline: Duration? {
+    var times = [retryAt, listensUntil].compactMap(\.self)
+    if let limit = settings.takesOverAfter, !ring.isEmpty {
+      let gone = ring.owners.compactMap { peers[$0]?.goneSince }
+      if let first = gone.min() { times.append(max(first + limit, now + Self.retryInterval)) }
+    }
+    return times.min()
+  }
+
+  /// Does what is due.
+  public mutating func tick(at now: Duration) {
+    advance(to: now)
+    if let until = listensUntil, until <= now { listensUntil = nil }
+    checkMajority()
+    forget()
+    takeOverGone()
+    if let due = retryAt, due <= now {
+      retryAt = nil
+      retry()
+    }
+    settle()
+  }
+
+  /// Sets the time of the next `retry`, if anything waits for one; if not, the next request asks
+  /// everybody anew.
+  mutating func plan() {
+    let isWaiting =
+      !requests.isEmpty || (isRingWanted && ring.isEmpty) || !disputes.isEmpty
+      || !heirs.isEmpty || takeovers.contains { !$0.value.awaits.isEmpty }
+    if !isWaiting {
+      (retryAt, asked, refused, reminded) = (nil, [:], [:], [:])
+    } else if retryAt == nil {
+      retryAt = now + Self.retryInterval
+    }
+  }
+
+  /// Asks again, all who have not answered and those who had nothing to give.
+  private mutating func retry() {
+    for peers in asked.values { silent.formUnion(peers) }
+    (asked, refused, reminded) = ([:], [:], [:])
+    isProposed = false
+    if isRingWanted || !requests.isEmpty { elect() }
+    for peer in heirs.sorted() { sendQuery(peer) }
+    for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key }) {
+      if now - dispute.since >= Self.timeout, dispute.renewed - dispute.since >= Self.timeout / 2 {
+        giveWay(to: peer, dispute)
+      } else {
+        sendQuery(peer)
+      }
+    }
+    let awaited = takeovers.values.reduce(into: Set()) { $0.formUnion($1.awaits) }
+    for peer in awaited.sorted() { sendQuery(peer) }
+  }
+
+  /// Ends a dispute with a peer that does not end it: it gets all but what is in use here.
+  private mutating func giveWay(to peer: PeerName, _ dispute: OwnershipConflict) {
+    disputes[peer] = nil
+    // Its ring is another one; there nothing of ours can be handed over.
+    guard incompatiblePeers[peer] == nil else { return }
+    let held = dispute.ranges.flatMap { allocations.ranges(in: $0) }
+    for range in dispute.ranges.subtracting(held) {
+      ring.assign(range, to: peer, above: dispute.version)
+    }
+    outbox.isNew = true
+  }
+
+  /// Drops peers that own nothing and have been gone for long.
+  private mutating func forget() {
+    let owners = ring.owners
+    for (peer, known) in peers where !owners.contains(peer) {
+      guard let since = known.goneSince, now - since >= Self.memory else { continue }
+      peers[peer] = nil
+      disputes[peer] = nil
+      outbox.saves.append(.ring(.peer(peer, nickname: nil)))
+      for other in takeovers.keys where takeovers[other]?.awaits.remove(peer) != nil {
+        finishTakeover(of: other)
+      }
+      if takeovers[peer]?.ranges.isEmpty == true { takeovers[peer] = nil }
+    }
+  }
+
+  /// Takes over peers that are gone for as long as the settings allow, if most are still there and
+  /// we are the first of them.
+  private mutating func takeOverGone() {
+    guard let limit = settings.takesOverAfter, !ring.isEmpty, hasMajority, !isCutOff else { return }
+    guard !others().contains(where: { isHere($0) && $0 < name }) else { return }
+    let gone = ring.owners.filter { owner in
+      peers[owner]?.goneSince.map { now - $0 >= limit } ?? false
+    }
+    // All of them first, so that none of them is waited for.
+    for peer in gone where takeovers[peer] == nil { takeovers[peer] = RangeTakeover() }
+    for peer in gone.sorted() { takeOverRanges(peer) }
+  }
+}

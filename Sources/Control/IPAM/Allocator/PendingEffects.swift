@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+/// Something that the allocator wants done.
+///
+/// What follows a `save` in the list may only be done once that is durable. Saves that follow each
+/// other are one transaction.
+public enum AllocatorEffect: Sendable, Hashable {
+  /// Write this down.
+  case save(AddressChange)
+  /// Say this to all peers, by broadcast.
+  case sendToAll([UInt8])
+  /// Say this to one peer, by unicast.
+  case sendGossip(PeerName, [UInt8])
+  /// The answer to a request, by its number.
+  case answer(UInt64, Result<IPv4Prefix, AddressError>)
+}
+
+/// What waits to be taken as effects.
+struct PendingEffects: Sendable {
+  enum Message: Hashable {
+    case state(PeerName)
+    case request(PeerName, AddressRange)
+    case refusal(PeerName, AddressRange)
+  }
+
+  var saves: [AddressChange] = []
+  /// Whether everybody is to hear our state.
+  var isNew = false
+  var messages: [Message] = []
+  var answers: [AllocatorEffect] = []
+
+  mutating func add(_ message: Message) {
+    if !messages.contains(message) { messages.append(message) }
+  }
+}
+
+extension AddressAllocator {
+  /// What is to be done, in order; each effect is given once.
+  public mutating func takeEffects() -> [AllocatorEffect] {
+    let tellsState =
+      outbox.isNew
+      || outbox.messages.contains { if case .state = $0 { true } else { false } }
+    let state = tellsState ? encodedState() : []
+    let ringChanges = isRingSaved ? [] : unsavedRing()
+    let taken = outbox
+    outbox = PendingEffects()
+    var effects: [AllocatorEffect] = []
+    effects.reserveCapacity(ringChanges.count + taken.saves.count + taken.answers.count + 2)
+    for change in taken.saves { effects.append(.save(change)) }
+    for change in ringChanges { effects.append(.save(.ring(change))) }
+    if taken.isNew { effects.append(.sendToAll(state)) }
+    for message in taken.messages {
+      switch message {
+      case .state(let peer): effects.append(.sendGossip(peer, [UnicastKind.state.rawValue] + state))
+      case .request(let peer, let range):
+        effects.append(.sendGossip(peer, [UnicastKind.request.rawValue] + range.gob))
+      case .refusal(let peer, let range):
+        effects.append(.sendGossip(peer, [UnicastKind.refusal.rawValue] + range.gob))
+      }
+    }
+    return effects + taken.answers
+  }
+
+  /// All that we know, for whoever is to hear it by gossip, and for passing on a broadcast that was
+  /// heard.
+  ///
+  /// It may tell of changes that are not saved yet: `takeEffects` first, and say it once all saves
+  /// among them are durable. `wallClock` is in seconds since 1970.
+  public mutating func state(at now: Duration, wallClock: Int) -> [UInt8] {
+    advance(to: now)
+    epoch = wallClock &- Int(clamping: now.components.seconds)
+    return encodedState()
+  }
+
+  /// Bytes that are equal at two peers if neither has anything to learn from the other's `state`.
+  ///
+  /// A peer that waits to hear what others think has bytes that nobody else has. They are for a
+  /// hash only: like `state` they may tell of changes that are not saved yet.
+  public mutating func comparableState(at now: Duration) -> [UInt8] {
+    advance(to: now)
+    let isWaiting: Bool =
+      listensUntil != nil || isCutOff || !disputes.isEmpty || !incompatiblePeers.isEmpty
+      || !heirs.isEmpty
+      || takeovers.contains { !$0.value.awaits.isEmpty }
+    return currentState().gob(from: .unknown) + (isWaiting ? name.octets : [])
+  }
+
+  private mutating func encodedState() -> [UInt8] {
+    var state: IPAMGossipState = currentState()
+    state.time = epoch.map { $0 &+ Int(clamping: now.components.seconds) } ?? 0
+    return state.gob(from: name)
+  }
+
+  private mutating func currentState() -> IPAMGossipState {
+    countFree()
+    var state = IPAMGossipState()
+    state.nicknames[name] = nickname
+    let owners = ring.owners
+    for (peer, known) in peers where known.isHere || owners.contains(peer) {
+      state.nicknames[peer] = known.nickname
+    }
+    state.ring = ring.isEmpty ? nil : ring
+    state.votes = election?.votes
+    return state
+  }
+
+  /// Brings the free counts of our entries up to date.
+  ///
+  /// Others see that by the version.
+  private mutating func countFree() {
+    updateSpace()
+    for index in ring.entries.indices where ring.entries[index].peer == name {
+      let count = free.count(in: ring.range(at: index))
+      guard ring.entries[index].free != count else { continue }
+      ring.entries[index].free = count
+      ring.entries[index].advance()
+    }
+  }
+
+  /// What differs from the saved ring; from now on it counts as saved.
+  private mutating func unsavedRing() -> [RingChange] {
+    var changes: [RingChange] = []
+    isRingSaved = true
+    for (peer, takeover) in takeovers where savedTakeovers[peer] != takeover {
+      changes.append(.takeover(peer, takeover))
+    }
+    for peer in savedTakeovers.keys where takeovers[peer] == nil {
+      changes.append(.takeover(peer, nil))
+    }
+    savedTakeovers = takeovers
+    guard !ring.isEmpty, ring != savedRing || savedOwner != name else { return changes }
+    if savedOwner != name || savedRing.seeds != ring.seeds {
+      savedOwner = name
+      let row = RingRow.ring(owner: name, allocationRange: allocationRange, seeds: ring.seeds)
+      changes += [RingChange(RingChange.ringKey, row), RingChange(RingChange.voteKey, nil)]
+    }
+    changes += ring.changes(since: savedRing)
+    savedRing = ring
+    return changes
+  }
+}
+
+extension AddressRing {
+  /// The rows of entries that are new or different, and of those that are gone.
+  fileprivate func changes(since old: AddressRing) -> [RingChange] {
+    var changes: [RingChange] = []
+    var index = 0
+    for entry in entries {
+      while index < old.entries.count, old.entries[index].token < entry.token {
+        changes.append(RingChange(RingChange.key(ofEntry: old.entries[index].token), nil))
+        index += 1
+      }
+      if index < old.entries.count, old.entries[index].token == entry.token {
+        if old.entries[index] != entry { changes.append(.entry(entry)) }
+        index += 1
+      } else {
+        changes.append(.entry(entry))
+      }
+    }
+    return changes
+      + old.entries[index...].map { RingChange(RingChange.key(ofEntry: $0.token), nil) }
+  }
+}

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+// The topology between neighbours that have digests. Each peer tells all of them how its own
+// connections change. Of others it only offers versions, to those who do not hear it from the peer
+// itself; they ask for what they lack.
+extension MeshStateMachine {
+  // MARK: What others say
+
+  mutating func handle(_ changes: [PeerDelta], from neighbour: PeerName) {
+    var described: [PeerDescription] = []
+    var offers: [PendingPeerFetches.Offer] = []
+    for change in changes {
+      let name: PeerName = change.peer.name
+      wantedPeers.answered(change.peer, by: neighbour, now: now)
+      guard change.peer.version > 0, topology.isNew(change.peer) else { continue }
+      if let whole = change.applied(to: topology.peers[name]) {
+        described.append(whole)
+      } else {
+        offers.append(.init(version: PeerVersion(of: change.peer), neighbour: neighbour))
+      }
+    }
+    if !described.isEmpty {
+      let merge: Topology.MergeResult = merge(TopologyUpdate(peers: described))
+      topologyChannel.passOn(merge.changed, from: neighbour, now: now)
+      // Who names a peer is likely to have its description, in whichever version.
+      offers += merge.found.sorted().map {
+        PendingPeerFetches.Offer(
+          version: PeerVersion(name: $0, uid: 0, version: 1), neighbour: neighbour)
+      }
+    }
+    sendQuery(for: offers)
+  }
+
+  mutating func handle(_ versions: [PeerVersion], from neighbour: PeerName) {
+    if let earlier = versions.first(where: { $0.name == options.name && $0.uid != options.uid }) {
+      _ = merge(TopologyUpdate(peers: [earlier.outline]))
+    }
+    sendQuery(for: versions.map { PendingPeerFetches.Offer(version: $0, neighbour: neighbour) })
+  }
+
+  /// Asks for those descriptions that are news, unless somebody is being asked already.
+  ///
+  /// A neighbour gets time to tell its own, unless the offers `haveWaited`.
+  mutating func sendQuery(for offers: [PendingPeerFetches.Offer], haveWaited: Bool = false) {
+    var names: [PeerName: [PeerName]] = [:]
+    for offer in offers
+    where topology.isNew(offer.version.outline) && sessionOfPeer[offer.neighbour] != nil {
+      let name: PeerName = offer.version.name
+      let canWait: Bool = !haveWaited && name != offer.neighbour && compares(.topology, with: name)
+      guard wantedPeers.record(offer, canWait: canWait, now: now) else { continue }
+      names[offer.neighbour, default: []].append(name)
+    }
+    for (neighbour, wanted) in names.sorted(by: { $0.key < $1.key }) {
+      send(.wanted(wanted.sorted()), to: [neighbour])
+    }
+  }
+
+  // MARK: What we say
+
+  /// Describes the peers that neighbours have asked for; one that is not known by version 0.
+  mutating func describeWanted() {
+    for (neighbour, names) in topologyChannel.takeWanted() {
+      let peers: [PeerDescription] = names.map {
+        topology.peers[$0] ?? PeerDescription(placeholderFor: $0)
+      }
+      for part in TopologyUpdate(peers: peers).parts(lengthMax: TopologyUpdate.defaultLengthMax) {
+        send(.changes(part.peers.map { PeerDelta(peer: $0) }), to: [neighbour])
+      }
+    }
+  }
+
+  /// Tells all neighbours with digests how our own description has changed.
+  mutating func sendOwnChange() {
+    guard let change = topology.takeOwnChange() else { return }
+    let recipients: [PeerName] = comparedChannels.filter { $0.value.contains(.topology) }.keys
+      .sorted()
+    send(.changes([change]), to: recipients)
+  }
+
+  /// Offers a neighbour the descriptions of these peers, unless they tell it themselves.
+  mutating func offerVersions(of names: Set<PeerName>, to neighbour: PeerName) {
+    let session: SessionIdentifier? = sessionOfPeer[neighbour]
+    let uid: UInt64? = session.flatMap { connections[$0]?.peering?.features.uid }
+    let versions: [PeerVersion] = names.compactMap { name in
+      guard name != options.name, let peer = topology.peers[name], peer.version > 0,
+        name != neighbour || peer.uid != uid,
+        !compares(.topology, with: name) || peer.connection(with: neighbour) == nil
+      else { return nil }
+      return PeerVersion(of: peer)
+    }
+    guard !versions.isEmpty else { return }
+    send(.versions(versions.sorted { $0.name < $1.name }), to: [neighbour])
+  }
+}

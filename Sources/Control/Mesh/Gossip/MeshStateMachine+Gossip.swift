@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Gob
+import Inet
+
+// How gossip travels, whoever owns its channel (`GossipChannel`, docs/internals/gossip.md).
+extension MeshStateMachine {
+  // MARK: Receiving
+
+  mutating func receiveGossip(
+    _ tag: MessageTag, _ payload: [UInt8], from neighbour: PeerName
+  ) throws(GossipError) {
+    counts.gossipReceived += 1
+    let way: GossipMessage.DeliveryMode =
+      switch tag {
+      case .gossipUnicast: .unicast
+      case .gossipBroadcast: .broadcast
+      default: .gossip
+      }
+    let envelope: GossipEnvelope
+    do throws(GobError) {
+      envelope = try GossipEnvelope(gob: payload, isUnicast: way == .unicast)
+    } catch {
+      throw GossipError(channel: nil, problem: error.description)
+    }
+    if let destination = envelope.destination, destination != options.name {
+      return relay(payload, to: destination, from: neighbour)
+    }
+    let message = GossipMessage(
+      envelope.payload, on: GossipChannel(envelope.channel), by: way,
+      source: way == .gossip ? neighbour : envelope.source, neighbour: neighbour)
+    switch message.channel {
+    case .topology: try handleTopology(message)
+    case .nameConflicts: handleNameConflict(message)
+    case _ where options.channels.contains(message.channel): ownerEffects.append(.heard(message))
+    default: passOn(message)
+    }
+  }
+
+  /// Passes on what has no owner here, gossip only once, so that it does not travel in circles.
+  private mutating func passOn(_ message: GossipMessage) {
+    if message.way == .gossip,
+      !seen.insert(message.payload, channel: message.channel.name, now: now)
+    {
+      return
+    }
+    emit(message.channel, [message.payload], to: message.onward)
+  }
+
+  /// The owner of a channel says that a message is none: whoever passes on such things is not to be
+  /// listened to.
+  mutating func refuse(_ message: GossipMessage, problem: String) {
+    guard let session = sessionOfPeer[message.neighbour] else { return }
+    let error = GossipError(channel: message.channel, problem: problem)
+    end(session, SessionCloseReason(refusal: .closed, problem: error.description))
+  }
+
+  // MARK: Sending
+
+  /// Says something on a channel.
+  mutating func emit(_ channel: GossipChannel, _ payloads: [[UInt8]], to audience: GossipRecipients)
+  {
+    switch audience.range {
+    case .nobody: break
+    case .neighbours(let except):
+      if let except { exchanges[channel]?.recordUpdate(from: except) }
+      var chosen = someNeighbours(except: except)
+      // What we have heard, most of those with digests have heard as well.
+      for neighbour in chosen where except != nil && compares(channel, with: neighbour) {
+        exchanges[channel]?.offer(to: neighbour, wantsAnswer: false)
+        chosen.removeAll { $0 == neighbour }
+      }
+      send(.gossip, payloads, channel, source: options.name, to: chosen)
+    case .tree(let root, let except):
+      // What we said ourselves has reached everybody already.
+      guard root != options.name else { return }
+      let next = branches(from: root).filter { $0 != except }
+      send(.gossipBroadcast, payloads, channel, source: root ?? options.name, to: next)
+    case .these(let names): send(.gossip, payloads, channel, source: options.name, to: names)
+    case .peer(let name):
+      for payload in payloads {
+        let envelope = GossipEnvelope(
+          channel: channel.name, source: options.name, destination: name, payload: payload)
+        relay(envelope.gob, to: name, from: options.name)
+      }
+    }
+  }
+
+  /// The neighbours that a peer's broadcast reaches through us; nil: ours.
+  private mutating func branches(from root: PeerName?) -> [PeerName] {
+    guard let root else { return topology.own.connections.map(\.peer) }
+    // In a full mesh that is nobody, which shows without a walk over all connections.
+    if let source = topology.peers[root],
+      sessionOfPeer.keys.allSatisfy({ $0 == root || source.connection(with: $0) != nil })
+    {
+      return []
+    }
+    renewGossipRoutes()
+    return routes.all.broadcast(from: root)
+  }
+
+  /// A random choice of neighbours, those that more peers were lately behind rather than others.
+  mutating func someNeighbours(except: PeerName?) -> [PeerName] {
+    let neighbours = topology.own.connections.map(\.peer).filter { $0 != except }
+    return GossipFanout.choose(
+      GossipFanout.count(peers: topology.peers.count),
+      of: GossipFanout.weights(of: neighbours, routes.all.unicast), random: &random)
+  }
+
+  /// Sends a unicast on as it is, but never back: that would be a circle.
+  private mutating func relay(_ payload: [UInt8], to destination: PeerName, from: PeerName) {
+    if sessionOfPeer[destination] == nil { renewGossipRoutes() }
+    let hop = sessionOfPeer[destination] == nil ? routes.all.unicast[destination] : destination
+    guard let hop, hop != from, let session = sessionOfPeer[hop]
+    else {
+      return record(
+        .messages, .debug, "no route for a gossip message",
+        ["peer": from.description, "destination": destination.description])
+    }
+    counts.gossipSent += 1
+    send(.gossipUnicast, payload, on: session)
+  }
+
+  /// Sends payloads to neighbours, each in one envelope for all of them.
+  ///
+  /// Who cannot take them now is told the whole state of the channel later, in which they are. What
+  /// has no owner here, and so no state, is sent in any case.
+  mutating func send(
+    _ tag: MessageTag, _ payloads: [[UInt8]], _ channel: GossipChannel, source: PeerName,
+    to neighbours: [PeerName]
+  ) {
+    let congested = options.channels.contains(channel) ? neighbours.filter { isCongested($0) } : []
+    for session in congested.compactMap({ sessionOfPeer[$0] }) {
+      connections[session]?.peering?.owedChannels.insert(channel)
+    }
+    let ready = neighbours.filter { !congested.contains($0) }
+    let sessions = recipients(of: payloads, on: channel, among: ready).compactMap {
+      sessionOfPeer[$0]
+    }
+    guard !sessions.isEmpty else { return }
+    for payload in payloads {
+      let envelope = GossipEnvelope(
+        channel: channel.name, source: source, destination: nil, payload: payload
+      ).gob
+      for session in sessions {
+        counts.gossipSent += 1
+        send(tag, envelope, on: session)
+      }
+    }
+  }
+
+  /// Those neighbours that are sent payloads now: all, unless `LargeGossipLimiter` has no room for
+  /// them.
+  ///
+  /// Then a few of those with digests are to pull them, and pass the news on.
+  private mutating func recipients(
+    of payloads: [[UInt8]], on channel: GossipChannel, among neighbours: [PeerName]
+  ) -> [PeerName] {
+    let length: Int = payloads.reduce(0) { $0 + $1.count }
+    guard length >= LargeGossipLimiter.lengthMin, exchanges[channel] != nil else {
+      return neighbours
+    }
+    let pullers: [PeerName] = neighbours.filter { compares(channel, with: $0) }
+    if longGossip.admits(length * pullers.count, now: now) { return neighbours }
+    let count: Int = GossipFanout.count(peers: topology.peers.count)
+    for neighbour in pullers.shuffled(using: &random).prefix(count) {
+      longGossip.deferSend(
+        LargeGossipLimiter.DeferredSend(channel: channel, neighbour: neighbour), now: now)
+    }
+    return neighbours.filter { !compares(channel, with: $0) }
+  }
+
+  // MARK: Everything
+
+  /// Tells some neighbours everything, or compares it with theirs.
+  mutating func gossipEverything() {
+    for channel in [.topology] + options.channels.sorted() {
+      let recipients = someNeighbours(except: nil).filter { !compares(channel, with: $0) }
+      if !recipients.isEmpty { emitState(of: channel, to: recipients) }
+    }
+    compareEverything()
+  }
+
+  /// Has a new neighbour know everything; one without digests only if it `mayLack` something.
+  mutating func sendEverything(to neighbour: PeerName, mayLack: Bool) {
+    for channel in [.topology] + options.channels.sorted()
+    where mayLack || compares(channel, with: neighbour) {
+      catchUp(neighbour, on: channel)
+    }
+  }
+
+  private mutating func catchUp(_ neighbour: PeerName, on channel: GossipChannel) {
+    if compares(channel, with: neighbour) {
+      offerState(of: channel, to: neighbour)
+    } else {
+      emitState(of: channel, to: [neighbour])
+    }
+  }
+
+  private mutating func emitState(of channel: GossipChannel, to neighbours: [PeerName]) {
+    guard channel != .topology else { return sendTopology(about: nil, to: neighbours) }
+    ownerEffects.append(.stateWanted(channel, by: GossipRecipients(.these(neighbours))))
+  }
+
+  // MARK: Neighbours that take little
+
+  func isCongested(_ neighbour: PeerName) -> Bool {
+    sessionOfPeer[neighbour].flatMap { connections[$0]?.peering?.isCongested } ?? false
+  }
+
+  /// A lot waits to be sent on a session, or not any more: then it is time for what was left out.
+  mutating func congestionChanged(_ session: SessionIdentifier, _ isCongested: Bool) {
+    guard let peering = connections[session]?.peering else { return }
+    connections[session]?.peering?.isCongested = isCongested
+    guard !isCongested else { return }
+    let neighbour = peering.features.name
+    topologyChannel.resume(neighbour, now: now)
+    connections[session]?.peering?.owedChannels = []
+    for channel in peering.owedChannels.sorted() { catchUp(neighbour, on: channel) }
+  }
+}

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Gob
+import Inet
+
+// The owner of the channel `topology`: what others say about who is there, and what we do.
+extension MeshStateMachine {
+  // MARK: What others say
+
+  mutating func handleTopology(_ message: GossipMessage) throws(GossipError) {
+    switch message.way {
+    case .gossip:
+      let payload = message.payload
+      let name = message.channel.name
+      guard !topologyChannel.merged.contains(payload, channel: name, now: now) else { return }
+      let merge = merge(try update(payload))
+      // What there was no room for may be said again.
+      if merge.leftOutCount == 0 {
+        _ = topologyChannel.merged.insert(payload, channel: name, now: now)
+      }
+      topologyChannel.passOn(merge.changed, from: message.neighbour, now: now)
+    case .broadcast:
+      // Only older peers than those of today say it to everybody.
+      let names = merge(try update(message.payload)).all
+      emit(.topology, messages(about: names, withIPv6: false), to: message.onward)
+    case .unicast:
+      throw GossipError(channel: message.channel, problem: "the channel has no unicasts")
+    }
+  }
+
+  /// Takes descriptions into the picture, and does what follows from them.
+  mutating func merge(_ update: TopologyUpdate) -> Topology.MergeResult {
+    var merge = topology.merge(update, random: &random)
+    topology.recall(forgottenPeers, after: &merge, now: now, random: &random)
+    if !isRestarted, update.peers.contains(where: isEarlierSelf) {
+      isRestarted = true
+      fastConvergence.begin(now: now)
+      topologyChanged(about: [])
+    }
+    if merge.leftOutCount > 0 { recordLeftOut(merge.leftOutCount) }
+    topologyChannel.scheduleCollection(now: now)
+    if merge.isOwnChanged { topologyChanged(about: [], isUrgent: merge.isRenumbered) }
+    if !merge.changed.isEmpty { routes.invalidate(now: now, fastConvergence: fastInterval) }
+    if !merge.found.isEmpty { ownerEffects.append(.peersFound(merge.found.sorted())) }
+    return merge
+  }
+
+  private func isEarlierSelf(_ peer: PeerDescription) -> Bool {
+    peer.name == options.name && peer.uid != options.uid && peer.uid != 0
+  }
+
+  /// Whoever passed on too much need not be who made it up.
+  private mutating func recordLeftOut(_ count: Int) {
+    counts.leftOutPeers += UInt64(count)
+    record(
+      .messages, .warning, "topology update partly rejected",
+      [
+        "left_out": String(count), "peers": String(topology.peers.count),
+        "connections": String(topology.connectionCount),
+        "hint": "look for a peer that advertises bogus peers, or split the mesh",
+      ])
+  }
+
+  /// Reads an update, of peers that are known already not their connections.
+  private func update(_ payload: [UInt8]) throws(GossipError) -> TopologyUpdate {
+    do throws(GobError) {
+      return try TopologyUpdate(gob: payload) { topology.isNew($0) }
+    } catch {
+      throw GossipError(channel: .topology, problem: error.description)
+    }
+  }
+
+  // MARK: What we say
+
+  /// What is known of `names`, or of everybody, in as many messages as it takes.
+  private func messages(about names: Set<PeerName>?, withIPv6: Bool) -> [[UInt8]] {
+    let update: TopologyUpdate = topology.update(about: names)
+    return (withIPv6 ? update : update.withoutIPv6).parts(
+      lengthMax: TopologyUpdate.defaultLengthMax
+    )
+    .map(\.gob)
+  }
+
+  func readsIPv6(_ neighbour: PeerName) -> Bool {
+    sessionOfPeer[neighbour].flatMap { connections[$0]?.peering }?.features.extensions
+      .contains(FeatureFlag.ipv6) == true
+  }
+
+  /// Tells the others about us and these peers.
+  mutating func announce(_ names: Set<PeerName>) {
+    sendOwnChange()
+    var recipients = someNeighbours(except: nil)
+    if fastInterval != nil {
+      recipients += names.subtracting(recipients).filter { sessionOfPeer[$0] != nil }.sorted()
+    }
+    let comparing = recipients.filter { compares(.topology, with: $0) }
+    for neighbour in comparing { offerVersions(of: names, to: neighbour) }
+    sendTopology(
+      about: names.union([options.name]), to: recipients.filter { !comparing.contains($0) })
+  }
+
+  /// Tells a neighbour that was started anew what it said before, which others may still believe:
+  /// it counts its version beyond that.
+  mutating func remind(of earlier: PeerDescription) {
+    var earlier = earlier
+    earlier.connections = []
+    let payload = TopologyUpdate(peers: [earlier]).gob
+    send(.gossip, [payload], .topology, source: options.name, to: [earlier.name])
+  }
+
+  /// Tells neighbours what is known of `names`, or of everybody; those that cannot take it hear it
+  /// later, with what else there is until then.
+  mutating func sendTopology(about names: Set<PeerName>?, to neighbours: [PeerName]) {
+    let congested = neighbours.filter { isCongested($0) }
+    if !congested.isEmpty {
+      topologyChannel.collect(names ?? Set(topology.peers.keys), for: congested, now: now)
+    }
+    let ready = neighbours.filter { !congested.contains($0) }
+    for withIPv6 in [true, false] {
+      let recipients: [PeerName] = ready.filter { readsIPv6($0) == withIPv6 }
+      guard !recipients.isEmpty else { continue }
+      send(
+        .gossip, messages(about: names, withIPv6: withIPv6), .topology, source: options.name,
+        to: recipients)
+    }
+  }
+
+  /// Tells neighbours what was noted for them, as it is known now.
+  mutating func sendUpdates() {
+    if topologyChannel.hasHeardNews { topologyChannel.share(among: someNeighbours(except: nil)) }
+    let congested = Set(topologyChannel.recipients.filter { isCongested($0) })
+    var encoded: [Bool: [Set<PeerName>: [[UInt8]]]] = [:]
+    for (neighbour, names) in topologyChannel.takeUpdates(except: congested) {
+      if compares(.topology, with: neighbour) {
+        offerVersions(of: names, to: neighbour)
+        continue
+      }
+      let withIPv6: Bool = readsIPv6(neighbour)
+      let payloads = encoded[withIPv6]?[names] ?? messages(about: names, withIPv6: withIPv6)
+      encoded[withIPv6, default: [:]][names] = payloads
+      send(.gossip, payloads, .topology, source: options.name, to: [neighbour])
+    }
+  }
+}

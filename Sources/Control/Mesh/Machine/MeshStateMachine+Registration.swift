@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Sealing
+
+// How a session becomes a connection, and how that leaves.
+extension MeshStateMachine {
+  /// The other end has presented itself.
+  mutating func register(_ map: FeatureMap, on session: SessionIdentifier) {
+    guard let connection = connections[session], connection.peering == nil else { return }
+    do throws(RegistrationError) {
+      let features = try check(map, connection)
+      if let target = connection.dialed { dialScheduler.answered(target, peer: features.name) }
+      isPlanNeeded = true
+      if !awaitNameConflict(features, on: session) { admit(features, on: session) }
+    } catch {
+      end(session, SessionCloseReason(refusal: error.refusal, problem: error.problem))
+    }
+  }
+
+  /// Makes a session a connection, or ends it.
+  mutating func admit(_ features: HandshakeFeatures, on session: SessionIdentifier) {
+    guard let connection = connections[session], connection.peering == nil else { return }
+    do throws(RegistrationError) {
+      let peering = try prepare(features, connection)
+      try makeRoom(for: peering)
+      add(peering, connection, session)
+    } catch {
+      end(session, SessionCloseReason(refusal: error.refusal, problem: error.problem))
+    }
+  }
+
+  /// Why a session cannot become a connection.
+  private struct RegistrationError: Error {
+    var refusal: HandshakeRejection
+    var problem: String
+
+    init(_ refusal: HandshakeRejection, _ problem: String) {
+      self.refusal = refusal
+      self.problem = problem
+    }
+  }
+
+  /// Whether we want to be connected with who is there.
+  private func check(
+    _ map: FeatureMap, _ connection: MeshConnection
+  ) throws(RegistrationError) -> HandshakeFeatures {
+    let features: HandshakeFeatures
+    do throws(FeatureError) { features = try HandshakeFeatures(map) } catch {
+      throw RegistrationError(.features, error.description)
+    }
+    if features.name == options.name {
+      throw features.uid == options.uid
+        ? RegistrationError(.selfConnection, "this is ourselves: remove the target")
+        : RegistrationError(
+          .nameCollision,
+          "the peer has this host's name, \(features.name): change mesh.name on one of the two")
+    }
+    guard features.name != .unknown, features.uid != 0 else {
+      throw RegistrationError(.features, "its name and UID may not be 0")
+    }
+    // Anybody may be where the user sent us; elsewhere only somebody whom other peers know, or who
+    // was there before.
+    if let target = connection.dialed, dialScheduler.candidates[target]?.isUserMade != true,
+      topology.peers[features.name] == nil, !lostInboundPeers.contains(features.name, now: now)
+    {
+      throw RegistrationError(
+        .unknownPeer, "the host at that address, \(features.name), is not known to any peer")
+    }
+    return features
+  }
+
+  private mutating func prepare(
+    _ features: HandshakeFeatures, _ connection: MeshConnection
+  ) throws(RegistrationError) -> MeshConnection.Peering {
+    let uid = connection.connectionID ^ features.connectionID
+    let isTrusted = connection.isTrusting && features.isTrusting
+    var overlayOptions = OverlaySelector.Options(
+      own: options.name, remote: features.name, connectionUID: uid,
+      isOutbound: connection.isOutbound, remoteAddress: connection.remote,
+      localAddress: connection.local, key: isTrusted ? nil : connection.codec.sessionKey,
+      underlayMTU: options.underlayMTU)
+    overlayOptions.terms = overlayOptions.key == nil ? nil : try terms(features, connection)
+    overlayOptions.port = options.port
+    overlayOptions.overlayMTU = options.overlayMTU
+    overlayOptions.isLively = options.isLively && features.extensions.contains(FeatureFlag.lively)
+    overlayOptions.isQuiet =
+      overlayOptions.isLively && options.hasDigests
+      && features.extensions.contains(FeatureFlag.quiet)
+    overlayOptions.hasShortIDs = features.shortID != nil
+    let overlay: OverlaySelector
+    do throws(OverlayError) {
+      overlay = try OverlaySelector(
+        overlayOptions, ownOverlays: options.overlays, remoteOverlays: features.overlays)
+    } catch {
+      throw RegistrationError(.overlay, error.description)
+    }
+    return MeshConnection.Peering(
+      features: features, uid: uid, overlay: overlay,
+      reauthentication: reauthentication(features, connection),
+      heartbeatAt: now.advanced(
+        by: overlayOptions.isQuiet ? MeshTiming.heartbeatPending : MeshTiming.heartbeat),
+      isQuiet: overlayOptions.isQuiet)
+  }
+
+  /// How frames are sealed.
+  private mutating func terms(
+    _ features: HandshakeFeatures, _ connection: MeshConnection
+  ) throws(RegistrationError) -> EncryptionParameters {
+    guard let prefix = freeIdentifierPrefix() else {
+      throw RegistrationError(.limit, "no SPI is left for another encrypted connection")
+    }
+    var terms = EncryptionParameters(seed: drawnSeed(), identifierPrefix: prefix)
+    terms.canUseESP = options.canUseESP
+    terms.rekeyInterval = max(options.rekeyInterval, MeshTiming.rekeyIntervalMin)
+    do throws(OverlayError) {
+      try terms.agree(
+        ours: options.suites, theirs: features.suites, isOutbound: connection.isOutbound)
+    } catch {
+      throw RegistrationError(.overlay, error.description)
+    }
+    return terms
+  }
+
+  /// Of two connections with the same peer, both ends keep the one with the lower number.
+  private mutating func makeRoom(
+    for peering: MeshConnection.Peering
+  ) throws(RegistrationError) {
+    let name = peering.features.name
+    guard let rival = sessionOfPeer[name], let other = connections[rival]?.peering else {
+      let countMax = options.connectionCountMax
+      guard countMax <= 0 || sessionOfPeer.count < countMax else {
+        throw RegistrationError(.limit, "the limit of \(countMax) connections is reached")
+      }
+      return
+    }
+    let duplicate = "another connection with \(name) is kept"
+    guard other.uid >= peering.uid else { throw RegistrationError(.duplicate, duplicate) }
+    let isTie = other.uid == peering.uid
+    end(rival, SessionCloseReason(refusal: .duplicate, problem: duplicate, isReplaced: !isTie))
+    if isTie {
+      throw RegistrationError(.duplicate, "two connections with \(name) have the same ID")
+    }
+  }
+
+  private mutating func add(
+    _ peering: MeshConnection.Peering, _ connection: MeshConnection, _ session: SessionIdentifier
+  ) {
+    let features = peering.features
+    beginComparing(with: features)
+    // Routes tell whether it may lack something; digests tell it for less.
+    if routes.dueAt != nil, !compares(.topology, with: features.name) { calculateRoutes() }
+    let known = topology.peers[features.name]
+    let isNew = known?.uid != features.uid || routes.established.unicast[features.name] == nil
+    let earlier = [known, forgottenPeers.description(of: features.name, now: now)]
+      .compactMap(\.self).first { $0.uid != features.uid && $0.uid != 0 }
+    let isBack = departures.removeValue(forKey: features.name)?
+      .explains(features, at: connection.remote.address, now: now)
+    if earlier != nil || isBack == true { fastConvergence.begin(now: now) }
+    pendingHandshakes.remove(session)
+    nameConflicts.forget { $0.concerns(features.name, at: connection.remote.address) }
+    connections[session]?.peering = peering
+    sessionOfPeer[features.name] = session
+    if let target = connection.dialed { dialScheduler.connected(target, session) }
+    topology.addConnection(
+      to: PeerDescription(
+        name: features.name, nickname: features.nickname, uid: features.uid, version: 0,
+        shortID: features.shortID, connections: []),
+      address: connection.remote.description, isOutbound: connection.isOutbound)
+    if known == nil { ownerEffects.append(.peersFound([features.name])) }
+    topologyChanged(about: [features.name])
+    staleLinks.insert(session)
+    isForwardingStale = true
+    isPlanNeeded = true
+    record(
+      .peers, .info, "connection added",
+      [
+        "peer": features.name.description, "nickname": features.nickname,
+        "address": connection.remote.description,
+        "direction": connection.isOutbound ? "outbound" : "inbound",
+        "encrypted": connection.codec.sessionKey == nil ? "false" : "true",
+      ])
+    if let earlier, earlier.uid != known?.uid { remind(of: earlier) }
+    sendEverything(to: features.name, mayLack: isNew)
+    let now = now
+    withOverlay(of: session) { $0.confirm(now: now) }
+    // Our passwords may have changed since the session began.
+    if connection.passwords != options.passwords { syncPasswords(session) }
+  }
+
+  /// A connection is gone; `isReplaced`: another one with the same peer follows at once.
+  mutating func unregister(
+    _ session: SessionIdentifier, _ peering: MeshConnection.Peering, isReplaced: Bool
+  ) {
+    let name = peering.features.name
+    guard sessionOfPeer[name] == session else { return }
+    sessionOfPeer[name] = nil
+    topologyChannel.leave(name)
+    endComparing(with: name)
+    discoveredAddresses = nil
+    topology.removeConnection(with: name)
+    topologyChanged(about: [name])
+    isForwardingStale = true
+    if isReplaced { topologyChannel.scheduleCollection(now: now) } else { collectGarbage() }
+  }
+}

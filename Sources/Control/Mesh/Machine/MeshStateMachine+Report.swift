@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+import Sealing
+
+extension MeshStateMachine {
+  /// What people see of it.
+  public func report(now: MeshInstant) -> MeshReport {
+    var report = MeshReport()
+    report.peers = [topology.own]
+    report.peers += topology.peers.values.filter { $0.name != options.name }
+      .sorted { $0.name < $1.name }
+    report.unicastRoutes = [(destination: options.name, via: .unknown)]
+    report.broadcastRoutes = [(source: options.name, via: forwarding.broadcast)]
+    for peer in forwarding.peers {
+      guard let hop = peer.nextHop else { continue }
+      report.unicastRoutes.append((destination: peer.name, via: hop))
+      report.broadcastRoutes.append((source: peer.name, via: peer.broadcast))
+    }
+    report.connections =
+      sessionOfPeer.sorted { $0.key < $1.key }.compactMap { line($0.value) }
+      + dialScheduler.report(dialSchedulerState(withDiscovery: false), now: now)
+    report.silentLinks = silentLinks.current(at: now)
+    report.targets = dialScheduler.targets.map(\.text)
+    report.counts = countsSoFar
+    report.problems = problems(now: now)
+    report.isEncrypted = options.passwords != nil
+    report.hasDiscovery = options.hasDiscovery
+    report.port = options.port
+    report.trustedSubnets = options.trustedSubnets
+    return report
+  }
+
+  /// What is wrong and what to do about it, a sentence each.
+  public func problems(now: MeshInstant) -> [String] {
+    nameConflicts.problems(now: now) + [prefixProblem].compactMap(\.self)
+  }
+
+  /// Nil if the containers of all neighbours have their addresses of IPv6 where ours have.
+  private var prefixProblem: String? {
+    let others: [String] = connections.values.compactMap(\.peering?.features).compactMap { one in
+      let word: String? = one.extensions.first { $0.hasPrefix(FeatureFlag.prefix) }
+      let theirs = word.flatMap { ClusterPrefix(String($0.dropFirst(FeatureFlag.prefix.count))) }
+      return theirs == options.prefix
+        ? nil : "\(one.name)(\(one.nickname.humanReadable)) has \(theirs?.description ?? "none")"
+    }
+    guard let first: String = others.min() else { return nil }
+    return "containers on \(others.count) peers are unreachable over IPv6, because this host has "
+      + "\(options.prefix.map { "the prefix \($0)" } ?? "no prefix") and \(first); set "
+      + "ipam.ipv6_prefix to the same value on all hosts, as `weft launch --ipv6` does, and "
+      + "restart weftd there"
+  }
+
+  /// What a peer's people call it; empty if that is not known.
+  public func nickname(of peer: PeerName) -> String { topology.peers[peer]?.nickname ?? "" }
+
+  private var countsSoFar: MeshReport.Counts {
+    connections.values.reduce(into: counts) { sum, connection in
+      if let overlay = connection.peering?.overlay { sum.overlays.add(overlay.counts) }
+    }
+  }
+
+  private func line(_ session: SessionIdentifier) -> MeshReport.Connection? {
+    guard let connection = connections[session], let peering = connection.peering else {
+      return nil
+    }
+    var line = MeshReport.Connection(
+      address: connection.remote.description, isOutbound: connection.isOutbound,
+      state: peering.isEstablished ? .established : .pending)
+    line.isEncrypted = connection.codec.sessionKey != nil
+    line.suite = peering.overlay.suite?.name
+    line.peer = peering.features.name
+    line.nickname = peering.features.nickname
+    line.overlay = peering.overlay.best.rawValue
+    line.attributes = peering.overlay.attributes
+    line.overlayReason = peering.overlay.reason
+    line.isSilent = connection.isSilent(at: now)
+    return line
+  }
+}
+
+extension DialScheduler {
+  /// The addresses that are no connections, as people see them; in order.
+  func report(_ view: MeshState, now: MeshInstant) -> [MeshReport.Connection] {
+    let names = targets.filter(\.addresses.isEmpty).map { target in
+      var line = MeshReport.Connection(address: target.text, isOutbound: true, state: .failed)
+      line.problem = "the name does not resolve yet; retrying"
+      return line
+    }
+    let addresses = candidates.sorted { Self.precedes($0.key, $1.key) }.compactMap {
+      line($0.key, $0.value, view, now: now)
+    }
+    return names + addresses
+  }
+
+  private func line(
+    _ address: UnderlaySocketAddress, _ candidate: Candidate, _ view: MeshState, now: MeshInstant
+  ) -> MeshReport.Connection? {
+    var line = MeshReport.Connection(
+      address: address.description, isOutbound: true, state: .waiting)
+    line.problem = candidate.problem ?? ""
+    switch candidate.phase {
+    case .connected: return nil
+    case .dialing:
+      line.state = candidate.problem == nil ? .connecting : .retrying
+    case .waiting(let until):
+      // Whoever answered there is connected by another way, and listed with that.
+      if let peer = candidate.peer, view.connected[peer] != nil { return nil }
+      if until != nil, view.room <= dialingCount {
+        line.state = .suspended
+        line.problem = "the connection limit is reached"
+      } else {
+        line.state = candidate.problem == nil ? .waiting : .failed
+        line.retryAfter = until.map { max(.zero, now.duration(to: $0)) }
+      }
+    }
+    return line
+  }
+}

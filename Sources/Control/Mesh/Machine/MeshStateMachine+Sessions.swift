@@ -1,0 +1,246 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Sealing
+
+// Sessions from their first byte to their end.
+extension MeshStateMachine {
+  /// Messages of this length are so short that all connections may have one unfinished.
+  private static let unfinishedLengthUsual = 64 << 10
+
+  mutating func accept(
+    _ session: SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress
+  ) {
+    guard connections[session] == nil else { return }
+    if let oldest = pendingHandshakes.insert(session, from: remote.address) {
+      let problem = "too many pending handshakes"
+      end(oldest, SessionCloseReason(refusal: .crowded, problem: problem))
+    }
+    begin(session, remote: remote, local: local, dialed: nil)
+    if let problem: String = rejectionReason(to: remote.address) {
+      end(session, SessionCloseReason(refusal: .limit, problem: problem))
+    }
+  }
+
+  /// Why no session is taken from an address; nil if one is.
+  ///
+  /// A mesh without a password is as closed as its firewall, which may know nothing of IPv6.
+  private func rejectionReason(to address: UnderlayAddress) -> String? {
+    guard address.isIPv6 else { return nil }
+    if address.mapped.isLinkLocal {
+      return "link-local addresses are not supported: connect to another address"
+    }
+    let isWanted: Bool =
+      options.acceptsIPv6 || options.passwords != nil || options.onlyFamily == .ipv6
+      || options.prefix != nil
+    return isWanted ? nil : "without a password this host takes no IPv6: set mesh.listen = \"::\""
+  }
+
+  mutating func dialed(
+    _ session: SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress
+  ) {
+    guard connections[session] == nil, let target = dialScheduler.address(dialing: session) else {
+      effects.append(.close(session))
+      return
+    }
+    begin(session, remote: remote, local: local, dialed: target)
+  }
+
+  mutating func dialFailed(_ session: SessionIdentifier, reason: String) {
+    guard connections[session] == nil, let target = dialScheduler.address(dialing: session) else {
+      return
+    }
+    counts.refusals[HandshakeRejection.dial.rawValue, default: 0] += 1
+    isPlanNeeded = true
+    if dialScheduler.retrySoon(target, problem: reason.humanReadable, now: now) { return }
+    dialScheduler.ended(
+      target, problem: reason.humanReadable, isFinal: false, hasWorked: false, now: now,
+      random: &random)
+    record(.peers, .info, "dialling failed", ["address": target.description, "error": reason])
+  }
+
+  mutating func closed(_ session: SessionIdentifier, reason: String) {
+    guard let connection = connections[session] else { return dialFailed(session, reason: reason) }
+    var problem = reason
+    if connection.peering == nil, connection.nameConflict == nil {
+      problem = "the peer closed the connection during the handshake (\(reason)): see its log"
+      if connection.hasGreeted, options.passwords != nil {
+        problem += "; is the password the same at both ends?"
+      } else if connection.hasGreeted, !connection.hasHeader {
+        problem += "; does the peer have a password? This host has none"
+      }
+    }
+    if connection.hasOtherPassword { problem += "; \(MeshConnection.otherPasswordAdvice)" }
+    end(session, SessionCloseReason(refusal: .closed, problem: problem, isClosed: true))
+  }
+
+  private mutating func begin(
+    _ session: SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress,
+    dialed: UnderlaySocketAddress?
+  ) {
+    let connectionID = random.next()
+    let isTrusting = options.trustedSubnets.contains { $0.contains(remote.address) }
+    var features = HandshakeFeatures(
+      name: options.name, nickname: options.nickname, uid: options.uid, connectionID: connectionID,
+      shortID: topology.own.shortID, isTrusting: isTrusting,
+      overlays: OverlayKind.allCases.filter(options.overlays.contains).map(\.rawValue),
+      extensions: options.isLively ? [FeatureFlag.lively, FeatureFlag.ecn, FeatureFlag.ipv6] : [])
+    if options.hasSegments { features.extensions += [FeatureFlag.segments, FeatureFlag.checksums] }
+    if options.outlivesDaemon { features.extensions.append(FeatureFlag.restart) }
+    if options.isLively, options.hasDigests { features.extensions.append(FeatureFlag.quiet) }
+    if let prefix = options.prefix { features.extensions.append("\(FeatureFlag.prefix)\(prefix)") }
+    features.digests = digestedChannels.map(\.name).sorted()
+    if options.passwords != nil {
+      features.suites = options.suites.isEmpty ? nil : options.suites.map(\.name)
+      features.canReauthenticate = true
+    }
+    let codec = SessionCodec(
+      SessionCodec.Options(
+        isOutbound: dialed != nil, passwords: options.passwords, keyPair: KeyPair(random: &random)),
+      features: features.map)
+    var connection = MeshConnection(
+      remote: remote, local: local, dialed: dialed, connectionID: connectionID,
+      isTrusting: isTrusting, codec: codec, passwords: options.passwords, now: now)
+    effects.append(.send(session, connection.codec.start()))
+    connections[session] = connection
+    deadlineChanged(of: session)
+  }
+
+  mutating func receive(_ bytes: [UInt8], on session: SessionIdentifier) {
+    guard connections[session] != nil else { return }
+    connections[session]?.countHeader(bytes.count)
+    do throws(SessionError) {
+      guard let progress = try connections[session]?.codec.receive(bytes) else { return }
+      if !progress.reply.isEmpty { effects.append(.send(session, progress.reply)) }
+      boundUnfinished(grownBy: session)
+      for event in progress.events {
+        // An event may have ended the session.
+        guard connections[session] != nil else { return }
+        connections[session]?.heard(now: now)
+        take(event, on: session)
+      }
+    } catch {
+      end(
+        session, SessionCloseReason(refusal: HandshakeRejection(error), problem: error.description))
+    }
+  }
+
+  /// Keeps peers from having us hold large messages that they never finish: if all of those
+  /// together are too long, the one with the longest is ended.
+  private mutating func boundUnfinished(grownBy session: SessionIdentifier) {
+    guard let grown = connections[session]?.codec.bufferedCount, grown > Self.unfinishedLengthUsual
+    else { return }
+    let held = connections.mapValues(\.codec.bufferedCount)
+    let sum = held.values.reduce(0, +)
+    // Of equals the newest, so that the choice is always the same.
+    guard sum > options.unfinishedLengthMax,
+      let worst = held.max(by: { ($0.value, $0.key.number) < ($1.value, $1.key.number) })
+    else { return }
+    let problem =
+      "incomplete messages use \(sum) bytes across all connections, and this peer has the most "
+      + "(\(worst.value)); check why it is stalled"
+    end(worst.key, SessionCloseReason(refusal: .tooLong, problem: problem))
+  }
+
+  private mutating func take(_ event: SessionCodec.Event, on session: SessionIdentifier) {
+    switch event {
+    case .features(let map): register(map, on: session)
+    case .message(let tag, let payload):
+      guard connections[session]?.nameConflict != nil else {
+        return take(tag, payload, on: session)
+      }
+      if connections[session]?.nameConflict?.keep(tag, payload) == false {
+        let problem = "the peer sent too much data before its name was verified as unique"
+        end(session, SessionCloseReason(refusal: .tooLong, problem: problem))
+      }
+    case .unknownMessage(let tag):
+      counts.unknownMessages += 1
+      record(
+        .messages, .debug, "message with an unknown tag",
+        ["peer": name(of: session), "tag": String(tag)])
+    }
+  }
+
+  mutating func take(_ tag: MessageTag, _ payload: [UInt8], on session: SessionIdentifier) {
+    guard let peer = connections[session]?.peering?.features.name else { return }
+    switch tag {
+    case .heartbeat: connections[session]?.peering?.handleHeartbeat(payload)
+    case .legacyEstablished, .legacyFragmentationReceived, .legacyPathMTUVerified:
+      counts.unknownMessages += 1
+    case .gossip, .gossipUnicast, .gossipBroadcast, .digest:
+      do throws(GossipError) {
+        guard tag != .digest else { return try receiveDigest(payload, from: peer) }
+        try receiveGossip(tag, payload, from: peer)
+      } catch {
+        end(session, SessionCloseReason(refusal: .closed, problem: error.description))
+      }
+    case .overlayControl: receiveControl(payload, on: session)
+    }
+  }
+
+  /// Sends a message; one that is too long is left out, which cannot be helped by closing.
+  mutating func send(_ tag: MessageTag, _ payload: [UInt8], on session: SessionIdentifier) {
+    do throws(SessionError) {
+      guard let bytes = try connections[session]?.codec.seal(tag, payload) else { return }
+      effects.append(.send(session, bytes))
+    } catch {
+      counts.unsentMessages += 1
+      record(
+        .messages, .warning, "message not sent",
+        ["peer": name(of: session), "error": error.description])
+    }
+  }
+
+  /// Who is at the other end, for people.
+  func name(of session: SessionIdentifier) -> String {
+    guard let connection = connections[session] else { return "nobody" }
+    return connection.peering?.features.name.description ?? connection.remote.description
+  }
+
+  /// Ends a session, whatever it is, and tells everybody whom it concerns.
+  mutating func end(_ session: SessionIdentifier, _ ending: SessionCloseReason) {
+    guard let connection = connections.removeValue(forKey: session) else { return }
+    if !ending.isClosed { effects.append(.close(session)) }
+    deadlines[session] = nil
+    pendingHandshakes.remove(session)
+    heldKeyControls.removeAll { $0.session == session }
+    if let peering = connection.peering {
+      counts.terminations += 1
+      counts.overlays.add(peering.overlay.counts)
+      if ending.isClosed {
+        departures[peering.features.name] = PeerDisconnect(
+          uid: peering.features.uid, address: connection.remote.address, time: now)
+      }
+      unregister(session, peering, isReplaced: ending.isReplaced)
+      if ending.isSilence, !connection.isOutbound {
+        let address = UnderlaySocketAddress(connection.remote.address, port: options.port)
+        lostInboundPeers.record(peering.features.name, at: address, now: now)
+      }
+    } else {
+      counts.refusals[ending.refusal.rawValue, default: 0] += 1
+    }
+    if let target = connection.dialed { planNextDial(target, after: connection, ending) }
+    isPlanNeeded = true
+    var details = ["address": connection.remote.description, "reason": ending.problem]
+    details["peer"] = connection.peering?.features.name.description
+    let isStranger = connection.peering == nil && connection.dialed == nil
+    record(
+      isStranger ? .pendingHandshakes : .peers, .info,
+      connection.peering == nil ? "session refused" : "connection ended", details)
+  }
+
+  private mutating func planNextDial(
+    _ target: UnderlaySocketAddress, after connection: MeshConnection, _ ending: SessionCloseReason
+  ) {
+    let (hasWorked, problem) = (
+      connection.peering?.isEstablished == true, ending.problem.humanReadable
+    )
+    if ending.isClosed, hasWorked { dialScheduler.expectBack(target, now: now) }
+    // A process that is ending may still accept a session.
+    let isGone = ending.isClosed && (hasWorked || !connection.hasGreeted)
+    if isGone, dialScheduler.retrySoon(target, problem: problem, now: now) { return }
+    dialScheduler.ended(
+      target, problem: problem, isFinal: ending.refusal.isFinal, hasWorked: hasWorked, now: now,
+      random: &random)
+  }
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+extension MeshStateMachine {
+  /// When `MeshInput.deadline` is due; nil: never.
+  public var nextDeadline: MeshInstant? {
+    gossipAt.earlier(topologyChannel.nextDeadline).earlier(routes.dueAt).earlier(dialAt)
+      .earlier(responseDeadline).earlier(connectionsDeadline).earlier(longGossip.dueAt)
+  }
+
+  /// How often links are tested.
+  var probeIntervals: ProbeIntervals { ProbeIntervals(neighbourCount: sessionOfPeer.count) }
+
+  /// A connection may have something to do earlier than before.
+  ///
+  /// What is to be done later than before is found out when its old time has come: so no input but
+  /// `deadline` has to look at all connections.
+  mutating func deadlineChanged(of session: SessionIdentifier) {
+    guard let deadline = connections[session]?.nextDeadline else { return }
+    deadlines[session] = deadline
+    connectionsDeadline = connectionsDeadline.earlier(deadline)
+  }
+
+  /// Does everything that is due.
+  mutating func advance() {
+    let now = now
+    if !contests.isEmpty { resolveNameConflicts() }
+    let due: [SessionIdentifier] = deadlines.compactMap { $0.value <= now ? $0.key : nil }
+    for session in due.sorted(by: { $0.number < $1.number }) {
+      advance(session)
+      deadlines[session] = connections[session]?.nextDeadline
+    }
+    if responseDeadline.isDue(now) { giveUpAnswers() }
+    if let debt = longGossip.takeDeferredSend(now: now),
+      compares(debt.channel, with: debt.neighbour)
+    {
+      offerState(of: debt.channel, to: debt.neighbour)
+    }
+    if topologyChannel.collectAt.isDue(now) { collectGarbage() }
+    if topologyChannel.updatesAt.isDue(now) { sendUpdates() }
+    if let names = topologyChannel.takeAnnouncement(now: now) { announce(names) }
+    if let due = gossipAt, due <= now {
+      let next = due.advanced(by: MeshTiming.gossip)
+      gossipAt = next > now ? next : now.advanced(by: MeshTiming.gossip)
+      gossipEverything()
+    }
+    connectionsDeadline = deadlines.values.min()
+    if dialAt.isDue(now) { isPlanNeeded = true }
+  }
+
+  private mutating func advance(_ session: SessionIdentifier) {
+    guard let connection = connections[session] else { return }
+    guard connection.silenceDeadline > now else { return endSilent(session) }
+    guard let peering = connection.peering else { return }
+    if peering.heartbeatAt <= now {
+      let quiet: Duration =
+        peering.isEstablished ? probeIntervals.sessionHeartbeat : MeshTiming.heartbeatPending
+      let pause: Duration = peering.isQuiet ? quiet : MeshTiming.heartbeat
+      connections[session]?.peering?.heartbeatAt = now.advanced(by: pause)
+      let seconds = UInt8(clamping: pause.components.seconds)
+      send(.heartbeat, peering.isQuiet ? [seconds] : [], on: session)
+    }
+    if peering.overlay.nextDeadline.isDue(now) {
+      let now = now
+      withOverlay(of: session) { $0.advance(now: now) }
+    }
+    if peering.reauthentication?.nextDeadline.isDue(now) == true {
+      advanceReauthentication(session)
+    }
+  }
+
+  private mutating func endSilent(_ session: SessionIdentifier) {
+    let problem: String =
+      connections[session]?.peering.map {
+        "no messages from the peer for \($0.silenceMax.components.seconds) s"
+      } ?? "handshake timed out: is the remote host a Weft or Weave Net peer?"
+    end(session, SessionCloseReason(refusal: .slow, problem: problem, isSilence: true))
+  }
+
+  /// The sessions of some connections, in order, so that equal inputs lead to equal outputs.
+  func sessions(where predicate: (MeshConnection) -> Bool) -> [SessionIdentifier] {
+    connections.filter { predicate($0.value) }.keys.sorted { $0.number < $1.number }
+  }
+}

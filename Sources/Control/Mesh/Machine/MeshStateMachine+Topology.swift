@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+// The picture of who reaches whom, and what follows from it.
+extension MeshStateMachine {
+  /// Our own entry changed, and something about these peers with it: soon the others hear of it.
+  ///
+  /// `isUrgent`: until they do, frames by VXLAN are lost.
+  mutating func topologyChanged(about names: [PeerName], isUrgent: Bool = false) {
+    routes.invalidate(now: now, fastConvergence: fastInterval)
+    topologyChannel.schedule(about: names, isUrgent: isUrgent, now: now)
+    if let fastInterval { topologyChannel.expedite(pause: fastInterval, now: now) }
+  }
+
+  /// Between announcements, and between calculations of routes, after a restart or when a
+  /// neighbour has joined; else nil.
+  ///
+  /// It grows with the number of neighbours, as an announcement is work for each of them.
+  var fastInterval: Duration? {
+    [fastConvergence, joining].compactMap { $0.pause(parts: 2, now: now) }.min()
+      .map { max($0, .milliseconds(sessionOfPeer.count)) }
+  }
+
+  /// Forgets everybody who cannot be reached.
+  mutating func collectGarbage() {
+    topologyChannel.collected()
+    let known = topology.peers
+    let (forgotten, isOwnChanged) = topology.collectGarbage(random: &random)
+    forgottenPeers.keep(forgotten.compactMap { known[$0] }, now: now)
+    if isOwnChanged { topologyChanged(about: [], isUrgent: true) }
+    guard !forgotten.isEmpty else { return }
+    for name in forgotten { departures[name] = nil }
+    topologyChannel.merged = SeenPayloads()
+    routes.invalidate(now: now, fastConvergence: fastInterval)
+    ownerEffects.append(.peersForgotten(forgotten.sorted()))
+  }
+
+  // MARK: Routes
+
+  /// Whatever is passed on has to take the ways of now.
+  mutating func renewGossipRoutes() { routes.renewForGossip(topology) }
+
+  mutating func calculateRoutes() {
+    routes.calculate(topology, now: now)
+    isForwardingStale = true
+    discoveredAddresses = nil
+    isPlanNeeded = true
+  }
+
+  /// Works out what the data plane has to know of neighbours; of peers only if others can be
+  /// reached than before, as overlays have news more often than the topology, and it is much.
+  mutating func renewLinks() {
+    var changed: [(index: Int, neighbour: MeshForwarding.Neighbour)] = []
+    for now in staleLinks.compactMap({ neighbour($0) }) {
+      guard let index = forwarding.neighbours.firstIndex(where: { $0.name == now.name }),
+        forwarding.neighbours[index].isEstablished == now.isEstablished
+      else { return renewForwarding() }
+      if forwarding.neighbours[index] != now { changed.append((index, now)) }
+    }
+    staleLinks = []
+    for (index, neighbour) in changed { forwarding.neighbours[index] = neighbour }
+    if !changed.isEmpty { effects.append(.forwardingChanged) }
+  }
+
+  /// Works out what the data plane has to know, and says so if it is something new.
+  mutating func renewForwarding() {
+    isForwardingStale = false
+    let neighbours = currentNeighbours()
+    staleLinks = []
+    let usable = Set(neighbours.filter(\.isEstablished).map(\.name))
+    var peers: [MeshForwarding.Peer] = []
+    for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
+      let hop = routes.established.unicast[name].flatMap { usable.contains($0) ? $0 : nil }
+      let shortID = peer.shortID.flatMap { topology.owner(of: $0) == name ? $0 : nil }
+      // Frames of a peer without a way cannot come: their floods neither.
+      let broadcast =
+        hop != nil ? routes.established.broadcast(from: name).filter { usable.contains($0) } : []
+      peers.append(
+        MeshForwarding.Peer(name: name, shortID: shortID, nextHop: hop, broadcast: broadcast))
+    }
+    let own = routes.established.broadcast(from: options.name).filter { usable.contains($0) }
+    let shortID = topology.own.shortID.flatMap { topology.owner(of: $0) == options.name ? $0 : nil }
+    let renewed = MeshForwarding(
+      shortID: shortID, neighbours: neighbours, peers: peers, broadcast: own)
+    guard renewed != forwarding else { return }
+    forwarding = renewed
+    effects.append(.forwardingChanged)
+  }
+
+  /// All neighbours by name; only those of `staleLinks` are described anew, as that is much work.
+  private func currentNeighbours() -> [MeshForwarding.Neighbour] {
+    var known: ArraySlice<MeshForwarding.Neighbour> = forwarding.neighbours[...]
+    return sessionOfPeer.sorted { $0.key < $1.key }.compactMap { name, session in
+      known = known.drop { $0.name < name }
+      return known.first?.name == name && !staleLinks.contains(session)
+        ? known.first : neighbour(session)
+    }
+  }
+
+  private func neighbour(_ session: SessionIdentifier) -> MeshForwarding.Neighbour? {
+    guard let connection = connections[session], let peering = connection.peering else {
+      return nil
+    }
+    let overlay = peering.overlay
+    let words = peering.features.extensions
+    var neighbour = MeshForwarding.Neighbour(
+      name: peering.features.name, connectionUID: peering.uid, local: connection.local,
+      isEncrypted: overlay.key != nil, fastdp: overlay.fastdpLink,
+      sleeve: overlay.sleeveLink, chosen: overlay.chosen,
+      isFrameByFrame: !words.isEmpty && !words.contains(FeatureFlag.segments),
+      losesMarks: !words.isEmpty && !words.contains(FeatureFlag.ecn),
+      finishesChecksums: words.contains(FeatureFlag.checksums))
+    neighbour.outlivesDaemon = options.outlivesDaemon && words.contains(FeatureFlag.restart)
+    return neighbour
+  }
+
+  // MARK: What the connection maker has to know
+
+  func dialSchedulerState(withDiscovery: Bool) -> DialScheduler.MeshState {
+    var view = DialScheduler.MeshState()
+    view.connected = sessionOfPeer
+    if options.connectionCountMax > 0 {
+      view.room = max(0, options.connectionCountMax - sessionOfPeer.count)
+    }
+    guard withDiscovery else { return view }
+    // Another interface than the underlay's may have the other family.
+    if connections.values.allSatisfy({ $0.local.address.family == options.onlyFamily }) {
+      view.onlyFamily = options.onlyFamily
+    }
+    for connection in connections.values where connection.peering != nil && !connection.isOutbound {
+      view.inboundHosts.insert(connection.remote.address)
+    }
+    if options.hasDiscovery, view.room > 0 {
+      let found = (discoveredAddresses ?? []).filter { sessionOfPeer[$0.peer] == nil }.map(
+        \.address)
+      view.discovered = Set(found).union(
+        lostInboundPeers.addresses(except: sessionOfPeer, now: now))
+    }
+    return view
+  }
+
+  /// Where a peer is said to be.
+  struct DiscoveredAddress: Hashable {
+    let peer: PeerName
+    let address: UnderlaySocketAddress
+  }
+
+  /// Where other peers are connected with somebody we are not connected with.
+  ///
+  /// A peer may invent any number of others. So those behind each neighbour have one address after
+  /// the other, first what the neighbour itself says, and then what the others do in turn.
+  func discover() -> [DiscoveredAddress] {
+    let distant: Set<PeerName> = Set(topology.peers.keys).subtracting(sessionOfPeer.keys)
+      .subtracting([options.name])
+    guard !distant.isEmpty else { return [] }
+    var said: [PeerName: [[PeerDescription.Connection]]] = [:]
+    var heard = said
+    for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
+      let others = peer.connections.filter { distant.contains($0.peer) }
+        .prefix(DialScheduler.discoveredCountMax)
+      guard !others.isEmpty else { continue }
+      if sessionOfPeer[name] != nil {
+        said[name] = [Array(others)]
+      } else {
+        heard[routes.all.unicast[name] ?? .unknown, default: []].append(Array(others))
+      }
+    }
+    let neighbours = Set(said.keys).union(heard.keys).sorted()
+    let lists = neighbours.map { (said[$0] ?? []).joined() + (heard[$0] ?? []).interleaved() }
+    var found: Set<UnderlaySocketAddress> = []
+    var discoveredAddresses: Set<DiscoveredAddress> = []
+    var read: Set<AdvertisedAddress> = []
+    for connection in lists.interleaved().prefix(Self.addressesLookedAtMax) {
+      guard found.count < DialScheduler.discoveredCountMax else { break }
+      let mention = AdvertisedAddress(connection)
+      guard !read.contains(mention), let address = address(discovered: connection) else { continue }
+      read.insert(mention)
+      found.insert(address)
+      discoveredAddresses.insert(DiscoveredAddress(peer: connection.peer, address: address))
+    }
+    return Array(discoveredAddresses)
+  }
+
+  /// What of a connection says where its peer is; hundreds of hosts say the same, which is parsed
+  /// once.
+  private struct AdvertisedAddress: Hashable {
+    let peer: PeerName
+    let isOutbound: Bool
+    /// Without the port, if the peer has dialled.
+    let address: String
+
+    init(_ connection: PeerDescription.Connection) {
+      (peer, isOutbound) = (connection.peer, connection.isOutbound)
+      let text: String = connection.address
+      let end: String.Index? = isOutbound ? nil : text.utf8.lastIndex(of: UInt8(ascii: ":"))
+      address = end.map { String(decoding: text.utf8[..<$0], as: UTF8.self) } ?? text
+    }
+  }
+
+  /// Most connections of others lead to the same peers, so more are looked at than are wanted.
+  private static var addressesLookedAtMax: Int { 1 << 16 }
+
+  /// Where to dial somebody whom another peer is connected with; nil if that is no address.
+  private func address(discovered connection: PeerDescription.Connection) -> UnderlaySocketAddress?
+  {
+    guard var address = UnderlaySocketAddress(connection.address), address.address.isUnicast else {
+      return nil
+    }
+    // Whoever dialled that peer had some port of its own; it listens where everybody does.
+    if !connection.isOutbound { address.port = options.port }
+    return address.port == 0 ? nil : address
+  }
+}

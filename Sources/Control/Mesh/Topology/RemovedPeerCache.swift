@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+/// What was known of peers that could not be reached any more, for a minute.
+///
+/// The link to a peer may be heard of just after it was forgotten, and neighbours pass on only what
+/// is news to themselves.
+struct RemovedPeerCache: Sendable {
+  private static let memory: Duration = .seconds(60)
+  /// Peers and their connections together.
+  private static let sizeMax: Int = 16_384
+
+  private var entries: [PeerName: (peer: PeerDescription, until: MeshInstant)] = [:]
+
+  /// Keeps as many as there is room for, and lets go of those whose time is over.
+  mutating func keep(_ peers: [PeerDescription], now: MeshInstant) {
+    entries = entries.filter { now < $0.value.until }
+    var room: Int = entries.values.reduce(Self.sizeMax) { $0 - 1 - $1.peer.connections.count }
+    for peer in peers where peer.version > 0 && peer.connections.count < room {
+      room -= 1 + peer.connections.count
+      entries[peer.name] = (peer, now.advanced(by: Self.memory))
+    }
+  }
+
+  /// What was known of a peer.
+  func description(of name: PeerName, now: MeshInstant) -> PeerDescription? {
+    entries[name].flatMap { now < $0.until ? $0.peer : nil }
+  }
+}
+
+extension Topology {
+  /// Describes the peers that an update has only named as they were known, and those behind them.
+  mutating func recall(
+    _ forgotten: RemovedPeerCache, after result: inout MergeResult, now: MeshInstant,
+    random: inout some RandomNumberGenerator
+  ) {
+    var found: [PeerName: PeerDescription] = [:]
+    var names: [PeerName] = Array(result.found)
+    while let name = names.popLast() {
+      let known: PeerDescription = peers[name] ?? PeerDescription(placeholderFor: name)
+      guard found[name] == nil, let peer = forgotten.description(of: name, now: now),
+        known.version == 0, known.uid == 0 || known.uid == peer.uid
+      else { continue }
+      found[name] = peer
+      names += peer.connections.map(\.peer)
+    }
+    guard !found.isEmpty else { return }
+    let more: MergeResult = merge(TopologyUpdate(peers: Array(found.values)), random: &random)
+    recalled.formUnion(more.changed)
+    result.found.formUnion(more.found)
+    if more.isRenumbered { (result.isOwnChanged, result.isRenumbered) = (true, true) }
+  }
+}

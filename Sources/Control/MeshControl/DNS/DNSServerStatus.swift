@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import DNS
+internal import Inet
+internal import Logging
+internal import NameServer
+internal import Reports
+
+/// What the server that answers queries has told of itself.
+struct DNSServerStatus {
+  private var listenFailure: [IPv4Address: String] = [:]
+  private var resolverFile: String?
+  private var upstreamFailure: String?
+  private var start: String?
+
+  /// Where queries are answered, in order.
+  private(set) var addresses: [IPv4Address] = []
+  /// Who is asked about names that are not ours; empty until somebody wanted to know one.
+  private(set) var servers: [ServerAddress] = []
+
+  /// Listens at these addresses and at no others from now on.
+  mutating func expect(_ wanted: Set<IPv4Address>) {
+    addresses.removeAll { !wanted.contains($0) }
+    listenFailure = listenFailure.filter { wanted.contains($0.key) }
+  }
+
+  /// The server could not be started.
+  mutating func recordFailure(_ problem: String) { start = problem }
+
+  /// The server has something to tell.
+  mutating func record(_ note: NameServerEvent, _ logger: Logger) {
+    switch note {
+    case .listening(let local):
+      listenFailure[local.address] = nil
+      if !addresses.contains(local.address) { addresses.append(local.address) }
+      addresses.sort { $0.bits < $1.bits }
+    case .listenFailure(let local, _): listenFailure[local.address] = note.description
+    case .servers(let servers):
+      self.servers = servers
+      (resolverFile, upstreamFailure) = (servers.isEmpty ? note.description : nil, nil)
+    case .resolverFile: resolverFile = note.description
+    case .upstreamFailure: upstreamFailure = note.description
+    // The server knows for how long that lasts.
+    case .usedUp: break
+    }
+    logger.log(level: note.isProblem ? .warning : .info, "names", metadata: ["what": "\(note)"])
+  }
+
+  /// What is wrong and what to do about it, a sentence each.
+  var problems: [String] {
+    [start].compactMap(\.self) + listenFailure.sorted { $0.key.bits < $1.key.bits }.map(\.value)
+      + [resolverFile, upstreamFailure].compactMap(\.self)
+  }
+}
+
+extension DNSQueryReport {
+  /// What a server counted.
+  init(_ counts: NameServerCounts) {
+    self.init()
+    answered = counts.queries.map { kind, count in
+      AnswerCount(
+        type: kind.type?.description ?? "other", result: kind.result?.description ?? "other",
+        transport: kind.transport.rawValue, count: count)
+    }.sorted { ($0.type, $0.result, $0.transport) < ($1.type, $1.result, $1.transport) }
+    dropped = QueryDropReason.allCases.compactMap { drop in
+      let count = counts.drops[drop, default: 0]
+      return count == 0 ? nil : Drop(reason: drop.rawValue, count: count)
+    }
+    let forwarding = counts.forwarding
+    upstream.asked = forwarding.asked
+    upstream.unanswered = forwarding.unanswered
+    upstream.refused = forwarding.refused
+    upstream.unrelated = forwarding.unrelated
+    upstream.failures = forwarding.failures
+    upstream.repeated = forwarding.repeated
+    var count: UInt64 = 0
+    let bounds = LatencyHistogram.bounds.map { Optional($0 / .seconds(1)) } + [nil]
+    upstream.latency = zip(bounds, counts.latency.buckets).map { seconds, number in
+      count += number
+      return LatencyBucket(seconds: seconds, count: count)
+    }
+    upstream.latencySum = counts.latency.sum / .seconds(1)
+  }
+}

@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+internal import ControlEvents
+internal import ControlTypes
+internal import DNS
+internal import HostNetwork
+internal import Inet
+internal import Reports
+internal import Store
+
+/// This host's containers as the resolver sees them: from which addresses each asks, on which
+/// networks it is, and whom it has asked about other names.
+struct ResolverClients {
+  /// An interface of a container on the overlay.
+  private struct Interface {
+    var mac: MACAddress?
+    var addresses: [IPv4Prefix] = []
+    /// The number that its namespace has here; nil while it waits for its container.
+    var namespace: Int32?
+    var isDockers: Bool = false
+    /// What Docker says of the whole container, a moment after its start.
+    var verdict: ResolverOptions?
+  }
+
+  /// Addresses on Docker's bridges that count for one container, at most.
+  private static let bridgeAddressCountMax: Int = 16
+
+  private let host: any HostNetworking
+  private let options: DNSOptions
+  private let defaultSubnet: IPv4Prefix?
+  /// By the name of the host's end.
+  private var interfaces: [String: Interface] = [:]
+  /// By hardware address, as in the store.
+  private var chosen: [String: ResolverOptions]
+  /// What containers of Docker have beside the overlay, by namespace: they ask from there at
+  /// addresses of the host to which the overlay does not lead them.
+  private var bridgeAddresses: [Int32: [IPv4Address]] = [:]
+  private var hasChanged: Bool = true
+
+  /// The host's own addresses on the overlay.
+  var exposed: [IPv4Prefix] = [] { didSet { hasChanged = true } }
+  /// The servers that Docker has for all its containers, beside us.
+  var dockerServers: [IPv4Address] = [] { didSet { hasChanged = true } }
+
+  init(
+    _ options: DNSOptions, defaultSubnet: IPv4Prefix?,
+    saved: [String: ResolverOptions], host: any HostNetworking
+  ) {
+    self.host = host
+    self.options = options
+    self.defaultSubnet = defaultSubnet
+    chosen = saved
+  }
+
+  /// Follows containers.
+  mutating func handle(_ event: Event, _ outbox: inout EventOutbox) {
+    switch event {
+    case .attached(let report):
+      var interface = interfaces[report.hostInterface] ?? Interface()
+      (interface.mac, interface.addresses) = (report.mac, report.addresses)
+      interface.isDockers = report.isDockers
+      // Its host's end may have been renamed.
+      interfaces = interfaces.filter {
+        $0.value.mac != report.mac || $0.value.addresses != report.addresses
+      }
+      interfaces[report.hostInterface] = interface
+      if interface.isDockers, let number = interface.namespace { reconcile(into: number) }
+      hasChanged = true
+    case .detached(let report, _):
+      interfaces = interfaces.filter {
+        $0.key != report.hostInterface
+          && ($0.value.mac != report.mac || $0.value.addresses != report.addresses)
+      }
+      let inUse = Set(interfaces.values.compactMap(\.namespace))
+      bridgeAddresses = bridgeAddresses.filter { inUse.contains($0.key) }
+      choose(ResolverOptions(), for: report.mac, &outbox)
+      hasChanged = true
+    case .containersChanged(let events):
+      var numbers: Set<Int32> = events.contains(.overflow) ? Set(bridgeAddresses.keys) : []
+      for case .changed(_, let number) in events where bridgeAddresses[number] != nil {
+        numbers.insert(number)
+      }
+      for number in numbers { reconcile(into: number) }
+    case .configured:
+      let present = Set(interfaces.values.compactMap { $0.mac?.description })
+      for key in chosen.keys where !present.contains(key) { store(nil, as: key, &outbox) }
+    default: break
+    }
+  }
+
+  mutating func setNamespace(_ number: Int32, behind hostInterface: String) {
+    interfaces[hostInterface, default: Interface()].namespace = number
+  }
+
+  private mutating func reconcile(into namespace: Int32) {
+    let all: [IPv4Address] = (try? host.addresses(inNamespace: namespace)) ?? []
+    let found = Array(all.filter(\.isContainersServer).prefix(Self.bridgeAddressCountMax))
+    if bridgeAddresses.updateValue(found, forKey: namespace) != found { hasChanged = true }
+  }
+
+  /// Notes what a runtime has chosen for an interface, and has it stored.
+  mutating func choose(_ options: ResolverOptions, for mac: MACAddress, _ outbox: inout EventOutbox)
+  {
+    store(options == ResolverOptions() ? nil : options, as: "\(mac)", &outbox)
+  }
+
+  /// Notes what Docker says of the container behind a host interface.
+  mutating func record(_ verdict: ResolverOptions, behind name: String) {
+    if interfaces[name]?.verdict != verdict { hasChanged = true }
+    interfaces[name]?.verdict = verdict
+  }
+
+  private mutating func store(
+    _ options: ResolverOptions?, as key: String, _ outbox: inout EventOutbox
+  ) {
+    guard chosen[key] != options else { return }
+    chosen[key] = options
+    hasChanged = true
+    outbox.save([StoreChange(.resolver, key, options)])
+  }
+
+  /// The addresses of all of them on the overlay.
+  var addresses: Set<IPv4Address> {
+    Set(interfaces.values.lazy.flatMap(\.addresses).map(\.address))
+  }
+
+  /// Who hears what; nil if nothing has changed since the last call.
+  mutating func takeClients() -> DNSClientProfiles? {
+    guard hasChanged else { return nil }
+    hasChanged = false
+    var clients = DNSClientProfiles()
+    let own = Set(options.config.addresses).union([DNSStatusReport.resolverAddress])
+    clients.overlay =
+      options.zone.ranges + exposed + own.map { IPv4Prefix($0, clamping: 32) }
+      + [IPv4Prefix(IPv4Address(bits: 0x7F00_0000), clamping: 8)]
+    clients.others = DNSClientProfile()
+    clients.others.servers = foreign(dockerServers).map { ServerAddress($0) }
+    let overlay: Set<IPv4Address> = addresses
+    let groups = Dictionary(grouping: interfaces.values, by: \.namespace)
+    for (namespace, group) in groups {
+      let bridged: [IPv4Address] = (namespace.flatMap { bridgeAddresses[$0] } ?? []).filter {
+        address in
+        !overlay.contains(address) && !clients.overlay.contains { $0.contains(address) }
+      }
+      for container in namespace == nil ? group.map({ [$0] }) : [group] {
+        let client: DNSClientProfile = client(of: container, isBridged: !bridged.isEmpty)
+        for address in container.flatMap(\.addresses).map(\.address) + bridged {
+          clients.containers[address] = client
+        }
+      }
+    }
+    return clients
+  }
+
+  private func client(of container: [Interface], isBridged: Bool) -> DNSClientProfile {
+    let networks: [IPv4Prefix] = container.flatMap(\.addresses)
+    var client = DNSClientProfile(networks: networks)
+    if let usual = defaultSubnet {
+      client.seesAllNetworks = networks.contains { $0.covers(usual) }
+    }
+    client.enclosingNetwork = networks.first { options.zone.ranges.contains(where: $0.covers) }
+    let choices: [ResolverOptions] = container.map { one in
+      one.mac.flatMap { chosen["\($0)"] } ?? ResolverOptions()
+    }
+    let verdict: ResolverOptions? = container.compactMap(\.verdict).first
+    // Only Docker knows whether a bridge of its own is internal, too.
+    let isInternal: Bool = verdict?.isInternal ?? (!isBridged && choices.allSatisfy(\.isInternal))
+    let lists: [[IPv4Address]] =
+      [verdict?.servers ?? []] + choices.map(\.servers)
+      + [container.contains(where: \.isDockers) ? dockerServers : []]
+    let servers: [IPv4Address] = lists.map(foreign).first { !$0.isEmpty } ?? []
+    client.servers = servers.map { ServerAddress($0) }
+    // The host may have no way to a server on the overlay; refused, the container asks it itself.
+    let hasServerNearby: Bool = servers.contains { server in
+      networks.contains { $0.contains(server) } && !exposed.contains { $0.contains(server) }
+    }
+    client.isForwarded = !isInternal && !hasServerNearby
+    return client
+  }
+
+  /// Those that are neither we nor on a container's own loopback.
+  private func foreign(_ servers: [IPv4Address]) -> [IPv4Address] {
+    servers.filter { server in
+      server.isContainersServer && !DNSStatusReport.resolverAddresses.contains(server)
+        && !options.config.addresses.contains(server) && !exposed.contains { $0.address == server }
+    }
+  }
+}

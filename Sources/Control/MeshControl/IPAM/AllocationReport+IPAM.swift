@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+internal import IPAM
+internal import Inet
+internal import Reports
+
+extension AllocationReport {
+  /// What the allocator says, as the API has it.
+  init(_ report: AddressReport) {
+    self.init(
+      phase: Phase(report.phase), range: report.range, defaultSubnet: report.defaultSubnet,
+      consensus: report.consensus.map { Consensus(known: $0.knownCount, quorum: $0.quorum) },
+      parts: report.entries.map { OwnedRange($0) },
+      shares: report.shares.map { share in
+        PeerTotal(
+          owner: PeerReference(name: share.peer, nickname: share.nickname), count: share.count,
+          isReachable: share.isReachable,
+          goneSeconds: share.goneFor.map { UInt64(clamping: $0.components.seconds) })
+      },
+      activeCount: report.activeCount,
+      waiting: report.waiting.map { waiting in
+        PendingRequest(
+          holder: waiting.holder, wanted: waiting.wanted, isClaim: waiting.isClaim,
+          seconds: UInt64(clamping: waiting.time.components.seconds), reason: waiting.explanation)
+      },
+      problems: report.conflicts)
+  }
+}
+
+extension AllocationReport.OwnedRange {
+  fileprivate init(_ entry: AddressReport.Entry) {
+    self.init(
+      first: IPv4Address(bits: entry.range.start), size: UInt64(entry.range.count),
+      owner: PeerReference(name: entry.peer, nickname: entry.nickname),
+      isReachable: entry.isReachable, version: entry.version)
+  }
+}
+
+extension AllocationReport.Phase {
+  fileprivate init(_ phase: AddressReport.Phase) {
+    self =
+      switch phase {
+      case .idle: .idle
+      case .electing: .electing
+      case .priming: .priming
+      case .ready: .ready
+      case .left: .left
+      }
+  }
+}

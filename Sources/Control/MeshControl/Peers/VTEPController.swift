@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+package import ControlEvents
+internal import ControlTypes
+internal import HostNetwork
+internal import Inet
+internal import Logging
+package import Mesh
+package import Reports
+internal import Routing
+internal import Wire
+
+/// The hosts with VXLAN that the configuration names, in its order, and how each is reached.
+package final class VTEPController: Component {
+  private struct Endpoint {
+    var options: Configuration.VTEP
+    var way: UnderlayPath
+  }
+
+  private let logger: Logger
+  private var endpoints: [Endpoint] = []
+  private var copiesDSCP: Bool = false
+
+  package init(_ dependencies: Dependencies) { logger = dependencies.logger }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .configured(let options):
+      track(options.config.vteps, &outbox)
+      guard options.config.underlay.copiesDSCP != copiesDSCP else { break }
+      copiesDSCP = options.config.underlay.copiesDSCP
+      emitRoutes(&outbox)
+    case .ways(let ways): track(ways, &outbox)
+    default: break
+    }
+  }
+
+  private func track(
+    _ wanted: [Configuration.VTEP], _ outbox: inout EventOutbox
+  ) {
+    guard wanted != endpoints.map(\.options) else { return }
+    let before = Dictionary(endpoints.map { ($0.options.name, $0.way) }) { first, _ in first }
+    let staying = Set(wanted.map(\.name))
+    for endpoint in endpoints where !staying.contains(endpoint.options.name) {
+      logger.info("endpoint removed", metadata: endpoint.options.metadata)
+    }
+    endpoints = wanted.map {
+      Endpoint(options: $0, way: before[$0.name] ?? .none(because: "not resolved yet"))
+    }
+    outbox.send(.underlay(.reach(Set(wanted.map(\.address)), for: .endpoint)))
+    emitRoutes(&outbox)
+  }
+
+  private func track(_ ways: [UnderlayAddress: UnderlayPath], _ outbox: inout EventOutbox) {
+    var isNew = false
+    for position in endpoints.indices {
+      let before = endpoints[position].way
+      guard let way = ways[endpoints[position].options.address], way != before else { continue }
+      endpoints[position].way = way
+      isNew = true
+      if way.reason != before.reason || way.isOpen != before.isOpen { log(endpoints[position]) }
+    }
+    if isNew { emitRoutes(&outbox) }
+  }
+
+  private func emitRoutes(_ outbox: inout EventOutbox) {
+    let routes = endpoints.map { endpoint in
+      let options = endpoint.options
+      var path = endpoint.way.path(
+        to: UnderlaySocketAddress(options.address, port: options.port), network: options.network)
+      path?.copiedClass = TrafficClass.CopiedBits(ecn: true, dscp: copiesDSCP)
+      return EndpointRoute(name: options.name, path: path)
+    }
+    outbox.send(.tables(.endpoints(routes)))
+  }
+
+  private func log(_ endpoint: Endpoint) {
+    var metadata = endpoint.options.metadata
+    metadata["state"] = "\(endpoint.way.isOpen ? "resolved" : "unresolved")"
+    metadata["reason"] = "\(endpoint.way.reason)"
+    logger.info("endpoint", metadata: metadata)
+  }
+}
+
+// MARK: - Reports
+
+extension VTEPController {
+  /// Whether the configuration names none.
+  package var isEmpty: Bool { endpoints.isEmpty }
+
+  /// Each endpoint, with the interface that frames go out of directly.
+  package func reports(underlay: String) -> [EndpointReport] {
+    endpoints.map { endpoint in
+      let options = endpoint.options
+      var report = EndpointReport(
+        address: options.address, vni: options.network.bits, port: options.port,
+        state: endpoint.way.isOpen ? .resolved : .unresolved, reason: endpoint.way.reason)
+      switch endpoint.way {
+      case .direct(let hop):
+        report.nextHopMAC = hop.destinationMAC
+        report.sourceAddress = hop.sourceAddress
+        report.outInterface = underlay
+      case .kernel(let route, _):
+        report.sourceAddress = route.sourceAddress
+        report.outInterface = route.interface
+      case .none: break
+      }
+      return report
+    }
+  }
+
+  /// The UDP port of an endpoint.
+  package func port(of name: EndpointRoute.Name) -> UInt16? {
+    endpoints.first { $0.options.name == name }?.options.port
+  }
+}
+
+extension Configuration.VTEP {
+  fileprivate var name: EndpointRoute.Name {
+    EndpointRoute.Name(address: address, network: network)
+  }
+
+  fileprivate var metadata: Logger.Metadata {
+    ["address": "\(address)", "vni": "\(network)", "port": "\(port)"]
+  }
+}
+
+extension UnderlayPath {
+  /// Why packets do not go directly, in words; empty if they do.
+  var reason: String {
+    switch self {
+    case .none(let reason): reason
+    case .kernel(_, let reason): "through the kernel's sockets: \(reason)"
+    case .direct: ""
+    }
+  }
+
+  /// The path of packets to an address and UDP port, as far as all overlays have it in common; nil
+  /// without a way.
+  ///
+  /// - `local`: the address that they are sent from; 0.0.0.0: the way's own.
+  /// - `innerLengthMax`: the longest inner frame that the other end takes, in bytes.
+  func path(
+    to remote: UnderlaySocketAddress, from local: UnderlayAddress = UnderlayAddress.any,
+    network: VirtualNetwork, innerLengthMax: Int = .max
+  ) -> EndpointPath? {
+    let macs: (source: MACAddress, destination: MACAddress)
+    let source: UnderlayAddress
+    let mtu: Int
+    switch self {
+    case .direct(let hop):
+      (macs, source, mtu) = ((hop.sourceMAC, hop.destinationMAC), hop.sourceAddress, hop.mtu)
+    case .kernel(let route, _):
+      (macs, source, mtu) = ((.zero, .zero), route.sourceAddress, route.mtu)
+    case .none: return nil
+    }
+    var path = EndpointPath(
+      sourceMAC: macs.source, destinationMAC: macs.destination,
+      source: local.isAny ? source : local, destination: remote.address,
+      destinationPort: remote.port, network: network,
+      innerLengthMax: min(
+        innerLengthMax, mtu - remote.address.extraHeaderLength - UnderlayPath.headerLength))
+    if case .direct = self { path.underlayPort = .underlay } else { path.underlayPort = .sockets }
+    return path
+  }
+
+  /// What VXLAN takes of an outer packet's MTU in favour of the inner frame with its Ethernet
+  /// header: IPv4, UDP and VXLAN headers.
+  private static let headerLength = 36
+}

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+
+/// A thread that runs one closure.
+///
+/// Proof of safety: the reference handed to the thread is retained until the thread takes it, or
+/// released here if there is no thread.
+struct ResponderThread: Sendable {
+  private final class Body {
+    let run: @Sendable () -> Void
+    init(_ run: @escaping @Sendable () -> Void) { self.run = run }
+  }
+
+  private let number: UInt64
+
+  /// Starts it; `name` has 15 bytes at most.
+  init(name: String, run: @escaping @Sendable () -> Void) throws(NameServerError) {
+    let context = unsafe Unmanaged.passRetained(Body(run)).toOpaque()
+    var number: UInt64 = 0
+    let result = unsafe clinux_start_thread(
+      name, &number,
+      { context in
+        guard let context = unsafe context else { return }
+        unsafe Unmanaged<Body>.fromOpaque(context).takeRetainedValue().run()
+      }, context)
+    guard result >= 0 else {
+      unsafe Unmanaged<Body>.fromOpaque(context).release()
+      throw .system(call: "pthread_create", errno: -result)
+    }
+    self.number = number
+  }
+
+  /// Waits for its end; to be called once.
+  func join() { _ = clinux_join_thread(number) }
+}

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import DNS
+internal import Inet
+internal import NIOCore
+
+/// What the answering thread does: takes what has come, a batch at a time, and answers it.
+struct UDPResponderLoop: ~Copyable {
+  /// Batches of one socket before it is the next one's turn.
+  private static let batchesMax = 8
+
+  private let sockets: DatagramSockets
+  private let tally: QueryCounters
+  private let handOver: EventLoopHandoff
+  private let quotaLog: QuotaViolationLog
+  private var tables: SharedNameTable.Reader
+  private var responder = DNSResponder(seed: .random(in: 0 ... .max))
+  private var received = ReceivedDatagrams()
+  private var answers = OutgoingDatagrams()
+  /// What others deal with.
+  private var arrivals: [HandoffMessage] = []
+  /// Where an answer of another server is received: none was told that we take more than 1232.
+  private var answerSpace = [UInt8](repeating: 0, count: 1536)
+  private var busy = HeavyHitterDetector()
+  /// Queries that are passed over before `busy` gets the next sample.
+  private var skipCount = 0
+  /// What the kernel had dropped when `busy` last began to count.
+  private var droppedCount: UInt64 = 0
+
+  init(
+    _ sockets: DatagramSockets, _ tables: SharedNameTable, _ tally: QueryCounters,
+    _ handOver: EventLoopHandoff,
+    _ quotaLog: QuotaViolationLog
+  ) {
+    self.sockets = sockets
+    self.tally = tally
+    self.handOver = handOver
+    self.quotaLog = quotaLog
+    self.tables = SharedNameTable.Reader(tables)
+  }
+
+  /// Goes on until the sockets are stopped.
+  mutating func run() {
+    while let current = sockets.takeCurrent() {
+      var poll = SocketPoll(event: sockets.event, current)
+      if !busy.all.isEmpty { setApart(in: current) }
+      repeat {
+        poll.wait()
+        for (index, socket) in current.enumerated() where poll.isReady(index) {
+          if poll.hasErrors(index) { socket.forgetErrors() }
+          switch socket.role {
+          case .clients: serve(socket, among: current)
+          case .servers: handle(socket)
+          }
+        }
+      } while !poll.hasEvent
+    }
+  }
+
+  private mutating func serve(_ socket: DatagramSocket, among current: [DatagramSocket]) {
+    for _ in 0..<UDPResponderLoop.batchesMax {
+      received.receive(from: socket)
+      tables.refresh()
+      for index in 0..<received.count { answer(index, socket) }
+      tally.count(.unsent, answers.send(through: socket))
+      giveArrivals()
+      while skipCount < received.count {
+        if sample(received.source(skipCount).address) { setApart(in: current) }
+        skipCount += HeavyHitterDetector.stride
+      }
+      skipCount -= received.count
+      guard received.count == ReceivedDatagrams.countMax else { return }
+    }
+  }
+
+  private mutating func handle(_ socket: DatagramSocket) {
+    for _ in 0..<ReceivedDatagrams.countMax {
+      guard let (bytes, server) = socket.answer(in: &answerSpace) else { break }
+      arrivals.append(.answer(bytes, from: server, to: socket.port))
+    }
+    giveArrivals()
+  }
+
+  private mutating func giveArrivals() {
+    guard !arrivals.isEmpty else { return }
+    tally.count(.busy, handOver.give(arrivals))
+    arrivals.removeAll(keepingCapacity: true)
+  }
+
+  /// Whether others are busy now than before.
+  private mutating func sample(_ sender: IPv4Address) -> Bool {
+    let now = NIODeadline.time
+    if busy.isPeriodOver(at: now) {
+      let dropped = sockets.droppedCount
+      if dropped > droppedCount, let hog = busy.busiest, busy.all.contains(hog) {
+        quotaLog.add(hog, .queue)
+      }
+      droppedCount = dropped
+    }
+    return busy.sample(sender, at: now)
+  }
+
+  private func setApart(in current: [DatagramSocket]) {
+    for socket in current where socket.role == .clients { socket.setApart(busy.all) }
+  }
+
+  private mutating func answer(_ index: Int, _ socket: DatagramSocket) {
+    guard !received.isCut(index) else { return tally.count(.tooLong) }
+    let (source, local) = (received.source(index), received.local(index))
+    switch UDPResponderLoop.write(received, index, tables.table, &responder, &answers) {
+    case .answer(let length, let type, let code):
+      answers.add(length: length, to: source, from: local)
+      tally.count(type, code, over: .udp)
+    case .forward:
+      arrivals.append(
+        .query(received.copy(index), DatagramClient(socket: socket, remote: source, local: local)))
+    case .silence: tally.count(.malformed)
+    }
+  }
+
+  /// Writes the answer for a query to where the next one goes out from.
+  private static func write(
+    _ received: borrowing ReceivedDatagrams, _ index: Int, _ table: NameTable,
+    _ responder: inout DNSResponder, _ answers: inout OutgoingDatagrams
+  ) -> QueryOutcome {
+    var space = answers.space()
+    return responder.answer(
+      received.bytes(index), over: .udp, from: table, for: received.source(index).address,
+      into: &space)
+  }
+}
+
+extension ReceivedDatagrams {
+  /// The bytes of a message, to be kept.
+  fileprivate func copy(_ index: Int) -> [UInt8] {
+    let bytes = bytes(index)
+    var copy: [UInt8] = []
+    copy.reserveCapacity(bytes.count)
+    for index in bytes.indices { copy.append(bytes[index]) }
+    return copy
+  }
+}

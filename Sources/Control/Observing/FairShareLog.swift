@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The last records of many owners, numbered in order, of which none can push out the others'.
+///
+/// When it is full it gives up an eighth: the oldest records of those who have most.
+struct FairShareLog<Owner: Hashable, Record> {
+  private let countMax: Int
+  private let first: UInt64
+  private var entries: [(number: UInt64, owner: Owner, record: Record)] = []
+  private var counts: [Owner: Int] = [:]
+  /// The number of the next record.
+  private(set) var next: UInt64
+
+  /// An empty one, whose first record has a number.
+  init(countMax: Int, from first: UInt64) {
+    (self.countMax, self.first, next) = (countMax, first, first)
+  }
+
+  /// All that are kept, the oldest first.
+  var all: some Sequence<Record> { entries.lazy.map(\.record) }
+
+  /// Gives a record the next number.
+  mutating func append(_ record: Record, of owner: Owner) {
+    if entries.count >= countMax { makeRoom() }
+    entries.append((next, owner, record))
+    counts[owner, default: 0] += 1
+    next += 1
+  }
+
+  private mutating func makeRoom() {
+    var wanted: Int = max(1, countMax / 8)
+    let sizes: [Int] = Array(counts.values)
+    // The largest share that leaves so much to give up.
+    let share: Int =
+      (0..<countMax).firstIndex(bisecting: { share in
+        sizes.reduce(0) { $0 + max(0, $1 - share) } < wanted
+      }) - 1
+    var left: [Owner: Int] = counts
+    entries.removeAll { entry in
+      guard wanted > 0, let count = left[entry.owner], count > share else { return false }
+      left[entry.owner] = count > 1 ? count - 1 : nil
+      wanted -= 1
+      return true
+    }
+    counts = left
+  }
+
+  /// Up to `count` wanted records from a number on, the number to go on with, and how many between
+  /// the two are kept no more.
+  func read(
+    from start: UInt64, count: Int, where isWanted: (Record) -> Bool
+  ) -> (records: [Record], next: UInt64, missed: UInt64) {
+    let start: UInt64 = min(max(start, first), next)
+    let begin: Int = entries.indices.firstIndex(bisecting: { entries[$0].number >= start })
+    var (found, index): ([Record], Int) = ([], begin)
+    while index < entries.count, found.count < count {
+      if isWanted(entries[index].record) { found.append(entries[index].record) }
+      index += 1
+    }
+    let end: UInt64 = index < entries.count ? entries[index].number : next
+    return (found, end, end - start - UInt64(index - begin))
+  }
+}
+
+extension Range<Int> {
+  /// The first number from which on something is true; the range's end if there is none.
+  fileprivate func firstIndex(bisecting isTrue: (Int) -> Bool) -> Int {
+    var (low, high): (Int, Int) = (lowerBound, upperBound)
+    while low < high {
+      let middle: Int = (low + high) / 2
+      if isTrue(middle) { high = middle } else { low = middle + 1 }
+    }
+    return low
+  }
+}

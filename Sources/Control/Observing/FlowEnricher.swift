@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlane
+import Flows
+import Forwarding
+import Inet
+import Policy
+import Watching
+
+/// All that connections between two ends and to one port have in common.
+final class FlowMetadata: Sendable {
+  /// Has the ends, the service, and what policies say.
+  let report: FlowReport
+
+  init(_ report: FlowReport) { self.report = report }
+
+  var knownEndCount: Int { [report.client, report.server].count { $0.kind != .other } }
+
+  func hasEnds(of other: FlowMetadata) -> Bool {
+    report.client.name == other.report.client.name && report.server.name == other.report.server.name
+  }
+}
+
+/// Says who the ends of flows are and what policies make of them, by one legend.
+struct FlowEnricher {
+  private struct Key: Hashable {
+    let client: IPv4Address
+    let server: SocketAddress
+    let transport: UInt8
+    let service: SocketAddress?
+    /// Those of client, server and service, for IPv6.
+    let ipv6: [IPv6Address?]?
+  }
+
+  /// Answers of each sort that are kept.
+  private static let keptCountMax: Int = 8192
+
+  let flowLabels: FlowLabels
+  private var kinds: [Key: FlowMetadata] = [:]
+  private var owners: [IPv4Address: FlowReport.Endpoint] = [:]
+  /// Made when they are first needed, as that takes long in a large cluster.
+  private var inForce: FlowPolicyEvaluator?
+  private var reportOnly: FlowPolicyEvaluator?
+
+  init(_ flowLabels: FlowLabels) { self.flowLabels = flowLabels }
+
+  mutating func kind(of flow: Flow) -> FlowMetadata {
+    let hasPorts: Bool = flow.hasPorts
+    let server = SocketAddress(
+      address(of: flow.server), port: hasPorts ? flow.server.address.port : 0)
+    let key = Key(
+      client: address(of: flow.client), server: server, transport: flow.transport,
+      service: flow.service,
+      ipv6: flow.server.ipv6.map { [flow.client.ipv6, $0, flow.ipv6Service] })
+    if let known = kinds[key] { return known }
+    var report = FlowReport(
+      FlowReport.transport(flow.transport), from: party(at: flow.client),
+      to: party(at: flow.server), port: hasPorts ? server.port : nil)
+    // What is refused or has no replica gets no other address.
+    var asked: SocketAddress = flow.service ?? server
+    let ipv6: IPv6Address? = flow.ipv6Service ?? flow.server.ipv6
+    if let ipv6 { asked.address = flowLabels.embedded(in: ipv6) }
+    let name: String? = ipv6.map(flowLabels.service) ?? flowLabels.service(at: asked.address)
+    if flow.service != nil || name != nil {
+      report.service = FlowReport.Service(name: name, at: asked)
+      report.service?.ipv6 = ipv6
+    }
+    evaluate(&report, key)
+    if kinds.count >= Self.keptCountMax { kinds = [:] }
+    let kind = FlowMetadata(report)
+    kinds[key] = kind
+    return kind
+  }
+
+  private func address(of end: Flow.Endpoint) -> IPv4Address {
+    end.ipv6.map(flowLabels.embedded) ?? end.address.address
+  }
+
+  private mutating func evaluate(_ report: inout FlowReport, _ key: Key) {
+    let ipv6: (IPv6Address?, IPv6Address?) = (report.client.ipv6, report.server.ipv6)
+    if inForce == nil { inForce = FlowPolicyEvaluator(flowLabels, hasReportOnly: false) }
+    let found = inForce?.verdict(
+      from: key.client, to: key.server, transport: key.transport, ipv6: ipv6)
+    let ends: [PolicyVerdict.DirectionVerdict] = found.map { [$0.egress, $0.ingress] } ?? []
+    // One that passes here may be refused on the other host.
+    let refusal: PolicyVerdict.DirectionVerdict? = ends.first { !$0.admits }
+    let rules: [String] = ends.compactMap(\.rule)
+    report.rule = refusal?.rule ?? (rules.isEmpty ? nil : rules.joined(separator: "; "))
+    if let found, !found.admits, !(found.egress.admits ? report.server : report.client).local {
+      report.refusedElsewhere = true
+    }
+    guard refusal == nil, flowLabels.hasReportOnlyPolicies else { return }
+    if reportOnly == nil { reportOnly = FlowPolicyEvaluator(flowLabels, hasReportOnly: true) }
+    let tried = reportOnly?.verdict(
+      from: key.client, to: key.server, transport: key.transport, ipv6: ipv6)
+    guard let tried, !tried.admits else { return }
+    report.verdict = .wouldRefuse
+    report.rule = (tried.egress.admits ? tried.ingress : tried.egress).rule
+  }
+
+  private mutating func party(at end: Flow.Endpoint) -> FlowReport.Endpoint {
+    let address: IPv4Address = address(of: end)
+    if owners.count >= Self.keptCountMax { owners = [:] }
+    var party: FlowReport.Endpoint = owners[address] ?? flowLabels.party(at: address)
+    owners[address] = party
+    party.ipv6 = end.ipv6
+    if party.host == nil, let location = end.location { party.host = flowLabels.host(at: location) }
+    return party
+  }
+}
+
+extension FlowLabels {
+  /// Who has an address.
+  func party(at address: IPv4Address) -> FlowReport.Endpoint {
+    var party = FlowReport.Endpoint(address: address)
+    guard let owner = owner(of: address) else { return party }
+    party.host = owner.isLocal ? hostName : owner.peer.map { nicknames[$0] ?? "\($0)" }
+    party.local = owner.isLocal
+    party.name = owner.isHost ? party.host : owner.name
+    party.kind = owner.isHost ? .host : .container
+    guard let workload = owner.workload else { return party }
+    if owner.name == workload.fullName { party.kind = .pod }
+    party.namespace = workload.namespace
+    party.labels = workload.labels.isEmpty ? nil : workload.labels
+    // Each is there once more with the domain.
+    let short: Set<String> = Set(
+      workload.names.filter { name in !workload.names.contains { name.hasPrefix($0 + ".") } })
+    party.names = short.isEmpty ? nil : short.sorted()
+    return party
+  }
+}
+
+extension Flow {
+  /// Whether it is of TCP, UDP or SCTP.
+  var hasPorts: Bool { transport == 6 || transport == 17 || transport == 132 }
+}

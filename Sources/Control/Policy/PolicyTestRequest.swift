@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+
+/// The body of `POST /policies/test`: ask what would become of a connection.
+package struct PolicyTestRequest: StrictRequest {
+  /// Who opens it.
+  package var from: String
+  /// To whom.
+  package var to: String
+  /// At which port.
+  package var port: String
+
+  /// Every JSON key and what it accepts.
+  package static let fields: [(name: String, accepted: String)] = [
+    ("from", "an address, a container's name, or a pod as namespace/name"),
+    ("to", "an address, a container's or service's name, or a pod or Service as namespace/name"),
+    ("port", "a port like 80, 53/udp, 9/sctp or icmp"),
+  ]
+
+  /// A request as the user gave it.
+  package init(from: String, to: String, port: String) {
+    self.from = from
+    self.to = to
+    self.port = port
+  }
+
+  /// Decodes a request; a key that is no field is refused with a `RequestError`.
+  package init(from decoder: any Decoder) throws {
+    try Self.rejectUnknownFields(decoder)
+    let values = try decoder.container(keyedBy: CodingKeys.self)
+    from = try values.decode(String.self, forKey: .from)
+    to = try values.decode(String.self, forKey: .to)
+    port = try values.decode(String.self, forKey: .port)
+  }
+
+  /// The numbers of its protocol and port.
+  package func numbers() throws(RequestError) -> (transport: UInt8, port: UInt16) {
+    let parts = port.uppercased().split(separator: "/", maxSplits: 1).map(String.init)
+    if parts == ["ICMP"] { return (1, 0) }
+    guard let number = UInt16(parts.first ?? ""), number > 0,
+      let transport = parts.count == 2 ? PortTransport(rawValue: parts[1]) : .tcp
+    else { throw RequestError("invalid port", field: "port", accepted: Self.accepted("port")) }
+    return (transport.number, number)
+  }
+}

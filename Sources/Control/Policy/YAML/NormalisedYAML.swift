@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A file as people save it, made into what libyaml takes; lines and columns stay as they are.
+///
+/// No value that counts has blanks of any kind, or anything but ASCII, so none is changed by that.
+struct NormalisedYAML {
+  /// How much higher libyaml sees `@`, `%` and the backtick, which may begin no plain scalar:
+  /// among the characters for private use.
+  private static let placeholder: UInt32 = 0xE000
+
+  /// UTF-8, with line feeds between lines and spaces for all blanks.
+  private(set) var bytes: [UInt8] = []
+  /// The lines that a tabulator indents, which only flow style allows.
+  private(set) var tabbedLines: Set<Int> = []
+  /// Where `loosenColons` has put blanks: their columns in `bytes`, by line.
+  private var insertions: [Int: [Int]] = [:]
+  private var hasPlaceholders: Bool = false
+
+  /// Takes UTF-8, or UTF-16 with its mark as PowerShell writes it, with any line ends.
+  init(_ file: [UInt8]) throws(YAMLError) {
+    var decoded = String(decoding: file, as: UTF8.self)
+    if file.starts(with: [0xFF, 0xFE]) || file.starts(with: [0xFE, 0xFF]) {
+      let units = stride(from: 1, to: file.count, by: 2)
+        .map { UInt16(file[$0]) << 8 | UInt16(file[$0 - 1]) }
+      decoded = String(decoding: file[0] == 0xFF ? units : units.map(\.byteSwapped), as: UTF16.self)
+    }
+    bytes.reserveCapacity(file.count + 1)
+    var (line, number): ([UInt8], Int) = ([], 1)
+    var (followsReturn, isInDocument): (Bool, Bool) = (false, false)
+    var scalars = (decoded + "\n").unicodeScalars.makeIterator()
+    while let scalar = scalars.next()?.value {
+      if scalar >= 0x20, scalar < 0x7F {
+        line.append(UInt8(truncatingIfNeeded: scalar))
+      } else if scalar == 0x0D || scalar == 0x0A {
+        if scalar == 0x0D || !followsReturn {
+          try add(&line, number, &isInDocument)
+          line.removeAll(keepingCapacity: true)
+          number += 1
+        }
+      } else if let others = Self.replacement(scalar) {
+        line += others
+      } else {
+        throw YAMLError(
+          YAMLPosition(line: number, column: line.count(where: Self.beginsCharacter) + 1),
+          "there is a control character", "plain text in UTF-8")
+      }
+      followsReturn = scalar == 0x0D
+    }
+  }
+
+  /// What stands for a character that is not printable ASCII; nil if no text has it.
+  private static func replacement(_ scalar: UInt32) -> [UInt8]? {
+    switch scalar {
+    case 0x09: [0x09]
+    case ..<0x20: nil
+    case 0xFEFF: []
+    // No-break spaces, copied from a web page.
+    case 0xA0, 0x202F: [0x20]
+    // libyaml refuses some, and ends lines at others: what looks like a comment would count.
+    case 0x7F...0x9F, 0x2028, 0x2029, 0xFFFE, 0xFFFF, placeholder..<placeholder + 0x80:
+      Array("\u{FFFD}".utf8)
+    default: Unicode.Scalar(scalar).map { Array($0.utf8) }
+    }
+  }
+
+  private static func beginsCharacter(_ byte: UInt8) -> Bool { byte & 0xC0 != 0x80 }
+
+  private mutating func add(
+    _ line: inout [UInt8], _ number: Int, _ isInDocument: inout Bool
+  ) throws(YAMLError) {
+    defer { bytes.append(0x0A) }
+    var start: Int = 0
+    if line.count == 3 || line.count > 3 && line[3] <= 0x20,
+      line.starts(with: "---".utf8) || line.starts(with: "...".utf8)
+    {
+      // After `...` libyaml would ask for `---` all the same.
+      line.replaceSubrange(..<3, with: "---".utf8)
+      (start, isInDocument) = (3, false)
+    }
+    if let first = line[start...].firstIndex(where: { $0 > 0x20 }), line[first] != 0x23 {
+      // Directives say nothing that a policy needs.
+      if !isInDocument, first == 0, line[0] == UInt8(ascii: "%") { return }
+      if !isInDocument, "`/".utf8.contains(line[first]) {
+        throw YAMLError(
+          YAMLPosition(line: number, column: first + 1),
+          "a Markdown fence or a // comment is not YAML", "comments after #")
+      }
+      isInDocument = true
+      if start == 0, line[..<first].contains(0x09) { tabbedLines.insert(number) }
+    }
+    var index: Int = 0
+    while index < line.count {
+      let byte: UInt8 = line[index]
+      index += 1
+      if byte == 0x25 || byte == 0x40 || byte == 0x60 {
+        bytes += [0xEE, 0x80 | byte >> 6, 0x80 | byte & 0x3F]
+        hasPlaceholders = true
+        continue
+      }
+      bytes.append(byte == 0x09 ? 0x20 : byte)
+      if byte == 0x5C { Self.replaceSurrogate(at: index, in: &line) }
+    }
+  }
+
+  /// JSON writes a character beyond U+FFFF as two escapes, each of which libyaml refuses.
+  private static func replaceSurrogate(at index: Int, in line: inout [UInt8]) {
+    guard index + 5 <= line.count, line[index] == UInt8(ascii: "u"),
+      let unit = UInt16(String(decoding: line[index + 1..<index + 5], as: UTF8.self), radix: 16),
+      UTF16.isSurrogate(unit)
+    else { return }
+    line.replaceSubrange(index + 1..<index + 5, with: "FFFD".utf8)
+  }
+
+  /// A scalar with the characters of the file.
+  func restored(_ scalar: String) -> String {
+    guard hasPlaceholders, scalar.utf8.contains(0xEE) else { return scalar }
+    let scalars = scalar.unicodeScalars.map { (one: Unicode.Scalar) -> Unicode.Scalar in
+      let low: UInt32 = one.value &- Self.placeholder
+      return low == 0x25 || low == 0x40 || low == 0x60 ? Unicode.Scalar(UInt8(low)) : one
+    }
+    return String(String.UnicodeScalarView(scalars))
+  }
+
+  // MARK: Places
+
+  /// A place with its index in `bytes`.
+  struct Cursor {
+    var place = YAMLPosition(line: 1, column: 1)
+    var index: Int = 0
+  }
+
+  /// Moves a cursor on to a place; takes as long as the way is.
+  func advance(_ cursor: inout Cursor, to place: YAMLPosition) {
+    while cursor.index < bytes.count, cursor.place < place { step(&cursor) }
+  }
+
+  private func step(_ cursor: inout Cursor) {
+    let byte: UInt8 = bytes[cursor.index]
+    cursor.index += byte < 0x80 ? 1 : (~byte).leadingZeroBitCount
+    cursor.place.column += 1
+    if byte == 0x0A { cursor.place = YAMLPosition(line: cursor.place.line + 1, column: 1) }
+  }
+
+  /// Puts a blank between each colon and a bracket or comma after it, from a place on.
+  ///
+  /// YAML 1.2 needs none in `{ports:[]}`, but libyaml does.
+  mutating func loosenColons(from start: Cursor) {
+    var (cursor, loose): (Cursor, [UInt8]) = (start, Array(bytes[..<start.index]))
+    while cursor.index < bytes.count {
+      let index: Int = cursor.index
+      step(&cursor)
+      loose += bytes[index..<cursor.index]
+      guard bytes[index] == UInt8(ascii: ":"), ",[]{}".utf8.contains(bytes[cursor.index]) else {
+        continue
+      }
+      loose.append(0x20)
+      insertions[cursor.place.line, default: []].append(cursor.place.column)
+      cursor.place.column += 1
+    }
+    bytes = loose
+  }
+
+  /// Where a place of `bytes` is in the file.
+  func original(_ place: YAMLPosition) -> YAMLPosition {
+    let count: Int = insertions[place.line]?.count { $0 < place.column } ?? 0
+    return YAMLPosition(line: place.line, column: place.column - count)
+  }
+}

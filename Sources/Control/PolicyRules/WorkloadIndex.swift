@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Policy
+
+/// Who has each address, indexed so that a selector looks only at those that it may choose.
+///
+/// It remembers what selectors have chosen until a change concerns them.
+package struct WorkloadIndex: Sendable {
+  private struct Label: Hashable {
+    let key: String
+    let value: String
+  }
+
+  private struct SelectorQuery: Hashable {
+    let peer: NetworkPolicy.Peer
+    /// Nil where the answer is the same from every namespace.
+    let home: String?
+  }
+
+  private var workloads: [IPv4Address: Workload] = [:]
+  /// The labels of namespaces, as far as they are known.
+  private var labels: [String: [String: String]] = [:]
+  /// Those with a workload, each as a workload for selectors to look at.
+  private var namespaces: [String: Workload] = [:]
+  private var byNamespace: [String: Set<IPv4Address>] = [:]
+  private var byLabel: [Label: Set<IPv4Address>] = [:]
+  private var byPortName: [String: Set<IPv4Address>] = [:]
+  private var answers: [SelectorQuery: AddressRanges] = [:]
+  /// `answers` and their ranges.
+  private var keptCount: Int = 0
+  private static let keptCountMax: Int = 1 << 20
+  /// Changes from which on all answers are forgotten, as that is quicker than to check each.
+  private static let changeCountMax: Int = 256
+
+  /// Takes the workloads of all hosts, and the labels of namespaces.
+  ///
+  /// Each namespace has the label `kubernetes.io/metadata.name`, also one that is not listed.
+  package init(_ workloads: [Workload] = [], namespaces: [String: [String: String]] = [:]) {
+    labels = namespaces
+    set(workloads.flatMap { one in one.addresses.map { ($0, one) } })
+  }
+
+  /// Says who has some addresses now; nil: nobody.
+  package mutating func set(_ holders: [(address: IPv4Address, workload: Workload?)]) {
+    let changes = holders.filter { workloads[$0.address] != $0.workload }
+    if changes.count >= Self.changeCountMax { forget() }
+    for (address, new) in changes {
+      if let old = workloads[address] {
+        forget(about: old)
+        index(old, at: address, exists: false)
+      }
+      workloads[address] = new
+      guard let new else { continue }
+      index(new, at: address, exists: true)
+      forget(about: new)
+    }
+  }
+
+  /// Says which labels a namespace has now; nil: it is not listed.
+  package mutating func set(labels new: [String: String]?, of name: String) {
+    labels[name] = new
+    guard namespaces[name] != nil else { return }
+    namespaces[name] = namespace(name)
+    forget { $0.home == nil }
+  }
+
+  private func namespace(_ name: String) -> Workload {
+    var own: [String: String] = labels[name] ?? [:]
+    own["kubernetes.io/metadata.name"] = name
+    return Workload(namespace: name, labels: own)
+  }
+
+  private mutating func index(_ workload: Workload, at address: IPv4Address, exists: Bool) {
+    func record<Key: Hashable>(_ key: Key, in index: inout [Key: Set<IPv4Address>]) {
+      guard !exists else {
+        index[key, default: []].insert(address)
+        return
+      }
+      index[key]?.remove(address)
+      if index[key]?.isEmpty == true { index[key] = nil }
+    }
+    let name: String = workload.namespace
+    record(name, in: &byNamespace)
+    for (key, value) in workload.labels { record(Label(key: key, value: value), in: &byLabel) }
+    for port in workload.ports { record(port.name, in: &byPortName) }
+    namespaces[name] = byNamespace[name] == nil ? nil : namespaces[name] ?? namespace(name)
+  }
+
+  /// Forgets the answers that a workload of the index is, or would be, a part of.
+  private mutating func forget(about workload: Workload) {
+    guard !answers.isEmpty, let place = namespaces[workload.namespace] else { return }
+    forget { question in
+      let exists: Bool =
+        question.peer.namespaceSelector?.chooses(place) ?? (question.home == workload.namespace)
+      return exists && question.peer.podSelector?.chooses(workload) != false
+    }
+  }
+
+  private mutating func forget(where isMeant: (SelectorQuery) -> Bool) {
+    for question in answers.keys.filter(isMeant) {
+      keptCount -= 1 + (answers.removeValue(forKey: question)?.count ?? 0)
+    }
+  }
+
+  /// The addresses that peers of a policy in the namespace `home` stand for.
+  mutating func addresses(of peers: [NetworkPolicy.Peer], from home: String) -> AddressRanges {
+    var (all, merged): (AddressRanges, Int) = ([], 0)
+    for peer in peers {
+      let question = SelectorQuery(peer: peer, home: peer.namespaceSelector == nil ? home : nil)
+      let answer = answers[question] ?? find(peer, from: home)
+      if peer.ipBlock == nil, answers.updateValue(answer, forKey: question) == nil {
+        keptCount += 1 + answer.count
+        if keptCount > Self.keptCountMax { forget() }
+      }
+      guard peers.count > 1 else { return answer }
+      all += answer
+      // Many selectors may choose the same workloads.
+      guard all.count > 2 * merged + 1024 else { continue }
+      all = .merged(all)
+      merged = all.count
+    }
+    return .merged(all)
+  }
+
+  private mutating func forget() { (answers, keptCount) = ([:], 0) }
+
+  /// Each number that a port's name stands for among peers, and at whom; nil: among all.
+  func servers(
+    of name: String, _ transport: PortTransport, among peers: AddressRanges?
+  ) -> [(UInt16, AddressRanges)] {
+    var found: [UInt16: AddressRanges] = [:]
+    for address in byPortName[name] ?? [] where peers?.covers(address) != false {
+      for port in workloads[address]?.ports ?? []
+      where port.name == name && port.transport == transport {
+        found[port.port, default: []].append(address...address)
+      }
+    }
+    return found.sorted { $0.key < $1.key }.map { ($0.key, .merged($0.value)) }
+  }
+
+  private func find(_ peer: NetworkPolicy.Peer, from home: String) -> AddressRanges {
+    if let block = peer.ipBlock { return AddressRanges(block: block) }
+    // A kind of peer that a later Kubernetes has.
+    guard peer.podSelector != nil || peer.namespaceSelector != nil else { return [] }
+    let places: Set<String> = Set(
+      peer.namespaceSelector.map { namespaces.values.filter($0.chooses).map(\.namespace) } ?? [home]
+    )
+    var candidates: [Set<IPv4Address>] = places.compactMap { byNamespace[$0] }
+    var count: Int = candidates.reduce(0) { $0 + $1.count }
+    for (key, value) in peer.podSelector?.matchLabels ?? [:] {
+      let bearers: Set<IPv4Address> = byLabel[Label(key: key, value: value)] ?? []
+      if bearers.count < count { (candidates, count) = ([bearers], bearers.count) }
+    }
+    let chosen: [IPv4Address] = candidates.joined().filter { address in
+      guard let one = workloads[address], places.contains(one.namespace) else { return false }
+      return peer.podSelector?.chooses(one) != false
+    }
+    return .merged(chosen.map { $0...$0 })
+  }
+}
+
+extension LabelSelector {
+  /// Whether a workload meets all conditions.
+  func chooses(_ workload: Workload) -> Bool {
+    guard matchLabels?.allSatisfy({ workload.labels[$0.key] == $0.value }) != false,
+      matchExpressions?.allSatisfy({ $0.holds(for: workload.labels[$0.key]) }) != false,
+      matchNames?.contains(where: workload.isCalled) != false
+    else { return false }
+    let subnets = matchSubnets?.compactMap { IPv4Prefix($0) }
+    return subnets?.contains { workload.addresses.contains(where: $0.contains) } != false
+  }
+}
+
+extension LabelSelector.Expression {
+  fileprivate func holds(for value: String?) -> Bool {
+    let isListed = (values ?? []).contains { $0 == value }
+    return switch self.operator {
+    case "In": isListed
+    case "NotIn": !isListed
+    case "Exists": value != nil
+    case "DoesNotExist": value == nil
+    default: false
+    }
+  }
+}
+
+extension Workload {
+  fileprivate func isCalled(_ pattern: String) -> Bool {
+    let wanted = pattern.lowercased()
+    return names.map { $0.lowercased() }.contains {
+      wanted.hasSuffix("*") ? $0.starts(with: wanted.dropLast()) : $0 == wanted
+    }
+  }
+}

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import Inet
+
+/// Makes the words of `FilterTables`; compiles only what it has not compiled the time before.
+///
+/// Equal groups of rules and equal tables of Maglev are in it once.
+struct FilterTableBuilder {
+  /// Words that are put together only in the memory that workers read.
+  private struct PendingWords {
+    var head: [UInt64]
+    var pieces: [[UInt64]] = []
+    var count: Int
+
+    /// Returns their place.
+    mutating func append(_ words: [UInt64]) -> Int {
+      defer { count += words.count }
+      pieces.append(words)
+      return count
+    }
+  }
+
+  /// For rules for which no other number is left.
+  static let sharedNumber = UInt16(ConntrackTable.ruleCount - 1)
+
+  /// Words of all tables of Maglev together: 32 MiB.
+  var maglevWordCountMax: Int = 4 << 20
+  /// Gives memory for a number of words.
+  var allocate: (Int) -> WordMemory? = { try? WordMemory(count: $0) }
+
+  /// What the next image is to have beside filters and frontends.
+  var returnPaths = ReturnPaths()
+  /// Nil if containers have no addresses of IPv6.
+  var prefix: ClusterPrefix?
+
+  /// By the name of each rule that refuses; those without one share the last number.
+  private(set) var numbers: [String: UInt16] = [:]
+  /// Frontends and return paths.
+  private(set) var targets = FrontendTableBuilder()
+  /// Whether memory was short, so that the last image is not what was asked for.
+  private(set) var isMakeshift: Bool = false
+
+  private var classifiers: [[RuleGroup]: [UInt64]] = [:]
+  /// The filters of the last image that was what was asked for.
+  private var written: [PortIndex: PortFilter] = [:]
+  /// Numbers go round, so that what workers still count is not put down to another rule.
+  private var lastNumber: UInt16 = 0
+
+  /// The next image; nil if the last one is to stay.
+  ///
+  /// Without memory for it the last one stays only if no filter is new or has changed. Otherwise
+  /// all directions that have rules are closed, which takes next to none.
+  mutating func memory(
+    of filters: [PortIndex: PortFilter], at stations: [PortIndex: MACAddress], _ wanted: [Frontend],
+    version: UInt64
+  ) -> WordMemory? {
+    // In steps, so that the targets seldom move.
+    let headLength: Int =
+      FilterTables.HeaderOffset.ports.rawValue + Self.portCount(for: filters) * 2
+    let start: Int = (headLength + 127) / 128 * 128
+    targets.track(wanted, returnPaths, at: start, room: maglevWordCountMax)
+    var next: FilterTableBuilder = self
+    if let memory = next.write(filters, stations, version) {
+      (next.written, next.isMakeshift) = (filters, false)
+      self = next
+      return memory
+    }
+    guard filters.contains(where: { written[$0.key] != $0.value }) else { return nil }
+    let refusal: RuleList = [FilterRule("no memory for rules", admits: false)]
+    let closed = filters.mapValues {
+      PortFilter(sharing: $0.ingress.isEmpty ? [] : refusal, $0.egress.isEmpty ? [] : refusal)
+    }
+    (written, isMakeshift) = ([:], true)
+    if let memory = write(closed, stations, version) { return memory }
+    targets = FrontendTableBuilder()
+    targets.track([], returnPaths, at: start, room: 0)
+    return write(closed, stations, version)
+  }
+
+  /// No image is in use any more.
+  mutating func clear() {
+    (classifiers, written, targets, isMakeshift) = ([:], [:], FrontendTableBuilder(), false)
+  }
+
+  private static func portCount(for filters: [PortIndex: PortFilter]) -> Int {
+    filters.keys.map { Int($0.number) + 1 }.max() ?? 0
+  }
+
+  private mutating func write(
+    _ filters: [PortIndex: PortFilter], _ stations: [PortIndex: MACAddress], _ version: UInt64
+  ) -> WordMemory? {
+    let portCount: Int = Self.portCount(for: filters)
+    var head = [UInt64](repeating: 0, count: targets.start)
+    head[FilterTables.HeaderOffset.version.rawValue] = version
+    head[FilterTables.HeaderOffset.portCount.rawValue] = UInt64(portCount)
+    head[FilterTables.HeaderOffset.prefixHigh.rawValue] = prefix?.base.high ?? 0
+    head[FilterTables.HeaderOffset.prefixLow.rawValue] = prefix?.base.low ?? 0
+    for port in filters.keys {
+      head[FilterTables.HeaderOffset.ports.rawValue + Int(port.number) * 2 + 1] =
+        stations[port]?.bits ?? 0
+    }
+    var draft = PendingWords(head: head, count: head.count)
+    _ = draft.append(targets.words)
+    if !targets.keys.isEmpty {
+      let place: Int = draft.append(targets.slots)
+      draft.head[FilterTables.HeaderOffset.targets.rawValue] = UInt64(place)
+      draft.head[FilterTables.HeaderOffset.targetMask.rawValue] = UInt64(
+        targets.slots.count / 2 - 1)
+    }
+    append(filters, to: &draft)
+    guard let memory = allocate(draft.count) else { return nil }
+    let words: SharedWords = memory.words
+    var place: Int = 0
+    for piece in [draft.head] + draft.pieces {
+      for (index, word) in piece.enumerated() { words[place + index] = word }
+      place += piece.count
+    }
+    // Not always the same replica has the first turn, as changes may be as many as connections.
+    for place in targets.turnPlaces { words[place] = version }
+    return memory
+  }
+
+  // MARK: Rules
+
+  private mutating func append(_ filters: [PortIndex: PortFilter], to draft: inout PendingWords) {
+    let lists: Set<RuleList> = Set(filters.values.flatMap { [$0.ingress, $0.egress] })
+    let runs: [[RuleGroup]] = Self.runs(of: lists)
+    number(Set(runs.joined().flatMap { $0.rules.filter { !$0.admits }.map(\.name) }))
+    let (known, numbers) = (classifiers, numbers)
+    func decision(_ rule: FilterRule) -> UInt64 {
+      rule.admits ? 0 : UInt64(numbers[rule.name] ?? Self.sharedNumber)
+    }
+    // By the first group of each run, with its decision for what has no ends.
+    var starts: [RuleGroup: (place: Int, other: UInt64?)] = [:]
+    classifiers = [:]
+    for run in runs {
+      let rules: [FilterRule] = run.flatMap(\.rules)
+      let compiled: [UInt64] = known[run] ?? Classifier(rules, decision: decision).words
+      classifiers[run] = compiled
+      let other: UInt64? = rules.first { $0.peers == nil && $0.ports == nil }.map(decision)
+      starts[run[0]] = (draft.append(compiled), other)
+    }
+    var places: [RuleList: Int] = [:]
+    for list in lists where !list.isEmpty {
+      let own = list.groups.compactMap { starts[$0] }
+      let other: UInt64 = own.compactMap(\.other).first ?? 0
+      places[list] = draft.append([pair(own.count, Int(other))] + own.map { UInt64($0.place) })
+    }
+    for (port, filter) in filters {
+      draft.head[FilterTables.HeaderOffset.ports.rawValue + Int(port.number) * 2] = pair(
+        places[filter.ingress] ?? 0, places[filter.egress] ?? 0)
+    }
+  }
+
+  /// What is to be one classifier each; every group is in one of them.
+  ///
+  /// Groups that only ever come one after the other are joined, so that many small policies cost a
+  /// new connection few searches.
+  private static func runs(of lists: Set<RuleList>) -> [[RuleGroup]] {
+    var next: [RuleGroup: Set<RuleGroup?>] = [:]
+    var previous: [RuleGroup: Set<RuleGroup?>] = [:]
+    for groups in lists.map(\.groups) {
+      for (index, group) in groups.enumerated() {
+        next[group, default: []].insert(index + 1 < groups.count ? groups[index + 1] : nil)
+        previous[group, default: []].insert(index > 0 ? groups[index - 1] : nil)
+      }
+    }
+    var (runs, seen, room): ([[RuleGroup]], Set<RuleGroup>, Int) = ([], [], 0)
+    for group in lists.flatMap(\.groups) where seen.insert(group).inserted {
+      if let last = runs.last?.last, group.rules.count <= room, next[last] == [group],
+        previous[group] == [last]
+      {
+        runs[runs.count - 1].append(group)
+      } else {
+        runs.append([group])
+        room = RuleGroup.ruleCountMax
+      }
+      room -= group.rules.count
+    }
+    return runs
+  }
+
+  private mutating func number(_ names: Set<String>) {
+    numbers = numbers.filter { names.contains($0.key) }
+    var used = Set(numbers.values)
+    for name in names.sorted() where numbers[name] == nil && used.count < Self.sharedNumber - 1 {
+      repeat {
+        lastNumber = lastNumber % (Self.sharedNumber - 1) + 1
+      } while used.contains(lastNumber)
+      used.insert(lastNumber)
+      numbers[name] = lastNumber
+    }
+  }
+}
+
+extension ConnectionTracker {
+  /// What workers do not have as it was asked for, and what to do.
+  public var imageProblems: [String] {
+    let closed: String =
+      "containers restricted by policies are blocked because there is no memory for their rules; "
+      + "free some, or raise weftd's memory limit"
+    let plain: String? = image.targets.withoutTable.first.map {
+      "\(image.targets.withoutTable.count) service ports, such as \($0), remap more clients than "
+        + "necessary when replicas change, because Maglev tables are limited to "
+        + "\(image.maglevWordCountMax >> 17) MiB in total; remove services or use round-robin"
+    }
+    return [image.isMakeshift ? closed : nil, plain].compactMap(\.self)
+  }
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import Inet
+internal import Logging
+internal import Mesh
+internal import NIOCore
+internal import NIOPosix
+
+/// Opens the listening socket.
+struct ListenerBootstrap {
+  /// What is open then.
+  struct BoundListener {
+    let listener: any Channel
+    let table: NIOLoopBound<SessionTable>
+    let port: UInt16
+  }
+
+  let options: TransportOptions
+  let logger: Logger
+  let loop: any EventLoop
+  let counter: TransportCounter
+  let closing: ClosingSessions
+  let receive: @Sendable (MeshInput) -> Void
+
+  /// Opens it; the kernel chooses the port if the options leave the choice.
+  func open() throws(TransportError) -> BoundListener {
+    let (listener, table) = try listen()
+    let port = listener.localAddress?.inet?.port ?? options.listen.port
+    // Only now, so that nothing is told of a transport that could not be opened.
+    listener.setOption(.autoRead, value: true).whenFailure { _ in }
+    return BoundListener(listener: listener, table: table, port: port)
+  }
+
+  private func listen() throws(TransportError) -> (any Channel, NIOLoopBound<SessionTable>) {
+    do {
+      let table = try makeTable()
+      func bind(to address: UnderlayAddress) throws -> any Channel {
+        try bootstrap(table).bind(
+          to: UnderlaySocketAddress(address, port: options.listen.port).nio()
+        ).wait()
+      }
+      guard options.listen.address.isAny else {
+        return (try bind(to: options.listen.address), table)
+      }
+      // SwiftNIO's sockets of IPv6 take IPv4 as well; a host may lack the first.
+      return (
+        try (try? bind(to: UnderlayAddress(IPv6Address.unspecified))) ?? bind(to: .any), table
+      )
+    } catch let error as IOError {
+      throw TransportError("bind", error.errnoCode, options.listen, kind: "TCP")
+    } catch {
+      throw .other("\(error)")
+    }
+  }
+
+  private func makeTable() throws -> NIOLoopBound<SessionTable> {
+    let (options, counter, loop, closing, receive) = (options, counter, loop, closing, receive)
+    return try loop.submit {
+      NIOLoopBound(
+        SessionTable(
+          options: options, counter: counter, loop: loop, closing: closing, deliver: receive),
+        eventLoop: loop)
+    }.wait()
+  }
+
+  private func bootstrap(_ table: NIOLoopBound<SessionTable>) -> ServerBootstrap {
+    let logger = logger
+    var bootstrap = ServerBootstrap(group: loop)
+      .serverChannelOption(.backlog, value: 128)
+      .serverChannelOption(.autoRead, value: false)
+      .serverChannelOption(.maxMessagesPerRead, value: 1)
+      .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+      // At boot the address may come later; it is listened at from then on.
+      .serverChannelOption(.ipOption(.init(rawValue: IP_FREEBIND)), value: 1)
+      .serverChannelInitializer { channel in
+        SessionOptions.discardAtClose(channel).flatMapThrowing {
+          try channel.pipeline.syncOperations.addHandler(
+            AcceptRateLimiter(table: table.value, logger: logger))
+        }
+      }
+      .childChannelOption(.autoRead, value: false)
+      .childChannelOption(.maxMessagesPerRead, value: 1)
+      .childChannelOption(
+        .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: SessionOptions.readLength)
+      )
+      .childChannelInitializer { channel in
+        channel.eventLoop.makeCompletedFuture {
+          try channel.pipeline.syncOperations.addHandler(table.value.makeAccepted())
+        }
+      }
+    for (option, value) in SessionOptions.sockets(options) {
+      bootstrap = bootstrap.serverChannelOption(option, value: value)
+    }
+    return bootstrap
+  }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import Mesh
+internal import NIOCore
+
+/// Lets in new sessions at a bounded rate, and no more than there may be at once.
+///
+/// While sessions have to wait the kernel keeps them in the listening socket's queue, and turns
+/// away those that do not fit into it.
+final class AcceptRateLimiter: ChannelInboundHandler {
+  typealias InboundIn = any Channel
+  typealias InboundOut = any Channel
+
+  /// How long to wait if the kernel cannot let a session in.
+  private static let pauseAfterFailure = TimeAmount.milliseconds(200)
+
+  private let table: SessionTable
+  private let logger: Logger
+  private var bucket: TokenBucket
+  private var wait = Duration.zero
+  private var isFailing = false
+  private var pause: Scheduled<Void>?
+
+  init(table: SessionTable, logger: Logger) {
+    self.table = table
+    self.logger = logger
+    bucket = TokenBucket(
+      countMax: table.options.acceptBurst, pause: table.options.acceptInterval)
+  }
+
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    isFailing = false
+    let now = MeshInstant(nanoseconds: NIODeadline.now().uptimeNanoseconds)
+    _ = bucket.take(now: now)
+    wait = bucket.wait(now: now)
+    if table.mayAccept {
+      context.fireChannelRead(data)
+    } else {
+      table.refused()
+      unwrapInboundIn(data).close(promise: nil)
+    }
+  }
+
+  func channelReadComplete(context: ChannelHandlerContext) {
+    if wait > .zero, pause == nil {
+      table.counter.count { $0.acceptsDelayed += 1 }
+      rest(.nanoseconds(wait.nanoseconds), context)
+    }
+    context.fireChannelReadComplete()
+  }
+
+  func errorCaught(context: ChannelHandlerContext, error: any Error) {
+    table.counter.count { $0.acceptsFailed += 1 }
+    if !isFailing {
+      isFailing = true
+      logger.warning(
+        "cannot accept a peer connection; retrying", metadata: ["reason": "\(error)"])
+    }
+    // The listening socket stays readable, so that without a rest this would come again at once.
+    rest(Self.pauseAfterFailure, context)
+  }
+
+  func handlerRemoved(context: ChannelHandlerContext) {
+    pause?.cancel()
+    pause = nil
+  }
+
+  private func rest(_ time: TimeAmount, _ context: ChannelHandlerContext) {
+    guard pause == nil else { return }
+    let options = context.channel.syncOptions
+    try? options?.setOption(.autoRead, value: false)
+    pause = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
+      pause = nil
+      wait = .zero
+      try? options?.setOption(.autoRead, value: true)
+    }
+  }
+}

@@ -1,0 +1,364 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import Glibc
+internal import Inet
+internal import Telemetry
+internal import Wire
+
+/// What a queue sends through its sockets: how frames become messages.
+///
+/// Up to 64 datagrams at a time are taken from the queue: the window. Those of one flow that are
+/// equally long become one message, which the kernel cuts again (UDP_SEGMENT): one walk through the
+/// network stack for all of them. Nothing is copied on the way; the kernel reads the chunks.
+/// Datagrams of one flow are sent in their order; those of different flows may overtake each other
+/// within a window. What the kernel does not take yet stays in the window.
+///
+/// Proof of safety: the arrays have the capacities below as long as this value lives, and places in
+/// them are counted up to those; frames are the worker's and lie in its memory. A message is sent
+/// with the pieces that it was planned with.
+@safe
+struct UDPTransmitter: ~Copyable {
+  static var datagramCountMax: Int { Int(CLINUX_SENT_MAX) }
+  static var pieceCountMax: Int { datagramCountMax * Frame.pieceCountMax }
+  /// Datagrams, and bytes, that the kernel is given to be cut at most.
+  private static var segmentCountMax: UInt32 { 64 }
+  private static var cutLengthMax: UInt32 { 65_000 }
+
+  let counters: CounterBlock
+  // The window.
+  private let datagrams: UnsafeMutablePointer<OutgoingDatagram>
+  private var datagramCount = 0
+  // The plan: messages, and their pieces in the messages' order, with the chunks they are in.
+  let messages: UnsafeMutablePointer<OutgoingMessage>
+  private(set) var messageCount = 0
+  /// Messages before this one are done.
+  var firstOpen = 0
+  let pieces: UnsafeMutablePointer<iovec>
+  private let chunks: UnsafeMutablePointer<UInt32>
+  private var pieceCount = 0
+  // The messages of one call, and which they are.
+  let run: UnsafeMutablePointer<clinux_sent_datagrams>
+  let runPlaces: UnsafeMutablePointer<Int>
+  /// Whether something waits for the kernel.
+  var isOwing = false
+  /// Errors of earlier datagrams that the kernel told in this call of `transmit`.
+  var reportCount = 0
+
+  init(counters: CounterBlock) {
+    self.counters = counters
+    unsafe datagrams = .allocate(capacity: UDPTransmitter.datagramCountMax)
+    unsafe messages = .allocate(capacity: UDPTransmitter.datagramCountMax)
+    unsafe pieces = .allocate(capacity: UDPTransmitter.pieceCountMax)
+    unsafe chunks = .allocate(capacity: UDPTransmitter.pieceCountMax)
+    unsafe run = .allocate(capacity: UDPTransmitter.datagramCountMax)
+    unsafe runPlaces = .allocate(capacity: UDPTransmitter.datagramCountMax)
+  }
+
+  deinit {
+    unsafe datagrams.deallocate()
+    unsafe messages.deallocate()
+    unsafe pieces.deallocate()
+    unsafe chunks.deallocate()
+    unsafe run.deallocate()
+    unsafe runPlaces.deallocate()
+  }
+
+  /// Sends what is in the queue, until that is empty or the kernel wants no more.
+  ///
+  /// Returns the number of system calls.
+  mutating func transmit(
+    from queue: inout FrameQueue, through sockets: inout UDPSockets, memory: inout FrameMemory
+  ) -> Int {
+    var calls = 0
+    reportCount = 0
+    while true {
+      isOwing = false
+      calls &+= send(through: &sockets, memory: &memory)
+      guard !isOwing, queue.count > 0 else { return calls }
+      take(from: &queue, sockets, memory: &memory)
+      plan(&sockets, memory)
+    }
+  }
+
+  /// Takes the next window from the queue; what is no datagram is counted, and its chunks are free.
+  private mutating func take(
+    from queue: inout FrameQueue, _ sockets: borrowing UDPSockets, memory: inout FrameMemory
+  ) {
+    let count = min(queue.count, UDPTransmitter.datagramCountMax)
+    datagramCount = 0
+    for place in 0..<count {
+      guard let datagram = read(queue[place], sockets, memory) else {
+        counters.add(1, to: UDPCounter.transmitRefused.rawValue)
+        memory.give(queue[place])
+        continue
+      }
+      unsafe datagrams[datagramCount] = datagram
+      datagramCount &+= 1
+    }
+    queue.removeFirst(count)
+  }
+
+  /// What the headers of a frame say; nil if it is not UDP, or longer than UDP allows.
+  private func read(
+    _ frame: Frame, _ sockets: borrowing UDPSockets, _ memory: borrowing FrameMemory
+  ) -> OutgoingDatagram? {
+    let head: Span<UInt8> = memory.bytes(of: frame)
+    guard head.count >= UDPReceiveBuffer.headerLength, frame.length <= Frame.lengthMax else {
+      return nil
+    }
+    let (source, destination): (UnderlayAddress, UnderlayAddress)
+    let (udp, mayFragment, trafficClass): (Int, Bool, UInt8)
+    if head.loadUInt32(at: 12) >> 8 == 0x0800_45, head[23] == IPProtocol.udp {
+      source = UnderlayAddress(head.loadIPv4Address(at: 26))
+      destination = UnderlayAddress(head.loadIPv4Address(at: 30))
+      (udp, mayFragment, trafficClass) = (34, head[20] & 0x40 == 0, head[15])
+    } else if let packet = ParsedIPv6(head, frameLength: Int(frame.length)),
+      packet.nextHeader == IPProtocol.udp, packet.payloadLength >= UDPHeader.headerLength
+    {
+      (source, destination) = (packet.source, packet.destination)
+      (udp, trafficClass) = (IPv6AddressPair.headerLength, packet.trafficClass)
+      mayFragment = head.loadUInt16(at: 16) == IPv6AddressPair.fragmentableLabel
+    } else {
+      return nil
+    }
+    let ports: UInt32 = head.loadUInt32(at: udp)
+    let socket = sockets.place(of: UInt16(truncatingIfNeeded: ports >> 16)) ?? 0
+    return OutgoingDatagram(
+      frame: frame,
+      flow: UInt64(destination.digest) << 32 | UInt64(ports & 0xFFFF) << 16 | UInt64(ports >> 16),
+      source: source, destination: destination,
+      length: frame.length &- UInt32(truncatingIfNeeded: udp &+ UDPHeader.headerLength),
+      mayFragment: mayFragment, trafficClass: trafficClass,
+      socket: UInt8(truncatingIfNeeded: socket))
+  }
+
+  /// Makes messages of the window's datagrams.
+  private mutating func plan(_ sockets: inout UDPSockets, _ memory: borrowing FrameMemory) {
+    (messageCount, firstOpen, pieceCount) = (0, 0, 0)
+    for place in 0..<datagramCount where unsafe !datagrams[place].isPlanned {
+      let first = unsafe datagrams[place]
+      unsafe messages[messageCount] = OutgoingMessage(
+        sent: clinux_sent_datagrams(
+          destination: clinux_address(first.destination), source: clinux_address(first.source),
+          destination_port: first.destinationPort, segment_length: 0,
+          first_piece: UInt32(pieceCount), piece_count: 0, traffic_class: first.trafficClass),
+        flow: first.flow, length: 0, count: 0, socket: first.socket,
+        mayFragment: first.mayFragment)
+      append(place, memory)
+      if place &+ 1 < datagramCount, sockets[Int(first.socket)].cuts(first.length) {
+        join(first, from: place &+ 1, memory)
+      }
+      messageCount &+= 1
+    }
+  }
+
+  /// Adds those of the datagrams from `start` on to the current message that go the same way as
+  /// `first`, as far as its flow stays in order.
+  private mutating func join(
+    _ first: OutgoingDatagram, from start: Int, _ memory: borrowing FrameMemory
+  ) {
+    for place in start..<datagramCount {
+      let next = unsafe datagrams[place]
+      guard next.flow == first.flow, !next.isPlanned else { continue }
+      let message = unsafe messages[messageCount]
+      guard next.source == first.source, next.destination == first.destination,
+        next.mayFragment == first.mayFragment,
+        next.trafficClass == first.trafficClass, next.length <= first.length, next.length > 0,
+        message.count < UDPTransmitter.segmentCountMax,
+        message.length &+ next.length <= UDPTransmitter.cutLengthMax
+      else { return }
+      append(place, memory)
+      unsafe messages[messageCount].sent.segment_length = UInt16(truncatingIfNeeded: first.length)
+      if next.length < first.length { return }
+    }
+  }
+
+  /// Adds a datagram of the window to the current message.
+  private mutating func append(_ place: Int, _ memory: borrowing FrameMemory) {
+    let datagram = unsafe datagrams[place]
+    unsafe datagrams[place].isPlanned = true
+    var header = datagram.headerLength
+    var piece = memory.firstPiece(of: datagram.frame)
+    repeat {
+      unsafe pieces[pieceCount] = iovec(
+        iov_base: memory.base + (Int(piece.address) &+ header), iov_len: Int(piece.length) &- header
+      )
+      unsafe chunks[pieceCount] = piece.address
+      unsafe messages[messageCount].sent.piece_count &+= 1
+      pieceCount &+= 1
+      header = 0
+    } while memory.advance(&piece)
+    unsafe messages[messageCount].length &+= datagram.length
+    unsafe messages[messageCount].count &+= 1
+  }
+
+  /// Gives the chunks of a message's next `count` pieces back.
+  func complete(_ message: OutgoingMessage, pieces count: Int, memory: inout FrameMemory) {
+    let first = Int(message.sent.first_piece)
+    for index in first..<(first &+ count) {
+      memory.give(unsafe chunks[index])
+    }
+  }
+
+  /// Sends the messages that are not done, or stops where the kernel wants no more for now.
+  ///
+  /// Returns the number of system calls.
+  mutating func send(through sockets: inout UDPSockets, memory: inout FrameMemory) -> Int {
+    var calls = 0
+    while !isOwing {
+      while firstOpen < messageCount, unsafe messages[firstOpen].isDone { firstOpen &+= 1 }
+      guard firstOpen < messageCount else { break }
+      let place = unsafe Int(messages[firstOpen].socket)
+      let mayFragment = unsafe messages[firstOpen].mayFragment
+      sockets[place].setFragmentation(mayFragment)
+      if unsafe messages[firstOpen].isSplit {
+        calls &+= sendSplit(firstOpen, through: &sockets, memory: &memory)
+      } else {
+        sendRun(through: &sockets, memory: &memory)
+        calls &+= 1
+      }
+    }
+    return calls
+  }
+
+  /// Sends, with one call, the first message and all that leave through the same socket with the
+  /// same DF and do not overtake another of their flow.
+  private mutating func sendRun(through sockets: inout UDPSockets, memory: inout FrameMemory) {
+    let count = gatherRun()
+    let place = unsafe Int(messages[firstOpen].socket)
+    let result = unsafe clinux_send_datagrams(
+      sockets[place].descriptor, run, UInt32(truncatingIfNeeded: count), pieces)
+    guard result > 0 else {
+      return refuse(firstOpen, error: -result, through: &sockets, memory: &memory)
+    }
+    for index in 0..<min(Int(result), count) {
+      let message = unsafe messages[runPlaces[index]]
+      if message.sent.segment_length > 0 { sockets[place].didCut() }
+      complete(message, pieces: Int(message.sent.piece_count), memory: &memory)
+      unsafe messages[runPlaces[index]].isDone = true
+    }
+    // The kernel keeps to itself why it stopped, and what is left on the socket's queue of errors
+    // would keep the worker awake.
+    if result < count { _ = clinux_take_errors(sockets[place].descriptor) }
+  }
+
+  /// Gathers the messages of one call; returns how many.
+  ///
+  /// What is left out keeps those behind it in its flow from overtaking: a bit for the flow says
+  /// so, which others may share to no harm.
+  private func gatherRun() -> Int {
+    let first = unsafe messages[firstOpen]
+    var passed: UInt64 = 0
+    var count = 0
+    for place in firstOpen..<messageCount {
+      let message = unsafe messages[place]
+      guard !message.isDone else { continue }
+      let flow = UInt64(1) << ((message.flow &* 0x9E37_79B9_7F4A_7C15) >> 58)
+      if message.socket == first.socket, message.mayFragment == first.mayFragment,
+        !message.isSplit, passed & flow == 0
+      {
+        unsafe run[count] = message.sent
+        unsafe runPlaces[count] = place
+        count &+= 1
+      } else {
+        passed |= flow
+      }
+    }
+    return count
+  }
+
+  /// Errors of earlier datagrams that one call of `transmit` is told of before it lets others have
+  /// their turn.
+  private static var reportCountMax: Int { 64 }
+
+  /// Whether an error says nothing of the message that was to be sent, which goes again: hosts and
+  /// routers report what became of datagrams before, and whoever sends next is told.
+  private mutating func isAboutEarlier(_ error: CInt, _ socket: UDPSocket) -> Bool {
+    guard error != ENOBUFS, clinux_take_errors(socket.descriptor) > 0 else { return false }
+    reportCount &+= 1
+    isOwing = reportCount >= UDPTransmitter.reportCountMax
+    return true
+  }
+
+  /// Counts datagrams that were not sent, and never will be.
+  private func recordLoss(of count: UInt32, _ error: CInt) {
+    let counter: UDPCounter = error == ENOBUFS ? .transmitDropped : .transmitRefused
+    counters.add(UInt64(count), to: counter.rawValue)
+  }
+
+  /// The kernel would not take a message: it waits, goes again in single datagrams, or is lost.
+  private mutating func refuse(
+    _ place: Int, error: CInt, through sockets: inout UDPSockets, memory: inout FrameMemory
+  ) {
+    guard !UDPTransmitter.isPassing(error) else {
+      isOwing = true
+      return
+    }
+    let message = unsafe messages[place]
+    guard !isAboutEarlier(error, sockets[Int(message.socket)]) else { return }
+    let mayBeForCutting = error == EINVAL || error == EIO || error == EMSGSIZE
+    if message.sent.segment_length > 0, mayBeForCutting {
+      unsafe messages[place].isSplit = true
+      // Where a packet is changed once more on its way out, as by IPsec, nothing is cut.
+      if error == EIO { sockets[Int(message.socket)].failedToCut() }
+      unsafe messages[place].mayBeTooLong = error != EIO
+      return
+    }
+    recordLoss(of: message.count, error)
+    complete(message, pieces: Int(message.sent.piece_count), memory: &memory)
+    unsafe messages[place].isDone = true
+  }
+
+  /// Whether the same call will be answered otherwise a moment later.
+  ///
+  /// Not so where a queue of the interface is full (ENOBUFS): the datagram is gone, as on any way
+  /// that is too narrow, and whoever waited for that queue would hold up all others.
+  private static func isPassing(_ error: CInt) -> Bool {
+    error == EAGAIN || error == ENOMEM || error == EINTR
+  }
+
+  /// Sends the datagrams of a message one by one; returns the number of system calls.
+  private mutating func sendSplit(
+    _ place: Int, through sockets: inout UDPSockets, memory: inout FrameMemory
+  ) -> Int {
+    var calls = 0
+    while unsafe messages[place].count > 0 {
+      let message = unsafe messages[place]
+      let length = min(UInt32(message.sent.segment_length), message.length)
+      let pieceCount = firstPieceCount(of: message, length: length)
+      unsafe run[0] = message.sent
+      unsafe run[0].segment_length = 0
+      unsafe run[0].piece_count = UInt32(truncatingIfNeeded: pieceCount)
+      let socket = sockets[Int(message.socket)]
+      let result = unsafe clinux_send_datagrams(socket.descriptor, run, 1, pieces)
+      calls &+= 1
+      if result < 0 {
+        isOwing = UDPTransmitter.isPassing(-result)
+        guard !isOwing, !isAboutEarlier(-result, socket) else { return calls }
+        recordLoss(of: 1, -result)
+      }
+      if message.mayBeTooLong, result > 0 || result == -EMSGSIZE {
+        sockets[Int(message.socket)].refusedToCut(UInt32(message.sent.segment_length))
+      }
+      complete(message, pieces: pieceCount, memory: &memory)
+      unsafe messages[place].sent.first_piece &+= UInt32(truncatingIfNeeded: pieceCount)
+      unsafe messages[place].sent.piece_count &-= UInt32(truncatingIfNeeded: pieceCount)
+      unsafe messages[place].length &-= length
+      unsafe messages[place].count &-= 1
+    }
+    unsafe messages[place].isDone = true
+    return calls
+  }
+
+  /// Pieces of a message's first datagram, of `length` bytes.
+  private func firstPieceCount(of message: OutgoingMessage, length: UInt32) -> Int {
+    var count = 0
+    var found = 0
+    while found < Int(length), count < Int(message.sent.piece_count) {
+      found &+= unsafe pieces[Int(message.sent.first_piece) &+ count].iov_len
+      count &+= 1
+    }
+    return count
+  }
+}

@@ -1,0 +1,220 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CWatch
+internal import Forwarding
+internal import Inet
+internal import Tables
+internal import Watching
+internal import Wire
+
+/// Counts a worker's frames in their flows, and copies those that a capture wants.
+///
+/// Works on one batch at a time, from `begin` to `end`, and changes nothing of it.
+struct TrafficMonitor: ~Copyable {
+  /// Bytes that are captured of a packet which was not opened: its outer headers, and nothing that
+  /// a cipher may have worked on.
+  private static var unopenedLength: UInt32 { 42 }
+
+  private var handles = MonitorHandles()
+  private let slot: CaptureControl.Slot
+  /// Whether there is anything to record.
+  private(set) var isOn: Bool = false
+  private(set) var isCapturing: Bool = false
+
+  private var port = PortIndex(0)
+  /// What the batch's one GSO packet stands for; nil of other frames.
+  private var segments: TransmitCounts?
+  private var received: [64 of Frame] = .init(repeating: Frame(address: 0, length: 0))
+  /// Bit *i*: row *i* is a frame that stations see.
+  private var openRows: UInt64 = 0
+  /// The same for those of a connection.
+  private var sightedRows: UInt64 = 0
+  private var sightings: [64 of cwatch_sighting] = .init(repeating: cwatch_sighting())
+  /// The same for those that have a record.
+  private(set) var capturedRows: UInt64 = 0
+  private var arrivals: [64 of PendingCaptureRecord] = .init(repeating: PendingCaptureRecord())
+  private var departures: [64 of PendingCaptureRecord] = .init(repeating: PendingCaptureRecord())
+
+  init(desk: CaptureControl) { slot = desk.slot }
+
+  /// Records what was posted at its desk from now on.
+  mutating func track() {
+    handles = slot.handles
+    isCapturing = handles.hasCapture
+    isOn = isCapturing || handles.hasFlows
+  }
+
+  // MARK: One batch
+
+  /// Notes the frames as they were received.
+  mutating func begin(_ batch: borrowing Batch, at port: PortIndex, segments: TransmitCounts? = nil)
+  {
+    (self.port, self.segments) = (port, segments)
+    (openRows, sightedRows, capturedRows) = (0, 0, 0)
+    guard isCapturing else { return }
+    for row in batch.rows {
+      received[row] = batch.frames[row]
+      (arrivals[row], departures[row]) = (PendingCaptureRecord(), PendingCaptureRecord())
+    }
+  }
+
+  /// The frames are what their senders sent.
+  mutating func recordOpen(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
+    let hasFlows: Bool = handles.hasFlows
+    for row in batch.rows where batch.verdicts[row].isFrame {
+      let (frame, verdict): (Frame, Verdict) = (batch.frames[row], batch.verdicts[row])
+      if verdict.isAlive { openRows |= 1 << UInt64(row) }
+      if hasFlows, verdict == .undecided,
+        MonitorHandles.parseFlow(memory.bytes(of: frame), &sightings[row])
+      {
+        sightedRows |= 1 << UInt64(row)
+        sightings[row].service = 0
+        sightings[row].from = batch.origins[row]
+        sightings[row].frames = UInt32(truncatingIfNeeded: segments?.count ?? 1)
+        sightings[row].bytes = UInt32(truncatingIfNeeded: segments?.bytes ?? UInt64(frame.length))
+      }
+      guard isCapturing else { continue }
+      arrivals[row] =
+        verdict.isAlive
+        ? capture(frame, at: Location(bits: batch.origins[row]), isLeaving: false, memory)
+        : capture(
+          received[row], at: Location(port), isLeaving: false, memory, upTo: Self.unopenedLength)
+      if !arrivals[row].isEmpty { capturedRows |= 1 << UInt64(row) }
+    }
+  }
+
+  /// A service may have given frames of a station other ends.
+  mutating func recordTranslations(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
+    for row in batch.rows where sightedRows & (1 << UInt64(row)) != 0 {
+      let asked: UInt64 = sightings[row].destination
+      sightings[row].service_prefix = sightings[row].destination_prefix
+      _ = MonitorHandles.parseFlow(memory.bytes(of: batch.frames[row]), &sightings[row])
+      if sightings[row].destination != asked { sightings[row].service = asked }
+    }
+  }
+
+  /// The frames are what their receivers get.
+  mutating func recordReceivers(
+    _ batch: borrowing Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
+  ) {
+    for row in batch.rows where openRows & (1 << UInt64(row)) != 0 {
+      let (frame, verdict): (Frame, Verdict) = (batch.frames[row], batch.verdicts[row])
+      let origin = Location(bits: batch.origins[row])
+      let receiver: Location? = Self.receiver(of: frame, verdict, memory, snapshot)
+      sightings[row].to = receiver?.bits ?? .max
+      // What another host floods is not known to be for anybody here.
+      if verdict.isFlood, origin.isEndpoint { sightedRows &= ~(1 << UInt64(row)) }
+      guard isCapturing else { continue }
+      if verdict.isFlood { captureFlood(frame, verdict, from: origin, memory, snapshot) }
+      guard let receiver else { continue }
+      departures[row] = capture(frame, at: receiver, isLeaving: true, memory)
+      if !departures[row].isEmpty { capturedRows |= 1 << UInt64(row) }
+    }
+  }
+
+  /// Where a frame goes, or would have gone if it were not dropped; nil of a flood.
+  private static func receiver(
+    of frame: Frame, _ verdict: Verdict, _ memory: borrowing FrameMemory,
+    _ snapshot: ForwardingSnapshot
+  ) -> Location? {
+    if verdict.isAlive { return verdict.location ?? verdict.relayed.map { Location(peer: $0) } }
+    guard frame.length >= EthernetHeader.length else { return nil }
+    let mac: MACAddress = memory.bytes(of: frame).loadMACAddress(at: 0)
+    let value: UInt64 = snapshot.stations.value(for: SnapshotKey.station(mac))
+    return value == PagedTableReader.missing ? nil : MACTableEntry(value: value).location
+  }
+
+  /// No stage changes a verdict any more.
+  mutating func recordVerdicts(_ batch: borrowing Batch) {
+    for row in batch.rows where (sightedRows | capturedRows) & (1 << UInt64(row)) != 0 {
+      let drop: DropCause? = batch.verdicts[row].reasonAndRule
+      if let drop { record(drop, of: row) }
+      guard sightedRows & (1 << UInt64(row)) != 0 else { continue }
+      sightings[row].drop = drop?.word ?? 0
+      handles.record(&sightings[row])
+    }
+  }
+
+  /// Notes the end of a frame that no stage had dropped, by what the worker counted for it.
+  mutating func recordEnd(_ row: Int, from before: TraceCounters, to after: TraceCounters) {
+    guard after.sent <= before.sent else { return }
+    for number in 0..<before.drops.count where after.drops[number] != before.drops[number] {
+      guard let reason = DropReason(rawValue: UInt8(truncatingIfNeeded: number)) else { return }
+      return record(DropCause(reason), of: row)
+    }
+  }
+
+  private mutating func record(_ drop: DropCause, of row: Int) {
+    guard capturedRows & (1 << UInt64(row)) != 0 else { return }
+    arrivals[row].record(drop)
+    departures[row].record(drop)
+    capturedRows &= ~(1 << UInt64(row))
+  }
+
+  /// The batch is done with: its records can be read.
+  func end() { handles.publish() }
+
+  // MARK: Copies
+
+  /// Captures a frame that is in no row: a copy of a flood, or an answer that the worker has made.
+  @inline(never)
+  func recordDeparture(
+    of frame: Frame, to receiver: Location, drop: DropCause? = nil, memory: borrowing FrameMemory
+  ) {
+    let record: PendingCaptureRecord = capture(frame, at: receiver, isLeaving: true, memory)
+    if let drop { record.record(drop) }
+  }
+
+  /// Captures a flood where `OutputStage` will send it; under a filter that is `filterFlooded`'s.
+  private func captureFlood(
+    _ frame: Frame, _ verdict: Verdict, from origin: Location, _ memory: borrowing FrameMemory,
+    _ snapshot: ForwardingSnapshot
+  ) {
+    if let uplink = verdict.floodedUplink {
+      var (next, place): (PortIndex?, UInt16) = (uplink, 0)
+      while let port = next {
+        if Location(port) != origin {
+          recordDeparture(of: frame, to: Location(port), memory: memory)
+        }
+        next = snapshot.port(under: SnapshotKey.member(at: place, of: uplink))
+        place &+= 1
+      }
+      return
+    }
+    let (ports, endpoints) = (snapshot.floodPorts, snapshot.floodEndpoints)
+    for index in 0..<(snapshot.hasFilter ? 0 : ports.count) {
+      let port = PortIndex(ports[index])
+      guard Location(port) != origin, handles.wants(Location(port), isLeaving: true) else {
+        continue
+      }
+      if snapshot.hasGuards, !IsolateStage.reaches(port, frame, from: origin, memory, snapshot) {
+        continue
+      }
+      recordDeparture(of: frame, to: Location(port), memory: memory)
+    }
+    for index in 0..<(origin.isEndpoint ? 0 : endpoints.count) {
+      // A capture names at most one of the two.
+      let endpoint = EndpointIndex(endpoints[index])
+      recordDeparture(of: frame, to: Location(endpoint), memory: memory)
+      recordDeparture(of: frame, to: Location(peer: endpoint), memory: memory)
+    }
+  }
+
+  private func capture(
+    _ frame: Frame, at location: Location, isLeaving: Bool, _ memory: borrowing FrameMemory,
+    upTo countMax: UInt32 = .max
+  ) -> PendingCaptureRecord {
+    guard handles.wants(location, isLeaving: isLeaving) else { return PendingCaptureRecord() }
+    var record: PendingCaptureRecord = handles.add(
+      memory.bytes(of: frame), length: frame.length, at: location, isLeaving: isLeaving,
+      countMax: countMax)
+    var bytes: MutableSpan<UInt8> = record.bytes()
+    memory.read(frame, from: 0, into: &bytes)
+    return record
+  }
+}
+
+extension Verdict {
+  /// Nil unless it is dropped.
+  var reasonAndRule: DropCause? { dropReason.map { DropCause($0, rule: rule) } }
+}

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+
+/// Why a socket of the underlay copies.
+public enum CopyModeReason: Sendable, Equatable, CustomStringConvertible {
+  /// The program runs in generic mode, after the driver has put the frame elsewhere.
+  case genericMode
+  /// The kernel refused a queue with this `errno`; `needsPieces` if the MTU is too large for frames
+  /// in one piece.
+  case refused(queue: Int, number: CInt, needsPieces: Bool)
+
+  /// The reason, and what to do.
+  public var description: String {
+    guard case .refused(let queue, let number, let needsPieces) = self else {
+      return "no zero-copy, which needs native mode"
+    }
+    let which: String = queue == 0 ? "" : " on queue \(queue)"
+    return "no zero-copy\(which), \(Self.explanation(of: number, needsPieces: needsPieces))"
+  }
+
+  private static func explanation(of number: CInt, needsPieces: Bool) -> String {
+    switch number {
+    case EOPNOTSUPP where needsPieces:
+      """
+      EOPNOTSUPP: the driver does not support it, at least not with multi-buffer frames; try an \
+      MTU of 3000 or less
+      """
+    case EOPNOTSUPP:
+      "EOPNOTSUPP: this kernel's driver does not support it; use a newer kernel or another NIC"
+    case EINVAL:
+      "EINVAL: rejected by the driver; for virtio-net set iommu_platform=on in the hypervisor, for "
+        + "other NICs use only combined queues (ethtool -L) and an MTU of 3000 or less"
+    case ENOMEM: "ENOMEM: the frames cannot be mapped for DMA, so lower workers.frames"
+    case ENOBUFS:
+      "ENOBUFS: the frames cannot be locked once more, so give weftd CAP_IPC_LOCK or "
+        + "LimitMEMLOCK=infinity"
+    case EBUSY: "EBUSY: the queue was still bound to another socket; restart weftd"
+    default: "errno \(number): \(errorText(number)); see the kernel log"
+    }
+  }
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+internal import Forwarding
+internal import Reports
+internal import Tuning
+
+extension DPDKHostCheck {
+  private static let nodes: String = "/sys/devices/system/node"
+
+  /// Whether DPDK finds the huge pages that it needs, and near each NIC.
+  var hugePageFindings: [HostCheckResult] {
+    let physical: PCIDevice? = nics.first(where: \.isWithoutIOMMU)
+    let wantsHugePages: Bool? = configuration.dpdk.usesHugePages
+    if wantsHugePages == false {
+      guard let physical else { return [] }
+      return [
+        problem(
+          "without an IOMMU \(physical.address) needs huge pages",
+          "remove dpdk.huge_pages = false"
+        )
+      ]
+    }
+    // A daemon that runs has taken its pages from the free ones.
+    guard !isServed else { return [] }
+    let isNeeded: Bool = wantsHugePages == true || physical != nil
+    let everywhere: String = "/sys/kernel/mm"
+    let free: Int = freeMebibytes(below: everywhere)
+    let near: [String] =
+      hasSeveralNodes ? Set(nics.compactMap(\.node)).sorted().map { "\($0)" } : []
+    guard free >= memory else {
+      let text: String = "\(free) MiB of huge pages are free, and DPDK needs \(memory) MiB"
+      let advice: String = reservation(below: near.first.map { "\(Self.nodes)/node\($0)" })
+      if isNeeded { return [problem(text, advice)] }
+      return nics.isEmpty ? [] : [note("\(text); small pages reduce NIC throughput", advice)]
+    }
+    let far: [HostCheckResult] = near.compactMap { node in
+      let directory: String = "\(Self.nodes)/node\(node)"
+      let free: Int = freeMebibytes(below: directory)
+      guard free < memory else { return nil }
+      return note(
+        "NUMA node \(node), which has a NIC, has \(free) MiB of free huge pages, and DPDK needs "
+          + "\(memory) MiB", reservation(below: directory))
+    }
+    return far.isEmpty ? [HostCheckResult(.dpdk, .ok, "\(free) MiB of huge pages are free")] : far
+  }
+
+  /// Whether a daemon that root starts from here may pin all that vfio maps for a NIC.
+  var lockedMemoryFindings: [HostCheckResult] {
+    let (status, lockingCapability): (String, UInt64) = ("/proc/self/status", 1 << 14)
+    let needed: Int = memory + frameMebibytes
+    guard nics.contains(where: \.isOnVFIO), files.value(in: status, after: "Uid:") == "0",
+      let held = files.value(in: status, after: "CapEff:").flatMap({ UInt64($0, radix: 16) }),
+      held & lockingCapability == 0,
+      let limit = files.value(in: "/proc/self/limits", after: "Max", "locked", "memory")
+        .flatMap({ Int($0) }), limit >> 20 < needed
+    else { return [] }
+    return [
+      problem(
+        "vfio locks \(needed) MiB, and \(limit >> 20) MiB may be locked",
+        "grant CAP_IPC_LOCK, or raise the limit (LimitMEMLOCK=infinity, ulimit -l unlimited)")
+    ]
+  }
+
+  /// Whether the workers, which poll, have cores to themselves, and near each NIC.
+  var coreFindings: [HostCheckResult] {
+    CPUPlacementCheck(pollers: workerCores, cores: cores, files: files, check: .dpdk)
+      .findings(near: nics.compactMap { nic in nic.node.map { (nic.address, $0) } })
+  }
+
+  /// DPDK's own, in MiB; without a figure in the file, what `needs_of` in `dpdk/eal.c` comes to.
+  private var memory: Int {
+    let physical: [String] = nics.filter(\.isWithoutIOMMU).map(\.address)
+    let ofWorker: Int = devices.reduce(2 + configuration.workers.frames / 4096) { sum, device in
+      let copies: Bool =
+        device.pciAddress.map { physical.contains($0) || !configuration.dpdk.allowsZeroCopy }
+        ?? !device.isVhost
+      return sum + (copies ? 8 : 2)
+    }
+    return configuration.dpdk.memoryMebibytes ?? (25 + workerCores.count * ofWorker) & ~1
+  }
+
+  private var frameMebibytes: Int { workerCores.count * configuration.workers.frames / 256 }
+
+  private var hasSeveralNodes: Bool { files.cores("\(Self.nodes)/online").count > 1 }
+
+  /// Of huge pages of all sizes, whose folders are named like `hugepages-2048kB`.
+  private func freeMebibytes(below directory: String) -> Int {
+    files.entries(of: "\(directory)/hugepages").reduce(0) { sum, name in
+      let size: Int = Int(name.filter(\.isNumber)) ?? 0
+      func count(_ kind: String) -> Int {
+        files.number("\(directory)/hugepages/\(name)/\(kind)_hugepages") ?? 0
+      }
+      // Not those that are promised to a mapping, but those that the kernel may make on demand.
+      let pages: Int =
+        max(0, count("free") - count("resv")) + max(0, count("nr_overcommit") - count("surplus"))
+      return sum + pages * size / 1024
+    }
+  }
+
+  /// The command that adds what DPDK lacks, on a node or on any.
+  private func reservation(below node: String?) -> String {
+    let directory: String = node ?? "/sys/kernel/mm"
+    let file: String = "\(directory)/hugepages/hugepages-2048kB/nr_hugepages"
+    let lacking: Int = memory - freeMebibytes(below: directory)
+    return "run: echo \((files.number(file) ?? 0) + (lacking + 1) / 2) > \(file)"
+  }
+}

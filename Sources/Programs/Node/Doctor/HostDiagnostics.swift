@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+internal import ControlPlane
+internal import FastPath
+internal import Forwarding
+internal import FoundationEssentials
+internal import Glibc
+internal import HostNetwork
+internal import Inet
+internal import Reports
+internal import TOML
+internal import Tuning
+internal import XDP
+
+/// weftd's part of `weft doctor`: `HostFacts`, and what a daemon that runs has shown already.
+package struct HostDiagnostics {
+  /// What weftd needs, by the kernel's numbers; `CAP_SYS_ADMIN` stands for those of BPF.
+  private static let capabilities: KeyValuePairs<String, Int> = [
+    "CAP_NET_BIND_SERVICE": 10, "CAP_NET_BROADCAST": 11, "CAP_NET_ADMIN": 12, "CAP_NET_RAW": 13,
+    "CAP_SYS_PTRACE": 19, "CAP_SYS_ADMIN": 21,
+  ]
+  private static let lockingCapability: Int = 14
+
+  private let machine: SystemInfo
+  private var found: [HostCheckResult] = []
+
+  /// The JSON of all findings, on one line, for a host with this configuration file.
+  package static func report(of path: String) throws -> String {
+    var examination = HostDiagnostics(machine: try SystemInfo())
+    try examination.run(path)
+    return String(decoding: try JSONCoding.compact(examination.found), as: UTF8.self)
+  }
+
+  private init(machine: SystemInfo) { self.machine = machine }
+
+  private mutating func run(_ path: String) throws {
+    let configuration: Configuration = try read(path)
+    let underlay: Configuration.Underlay = configuration.underlay
+    let queues: Int? = underlay.queueCount(on: machine)
+    let cores: [Int] =
+      configuration.workers.cores ?? Daemon.defaultCores(of: machine.cores, queueCount: queues)
+    let facts = HostFacts(configuration, workerCount: cores.count, wallClock: time(nil))
+    found += facts.findings
+    found += DPDKHostCheck(configuration, on: machine, isServed: DaemonLock.isTaken).findings
+    if configuration.workers.idle == .spin || !configuration.dpdkDevices.isEmpty {
+      let isOnXDP: Bool = underlay.mode == .xdp || configuration.datapath == .engine
+      let tuning = TuningCheck(
+        pollers: cores, on: machine, interface: isOnXDP ? facts.interface?.name : nil)
+      found += configuration.dpdkDevices.isEmpty ? tuning.findings : tuning.findingsBesidePlacement
+    }
+    tryFeatures(needsFilter: configuration.firewall.isEnabled)
+    if configuration.datapath != .engine { tryFastPath() }
+    guard !DaemonLock.isTaken else { return add(.ports, .ok, "bound by weftd") }
+    if let link = machine.links.first(where: { $0.isNamed(underlay.interface) }),
+      link.program != nil
+    {
+      add(
+        .interface, .note, "\(link.name) has another XDP program, so kernel sockets are used",
+        "stop its owner; `ip link show \(link.name)` shows the program")
+    }
+    if configuration.datapath != .engine { findEarlierPrograms(at: facts.interface?.name) }
+    for port in facts.ports { findOwner(of: port, at: configuration.mesh.listenAddress) }
+    checkLimits(workers: cores.count, bytes: cores.count * configuration.workers.frames * 4096)
+  }
+
+  private mutating func add(
+    _ check: HostCheckResult.Check, _ level: HostCheckResult.Level, _ text: String,
+    _ advice: String = ""
+  ) { found.append(HostCheckResult(check, level, text, advice: advice)) }
+
+  /// A file with mistakes does not keep the rest from being looked at.
+  private mutating func read(_ path: String) throws -> Configuration {
+    do throws(DaemonError) {
+      let file = ConfigurationFile(path: path, machine: machine)
+      let configuration: Configuration = try file.read(isServed: true, waits: false)
+      for remark in configuration.remarks { add(.configuration, .note, remark.description) }
+      if let blocker = AllocationOptions(configuration, routes: machine.routes)?.blocker {
+        add(.configuration, .problem, blocker)
+      }
+      if found.isEmpty { add(.configuration, .ok, path) }
+      return configuration
+    } catch {
+      for line in error.description.split(separator: "\n") {
+        add(.configuration, .problem, String(line))
+      }
+    }
+    return try (try? Configuration.load(path: path)) ?? .parse(text: "[mesh]", file: path)
+  }
+
+  private mutating func tryFeatures(needsFilter: Bool) {
+    var working: [String] = []
+    func attempt(_ name: String, _ option: String, _ work: () throws -> Void) {
+      do {
+        try work()
+        working.append(name)
+      } catch {
+        add(.kernel, .problem, "no \(name): \(error)", "use a kernel with \(option)")
+      }
+    }
+    attempt("AF_XDP", "CONFIG_XDP_SOCKETS") { try KernelProbes.tryXDPSocket() }
+    attempt("XDP programs", "CONFIG_BPF_SYSCALL") { _ = try XDPProgram(.port) }
+    attempt("veth pairs", "CONFIG_VETH") { try KernelProbes.tryPair() }
+    if working.count == 3 {
+      attempt("shared UMEM", "the AF_XDP of Linux 5.10") {
+        try KernelProbes.tryPair(UMEM.trySharing)
+      }
+    }
+    if needsFilter {
+      attempt("nftables", "CONFIG_NF_TABLES") { try KernelProbes.tryNftables() }
+    }
+    if !working.isEmpty { add(.kernel, .ok, working.joined(separator: ", ")) }
+    if HostFacts.number("net/core/bpf_jit_enable") == 0 {
+      add(.kernel, .note, "XDP programs are interpreted", "run: sysctl net.core.bpf_jit_enable=1")
+    }
+  }
+
+  private mutating func tryFastPath() {
+    guard let lack = TCPrograms.lack else { return }
+    add(
+      .kernel, .note,
+      "no fast path, as \(lack): all frames go through the workers, and forwarding stops while "
+        + "weftd is down", "upgrade to Linux 5.19 or newer")
+  }
+
+  /// A daemon that runs names them itself, also those at containers' pairs.
+  private mutating func findEarlierPrograms(at name: String?) {
+    guard let name, var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: name)
+    else { return }
+    for program in (try? PrecedingTCProgram.all(at: link.index, named: name, &netlink)) ?? [] {
+      add(.interface, .note, program.sentence)
+    }
+  }
+
+  private mutating func findOwner(of port: HostFacts.Port, at address: UnderlayAddress) {
+    guard let socket = port.socket(at: address) else { return add(.ports, .ok, "\(port) is free") }
+    if let process = Processes.owner(ofSocket: socket) {
+      let owner: String = "\(Processes.name(of: process)), process \(process)"
+      add(
+        .ports, .problem, "\(port) is in use by \(owner)",
+        "stop that process, or configure another port")
+    } else {
+      add(
+        .ports, .problem, "\(port) is in use",
+        MachineFacts.leftover(at: port.number, among: machine.links.map(\.name))
+          ?? "configure another port; `ip -d link show type vxlan` may show the owner")
+    }
+  }
+
+  /// Those of a daemon that is started from here; a unit has its own.
+  private mutating func checkLimits(workers: Int, bytes: Int) {
+    func value(_ file: String, _ words: String...) -> String {
+      KernelProbes.lines(of: file).first { $0.starts(with: words) }?.dropFirst(words.count).first
+        ?? ""
+    }
+    let before: Int = found.count
+    let files: Int = SystemInfo.raiseOpenFileLimit()
+    if let text = Daemon.shortageOfFiles(limit: files, workers: workers, cores: machine.cores.count)
+    {
+      add(.limits, .problem, text)
+    }
+    let held: UInt64 = UInt64(value("/proc/self/status", "CapEff:"), radix: 16) ?? .max
+    let missing: [String] = Self.capabilities.filter { held >> $0.value & 1 == 0 }.map(\.key)
+    if !missing.isEmpty {
+      add(.limits, .problem, "no \(missing.joined(separator: ", "))", "grant that to weftd")
+    }
+    if geteuid() == 0, missing.isEmpty,
+      !FileManager.default.isWritableFile(atPath: "/proc/sys/net/ipv4/ip_forward")
+    {
+      add(
+        .limits, .problem, "/proc/sys/net is read-only, so weftd cannot set its interfaces up",
+        "mount it read-write: in Docker with --privileged, in systemd-nspawn with "
+          + "SYSTEMD_NSPAWN_API_VFS_WRITABLE=network")
+    }
+    let need: String = "frame buffers need \(bytes >> 20) MiB"
+    if held >> Self.lockingCapability & 1 == 0,
+      let locked = Int(value("/proc/self/limits", "Max", "locked", "memory")), locked < bytes
+    {
+      add(
+        .limits, .problem, "\(need), and \(locked >> 20) MiB may be locked",
+        "grant CAP_IPC_LOCK, or raise the limit (LimitMEMLOCK=, ulimit -l)")
+    }
+    if let free = Int(value("/proc/meminfo", "MemAvailable:")), free < bytes >> 10 {
+      add(.limits, .problem, "\(need), and \(free >> 10) MiB are free", "lower workers.frames")
+    }
+    if found.count == before { add(.limits, .ok, "\(files) open files; \(need)") }
+  }
+}

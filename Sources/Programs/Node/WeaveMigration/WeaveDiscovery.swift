@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import FoundationEssentials
+internal import HostNetwork
+internal import IPAM
+internal import Inet
+internal import Reports
+internal import Tuning
+
+// Finds what a stopped Weave Net has left, and changes nothing.
+extension WeaveMigrationState {
+  /// What containers of Weave Net have with its fast datapath; without it they have 65,535.
+  static let defaultMTU: Int = 1376
+  private static let dataLengthMax: UInt64 = 64 << 20
+
+  /// Fills in what the router's file and the kernel say.
+  mutating func survey() throws {
+    let machine = try SystemInfo()
+    guard !isRouterRunning(on: machine) else {
+      throw DaemonError(
+        .unavailable, "Weave Net is running, or UDP port \(port) is in use: run 'weave stop'")
+    }
+    if let data = try data() { (name, peers, range) = (data.name, data.peers, data.range) }
+    let datapath: InterfaceIndex? = machine.links.first { $0.name == "datapath" }?.index
+    tunnels = machine.links.filter { link in
+      link.kind == "vxlan" && link.isUp
+        && (link.name == "vxlan-\(port &+ 1)" || datapath != nil && link.masterIndex == datapath)
+    }.map(\.name)
+    let bridge: Link? = machine.links.first { $0.name == Self.bridge }
+    mtu = [mtu, bridge?.mtu].compactMap(\.self).first { 1..<65_535 ~= $0 } ?? Self.defaultMTU
+    guard let bridge else { return }
+    guard bridge.kind == "bridge" else {
+      throw DaemonError(
+        .unavailable,
+        """
+        weave is not a bridge, as with --no-bridged-fastdp: run 'weave reset' and reattach the \
+        containers
+        """)
+    }
+    var netlink = try NetlinkSocket()
+    name = name ?? bridge.mac.map { PeerName(bits: $0.bits) }
+    exposed = try netlink.addresses(of: bridge.index).map(\.prefix)
+    let paths: [Int32: String] = namespaces(&netlink)
+    for link in machine.links where link.masterIndex == bridge.index && link.name != "vethwe-bridge"
+    {
+      if let container = try container(behind: link, paths, &netlink) {
+        containers.append(container)
+      } else {
+        strays.append(link.name)
+      }
+    }
+  }
+
+  /// What the router's file says; nil without one.
+  func data() throws(DaemonError) -> WeaveData? {
+    guard let dataPath else { return nil }
+    let path: String = URL(filePath: dataPath).resolvingSymlinksInPath().path
+    var reason: String = "not a regular file of at most 64 MiB"
+    if let facts = try? FileManager.default.attributesOfItem(atPath: path),
+      facts[.type] as? FileAttributeType == .typeRegular,
+      UInt64("\(facts[.size] ?? 0)") ?? .max <= Self.dataLengthMax,
+      let bytes = FileManager.default.contents(atPath: path)
+    {
+      do { return try WeaveData(file: Array(bytes)) } catch { reason = error.description }
+    }
+    throw DaemonError(
+      .configuration,
+      "\(dataPath) cannot be read: \(reason); pass the router's data file with --weave-data, or "
+        + "move this file away and specify a peer to recover the ranges from")
+  }
+
+  private func isRouterRunning(on machine: SystemInfo) -> Bool {
+    let own: String? = SystemFiles().destination(of: "/proc/self/ns/net")
+    return machine.udpReceivers.contains { Int($0.port) == port }
+      || Processes.all.contains {
+        SystemFiles().destination(of: NetworkNamespace.path(ofProcess: $0)) == own
+          && Processes.name(of: $0) == "weaver"
+      }
+  }
+
+  /// The most lasting path of each namespace, by our number for it.
+  private func namespaces(_ netlink: inout NetlinkSocket) -> [Int32: String] {
+    let named: [String] = SystemFiles().entries(of: "/run/netns").map { "/run/netns/\($0)" }
+    var paths: [Int32: String] = [:]
+    for path in known.map(\.namespace) + named
+      + Processes.all.map(NetworkNamespace.path(ofProcess:))
+    {
+      guard let number = try? netlink.number(of: NetworkNamespace(path: path)) else { continue }
+      if paths[number] == nil { paths[number] = path }
+    }
+    return paths
+  }
+
+  private func container(
+    behind link: Link, _ paths: [Int32: String], _ netlink: inout NetlinkSocket
+  ) throws -> Container? {
+    guard link.kind == "veth", let index = link.peerIndex, let number = link.peerNamespace,
+      let path = paths[number], let inner = try netlink.link(at: index, namespace: number),
+      let mac = inner.mac
+    else { return nil }
+    var pair = AttachmentReport(
+      hostInterface: link.name, interface: inner.name, netns: path, mac: mac,
+      addresses: try netlink.addresses(of: index, namespace: number).map(\.prefix), state: .attached
+    )
+    if let docker = known.first(where: { $0.namespace == path }) {
+      pair.container = docker.identifier
+      // Docker has put it there itself, for one of its networks.
+      if inner.name != AttachSpecification.defaultInterfaceName { pair.netns = docker.sandbox }
+    }
+    let hairpin: [[String]] = KernelProbes.lines(
+      of: "/sys/class/net/\(link.name)/brport/hairpin_mode")
+    return Container(pair, mtu: inner.mtu, hasHairpin: hairpin == [["1"]])
+  }
+}

@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+internal import ControlPlane
+internal import Dispatch
+internal import FastPath
+internal import FoundationEssentials
+internal import HostNetwork
+internal import IPAM
+internal import Inet
+internal import Reports
+internal import Store
+
+/// Leaves a host of Weave Net as a stopped weftd would have left it, and the other way round.
+///
+/// Nothing of Weave Net is deleted. Containers keep their very interfaces, and with them routes and
+/// connections: only the host's ends leave the bridge.
+package struct WeaveHostMigration {
+  private let migrationState: WeaveMigrationState
+  private let configuration: Configuration
+
+  /// Does a `WeaveMigrationState.Step` with the file at `path`; returns what is to be printed.
+  ///
+  /// `file` is the configuration that weftd has run with, if it has.
+  package static func run(_ step: String, at path: String, file: String?) throws -> String {
+    guard let step = WeaveMigrationState.Step(rawValue: step),
+      let bytes = FileManager.default.contents(atPath: path),
+      var migrationState = try? JSONCoding.decode(WeaveMigrationState.self, from: bytes)
+    else {
+      throw DaemonError(.usage, "\(path) is not in the format that 'weft launch' writes: remove it")
+    }
+    guard !DaemonLock.isTaken else {
+      throw DaemonError(.unavailable, "weftd is running: run 'weft stop'")
+    }
+    let configuration: Configuration =
+      try file.map { try .load(path: $0) } ?? .parse(text: "[mesh]", file: path)
+    let handover = WeaveHostMigration(migrationState: migrationState, configuration: configuration)
+    switch step {
+    case .survey:
+      try handover.requireNewHost()
+      try migrationState.survey()
+      return String(decoding: try JSONCoding.compact(migrationState), as: UTF8.self)
+    case .take: try handover.take()
+    case .giveBack: try handover.giveBack()
+    }
+    return ""
+  }
+
+  private func requireNewHost() throws {
+    guard FileManager.default.fileExists(atPath: configuration.storePath) else { return }
+    throw DaemonError(
+      .unavailable,
+      "Weft has run here before: move its store \(configuration.storePath) away")
+  }
+
+  // MARK: To Weft
+
+  private func take() throws {
+    var netlink = try NetlinkSocket()
+    let mtu: Int = migrationState.mtu ?? WeaveMigrationState.defaultMTU
+    var pairs: [AttachmentReport] = []
+    var changes: [StoreChange] = []
+    for container in migrationState.containers {
+      guard let link = try hostEnd(of: container, &netlink) else { continue }
+      var pair: AttachmentReport = container.pair
+      if let path = linkPath(of: pair), let identifier = pair.container {
+        try FileManager.default.createDirectory(
+          atPath: linkDirectory, withIntermediateDirectories: true)
+        try? FileManager.default.removeItem(atPath: path)
+        try FileManager.default.createSymbolicLink(atPath: path, withDestinationPath: pair.netns)
+        pair.netns = path
+        changes.append(StoreChange(.dockerContainer, identifier, ["addresses": pair.addresses]))
+      }
+      try adopt(link, as: pair, &netlink)
+      try setMTU(min(mtu, container.mtu), of: link, pair, &netlink)
+      pairs.append(pair)
+    }
+    try setTunnels(up: false, &netlink)
+    if let bridge = try netlink.link(named: WeaveMigrationState.bridge),
+      !migrationState.exposed.isEmpty
+    {
+      // The first address of a subnet would take the others along.
+      for prefix in migrationState.exposed.reversed() {
+        try netlink.removeAddress(prefix, from: bridge.index)
+      }
+      // Containers know the host by the bridge's hardware address.
+      var options = HostVethPair.Options(queueCount: 1, mtu: mtu)
+      options.mac = bridge.mac.flatMap { $0.isStation ? $0 : nil }
+      _ = try HostVethPair.create(options)
+    }
+    changes +=
+      try migrationState.data()?.inheritance(containers: pairs, exposed: migrationState.exposed)
+      ?? []
+    try StoreFile(path: configuration.storePath).write(changes)
+  }
+
+  private func adopt(
+    _ link: HostNetwork.Link, as pair: AttachmentReport, _ netlink: inout NetlinkSocket
+  ) throws {
+    var changes = LinkChanges()
+    changes.alias = try AttachmentRecord(
+      containerInterface: pair.interface, mac: pair.mac, addresses: pair.addresses,
+      namespaceInode: try NetworkNamespace(path: pair.netns).identity.inode,
+      namespacePath: pair.netns
+    ).encoded()
+    try netlink.change(link.index, changes)
+    try netlink.silence(link)
+    try netlink.setBridge(nil, of: link)
+  }
+
+  // MARK: Back
+
+  /// Each part is done whatever happens to others, and all of it may be done again.
+  private func giveBack() throws {
+    var netlink = try NetlinkSocket()
+    var failures: [String] = []
+    func attempt(_ work: () throws -> Void) {
+      do { try work() } catch { failures.append("\(error)") }
+    }
+    if try netlink.link(named: WeaveMigrationState.bridge) == nil,
+      try migrationState.containers.contains(where: { try hostEnd(of: $0, &netlink) != nil })
+    {
+      throw DaemonError(.unavailable, "the bridge is gone: ip link add weave up type bridge")
+    }
+    attempt { try HostVethPair.remove() }
+    if let bridge = try netlink.link(named: WeaveMigrationState.bridge) {
+      for container in migrationState.containers {
+        attempt { try giveBack(container, to: bridge, &netlink) }
+      }
+      let present: [IPv4Prefix] = try netlink.addresses(of: bridge.index).map(\.prefix)
+      for prefix in migrationState.exposed where !present.contains(prefix) {
+        attempt { try netlink.addAddress(prefix, to: bridge.index) }
+      }
+    }
+    FastPath.removeLeftovers(underlay: configuration.underlay.interface)
+    attempt { try setTunnels(up: true, &netlink) }
+    let done = DispatchSemaphore(value: 0)
+    KernelPacketFilter().enforce(FirewallRules()) { _ in done.signal() }
+    done.wait()
+    guard failures.isEmpty else { throw DaemonError(.failed, failures.joined(separator: "\n")) }
+    // Weave Net will give the addresses of newer containers to others.
+    for pair in try AttachmentListing.read().attachments { try pair.detach() }
+    // The ring goes on without this copy, which must never be believed again.
+    for path in ["-wal", ""].map({ configuration.storePath + $0 })
+    where FileManager.default.fileExists(atPath: path) {
+      try FileManager.default.removeItem(atPath: path)
+    }
+  }
+
+  private func giveBack(
+    _ container: WeaveMigrationState.Container, to bridge: HostNetwork.Link,
+    _ netlink: inout NetlinkSocket
+  ) throws {
+    guard let link = try hostEnd(of: container, &netlink) else { return }
+    if let path = linkPath(of: container.pair) { try? FileManager.default.removeItem(atPath: path) }
+    try netlink.setBridge(bridge.index, of: link)
+    if container.hasHairpin { try netlink.allowHairpin(of: link) }
+    try netlink.removeProgram(of: link)
+    FastPath.removeFilter(from: link.name)
+    var changes = LinkChanges()
+    (changes.alias, changes.isARPOn) = ("", true)
+    try netlink.change(link.index, changes)
+    try setMTU(container.mtu, of: link, container.pair, &netlink)
+  }
+
+  // MARK: Both ways
+
+  private var linkDirectory: String {
+    configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }.joined()
+      + "/\(DockerName.linkDirectory)"
+  }
+
+  /// By what weftd knows a container of Docker that it attaches at each start; nil for others.
+  private func linkPath(of pair: AttachmentReport) -> String? {
+    guard let identifier = pair.container,
+      pair.interface == AttachSpecification.defaultInterfaceName,
+      DockerName.isIdentifier(identifier, length: DockerName.shortLength)
+    else { return nil }
+    return "\(linkDirectory)/\(identifier)"
+  }
+
+  /// Nil if the container has ended.
+  private func hostEnd(
+    of container: WeaveMigrationState.Container, _ netlink: inout NetlinkSocket
+  ) throws -> HostNetwork.Link? {
+    try netlink.link(named: container.pair.hostInterface).flatMap { $0.kind == "veth" ? $0 : nil }
+  }
+
+  private func setMTU(
+    _ mtu: Int, of link: HostNetwork.Link, _ pair: AttachmentReport, _ netlink: inout NetlinkSocket
+  ) throws {
+    guard mtu != link.mtu, let inner = link.peerIndex else { return }
+    let namespace = try NetworkNamespace(path: pair.netns)
+    // The number of a process may be another one's by now.
+    guard try netlink.number(of: namespace) == link.peerNamespace else { return }
+    var changes = LinkChanges()
+    changes.mtu = mtu
+    try netlink.change(link.index, changes)
+    try namespace.run { [changes] () throws(HostNetworkError) in
+      var inside = try NetlinkSocket()
+      try inside.change(inner, changes)
+    }
+  }
+
+  /// One that is down has no socket.
+  private func setTunnels(up: Bool, _ netlink: inout NetlinkSocket) throws {
+    var changes = LinkChanges()
+    changes.isUp = up
+    for name in migrationState.tunnels {
+      if let link = try netlink.link(named: name) { try netlink.change(link.index, changes) }
+    }
+  }
+}

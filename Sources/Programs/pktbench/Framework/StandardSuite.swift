@@ -1,0 +1,183 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// What `pktbench all` measures, one step after the other.
+struct StandardSuite {
+  /// One run of a scenario.
+  struct Step: Sendable {
+    let title: String
+    let scenario: any Scenario.Type
+    /// With all the competitors that it may have.
+    let requested: ScenarioRequest
+    /// About how many samples of one side it takes for each pair, which is what takes its time.
+    let samples: Double
+    /// The share of the set's seconds that is enough for its samples.
+    var brevity: Double = 1
+    /// About how many seconds it takes to set up.
+    var setUp: Double = 5
+    /// A program or a competitor without which it is left out.
+    var tool: String?
+  }
+
+  static let defaultSteps: [Step] = [
+    stream("TCP over a wire", .init(isWire: true), against: ["kernel-vxlan"], samples: 4),
+    stream(
+      "TCP on each path", .init(paths: [.overlay, .local, .outward, .inward, .host]),
+      against: ["kernel-vxlan", "kernel-bridge"], samples: 20),
+    stream(
+      "TCP, encrypted", isEncrypted: true, against: ["kernel-vxlan", "wireguard-go"], samples: 10),
+    stream(
+      "round trips, encrypted", .init(isRoundTrip: true), isEncrypted: true,
+      against: ["kernel-vxlan", "wireguard-go"], samples: 8),
+    memif(
+      "memif into VXLAN, by frame size", EncapScenario.self, sizes: [64, 256, 512, 1024, 1400],
+      against: ["ovs-dpdk", "testpmd"], samples: 38),
+    memif(
+      "memif into VXLAN, by flows", EncapScenario.self, flows: [100, 10_000, 60_000],
+      against: ["ovs-dpdk"], samples: 16),
+    memif("loss, and latency under load", LossScenario.self, against: ["ovs-dpdk"], samples: 55),
+    Step(
+      title: "AF_XDP into VXLAN", scenario: EncapScenario.self,
+      requested: .init(sizes: [64], against: ["kernel-vxlan-rps"]), samples: 3),
+    Step(
+      title: "one worker's stages, by stations", scenario: PipelineScenario.self,
+      requested: .init(sizes: [64], entries: [16, 1024, 65_536], against: []), samples: 20,
+      brevity: 0.3),
+    Step(
+      title: "by workers", scenario: WorkersScenario.self, requested: .init(against: []), samples: 4
+    ),
+  ]
+
+  /// What `--full` adds, for the tables of `docs/reference/performance.md`.
+  static let furtherSteps: [Step] = [
+    stream("TCP, four streams", .init(counts: [4]), against: ["kernel-vxlan"], samples: 4),
+    memif("VXLAN into memif", DecapScenario.self, against: ["ovs-dpdk", "testpmd"], samples: 8),
+    memif("memif to memif", BridgeScenario.self, against: ["ovs-dpdk", "testpmd"], samples: 8),
+    Step(
+      title: "memif, encrypted", scenario: EncapScenario.self,
+      requested: .init(isEncrypted: true, against: ["plain"], sharedMemory: .init(ports: .memif)),
+      samples: 5),
+    Step(
+      title: "memif, under a policy", scenario: EncapScenario.self,
+      requested: .init(
+        sizes: [64], against: ["plain"],
+        sharedMemory: .init(ports: .memif, flows: [10_000], hasPolicy: true)), samples: 3),
+    Step(
+      title: "vhost-user into VXLAN", scenario: EncapScenario.self,
+      requested: .init(against: ["ovs-dpdk"], sharedMemory: .init(ports: .dpdk)), samples: 10,
+      tool: "ovs-dpdk"),
+    Step(
+      title: "AF_XDP, beside others", scenario: EncapScenario.self,
+      requested: .init(sizes: [64], against: ["kernel-vxlan", "testpmd"]), samples: 6),
+    Step(
+      title: "VXLAN into AF_XDP", scenario: DecapScenario.self,
+      requested: .init(sizes: [64], against: ["kernel-vxlan-rps"]), samples: 3),
+    Step(
+      title: "encryption alone", scenario: CipherScenario.self,
+      requested: .init(batches: [32], peers: [1]),
+      samples: 32, brevity: 0.1),
+    Step(
+      title: "look-ups", scenario: TableScenario.self, requested: .init(entries: [1024, 65_536]),
+      samples: 4, brevity: 0.3),
+    Step(
+      title: "policies and services", scenario: ConnectionsScenario.self, requested: .init(),
+      samples: 16, tool: "iptables"),
+    Step(
+      title: "names", scenario: DNSScenario.self,
+      requested: .init(entries: [100_000], against: ["unbound", "few"]), samples: 7, tool: "dnsperf"
+    ),
+    Step(
+      title: "addresses", scenario: IPAMScenario.self, requested: .init(), samples: 12,
+      brevity: 0.3),
+    Step(
+      title: "restarts with 250 containers", scenario: ManyContainersScenario.self,
+      requested: .init(),
+      samples: 10, setUp: 40),
+  ]
+
+  let pairs: Int
+  let seconds: Double
+  var isFull: Bool = false
+
+  private var steps: [Step] { Self.defaultSteps + (isFull ? Self.furtherSteps : []) }
+
+  private static func stream(
+    _ title: String, _ streams: StreamOptions = .init(), isEncrypted: Bool? = nil,
+    against: [String], samples: Double
+  ) -> Step {
+    Step(
+      title: title, scenario: StreamScenario.self,
+      requested: .init(isEncrypted: isEncrypted, against: against, streams: streams),
+      samples: samples)
+  }
+
+  private static func memif(
+    _ title: String, _ scenario: any Scenario.Type, sizes: [Int] = [64], flows: [Int]? = nil,
+    against: [String], samples: Double
+  ) -> Step {
+    Step(
+      title: title, scenario: scenario,
+      requested: .init(
+        sizes: sizes, against: against, sharedMemory: .init(ports: .memif, flows: flows)),
+      samples: samples)
+  }
+
+  /// For each competitor that is not on this machine, how to get it.
+  func absentCompetitors() -> [String: String] {
+    var looks: [String: () throws -> Void] = [
+      "ovs-dpdk": {
+        _ = try OpenVSwitch.root()
+        _ = try LoadClient.compilerFlags()
+      },
+      "testpmd": { try TestpmdSwitch.check() }, "wireguard-go": { _ = try WireGuardGo.find() },
+    ]
+    for name in isFull ? ["dnsperf", "iptables", "unbound"] : [] {
+      looks[name] = { try ExternalTool.require(name) }
+    }
+    return looks.compactMapValues { look in
+      do { try look() } catch { return "\(error)" }
+      return nil
+    }
+  }
+
+  /// The plan of each step.
+  func plans(without absent: Set<String>) throws(OptionProblems) -> [ScenarioPlan] {
+    try steps.map { (step) throws(OptionProblems) in
+      var requested: ScenarioRequest = step.requested
+      (requested.pairs, requested.seconds) = (pairs, max(0.001, seconds * step.brevity))
+      requested.against?.removeAll(where: absent.contains)
+      return try step.scenario.description.plan(for: requested)
+    }
+  }
+
+  /// Measures all steps; what one of them has made is gone before the next begins.
+  func measure(in run: ScenarioRun, into report: inout BenchmarkReport) throws {
+    let absent: [String: String] = absentCompetitors()
+    let notes: [String] = absent.sorted { $0.key < $1.key }.map(\.value)
+    for note in notes { run.report(note) }
+    report.absent = notes.isEmpty ? nil : notes
+    let (start, plans): (UInt64, [ScenarioPlan]) =
+      (Stopwatch.now, try plans(without: Set(absent.keys)))
+    let inner = ScenarioRun(interruption: run.interruption, cleanUps: run.cleanUps)
+    for (number, step) in steps.enumerated() where step.tool.flatMap({ absent[$0] }) == nil {
+      let left: Double = secondsLeft(at: number, after: Double(Stopwatch.now - start) / 1e9)
+      run.report(
+        "step \(number + 1) of \(plans.count): \(step.title);"
+          + " about \(Int((left / 60).rounded(.up))) min left")
+      defer { run.cleanUps.run() }
+      do { report.measures += try step.scenario.measure(plans[number], in: inner) } catch {
+        try run.check()
+        run.report("  failed: \(error)")
+        report.failures = (report.failures ?? []) + ["\(step.title): \(error)"]
+      }
+    }
+  }
+
+  /// When a step begins; the estimate follows how long the steps before it took.
+  func secondsLeft(at number: Int, after passed: Double) -> Double {
+    let costs: [Double] = steps.map { $0.setUp + $0.samples * $0.brevity * Double(pairs) * seconds }
+    let (done, left): (Double, Double) = (
+      costs[..<number].reduce(0, +), costs[number...].reduce(0, +)
+    )
+    return left * (passed + 60) / (done + 60)
+  }
+}

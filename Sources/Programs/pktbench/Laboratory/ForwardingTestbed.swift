@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import HostNetwork
+import Inet
+
+/// A host under test between two others, each in a room of its own.
+///
+///     near: near0 ── port0 :host: port1 ── far0 :far
+///
+/// `port0` is a container's, `port1` the wire or another container's. The generator is at the near
+/// end and the sink at the far one, or the other way round for what comes from the wire. Transmit
+/// offloads are off at all ends but `port0`, and interfaces do not speak by themselves, so that
+/// every frame counted is one of the generator's.
+final class ForwardingTestbed: Sendable {
+  /// What is built between `port0` and `port1`, in messages.
+  let name: String
+  /// What the generator sends.
+  let flows: TrafficProfile
+  let host: LabNamespace
+  /// The host's end of the container's veth.
+  let nearPort: Link
+  /// The host's end of the wire, or of the other container's veth.
+  let farPort: Link
+  private let near: LabNamespace
+  private let far: LabNamespace
+  private let sink: TrafficSink
+  private let generator: TrafficGenerator
+
+  /// The wire's MTU, which has room for the outer headers of a frame of 1500.
+  static let wireMTU = 1600
+  static let hostAddress = IPv4Address(bits: 0xC000_0201)
+  static let remoteAddress = IPv4Address(bits: 0xC000_0202)
+  static let wireMAC = MACAddress(bits: 0x02_00_00_00_02_01)
+  static let remoteMAC = MACAddress(bits: 0x02_00_00_00_02_02)
+  static let network = VirtualNetwork(bits: 42)
+
+  /// Makes rooms, pairs, generator and sink.
+  init(_ name: String, flows: TrafficProfile, generatorCore: Int) throws {
+    let near = try LabNamespace("near")
+    let host = try LabNamespace("host")
+    let far = try LabNamespace("far")
+    let isWire = flows.way != .bridge
+    (nearPort, farPort) = try host.configure { (netlink) throws(HostNetworkError) in
+      let nearOptions = VethOptions(name: "port0", peerName: "near0")
+      let nearPort = try netlink.createVethPair(nearOptions, peerIn: near.namespace)
+      var farOptions = VethOptions(name: "port1", peerName: "far0")
+      farOptions.mac = ForwardingTestbed.wireMAC
+      farOptions.peerMAC = ForwardingTestbed.remoteMAC
+      if isWire { farOptions.mtu = ForwardingTestbed.wireMTU }
+      let farPort = try netlink.createVethPair(farOptions, peerIn: far.namespace)
+      try netlink.silence(nearPort)
+      if isWire { try netlink.silenceInterface(farPort.name) } else { try netlink.silence(farPort) }
+      for port in [nearPort, farPort] { try netlink.change(port.index, .up) }
+      return (nearPort, farPort)
+    }
+    let ends = try [(near, "near0"), (far, "far0")].map { netns, name in
+      (netns, name, try netns.configure { (n) throws(HostNetworkError) in try n.raise(name) })
+    }
+    let (first, last) = flows.way == .decap ? (ends[1], ends[0]) : (ends[0], ends[1])
+    let lastIndex = last.2
+    sink = try last.0.visit { try TrafficSink(interface: lastIndex) }
+    generator = try TrafficGenerator(
+      netns: first.0, interface: first.1, flows: flows, core: generatorCore)
+    self.name = name
+    self.flows = flows
+    self.near = near
+    self.host = host
+    self.far = far
+  }
+
+  /// Sends and says what became of it.
+  ///
+  /// Rates are of the time in which the generator ran; what was still under way at its end only
+  /// counts for the frame accounting. `dropped` reads what the host under test counted as dropped
+  /// so far, apart from its two ports; `atEnd` is called when the generator has stopped.
+  func run(
+    _ load: OfferedLoad, dropped: () throws -> UInt64, atEnd: () throws -> Void = {}
+  ) throws -> Sample {
+    let before = try counts(dropped)
+    let processor = ProcessorTimes.now()
+    let sent = try generator.run(load)
+    let arrived = Int(try sink.count() - before.arrived)
+    let used = processor.flatMap { ProcessorTimes.now()?.since($0).busySeconds }
+    try atEnd()
+    let after = try settled(dropped)
+    let known = Int(after.arrived - before.arrived) + Int(after.dropped - before.dropped)
+    var sample = Sample(
+      frames: arrived, seconds: sent.seconds, cpuSeconds: used, lost: sent.frames - known)
+    sample.drops = after.drops(since: before)
+    sample.offered = sent.frames
+    sample.delivered = Int(after.arrived - before.arrived)
+    return sample
+  }
+
+  /// Sends one frame of each flow and throws unless all arrive as they should, in packets that the
+  /// reader opens if there is one.
+  func prove(reading reader: ESPReader? = nil) throws {
+    let (netns, interface) = flows.way == .decap ? (near, "near0") : (far, "far0")
+    let receiver = try netns.visit { try FrameSampler(interface: interface) }
+    defer { receiver.close() }
+    try sink.redirect(to: receiver.socket)
+    try expectEveryFlow(at: receiver, reader)
+    try sink.redirect(to: nil)
+  }
+
+  private func expectEveryFlow(at receiver: FrameSampler, _ reader: ESPReader?) throws {
+    try warmUp(receiver)
+    var seen: Set<Int> = []
+    for burst in 0..<(TrafficProfile.count / 64) {
+      _ = try generator.run(OfferedLoad(seconds: 5), limit: 64)
+      for number in 0..<64 {
+        guard let bytes = receiver.next(seconds: 5) else {
+          throw ScenarioError(.unavailable, "\(name): frame \(burst * 64 + number) did not arrive")
+        }
+        let frame = reader.map { $0.frame(in: bytes) ?? [] }
+        guard let flow = frame.map(flows.flow(ofInner:)) ?? flows.flow(of: bytes) else {
+          throw ScenarioError(.failed, "\(name): received data differs from sent data: \(bytes)")
+        }
+        seen.insert(flow)
+      }
+    }
+    guard seen.count == TrafficProfile.count else {
+      throw ScenarioError(
+        .failed, "\(name): only \(seen.count) of \(TrafficProfile.count) flows arrive")
+    }
+  }
+
+  /// Sends until something arrives at the far end, which may take a moment after a port was opened,
+  /// and waits until nothing is under way.
+  func warmUp() throws {
+    let before = try sink.count()
+    for _ in 0..<100 {
+      _ = try generator.run(OfferedLoad(seconds: 5), limit: 16)
+      Thread.sleep(forTimeInterval: 0.02)
+      guard try sink.count() > before else { continue }
+      _ = try settled { 0 }
+      return
+    }
+    throw ScenarioError(.unavailable, "\(name): no frame arrives at the far end")
+  }
+
+  /// Sends until something arrives, as interfaces that were just set up drop for a moment, and then
+  /// until nothing is under way.
+  private func warmUp(_ receiver: FrameSampler) throws {
+    for _ in 0..<100 {
+      _ = try generator.run(OfferedLoad(seconds: 5), limit: 16)
+      guard receiver.next(seconds: 0.1) != nil else { continue }
+      while receiver.next(seconds: 0.1) != nil {}
+      return
+    }
+    throw ScenarioError(.unavailable, "\(name): no frame arrives at the far end")
+  }
+
+  private func counts(_ dropped: () throws -> UInt64) throws -> FrameCounts {
+    let (first, last, from, to) =
+      flows.way == .decap ? (far, host, "far0", "port0") : (near, host, "near0", "port1")
+    let atStart = try first.configure { (netlink) throws(HostNetworkError) in
+      try netlink.transmitDropped(from)
+    }
+    let atEnd = try last.configure { (netlink) throws(HostNetworkError) in
+      try netlink.transmitDropped(to)
+    }
+    return FrameCounts(
+      arrived: try sink.count(), atSender: atStart, atLastPort: atEnd, between: try dropped())
+  }
+
+  /// The counts once nothing has moved for a while, at most a few seconds from now.
+  private func settled(_ dropped: () throws -> UInt64) throws -> FrameCounts {
+    var last = try counts(dropped)
+    var stillness = 0
+    for _ in 0..<200 where stillness < 4 {
+      Thread.sleep(forTimeInterval: 0.02)
+      let next = try counts(dropped)
+      stillness = next == last ? stillness + 1 : 0
+      last = next
+    }
+    return last
+  }
+
+  func close() { generator.close() }
+}
+
+/// What became of frames so far.
+private struct FrameCounts: Equatable {
+  var arrived: UInt64
+  /// Dropped where the generator hands them over, at the host's other port, and in between.
+  var atSender: UInt64
+  var atLastPort: UInt64
+  var between: UInt64
+
+  var dropped: UInt64 { atSender + atLastPort + between }
+
+  /// Where frames were dropped since an earlier look, in words.
+  func drops(since earlier: FrameCounts) -> String {
+    "at the sender's veth \(atSender - earlier.atSender), "
+      + "in the host \(between - earlier.between), "
+      + "at its other veth \(atLastPort - earlier.atLastPort)"
+  }
+}
+
+extension NetlinkSocket {
+  /// Keeps an interface from speaking IPv6, and has the stack finish every frame it sends.
+  mutating func silenceInterface(_ name: String) throws(HostNetworkError) {
+    try Sysctl("net/ipv6/conf/\(name)/disable_ipv6").set("1")
+    try Offloads().finishFrames(of: name)
+  }
+
+  /// Sets an interface of this room up, quiet; it checksums and cuts what the stack sends only
+  /// `withOffloads`.
+  mutating func raise(
+    _ name: String, withOffloads: Bool = false
+  ) throws(HostNetworkError) -> InterfaceIndex {
+    if withOffloads {
+      try Sysctl("net/ipv6/conf/\(name)/disable_ipv6").set("1")
+    } else {
+      try silenceInterface(name)
+    }
+    let index = try index(of: name)
+    try change(index, .up)
+    return index
+  }
+}

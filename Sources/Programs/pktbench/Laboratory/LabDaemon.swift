@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import Foundation
+import HostNetwork
+import Inet
+import Reports
+
+/// A real `weftd` on one of two hosts; the second dials the first.
+///
+/// It has a `/run` of its own, and its files in a folder that `end` takes away.
+final class LabDaemon: Sendable {
+  /// Which daemon it is, and what its file says.
+  struct Options: Equatable, Sendable {
+    /// Nil: the one beside this program.
+    var program: String?
+    /// Nil leaves the key out, which older builds do not know.
+    var datapath: String?
+    var underlayMode: String?
+    var isEncrypted: Bool = false
+    var isOverIPv6: Bool = false
+    /// Further sections of its file.
+    var sections: String = ""
+  }
+
+  let process: LabProcess
+  let host: LabNamespace
+  private let program: String
+  /// The path of the `weft` beside it, or else of ours.
+  private let client: String
+  private let directory: URL
+  private let run: ScenarioRun
+
+  /// Starts it on the host of this number, with one worker.
+  convenience init(
+    _ options: Options, on number: Int, of hosts: TwoHostTopology, core: Int, in run: ScenarioRun
+  ) throws {
+    let side: TwoHostTopology.Side = hosts.sides[number]
+    let directory: URL = ScenarioRun.newDirectory()
+    let program: String = try options.program ?? DaemonPair.path(of: "weftd")
+    run.atEnd { try? FileManager.default.removeItem(at: directory) }
+    try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+    let password: String = directory.path + "/password"
+    _ = FileManager.default.createFile(
+      atPath: password, contents: Data("this one is not secret at all".utf8),
+      attributes: [.posixPermissions: 0o600])
+    let remote: String =
+      options.isOverIPv6 ? Tunnel.ipv6(side.tunnel.remote) : "\(side.tunnel.remote)"
+    let file: URL = directory.appending(path: "weft.toml")
+    let text: String = """
+      \(options.datapath.map { "datapath = '\($0)'" } ?? "")
+      [underlay]
+      interface = "port1"
+      \(options.underlayMode.map { "mode = '\($0)'" } ?? "")
+      [workers]
+      cores = [\(core)]
+      [api]
+      socket = "\(directory.path)/weft.sock"
+      [mesh]
+      name = "02:00:00:00:00:0\(number + 1)"
+      \(number == 0 ? "" : "peers = ['\(remote)']")
+      \(options.isEncrypted ? "password_file = '\(password)'" : "")
+      \(options.sections)
+
+      """
+    try Data(text.utf8).write(to: file)
+    try side.host.configure { (netlink) throws(HostNetworkError) in
+      try netlink.change(try netlink.index(of: "lo"), .up)
+    }
+    try self.init(program, in: directory, on: side.host, run)
+  }
+
+  /// Starts the same program with the same files, after `stop`.
+  convenience init(succeeding former: LabDaemon) throws {
+    try self.init(former.program, in: former.directory, on: former.host, former.run)
+  }
+
+  private init(
+    _ program: String, in directory: URL, on host: LabNamespace, _ run: ScenarioRun
+  ) throws {
+    (self.program, self.directory, self.host, self.run) = (program, directory, host, run)
+    let beside: String = URL(filePath: program).deletingLastPathComponent().path + "/weft"
+    client =
+      FileManager.default.isExecutableFile(atPath: beside)
+      ? beside : try DaemonPair.path(of: "weft")
+    let process = try LabProcess(
+      "weftd", [program, "--config", directory.path + "/weft.toml"], in: host)
+    run.atEnd { process.end() }
+    self.process = process
+    try process.wait(until: "answers", in: run) { api.isServed() }
+  }
+
+  var api: ControlClient { ControlClient(socketPath: directory.path + "/weft.sock") }
+
+  /// The file of its store.
+  var storePath: String { directory.path + "/weft.db" }
+
+  /// Sends it a signal, and waits until it has ended; its files stay.
+  func stop(by signal: Int32) throws(ScenarioError) {
+    guard process.end(by: signal, seconds: 60) else {
+      throw ScenarioError(.failed, "weftd did not exit; last output: \(process.lastLines)")
+    }
+  }
+
+  /// Waits until frames can pass to the other host.
+  func awaitPeer() throws {
+    try process.wait(until: "finds the other one", in: run) { try connection() != nil }
+  }
+
+  /// How frames pass to the other host; nil if they do not.
+  func connection() throws -> ConnectionReport? {
+    let all: [ConnectionReport] = try query(["status", "connections"])
+    return all.first { $0.state == .established }
+  }
+
+  /// Its status, once the frames in it add up.
+  func balancedStatus() throws -> StatusReport {
+    var status: StatusReport = try query(["status"])
+    try process.wait(until: "accounts for all frames", or: .failed, in: run) {
+      if !status.frames.balanced { status = try query(["status"]) }
+      return status.frames.balanced
+    }
+    return status
+  }
+
+  /// Attaches a container as `weft attach` does.
+  func attach(_ container: LabNamespace, as address: IPv4Address, isIsolated: Bool = false) throws {
+    let options: [String] = isIsolated ? ["--isolation"] : []
+    try command(["attach", "--netns", container.path, "\(address)/12"] + options)
+  }
+
+  /// Runs `weft` with these words, and gives what it has printed.
+  @discardableResult
+  func command(_ words: [String]) throws -> String {
+    try run.check()
+    return try host.output(of: [client] + words + ["--socket", directory.path + "/weft.sock"])
+  }
+
+  private func query<Answer: Decodable>(_ words: [String]) throws -> Answer {
+    try JSONCoding.decode(Answer.self, from: Data(try command(words + ["--json"]).utf8))
+  }
+
+  /// Ends it and removes what it left; once more does nothing.
+  func end() {
+    process.end()
+    try? FileManager.default.removeItem(at: directory)
+  }
+}

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CLaboratory
+import Foundation
+import Glibc
+import Inet
+import Synchronization
+
+/// Small datagrams or requests by TCP from one room to another and back, one at a time.
+final class RoundTripProbe: Sendable {
+  private let asker: LabNamespace
+  private let answerer: LabNamespace
+  private let cores: BenchmarkCores?
+  /// Whether both ends go before all ordinary threads of their cores.
+  private let goesFirst: Bool
+  private let run: ScenarioRun
+  private let question: Int32
+  private let answer: Int32
+
+  private static let port: UInt16 = 7
+  /// Ethernet, IPv4 and UDP headers.
+  static let headersLength = 14 + 20 + 8
+
+  /// Opens a UDP socket in each container.
+  ///
+  /// Both ends go first, so that a worker that spins on the same core does not keep them waiting.
+  init(between hosts: TwoHostTopology, cores: BenchmarkCores, in run: ScenarioRun) throws {
+    (asker, answerer, goesFirst) = (hosts.sides[0].container, hosts.sides[1].container, true)
+    self.cores = cores
+    self.run = run
+    let sockets = try hosts.sides.enumerated().map { number, side in
+      let (local, remote) = (side.address.bits, hosts.sides[1 - number].address.bits)
+      return try side.container.visit {
+        claboratory_open_datagrams(local, remote, RoundTripProbe.port)
+      }
+    }
+    (question, answer) = (sockets[0], sockets[1])
+    guard question >= 0, answer >= 0 else {
+      throw ScenarioError(.failed, "latency: the datagrams' sockets cannot be opened")
+    }
+  }
+
+  /// Opens a TCP connection, whose ends are ordinary threads.
+  init(along course: TCPTestStream.Parameters, in run: ScenarioRun) throws {
+    let listener: Int32 = try course.listen()
+    defer { Glibc.close(listener) }
+    let connected: Int32 = try course.from.netns.visit { try course.connect() }
+    do {
+      answer = try TCPTestStream.accept(at: listener, in: run)
+    } catch {
+      Glibc.close(connected)
+      throw error
+    }
+    question = connected
+    (asker, answerer, goesFirst) = (course.from.netns, course.to.netns, false)
+    (cores, self.run) = (course.cores, run)
+  }
+
+  /// The median of round trips with `length` bytes of payload, in microseconds; the progress has
+  /// more, under `name`.
+  func sample(of name: String, length: Int, pause: Double, seconds: Double) throws -> Sample {
+    // The first ones find a port that was just opened, and cold memory.
+    _ = try times(length: UInt32(length), pause: 0, seconds: min(0.1, seconds))
+    let processor = ProcessorTimes.now()
+    let times = try times(length: UInt32(length), pause: pause, seconds: seconds)
+    let cpuSeconds = processor.flatMap { ProcessorTimes.now()?.since($0).busySeconds }
+    let count = times.nanoseconds.count
+    var sample = Sample(
+      frames: count, seconds: seconds, cpuSeconds: cpuSeconds, lost: times.sent - count)
+    sample.value = (times.median ?? 0) / 1000
+    run.report(
+      "  \(name): \(count) round trips, median \(figure(sample.value ?? 0)) µs, "
+        + "99 of 100 within \(figure((times.within(0.99) ?? 0) / 1000)) µs")
+    return sample
+  }
+
+  /// Sends `length` bytes for this long, at least 16 times, with a pause in between, and gives how
+  /// long each was under way there and back; those that were lost are not among them.
+  private func times(length: UInt32, pause: Double, seconds: Double) throws -> Times {
+    let ending = AtomicFlag()
+    let (question, answer, goesFirst, run) = (self.question, self.answer, self.goesFirst, self.run)
+    let echo = PinnedTask(in: answerer, core: cores?.worker) {
+      if goesFirst { _ = claboratory_go_first() }
+      while !ending.isSet, !run.interruption.isRequested {
+        let count = claboratory_echo(answer, Stopwatch.now + 50_000_000)
+        guard count >= 0 else { throw RoundTripProbe.error("echo", count) }
+      }
+    }
+    let asking = PinnedTask(in: asker, core: cores?.generator) {
+      if goesFirst { _ = claboratory_go_first() }
+      return try RoundTripProbe.query(question, length, pause: pause, seconds: seconds, in: run)
+    }
+    let result = Result { try asking.wait() }
+    ending.set()
+    try echo.wait()
+    return try result.get()
+  }
+
+  private static func query(
+    _ socket: Int32, _ length: UInt32, pause: Double, seconds: Double, in run: ScenarioRun
+  ) throws -> Times {
+    var times = Times()
+    let end = Stopwatch.now + UInt64(seconds * 1e9)
+    while Stopwatch.now < end || times.sent < 16 {
+      try run.check()
+      if pause > 0 { usleep(UInt32(pause * 1e6)) }
+      times.sent += 1
+      let time = claboratory_ping(socket, UInt64(times.sent), length)
+      if time == -Int64(ETIMEDOUT) { continue }
+      guard time >= 0 else { throw error("send", time) }
+      times.nanoseconds.append(Double(time))
+    }
+    return times
+  }
+
+  private static func error(_ call: String, _ result: Int64) -> ScenarioError {
+    ScenarioError(.failed, "round trip: \(call): errno \(-result)")
+  }
+
+  func close() {
+    Glibc.close(question)
+    Glibc.close(answer)
+  }
+}
+
+extension RoundTripProbe {
+  /// How long datagrams took.
+  struct Times: Equatable, Sendable {
+    /// Datagrams sent.
+    var sent = 0
+    /// How long those took that came back.
+    var nanoseconds: [Double] = []
+
+    /// The middle one; nil if none came back.
+    var median: Double? { SampleStatistics(nanoseconds)?.median }
+
+    /// The time within which this share of them came back; nil if none did.
+    func within(_ share: Double) -> Double? {
+      let sorted = nanoseconds.sorted()
+      guard !sorted.isEmpty else { return nil }
+      return sorted[min(sorted.count - 1, Int(Double(sorted.count) * share))]
+    }
+  }
+}
+
+/// Says once, from one thread to another, that something is over.
+private final class AtomicFlag: Sendable {
+  private let value = Atomic<Bool>(false)
+
+  var isSet: Bool { value.load(ordering: .relaxed) }
+
+  func set() { value.store(true, ordering: .relaxed) }
+}

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// Streams through whole daemons and through a competitor, in turn.
+struct DaemonStreamBenchmark {
+  /// The variable of the environment with the path of `other-build`.
+  static let otherBuild: String = "WEFT_OTHER_WEFTD"
+  /// Bytes of a request, and of its response.
+  static let requestLength: Int = 64
+
+  private let plan: ScenarioPlan
+  private let testCase: StreamTestCase
+  private let run: ScenarioRun
+
+  private var setting: StreamSetting { testCase.setting }
+
+  /// Measures each path beside each competitor of the plan that has it, or alone.
+  static func measures(
+    _ plan: ScenarioPlan, _ setting: StreamSetting, in run: ScenarioRun
+  ) throws -> [BenchmarkResult] {
+    let competitors: [StreamCompetitor] = plan.against.compactMap { StreamCompetitor(rawValue: $0) }
+    // What is missing is told before anything has taken its time.
+    if let program = setting.program, !FileManager.default.isExecutableFile(atPath: program) {
+      throw ScenarioError(.unavailable, "--weftd: \(program) is not executable; accepted: a weftd")
+    }
+    if competitors.contains(.otherBuild) { _ = try otherProgram() }
+    let version: String? = competitors.contains(.wireGuard) ? try WireGuardGo.find().version() : nil
+    if let version { run.report("wireguard-go is version \(version)") }
+    return try setting.testCases(against: competitors).flatMap { testCase in
+      try DaemonStreamBenchmark(plan: plan, testCase: testCase, run: run).measures().map { found in
+        var measure: BenchmarkResult = found
+        if testCase.competitor == .wireGuard { measure.theirVersion = version }
+        return measure
+      }
+    }
+  }
+
+  /// The path of `other-build`.
+  static func otherProgram() throws(ScenarioError) -> String {
+    guard let path = ProcessInfo.processInfo.environment[otherBuild],
+      FileManager.default.isExecutableFile(atPath: path)
+    else {
+      throw ScenarioError(.unavailable, "\"other-build\": set \(otherBuild) to the path of a weftd")
+    }
+    return URL(filePath: path).path
+  }
+
+  /// Ours, if there is no `competitor`.
+  private func install(_ competitor: StreamCompetitor?) throws -> EndToEndTestbed {
+    let ours: String? = setting.program.map { URL(filePath: $0).path }
+    let kind: EndToEndTestbed.Kind =
+      switch competitor {
+      case nil: daemons(ours, setting.datapaths)
+      case .engine: daemons(ours, [.engine])
+      case .otherBuild: daemons(try Self.otherProgram(), setting.datapaths)
+      case .kernelVXLAN, .kernelBridge: .kernel
+      case .wireGuard: .wireGuard
+      }
+    return try EndToEndTestbed(competitor?.rawValue ?? "weft", kind, testCase, in: run)
+  }
+
+  private func daemons(_ program: String?, _ datapaths: [StreamDatapath]) -> EndToEndTestbed.Kind {
+    .weftd(
+      [0, datapaths.count - 1].map { number in
+        var options: LabDaemon.Options = .init(program: program, isEncrypted: setting.isEncrypted)
+        options.isOverIPv6 = setting.ipv6?.isOutside == true
+        switch datapaths[number] {
+        case .automatic: break
+        case .engine: options.datapath = "engine"
+        case .xdpUnderlay: (options.datapath, options.underlayMode) = ("automatic", "xdp")
+        }
+        return options
+      })
+  }
+
+  private func measures() throws -> [BenchmarkResult] {
+    let ours: EndToEndTestbed = try install(nil)
+    defer { ours.close() }
+    let theirs: EndToEndTestbed? = try testCase.competitor.map { try install($0) }
+    defer { theirs?.close() }
+    let sides: [EndToEndTestbed] = [ours, theirs].compactMap { $0 }
+    // Meanwhile stations are learned, and hosts settle on an overlay.
+    run.report("warming up")
+    for side in sides { _ = try streams(side, count: 1, seconds: min(plan.seconds, 2)) }
+    let longest: BenchmarkResult.ValuePair? = try longestPacket(ours).map { length in
+      BenchmarkResult.ValuePair(ours: length, theirs: try theirs.flatMap { try longestPacket($0) })
+    }
+    let measures: [BenchmarkResult] = try setting.counts.map { count in
+      let subject: PairedBenchmark.Parameters = .init(
+        name: testCase.name(count: count), against: testCase.competitor?.rawValue,
+        unit: setting.isRoundTrip ? .microseconds : .bytesPerSecond)
+      func sampler(_ side: EndToEndTestbed) -> () throws -> Sample {
+        if setting.isRoundTrip { return { try roundTrips(side) } }
+        return { try streams(side, count: count, seconds: plan.seconds) }
+      }
+      var measure: BenchmarkResult = try PairedBenchmark(subject: subject, count: plan.pairs)
+        .measure(in: run, ours: sampler(ours), theirs: theirs.map(sampler))
+      measure.longestPacket = longest
+      return measure
+    }
+    for side in sides {
+      for (number, account) in try side.accounts().enumerated() {
+        run.report("\(side.hosts.name), host \(number + 1): \(account)")
+      }
+    }
+    return measures
+  }
+
+  /// Bytes of the longest packet of a stream at the receiving host's end of a wire, after its GRO;
+  /// nil without a wire between hosts, and where AF_XDP takes the packets before.
+  ///
+  /// It has a stream of its own, as a tap costs time. Throws if the wire is none.
+  private func longestPacket(_ side: EndToEndTestbed) throws -> Double? {
+    guard testCase.path == .overlay, setting.link == .wire, !setting.isRoundTrip,
+      side.isReceivedByTheKernel
+    else { return nil }
+    let fullFrame: Int = side.hosts.sides[0].tunnel.wireMTU + 14
+    // On a busy machine the time may be over before the stream is under way.
+    for _ in 0..<20 {
+      let end: UInt64 = Stopwatch.now + 300_000_000
+      let taps: [PacketTap] = side.hosts.sides.enumerated().map { number, host in
+        PacketTap(at: host, isOutgoing: number == 0, until: end)
+      }
+      let course: TCPTestStream.Parameters = try side.courses(count: 1)[0]
+      let outcome: TCPTestStream.Outcome =
+        try TCPTestStream(course, .init(begin: end, end: end), in: run).outcome()
+      let (sent, received): (Int, Int) = (try taps[0].longest(), try taps[1].longest())
+      guard sent <= fullFrame else {
+        throw ScenarioError(
+          .failed, "\(side.hosts.name): the wire took a packet of \(sent) bytes in one piece")
+      }
+      if outcome.received > 1_000_000, received > fullFrame / 2 { return Double(received) }
+    }
+    return nil
+  }
+
+  private func streams(_ side: EndToEndTestbed, count: Int, seconds: Double) throws -> Sample {
+    let begin: UInt64 = Stopwatch.now + UInt64(min(0.5, seconds / 2) * 1e9)
+    let timetable: TCPTestStream.Schedule = .init(begin: begin, end: begin + UInt64(seconds * 1e9))
+    let streams: [TCPTestStream] = try side.courses(count: count).map {
+      try TCPTestStream($0, timetable, in: run)
+    }
+    var sample = Sample(
+      frames: 0, seconds: seconds, cpuSeconds: try timetable.busySeconds(in: run))
+    var retransmissions: Int64 = 0
+    for stream in streams {
+      let outcome: TCPTestStream.Outcome = try stream.outcome()
+      sample.frames += Int(outcome.counted)
+      sample.lost += Int(outcome.sent - outcome.received)
+      retransmissions += outcome.retransmissions
+    }
+    run.report(
+      "  \(side.hosts.name): \(figure(sample.rate)) bytes/s, \(retransmissions) segments sent again"
+    )
+    return sample
+  }
+
+  private func roundTrips(_ side: EndToEndTestbed) throws -> Sample {
+    let echo = try RoundTripProbe(along: try side.courses(count: 1)[0], in: run)
+    defer { echo.close() }
+    return try echo.sample(
+      of: side.hosts.name, length: Self.requestLength, pause: 0, seconds: plan.seconds)
+  }
+}

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// A measure as a page says it.
+extension BenchmarkResult {
+  private static let titles: [String: String] = [
+    "stream.two-hosts.wire.x1": "TCP between containers, over a wire",
+    "stream.two-hosts.x1": "TCP between containers of two hosts",
+    "stream.one-host.x1": "TCP between containers of one host",
+    "stream.outward.x1": "TCP from a container to the world",
+    "stream.inward.x1": "TCP to a published port",
+    "stream.host.x1": "TCP from the host to its container",
+    "stream.two-hosts.encrypted.x1": "TCP, encrypted",
+    "stream.two-hosts.encrypted.round-trip": "Round trip, encrypted",
+    "encap.memif": "memif into VXLAN", "encap.dpdk": "vhost-user into VXLAN",
+    "loss.memif": "memif into VXLAN, 0.5 % lost", "loss.memif.none": "memif into VXLAN, none lost",
+    "encap": "AF_XDP into VXLAN", "pipeline.encapsulate": "A worker's encap",
+    "pipeline.decapsulate": "A worker's decap", "pipeline.local": "A worker's bridging",
+    "stream.two-hosts.x4": "TCP between two hosts, four streams",
+    "stream.two-hosts.both-ways.x1": "TCP between two hosts, both ways",
+    "decap.memif": "VXLAN into memif", "bridge.memif": "memif to memif",
+    "encap.memif.encrypted": "memif into VXLAN, encrypted",
+    "encap.memif.policy": "memif into VXLAN, under a policy", "decap.dpdk": "VXLAN into vhost-user",
+    "decap": "VXLAN into AF_XDP", "bridge": "AF_XDP to AF_XDP",
+    "loss": "AF_XDP into VXLAN, 0.5 % lost", "loss.none": "AF_XDP into VXLAN, none lost",
+    "loss.path": "The path, 0.5 % lost", "loss.path.none": "The path, none lost",
+    "workers.curve": "Encap without ports", "table.lookup": "A look-up",
+    "publish": "A change is published", "publish.cost": "A worker, under changes",
+    "idle": "An idle worker", "idle.daemon": "An idle daemon",
+    "connections.service": "Connections to a service", "connections.policy": "TCP under a policy",
+    "connections.service-stream": "TCP through a service",
+    "connections.decision": "A decision by 1,000 rules",
+    "names": "Queries", "names.p99": "A query at half that load, p99",
+    "addresses": "An allocation", "addresses.net": "An allocation, less an idle request",
+    "addresses.crowd": "Allocations for 64 callers",
+    "crowd.stop": "A stream's pause, stop and start", "crowd.kill": "A stream's pause, kill -9",
+  ]
+
+  private static let competitors: [String: String] = [
+    "kernel-vxlan": "kernel VXLAN", "kernel-vxlan-rps": "kernel VXLAN with RPS",
+    "kernel-bridge": "kernel bridge", "ovs-dpdk": "OVS-DPDK",
+    "plain": "Weft without", "few": "Weft with 1,000", "sqlite": "a bare durable write",
+    "iptables": "DNAT on Weft", "c-probe": "plain C",
+  ]
+
+  /// Whether it is compared with something that could take Weft's place, and not with a yardstick.
+  var hasRealCompetitor: Bool {
+    let yardsticks: Set<String> = [
+      "plain", "few", "sqlite", "c-probe", "one-worker", "alone", "libsodium",
+    ]
+    return against.map { !yardsticks.contains($0) } ?? false && !name.hasPrefix("publish")
+  }
+
+  /// What was measured, without the competitor.
+  var title: String {
+    var alone: BenchmarkResult = self
+    (alone.name, alone.against) = (Self.titles[name] ?? partTitle ?? name, nil)
+    alone.entries = nil
+    let size: String = entries.map { ", \($0) \(entriesWord)" } ?? ""
+    return alone.subject + size
+  }
+
+  private var partTitle: String? {
+    if let match = name.wholeMatch(of: /(seal|open)-(.+)/) {
+      return "\(match.1 == "seal" ? "Encrypting" : "Decrypting") by \(match.2)"
+    }
+    return stage.map { "Stage \($0)" }
+      ?? latencyPoint.map { "Latency at \($0.load) %, \($0.percentile)" }
+  }
+
+  /// The competitor's name for people; empty without one.
+  var competitor: String {
+    guard let against else { return "" }
+    if name == "connections.service", against == "kernel-vxlan" { return "DNAT on kernel VXLAN" }
+    let isInClear: Bool = name.contains("encrypted") && against.hasPrefix("kernel")
+    return (Self.competitors[against] ?? against) + (isInClear ? ", in clear" : "")
+  }
+
+  /// The unit in which people say its figures, and how many of `unit` that is.
+  var shownUnit: (name: String, size: Double) {
+    switch Unit(rawValue: unit) {
+    case .bytesPerSecond: ("Gbit/s", 1e9 / 8)
+    case .framesPerSecond: ("Mframes/s", 1e6)
+    case .connectionsPerSecond, .queriesPerSecond, .requestsPerSecond: ("k " + unit, 1e3)
+    default: (unit, 1)
+    }
+  }
+
+  /// One of its figures, with that unit.
+  func shown(_ value: Double) -> String { "\(digits(value / shownUnit.size)) \(shownUnit.name)" }
+
+  /// How many cores the whole machine had busy for each side; nil if nobody looked.
+  var busyCores: ValuePair? {
+    guard !isSmallerBetter, name != "names", let spent = perCPUSecond else { return nil }
+    return ValuePair(
+      ours: ours / spent.ours, theirs: theirs.flatMap { rate in spent.theirs.map { rate / $0 } })
+  }
+}
+
+/// A number with three digits that count.
+func digits(_ value: Double) -> String {
+  String(format: abs(value) >= 100 ? "%.0f" : abs(value) >= 10 ? "%.1f" : "%.2f", value)
+}

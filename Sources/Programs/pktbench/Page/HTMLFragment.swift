@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// A piece of HTML, in which whatever is put in as a string stays text, as results come from files.
+struct HTMLFragment: ExpressibleByStringInterpolation {
+  struct StringInterpolation: StringInterpolationProtocol {
+    fileprivate var source: String = ""
+
+    init(literalCapacity: Int, interpolationCount: Int) {}
+
+    mutating func appendLiteral(_ literal: String) { source += literal }
+
+    mutating func appendInterpolation(_ text: String) {
+      for scalar in text.unicodeScalars {
+        if "<>&\"'".unicodeScalars.contains(scalar) || scalar.value < 32 {
+          source += "&#\(scalar.value);"
+        } else {
+          source.unicodeScalars.append(scalar)
+        }
+      }
+    }
+
+    /// A length or a place, to a tenth.
+    mutating func appendInterpolation(_ number: Double) {
+      source += String(format: "%.1f", number.isFinite ? number : 0)
+    }
+
+    mutating func appendInterpolation(markup: HTMLFragment) { source += markup.source }
+
+    mutating func appendInterpolation(markup pieces: [HTMLFragment]) {
+      source += pieces.map(\.source).joined(separator: "\n")
+    }
+  }
+
+  let source: String
+
+  init(stringLiteral source: String) { self.source = source }
+  init(stringInterpolation: StringInterpolation) { source = stringInterpolation.source }
+}

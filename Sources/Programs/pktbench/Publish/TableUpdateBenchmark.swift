@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CLinux
+import CLaboratory
+import Forwarding
+import Foundation
+import Inet
+import Synchronization
+import Tables
+
+/// A published table in which stations move.
+struct TableUpdateBenchmark: ~Copyable {
+  private let workload: LookupWorkload
+  private var table: MACLookupBenchmark
+  private var random = SeededRandom(seed: 2)
+  private var round = 0
+
+  /// Changes that are timed together.
+  static let count = 64
+
+  /// Publishes a table of this many stations.
+  init(entries: Int) throws {
+    workload = LookupWorkload(entries: entries, seed: 1)
+    table = try MACLookupBenchmark(workload)
+  }
+
+  /// Bytes of all pages of the snapshot.
+  var length: Int { table.length }
+
+  /// Begins to read on another core, as worker 1.
+  func startReader(core: Int) -> BusySnapshotReader {
+    BusySnapshotReader(
+      memory: table.memory, keys: workload.stations.prefix(4096).map(SnapshotKey.station),
+      core: core)
+  }
+
+  /// Moves stations for this long, one with each publication.
+  mutating func publish(seconds: Double, in run: ScenarioRun) throws -> Sample {
+    try MedianTimer.measure(seconds: seconds, items: TableUpdateBenchmark.count, in: run) {
+      for _ in 0..<TableUpdateBenchmark.count {
+        let number = random.number(below: workload.stations.count)
+        round &+= 1
+        table.move(number, mac: workload.stations[number], round: round)
+      }
+    }
+  }
+}
+
+/// Reads snapshots without pause, as a worker does that has much to do.
+final class BusySnapshotReader: Sendable {
+  private let isStopping = Atomic<Bool>(false)
+  private let hasEnded = DispatchSemaphore(value: 0)
+
+  init(memory: SnapshotMemory, keys: [UInt64], core: Int) {
+    let hasBegun = DispatchSemaphore(value: 0)
+    Thread { [self] in
+      _ = clinux_pin_thread(UInt32(core))
+      let reader = SnapshotReader(memory: memory, worker: 1)
+      reader.goOnline()
+      hasBegun.signal()
+      var next = 0
+      while !isStopping.load(ordering: .relaxed) {
+        let stations = reader.refresh().stations
+        for _ in 0..<64 {
+          next = (next + 1) % keys.count
+          _ = stations.value(for: keys[next])
+        }
+      }
+      reader.goOffline()
+      hasEnded.signal()
+    }.start()
+    hasBegun.wait()
+  }
+
+  /// Waits until nothing is read any more.
+  func end() {
+    isStopping.store(true, ordering: .relaxed)
+    hasEnded.wait()
+  }
+}
+
+/// The competitor `copy`: two blocks of memory.
+final class MemcpyBaseline {
+  private let handle: UInt64
+
+  init(length: Int) throws {
+    handle = cprobe_make_copier(UInt64(length))
+    guard handle != 0 else {
+      throw ScenarioError(.unavailable, "there is no memory for two copies of \(length) bytes")
+    }
+  }
+
+  deinit {
+    if handle != 0 { cprobe_free_copier(handle) }
+  }
+
+  /// Copies for this long, all of it each time.
+  func copy(seconds: Double, in run: ScenarioRun) throws -> Sample {
+    try MedianTimer.measure(seconds: seconds, items: 1, in: run) { cprobe_copy(handle) }
+  }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import Inet
+import Reports
+
+/// Gives addresses to a plugin that makes the interface itself.
+struct IPAMPlugin {
+  private let invocation: CNIInvocation
+  private let client: ControlClient
+
+  init(_ invocation: CNIInvocation) {
+    self.invocation = invocation
+    client = ControlClient(socketPath: invocation.socket)
+  }
+
+  /// Does what is asked; returns what is to be printed.
+  func run() throws(PluginError) -> String? {
+    switch invocation.command {
+    case .add: return try add().written()
+    case .delete: try release(invocation.attachmentID)
+    case .check: try check()
+    case .status: try client.checkService(withAddresses: true)
+    case .collect:
+      let known = try client.addressesByHolder().keys.compactMap(attachmentID)
+      try invocation.validAttachments().sweep(known, release)
+    }
+    return nil
+  }
+
+  /// By what addresses are kept; with the network, as `GC` is about one of them.
+  private func holder(_ attachmentID: CNIAttachmentID) -> String {
+    "cni \(attachmentID) \(invocation.network)"
+  }
+
+  private func attachmentID(_ holder: String) -> CNIAttachmentID? {
+    let attachmentID = CNIAttachmentID(words: holder.split(separator: " ").dropFirst().dropLast())
+    return attachmentID.map(self.holder) == holder ? attachmentID : nil
+  }
+
+  private func add() throws(PluginError) -> CNIResult {
+    let (subnet, gateway) = (try invocation.subnet(), try invocation.gateway())
+    let holder = holder(invocation.attachmentID)
+    var addresses = try invocation.wantedAddresses(client)
+    let isNew = try client.addressesByHolder()[holder] == nil
+    do throws(ControlClientError) {
+      for prefix in addresses { try client.call(API.claim, (holder, prefix)) }
+      if addresses.isEmpty, let subnet {
+        addresses = try client.call(API.allocateInSubnet, (holder, subnet))
+      } else if addresses.isEmpty {
+        addresses = try client.call(API.allocate, holder)
+      }
+    } catch {
+      if isNew { try? release(invocation.attachmentID) }
+      throw PluginError(error)
+    }
+    var result = CNIResult(cniVersion: invocation.version)
+    result.ips = CNIResult.addresses(
+      addresses, gateway: gateway, alsoIn: try? client.call(API.allocation).ipv6Prefix,
+      interface: nil,
+      for: invocation.version)
+    result.routes = invocation.configuration.ipam?.routes
+    result.dns = invocation.configuration.dns
+    return result
+  }
+
+  private func release(_ attachmentID: CNIAttachmentID) throws(PluginError) {
+    do { try client.call(API.release, holder(attachmentID)) } catch {
+      // It had none, or never got as far.
+      if case .refused(status: 400, _) = error { return }
+      throw PluginError(error)
+    }
+  }
+
+  private func check() throws(PluginError) {
+    guard let held = try client.addressesByHolder()[holder(invocation.attachmentID)] else {
+      throw PluginError(
+        .changed, "\(invocation.attachmentID) has no address: restart the container")
+    }
+    try invocation.checkEarlierAddresses(areAmong: held)
+  }
+}

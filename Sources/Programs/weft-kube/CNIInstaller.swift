@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+
+/// Puts weft-cni and its list of plugins where the host's runtime looks for them.
+struct CNIInstaller {
+  private static let listName: String = "10-weft.conflist"
+
+  private let program: String
+  private let list: String
+  private let programDirectory: String
+  private let listDirectory: String
+  private var hasList: Bool = false
+  /// When a list that could not be written is tried again.
+  private var next: ContinuousClock.Instant?
+
+  init(_ settings: Settings) {
+    program = settings["WEFT_CNI_PROGRAM"] ?? "/usr/bin/weft-cni"
+    list = settings["WEFT_CNI_LIST"] ?? "/usr/share/weft/\(Self.listName)"
+    programDirectory = settings["WEFT_CNI_BIN_DIR"] ?? "/host/cni/bin"
+    listDirectory = settings["WEFT_CNI_CONF_DIR"] ?? "/host/cni/net.d"
+  }
+
+  /// The runtime does not call it before there is the list.
+  func installProgram() throws(KubeError) {
+    try copy(program, to: "\(programDirectory)/weft-cni", mode: 0o755)
+    for problem in problems { Log.warning(problem) }
+  }
+
+  /// Installs the list once weftd knows the policies: a pod that started sooner would be open.
+  mutating func runIfDue(to sender: ClusterStateSender, at now: ContinuousClock.Instant) {
+    guard !hasList, sender.hasDelivered, now >= next ?? now else { return }
+    do {
+      try copy(list, to: "\(listDirectory)/\(Self.listName)", mode: 0o644)
+      hasList = true
+    } catch {
+      Log.warning("\(error); a new node gets no pods until then")
+      next = now + .seconds(30)
+    }
+  }
+
+  /// Takes both off the host, the list first.
+  func remove() throws(KubeError) {
+    for path in ["\(listDirectory)/\(Self.listName)", "\(programDirectory)/weft-cni"] {
+      try SystemCalls.remove(path)
+    }
+  }
+
+  /// What else on the host keeps pods from getting their network.
+  var problems: [String] {
+    struct ConfigList: Decodable {
+      struct Plugin: Decodable { let type: String }
+      let plugins: [Plugin]
+    }
+    let files = FileManager.default
+    let plugins =
+      (try? JSONDecoder().decode(ConfigList.self, from: SystemCalls.read(list)))?.plugins ?? []
+    let missing = plugins.map(\.type).filter {
+      !files.fileExists(atPath: "\(programDirectory)/\($0)")
+    }
+    let earlier = ((try? files.contentsOfDirectory(atPath: listDirectory)) ?? []).filter { name in
+      name < Self.listName && [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
+    }
+    return missing.map { "the host has no plugin \($0): install the CNI reference plugins" }
+      + earlier.map {
+        "container runtimes will use \($0) instead of \(Self.listName): remove it from the host"
+      }
+  }
+
+  private func copy(_ source: String, to target: String, mode: UInt32) throws(KubeError) {
+    try SystemCalls.replace(target, with: SystemCalls.read(source), mode: mode)
+    Log.info("installed \(target)")
+  }
+}

@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Policy
+import Reports
+
+/// All that policies and services are made of, kept current, and what has changed of it.
+struct ClusterCache {
+  /// What weftd may have otherwise than it is, by key.
+  private struct DirtyKeys {
+    var pods: Set<String> = []
+    var namespaces: Set<String> = []
+    var policies: Set<String> = []
+    var services: Set<String> = []
+    var hasNode: Bool = false
+  }
+
+  private let node: String
+  private let replacesProxy: Bool
+  private var nodeWatch: ResourceWatcher<ClusterNode>
+  private var namespaces: ResourceWatcher<NamespaceObject>
+  private var policies: ResourceWatcher<NetworkPolicy>
+  private var pods: ResourceWatcher<PodObject>
+  private var services: ResourceWatcher<ServiceObject>
+  private var slices: ResourceWatcher<EndpointSliceObject>
+  /// The keys of the pods whose status shows an address.
+  private var claims: [IPv4Address: [String]] = [:]
+  /// The keys of slices, by that of their Service.
+  private var owned: [String: [String]] = [:]
+  private var pending = DirtyKeys()
+
+  init(_ server: KubernetesClient, _ settings: Settings) throws(KubeError) {
+    (node, replacesProxy) = (try settings.nodeName(), try settings.replacesProxy())
+    (namespaces, policies, pods) = (
+      ResourceWatcher(server), ResourceWatcher(server), ResourceWatcher(server)
+    )
+    (services, slices, nodeWatch) = (
+      ResourceWatcher(server), ResourceWatcher(server), ResourceWatcher(server)
+    )
+  }
+
+  /// By name; nil until they are listed.
+  var nodes: [String: ClusterNode]? { nodeWatch.objects }
+
+  /// Whether everything is listed: a part would open or close what the whole does not.
+  var isListed: Bool {
+    nodes != nil && namespaces.objects != nil && policies.objects != nil && pods.objects != nil
+      && services.objects != nil && slices.objects != nil
+  }
+
+  /// Whether a change in the cluster would be heard of now.
+  var isWatching: Bool {
+    nodeWatch.isWatching && namespaces.isWatching && policies.isWatching && pods.isWatching
+      && services.isWatching && slices.isWatching
+  }
+
+  /// Whether `takeChange` has something.
+  var hasChanged: Bool {
+    !pending.pods.isEmpty || !pending.namespaces.isEmpty || !pending.policies.isEmpty
+      || !pending.services.isEmpty || pending.hasNode
+  }
+
+  /// Those that `advance` reads.
+  var transfers: [any HTTPTransfer] {
+    [
+      policies.isWatching ? pods.transfer : nil, policies.transfer, namespaces.transfer,
+      services.transfer, slices.transfer, nodeWatch.transfer,
+    ].compactMap(\.self)
+  }
+
+  /// Takes in what has happened; returns whether more may be there.
+  mutating func advance(at now: ContinuousClock.Instant) -> Bool {
+    let (wasWatching, own) = (policies.isWatching, nodes?[node]?.facts)
+    // Policies after pods, and no pods while policies are not watched: a pod must not be known
+    // before a policy that was made earlier.
+    let progress: [Bool] = [
+      wasWatching ? pods.advance(at: now) : false, policies.advance(at: now),
+      namespaces.advance(at: now), services.advance(at: now), slices.advance(at: now),
+      nodeWatch.advance(at: now), policies.isWatching && !wasWatching,
+    ]
+    recordPods()
+    recordServices()
+    pending.policies.formUnion(policies.takeChanges().keys)
+    if !nodeWatch.takeChanges().isEmpty, nodes?[node]?.facts != own { pending.hasNode = true }
+    return progress.contains(true)
+  }
+
+  /// Nil until everything is listed.
+  func state() -> KubernetesState? {
+    guard isListed else { return nil }
+    var state = KubernetesState()
+    (state.replacesProxy, state.node) = (replacesProxy, nodes?[node]?.facts)
+    state.namespaces = namespaces.objects?.mapValues { $0.metadata.labels ?? [:] } ?? [:]
+    state.policies = policies.objects?.sorted { $0.key < $1.key }.map(\.value) ?? []
+    state.pods = pods.objects?.keys.sorted().compactMap(workload) ?? []
+    state.services = services.objects?.keys.sorted().compactMap(service) ?? []
+    return state
+  }
+
+  /// What has changed since the last call, or since `forgetChanges`.
+  mutating func takeChange() -> KubernetesDelta {
+    func values<Value>(_ keys: Set<String>, _ value: (String) -> Value?) -> [String: Value?] {
+      Dictionary(uniqueKeysWithValues: keys.map { ($0, value($0)) })
+    }
+    var change = KubernetesDelta()
+    change.pods = values(pending.pods, workload)
+    change.services = values(pending.services, service)
+    change.policies = values(pending.policies) { policies.objects?[$0] }
+    change.namespaces = values(pending.namespaces) { name in
+      namespaces.objects?[name].map { $0.metadata.labels ?? [:] }
+    }
+    if pending.hasNode { change.node = nodes?[node]?.facts }
+    forgetChanges()
+    return change
+  }
+
+  /// The whole state is what is told next.
+  mutating func forgetChanges() { pending = DirtyKeys() }
+
+  // MARK: Pods
+
+  private mutating func recordPods() {
+    for (key, old) in pods.takeChanges() {
+      let (before, now) = (old?.workload, pods.objects?[key]?.workload)
+      for address in before?.addresses ?? [] { Self.remove(key, from: &claims, at: address) }
+      for address in now?.addresses ?? [] { claims[address, default: []].append(key) }
+      if before != nil || now != nil { pending.pods.insert(key) }
+      // Others may have won or lost an address by it.
+      for address in (before?.addresses ?? []) + (now?.addresses ?? []) {
+        pending.pods.formUnion(claims[address] ?? [])
+      }
+    }
+    let changes: [String: NamespaceObject?] = namespaces.takeChanges()
+    pending.namespaces.formUnion(changes.keys)
+    let turned = Set(changes.filter { $1 == nil || namespaces.objects?[$0] == nil }.keys)
+    guard !turned.isEmpty else { return }
+    for (key, pod) in pods.objects ?? [:] where turned.contains(pod.metadata.namespace ?? "") {
+      pending.pods.insert(key)
+    }
+  }
+
+  private func workload(_ key: String) -> Workload? {
+    // Without the labels of its namespace a pod would pass a `NotIn`.
+    guard let pod = pods.objects?[key], pod.spec.nodeName != nil, var workload = pod.workload,
+      namespaces.objects?[workload.namespace] != nil
+    else { return nil }
+    workload.addresses.removeAll { address in
+      claims[address]?.contains { other in
+        guard other != key, let rival = pods.objects?[other] else { return false }
+        return rival.claim == pod.claim ? other > key : rival.claim > pod.claim
+      } == true
+    }
+    return workload
+  }
+
+  // MARK: Services
+
+  private mutating func recordServices() {
+    pending.services.formUnion(services.takeChanges().keys)
+    for (key, old) in slices.takeChanges() {
+      let (before, now) = (old?.owner, slices.objects?[key]?.owner)
+      if let before { Self.remove(key, from: &owned, at: before) }
+      if let now { owned[now, default: []].append(key) }
+      pending.services.formUnion([before, now].compactMap(\.self))
+    }
+  }
+
+  private func service(_ key: String) -> KubernetesService? {
+    let own: [EndpointSliceObject] = (owned[key] ?? []).sorted().compactMap { slices.objects?[$0] }
+    return services.objects?[key]?.service(with: own, at: node)
+  }
+
+  private static func remove<Place>(
+    _ key: String, from index: inout [Place: [String]], at place: Place
+  ) {
+    index[place]?.removeAll { $0 == key }
+    if index[place]?.isEmpty == true { index[place] = nil }
+  }
+}

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Reports
+
+/// The configuration of the weftd of one node.
+struct DaemonConfigFile {
+  /// Values in TOML, by section and key; the top of the file has no name.
+  private var sections: [String: [String: String]] = [:]
+  private let otherPeers: [String]
+
+  /// All that the environment says.
+  init(_ settings: Settings, keepsContainers: Bool = true) throws(KubeError) {
+    otherPeers = try settings.otherPeers()
+    let levels = ["trace", "debug", "info", "notice", "warning", "error", "critical"]
+    set("", "log_level", text: try settings.word("WEFT_LOG_LEVEL", of: levels))
+    set("api", "socket", text: settings.socket)
+    // Pods outlive the pod of Weft, and have their names in the cluster's own DNS.
+    set("attachments", "on_stop", text: keepsContainers ? "keep" : "remove")
+    set("dns", "domain", text: "")
+    let keepsSource = try settings.word("WEFT_KEEP_SOURCE", of: ["true", "false"])
+    if let keepsSource { keepFirst("firewall", "keep_source", keepsSource) }
+    let range = try settings.value("WEFT_RANGE", "a network like 10.32.0.0/12", Settings.network)
+    set("ipam", "range", text: range ?? "10.32.0.0/12")
+    let prefix = try settings.value("WEFT_IPV6_PREFIX", "a network like fd00:1::/96, or auto") {
+      $0 == "auto" || ClusterPrefix($0) != nil ? $0 : nil
+    }
+    set("ipam", "ipv6_prefix", text: prefix)
+    set("ipam", "host_count", number: try settings.number("WEFT_HOST_COUNT", in: 1...4096))
+    set("overlay", "mtu", number: try settings.number("WEFT_MTU", in: 576...65535))
+    set("underlay", "interface", text: settings["WEFT_INTERFACE"])
+    let modes = ["automatic", "xdp", "socket"]
+    set("underlay", "mode", text: try settings.word("WEFT_UNDERLAY_MODE", of: modes))
+    let limit = try settings.number("WEFT_CONNECTION_LIMIT", in: 0...4096)
+    set("mesh", "connection_limit", number: limit)
+    let trusted = try settings.list(
+      "WEFT_TRUSTED_SUBNETS", of: "networks like 192.0.2.0/24", Settings.network)
+    set("mesh", "trusted_subnets", list: trusted.map(Self.quoted))
+    let metrics = try settings.value("WEFT_METRICS_ADDRESS", "an address like 0.0.0.0:6782") {
+      SocketAddress($0) == nil ? nil : $0
+    }
+    set("metrics", "address", text: metrics)
+    let cores = try settings.list("WEFT_CORES", of: "CPU core numbers") { UInt16($0) }
+    set("workers", "cores", list: cores.map(\.description))
+  }
+
+  /// Adds what the cluster says, where the environment has not said otherwise.
+  mutating func place(
+    _ own: ClusterNode, among nodes: [String: ClusterNode], of cluster: NodePeerMapping,
+    interface: String?
+  ) {
+    let peer = cluster.peer(of: own.name)
+    set("mesh", "name", text: peer.name.description)
+    set("mesh", "nickname", text: peer.nickname)
+    let targets = NodePeerMapping.targets(of: own.name, among: nodes, and: otherPeers)
+    set("mesh", "peers", list: targets.map(Self.quoted))
+    let count = nodes.values.count(where: \.canRunWeft) + otherPeers.count
+    set("ipam", "host_count", number: min(max(count, 1), 4096))
+    set("underlay", "interface", text: interface)
+  }
+
+  /// Names the files of a secret, which only weftd reads; returns whether there is a password.
+  mutating func takePasswords(in directory: String, exists: (String) -> Bool) -> Bool {
+    guard exists("\(directory)/password") else { return false }
+    set("mesh", "password_file", text: "\(directory)/password")
+    let accepted = ["\(directory)/accepted"].filter(exists)
+    set("mesh", "accepted_password_files", list: accepted.map(Self.quoted))
+    return true
+  }
+
+  /// The whole file.
+  var text: String {
+    var text = "# Written by weft-kube at each start of the pod.\n"
+    for (section, values) in sections.sorted(by: { $0.key < $1.key }) {
+      if !section.isEmpty { text += "\n[\(section)]\n" }
+      text += values.map { "\($0.key) = \($0.value)\n" }.sorted().joined()
+    }
+    return text
+  }
+
+  private mutating func set(_ section: String, _ key: String, text: String?) {
+    if let text { keepFirst(section, key, Self.quoted(text)) }
+  }
+
+  private mutating func set(_ section: String, _ key: String, number: Int?) {
+    if let number { keepFirst(section, key, "\(number)") }
+  }
+
+  private mutating func set(_ section: String, _ key: String, list: [String]) {
+    if !list.isEmpty { keepFirst(section, key, "[\(list.joined(separator: ", "))]") }
+  }
+
+  private mutating func keepFirst(_ section: String, _ key: String, _ value: String) {
+    if sections[section]?[key] == nil { sections[section, default: [:]][key] = value }
+  }
+
+  private static func quoted(_ text: String) -> String {
+    let parts = text.unicodeScalars.map { scalar -> String in
+      switch scalar.value {
+      case 0x22, 0x5C: "\\\(scalar)"
+      case ..<0x20, 0x7F: "\\u\(String(0x10000 + scalar.value, radix: 16).dropFirst())"
+      default: String(scalar)
+      }
+    }
+    return "\"\(parts.joined())\""
+  }
+}

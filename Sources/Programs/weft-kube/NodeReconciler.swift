@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import Inet
+import Reports
+
+/// Compares what weftd does with what the nodes call for, and does what is missing.
+///
+/// It does so upon each change, and every few seconds without one, as weftd may be restarted.
+struct NodeReconciler {
+  /// What the environment says about it.
+  struct Options {
+    let node: String
+    /// That of the pods of Weft.
+    let namespace: String
+    let otherPeers: [String]
+    /// How long a deleted node has to be out of reach before it loses its addresses.
+    let grace: Duration
+
+    init(_ settings: Settings) throws(KubeError) {
+      node = try settings.nodeName()
+      namespace = settings.namespace
+      otherPeers = try settings.otherPeers()
+      grace = .seconds(try settings.number("WEFT_TAKEOVER_SECONDS", in: 1...604_800) ?? 60)
+    }
+  }
+
+  private static let period: Duration = .seconds(5)
+
+  private let options: Options
+  private let cluster: NodePeerMapping
+  private let server: KubernetesClient
+  private let client: ControlClient
+  private var departures: DeletedNodeTracker
+  private var condition: NetworkCondition
+  /// The API server has asked not to be asked before.
+  private var quietUntil: ContinuousClock.Instant?
+  private var nodes: [String: ClusterNode] = [:]
+  private var lastRound: ContinuousClock.Instant?
+  /// How long weftd had run at the last round; nil if it did not answer.
+  private var uptime: UInt64?
+  private var isExposed: Bool = false
+  /// What failed in the last round, which is not said again.
+  private var problems: Set<String> = []
+
+  init(
+    _ options: Options, _ cluster: NodePeerMapping, _ server: KubernetesClient,
+    _ client: ControlClient
+  ) {
+    self.options = options
+    self.cluster = cluster
+    self.server = server
+    self.client = client
+    departures = DeletedNodeTracker(of: cluster, seenFrom: options.node, grace: options.grace)
+    condition = NetworkCondition(of: cluster, seenFrom: options.node)
+  }
+
+  /// Makes a round if one is due.
+  mutating func runIfDue(to nodes: [String: ClusterNode], at now: ContinuousClock.Instant) {
+    let pause = nodes == self.nodes && isExposed ? Self.period : .seconds(1)
+    if let lastRound, now - lastRound < pause { return }
+    self.nodes = nodes
+    var (found, quiet): (Set<String>, ContinuousClock.Instant?) = ([], quietUntil)
+    var shares: [AllocationReport.PeerTotal]?
+    do { shares = try reconcile(at: now) } catch {
+      (uptime, isExposed) = (nil, false)
+      found.insert("\(error)")
+    }
+    // None waits for another: the host's own address may be one that has to be taken over.
+    func attempt(_ failure: String, isOfServer: Bool = true, _ step: () throws -> Void) {
+      guard !isOfServer || now >= quiet ?? now else { return }
+      do { try step() } catch {
+        found.insert("\(failure): \(error)")
+        if let pause = (error as? KubeError)?.retryAfter, pause > .zero { quiet = .now + pause }
+      }
+    }
+    if let shares {
+      attempt("cannot update peers", isOfServer: false) { try dial() }
+      attempt("no takeover yet") { try takeOver(shares, at: now) }
+      attempt("this node has no address", isOfServer: false) { try expose() }
+      attempt("cannot update other nodes' conditions") { try speakForOthers(shares, at: now) }
+    }
+    attempt("cannot update NetworkUnavailable") { try announce(at: .now) }
+    quietUntil = quiet
+    for problem in found.subtracting(problems).sorted() { Log.warning(problem) }
+    if found.isEmpty, !problems.isEmpty { Log.info("recovered from earlier errors") }
+    // From its end, so that slow rounds leave time for the watch.
+    (problems, lastRound) = (found, .now)
+  }
+
+  private mutating func reconcile(
+    at now: ContinuousClock.Instant
+  ) throws -> [AllocationReport.PeerTotal] {
+    let status = try ControlClient(socketPath: client.socketPath, timeout: .seconds(10)).call(
+      API.status)
+    if status.uptimeSeconds < uptime ?? .max {
+      isExposed = false
+      departures.postponeAll(at: now)
+    }
+    uptime = status.uptimeSeconds
+    return status.allocation?.shares ?? []
+  }
+
+  private func dial() throws {
+    let targets = NodePeerMapping.targets(of: options.node, among: nodes, and: options.otherPeers)
+    guard try client.call(API.listTargets).sorted() != targets else { return }
+    try client.call(API.connect, ConnectRequest(targets: targets, isReplacing: true))
+    Log.info("peers to dial: \(targets.isEmpty ? "none" : targets.joined(separator: " "))")
+  }
+
+  private mutating func takeOver(
+    _ shares: [AllocationReport.PeerTotal], at now: ContinuousClock.Instant
+  ) throws {
+    for peer in departures.due(nodes: nodes.keys, shares: shares, at: now) {
+      departures.postpone(peer, at: now)
+      // A watch may be behind, and a list is not.
+      let present = try server.nodes(named: NodePeerMapping.nodeName(of: peer)).keys
+      guard !present.map(cluster.peer).contains(peer) else { continue }
+      // weftd refuses if it reaches the peer at this moment.
+      let count = try client.call(API.takeOver, peer.name.description).count
+      departures.settle(peer)
+      Log.info("node \(peer.nickname) is gone: \(count) addresses taken over")
+    }
+  }
+
+  /// A node needs an address of its own before it has a pod, to reach those of other nodes.
+  private mutating func expose() throws {
+    guard !isExposed else { return }
+    let addresses = try client.call(API.expose, ExposeRequest(addresses: [])).addresses
+    isExposed = true
+    Log.info("this node has \(addresses.map(\.description).joined(separator: " "))")
+  }
+
+  private mutating func announce(at now: ContinuousClock.Instant) throws {
+    guard let verdict = condition.own(among: nodes, isUp: isExposed, at: now) else { return }
+    try server.set(verdict, of: options.node)
+    Log.info("NetworkUnavailable is set to \(verdict == .up ? "False" : "True")")
+  }
+
+  private mutating func speakForOthers(
+    _ shares: [AllocationReport.PeerTotal], at now: ContinuousClock.Instant
+  ) throws {
+    for name in condition.suspects(among: nodes, shares: shares, at: now).shuffled().prefix(16)
+    where try !server.hasReadyPod(on: name, in: options.namespace) {
+      try server.set(.gone, of: name)
+      Log.info("Weft is gone from node \(name): its NetworkUnavailable is set to True")
+    }
+  }
+}

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import FoundationEssentials
+import Reports
+
+/// Takes Weft off a node on which it does not run any more.
+///
+/// Only weftd knows all that it has made in the kernel, so one is started to take that over and to
+/// stop for good.
+struct NodeUninstaller {
+  private let settings: Settings
+  private let client: ControlClient
+
+  init(_ settings: Settings) {
+    self.settings = settings
+    client = ControlClient(socketPath: settings.socket)
+  }
+
+  /// Throws if a weftd runs.
+  func check() throws(KubeError) {
+    guard (try? client.call(API.status)) == nil else {
+      throw KubeError("weftd is still running on this node: delete the Weft DaemonSet first")
+    }
+  }
+
+  /// Needs the file of a weftd that keeps no containers; may be run again.
+  func run() throws(KubeError) {
+    try CNIInstaller(settings).remove()
+    let process = try SystemCalls.start(["weftd", "--config", settings.daemonFile])
+    let hasStarted: Bool = wait(seconds: 60) { _ in true }
+    if hasStarted { leave() }
+    guard SystemCalls.end(process), hasStarted else {
+      throw KubeError("weftd failed to remove its interfaces and rules: see its output above")
+    }
+    let socketFolder: String = URL(filePath: settings.socket).deletingLastPathComponent().path
+    // Both are mounted, and so stay.
+    for directory in [settings.storeDirectory, socketFolder] where directory.hasSuffix("/weft") {
+      for name in (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? [] {
+        try SystemCalls.remove("\(directory)/\(name)")
+      }
+    }
+  }
+
+  /// Hands the node's addresses to a node that keeps Weft, if there is one.
+  private func leave() {
+    _ = wait(seconds: 5) { $0.mesh?.peers ?? 1 > 1 }
+    do { _ = try client.call(API.leave, true) } catch {
+      Log.warning("cannot hand over this node's addresses: \(error)")
+    }
+  }
+
+  private func wait(seconds: Int, until holds: (StatusReport) -> Bool) -> Bool {
+    for _ in 0..<seconds * 10 {
+      if let status = try? client.call(API.status), holds(status) { return true }
+      SystemCalls.sleep(.milliseconds(100))
+    }
+    return false
+  }
+}

@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+
+/// A kind of object that the API server lists and watches.
+protocol WatchableResource: Decodable, Equatable {
+  /// Where it is; a server that does not have one of these is asked for the next.
+  static var paths: [String] { get }
+  /// Objects that are kept at most.
+  static var countMax: Int { get }
+  /// Objects that are asked for at once.
+  static var pageLength: Int { get }
+  /// What no other of its kind has.
+  var key: String { get }
+}
+
+extension WatchableResource {
+  /// Kubernetes is made for 150,000 pods.
+  static var countMax: Int { 200_000 }
+  static var pageLength: Int { 100 }
+  static var tooMany: KubeError {
+    KubeError("\(paths[0]) has more than \(countMax) objects: delete those that are not needed")
+  }
+}
+
+/// The objects of one kind, kept current: listed once, then watched from where the last watch
+/// ended.
+struct ResourceWatcher<Object: WatchableResource> {
+  /// One line of a watch.
+  private enum Event: Decodable {
+    case present(Object, version: String)
+    case deleted(Object, version: String)
+    case bookmark(version: String)
+    case refused(APIErrorStatus)
+
+    private enum Key: CodingKey { case type, object, metadata, resourceVersion }
+
+    init(from decoder: any Decoder) throws {
+      let event = try decoder.container(keyedBy: Key.self)
+      let type = try event.decode(String.self, forKey: .type)
+      guard type != "ERROR" else {
+        self = .refused(try event.decode(APIErrorStatus.self, forKey: .object))
+        return
+      }
+      let version = try event.nestedContainer(keyedBy: Key.self, forKey: .object)
+        .nestedContainer(keyedBy: Key.self, forKey: .metadata)
+        .decode(String.self, forKey: .resourceVersion)
+      let object = { try event.decode(Object.self, forKey: .object) }
+      switch type {
+      case "ADDED", "MODIFIED": self = .present(try object(), version: version)
+      case "DELETED": self = .deleted(try object(), version: version)
+      default: self = .bookmark(version: version)
+      }
+    }
+  }
+
+  /// A watch that has lasted so long shows that the server is well.
+  private static var healthyTime: Duration { .seconds(30) }
+
+  /// By key; nil until they are listed, and as they were last while the server does not answer.
+  private(set) var objects: [String: Object]?
+  /// Whether the server has accepted a watch that is still open.
+  private(set) var isWatching: Bool = false
+  /// The watch that is open or being opened.
+  private(set) var transfer: (any HTTPTransfer)?
+
+  private let server: KubernetesClient
+  /// What those were that have changed since `takeChanges`; nil for one that is new.
+  private var changes: [String: Object?] = [:]
+  /// Which of the kind's paths is asked.
+  private var pathIndex: Int = 0
+  /// Nil: they have to be listed.
+  private var version: String?
+  /// The beginning of an event whose end has not arrived.
+  private var line: [UInt8] = []
+  private var backoff = Backoff()
+  /// When the transfer has begun, or the next one may.
+  private var start: ContinuousClock.Instant?
+
+  init(_ server: KubernetesClient) { self.server = server }
+
+  /// Takes in what has happened, and waits only for a list; returns whether more may be there.
+  @discardableResult
+  mutating func advance(at now: ContinuousClock.Instant) -> Bool {
+    if let start, now < start { return false }
+    var failure: KubeError?
+    do throws(KubeError) {
+      guard let transfer else {
+        try begin(at: now)
+        return true
+      }
+      let piece = try transfer.next(waiting: false)
+      if ![0, 200].contains(piece.status) { _ = try transfer.body(from: piece) }
+      isWatching = piece.status == 200
+      try take(piece.bytes)
+      guard piece.isLast else { return !piece.bytes.isEmpty }
+    } catch {
+      failure = error
+      // 410: the server has forgotten our version. 504: it has not come as far, after a restore.
+      if error.status == 410 || error.status == 504 { version = nil }
+      if error.status == 404 { (version, pathIndex) = (nil, (pathIndex + 1) % Object.paths.count) }
+      let isUsual = error.status == 410 || error.status == 404 && pathIndex > 0
+      if !isUsual { Log.warning("\(Object.paths[pathIndex]): \(error)") }
+    }
+    let wasLong: Bool = start.map { now - $0 >= Self.healthyTime } ?? false
+    if wasLong { backoff = Backoff() }
+    // A list may have taken long before it was refused, and the pause begins behind it.
+    let pause: Duration = wasLong && failure == nil ? .zero : backoff.next(after: failure)
+    (transfer, line, start, isWatching) = (nil, [], max(now, .now) + pause, false)
+    return pause == .zero
+  }
+
+  /// What the objects were that have changed since the last call, by key; nil for one that is new.
+  mutating func takeChanges() -> [String: Object?] {
+    defer { changes = [:] }
+    return changes
+  }
+
+  private mutating func set(_ object: Object?, for key: String) {
+    let old: Object? = objects?[key]
+    // Most events are about something that is not kept.
+    guard old != object else { return }
+    if changes[key] == nil { changes.updateValue(old, forKey: key) }
+    objects?[key] = object
+  }
+
+  private mutating func begin(at now: ContinuousClock.Instant) throws(KubeError) {
+    start = now
+    if let version {
+      transfer = try server.watch(Object.paths[pathIndex], after: version)
+    } else {
+      let list = try server.list(Object.self, at: Object.paths[pathIndex])
+      (objects, version) = (objects ?? [:], list.version)
+      for key in objects?.keys.filter({ list.objects[$0] == nil }) ?? [] { set(nil, for: key) }
+      for (key, object) in list.objects { set(object, for: key) }
+    }
+  }
+
+  private mutating func take(_ bytes: [UInt8]) throws(KubeError) {
+    do throws(KubeError) {
+      var rest = bytes[...]
+      while let end = rest.firstIndex(of: UInt8(ascii: "\n")) {
+        line += rest[..<end]
+        if !line.isEmpty { try apply(KubernetesClient.decode(Event.self, Data(line))) }
+        (line, rest) = ([], rest[(end + 1)...])
+      }
+      line += rest
+      guard line.count <= KubernetesClient.responseLengthMax else { throw KubernetesClient.tooLong }
+      guard objects?.count ?? 0 <= Object.countMax else { throw Object.tooMany }
+    } catch {
+      // From the same version the same would come again, unless the server is only busy.
+      if error.status != 429 { version = nil }
+      throw error
+    }
+  }
+
+  private mutating func apply(_ event: Event) throws(KubeError) {
+    switch event {
+    case .present(let object, let next):
+      set(object, for: object.key)
+      version = next
+    case .deleted(let object, let next):
+      set(nil, for: object.key)
+      version = next
+    case .bookmark(let next): version = next
+    case .refused(let refusal):
+      throw KubeError(refusal: refusal.code ?? 500, refusal.message, retryAfter: refusal.retryAfter)
+    }
+  }
+}

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import ReportText
+import Reports
+
+/// `weft dns-args`.
+struct DNSArgsCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "dns-args",
+    abstract: "Print the 'docker run' options that make weftd a container's DNS server.",
+    usage: "weft dns-args [--socket <path>]",
+    discussion: """
+      The output has no trailing newline, and is empty if DNS is disabled. It uses the host's \
+      address from 'weft expose' if there is one, otherwise the built-in resolver address.
+
+      EXAMPLES
+        docker run $(weft dns-args) debian:12 getent hosts c1
+
+      EXIT CODES
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """)
+
+  @OptionGroup var daemon: SocketOptions
+
+  func run() throws {
+    let names = try daemon.withClient { client throws(ControlClientError) -> DNSStatusReport? in
+      do throws(ControlClientError) { return try client.call(API.names) } catch {
+        guard case .refused(404, _) = error else { throw error }
+        StandardError.write("weft: \(error)")
+        return nil
+      }
+    }
+    guard let names else { return }
+    guard names.hasContainersServer else { throw FailureExit.exit(withoutServer: names) }
+    print(TextReport.resolverArguments(names), terminator: "")
+  }
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import Inet
+import ReportText
+import Reports
+
+/// `weft detach`.
+struct DetachCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "detach",
+    abstract: "Detach a container, or remove some of its addresses.",
+    usage: """
+      weft detach (--netns <path> | --pid <n>) [--interface <name>] [--socket <path>] [--json] \
+        [<address> ...]
+      weft detach [--socket <path>] [--json] [<address> ...] <container>
+      weft detach --memif-socket <path> [--socket <path>] [--json] [<address> ...]
+      """,
+    discussion: """
+      Removes the given addresses, or all of them, and releases them for reuse. The interface is \
+      deleted with its last address. Prints the removed addresses in the order given, separated by \
+      spaces and without prefix lengths.
+
+      Detaching a memif port disconnects its client and removes its socket. To detach a [[port]], \
+      remove it from the configuration.
+
+      EXAMPLES
+        weft detach net:10.40.0.0/24 web
+        weft detach --netns c1
+        weft detach --pid 4242 192.168.7.2/24
+
+      EXIT CODES
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """)
+
+  @OptionGroup var namespace: NamespaceOptions
+  @OptionGroup var memif: MemifOptions
+
+  @Option(help: ArgumentHelp("Detach only this interface of the container.", valueName: "name"))
+  var interface: String?
+
+  @Argument(
+    help: ArgumentHelp(
+      "Addresses to remove, or their subnets, like net:default (default: all).",
+      valueName: "address"))
+  var words: [String] = []
+
+  @OptionGroup var connection: ConnectionOptions
+
+  /// What is asked if it is a container of Docker.
+  private func dockerRequest() throws -> DockerAttachRequest? {
+    let (addresses, container) = try namespace.read(words, by: ArgumentParsers.heldOrSubnet)
+    return container.map { DockerAttachRequest(container: $0, addresses: addresses) }
+  }
+
+  private func request() throws -> DetachRequest {
+    var request = DetachRequest(netns: namespace.netns, pid: namespace.pid, interface: interface)
+    request.memif = memif.socket
+    request.arguments = try words.map(ArgumentParsers.heldOrSubnet)
+    return request
+  }
+
+  func validate() throws {
+    try memif.check(namespace, container: dockerRequest()?.container)
+    if let docker = try dockerRequest() {
+      guard interface == nil else { throw ValidationError("--interface needs --netns or --pid") }
+      return try ArgumentParsers.check(docker.check)
+    }
+    try ArgumentParsers.check(request().validated)
+  }
+
+  func run() throws {
+    if let docker = try dockerRequest() {
+      return try connection.show(
+        API.detachDocker, docker, as: { line(of: $0, typed: docker.addresses) })
+    }
+    let (request, typed) = (try request(), try words.map(ArgumentParsers.heldOrSubnet))
+    try connection.show(API.detach, request, as: { line(of: $0, typed: typed) })
+  }
+
+  private func line(of taken: [AttachmentReport], typed: [AddressArgument]) -> String {
+    let usual: IPv4Prefix? =
+      typed.contains(.defaultSubnet) ? try? connection.daemon.client.call(API.defaultSubnet) : nil
+    return TextReport.addresses(taken, typed: typed, defaultSubnet: usual)
+  }
+}

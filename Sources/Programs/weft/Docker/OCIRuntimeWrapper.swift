@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import FoundationEssentials
+import Glibc
+import Inet
+import Reports
+
+/// Attaches a container that has `WEAVE_CIDR` before its first process runs.
+///
+/// Docker has no place for hooks. So it is told to start `weft runtime SOCKET RUNTIME …` in the
+/// place of runc, which adds a `createRuntime` hook to such a container's bundle (OCI runtime
+/// specification 1.0.2) and becomes the real runtime. Other containers start without weftd.
+enum OCIRuntimeWrapper {
+  /// The first argument by which this program is the runtime.
+  static let command: String = "runtime"
+  /// The one by which it is the hook: `weft oci-hook [SOCKET]`.
+  static let hookCommand: String = "oci-hook"
+
+  /// The file in a bundle in which the hook leaves the container's addresses.
+  private static let addressesFile: String = "weft-addresses"
+  /// How long the hook waits for a weftd that is being started.
+  private static let timeout: Duration = .seconds(15)
+
+  /// This program's own path.
+  static var program: String {
+    (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? "weft"
+  }
+
+  /// Becomes the runtime that the second argument names.
+  static func run(_ arguments: [String]) -> Never {
+    guard arguments.count >= 2 else {
+      fail("this command is run by Docker; see 'weft env --help'", code: 64)
+    }
+    let flag = arguments.firstIndex { $0 == "--bundle" || $0 == "-b" }
+    if let flag, flag + 1 < arguments.count {
+      do { try addHook(to: arguments[flag + 1] + "/config.json", socket: arguments[0]) } catch {
+        fail("the container's bundle cannot be changed: \(error)")
+      }
+    }
+    if arguments.dropLast().last == "start", let container = arguments.last,
+      let log = arguments.drop(while: { $0 != "--log" }).dropFirst().first
+    {
+      rewriteHosts(of: container, bundle: URL(filePath: log).deletingLastPathComponent().path)
+    }
+    let reason = ProcessImage.replace(by: Array(arguments.dropFirst()))
+    fail("\(arguments[1]) cannot be started: \(reason); install it, or run 'weft env --uninstall'")
+  }
+
+  private static func addHook(to path: String, socket: String) throws {
+    // Most containers have none, and reading all of the file takes milliseconds.
+    let bytes = FileManager.default.contents(atPath: path) ?? Data()
+    guard bytes.firstRange(of: Data("\"WEAVE_CIDR=".utf8)) != nil else { return }
+    var bundle = try JSONValue(file: path)
+    let hook = JSONValue.object([
+      "path": .text(program), "args": .list([.text("weft"), .text(hookCommand), .text(socket)]),
+    ])
+    bundle["hooks"]["createRuntime"] = .list(bundle["hooks"]["createRuntime"].elements + [hook])
+    try JSONCoding.compact(bundle).write(to: URL(filePath: path))
+  }
+
+  /// Has the host name of a container that the hook has attached lead to its addresses.
+  ///
+  /// Not in the hook: Docker 28 writes the file anew between that and the start.
+  private static func rewriteHosts(of container: String, bundle path: String) {
+    let addresses: [IPv4Address] = WholeFile.text("\(path)/\(addressesFile)").split(separator: " ")
+      .compactMap { IPv4Address(String($0)) }
+    guard !addresses.isEmpty, let bundle = try? JSONValue(file: path + "/config.json") else {
+      return
+    }
+    let mount: JSONValue? = bundle["mounts"].elements.last {
+      $0["destination"] == .text("/etc/hosts")
+    }
+    let file = DockerHostsFile(
+      path: mount?["source"].string ?? "", hostname: bundle["hostname"].string,
+      domain: bundle["linux"]["sysctl"]["kernel.domainname"].string ?? bundle["domainname"].string)
+    // weftd does it again after the start, and says why it fails.
+    try? file.rewrite(for: container, addresses)
+  }
+
+  /// What a runtime tells a hook on standard input.
+  private struct State: Decodable {
+    let id: String
+    let pid: Int32
+    let bundle: String
+  }
+
+  /// Attaches the container; a failure ends its start, and Docker shows the sentence.
+  static func runHook(_ arguments: [String]) -> Never {
+    let input = sequence(state: ()) { _ in UInt8(exactly: getchar()) }.prefix(1 << 20)
+    guard isatty(STDIN_FILENO) == 0,
+      let state = try? JSONCoding.decode(State.self, from: Data(input))
+    else {
+      fail(
+        "this hook is run by a container runtime, with the container's state on standard input",
+        code: 64)
+    }
+    do {
+      let bundle = try JSONValue(file: state.bundle + "/config.json")
+      let hasOwnNetwork = bundle["linux"]["namespaces"].elements.contains {
+        $0["type"] == .text("network") && $0["path"].string ?? "" == ""
+      }
+      let environment = bundle["process"]["env"].elements.compactMap(\.string)
+      if hasOwnNetwork, let addresses = try DockerAttachRequest.addresses(in: environment) {
+        let report: AttachmentReport = try attach(
+          DockerAttachRequest(container: state.id, addresses: addresses, pid: state.pid),
+          ControlClient(socketPath: arguments.first ?? ControlClient.defaultSocketPath))
+        let text: String = report.addresses.map { "\($0.address)" }.joined(separator: " ")
+        try Data(text.utf8).write(to: URL(filePath: "\(state.bundle)/\(addressesFile)"))
+      }
+    } catch { fail("\(error)") }
+    exit(0)
+  }
+
+  private static func attach(
+    _ request: DockerAttachRequest, _ client: ControlClient
+  ) throws -> AttachmentReport {
+    let end = ContinuousClock.now + timeout
+    while !client.isServed(), ContinuousClock.now < end { usleep(100_000) }
+    return try client.call(API.attachDocker, request)
+  }
+
+  private static func fail(_ sentence: String, code: Int32 = 1) -> Never {
+    StandardError.write("weft: \(sentence)")
+    exit(code)
+  }
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import DockerProxy
+import Reports
+
+/// `weft proxy`.
+struct ProxyCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "proxy",
+    abstract: "Run the Docker API proxy used by 'weft env' (started by 'weft launch').",
+    usage: "weft proxy [--listen <path>] [--config <file>]",
+    discussion: """
+      Forwards all requests to Docker unchanged, except container creation, which is modified so \
+      that the container joins the overlay. Clients need permission to open Docker's own socket.
+
+      Settings come from the [docker] section of weftd's configuration. The proxy exits \
+      immediately if that section is missing or sets proxy = false. Otherwise it runs until it \
+      receives a signal; open connections then continue.
+
+      EXAMPLES
+        weft proxy --config /etc/weft/other.toml --listen /run/other-docker.sock
+
+      EXIT CODES
+        0     the proxy is disabled in the configuration
+        1     cannot read the configuration, or cannot listen
+        64    usage error
+      """)
+
+  @Option(help: ArgumentHelp("The socket to listen on.", valueName: "path"))
+  var listen: String = ProxyServer.defaultSocketPath
+
+  @Option(help: ArgumentHelp("weftd's configuration file.", valueName: "file"), completion: .file())
+  var config: String = GeneratedConfigFile.path
+
+  func run() throws {
+    try LaunchFailure.reportingErrors {
+      guard let file = try GeneratedConfigFile.read(config) else {
+        throw LaunchFailure("there is no \(config): run 'weft launch', or give --config")
+      }
+      guard let settings = file.proxySettings else {
+        return print("the proxy is disabled in \(config)")
+      }
+      var server = ProxyServer(socketPath: listen, settings)
+      do throws(RequestError) { try server.run() } catch { throw LaunchFailure("\(error)") }
+    }
+  }
+}
+
+extension GeneratedConfigFile {
+  /// Where Docker's API is unless the file says otherwise.
+  static let defaultEngineSocket: String = "/run/docker.sock"
+
+  /// Whether its daemon works with Docker.
+  var hasDocker: Bool {
+    values.contains { $0.key.hasPrefix("docker.") }
+      || text.split(whereSeparator: \.isNewline).contains { $0.hasPrefix("[docker]") }
+  }
+
+  /// What it says of the proxy; nil if there is to be none.
+  var proxySettings: ProxySettings? {
+    guard hasDocker, texts(of: "docker.proxy") != ["false"] else { return nil }
+    var settings = ProxySettings(
+      engineSocket: texts(of: "docker.engine").first ?? Self.defaultEngineSocket,
+      daemonSocket: socketPath)
+    if let name = texts(of: "docker.plugin").first?.split(separator: "/").last {
+      settings.driver = String(name.dropLast(".sock".count))
+    }
+    settings.attachesAll = texts(of: "docker.attach_all") != ["false"]
+    settings.setsResolver = texts(of: "docker.set_resolver") != ["false"]
+    return settings
+  }
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import Inet
+import ReportText
+import Reports
+
+/// `weft hide`.
+struct HideCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "hide",
+    abstract: "Remove the host's overlay addresses.",
+    usage: "weft hide [--socket <path>] [--json] [<address> ...]",
+    discussion: """
+      Undoes 'weft expose' for the given addresses, or for all. Prints the removed addresses in \
+      the order given, separated by spaces and without prefix lengths. An address that the host \
+      does not have is not an error.
+
+      EXAMPLES
+        weft hide
+        weft hide 10.32.0.1/12
+        weft hide net:default net:10.40.0.0/24
+
+      EXIT CODES
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """)
+
+  @Argument(
+    help: ArgumentHelp(
+      "Addresses to remove, or their subnets (default: all).",
+      valueName: "address"), transform: ArgumentParsers.heldOrSubnet)
+  var addresses: [AddressArgument] = []
+
+  @OptionGroup var connection: ConnectionOptions
+
+  private var request: HideRequest { HideRequest(addresses: addresses.compactMap(\.certain)) }
+
+  func validate() throws {
+    try ArgumentParsers.check(request.check)
+  }
+
+  func run() throws {
+    let report: AddressOwnerReport = try connection.daemon.withClient(hide)
+    Self.warnOfDocker(without: report.addresses)
+    try connection.show(report, as: { TextReport.line(of: $0.addresses) })
+  }
+
+  /// An earlier `weft env --install` has made an exposed address Docker's name server.
+  private static func warnOfDocker(without hidden: [IPv4Prefix]) {
+    let path: String = "/etc/docker/daemon.json"
+    let servers: [JSONValue] = (try? JSONValue(file: path))?["dns"].elements ?? []
+    for prefix in hidden where servers.contains(.text("\(prefix.address)")) {
+      StandardError.write(
+        "weft: \(path) sets Docker's DNS server to \(prefix.address), which was removed; put "
+          + "\(DNSStatusReport.resolverAddress) in its place and restart Docker, or run 'weft "
+          + "expose \(prefix)'")
+    }
+  }
+
+  private func hide(by client: ControlClient) throws(ControlClientError) -> AddressOwnerReport {
+    guard !addresses.isEmpty else { return try client.call(API.hide, request) }
+    let usual: IPv4Prefix? =
+      addresses.contains(.defaultSubnet) ? try client.call(API.defaultSubnet) : nil
+    let meant: [IPv4Prefix] = try client.call(API.listHostAttachments).flatMap(\.addresses).filter {
+      held in
+      addresses.contains { $0.means(held, defaultSubnet: usual) }
+    }
+    for typed in request.addresses where !meant.contains(where: { $0.address == typed.address }) {
+      StandardError.write("weft: this host is not exposed at \(typed.address)")
+    }
+    // To weftd none would mean all.
+    guard !meant.isEmpty else {
+      return AddressOwnerReport(holder: AddressOwnerReport.host, addresses: [])
+    }
+    var report: AddressOwnerReport = try client.call(API.hide, HideRequest(addresses: meant))
+    report.addresses = addresses.ordering(report.addresses, defaultSubnet: usual)
+    return report
+  }
+}

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import Glibc
+import Reports
+
+/// `weft doctor`.
+struct DoctorCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "doctor",
+    abstract: "Check this host for problems and suggest fixes.",
+    usage: "weft doctor [--config <file>] [--socket <path>] [--json]",
+    discussion: """
+      Checks the configuration, kernel, underlay interface (queues and offloads), routes, ports, \
+      firewall, rp_filter, clock and resource limits. If weftd is running, also reports its \
+      problems and the state of the paths to its peers. Changes nothing.
+
+      A problem breaks functionality. A note affects performance or may matter later.
+
+      EXAMPLES
+        weft doctor
+        weft doctor --config weft.toml --json
+
+      EXIT CODES
+        0     no problems found
+        1     problems found
+        64    usage error
+        69    weftd is not installed
+        77    permission denied: run as root
+      """)
+
+  @Option(
+    help: ArgumentHelp(
+      "The configuration file (default: the one written by 'weft launch').", valueName: "file"),
+    completion: .file())
+  var config: String?
+
+  @OptionGroup var daemon: SocketOptions
+
+  @Flag(help: "Print JSON instead of text.")
+  var json: Bool = false
+
+  func run() throws {
+    try LaunchFailure.reportingErrors {
+      guard geteuid() == 0 else {
+        throw LaunchFailure("checking the host requires root: use sudo", code: .permission)
+      }
+      let file: GeneratedConfigFile? = try GeneratedConfigFile.read(
+        config ?? GeneratedConfigFile.path)
+      let client = ControlClient(
+        socketPath: daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET")
+          ?? (file ?? GeneratedConfigFile([])).socketPath)
+      var found: [HostCheckResult] = try ofHost(file)
+      let told: [String] = found.map(\.sentence)
+      found += ofDaemon(client).filter { !told.contains($0.sentence) }
+      found = HostCheckResult.Check.allCases.flatMap { check in found.filter { $0.check == check } }
+      print(json ? try JSONCoding.pretty(["findings": found]) : Self.text(found))
+      if found.contains(where: { $0.level == .problem }) { throw ExitCode.failure }
+    }
+  }
+
+  private func ofHost(_ file: GeneratedConfigFile?) throws -> [HostCheckResult] {
+    let errand = DaemonSubtask(name: "doctor", failure: "cannot check the host:")
+    if config != nil || file?.isStarter == false {
+      return try errand.answer(about: config ?? GeneratedConfigFile.path)
+    }
+    let interface: String? = UnderlayDetection.interface(towards: [], isQuiet: true)
+    let first = GeneratedConfigFile(
+      [.text("underlay", "interface", interface)].compactMap { $0 })
+    let found: [HostCheckResult] = try errand.answer(about: Array(first.text.utf8))
+    return found.map {
+      $0.check == .configuration && $0.level == .ok
+        ? HostCheckResult(.configuration, .ok, "as 'weft launch' would write it") : $0
+    }
+  }
+
+  private func ofDaemon(_ client: ControlClient) -> [HostCheckResult] {
+    guard client.isServed() else {
+      let text: String = "weftd is not running, so the paths to peers are not measured"
+      return [HostCheckResult(.daemon, .note, text, advice: "run: weft launch")]
+    }
+    let status: StatusReport
+    do { status = try client.call(API.status) } catch {
+      return [HostCheckResult(.daemon, .problem, "\(error)")]
+    }
+    let paths: [HostCheckResult] = ((try? client.call(API.listConnections)) ?? []).compactMap {
+      Self.finding(of: $0, overlayMTU: Int(status.overlayMTU))
+    }
+    return [HostCheckResult(.daemon, .ok, "weftd \(status.version) runs")]
+      + status.problems.map { HostCheckResult(.daemon, .problem, $0) } + paths
+  }
+
+  private static func finding(of connection: ConnectionReport, overlayMTU: Int) -> HostCheckResult?
+  {
+    let peer: String = connection.peer?.nickname ?? connection.address ?? "a peer"
+    guard connection.problem.isEmpty else {
+      return HostCheckResult(
+        .daemon, connection.state == .established ? .problem : .note,
+        "\(peer): \(connection.problem)", advice: "also run 'weft doctor' on that host")
+    }
+    guard connection.state == .established else { return nil }
+    if let mtu = connection.mtu, mtu < overlayMTU {
+      return HostCheckResult(
+        .mtu, .note, "the path to \(peer) carries \(mtu) bytes of containers' \(overlayMTU)",
+        advice: "set overlay.mtu = \(mtu) on all hosts")
+    }
+    guard connection.overlay == "sleeve", !connection.overlayReason.contains("faster") else {
+      return nil
+    }
+    return HostCheckResult(
+      .firewall, .note, "traffic to \(peer) uses sleeve: \(connection.overlayReason)",
+      advice: "to use VXLAN, allow UDP port mesh.port + 1, or ESP if a password is set")
+  }
+
+  private static func text(_ findings: [HostCheckResult]) -> String {
+    func padded(_ word: String, _ width: Int) -> String {
+      word + String(repeating: " ", count: max(1, width - word.count))
+    }
+    var lines: [String] = []
+    for finding in findings {
+      let level: String = finding.level == .problem ? "PROBLEM" : finding.level.rawValue
+      lines.append(padded(level, 9) + padded(finding.check.rawValue, 15) + finding.text)
+      if !finding.advice.isEmpty { lines.append(padded("", 24) + finding.advice) }
+    }
+    return lines.map { TextTable.printable($0) }.joined(separator: "\n")
+  }
+}

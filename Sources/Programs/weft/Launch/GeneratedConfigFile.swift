@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import Reports
+
+/// The text of the host's configuration.
+///
+/// Its last line has a checksum of the rest, which shows whether somebody has edited it.
+struct GeneratedConfigFile: Equatable {
+  /// A key with its value; each way to make one gives nil for no value.
+  struct Entry {
+    let section: String
+    let line: String
+
+    static func plain(_ section: String, _ key: String, _ value: (some Any)?) -> Entry? {
+      value.map { Entry(section: section, line: "\(key) = \($0)") }
+    }
+
+    static func text(_ section: String, _ key: String, _ value: String?) -> Entry? {
+      plain(section, key, value.map(quoted))
+    }
+
+    static func list(_ section: String, _ key: String, _ values: [String]?) -> Entry? {
+      plain(section, key, values.map { "[\($0.map(quoted).joined(separator: ", "))]" })
+    }
+
+    private static func quoted(_ text: String) -> String {
+      let parts = text.unicodeScalars.map { scalar -> String in
+        let isPlain = scalar.value >= 32 && !"\"\\\u{7F}".unicodeScalars.contains(scalar)
+        return isPlain
+          ? String(scalar) : "\\u\(String(0x10000 + scalar.value, radix: 16).dropFirst())"
+      }
+      return "\"\(parts.joined())\""
+    }
+  }
+
+  static let directory: String = "/etc/weft"
+  static let path: String = "\(directory)/weft.toml"
+  private static let heading: String = "# Written by 'weft launch'."
+  /// `packaging/install` writes the same line.
+  private static let mark: String = "# Checksum, by which 'weft launch' knows an edited file: "
+
+  let text: String
+
+  private init(text: String) { self.text = text }
+
+  /// A file with these keys, a mesh, and containers that outlast weftd.
+  init(_ entries: [Entry]) {
+    let entries = entries + [Entry(section: "attachments", line: "on_stop = \"keep\"")]
+    var body = "\(Self.heading) You may edit it; 'man weft.toml' lists every key.\n\n"
+    for section in Set(entries.map(\.section) + ["mesh"]).sorted() {
+      if !section.isEmpty { body += "[\(section)]\n" }
+      body += entries.filter { $0.section == section }.map { "\($0.line)\n" }.joined() + "\n"
+    }
+    text = Self.marked(body)
+  }
+
+  /// The file of this host, if there is one.
+  static func read(_ path: String = path) throws -> GeneratedConfigFile? {
+    try WholeFile.read(path).map { GeneratedConfigFile(text: String(decoding: $0, as: UTF8.self)) }
+  }
+
+  /// Whether it has something that neither `weft launch` nor the installation wrote.
+  var isEdited: Bool {
+    text.firstRange(of: Self.mark).map { Self.marked(String(text[..<$0.lowerBound])) } != text
+  }
+
+  /// Whether it is as it was installed.
+  var isStarter: Bool { !isEdited && !text.hasPrefix(Self.heading) }
+
+  /// Where its daemon answers.
+  var socketPath: String { texts(of: "api.socket").first ?? ControlClient.defaultSocketPath }
+
+  /// Whom its daemon dials.
+  var peers: [PeerTarget] { texts(of: "mesh.peers").compactMap { PeerTarget($0) } }
+
+  /// The keys with their sections before them, like `mesh.port`, and their values as written.
+  ///
+  /// This is no reader of all TOML. It knows a key to a line, and lists of several lines.
+  var values: [(key: String, value: String)] {
+    var found: [(key: String, value: String)] = []
+    var section = ""
+    for whole in text.split(whereSeparator: \.isNewline) {
+      let line = Self.bare(whole)
+      if let open = found.last?.value, open.hasPrefix("["), !open.hasSuffix("]") {
+        found[found.count - 1].value += line
+      } else if line.hasPrefix("[") {
+        section = line.filter { !"[]".contains($0) } + "."
+      } else if let sign = line.firstIndex(of: "=") {
+        found.append((section + line[..<sign], String(line[sign...].dropFirst())))
+      }
+    }
+    return found
+  }
+
+  /// The value of a key, or the items of its list, without quotation marks.
+  func texts(of key: String) -> [String] {
+    guard let value = values.first(where: { $0.key == key })?.value else { return [] }
+    let items =
+      value.hasPrefix("[") ? value.dropFirst().dropLast().split(separator: ",") : [value[...]]
+    return items.map {
+      String($0.first == "\"" || $0.first == "'" ? $0.dropFirst().dropLast() : $0)
+    }
+  }
+
+  /// A line without its comment, and without blanks outside of quotation marks.
+  private static func bare(_ line: Substring) -> String {
+    var bare = ""
+    var quote: Character?
+    for character in line {
+      if quote == nil, character == "#" { break }
+      if quote != nil || !character.isWhitespace { bare.append(character) }
+      if character == quote {
+        quote = nil
+      } else if quote == nil, "\"'".contains(character) {
+        quote = character
+      }
+    }
+    return bare
+  }
+
+  /// The text with its last line; the sum is that of cksum(1), so that a script can make it.
+  private static func marked(_ body: String) -> String {
+    let length = sequence(first: body.utf8.count) { $0 >> 8 }.prefix { $0 > 0 }
+    var sum: UInt32 = 0
+    for byte in Array(body.utf8) + length.map({ UInt8(truncatingIfNeeded: $0) }) {
+      sum ^= UInt32(byte) << 24
+      for _ in 0..<8 { sum = sum >> 31 == 1 ? sum << 1 ^ 0x04C1_1DB7 : sum << 1 }
+    }
+    return "\(body)\(mark)\(~sum)\n"
+  }
+}

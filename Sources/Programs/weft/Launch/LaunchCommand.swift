@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// `LaunchCommand` and `StopCommand` are the commands. `LaunchOptions` and `ObsoleteFlags` read
+// Weave Net's command line, `UnderlayDetection` finds the interface, `GeneratedConfigFile` is the
+// text that comes of both, and `StagedConfiguration` puts it in place. `DaemonService` starts and
+// ends weftd, `ProxyService` the proxy for Docker, and `LaunchSummary` says
+// what came of it. `WeaveMigration` takes a stopped Weave Net over, and `DoctorCommand` looks at
+// the host; both send weftd on an `DaemonSubtask`.
+
+import ArgumentParser
+import ControlClient
+import FoundationEssentials
+import Reports
+
+/// `weft launch`.
+struct LaunchCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "launch",
+    abstract: "Start Weft on this host and connect to other hosts.",
+    usage: "weft launch [<options>] [<peer> ...]",
+    discussion: """
+      Writes and validates the configuration, starts weftd and waits until it responds. With \
+      systemd, enables and starts weft.service. Accepts the flags of 'weave launch'.
+
+      Without peers or settings, the existing configuration is used. With any, the file is \
+      regenerated and only the password is kept. Replacing a file that you have edited requires \
+      --force.
+
+      The first launch migrates a Weave Net installation stopped with 'weave stop': its flags, \
+      password, peer name, addresses and running containers. 'weft stop --to-weave' rolls back.
+
+      EXAMPLES
+        weft launch
+        weft launch host-a && eval $(weft env)
+        weft launch --password-file secret --ipalloc-range 10.2.0.0/16 host-a
+
+      ENVIRONMENT
+        WEFT_PASSWORD, WEAVE_PASSWORD    same as --password
+        WEFT_PORT, WEAVE_PORT            same as --port
+        WEFT_MTU, WEAVE_MTU              same as --mtu
+        WEAVE_HTTP_ADDR                  same as --http-addr
+        WEAVE_STATUS_ADDR                same as --status-addr
+        DOCKER_HOST                      same as --docker-api, if it is a unix socket
+
+      FILES
+        /etc/weft/weft.toml          the configuration
+        /etc/weft/launch.password    the password, readable only by root
+        /var/lib/weft/weftd.log      weftd's log, without systemd
+
+      EXIT CODES
+        0     success
+        1     weftd is running with other settings, or the file is edited or unusable
+        64    usage error
+        69    weftd is not installed, or did not start
+        77    permission denied: run as root
+        78    invalid settings; nothing was changed
+      """)
+
+  @Argument(
+    parsing: .allUnrecognized,
+    help: ArgumentHelp(
+      "Names or addresses of other hosts; one is enough to discover the rest.", valueName: "peer"))
+  var words: [String] = []
+
+  @OptionGroup(title: "Settings") var options: LaunchOptions
+
+  @Flag(help: "Keep the peers in the existing configuration.")
+  var resume: Bool = false
+
+  @Flag(help: "Overwrite an edited configuration, keeping a backup.")
+  var force: Bool = false
+
+  @Flag(help: "Do not start Weft when the host boots.")
+  var noRestart: Bool = false
+
+  @Flag(help: "Print the configuration without changing anything.")
+  var dryRun: Bool = false
+
+  @Option(
+    help: ArgumentHelp(
+      "Migrate from this Weave Net data file; pass Weave's launch flags yourself.",
+      valueName: "path"
+    ),
+    completion: .file())
+  var weaveData: String?
+
+  @Flag(help: "Do not migrate from Weave Net.")
+  var noWeave: Bool = false
+
+  func run() throws {
+    ChildProgram.hideOwnArgument(of: "--password")
+    try LaunchFailure.reportingErrors(launch)
+  }
+
+  private func launch() throws {
+    var options = options
+    var peers = try ObsoleteFlags.peers(among: words, options: &options)
+    guard !resume || peers.isEmpty else {
+      throw ValidationError("--resume keeps the configured peers: specify either --resume or peers")
+    }
+    try options.takeEnvironment()
+    var settings = try options.settings()
+    var password = try options.secret()
+    if !dryRun { try DaemonService.takeTurn() }
+
+    let old = try GeneratedConfigFile.read()
+    let move = try findWeave(old: old, options: &options)
+    if let move {
+      peers += move.peers.filter { !peers.contains($0) }
+      (settings, password) = (try options.settings(), try password ?? options.secret())
+      for line in move.lines { print(dryRun ? "# \(line)" : line) }
+    }
+    let isSet = !peers.isEmpty || !settings.isEmpty || password != nil || options.hasOtherChoices
+    if let old, !old.isStarter, !isSet, !force {
+      guard !dryRun else { return print(old.text, terminator: "") }
+      return try start(old, draft: nil)
+    }
+    var all =
+      settings + (try options.docker()) + mesh(peers, isEncrypted: password != nil, old: old)
+    all += options.firewall(after: old)
+    if options.interface == nil {
+      let hosts = (resume ? old?.peers ?? [] : peers).map(\.host)
+      let found = UnderlayDetection.interface(towards: options.host.map { [$0] } ?? hosts)
+      all += [.text("underlay", "interface", found)].compactMap { $0 }
+    }
+    let file = GeneratedConfigFile(all)
+    guard !dryRun else { return print(file.text, terminator: "") }
+    guard force || old?.isEdited != true else {
+      throw LaunchFailure(
+        "\(GeneratedConfigFile.path) was edited by hand: to use it, run 'weft launch' without "
+          + "peers or settings (check the environment too); "
+          + "to replace it and keep a backup, add --force")
+    }
+    // Earlier versions wrote no section for Docker unless they were asked to.
+    let earlier = GeneratedConfigFile(all.filter { $0.section != "docker" })
+    if let old, !options.namesDocker, ControlClient(socketPath: old.socketPath).isServed(),
+      !StagedConfiguration(file: earlier, password: password, old: old).changesSomething
+    {
+      return try start(old, draft: nil)
+    }
+    let draft = StagedConfiguration(file: file, password: password, old: old)
+    try start(file, draft: draft.changesSomething ? draft : nil, move: move)
+  }
+
+  /// A stopped Weave Net, at the first launch or if it is asked for.
+  private func findWeave(
+    old: GeneratedConfigFile?, options: inout LaunchOptions
+  ) throws -> WeaveMigration? {
+    guard !noWeave || weaveData == nil else {
+      throw ValidationError("give only one of --weave-data and --no-weave")
+    }
+    let isFirst = old?.isStarter != false
+    // Without its file weftd would serve those containers without their password.
+    if WeaveMigration.hasBegun, isFirst {
+      throw LaunchFailure(
+        "a migration from Weave Net was interrupted: run 'weft stop --to-weave' and launch again")
+    }
+    guard !noWeave, isFirst || weaveData != nil else { return nil }
+    if WeaveMigration.hasBegun {
+      throw LaunchFailure(
+        "an earlier launch already migrated Weave Net: continue with --no-weave, or roll back with "
+          + "'weft stop --to-weave'")
+    }
+    return try WeaveMigration(dataPath: weaveData, options: &options)
+  }
+
+  /// The peers and the password, which may be those of the file before.
+  private func mesh(
+    _ peers: [PeerTarget], isEncrypted: Bool, old: GeneratedConfigFile?
+  ) -> [GeneratedConfigFile.Entry] {
+    let peers = (resume ? old?.peers ?? [] : []) + peers
+    // A flag that was forgotten must not take the encryption off.
+    let kept = options.noPassword ? nil : old?.texts(of: "mesh.password_file").first
+    return [
+      .list("mesh", "peers", peers.isEmpty ? nil : peers.map(\.description)),
+      .text("mesh", "password_file", isEncrypted ? StagedConfiguration.passwordPath : kept),
+    ].compactMap { $0 }
+  }
+
+  private func start(
+    _ file: GeneratedConfigFile, draft: StagedConfiguration?, move: WeaveMigration? = nil
+  ) throws {
+    let service = DaemonService(socketPath: file.socketPath)
+    if ControlClient(socketPath: (draft?.old ?? file).socketPath).isServed() {
+      guard draft == nil else {
+        throw LaunchFailure(
+          "weftd is already running with different settings: run 'weft stop' first, or add a peer "
+            + "with 'weft connect'")
+      }
+      print("weftd is already running.")
+    } else if let move {
+      try move.execute(for: service) {
+        try draft?.putInPlace()
+        try service.start()
+      }
+    } else {
+      try draft?.putInPlace()
+      if draft == nil { print("Starting with \(GeneratedConfigFile.path) as it is.") }
+      // One that has outlived weftd has the settings from before.
+      if ProxyService.isRunning { try ProxyService.stop() }
+      try service.start()
+    }
+    try service.setStartAtBoot(!noRestart)
+    if file.proxySettings != nil { try ProxyService.start() }
+    try LaunchSummary(file: file, service: service).show()
+  }
+}

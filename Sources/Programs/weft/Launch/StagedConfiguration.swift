@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+
+/// A configuration and its password that are to take the place of those that are there.
+struct StagedConfiguration {
+  static let passwordPath: String = "\(GeneratedConfigFile.directory)/launch.password"
+
+  let file: GeneratedConfigFile
+  /// Nil if there is none, or if it stays.
+  let password: [UInt8]?
+  let old: GeneratedConfigFile?
+
+  /// Whether weftd would get something else than before.
+  var changesSomething: Bool {
+    file != old || (password != nil && password != (try? WholeFile.read(Self.passwordPath)))
+  }
+
+  /// Has weftd check both, and only then replaces the files; says what is different now.
+  func putInPlace() throws {
+    try WholeFile.makeDirectory(GeneratedConfigFile.directory, mode: 0o755)
+    try check()
+    if old?.isEdited == true { try Self.keepCopy() }
+    if let password { try WholeFile.replace(Self.passwordPath, by: password, mode: 0o600) }
+    try WholeFile.replace(GeneratedConfigFile.path, by: Array(file.text.utf8), mode: 0o644)
+    print("Wrote \(GeneratedConfigFile.path).")
+    let keys = file.values.map(\.key)
+    for (key, value) in old?.values ?? [] where !keys.contains(key) {
+      print("  No longer set: \(key) = \(value)")
+    }
+    if password == nil, keys.contains("mesh.password_file") {
+      print("  The password is kept; --no-password drops it.")
+    }
+  }
+
+  /// Copies the file that is there, and says where to.
+  static func keepCopy() throws {
+    var number = 1
+    var copy: String { "\(GeneratedConfigFile.path).~\(number)~" }
+    while FileManager.default.fileExists(atPath: copy) { number += 1 }
+    try WholeFile.replace(copy, by: try WholeFile.read(GeneratedConfigFile.path) ?? [], mode: 0o600)
+    print("Your configuration was backed up to \(copy).")
+  }
+
+  private func check() throws {
+    let (trial, secret) = ("\(GeneratedConfigFile.path).trial", "\(Self.passwordPath).trial")
+    defer { for path in [trial, secret] { try? FileManager.default.removeItem(atPath: path) } }
+    var text = file.text
+    if let password {
+      try WholeFile.replace(secret, by: password, mode: 0o600)
+      text.replace(Self.passwordPath, with: secret)
+    }
+    try WholeFile.replace(trial, by: Array(text.utf8), mode: 0o600)
+    let outcome = try DaemonService.program().run(["--check", trial])
+    // Lines of a file that nobody will see are of no use.
+    let remarks = outcome.output.split(separator: "\n").filter { !$0.hasPrefix(trial) }.map {
+      $0.trimmingPrefix("weftd: \(trial)").drop { ":0123456789 ".contains($0) }
+        .replacing(secret, with: Self.passwordPath)
+    }
+    guard outcome.isSuccess else {
+      throw LaunchFailure(
+        "weftd rejected these settings, and nothing was changed:", code: .configuration,
+        quoting: remarks.joined(separator: "\n"))
+    }
+    for remark in remarks { StandardError.write("weft: \(remark)") }
+  }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import FoundationEssentials
+
+/// `weft stop`.
+struct StopCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "stop",
+    abstract: "Stop Weft on this host, until the next 'weft launch'.",
+    usage: "weft stop [--socket <path>] [--to-weave]",
+    discussion: """
+      Stops weftd and the Docker proxy, and disables start at boot. Open proxy connections \
+      continue. With the configuration written by 'weft launch', containers keep their interfaces \
+      and addresses, but their traffic is dropped until weftd is back. To leave the cluster \
+      permanently, run 'weft reset' first.
+
+      EXAMPLES
+        weft stop
+        weft stop && weft launch
+
+      EXIT CODES
+        0     weftd stopped, or was not running
+        1     weftd cannot be stopped from here
+        64    usage error
+        69    weftd did not exit in time
+        77    permission denied: run as root
+      """)
+
+  @OptionGroup var daemon: SocketOptions
+
+  @Flag(help: "Roll back the migration from Weave Net and delete Weft's data.")
+  var toWeave: Bool = false
+
+  func run() throws {
+    try LaunchFailure.reportingErrors {
+      try DaemonService.takeTurn()
+      guard !toWeave || WeaveMigration.hasBegun else {
+        throw LaunchFailure("this host was not migrated from Weave Net: omit --to-weave")
+      }
+      let own = (try GeneratedConfigFile.read() ?? GeneratedConfigFile([])).socketPath
+      let path = daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? own
+      let service = DaemonService(socketPath: path, isLaunched: path == own)
+      if path == own { try ProxyService.stop() }
+      let didRun = try service.stop()
+      // The kernel would go on carrying frames for a weftd that was killed.
+      if !didRun { _ = try? DaemonSubtask(name: "end", failure: "").run(["lease"]) }
+      try service.setStartAtBoot(false)
+      guard !toWeave else { return try giveBack() }
+      print(
+        didRun
+          ? "Weft has stopped; 'weft launch' starts it again."
+          : "Weft is not running; nothing is forwarded any more.")
+      if path == own, LaunchOptions.variable("DOCKER_HOST") == ProxyService.address {
+        StandardError.write(
+          "weft: to use docker in this shell meanwhile: eval $(weft env --restore)")
+      }
+    }
+  }
+
+  /// Without its file the next launch is a first one again.
+  private func giveBack() throws {
+    let file: GeneratedConfigFile? = try GeneratedConfigFile.read()
+    try WeaveMigration.giveBack(file: file == nil ? nil : GeneratedConfigFile.path)
+    if let file, !file.isStarter {
+      try StagedConfiguration.keepCopy()
+      try FileManager.default.removeItem(atPath: GeneratedConfigFile.path)
+    }
+    print(
+      """
+      Weft has stopped, and Weave Net has its containers back; newer ones have no network.
+      Its data is out of date: run 'docker rm -v weave weavedb', then 'weave launch' with a peer.
+      """)
+  }
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+/// Which interface leads to the other hosts.
+enum UnderlayDetection {
+  /// How names begin of interfaces that lead to this host's own containers and machines.
+  private static let inner: [String] = ["weft", "weave", "docker", "br-", "cni", "podman", "virbr"]
+
+  /// That of the route to one of `hosts`, else that of the default route, else the only one.
+  ///
+  /// Nil, which is told, where it would be a guess.
+  static func interface(towards hosts: [String], isQuiet: Bool = false) -> String? {
+    let own = SocketQueries.addresses().filter { !["lo", "weft0"].contains($0.interface) }
+    for host in hosts {
+      let source = SocketQueries.source(towards: host)
+      if let found = own.first(where: { $0.address == source }) { return found.interface }
+    }
+    if let name = ofDefaultRoute() ?? ofDefaultRouteOfIPv6() { return name }
+    let outer = own.filter { one in !inner.contains { one.interface.hasPrefix($0) } }
+    let ipv4 = outer.filter { !$0.address.isIPv6 }
+    let names = Set((ipv4.isEmpty ? outer : ipv4).map(\.interface))
+    if names.count == 1 { return names.first }
+    if isQuiet { return nil }
+    StandardError.write(
+      "weft: cannot determine the underlay interface from the routes, so kernel sockets are used; "
+        + "set --interface for better performance")
+    return nil
+  }
+
+  private static func ofDefaultRouteOfIPv6() -> String? {
+    // The second field is the prefix's length, the sixth the metric in eight digits.
+    var best: (metric: Substring, name: Substring)?
+    for line: Substring in WholeFile.text("/proc/net/ipv6_route").split(separator: "\n") {
+      let fields: [Substring] = line.split(separator: " ")
+      guard fields.count > 9, fields[1] == "00", fields[9] != "lo" else { continue }
+      if let best, best.metric <= fields[5] { continue }
+      best = (fields[5], fields[9])
+    }
+    return best.map { String($0.name) }
+  }
+
+  private static func ofDefaultRoute() -> String? {
+    var best: (name: String, metric: Int)?
+    for line in WholeFile.text("/proc/net/route").split(separator: "\n") {
+      let fields: [Substring] = line.split(separator: "\t")
+      guard fields.count > 7, let metric = Int(fields[6]) else { continue }
+      let (name, mask) = (String(fields[0]), String(fields[7]))
+      guard mask == "00000000", name != "*" else { continue }
+      if metric < best?.metric ?? .max { best = (name, metric) }
+    }
+    return best?.name
+  }
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import Flows
+import FoundationEssentials
+import Policy
+import Reports
+
+/// `weft policy suggest`.
+struct SuggestPolicyCommand: ParsableCommand {
+  /// Bytes of a file at most.
+  private static let fileLengthMax: Int = 256 << 20
+
+  static let configuration = CommandConfiguration(
+    commandName: "suggest", abstract: "Generate policies that allow only the observed traffic.",
+    discussion: """
+      Generates one policy for each group of containers with recorded flows. A host records only \
+      its own containers' flows, so pass the flow files of every host that runs a member of the \
+      group.
+
+      EXAMPLES
+        weft policy suggest > seen.yaml
+        weft flows --summary --json > host-a.json
+        weft policy suggest --by tier host-a.json host-b.json
+      """)
+
+  @Argument(
+    help: ArgumentHelp(
+      "Read flows from these files ('weft flows --json' or flows.file) instead of this host; - is "
+        + "standard input.", valueName: "file"))
+  var files: [String] = []
+
+  @Option(help: ArgumentHelp("Select containers by this label, if they have it.", valueName: "key"))
+  var by: [String] = []
+
+  @Flag(help: "Do not restrict egress.")
+  var ingressOnly: Bool = false
+
+  @OptionGroup var daemon: SocketOptions
+
+  func run() throws {
+    var suggestion = PolicySuggestion(
+      keys: by, directions: ingressOnly ? [.ingress] : [.ingress, .egress])
+    if files.isEmpty {
+      let page: FlowPage = try daemon.withClient { client throws(ControlClientError) in
+        _ = try client.call(API.startRecording)
+        return try client.call(
+          API.summarizeFlows, FormParameters([("count", String(FlowQuery.countMax))]))
+      }
+      FlowsCommand.warn(missing: page.lost + page.missed)
+      for flow in page.flows { suggestion.add(flow) }
+    }
+    do throws(RequestError) {
+      for file in files { try read(file, into: &suggestion) }
+    } catch {
+      StandardError.write("weft: \(error)")
+      throw ExitCode.failure
+    }
+    guard !suggestion.isEmpty else {
+      StandardError.write(
+        "weft: no connection of a container has been seen"
+          + (files.isEmpty ? "; flows are being recorded, so try again after some traffic" : ""))
+      throw ExitCode.failure
+    }
+    print(
+      "# Allows \(suggestion.connectionCount) observed connections; \(suggestion.failedCount) "
+        + "failed connections are omitted.")
+    print(suggestion.text, terminator: "")
+  }
+
+  private func read(_ file: String, into suggestion: inout PolicySuggestion) throws(RequestError) {
+    struct LostRecords: Decodable { let lost: UInt64 }
+    let bytes: [UInt8] = try InputFile.bytes(file, limit: Self.fileLengthMax)
+    guard bytes.count <= Self.fileLengthMax else {
+      throw RequestError("\(file) is too long", accepted: "files of up to 256 MiB")
+    }
+    let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+    for (index, line) in lines.enumerated() where !line.isEmpty {
+      if let flow = try? JSONCoding.decode(FlowReport.self, from: Data(line)) {
+        suggestion.add(flow)
+      } else if let loss = try? JSONCoding.decode(LostRecords.self, from: Data(line)) {
+        FlowsCommand.warn(missing: loss.lost)
+      } else {
+        throw RequestError(
+          "\(file):\(index + 1): not a flow record", accepted: "the output of 'weft flows --json'")
+      }
+    }
+  }
+}

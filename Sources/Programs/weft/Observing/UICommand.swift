@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Flows
+import Reports
+
+/// `weft ui`.
+struct UICommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "ui", abstract: "Print the URL of the web UI, with its access token.",
+    discussion: """
+      weftd serves a read-only web UI if its configuration has a [ui] section. The UI shows the \
+      mesh, flows, rates, drops and problems. The token changes whenever weftd starts.
+
+      EXAMPLES
+        weft ui
+        ssh -L 6785:127.0.0.1:6785 host-a    # on the browser's machine
+
+      EXIT CODES
+        0     success
+        1     the web UI is disabled
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """)
+
+  @OptionGroup var connection: ConnectionOptions
+
+  func run() throws {
+    try connection.show(API.livePage, as: { "\($0["url"] ?? "")\n" })
+  }
+}

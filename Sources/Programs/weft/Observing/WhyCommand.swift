@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Flows
+import Policy
+import Reports
+
+/// `weft why`.
+struct WhyCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "why",
+    abstract: "Diagnose why one container cannot reach another.",
+    discussion: """
+      Checks the service and its replicas, the subnets, the policies at both ends, the path to the \
+      other host, and the outcome of the last matching connection. Sends no traffic. Run it on the \
+      host of either container.
+
+      EXAMPLES
+        weft why web db 5432
+        weft why web 10.32.0.7 icmp
+
+      EXIT CODES
+        0     no problem found
+        1     weftd rejected the request or failed
+        2     a problem was found
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """)
+
+  @Argument(help: "The source: an address, a container name, or a pod as namespace/name.")
+  var from: String
+
+  @Argument(help: "The destination: an address, container, pod or service.")
+  var to: String
+
+  @Argument(help: "The destination port, like 80, 53/udp, 9/sctp or icmp.")
+  var port: String
+
+  @OptionGroup var connection: ConnectionOptions
+
+  func run() throws {
+    let question = PolicyTestRequest(from: from, to: to, port: port)
+    try ArgumentParsers.check(question.numbers)
+    let diagnosis: ConnectivityDiagnosis = try connection.daemon.call(API.diagnose, question)
+    try connection.show(diagnosis, as: \.text)
+    if diagnosis.hasProblem { throw ExitCode(2) }
+  }
+}

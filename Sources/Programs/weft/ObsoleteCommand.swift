@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Glibc
+
+/// Commands of Weave Net whose subject is gone; each answers in one sentence.
+enum ObsoleteCommand {
+  /// Those that scripts may go on calling end with 0, and print nothing to standard output.
+  private static let answers: [(commands: [String], code: Int32, sentence: String)] = [
+    (["setup"], 0, "there are no images to pull; all is installed with this program"),
+    (
+      ["setup-cni"], 0,
+      "weft-cni is installed with this program; docs/how-to/containers.md has its file"
+    ),
+    (["config"], 0, "prints the option by which docker goes through the proxy; see 'weft env'"),
+    (["bridge-type"], 0, "there is no bridge; 'weft status' says at Mode how frames travel"),
+    (["attach-bridge"], 1, "there is no bridge to join; 'weft expose' has this host route instead"),
+    (["docker-bridge-ip"], 1, "names are not answered there; 'weft dns-args' prints where"),
+    (["run", "start", "restart"], 1, "Docker does that itself, after: eval $(weft env)"),
+    (["launch-router", "launch-proxy", "launch-plugin"], 1, "'weft launch' starts everything"),
+    (["stop-router", "stop-proxy", "stop-plugin"], 1, "'weft stop' stops everything"),
+  ]
+
+  /// Ends the program if `command` is one of them.
+  static func answer(_ command: String, isHelpWanted: Bool) {
+    guard let answer = answers.first(where: { $0.commands.contains(command) }) else { return }
+    StandardError.write("weft \(command): \(answer.sentence)")
+    exit(isHelpWanted ? 0 : answer.code)
+  }
+}

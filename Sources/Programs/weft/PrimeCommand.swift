@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Reports
+
+/// `weft prime`.
+struct PrimeCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "prime",
+    abstract: "Initialise IPAM and wait until it is ready.",
+    discussion: """
+      Hosts normally agree on how to divide the address range at the first allocation. This \
+      command starts the consensus now and waits for it, without a timeout. Afterwards each host \
+      allocates addresses independently.
+
+      EXAMPLES
+        weft prime
+        weft prime && weft attach --netns c1
+
+      EXIT CODES
+        0     success
+        1     weftd rejected the request (no mesh, for example) or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """)
+
+  @OptionGroup var daemon: SocketOptions
+
+  func run() throws {
+    try daemon.call(API.prime)
+  }
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Reports
+
+/// `weft report`.
+struct ReportCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "report",
+    abstract: "Print the mesh state as JSON, in the format of 'weave report'.",
+    discussion: """
+      For tools that parse Weave Net's report. 'weft status' shows more detail.
+
+      Templates use Go syntax: fields, pipes, range, if, with, else, and the functions len, json, \
+      index, eq, ne, not, println and printf.
+
+      EXAMPLES
+        weft report
+        weft report -f '{{.Router.Name}}'
+        weft report -f '{{range .Router.Peers}}{{println .NickName}}{{end}}'
+        weft report | jq '.Router.Peers | length'
+
+      EXIT CODES
+        0     success
+        1     weftd failed, or has no mesh
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """)
+
+  @Option(
+    name: .shortAndLong,
+    help: ArgumentHelp("Format the output with a Go template.", valueName: "template"))
+  var format: String?
+
+  @Flag(help: "Print JSON (the default).")
+  var json = false
+
+  @OptionGroup var daemon: SocketOptions
+
+  func run() throws {
+    let report = try daemon.call(API.report, format.map { [$0] } ?? [])
+    print(report, terminator: "")
+  }
+}

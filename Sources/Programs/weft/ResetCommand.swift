@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Reports
+
+/// `weft reset`.
+struct ResetCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "reset",
+    abstract: "Hand over this host's address ranges before it leaves the cluster.",
+    usage: "weft reset [--force] [--socket <path>] [--json]",
+    discussion: """
+      Prints the peer that received the ranges; this host then stops allocating addresses. If \
+      containers are attached or no peer is reachable, --force is required. It detaches the \
+      containers, because their addresses may be reallocated.
+
+      EXAMPLES
+        weft reset
+        weft reset --force
+
+      EXIT CODES
+        0     success
+        1     weftd rejected the request or failed, or no peer can take the ranges
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """)
+
+  @Flag(help: "Detach all containers, and give up the ranges even if no peer takes them.")
+  var force = false
+
+  @OptionGroup var connection: ConnectionOptions
+
+  func run() throws {
+    let status = try connection.daemon.call(API.status)
+    let count = status.allocation?.shares.first?.count ?? 0
+    if !force, count > 0, (status.mesh?.peers ?? 1) < 2 {
+      StandardError.write(
+        "weft: no other host is there to take over \(count) IPs: connect one, or give --force")
+      throw ExitCode.failure
+    }
+    try connection.show(
+      API.leave, force,
+      as: { report in
+        guard count > 0 else { return "there were no IPs to hand over\n" }
+        guard let heir = report.heir else { return "\(count) IPs left to nobody\n" }
+        let name = TextTable.printable("\(heir.name)(\(heir.nickname))")
+        return "\(count) IPs handed over to \(name)\n"
+      })
+  }
+}

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import Policy
+import ReportText
+import Reports
+
+// The commands for services of all hosts.
+extension ServiceCommand {
+  /// What `create` and `update` are told.
+  struct Settings: ParsableArguments {
+    @Argument(help: "The service name.")
+    var name: String
+
+    @Option(help: "The service port and optional replica port: 80, 80:8080, 53/udp. Repeatable.")
+    var port: [String] = []
+
+    @Option(
+      help: """
+        Select replicas by name, labels (app=web) or address; web@3 sets a weight. Repeatable \
+        (default: containers with the service's name).
+        """)
+    var replica: [String] = []
+
+    @Option(help: "round-robin (the default), random, maglev or affinity.")
+    var balance: String?
+
+    @Option(help: "Publish a service port on a host port: 8080:80, or none. Repeatable.")
+    var publish: [String] = []
+
+    @Option(
+      help: "Publish on every host (ingress, the default) or only on hosts with replicas (host).")
+    var mode: String?
+
+    @Option(help: "The health check: tcp[:PORT], http[:PORT][/PATH] or none.")
+    var check: String?
+
+    @Option(help: "Seconds between health checks (default: 2).")
+    var interval: UInt16?
+
+    @Option(help: "Consecutive failed checks before a replica is excluded (default: 2).")
+    var failures: UInt16?
+
+    @OptionGroup var connection: ConnectionOptions
+
+    /// Changes what was given of a service, and hands it to weftd.
+    func send(_ before: BalancedService, isNew: Bool) throws {
+      var service = before
+      if !port.isEmpty { service.ports = try port.map { try read($0, "ports") } }
+      if !replica.isEmpty { service.replicas = try replica.map { try read($0, "replicas") } }
+      if !publish.isEmpty {
+        service.publish = publish == ["none"] ? [] : try publish.map { try read($0, "publish") }
+      }
+      if let balance { service.balance = try read(balance, "balance") }
+      if let mode { service.mode = try read(mode, "mode") }
+      if let check { service.check = check == "none" ? nil : .some(try read(check, "check")) }
+      service.interval = interval ?? service.interval
+      service.failures = failures ?? service.failures
+      try ArgumentParsers.check(service.validate)
+      try connection.show(
+        isNew ? API.addBalancedService : API.replaceBalancedService, service,
+        as: { TextReport.text(ofBalanced: [$0]) })
+    }
+
+    private func read<Value: RawRepresentable<String>>(
+      _ text: String, _ field: String
+    ) throws -> Value {
+      guard let value = Value(rawValue: text) else {
+        let shown = text.unicodeScalars.map { $0.escaped(asASCII: true) }.joined()
+        throw ValidationError(
+          "invalid value '\(shown)' for \(field): use \(BalancedService.accepted(field))")
+      }
+      return value
+    }
+  }
+
+  struct Create: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Create a cluster-wide, load-balanced service.")
+
+    @Option(
+      help:
+        "The virtual IP, like 10.32.9.1/12 or net:10.40.0.0/24 (default: from the default subnet).",
+      transform: ArgumentParsers.address)
+    var address: AddressArgument?
+
+    @OptionGroup var settings: Settings
+
+    func run() throws {
+      var service = BalancedService(name: settings.name)
+      service.address = address ?? .defaultSubnet
+      try settings.send(service, isNew: true)
+    }
+  }
+
+  struct Update: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Update a service; each option replaces its previous values.")
+
+    @OptionGroup var settings: Settings
+
+    func run() throws {
+      let known = try settings.connection.daemon.call(API.balancedService, settings.name)
+      try settings.send(known.service, isNew: false)
+    }
+  }
+
+  /// Services of both kinds; in JSON they are one list.
+  struct Listing: Encodable {
+    private let own: [ServiceReport]
+    private var balanced: [BalancedServiceReport] = []
+    private var kubernetes: [KubernetesServiceReport] = []
+
+    init(_ client: ControlClient) throws(ControlClientError) {
+      own = try client.call(API.listServices)
+      do {
+        balanced = try client.call(API.listBalancedServices)
+        kubernetes = try client.call(API.listKubernetesServices)
+      } catch {
+        // The weftd that runs may be older than this program.
+        guard case .refused(404, _) = error else { throw error }
+      }
+    }
+
+    /// Whether a name means a service of all hosts; one of this host goes first.
+    func isBalanced(_ name: String) -> Bool {
+      balanced.contains { $0.service.name == name } && !own.contains { $0.service.name == name }
+    }
+
+    var text: String {
+      let further: [String] =
+        (balanced.isEmpty ? [] : [TextReport.text(ofBalanced: balanced)])
+        + (kubernetes.isEmpty ? [] : [TextReport.text(ofKubernetes: kubernetes)])
+      let first: [String] =
+        own.isEmpty && !further.isEmpty ? [] : [TextReport.text(ofServices: own)]
+      return (first + further).joined(separator: "\n")
+    }
+
+    func encode(to encoder: any Encoder) throws {
+      var list = encoder.unkeyedContainer()
+      try list.encode(contentsOf: own)
+      try list.encode(contentsOf: balanced)
+      try list.encode(contentsOf: kubernetes)
+    }
+  }
+}

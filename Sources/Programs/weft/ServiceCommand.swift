@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ReportText
+import Reports
+
+/// `weft service`.
+struct ServiceCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "service",
+    abstract: "Manage load-balanced services and port forwarding.",
+    discussion: """
+      'create' defines a cluster-wide service: a DNS name and a virtual IP, load-balanced over \
+      replicas on any host. 'export' and 'import' forward a port of this host to a target, which \
+      sees this host as the source. With a mesh, services persist across restarts.
+
+      EXAMPLES
+        weft service create web --port 80:8080 --replica app=web --check http/healthz
+        weft service update web --publish 8000:80        publish on every host
+        weft service export shop --port 2211 a1:4422     forward a host port to a container
+        weft service import db --port 3322 host3:2211    containers reach host3 as db:3322
+        weft service bind db host4:2211                  change the target
+        weft service export far --port 4433 db:3322      export another host's import
+        weft service ls
+        weft service rm shop
+
+      EXIT CODES
+        0     success
+        1     weftd rejected the request or failed
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """,
+    subcommands: [
+      Create.self, Update.self, Export.self, Import.self, Bind.self, Remove.self, ListAll.self,
+    ])
+
+  /// A service and where it is to lead.
+  struct Binding: ParsableArguments {
+    @Argument(help: "The service name.")
+    var name: String
+
+    @Argument(
+      help: ArgumentHelp("The target to forward to.", valueName: "host:port"),
+      transform: { text in
+        guard let target = ServiceTarget(rawValue: text) else {
+          throw ValidationError("give \(ServiceTarget.accepted)")
+        }
+        return target
+      })
+    var target: ServiceTarget
+  }
+
+  /// What `export` and `import` are told.
+  struct NewService: ParsableArguments {
+    @OptionGroup var binding: Binding
+
+    @Option(help: "The port on this host (default: the target's port).")
+    var port: UInt16?
+
+    @Flag(help: "Use UDP instead of TCP.")
+    var udp: Bool = false
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func add(_ direction: ServiceRequest.Direction) throws {
+      let request = ServiceRequest(
+        name: binding.name, direction: direction, transport: udp ? .udp : .tcp,
+        port: port ?? binding.target.port, target: binding.target)
+      try ArgumentParsers.check(request.check)
+      try connection.show(API.addService, request, as: { TextReport.text(ofServices: [$0]) })
+    }
+  }
+
+  struct Export: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Forward a port on all of this host's addresses to a target on the overlay.",
+      discussion: """
+        A target name tracks its containers as they start and stop; connections are distributed \
+        round-robin.
+        """)
+
+    @OptionGroup var service: NewService
+
+    func run() throws { try service.add(.export) }
+  }
+
+  struct Import: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Make an external host reachable from all containers under a service name.",
+      discussion: "The target's name is looked up once, by this host's resolver.")
+
+    @OptionGroup var service: NewService
+
+    func run() throws { try service.add(.import) }
+  }
+
+  struct Bind: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Change a service's target; existing connections are not affected.")
+
+    @OptionGroup var binding: Binding
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+      try connection.show(
+        API.bindService, (binding.name, binding.target), as: { TextReport.text(ofServices: [$0]) })
+    }
+  }
+
+  struct Remove: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "rm", abstract: "Remove a service.")
+
+    @Argument(help: "The service name.")
+    var name: String
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+      if try connection.daemon.withClient(Listing.init).isBalanced(name) {
+        return try connection.show(API.removeBalancedService, name, as: { "\($0.service.name)\n" })
+      }
+      try connection.show(API.removeService, name, as: { "\($0.service.name)\n" })
+    }
+  }
+
+  struct ListAll: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "ls",
+      abstract: "List local, cluster-wide and Kubernetes services.")
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+      try connection.show(connection.daemon.withClient(Listing.init), as: \.text)
+    }
+  }
+}

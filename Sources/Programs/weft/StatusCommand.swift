@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import ReportText
+import Reports
+
+/// `weft status`.
+struct StatusCommand: ParsableCommand {
+  /// A part of the status that is printed on its own.
+  enum Topic: String, ExpressibleByArgument, CaseIterable {
+    /// The MAC table.
+    case macs
+    /// Who is connected with whom.
+    case peers
+    /// How each peer is reached.
+    case connections
+    /// Whom to be connected with.
+    case targets
+    /// Who gives out which addresses.
+    case ipam
+    /// The names of containers.
+    case dns
+  }
+
+  static let configuration = CommandConfiguration(
+    commandName: "status",
+    abstract: "Show weftd's status: underlay, mesh, workers, ports, endpoints, drops.",
+    discussion: """
+      Lines that start with 'Problem' describe a fault and how to fix it.
+
+      Counters start at zero when weftd starts. 'Balanced' shows whether every received frame is \
+      accounted for. Drop reasons with a zero count appear only in the JSON.
+
+      'macs' lists each known MAC address, its location and when it was last seen.
+
+      'connections' shows how each peer is reached, or why it is not. A right arrow marks an \
+      outbound connection. STATE is one of:
+
+        established  forwarding over OVERLAY, up to MTU bytes
+        pending      TCP is connected; the data path is being probed
+        restarting   weftd is down at one end; the kernel fast path keeps forwarding
+        connecting   the first attempt is in progress
+        retrying     another attempt is in progress; REMARK has the last error
+        failed       REMARK has the error and the time of the next attempt
+        waiting      REMARK has the time of the next attempt
+        suspended    not dialled: already connected, or at the connection limit
+        relayed      no direct connection; traffic goes through the peer in REMARK
+        unreachable  no direct connection and no relay
+
+      ENCRYPTED shows the cipher and KEY AGE the age of the current key. Rejected packets are \
+      listed below; the JSON has the counters under 'security'.
+
+      'peers' lists every peer and the connections it reports, in Weave's format.
+
+      'targets' lists the peers from the configuration and from 'weft connect'.
+
+      'ipam' shows how many addresses each host owns, in Weave's format, starting with this host \
+      and its addresses in use. Problems and pending allocations follow.
+
+      'dns' lists all DNS records with address, container and host, in Weave's format.
+
+      When invoked as 'weave' through a symlink, prints Weave Net's output instead.
+
+      EXAMPLES
+        weft status
+        weft status macs
+        weft status connections
+        weft status connections --json | jq '.[] | select(.state != "established")'
+        weft status connections --json | jq '.[] | [.peer.nickname, .security]'
+        weft status ipam
+        weft status ipam --json | jq .waiting
+        weft status --json | jq .frames
+
+      EXIT CODES
+        0     success
+        1     weftd failed, or has no mesh
+        64    usage error
+        69    weftd is not responding
+        77    permission denied on weftd's socket
+      """)
+
+  @Argument(help: "Show only this section.")
+  var topic: Topic?
+
+  @OptionGroup var connection: ConnectionOptions
+
+  func run() throws {
+    switch topic {
+    case .macs: try connection.show(API.listMACs) { TextReport.text($0) }
+    case .peers: try show(API.listPeers, as: WeaveText.peers)
+    case .connections: try show(API.listConnections) { TextReport.text($0) }
+    case .targets: try show(API.listTargets, as: WeaveText.targets)
+    case .ipam: try show(API.allocation) { TextReport.text($0) }
+    case .dns: try show(API.names) { TextReport.text($0) }
+    case nil: try show(API.status) { TextReport.text($0) }
+    }
+  }
+
+  /// Prints the response; in Weave Net's format if the program is invoked as `weave`.
+  private func show<Output: Encodable>(
+    _ request: APIRequest<Void, Output>, as render: (Output) -> String
+  ) throws {
+    guard WeaveCompatibility.isUsed, !connection.json else {
+      return try connection.show(request, as: render)
+    }
+    let text: String = try connection.daemon.withClient { client throws(ControlClientError) in
+      try client.text(of: request)
+    }
+    guard topic == nil else { return print(text, terminator: "") }
+    print("\n\(text)")
+    if ProxyService.isRunning {
+      print("        Service: proxy\n        Address: \(ProxyService.address)\n")
+    }
+  }
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+/// The header of an outer packet of IPv6 whose payload is all there (RFC 8200, section 3).
+///
+/// Extension headers are not followed: packets with some are the kernel's, which hands their
+/// datagrams to the UDP sockets. UDP's checksum is not looked at, as over IPv4, and may be 0 (RFC
+/// 6936): between namespaces and virtual machines it arrives unfinished.
+public struct ParsedIPv6: Hashable, Sendable, BitwiseCopyable {
+  /// Who sent it; never an address of IPv4 in its mapped form.
+  public let source: UnderlayAddress
+  /// Where it was sent to.
+  public let destination: UnderlayAddress
+  /// What follows the header.
+  public let nextHeader: UInt8
+  /// DSCP and ECN.
+  public let trafficClass: UInt8
+  /// Bytes behind the header; padding is not counted.
+  public let payloadLength: Int
+
+  /// The number of the fragment header (RFC 8200, section 4.5).
+  private static var fragmentHeader: UInt8 { 44 }
+
+  /// Reads an untagged frame of `frameLength` bytes by its first ones; nil for anything else.
+  public init?(_ head: Span<UInt8>, frameLength: Int) {
+    guard head.count >= IPv6AddressPair.headerLength,
+      head.loadUInt16(at: 12) == EtherType.ipv6.rawValue,
+      head[14] >> 4 == 6
+    else { return nil }
+    source = UnderlayAddress(
+      IPv6Address(high: head.loadUInt64(at: 22), low: head.loadUInt64(at: 30)))
+    destination = UnderlayAddress(
+      IPv6Address(high: head.loadUInt64(at: 38), low: head.loadUInt64(at: 46)))
+    nextHeader = head[20]
+    trafficClass = UInt8(truncatingIfNeeded: head.loadUInt16(at: 14) >> 4)
+    payloadLength = Int(head.loadUInt16(at: 18))
+    // It would pass for a host of IPv4 (RFC 4942, section 2.2).
+    guard source.isIPv6, payloadLength <= frameLength &- IPv6AddressPair.headerLength else {
+      return nil
+    }
+  }
+
+  /// The whole UDP datagram in it; `head` is what it was read from.
+  public func datagram(_ head: Span<UInt8>) -> ParsedUDP? {
+    guard nextHeader == IPProtocol.udp, head.count >= 62 else { return nil }
+    let length = Int(head.loadUInt16(at: 58))
+    guard length >= UDPLayout.headerLength, length <= payloadLength else { return nil }
+    return ParsedUDP(
+      source: UnderlaySocketAddress(source, port: head.loadUInt16(at: 54)),
+      destinationPort: head.loadUInt16(at: 56), payloadOffset: 62,
+      payloadLength: length &- UDPLayout.headerLength)
+  }
+
+  /// As `parseVXLAN`; `head` is what it was read from, up to the inner frame if there is one.
+  public func vxlan(_ head: Span<UInt8>) -> VXLANParseResult {
+    guard nextHeader != Self.fragmentHeader else { return .rejected(.fragment) }
+    guard nextHeader == IPProtocol.udp else { return .rejected(.notUDP) }
+    guard payloadLength >= UDPLayout.headerLength else { return .rejected(.truncated) }
+    guard let udp: ParsedUDP = datagram(head) else { return .rejected(.badUDPLength) }
+    guard udp.payloadLength >= VXLANLayout.length,
+      let header = VXLANHeader(head.extracting(droppingFirst: udp.payloadOffset))
+    else { return .rejected(.noVXLANFlag) }
+    let innerLength: Int = udp.payloadLength &- VXLANLayout.length
+    guard innerLength >= EthernetLayout.length else { return .rejected(.innerTooShort) }
+    return .opened(
+      ParsedVXLAN(
+        source: source, destination: destination, port: udp.destinationPort,
+        network: header.network, inner: 70..<(70 &+ innerLength)))
+  }
+
+  /// As `parseESP`; `head` is what it was read from.
+  public func security(_ head: Span<UInt8>) -> ESPParseResult {
+    guard nextHeader == IPProtocol.esp else { return .other }
+    guard payloadLength >= ESPLayout.lengthMin, head.count >= 58 else { return .tooShort }
+    return .opened(ParsedESP(self, identifier: head.loadUInt32(at: 54)))
+  }
+}

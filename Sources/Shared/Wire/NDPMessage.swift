@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+/// A solicitation or advertisement of a neighbour, IPv6's ARP (RFC 4861, sections 4.3 and 4.4).
+public struct NDPMessage: BitwiseCopyable, Sendable {
+  /// Whether it asks.
+  public let isSolicitation: Bool
+  /// The address that it is about.
+  public let target: IPv6Address
+  /// The hardware address that it says its sender has; nil if it names none.
+  public private(set) var station: MACAddress?
+
+  /// Bytes of a frame with one that names a hardware address.
+  public static var frameLength: Int { 86 }
+
+  /// Reads a packet's message; nil if it is another one, in fragments (RFC 6980), damaged, or names
+  /// two hardware addresses.
+  public init?(_ packet: IPv6HeaderChain, in frame: Span<UInt8>) {
+    guard let type: UInt8 = packet.messageType(in: frame), type == 135 || type == 136,
+      packet.identification == nil, packet.payload &+ 24 <= packet.end
+    else { return nil }
+    isSolicitation = type == 135
+    target = IPv6HeaderChain.address(in: frame, at: packet.payload &+ 8)
+    var option: Int = packet.payload &+ 24
+    while option < packet.end {
+      guard option &+ 8 <= packet.end, frame[option &+ 1] != 0 else { return nil }
+      if frame[option] == 1 || frame[option] == 2 {
+        guard station == nil else { return nil }
+        station = frame.loadMACAddress(at: option &+ 2)
+      }
+      option &+= Int(frame[option &+ 1]) &* 8
+    }
+  }
+
+  /// Writes a frame that says where an address is, to who has asked or else to all nodes.
+  ///
+  /// It fills `frameLength` bytes; with fewer, 78, it leaves the option out, which only the answer
+  /// to a solicitation by unicast may.
+  @_lifetime(frame: copy frame)
+  public static func advertise(
+    _ address: IPv6Address, at station: MACAddress, to asker: (IPv6Address, MACAddress)? = nil,
+    into frame: inout MutableSpan<UInt8>
+  ) {
+    let end: Int = frame.count >= frameLength ? frameLength : frameLength &- 8
+    let receiver: IPv6Address = asker?.0 ?? IPv6Address(high: 0xFF02 << 48, low: 1)
+    frame.store(asker?.1 ?? MACAddress(bits: 0x3333_0000_0001), at: 0)
+    frame.store(station, at: 6)
+    frame.store(UInt16(0x86DD), at: 12)
+    frame.store(0x6000_0000_0000_3AFF | UInt64(end &- 54) << 16, at: 14)
+    frame.store(address.high, at: 22)
+    frame.store(address.low, at: 30)
+    frame.store(receiver.high, at: 38)
+    frame.store(receiver.low, at: 46)
+    // It overrides what is known, and is solicited if somebody has asked.
+    frame.store(UInt32(136) << 24, at: 54)
+    frame.store(UInt32(asker == nil ? 0x20 : 0x60) << 24, at: 58)
+    frame.store(address.high, at: 62)
+    frame.store(address.low, at: 70)
+    if end == frameLength { frame.store(0x0201 << 48 | station.bits, at: 78) }
+    let sum: UInt16 = InternetChecksum.fold(InternetChecksum.sum(frame.span.extracting(22..<end)))
+    frame.store(~InternetChecksum.fold(UInt64(sum) &+ UInt64(end &- 54) &+ 58), at: 56)
+  }
+}

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+/// Offsets in the 50 bytes before an inner frame: Ethernet, IPv4 without options, UDP, VXLAN.
+@usableFromInline
+enum OuterHeaderLayout {
+  @usableFromInline static let ipv4 = 14
+  @usableFromInline static let udp = 34
+  @usableFromInline static let vxlan = 42
+  @usableFromInline static let length = 50
+  /// A total length of 65,535 less the headers of IPv4, UDP and VXLAN.
+  @usableFromInline static let innerLengthMax = 65_499
+}
+
+/// The outer headers of all frames to one peer, ready but for what differs from frame to frame.
+///
+/// The 50 bytes are kept in seven words, each with the bytes in the order they have on the wire, so
+/// that writing is a few wide stores; the total length, the IPv4 checksum, the UDP source port and
+/// the UDP length are zero in them and are put in on the way, in registers. The checksum needs one
+/// addition, because the sum over everything but the total length is kept too.
+///
+/// The layout is fixed, 56 bytes with alignment 8, and every bit pattern is a template: it can live
+/// in mapped memory.
+///
+/// Cost: in optimised x86-64 code six stores (16, 8, 8, 8, 8 and 2 bytes) and two comparisons.
+public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
+  @usableFromInline let word0: UInt64
+  @usableFromInline let word1: UInt64
+  /// Its first two bytes are the IPv4 total length, zero.
+  @usableFromInline let word2: UInt64
+  /// Its first two bytes are the IPv4 checksum, zero.
+  @usableFromInline let word3: UInt64
+  /// Bytes 2 and 3 are the UDP source port, bytes 6 and 7 the UDP length, all zero.
+  @usableFromInline let word4: UInt64
+  @usableFromInline let word5: UInt64
+  @usableFromInline let word6: UInt16
+  /// One's-complement sum of the IPv4 header with neither total length nor checksum, folded; over
+  /// IPv6, of all that UDP's checksum covers but lengths, source port and inner frame.
+  @usableFromInline let partialSum: UInt16
+  /// The bits of an untagged frame's bytes 14 and 15, the first of them lowest, that may be of
+  /// `copiedClass` in either version of IP; most frames have none of them.
+  public let classProbe: UInt16
+  /// The bits of a packet's traffic class that its outer header is to get; `write` leaves that 0.
+  public let copiedClass: UInt8
+  /// Bytes by which its packets are longer than over IPv4: 20 if they are written by
+  /// `IPv6AddressPair`.
+  public let extraLength: UInt8
+
+  /// Bytes that are written before an inner frame.
+  public static let length = 50
+
+  /// Bytes of the longest inner frame: what one IPv4 packet can hold.
+  public static let innerLengthMax = 65_499
+
+  /// Prepares the headers for a peer.
+  ///
+  /// Don't-fragment is set, the identification is 0 (RFC 6864 allows it then), and the UDP checksum
+  /// is 0, as RFC 7348 section 5 recommends.
+  ///
+  /// - Parameters:
+  ///   - sourceMAC: Our MAC address on the underlay.
+  ///   - destinationMAC: The next hop's.
+  ///   - source: Our underlay address.
+  ///   - destination: The peer's.
+  ///   - destinationPort: The UDP port where the peer expects VXLAN.
+  ///   - network: What the peer shall read as the network identifier.
+  ///   - timeToLive: Hops that the outer packet may take.
+  ///   - copied: What it gets of the inner packet's traffic class.
+  public init(
+    sourceMAC: MACAddress, destinationMAC: MACAddress, source: IPv4Address,
+    destination: IPv4Address, destinationPort: UInt16, network: VirtualNetwork,
+    timeToLive: UInt8 = 64, copied: TrafficClass.CopiedBits = .nothing
+  ) {
+    var addresses = IPv4Fields(
+      source: source, destination: destination, protocolNumber: IPProtocol.udp, payloadLength: 0)
+    addresses.dontFragment = true
+    addresses.timeToLive = timeToLive
+    var bytes = [UInt8](repeating: 0, count: 56)
+    var span = bytes.mutableSpan
+    EthernetFields(destination: destinationMAC, source: sourceMAC, etherType: .ipv4)
+      .encode(into: &span)
+    addresses.encode(into: &span, at: OuterHeaderLayout.ipv4)
+    UDPFields(sourcePort: 0, destinationPort: destinationPort, length: 0)
+      .encode(into: &span, at: OuterHeaderLayout.udp)
+    VXLANFields(network: network).encode(into: &span, at: OuterHeaderLayout.vxlan)
+    span.store(UInt16(0), at: OuterHeaderLayout.ipv4 + IPv4Layout.totalLength)
+    span.store(UInt16(0), at: OuterHeaderLayout.ipv4 + IPv4Layout.headerChecksum)
+    let sum = InternetChecksum.sum(
+      span.span.extracting(OuterHeaderLayout.ipv4..<OuterHeaderLayout.udp))
+    self.init(headers: span.span, sum: sum, copiedClass: copied.bits, extraLength: 0)
+  }
+
+  /// Prepares what the headers for a peer over IPv6 have beside their addresses, by which they are
+  /// written.
+  public init(
+    sourceMAC: MACAddress, destinationMAC: MACAddress, ends: IPv6AddressPair,
+    destinationPort: UInt16,
+    network: VirtualNetwork, copied: TrafficClass.CopiedBits = .nothing
+  ) {
+    var bytes = [UInt8](repeating: 0, count: 56)
+    var span = bytes.mutableSpan
+    EthernetFields(destination: destinationMAC, source: sourceMAC, etherType: .ipv6)
+      .encode(into: &span)
+    span.store(UInt8(0x60), at: OuterHeaderLayout.ipv4)
+    UDPFields(sourcePort: 0, destinationPort: destinationPort, length: 0)
+      .encode(into: &span, at: OuterHeaderLayout.udp)
+    VXLANFields(network: network).encode(into: &span, at: OuterHeaderLayout.vxlan)
+    let addresses: [UInt8] = ends.source.bytes + ends.destination.bytes
+    let sum: UInt64 =
+      InternetChecksum.sum(addresses.span) + UInt64(IPProtocol.udp)
+      + InternetChecksum.sum(span.span.extracting(droppingFirst: OuterHeaderLayout.udp))
+    self.init(
+      headers: span.span, sum: sum, copiedClass: copied.bits,
+      extraLength: UInt8(IPv6AddressPair.extraLength))
+  }
+
+  /// Takes 56 bytes, of which 50 are the headers.
+  private init(headers: Span<UInt8>, sum: UInt64, copiedClass: UInt8, extraLength: UInt8) {
+    func word(_ index: Int) -> UInt64 { UInt64(bigEndian: headers.loadUInt64(at: 8 * index)) }
+    word0 = word(0)
+    word1 = word(1)
+    word2 = word(2)
+    word3 = word(3)
+    word4 = word(4)
+    word5 = word(5)
+    word6 = UInt16(bigEndian: headers.loadUInt16(at: 48))
+    partialSum = InternetChecksum.fold(sum)
+    self.copiedClass = copiedClass
+    classProbe = (UInt16(copiedClass) | UInt16(copiedClass) << 4).byteSwapped
+    self.extraLength = extraLength
+  }
+
+  /// Whether its packets are of IPv6, so that `IPv6AddressPair` writes them.
+  @inlinable public var isIPv6: Bool { extraLength != 0 }
+
+  /// What the peer shall read as the network identifier.
+  @inlinable public var network: VirtualNetwork {
+    let high = UInt16(truncatingIfNeeded: word5 >> 48).byteSwapped
+    return VirtualNetwork(bits: UInt32(high) << 8 | UInt32(word6 & 0xFF))
+  }
+
+  /// The peer's underlay address, if that is of IPv4.
+  @inlinable public var destination: IPv4Address {
+    IPv4Address(bits: UInt32(truncatingIfNeeded: word3 >> 48 | word4 << 16).byteSwapped)
+  }
+
+  /// Writes the 50 bytes for one frame.
+  ///
+  /// - Parameters:
+  ///   - header: Exactly the 50 bytes before the inner frame.
+  ///   - innerLength: Bytes of the inner frame, at most `innerLengthMax`.
+  ///   - sourcePort: The outer UDP source port, from `outerSourcePort(_:)`.
+  @inlinable
+  @inline(__always)
+  @_lifetime(header: copy header)
+  public func write(
+    into header: inout MutableSpan<UInt8>, innerLength: Int, sourcePort: UInt16
+  ) {
+    precondition(
+      header.count == OuterHeaderLayout.length
+        && 0...OuterHeaderLayout.innerLengthMax ~= innerLength,
+      "outer headers are 50 bytes before at most 65,499")
+    let udpLength = UInt16(truncatingIfNeeded: innerLength &+ 16)
+    let totalLength = UInt16(truncatingIfNeeded: innerLength &+ 36)
+    // One fold is enough: two 16-bit numbers carry at most one.
+    let sum = UInt32(totalLength) &+ UInt32(partialSum)
+    let checksum = ~(UInt16(truncatingIfNeeded: sum) &+ UInt16(truncatingIfNeeded: sum >> 16))
+    header.storeAsIs(word0, at: 0)
+    header.storeAsIs(word1, at: 8)
+    header.storeAsIs(word2, at: 16)
+    header.storeAsIs(word3, at: 24)
+    header.storeAsIs(word4, at: 32)
+    header.storeAsIs(word5, at: 40)
+    header.storeAsIs(word6, at: 48)
+    header.store(totalLength, at: OuterHeaderLayout.ipv4 &+ IPv4Layout.totalLength)
+    header.store(checksum, at: OuterHeaderLayout.ipv4 &+ IPv4Layout.headerChecksum)
+    header.store(sourcePort, at: OuterHeaderLayout.udp &+ UDPLayout.sourcePort)
+    header.store(udpLength, at: OuterHeaderLayout.udp &+ UDPLayout.length)
+  }
+}

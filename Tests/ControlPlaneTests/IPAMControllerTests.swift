@@ -1,0 +1,242 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Config
+import ControlPlaneTestSupport
+import IPAM
+import Inet
+import Mesh
+import Reports
+import Store
+import Testing
+
+@testable import ControlEvents
+@testable import ControlPlane
+@testable import ControlTypes
+@testable import MeshControl
+
+/// Addresses of one host that divides the range with nobody.
+@Suite struct IPAMControllerTests {
+  private struct Engine: IdleEngine {}
+
+  private let clock = FakeClock()
+  private let path = "/run/netns/c1"
+
+  private func options(
+    start: RingBootstrap = .consensus(peerCount: 1)
+  ) throws -> ControlPlaneOptions {
+    var mesh = Configuration.Mesh(nickname: "h")
+    mesh.name = PeerName(bits: 0x0200_0000_000A)
+    var options = ControlPlaneOptions.plain
+    options.mesh = mesh
+    let range = try #require(IPv4Prefix("10.32.0.0/12"))
+    options.allocation = .init(settings: .init(range: range, start: start))
+    return options
+  }
+
+  private func dispatcher(_ options: ControlPlaneOptions) throws -> Dispatcher {
+    try Dispatcher(options, Dependencies(engine: Engine(), clock: clock))
+  }
+
+  private func report(
+    _ addresses: String..., interface: String = "vethwe1"
+  ) throws
+    -> AttachmentReport
+  {
+    AttachmentReport(
+      hostInterface: interface, interface: "ethwe", netns: path,
+      mac: MACAddress(bits: 0x0200_0000_0001), addresses: addresses.compactMap { IPv4Prefix($0) },
+      state: .attached)
+  }
+
+  /// Lets the disk write what there is; returns answers to requests.
+  private func settle(_ dispatcher: Dispatcher) -> [UInt64: String] {
+    var answers: [UInt64: String] = [:]
+    var effects = dispatcher.takeEffects()
+    while !effects.isEmpty {
+      for effect in effects {
+        switch effect {
+        case .save(_, isAwaited: true):
+          dispatcher.run { dispatcher.addresses?.saveFinished(problem: nil, at: clock.now, &$0) }
+        case .grant(let number, .success(let grant)): answers[number] = "\(grant.address)"
+        case .grant(let number, .failure(let error)): answers[number] = "\(error)"
+        default: break
+        }
+      }
+      effects = dispatcher.takeEffects()
+    }
+    return answers
+  }
+
+  private func obtain(
+    _ wish: AddressArgument = .defaultSubnet, for holder: String, _ dispatcher: Dispatcher
+  ) throws -> String? {
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.withAddresses { $0.order(number, wish, for: holder, at: $1, &$2) }
+    return settle(dispatcher)[number]
+  }
+
+  @Test func addressOfAServiceIsKeptByWhoeverMightGiveItOut() throws {
+    let dispatcher = try dispatcher(try options())
+    #expect(try obtain(for: "one", dispatcher) == "10.32.0.1/12")
+    dispatcher.pass(.serviceAddresses(["web": try #require(IPv4Prefix("10.32.0.2/12"))]))
+    #expect(try obtain(for: "two", dispatcher) == "10.32.0.3/12")
+    dispatcher.pass(.serviceAddresses([:]))
+    #expect(try obtain(for: "three", dispatcher) == "10.32.0.2/12")
+  }
+
+  @Test func nobodySeesAnAddressBeforeItIsWrittenDown() throws {
+    let dispatcher = try dispatcher(try options())
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
+    for effect in dispatcher.takeEffects() {
+      if case .grant = effect { Issue.record("it is not durable") }
+    }
+    dispatcher.run { dispatcher.addresses?.saveFinished(problem: nil, at: clock.now, &$0) }
+    #expect(settle(dispatcher)[number] == "10.32.0.1/12")
+  }
+
+  @Test func nobodyHearsOfAVersionBeforeItIsWrittenDown() throws {
+    let dispatcher = try dispatcher(try options())
+    for holder in ["one", "other"] { _ = try obtain(for: holder, dispatcher) }
+    let now = MeshInstant(nanoseconds: 1)
+    func says(upon input: (IPAMController, inout EventOutbox) -> Void) throws -> Bool {
+      var outbox = EventOutbox()
+      input(try #require(dispatcher.addresses), &outbox)
+      while let lastEmitted = outbox.next() {
+        if case .peers(.sendGossip) = lastEmitted { return true }
+      }
+      return false
+    }
+    #expect(
+      try !says { $0.handle(.stateWanted(IPAMController.channel, by: .everybody), at: now, &$1) })
+    #expect(try says { $0.saveFinished(problem: nil, at: now, &$1) })
+  }
+
+  @Test func containerThatEndedKeepsItsAddressForAWhile() throws {
+    let dispatcher = try dispatcher(try options())
+    #expect(try obtain(for: path, dispatcher) == "10.32.0.1/12")
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    dispatcher.pass(.detached(try report("10.32.0.1/12"), isWanted: false))
+    #expect(try obtain(for: "other", dispatcher) == "10.32.0.2/12")
+    #expect(try obtain(for: path, dispatcher) == "10.32.0.1/12", "it has come back")
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    dispatcher.pass(.detached(try report("10.32.0.1/12"), isWanted: false))
+    clock.advance(by: .seconds(31))
+    dispatcher.pass(.second)
+    #expect(try obtain(for: "third", dispatcher) == "10.32.0.1/12")
+  }
+
+  @Test func detachFreesAtOnce() throws {
+    let dispatcher = try dispatcher(try options())
+    _ = try obtain(for: path, dispatcher)
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    dispatcher.pass(.detached(try report("10.32.0.1/12"), isWanted: true))
+    #expect(try obtain(for: "other", dispatcher) == "10.32.0.1/12")
+  }
+
+  @Test func typedAddressesAreClaimedOnceTheRangeIsDivided() throws {
+    let dispatcher = try dispatcher(try options())
+    dispatcher.pass(.attached(try report("10.32.0.1/12")))
+    #expect(dispatcher.allocationReport()?.phase == .idle, "typing one divides nothing")
+    #expect(try obtain(for: "other", dispatcher) == "10.32.0.2/12")
+    #expect(dispatcher.addresses?.addresses(of: path).map(\.description) == ["10.32.0.1/12"])
+    dispatcher.pass(.attached(try report()))
+    #expect(dispatcher.addresses?.addresses(of: path) == [], "somebody took it off")
+  }
+
+  @Test func typedAddressOfAContainerThatHasGoneIsTheNextOnes() throws {
+    let dispatcher = try dispatcher(try options())
+    _ = try obtain(for: "anybody", dispatcher)
+    dispatcher.pass(.attached(try report("10.32.0.5/12")))
+    dispatcher.pass(.detached(try report("10.32.0.5/12"), isWanted: false))
+    let typed = try #require(IPv4Prefix("10.32.0.5/12"))
+    #expect(try obtain(.address(typed), for: "/proc/7/ns/net", dispatcher) == "10.32.0.5/12")
+  }
+
+  @Test func whatTheHostItselfWasGivenIsGivenToNobodyElse() throws {
+    let dispatcher = try dispatcher(try options())
+    dispatcher.pass(.hostAddresses([try #require(IPv4Prefix("10.32.0.1/12"))]))
+    #expect(try obtain(for: path, dispatcher) == "10.32.0.2/12")
+  }
+
+  @Test func claimThatWaitsEndsWithItsContainer() throws {
+    let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: "somebody", at: $1, &$2) }
+    dispatcher.pass(.attached(try report("10.32.0.5/12")))
+    #expect(dispatcher.allocationReport()?.waiting.count == 2)
+    dispatcher.pass(.detached(try report("10.32.0.5/12"), isWanted: true))
+    #expect(dispatcher.allocationReport()?.waiting.map(\.holder) == ["somebody"])
+  }
+
+  @Test func addressesComeInTheOrderOfTheArguments() throws {
+    let (typed, found) = (try prefixes("1.0.0.1/8", "1.0.0.2/8"), try prefixes("2.0.0.1/8"))
+    let arguments = try ["net:2.0.0.0/8", "1.0.0.1/8", "net:2.0.0.0/8", "ip:1.0.0.2/8"].map {
+      try #require(AddressArgument($0))
+    }
+    #expect(AddressList.arranged(typed, found, as: arguments) == found + typed)
+    #expect(AddressList.arranged([], found, as: []) == found)
+  }
+
+  private func prefixes(_ texts: String...) throws -> [IPv4Prefix] {
+    try texts.map { try #require(IPv4Prefix($0)) }
+  }
+
+  @Test func secondInterfaceHasAddressesOfItsOwn() throws {
+    #expect(AddressLeases.holder(netns: path, interface: "ethwe") == path)
+    #expect(AddressLeases.holder(netns: path, interface: "eth1") == "\(path) eth1")
+  }
+
+  @Test func requestThatIsGivenUpLeavesNothing() throws {
+    let dispatcher = try dispatcher(try options())
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
+    _ = dispatcher.cancel(number)
+    #expect(settle(dispatcher)[number] == nil)
+    #expect(dispatcher.addresses?.holders == [])
+  }
+
+  @Test func whoWaitsIsToldWhatFor() throws {
+    let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
+    #expect(settle(dispatcher).isEmpty)
+    #expect(dispatcher.allocationReport()?.waiting.map(\.holder) == [path])
+    #expect(dispatcher.cancel(number).contains("1 of 2"))
+  }
+
+  @Test func withoutAMeshTheMessageSaysWhatToAdd() throws {
+    let dispatcher = try dispatcher(.plain)
+    let error = #expect(throws: ControlPlaneError.self) { try dispatcher.numberForAddress() }
+    #expect(error?.description.contains("[mesh]") == true)
+  }
+
+  @Test func savedRowsAreReadForEver() throws {
+    // As version 1 of the store has them; what is released is never changed.
+    let dispatcher = try dispatcher(try options())
+    let number = try dispatcher.numberForAddress()
+    try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
+    var rows: [String: String] = [:]
+    for effect in dispatcher.takeEffects() {
+      guard case .save(let changes, _) = effect else { continue }
+      for case .ring(let key, let row?) in changes {
+        rows[key] = String(decoding: row, as: UTF8.self)
+      }
+    }
+    // Its number is drawn.
+    rows["vote"] = nil
+    #expect(rows == Self.storedRows)
+    var state = StoredState()
+    state.ring = Self.storedRows.mapValues { Array($0.utf8) }
+    #expect(try SavedAddresses(state, from: "f").rows.count == Self.storedRows.count)
+    state.ring["entry 10.32.0.0"] = Array("{}".utf8)
+    #expect(throws: StoreError.self) { try SavedAddresses(state, from: "f") }
+  }
+
+  private static let storedRows = [
+    "ring": #"{"ring":{"owner":"02:00:00:00:00:0a","seeds":["02:00:00:00:00:0a"],"#
+      + #""universe":{"end":170917888,"start":169869312}}}"#,
+    "entry 10.32.0.0": #"{"entry":{"_0":{"free":1048575,"peer":"02:00:00:00:00:0a","#
+      + #""token":169869312,"version":1}}}"#,
+  ]
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// Servers that say their names by TCP and UDP at ports 80 and 81, and their clients.
+final class TestServers {
+  private var processes: [RunningProcess] = []
+
+  /// SIGUSR1 makes it answer HTTP with 503; an @ in its name stands for the client's address.
+  private static let server: String = """
+    import signal, socketserver as s, sys, threading
+    name, status = sys.argv[1].encode() + b"\\n", [200]
+    signal.signal(signal.SIGUSR1, lambda *_: status.append(503))
+    def told(handler): return name.replace(b"@", handler.client_address[0].encode())
+    class Stream(s.StreamRequestHandler):
+        def handle(self):
+            for line in self.rfile:
+                if line == b"?\\n": self.wfile.write(told(self))
+                if line == b"\\r\\n":
+                    return self.wfile.write(b"HTTP/1.0 %d\\r\\n\\r\\n" % status[-1])
+    class Datagram(s.DatagramRequestHandler):
+        def handle(self): self.wfile.write(told(self))
+    for port in 80, 81:
+        for one in s.ThreadingTCPServer(("", port), Stream), s.UDPServer(("", port), Datagram):
+            threading.Thread(target=one.serve_forever, daemon=True).start()
+    print("ready", flush=True)
+    while True: signal.pause()
+    """
+
+  /// Started some hundred times: without `site` and `socket` that takes half the time.
+  private static let client: String = """
+    import _socket as s, sys, time
+    kind, host, port, count, patience = sys.argv[1:]
+    for _ in range(int(count)):
+        one = s.socket(s.AF_INET, s.SOCK_DGRAM if kind == "udp" else s.SOCK_STREAM)
+        one.settimeout(float(patience))
+        try:
+            one.connect((host, int(port)))
+            while one.send(b"?\\n"):
+                print(one.recv(99).decode().strip(), flush=True)
+                if kind != "stream": break
+                time.sleep(0.01)
+        except ConnectionRefusedError: print("refused", flush=True)
+        except OSError: print("silence", flush=True)
+        one.close()
+    """
+
+  deinit { for process in processes { process.stop(with: SIGKILL) } }
+
+  @discardableResult
+  func serve(_ name: String, in namespace: TestNamespace) throws -> RunningProcess {
+    let process = try namespace.start(["/usr/bin/python3", "-Sc", Self.server, name])
+    processes.append(process)
+    try process.expect("ready", within: .seconds(30))
+    return process
+  }
+
+  /// Starts a client with `tcp|udp|stream HOST PORT COUNT SECONDS`; it prints each answer.
+  func start(_ line: String, in namespace: TestNamespace) throws -> RunningProcess {
+    let process = try namespace.start(["/usr/bin/python3", "-Sc", Self.client] + words(line))
+    processes.append(process)
+    try Self.expectProgress(process)
+    return process
+  }
+
+  /// Waits for more answers than a client prints when it gives up.
+  static func expectProgress(_ client: RunningProcess) throws {
+    let before = client.output.count
+    try eventually("the client goes on", within: .seconds(40)) { client.output.count > before + 16 }
+  }
+
+  /// How often each answer comes from `tcp|udp HOST PORT`.
+  static func sendQuery(
+    _ client: TestNamespace, _ target: String, count: Int = 1, timeout: Double = 10
+  ) throws -> [String: Int] {
+    let arguments = words("\(target) \(count) \(timeout)")
+    let lines = try client.run(["/usr/bin/python3", "-Sc", Self.client] + arguments)
+    return lines.split(separator: "\n").reduce(into: [:]) { $0[String($1), default: 0] += 1 }
+  }
+
+  /// Waits until these answers come, and no others.
+  static func expect(
+    _ answers: String, _ client: TestNamespace, _ target: String, count: Int = 1
+  ) throws {
+    var last: [String: Int] = [:]
+    do {
+      try eventually("\(target) answers \(answers)", within: .seconds(30)) {
+        last = try sendQuery(
+          client, target, count: count, timeout: answers == "silence" ? 0.15 : 0.5)
+        return Set(last.keys) == Set(words(answers))
+      }
+    } catch {
+      throw TestbedError("\(error); it answers \(last)")
+    }
+  }
+}
+
+extension TestHost {
+  /// What a command of `weft` prints that has to succeed.
+  @discardableResult
+  func order(_ line: String) throws -> String {
+    let outcome = try sendQuery(words(line))
+    guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
+    return outcome.output.trimmingCharacters(in: .newlines)
+  }
+
+  /// Applies a policy whose specification is one line of YAML.
+  func apply(policy name: String, _ spec: String) throws {
+    let text = """
+      apiVersion: networking.k8s.io/v1
+      kind: NetworkPolicy
+      metadata: {name: \(name)}
+      spec: {\(spec)}
+      """
+    try order("policy apply \(try writeConfig(text, name: "policy.yaml"))")
+  }
+}

@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import IPAM
+import Inet
+import Mesh
+import Store
+import TestSupport
+
+@testable import ControlEvents
+@testable import ClusterControl
+@testable import ControlPlane
+@testable import ControlTypes
+
+/// What a host has on its disk.
+struct SimulatedDisk {
+  enum Condition: CaseIterable {
+    case sound
+    /// The store opens, and no transaction succeeds.
+    case full
+    /// The store can only be read.
+    case readOnly
+    /// The store cannot even be read; it has all that it had when it is back.
+    case unreachable
+  }
+
+  var condition = Condition.sound
+  private var state = StoredState()
+  private var held: [IPv4Address: Store.StoredAllocation] = [:]
+  private var names: Set<StoredName> = []
+
+  /// Whether a daemon that starts now has a store, which it writes to as soon as it can.
+  var opens: Bool { condition != .unreachable }
+
+  /// What a daemon finds there when it starts, as `Daemon.openStore` of weftd has it.
+  func open(for options: inout ControlPlaneOptions) throws -> ControlPlane.SavedState {
+    var state = state
+    state.held = Array(held.values)
+    state.names = names.sorted { ($0.hostname, $0.container) < ($1.hostname, $1.container) }
+    if opens { return try ControlPlane.SavedState(state, from: "disk") }
+    var saved = ControlPlane.SavedState(isKnown: false)
+    let error = StoreError.unreachable("disk", "\(condition)")
+    options.allocation?.blocker = error.description
+    saved.recordFailure(error)
+    return saved
+  }
+
+  /// One transaction; false if it fails.
+  mutating func write(_ changes: [StoreChange]) -> Bool {
+    guard condition == .sound || changes.isEmpty else { return false }
+    for change in changes {
+      switch change {
+      case .ring(let key, let row): state.ring[key] = row
+      case .held(let address, let holder):
+        held[address.address] = Store.StoredAllocation(address, holder: holder)
+      case .released(let address): held[address] = nil
+      case .targets(let targets): state.targets = targets
+      case .named(let name): names.insert(name)
+      case .unnamed(let name): names.remove(name)
+      case .record(let key, let json): state.records[key] = json
+      case .rule, .noRule: break
+      }
+    }
+    return true
+  }
+}
+
+/// Stands in for `StoreWriter`, which has a thread, and for `StoreState`: saves are written in
+/// their order, and lasting ones that fail go ahead of the next or are tried again by themselves.
+struct SimulatedWriter {
+  var isOpen = true
+  fileprivate var backlog = StoreBacklog()
+  /// What `FailClosedRequest.policiesUnsaved` said last.
+  fileprivate var lacksPolicies = false
+  fileprivate var secondsToRetry = 0
+  fileprivate var pendingCount = 0
+  /// When the last save is done.
+  fileprivate var doneAt = MeshInstant(nanoseconds: 0)
+
+  /// Whether the disk has all that the daemon wanted it to have.
+  var isDone: Bool { isOpen && backlog.isEmpty && pendingCount == 0 }
+}
+
+extension HostWorld {
+  /// Has changes written; if the daemon lives to see it, `then` is told what went wrong, or nil.
+  func save(
+    _ changes: [StoreChange], areLasting: Bool, on machine: Machine, of daemon: Daemon,
+    then: @escaping (String?) -> Void
+  ) {
+    guard daemon.writer.isOpen else {
+      daemon.writer.backlog.add(changes)
+      return after(.zero) { $0.checkStore(on: machine, of: daemon) }
+    }
+    let wait = max(
+      .microseconds(random.number(below: 3000)), now.duration(to: daemon.writer.doneAt))
+    daemon.writer.doneAt = now.advanced(by: wait)
+    daemon.writer.pendingCount += 1
+    after(wait) { world in
+      daemon.writer.pendingCount -= 1
+      // Whoever dies in the middle of a transaction cannot know whether it came to the disk. But it
+      // is decided by the time that a successor has the store's lock, and no later one comes there.
+      if machine.daemon !== daemon, machine.daemon != nil || world.random.number(below: 2) == 0 {
+        daemon.writer.isOpen = false
+      }
+      guard daemon.writer.isOpen else { return }
+      if areLasting { daemon.writer.backlog.add(changes) }
+      let isWritten = machine.disk.write(
+        daemon.writer.backlog.changes + (areLasting ? [] : changes))
+      if isWritten { daemon.writer.backlog.removeAll() }
+      guard machine.daemon === daemon else { return }
+      then(isWritten ? nil : "the disk is \(machine.disk.condition)")
+      if !isWritten { world.checkStore(on: machine, of: daemon) }
+    }
+  }
+
+  /// Does each second what `ControlPlane.retryStore` does.
+  func retryStore(on machine: Machine, of daemon: Daemon) {
+    checkStore(on: machine, of: daemon)
+    guard daemon.writer.isOpen, !daemon.writer.backlog.isEmpty else { return }
+    daemon.writer.secondsToRetry -= 1
+    guard daemon.writer.secondsToRetry <= 0, daemon.writer.pendingCount == 0 else { return }
+    daemon.writer.secondsToRetry = 2
+    if machine.disk.write(daemon.writer.backlog.changes) { daemon.writer.backlog.removeAll() }
+  }
+
+  /// Tells a control plane when its store begins or ends to lack a change of the policies.
+  private func checkStore(on machine: Machine, of daemon: Daemon) {
+    let lacksPolicies = daemon.writer.backlog.hasRecord(where: \.isOfPolicies)
+    guard machine.daemon === daemon, lacksPolicies != daemon.writer.lacksPolicies else { return }
+    daemon.writer.lacksPolicies = lacksPolicies
+    send(.restrictions(.policiesUnsaved(lacksPolicies)), to: machine)
+  }
+
+  /// Follows a request as `ControlPlane.keep` does: it is `acknowledged` once all is on the disk.
+  func keep(on machine: Machine, acknowledged: @escaping () -> Void) {
+    settle(machine)
+    guard let daemon = machine.daemon else { return }
+    save([], areLasting: true, on: machine, of: daemon) { if $0 == nil { acknowledged() } }
+  }
+}

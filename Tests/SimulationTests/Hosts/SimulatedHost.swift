@@ -1,0 +1,233 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlaneTestSupport
+import Forwarding
+import Inet
+
+@testable import HostNetwork
+
+/// The network of a played host: an interface to the other hosts, the host's own pair and those of
+/// containers.
+///
+/// It is the kernel's, and so outlives the daemon. A world has one thread, so nothing is locked.
+final class SimulatedHost: IdleHost, @unchecked Sendable {
+  /// A container's pair.
+  private struct Pair {
+    let container: Int
+    var hostEnd: SimulatedInterface
+    var containerEnd: SimulatedInterface
+    var record: AttachmentRecord
+  }
+
+  /// The interface to the other hosts.
+  static let underlayName = "eth0"
+  private static let underlayIndex: Int32 = 2
+
+  /// Its address.
+  let address: IPv4Prefix
+  /// The queues of the interface to the other hosts; those of pairs are as many as were wanted.
+  private let underlayQueueCount: Int
+  private var pairQueueCount = 1
+  /// Containers whose namespaces are here.
+  var containers: Set<Int> = []
+  /// By the number of the host's end.
+  private var pairs: [Int32: Pair] = [:]
+  private var ownPair: HostVethPair?
+  private var lastIndex: Int32 = 4
+  /// Hosts whose hardware addresses were asked for.
+  private var asked: Set<UnderlayAddress> = []
+  /// Has a container tell everybody where it is.
+  private let announce: (Int) -> Void
+
+  /// A host without containers; `announce` is given the number of one that is to say where it is.
+  init(
+    address: IPv4Prefix, underlayQueueCount: Int, announce: @escaping (Int) -> Void
+  ) {
+    self.address = address
+    self.underlayQueueCount = underlayQueueCount
+    self.announce = announce
+  }
+
+  /// The path of a container's namespace.
+  static func path(of container: Int) -> String { "/run/netns/c\(container)" }
+
+  /// The hardware address of the host with an address.
+  private static func mac(of address: UnderlayAddress) -> MACAddress {
+    MACAddress(bits: 0x0200_0000_0000 | UInt64(address.digest))
+  }
+
+  private var underlay: SimulatedInterface {
+    SimulatedInterface(
+      index: Self.underlayIndex, name: Self.underlayName, mac: Self.mac(of: .init(address.address)))
+  }
+
+  // MARK: Containers
+
+  /// The container behind the host's end of a pair.
+  func container(behind index: Int32) -> Int? { pairs[index]?.container }
+
+  /// The host's end of a container's pair; nil if it has none.
+  func interface(of container: Int) -> Int32? {
+    pairs.first { $0.value.container == container }?.key
+  }
+
+  /// A container ends, and its pair with it; what the kernel tells of that.
+  func end(_ container: Int) -> NetworkEvent? {
+    containers.remove(container)
+    guard let index = interface(of: container), let pair = pairs.removeValue(forKey: index) else {
+      return nil
+    }
+    return .linkRemoved(InterfaceIndex(rawValue: index), name: pair.hostEnd.name)
+  }
+
+  func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64 {
+    guard let container = containers.first(where: { Self.path(of: $0) == path }) else {
+      throw .namespaceMissing(path: path)
+    }
+    return 4_026_532_000 + UInt64(container)
+  }
+
+  func attachments() throws(HostNetworkError) -> AttachmentListing {
+    var links: [Link] = []
+    for (_, pair) in pairs.sorted(by: { $0.key < $1.key }) { links.append(try pair.hostEnd.link) }
+    return AttachmentListing(links)
+  }
+
+  func prepare(
+    _ specification: AttachSpecification
+  ) throws(HostNetworkError) -> any PreparedContainer {
+    let path = specification.namespacePath
+    let inode = try containerNamespace(at: path)
+    guard let container = containers.first(where: { Self.path(of: $0) == path }),
+      let mac = specification.mac
+    else { throw .namespaceMissing(path: path) }
+    pairQueueCount = specification.queueCount
+    lastIndex += 1
+    let record = AttachmentRecord(
+      containerInterface: specification.interfaceName, mac: mac,
+      addresses: specification.addresses, namespaceInode: inode, namespacePath: path,
+      isIsolated: specification.isIsolated)
+    let namespace = Int32(container)
+    let hostEnd = SimulatedInterface(
+      index: lastIndex, name: specification.hostEnd, kind: "veth",
+      mac: MACAddress(bits: 0x0600_0000_0000 | UInt64(lastIndex)), mtu: specification.mtu,
+      isUp: false,
+      peer: ContainerInterface.Peer(index: InterfaceIndex(rawValue: 2), namespace: namespace))
+    let containerEnd = SimulatedInterface(
+      index: 2, name: specification.interfaceName, kind: "veth", mac: mac, mtu: specification.mtu,
+      isUp: false)
+    pairs[lastIndex] = Pair(
+      container: container, hostEnd: hostEnd, containerEnd: containerEnd, record: record)
+    return PlayedPreparation(hostEnd: try hostEnd.link, of: self)
+  }
+
+  /// Brings both ends of a pair up.
+  fileprivate func finish(_ hostEnd: Link) throws(HostNetworkError) -> ContainerInterface {
+    guard var pair = pairs[hostEnd.index.rawValue] else {
+      throw .interfaceMissing(name: hostEnd.name)
+    }
+    pair.hostEnd.isUp = true
+    pair.containerEnd.isUp = true
+    pair.hostEnd.alias = try pair.record.encoded()
+    pairs[hostEnd.index.rawValue] = pair
+    return ContainerInterface(hostEnd: try pair.hostEnd.link, record: pair.record)
+  }
+
+  fileprivate func remove(_ index: InterfaceIndex) { pairs[index.rawValue] = nil }
+
+  func inspect(_ interface: ContainerInterface) throws(HostNetworkError) -> ContainerLinkState? {
+    guard let pair = pairs[interface.hostEndIndex.rawValue] else { return .gone }
+    return .present(
+      ContainerLinkState.LinkDetails(
+        hostEnd: try pair.hostEnd.link, containerEnd: try pair.containerEnd.link,
+        addresses: pair.record.addresses))
+  }
+
+  func announce(
+    _ interface: ContainerInterface, _ addresses: [IPv4Prefix]?
+  ) throws(HostNetworkError) {
+    if let container = container(behind: interface.hostEndIndex.rawValue) { announce(container) }
+  }
+
+  func delete(_ interface: ContainerInterface) throws(HostNetworkError) {
+    remove(interface.hostEndIndex)
+  }
+
+  // MARK: Interfaces and ways
+
+  func link(named name: String) throws(HostNetworkError) -> Link? {
+    if name == Self.underlayName { return try underlay.link }
+    return try pairs.values.first { $0.hostEnd.name == name }?.hostEnd.link
+  }
+
+  func setOtherName(
+    _ name: String, isGiven: Bool, of index: InterfaceIndex
+  ) throws(HostNetworkError) {
+    pairs[index.rawValue]?.hostEnd.otherNames.remove(name)
+    if isGiven { pairs[index.rawValue]?.hostEnd.otherNames.insert(name) }
+  }
+
+  func link(at index: InterfaceIndex) throws(HostNetworkError) -> Link? {
+    if let ownPair {
+      for end in [ownPair.host, ownPair.switchEnd] where end.index == index { return end }
+    }
+    return index.rawValue == Self.underlayIndex ? try underlay.link : nil
+  }
+
+  func addresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [IPv4Prefix] {
+    index == nil || index?.rawValue == Self.underlayIndex ? [address] : []
+  }
+
+  func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {
+    let count = link.index.rawValue == Self.underlayIndex ? underlayQueueCount : pairQueueCount
+    return QueueCounts(receive: count, transmit: count)
+  }
+
+  /// The first question for a host has no answer yet, as with ARP.
+  func nextHop(
+    for address: UnderlayAddress, through index: InterfaceIndex
+  ) throws(HostNetworkError) -> NextHopState {
+    guard !asked.insert(address).inserted else { return .unresolved(.asking(address)) }
+    return .resolved(
+      NextHop(
+        interface: index, sourceAddress: UnderlayAddress(self.address.address),
+        sourceMAC: Self.mac(of: .init(self.address.address)), neighbour: address,
+        destinationMAC: Self.mac(of: address), mtu: 1500))
+  }
+
+  func makeHostPair(_ options: HostVethPair.Options) throws(HostNetworkError) -> HostVethPair {
+    if let ownPair {
+      return HostVethPair(host: ownPair.host, switchEnd: ownPair.switchEnd, wasReused: true)
+    }
+    pairQueueCount = options.queueCount
+    let ends = [(Int32(3), options.name), (Int32(4), options.switchEnd)]
+    var links: [Link] = []
+    for (index, name) in ends {
+      let end = SimulatedInterface(
+        index: index, name: name, kind: "veth",
+        mac: MACAddress(bits: 0x0A00_0000_0000 | UInt64(address.address.bits) << 4 | UInt64(index)),
+        mtu: options.mtu, alias: HostVethPair.alias)
+      links.append(try end.link)
+    }
+    let pair = HostVethPair(host: links[0], switchEnd: links[1], wasReused: false)
+    ownPair = pair
+    return pair
+  }
+
+  func removeHostPair() throws(HostNetworkError) { ownPair = nil }
+}
+
+/// A container's pair whose ends are down.
+private final class PlayedPreparation: PreparedContainer {
+  let hostEnd: Link
+  private let host: SimulatedHost
+
+  init(hostEnd: Link, of host: SimulatedHost) {
+    self.hostEnd = hostEnd
+    self.host = host
+  }
+
+  func testFrameSender() throws(HostNetworkError) -> TestFrameSender? { nil }
+  func finish() throws(HostNetworkError) -> ContainerInterface { try host.finish(hostEnd) }
+  func discard() { host.remove(hostEnd.index) }
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Logging
+import Mesh
+
+/// The time of a world.
+final class WorldClock: @unchecked Sendable {
+  var now = MeshInstant(nanoseconds: 1_000_000_000)
+  /// Seconds by which the time of day is wrong, by host.
+  var skews: [Int: Int] = [:]
+
+  /// Seconds since 1970, as a host has them.
+  func timeOfDay(on host: Int) -> Int { 1_700_000_000 + skews[host, default: 0] + Int(seconds) }
+
+  /// Seconds since the world began.
+  var seconds: Double { Double(now.nanoseconds) / 1e9 - 1 }
+}
+
+/// What the daemons of a world say.
+final class SimulatedLog: @unchecked Sendable {
+  private static let lineCountMax = 200
+
+  private let clock: WorldClock
+  private var lines: [String] = []
+  /// The first line that tells of an error; nil if there is none.
+  private(set) var firstError: String?
+
+  /// Hosts that have a reason to tell of errors.
+  var excused: Set<Int> = []
+
+  init(_ clock: WorldClock) { self.clock = clock }
+
+  /// The last lines.
+  var text: String { lines.joined(separator: "\n") }
+
+  /// Adds a line.
+  func record(_ line: String, isError: Bool = false) {
+    let line = "\(clock.seconds) \(line)"
+    if isError, firstError == nil { firstError = line }
+    if lines.count == Self.lineCountMax { lines.removeFirst(Self.lineCountMax / 2) }
+    lines.append(line)
+  }
+
+  /// Writes the log of one host.
+  struct Handler: LogHandler {
+    let log: SimulatedLog
+    let host: Int
+    var metadata: Logger.Metadata = [:]
+    var logLevel = Logger.Level.info
+
+    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+      get { metadata[key] }
+      set { metadata[key] = newValue }
+    }
+
+    func log(event: LogEvent) {
+      let details = (event.metadata ?? [:]).sorted { $0.key < $1.key }
+        .map { " \($0.key)=\($0.value)" }.joined()
+      log.record(
+        "host \(host): \(event.level) \(event.message)\(details)",
+        isError: event.level >= .error && !log.excused.contains(host))
+    }
+  }
+}

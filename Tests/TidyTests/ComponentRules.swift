@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// Parts of the control plane are objects with private state that do not know each other.
+enum ComponentRules {
+  /// A type, and what is stored in it.
+  struct Holder: Equatable {
+    var name: String
+    /// Each with its line, and whether only the type itself sees it.
+    var properties: [Property] = []
+
+    struct Property: Equatable {
+      var name: String
+      var line: Int
+      var isPrivate: Bool
+    }
+  }
+
+  /// The parts that a file declares.
+  static func parts(in file: RepositoryFile) -> [String] {
+    file.lines.compactMap { line in
+      guard let colon = line.range(of: ": Component"), line.contains("class ") else { return nil }
+      return line[..<colon.lowerBound].split(separator: " ").last.map(String.init)
+    }
+  }
+
+  /// Types at the outermost level and those one level below, with their stored properties.
+  ///
+  /// The formatter sees to two blanks for each level.
+  static func types(in file: RepositoryFile) -> [Holder] {
+    var types: [Holder] = []
+    var open: [(index: Int, indent: Int)] = []
+    for (number, line) in file.lines.enumerated() {
+      let indent = line.prefix { $0 == " " }.count
+      if line.drop(while: { $0 == " " }).hasPrefix("}") {
+        open.removeAll { $0.indent >= indent }
+        continue
+      }
+      let words = line.split { !($0.isLetter || $0.isNumber || $0 == "_") }
+      if let keyword = words.firstIndex(where: { ["struct", "class", "actor"].contains($0) }),
+        line.hasSuffix("{"), words.count > keyword + 1, !line.contains("//")
+      {
+        types.append(Holder(name: String(words[keyword + 1])))
+        open.append((types.count - 1, indent))
+      } else if let type = open.last, indent == type.indent + 2, let name = stored(line, words) {
+        let isPrivate = line.contains("private ") || line.contains("fileprivate ")
+        types[type.index].properties.append(
+          Holder.Property(name: name, line: number + 1, isPrivate: isPrivate))
+      }
+    }
+    return types
+  }
+
+  /// The name of a stored property that a line declares.
+  private static func stored(_ line: Substring, _ words: [Substring]) -> String? {
+    guard let keyword = words.firstIndex(where: { $0 == "let" || $0 == "var" }),
+      keyword < 4, words.count > keyword + 1, !words.prefix(keyword).contains("static"),
+      !line.drop(while: { $0 == " " }).hasPrefix("//"),
+      !line.hasSuffix("{") && !line.hasSuffix("}") || line.contains(" = ")
+    else { return nil }
+    return String(words[keyword + 1])
+  }
+
+  /// What a part's file does that others would have to know.
+  static func findings(_ file: RepositoryFile, allParts: [String]) -> [Finding] {
+    let own = parts(in: file)
+    let open = types(in: file).filter { own.contains($0.name) }.flatMap(\.properties)
+      .filter { !$0.isPrivate }
+    let words = file.lines.enumerated().flatMap { index, line in
+      line.prefix(upToComment: "//").split { !($0.isLetter || $0.isNumber || $0 == "_") }
+        .map { (index + 1, String($0)) }
+    }
+    let others = own.isEmpty ? [] : words.filter { allParts.contains($0.1) && !own.contains($0.1) }
+    return open.map {
+      Finding(
+        path: file.path, line: $0.line,
+        advice: "\($0.name) is a part's state; make it private, and tell others what they need")
+    }
+      + others.map {
+        Finding(
+          path: file.path, line: $0.0,
+          advice: "\($0.1) is another part; send a request or an event instead")
+      }
+  }
+}
+
+extension Substring {
+  fileprivate func prefix(upToComment mark: String) -> Substring {
+    range(of: mark).map { self[..<$0.lowerBound] } ?? self
+  }
+}

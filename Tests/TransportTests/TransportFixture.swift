@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Inet
+import Logging
+import Mesh
+import TestSupport
+import Testing
+
+@testable import Transport
+
+/// Everything that opens sockets; one test at a time, since some of them count what the whole
+/// process holds.
+@Suite(.serialized) enum SocketTests {}
+
+/// A transport with all that it told, for tests to wait on.
+final class TransportFixture: Sendable {
+  let transport: SocketTransport
+  let record: Record
+  private let host: UnderlayAddress
+
+  /// Opens a transport at a free port of the loopback interface, which consumes what it is told
+  /// unless `consumes` is false.
+  init(
+    consumes: Bool = true, address: String = "127.0.0.1",
+    _ change: (inout TransportOptions) -> Void = { _ in },
+    reaction: (@Sendable (Record, MeshInput) -> Void)? = nil
+  ) throws {
+    host = try #require(UnderlayAddress(address))
+    var options = TransportOptions()
+    options.listen = UnderlaySocketAddress(host, port: 0)
+    options.acceptBurst = 1000
+    change(&options)
+    let record = Record(consumes: consumes, reaction: reaction)
+    self.record = record
+    let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+    transport = try SocketTransport(options: options, logger: logger) { record.add($0) }
+    record.attach(transport)
+  }
+
+  deinit { transport.stop() }
+
+  /// Where the loopback interface, or `init`'s address, has it.
+  var address: UnderlaySocketAddress { UnderlaySocketAddress(host, port: transport.localPort) }
+
+  /// Dials `other` and waits until both ends know it; gives its number on both.
+  func dial(
+    _ other: TransportFixture, number: UInt64 = 1
+  ) throws -> (ours: SessionIdentifier, theirs: SessionIdentifier) {
+    let ours = SessionIdentifier(number)
+    transport.dial(ours, other.address)
+    let local = try record.need { $0.dialed[ours] }
+    let theirs = try other.record.need { $0.callers[local] }
+    return (ours, theirs)
+  }
+
+  /// Waits until the counts say something.
+  func wait(
+    sourceLocation: SourceLocation = #_sourceLocation, _ holds: (TransportCounts) -> Bool
+  ) {
+    let met = eventually { holds(transport.counts) }
+    #expect(met, "\(transport.counts)", sourceLocation: sourceLocation)
+  }
+}
+
+/// Looks again every few milliseconds until something holds, for a generous time.
+func eventually(_ holds: () throws -> Bool) rethrows -> Bool {
+  for _ in 0..<12_000 {
+    if try holds() { return true }
+    usleep(5000)
+  }
+  return false
+}
+
+/// What a transport told, in order.
+final class Record: @unchecked Sendable {
+  // Everything below is used with the condition's lock held.
+  private let condition = NSCondition()
+  private let consumes: Bool
+  private let reaction: (@Sendable (Record, MeshInput) -> Void)?
+  private weak var transport: SocketTransport?
+  private var held: [MeshInput] = []
+  private var unconsumed: [SessionIdentifier: Int] = [:]
+
+  struct Story {
+    var inputs: [MeshInput] = []
+    var accepted: [SessionIdentifier] = []
+    /// Those that were let in, by the other end's address.
+    var callers: [UnderlaySocketAddress: SessionIdentifier] = [:]
+    /// Our own ends' addresses.
+    var dialed: [SessionIdentifier: UnderlaySocketAddress] = [:]
+    var received: [SessionIdentifier: [UInt8]] = [:]
+    var ends: [SessionIdentifier: String] = [:]
+    /// What was said of sessions being congested, in order.
+    var congestion: [SessionIdentifier: [Bool]] = [:]
+    /// The most bytes of one session that were handed up and not consumed.
+    var unconsumedMost = 0
+    /// Breaches of the order that a session's inputs have.
+    var breaches: [String] = []
+  }
+  private var story = Story()
+
+  init(consumes: Bool, reaction: (@Sendable (Record, MeshInput) -> Void)?) {
+    self.consumes = consumes
+    self.reaction = reaction
+  }
+
+  func attach(_ transport: SocketTransport) {
+    condition.withLock { self.transport = transport }
+  }
+
+  var accepted: [SessionIdentifier] { read { $0.accepted } }
+
+  func read<Value>(_ body: (Story) -> Value) -> Value { condition.withLock { body(story) } }
+
+  func use(_ body: (SocketTransport) -> Void) {
+    if let transport = condition.withLock({ transport }) { body(transport) }
+  }
+
+  /// Waits until there is an answer, for a generous time.
+  func wait<Value>(_ body: (Story) -> Value?) -> Value? {
+    let deadline = Date(timeIntervalSinceNow: 60)
+    return condition.withLock {
+      while true {
+        if let value = body(story) { return value }
+        guard condition.wait(until: deadline) else { return body(story) }
+      }
+    }
+  }
+
+  /// Waits until there is an answer, which there has to be.
+  ///
+  /// Closures of a macro's argument can be mistaken for others near them, so that this is not
+  /// written as `#require` by those who ask.
+  func need<Value>(
+    sourceLocation: SourceLocation = #_sourceLocation, _ body: (Story) -> Value?
+  ) throws -> Value {
+    let value = wait(body)
+    return try #require(value, sourceLocation: sourceLocation)
+  }
+
+  func add(_ input: MeshInput) {
+    let transport = condition.withLock {
+      record(input)
+      condition.broadcast()
+      return self.transport
+    }
+    reaction?(self, input)
+    guard consumes, let transport else { return }
+    guard case .received(let session, let bytes) = input else { return }
+    condition.withLock { unconsumed[session, default: 0] -= bytes.count }
+    transport.consumed(bytes.count, on: session)
+  }
+
+  /// Consumes bytes of a session that does not do so by itself.
+  func consume(_ count: Int, on session: SessionIdentifier) {
+    condition.withLock { unconsumed[session, default: 0] -= count }
+    use { $0.consumed(count, on: session) }
+  }
+
+  private func record(_ input: MeshInput) {
+    story.inputs.append(input)
+    switch input {
+    case .accepted(let session, let remote, _):
+      story.accepted.append(session)
+      story.callers[remote] = session
+    case .dialed(let session, _, let local): story.dialed[session] = local
+    case .dialFailed(let session, let reason): story.ends[session] = reason
+    case .received(let session, let bytes):
+      if story.dialed[session] == nil && !story.accepted.contains(session) {
+        story.breaches.append("bytes before \(session) was opened")
+      }
+      if story.ends[session] != nil { story.breaches.append("bytes after \(session) was closed") }
+      story.received[session, default: []] += bytes
+      unconsumed[session, default: 0] += bytes.count
+      story.unconsumedMost = max(story.unconsumedMost, unconsumed[session, default: 0])
+    case .closed(let session, let reason):
+      if story.ends[session] != nil { story.breaches.append("\(session) was closed twice") }
+      story.ends[session] = reason
+    case .congested(let session, let isCongested):
+      if story.ends[session] != nil {
+        story.breaches.append("congestion after \(session) was closed")
+      }
+      story.congestion[session, default: []].append(isCongested)
+    default: story.breaches.append("not the transport's: \(input)")
+    }
+  }
+}
+
+/// Bytes that tell where they were in a stream, which repeats itself after a prime number of them.
+func stream(_ length: Int, from start: Int = 0) -> [UInt8] {
+  var bytes: [UInt8] = []
+  bytes.reserveCapacity(length)
+  while bytes.count < length {
+    let place = (start + bytes.count) % streamPeriod.count
+    bytes += streamPeriod[place...].prefix(length - bytes.count)
+  }
+  return bytes
+}
+
+private let streamPeriod: [UInt8] = {
+  var generator = SeededGenerator(seed: 1)
+  return generator.bytes(65_521)
+}()
