@@ -3,35 +3,34 @@
 internal import Forwarding
 internal import Telemetry
 
-/// A point between two stages at which a batch can be looked at.
+/// A point between two pipeline stages at which a batch can be observed.
 enum PipelinePoint: BitwiseCopyable {
-  /// The frames are as they came from a slot, or out of its datagrams of sleeve.
+  /// The frames were received from a slot or unpacked from its sleeve datagrams.
   case received(slot: UInt16)
-  /// They are what stations see.
   case decapsulated
   case parsed
   case learned
-  /// Policies and services have seen what a station sent.
+  /// Policies and service translation have been applied to locally sent frames.
   case filtered
-  /// Their receivers are about to be looked up.
+  /// Just before the destination lookup.
   case admitted
   case lookedUp
-  /// Those of a VLAN know where they go.
+  /// VLAN frames have their forwarding verdicts.
   case switchedOnVLAN
   case encapsulated
 }
 
-/// Watches a batch go through the pipeline, and changes nothing of its way.
+/// Observes a batch in the pipeline without affecting forwarding.
 ///
-/// The pipeline is compiled once for each observer, so one that does nothing costs nothing.
+/// The pipeline is specialised for each observer, so an empty observer costs nothing.
 protocol PipelineObserver {
   static func observe(_ point: PipelinePoint, in worker: inout Worker, _: ForwardingSnapshot)
 
-  /// Has the worker carry out all verdicts.
+  /// Makes the worker execute the batch's verdicts.
   static func dispose(in worker: inout Worker, _: ForwardingSnapshot)
 }
 
-/// The usual observer.
+/// The observer used while tracing and monitoring are off.
 enum NoOpObserver: PipelineObserver {
   @inline(always)
   static func observe(_ point: PipelinePoint, in worker: inout Worker, _: ForwardingSnapshot) {}
@@ -42,11 +41,10 @@ enum NoOpObserver: PipelineObserver {
   }
 }
 
-/// The observer that shows a batch to the worker's `Tracer` and `TrafficMonitor`, whichever is at
-/// work.
+/// Passes batches to the worker's `Tracer` and `TrafficMonitor`, if enabled.
 ///
-/// A datagram of sleeve that opens, and what is for the control plane, get no record; the frames in
-/// a datagram are observed as they follow.
+/// Valid sleeve datagrams and control frames are not recorded. The frames inside a datagram are
+/// observed after unpacking.
 enum ActiveObserver: PipelineObserver {
   @inline(__always)
   static func observe(
@@ -63,7 +61,6 @@ enum ActiveObserver: PipelineObserver {
 }
 
 extension Worker {
-  /// Brings `isObserved` up to date.
   mutating func recordObservers() { isObserved = tracer.isArmed || io.watcher.isOn }
 
   @inline(never)
@@ -101,7 +98,7 @@ extension Worker {
     }
   }
 
-  /// Frames with a record end one by one, so that what the counters show of each is its own.
+  /// Disposes of recorded frames one at a time, so that counter changes can be attributed to each.
   @inline(never)
   fileprivate mutating func disposeObserved(snapshot: ForwardingSnapshot) {
     let capturedRows: UInt64 = io.watcher.isCapturing ? io.watcher.capturedRows : 0

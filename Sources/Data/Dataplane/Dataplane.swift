@@ -1,21 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Moves frames. Nothing in here decides where a station is; the snapshot says so.
+// The userspace data plane. It forwards frames according to the control plane's snapshot.
 //
-// A `Worker` is one core's loop, and `breathe()` one turn of it: it draws a `Batch` of `Frame`s
-// from a `PortQueue` (one queue of one port), lets the stages (Stages/, Filter/; `Worker+Pipeline`
-// has their order) write a `Verdict` for each frame, and then disposes of every frame exactly once:
-// sent, or dropped with a reason that has a counter. `FrameMemory` is where the frames are and
-// which chunks are free, `PortTable` the queues a worker serves, `IdlePolicy` when it spins and
-// when it sleeps.
+// A `Worker` runs the loop of one core. Each iteration receives a `Batch` of `Frame`s from a
+// `PortQueue`, runs the stages (Stages/ and Filter/, ordered in `Worker+Pipeline`) to assign each
+// frame a `Verdict`, and then sends each frame or drops it with a counted reason. `FrameMemory`
+// holds the packet buffers, `PortTable` the worker's queues, and `IdlePolicy` decides between
+// spinning and sleeping.
 //
-// Drivers/ has a folder for each kind of port: a `WorkerQueue` that moves frames, and a
-// `PortDevice` that opens and closes. `QueueDriver` lists them. Offload/ is about GSO packets.
+// Drivers/ has a directory for each port type, with a `WorkerQueue` for I/O and a `PortDevice` for
+// setup and teardown. `QueueDriver` lists the drivers. Offload/ implements GSO and GRO.
 //
-// A stage owns its state and never sees the worker; `FrameIO` has what stages share. Output/ is the
-// last stage: floods, frames that are too long, sleeve datagrams and encryption.
+// A stage owns its state and has no access to the worker; shared state is in `FrameIO`. Output/ is
+// the last stage: flooding, MTU handling, sleeve packing and encryption.
 //
-// Faults/ makes a port bad on purpose. HandOver/ is how workers send through each other's queues.
-// `ActiveObserver` shows batches to Tracing/, which records a frame's way while a `TraceControl`
-// has an order, and to Watching/, which counts flows and captures frames.
-// `Engine` owns the workers and their ports, and is what the control plane's side talks to.
+// Faults/ injects faults. Handoff/ passes frames between workers. `ActiveObserver` feeds Tracing/
+// (packet traces) and Monitoring/ (flows and captures). `Engine` owns the workers and ports and is
+// the entry point for the control plane.

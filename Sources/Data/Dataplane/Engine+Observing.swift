@@ -4,10 +4,10 @@ public import Forwarding
 public import Watching
 
 extension Engine {
-  /// Has every worker record the next `count` frames that pass `filter`, 1 to 1000.
+  /// Makes each worker trace the next `count` (1 to 1000) frames that match `filter`.
   ///
-  /// One trace at a time: ends an earlier one and throws its records away. Nothing is left armed if
-  /// a worker does not answer.
+  /// Stops any earlier trace and discards its records. If a worker does not respond, tracing is
+  /// stopped on all.
   public func startTrace(_ filter: TraceFilter, count: Int) throws(EngineFailure) {
     do throws(EngineFailure) {
       for host in hosts { try host.command(WorkerCommand(.stopTrace)) }
@@ -22,24 +22,24 @@ extension Engine {
     }
   }
 
-  /// Takes every record there is; those of one worker are in the order it drew the frames.
+  /// Drains the trace records. Each worker's records are in receive order.
   public func takeTrace(_ body: (TraceRecord) -> Void) {
     for host in hosts { host.ends.trace.take(body) }
   }
 
-  /// Records that were lost because nobody took those before, since the engine was made.
+  /// Records lost to full trace buffers since the engine was created.
   public var traceLostCount: UInt64 {
     hosts.reduce(0) { $0 + $1.ends.trace.lostCount }
   }
 
-  /// Ends the trace; its last records can still be taken.
+  /// Stops tracing. Buffered records remain readable.
   public func stopTrace() {
     for host in hosts { try? host.command(WorkerCommand(.stopTrace)) }
   }
 
-  /// Has every worker record this from now on, and nothing else.
+  /// Replaces the flow monitoring and capture settings of all workers.
   ///
-  /// A worker that does not answer does so once it goes on.
+  /// An unresponsive worker applies them when it resumes.
   public func watch(_ watch: MonitorTargets) throws(EngineFailure) {
     var failure: EngineFailure?
     for (index, host) in hosts.enumerated() {

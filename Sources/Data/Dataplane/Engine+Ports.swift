@@ -5,9 +5,10 @@ public import Inet
 internal import Synchronization
 
 extension Engine {
-  /// Opens a port, which the workers serve when this returns.
+  /// Opens a port. The workers are polling it when this returns.
   ///
-  /// If it fails nothing is left behind but what keeps a station's frames out of the host.
+  /// On failure everything is undone except the program that keeps container frames from the host
+  /// stack.
   public func openPort(_ request: PortRequest) throws(EngineFailure) {
     guard let descriptor = request.tap else { return try open(request, by: makeDevice) }
     try open(request, hostRole: .tapped) { port throws(EngineFailure) in
@@ -26,26 +27,24 @@ extension Engine {
       let device = try make(port)
       ports.withLock { $0[request.port] = device }
     } catch {
-      // What cannot be closed now is abandoned; the reason for all of it is `error`.
+      // Queues that cannot be closed now are abandoned. Report the original error.
       _ = port.stop()
       throw error
     }
   }
 
-  /// The driver of a port; nil if it is not open.
   func device(of port: PortIndex) -> (any PortDevice)? { ports.withLock { $0[port] } }
 
-  /// Closes a port and takes every frame back.
+  /// Closes a port and reclaims its frames, continuing past failures, which it returns.
   ///
-  /// Its interface is left without a program, unless it is a station's and `keepsProgram`. Gives
-  /// what could not be done; all the rest was.
+  /// Detaches the XDP program unless `keepsProgram` is set for an access port.
   @discardableResult
   public func closePort(_ port: PortIndex, keepsProgram: Bool = false) -> [EngineFailure] {
     pool.closeAbandoned()
     return ports.withLock { $0.removeValue(forKey: port) }?.close(keepsProgram: keepsProgram) ?? []
   }
 
-  /// What is known of a port; nil if it is not open.
+  /// Returns nil if the port is not open.
   public func status(of port: PortIndex) -> PortStatus? {
     guard let device = device(of: port) else { return nil }
     var status = device.status
@@ -53,18 +52,17 @@ extension Engine {
     return status
   }
 
-  /// Replaces the addresses whose packets the underlay hands to us.
+  /// Sets the local addresses and UDP ports whose packets the underlay delivers to the workers.
   public func setOverlayAddresses(
     _ addresses: [UnderlaySocketAddress], port: PortIndex
   ) throws(EngineFailure) {
     try device(of: port)?.setOverlayAddresses(addresses)
   }
 
-  /// Replaces the associations whose ESP packets the underlay hands to us.
+  /// Sets the security associations whose ESP packets the underlay delivers to the workers.
   ///
-  /// Those that stay are in force all the time, and new ones are before others go: packets of a new
-  /// key arrive when this returns. Fails if the port is not an open underlay that sees ESP, which
-  /// one of UDP sockets never does.
+  /// New associations are installed before old ones are removed, and are active on return. Throws
+  /// unless the port is an open underlay that can receive ESP, which UDP sockets cannot.
   public func setSecurityAssociations(
     _ associations: Set<SecurityAssociation>, port: PortIndex
   ) throws(EngineFailure) {
@@ -72,9 +70,10 @@ extension Engine {
     try device.setSecurityAssociations(associations)
   }
 
-  /// Makes a port bad, or good again with nil; in force on all its queues when this returns.
+  /// Enables fault injection on all queues of a port, or disables it with nil. Takes effect before
+  /// returning.
   ///
-  /// A port that is not open is left alone. Frames that a queue keeps at that moment go on.
+  /// Frames currently held back are released. Does nothing if the port is not open.
   public func setFaults(
     _ settings: FaultSettings?, port: PortIndex
   ) throws(EngineFailure) {

@@ -9,29 +9,26 @@ internal import Synchronization
 internal import Telemetry
 internal import XDP
 
-/// The data plane as its owner sees it: workers on their cores, ports that come and go, counters.
+/// The data plane's management interface. Owns the workers, ports and counters.
 ///
-/// Every call blocks until the workers have done their part, which takes microseconds when they are
-/// awake; none of them stops another port's traffic. Calls may come from any thread, one at a time.
+/// Calls block until the workers acknowledge, which takes microseconds if they are awake, and never
+/// interrupt other ports' traffic. Calls may come from any thread but must be serialised.
 public final class Engine: Sendable {
-  /// How an engine is made.
   public struct Options: Sendable {
     /// One worker on each of these cores.
     public var cores: [Int]
-    /// Whether idle workers sleep.
     public var idle: IdleMode
-    /// Chunks of 4 KiB for each worker.
+    /// The number of 4 KiB chunks per worker.
     public var frameCount: Int
-    /// Whether ports take frames in several pieces, longer than a chunk, where the kernel can.
+    /// Whether to enable multi-buffer frames (longer than a chunk) if the kernel supports them.
     public var isMultiPiece = true
-    /// How the underlay's program is attached.
+    /// The XDP attach mode of the underlay.
     public var underlayMode = XDPMode.automatic
-    /// How the programs of stations' ports are attached.
+    /// The XDP attach mode of access ports.
     public var stationMode = XDPMode.automatic
-    /// How DPDK is started, if a port needs it.
+    /// Used when the first DPDK port is opened.
     public var dpdk = DPDKOptions()
 
-    /// Gathers how to run.
     public init(cores: [Int], idle: IdleMode, frameCount: Int) {
       self.cores = cores
       self.idle = idle
@@ -39,26 +36,22 @@ public final class Engine: Sendable {
     }
   }
 
-  /// Workers that an engine can have.
   public static var workerCountMax: Int { SnapshotMemory.workerCountMax }
 
-  /// How the engine was made.
   public let options: Options
-  /// What workers read.
   let snapshot: SnapshotMemory
-  /// What seals and opens; records in the snapshot name places in it.
+  /// The encryption keys. Snapshot records refer to them by index.
   let keys = FrameKeys()
   let pool: WorkerPool
   var hosts: [WorkerHandle] { pool.hosts }
-  /// Signalled by workers after new hints; poll it for reading, then `clearLearnEventFD()`.
+  /// An eventfd that workers signal after queuing MAC learning events. Reset it with
+  /// `clearLearnEventFD()`.
   public let learnEventFD: CInt
   let ports = Mutex<[PortIndex: any PortDevice]>([:])
   let puntPath: Mutex<OpenPuntPath> = Mutex(OpenPuntPath())
   private let isStopped = Mutex(false)
 
-  /// Maps memory and starts the workers.
-  ///
-  /// The snapshot memory has a published snapshot.
+  /// Maps memory and starts the workers. A snapshot must already be published.
   public init(options: Options, snapshot: SnapshotMemory) throws(EngineFailure) {
     self.options = options
     self.snapshot = snapshot
@@ -86,7 +79,7 @@ public final class Engine: Sendable {
     pool = WorkerPool(hosts)
   }
 
-  /// Makes event counters; all of them or none.
+  /// Creates eventfds. On failure none stays open.
   private static func makeEvents(_ count: Int) throws(EngineFailure) -> [CInt] {
     var events: [CInt] = []
     for _ in 0..<count {
@@ -100,41 +93,39 @@ public final class Engine: Sendable {
     return events
   }
 
-  /// The longest frame that ports carry, in bytes with the Ethernet header: that of the largest MTU
-  /// there is, or what fits a chunk where the kernel knows no longer ones (before Linux 6.6).
+  /// The maximum frame length including the Ethernet header. Limited to one chunk without
+  /// multi-buffer support (before Linux 6.6).
   public var frameLengthMax: Int {
     options.isMultiPiece && UMEM.isMultiPieceKnown ? Frame.lengthMax : UMEM.frameLengthMax
   }
 
-  /// The longest frame that AF_XDP takes from an underlay whatever its driver is: without frames in
-  /// several pieces what drivers put into one page, between the headroom and the kernel's notes.
+  /// The longest frame that AF_XDP can receive with any underlay driver. Without multi-buffer
+  /// support, this is a page minus headroom and `skb_shared_info`.
   ///
-  /// Longer ones come through the kernel's sockets.
+  /// Longer frames arrive through kernel sockets.
   public var underlayFrameLengthMax: Int {
     frameLengthMax > UMEM.frameLengthMax ? frameLengthMax : UMEM.pageFrameLengthMax
   }
 
-  /// Workers of the engine.
   public var workerCount: Int { hosts.count }
 
-  /// The hint event was seen.
   public func clearLearnEventFD() { clinux_event_clear(learnEventFD) }
 
-  /// Takes every hint there is.
+  /// Drains the MAC learning events of all workers.
   public func takeLearnEvents(_ body: (MACLearnEvent) -> Void) {
     for host in hosts { host.takeLearnEvents(body) }
   }
 
-  /// Takes every report there is.
+  /// Drains the heartbeats and MTU probes that the workers received.
   public func takeControlFrames(_ body: (ControlFrame) -> Void) {
     for host in hosts { host.takeControlFrames(body) }
   }
 
-  /// Has frames sent over links to neighbours, in order, by the first worker; false if it has too
-  /// many to send already.
+  /// Queues control frames for the first worker to send in order. Returns false if its queue is
+  /// full.
   ///
-  /// Links are looked up in the snapshot that is published when the worker comes to them; orders
-  /// for links that are not there are left out.
+  /// Links are resolved in the snapshot current at send time. Requests for unknown links are
+  /// skipped.
   @discardableResult
   public func order(_ controlRequests: [ControlFrameRequest]) -> Bool {
     hosts[0].order(controlRequests)
@@ -142,22 +133,22 @@ public final class Engine: Sendable {
 
   // MARK: Keys
 
-  /// Keeps a key; nil if there are too many.
+  /// Installs a key and returns its index, or nil if the key table is full.
   public func addKey(_ key: FrameKey) -> UInt16? { keys.add(key) }
 
-  /// Forgets a key that no snapshot in use names any more.
+  /// Removes a key. No snapshot in use may still refer to it.
   public func removeKey(_ place: UInt16) { keys.remove(place) }
 
-  /// What was done with a key.
+  /// Returns the usage counters of a key.
   public func counts(ofKey place: UInt16) -> KeyCounts { keys.counts(of: place) }
 
-  // MARK: End
+  // MARK: Shutdown
 
-  /// Closes every port that is still open, newest first, and ends the workers, once.
+  /// Closes all ports in descending index order and stops the workers. Idempotent.
   ///
-  /// - Parameter keepsPrograms: leaves stations' ports with their programs, which drop everything
-  ///   until a successor serves them.
-  /// - Returns: what could not be done; all the rest was.
+  /// - Parameter keepsPrograms: leaves the programs of access ports attached. They drop all frames
+  ///   until the next daemon takes over.
+  /// - Returns: the failures. Shutdown continues past them.
   @discardableResult
   public func stop(keepsPrograms: Bool = false) -> [EngineFailure] {
     let wasStopped = isStopped.withLock { isStopped in
@@ -169,18 +160,18 @@ public final class Engine: Sendable {
     var errors: [EngineFailure] = []
     for port in open { errors += closePort(port, keepsProgram: keepsPrograms) }
     for host in hosts { host.stop() }
-    // Only now, as a worker signals the events of others.
+    // Close these last, because workers signal each other's eventfds.
     for host in hosts { close(host.event) }
     close(learnEventFD)
     return errors
   }
 
-  /// Workers use what an engine holds: they end with it, also where a start fails half-way.
+  /// Workers use the engine's memory, so they must stop with it, even if daemon startup fails.
   deinit { stop() }
 
   // MARK: Workers
 
-  /// What is known of every worker that pauses long enough for a look.
+  /// Returns the status of each worker whose counters could be read consistently.
   public func workers() -> [WorkerStatus] {
     (0..<workerCount).compactMap { worker in
       guard let counters = counters(of: worker) else { return nil }
@@ -191,9 +182,10 @@ public final class Engine: Sendable {
     }
   }
 
-  /// The clock that `WorkerCounter.busyTicks` is counted with, now.
+  /// The current value of the clock used for `WorkerCounter.busyTicks`.
   public var ticks: UInt64 { cintrinsics_ticks() }
 
-  /// One worker's counters, as of between two batches; nil if it never pauses long enough to look.
+  /// Returns a consistent copy of a worker's counters, or nil if every attempt raced with an
+  /// update.
   public func counters(of worker: Int) -> [UInt64]? { hosts[worker].ends.counters.values() }
 }

@@ -6,9 +6,8 @@ public import Inet
 public import Tables
 public import XDP
 
-/// Why the data plane could not do what it was asked to, and what to change.
+/// Data plane errors, each with advice for the user.
 extension EngineFailure {
-  /// There can be no engine with as many workers.
   public static func workerCount(_ count: Int) -> EngineFailure {
     EngineFailure(
       """
@@ -16,7 +15,6 @@ extension EngineFailure {
       """)
   }
 
-  /// A worker's thread could not be started on its core.
   public static func thread(core: Int, number: CInt) -> EngineFailure {
     let advice =
       switch number {
@@ -28,27 +26,24 @@ extension EngineFailure {
       "starting the worker of core \(core) failed: \(errorText(number))\(advice)")
   }
 
-  /// The kernel refused an event counter, with which workers are woken.
   public static func event(number: CInt) -> EngineFailure {
     EngineFailure("creating an eventfd failed: \(errorText(number))\(advice(number))")
   }
 
-  /// The kernel refused another descriptor of something that is open.
+  /// Duplicating a file descriptor failed.
   static func descriptor(of what: String, number: CInt) -> EngineFailure {
     EngineFailure("\(what) cannot be kept open: \(errorText(number))\(advice(number))")
   }
 
-  /// No memory for frames, rings or counters.
   public static func memory(_ error: MemoryError) -> EngineFailure {
     EngineFailure(error.description, mayFollowAttach: true)
   }
 
-  /// The kernel refused a socket.
+  /// Opening an AF_XDP socket failed.
   public static func socket(_ error: XDPError) -> EngineFailure {
     EngineFailure(error.description, mayFollowAttach: true)
   }
 
-  /// The kernel refused a UDP socket.
   public static func datagramSocket(
     address: UnderlayAddress, udpPort: UInt16, number: CInt
   ) -> EngineFailure {
@@ -56,35 +51,31 @@ extension EngineFailure {
       "UDP port \(udpPort) of \(address) cannot be bound: \(errorText(number))\(advice(number))")
   }
 
-  /// No place is left for another UDP port.
   public static func tooManyUDPPorts(limit: Int) -> EngineFailure {
     EngineFailure(
       "all \(limit) UDP ports of a port are in use; disconnect from peers with a port of their own")
   }
 
-  /// The kernel refused a program.
+  /// Loading an XDP program or updating its maps failed.
   public static func program(_ error: ProgramError) -> EngineFailure {
     EngineFailure(error.description, mayFollowAttach: true)
   }
 
-  /// The program could not be attached.
   public static func attach(_ error: AttachError) -> EngineFailure {
     EngineFailure(error.description)
   }
 
-  /// Generic mode is asked for where only native mode carries all that arrives.
+  /// Generic XDP was requested on an interface that requires native mode.
   public static func genericUnfit(interface: String) -> EngineFailure {
     EngineFailure(
       "generic XDP drops packets that kernel sockets send over a veth pair like \(interface); use "
         + "native mode or sockets")
   }
 
-  /// No slot is left for another port.
   public static func tooManyPorts(limit: Int) -> EngineFailure {
     EngineFailure("all \(limit) ports are in use; detach a container first", mayFollowAttach: true)
   }
 
-  /// The workers' chunks do not suffice for another port.
   public static func tooFewChunks(portCount: Int, chunkCount: Int) -> EngineFailure {
     EngineFailure(
       "\(chunkCount) chunks per worker support at most \(portCount) ports; raise [workers] frames, "
@@ -92,7 +83,7 @@ extension EngineFailure {
       mayFollowAttach: true)
   }
 
-  /// A port's other end could not send test frames.
+  /// The veth peer could not send self-test frames.
   public static func selfTest(interface: String, problem: String) -> EngineFailure {
     EngineFailure(
       "test frames to \(interface) cannot be sent: \(problem); both ends of the pair must be there"
@@ -100,7 +91,7 @@ extension EngineFailure {
       mayFollowAttach: true)
   }
 
-  /// Test frames came through in no mode that was tried.
+  /// The self-test failed in every XDP mode tried.
   public static func noModeCarries(interface: String, failures: String) -> EngineFailure {
     EngineFailure(
       "\(interface) does not carry test frames to AF_XDP sockets: \(failures); look for what else"
@@ -108,19 +99,18 @@ extension EngineFailure {
       mayFollowAttach: true)
   }
 
-  /// ESP packets cannot be received at a port: it is not open, or has not the underlay's program.
+  /// The port cannot receive ESP, because it is closed or lacks the underlay's XDP program.
   public static func noProgramForESP(_ port: PortIndex) -> EngineFailure {
     EngineFailure(
       "port \(port.number) cannot receive ESP: only an open underlay with an XDP program can, and a"
         + " port of UDP sockets never")
   }
 
-  /// A worker did not answer.
   public static func workerSilent(_ worker: Int) -> EngineFailure {
     EngineFailure("worker \(worker) does not answer; restart weftd", mayFollowAttach: true)
   }
 
-  /// What to do if a UDP port cannot be bound, or there are too many files.
+  /// Returns advice for an errno from binding a UDP port or opening a descriptor.
   private static func advice(_ number: CInt) -> String {
     switch number {
     case EADDRINUSE:

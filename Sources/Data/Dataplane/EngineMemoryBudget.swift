@@ -6,37 +6,34 @@ internal import Tables
 internal import Telemetry
 internal import XDP
 
-// What an engine may hold, as sums: chunks of a worker, memory of the kernel, memory of this
-// process. Nothing here is stored; `Engine.budget` adds it up from what is open.
+// Estimates of the engine's use of chunks, kernel memory and process memory. `Engine.budget`
+// computes them on demand from the open ports.
 
-/// Where the chunks of one worker can be.
-///
-/// Every chunk is free, on a ring, or in the batch that is being worked on.
+/// How one worker's chunks (4 KiB packet buffers) are divided between fill rings, the current batch
+/// and the free list.
 public struct FrameBudget: Sendable, Equatable {
-  /// Chunks of the worker.
   public var chunkCount: Int
-  /// Its queues of the underlay.
   public var underlayQueueCount: Int
-  /// Its queues of stations' ports.
+  /// The worker's access port queues.
   public var stationQueueCount: Int
-  /// Chunks on fill rings for frames in several pieces, of all its queues.
+  /// Extra fill ring chunks for multi-buffer frames, summed over the worker's queues.
   public var longFrameFill: Int
 
-  /// Chunks on the fill ring of a queue in addition, if its longest frames have several pieces: two
-  /// such frames always find enough.
+  /// Returns the extra fill ring chunks for two maximum-length frames, or 0 if a frame fits one
+  /// chunk.
   public static func longFrameFill(frameLengthMax: Int) -> Int {
     let longest = Frame(address: UInt32(UMEM.headroom), length: UInt32(clamping: frameLengthMax))
     return longest.isChained ? 2 * longest.pieceCount : 0
   }
 
-  /// Chunks on the fill ring of an underlay's queue to begin with, if the worker, which has `all`,
-  /// has so many such queues: 512, but a quarter of all for all of them.
+  /// Returns an underlay queue's initial fill target: up to 512 chunks, with all underlay queues
+  /// sharing a quarter of `all`.
   public static func underlayFill(queueCount: Int, of all: Int) -> Int {
     max(8, min(512, all / 4 / max(1, queueCount)))
   }
 
-  /// Chunks on the fill ring of a station's queue to begin with, if `free` of a worker's chunks are
-  /// left: there may be a thousand such queues, and most will be silent.
+  /// Returns an access port queue's initial fill target. It shrinks with the number of free chunks,
+  /// since there may be a thousand mostly idle queues.
   public static func stationFill(free: Int, of all: Int) -> Int {
     switch free * 4 / all {
     case 3...: 128
@@ -46,10 +43,9 @@ public struct FrameBudget: Sendable, Equatable {
     }
   }
 
-  /// A fill ring doubles, when bursts ask for it, as long as this many times its chunks stay free.
+  /// A fill target grows only if this multiple of the new target is free.
   public static let reserve = 4
 
-  /// Gathers what a worker has.
   public init(
     chunkCount: Int, underlayQueueCount: Int, stationQueueCount: Int, longFrameFill: Int = 0
   ) {
@@ -59,7 +55,7 @@ public struct FrameBudget: Sendable, Equatable {
     self.stationQueueCount = stationQueueCount
   }
 
-  /// Chunks on fill rings while nothing happens: the underlay's first, then station by station.
+  /// The number of chunks on fill rings when idle.
   public var onFillRings: Int {
     var free = chunkCount - underlayChunkCount
     for _ in 0..<stationQueueCount {
@@ -73,13 +69,13 @@ public struct FrameBudget: Sendable, Equatable {
     return min(chunkCount, underlayQueueCount * each + longFrameFill)
   }
 
-  /// Chunks that no fill ring may take, so that a flood finds enough for its copies.
+  /// Returns the number of chunks withheld from fill rings so that flooding can make copies.
   public static func floor(of all: Int) -> Int { max(2 * Batch.capacity, all / 16) }
 
-  /// Whether more than the floor is left.
+  /// Whether at least `floor(of:)` chunks remain free.
   public var isSound: Bool { left >= FrameBudget.floor(of: chunkCount) }
 
-  /// Stations' queues that can come in addition.
+  /// How many more access port queues fit the budget.
   public var stationQueuesLeft: Int {
     var free = chunkCount - onFillRings - inBatch
     var count = 0
@@ -91,44 +87,39 @@ public struct FrameBudget: Sendable, Equatable {
     return count
   }
 
-  /// Chunks in the breath's hands at most.
+  /// The maximum number of chunks in the current batch.
   public var inBatch: Int { min(Batch.capacity, chunkCount - onFillRings) }
 
-  /// Chunks that are left for fill rings that grow, for what is sent, and for copies.
+  /// Chunks available for fill ring growth, transmission and copies.
   public var left: Int { chunkCount - onFillRings - inBatch }
 }
 
-/// What the kernel keeps for the ports.
+/// An estimate of the kernel memory used by AF_XDP ports.
 ///
-/// The large figures follow from the kernel's structures. `bytesPerPort` and
-/// `bytesPerQueueItself` were measured and differ by a few KiB with the kernel's configuration; see
-/// docs/internals/drivers.md.
+/// The large terms follow from kernel structures. `bytesPerPort` and `bytesPerQueueItself` were
+/// measured and vary by a few KiB with the kernel configuration; see docs/internals/drivers.md.
 public struct KernelMemoryBudget: Sendable, Equatable {
-  /// Chunks of each worker; the kernel describes all of them anew for each queue.
+  /// Chunks per worker. The kernel allocates metadata for all of them for every queue.
   public var chunkCount: Int
-  /// Queues of each port that is still to come: one for each worker.
+  /// Also the number of queues assumed for each future port.
   public var workerCount: Int
-  /// Ports that are open.
   public var portCount: Int
-  /// Their queues.
   public var queueCount: Int
 
-  /// Bytes for a chunk and a queue: one `struct xdp_buff_xsk`.
+  /// The size of a `struct xdp_buff_xsk`, allocated per chunk and queue.
   public static let bytesPerChunk = 128
-  /// Bytes for a port besides its queues: both ends of a veth pair, the program and its maps.
+  /// The per-port cost excluding queues: the veth pair, the XDP program and its maps.
   public static let bytesPerPort = 88 << 10
-  /// Bytes of the pages that a veth's queue takes for packets with the first one it receives and
-  /// keeps from then on: 64.
+  /// The 64 pages that a veth queue's page pool allocates for its first packet and keeps.
   ///
-  /// A queue that is very busy can keep up to 384.
+  /// A very busy queue can hold up to 384.
   public static let bytesOfPackets = 64 << 12
-  /// Bytes for a queue besides rings, chunks and packets: the socket's own structures, and the
-  /// receive ring and page pool (256 entries each) that a veth's queue gets with its program.
+  /// The remaining per-queue cost: socket structures, and veth's RX ring and page pool (256 entries
+  /// each).
   public static let bytesPerQueueItself = 16 << 10
-  /// What all ports together should fit into.
+  /// The kernel memory limit for all ports together: 2.5 GiB.
   public static let limit = 5 << 29
 
-  /// Gathers what is open.
   public init(chunkCount: Int, workerCount: Int, portCount: Int, queueCount: Int) {
     self.chunkCount = chunkCount
     self.workerCount = workerCount
@@ -136,7 +127,7 @@ public struct KernelMemoryBudget: Sendable, Equatable {
     self.queueCount = queueCount
   }
 
-  /// Bytes of a queue's four rings, each in whole pages behind a header.
+  /// The size of a queue's four rings, each with a header and rounded up to pages.
   public static var ringBytes: Int {
     let entries = Int(UMEM.ringCapacity)
     let sizes = [
@@ -148,10 +139,9 @@ public struct KernelMemoryBudget: Sendable, Equatable {
     return sizes.reduce(0) { $0 + wholePages($1 + ringHeaderBytes) }
   }
 
-  /// Bytes of the kernel's own copy of the descriptors that it is sending.
+  /// The size of the kernel's copy of the TX descriptors.
   public static var sendingBytes: Int { Int(UMEM.ringCapacity) * 16 }
 
-  /// Bytes for a queue.
   public var bytesPerQueue: Int {
     var sum = chunkCount * KernelMemoryBudget.bytesPerChunk
     sum += KernelMemoryBudget.ringBytes
@@ -161,17 +151,16 @@ public struct KernelMemoryBudget: Sendable, Equatable {
     return sum
   }
 
-  /// Bytes for everything that is open.
   public var bytes: Int {
     portCount * KernelMemoryBudget.bytesPerPort + queueCount * bytesPerQueue
   }
 
-  /// Bytes for one more port, with a queue for each worker.
+  /// The cost of one more port with a queue per worker.
   public var bytesOfNextPort: Int {
     KernelMemoryBudget.bytesPerPort + workerCount * bytesPerQueue
   }
 
-  /// How many more ports fit into `limit` bytes with those there are.
+  /// Returns how many more ports fit within `limit` bytes.
   public func portsLeft(in limit: Int = KernelMemoryBudget.limit) -> Int {
     max(0, limit - bytes) / bytesOfNextPort
   }
@@ -180,7 +169,7 @@ public struct KernelMemoryBudget: Sendable, Equatable {
 }
 
 extension MemoryBudget.Process {
-  /// Adds up what `workerCount` workers and `queueCount` queues take.
+  /// Estimates the process memory used by workers and queues.
   public init(workerCount: Int, chunkCount: Int, queueCount: Int, snapshotBytes: Int) {
     self.init()
     chunkBytes = workerCount * chunkCount * UMEM.chunkLength
@@ -198,33 +187,30 @@ extension MemoryBudget.Process {
   }
 }
 
-/// What an engine holds and may hold, as sums that can be asked further.
+/// The engine's current memory use and remaining capacity.
 public struct EngineMemoryBudget: Sendable, Equatable {
-  /// The chunks of the worker that has the most queues.
+  /// The chunk budget of the worker with the most queues.
   public var frames: FrameBudget
-  /// What the kernel keeps.
   public var kernel: KernelMemoryBudget
-  /// What this process has.
   public var process: MemoryBudget.Process
-  /// Ports for which every worker still has a slot.
+  /// Free `PortTable` slots of the worker with the most queues.
   public var slotsLeft: Int
 
-  /// How many more ports can be opened within `limit` bytes of the kernel's memory, and with the
-  /// slots and chunks of the workers.
+  /// Returns how many more ports fit within the kernel memory limit and the workers' slots and
+  /// chunks.
   public func portsLeft(in limit: Int = KernelMemoryBudget.limit) -> Int {
     min(kernel.portsLeft(in: limit), slotsLeft, frames.stationQueuesLeft)
   }
 
-  /// Adds up for `options` and the open ports, each with its kind and its number of queues, of
-  /// which worker *q mod W* has queue *q*; `longFrameFill` are the chunks for frames in several
-  /// pieces of the worker with the most queues.
+  /// Computes the budget of the open ports, with queue *q* on worker *q mod W*. `longFrameFill`
+  /// applies to the worker with the most queues.
   public init(
     options: Engine.Options, ports: [(kind: PortKind, queueCount: Int)], snapshotBytes: Int,
     longFrameFill: Int = 0
   ) {
     let workers = max(1, options.cores.count)
     let queueCount = ports.reduce(0) { $0 + $1.queueCount }
-    // The first worker has no fewer queues of any port than another.
+    // The first worker has the most queues of every port.
     let first = { (kind: PortKind) in
       ports.filter { $0.kind == kind }.reduce(0) { $0 + ($1.queueCount + workers - 1) / workers }
     }
@@ -243,7 +229,7 @@ public struct EngineMemoryBudget: Sendable, Equatable {
 }
 
 extension EngineMemoryBudget {
-  /// The figures that are told.
+  /// The figures reported to the control plane.
   var told: MemoryBudget {
     var told = MemoryBudget()
     told.frames.perWorker = frames.chunkCount
@@ -262,11 +248,10 @@ extension EngineMemoryBudget {
 }
 
 extension Engine {
-  /// What the engine holds now and may hold, added up.
+  /// Returns the current memory use and remaining capacity.
   public func budget() -> MemoryBudget {
     fillRingBudget(snapshotBytes: snapshot.pages.length + wholePages(snapshot.entryCountMax)).told
   }
 }
 
-/// Bytes rounded up to whole pages of 4 KiB.
 private func wholePages(_ bytes: Int) -> Int { (bytes + 4095) & ~4095 }

@@ -4,38 +4,37 @@ public import Forwarding
 public import Inet
 internal import XDP
 
-/// One Ethernet packet in a worker's memory.
+/// An Ethernet frame in a worker's memory.
 ///
-/// It is in one chunk, or in several: then it is a **chain**. The first piece, the head, lies
-/// between `address` and its chunk's end; each further piece begins at `UMEM.headroom` and fills
-/// its chunk, but for the last, which has the rest. `FrameMemory` knows which chunk follows which.
-/// So the length of every piece follows from these two numbers.
+/// A frame occupies one chunk or a **chain** of chunks linked by `FrameMemory`. The first buffer,
+/// the head, runs from `address` to the end of its chunk. Later buffers start at `UMEM.headroom`
+/// and, except for the last, fill their chunks. Address and length therefore determine all buffer
+/// sizes.
 ///
-/// The head of a chain begins at `headStartMax` of its chunk at the latest. Whoever moves the start
-/// of a frame forward moves it past headers only, which are far shorter than what that leaves.
+/// A chain's head starts at most `headStartMax` bytes into its chunk. Stages advance the start only
+/// past headers, which are far shorter than the head.
 public struct Frame: BitwiseCopyable, Sendable, Equatable {
-  /// Where it starts, in bytes from the start of the worker's memory.
+  /// The byte offset in the worker's memory.
   public var address: UInt32
-  /// Its bytes, of all pieces.
+  /// The total length of all buffers.
   public var length: UInt32
 
-  /// Describes a frame.
   @inlinable
   public init(address: UInt32, length: UInt32) {
     self.address = address
     self.length = length
   }
 
-  /// The longest frame: an IP packet of 65,535 bytes behind an Ethernet header.
+  /// A 65,535-byte IP packet plus the Ethernet header.
   public static var lengthMax: Int { 65_549 }
-  /// Pieces at most.
+  /// The maximum number of buffers per frame.
   public static var pieceCountMax: Int { 18 }
-  /// Where in its chunk the head of a chain begins at the latest.
+  /// The maximum offset of a chain's first byte within its chunk.
   public static var headStartMax: UInt32 { 512 }
-  /// The longest frame that is in one piece wherever it starts.
+  /// The largest length that is guaranteed to fit a single chunk.
   static var surelyWholeLengthMax: UInt32 { UInt32(UMEM.chunkLength) &- headStartMax }
 
-  /// Whether it is in more than one chunk.
+  /// Whether the frame spans several chunks.
   @inline(__always)
   public var isChained: Bool { length > Frame.roomToChunkEnd(from: address) }
 
@@ -45,11 +44,11 @@ public struct Frame: BitwiseCopyable, Sendable, Equatable {
     UInt32(UMEM.chunkLength) &- (address & UInt32(UMEM.chunkLength &- 1))
   }
 
-  /// The bytes of its first piece.
+  /// The length of the first buffer.
   @inline(__always)
   public var headLength: UInt32 { min(length, Frame.roomToChunkEnd(from: address)) }
 
-  /// The chunks it is in.
+  /// The number of chunks that the frame occupies.
   @inline(__always)
   public var pieceCount: Int {
     let behind = Int(length &- headLength)
@@ -57,57 +56,49 @@ public struct Frame: BitwiseCopyable, Sendable, Equatable {
   }
 }
 
-/// Frames drawn together from one port, in parallel rows: row *i* of each array is frame *i*.
+/// Frames received together from one port, as parallel arrays. A row is an index into the arrays.
 public struct Batch: ~Copyable {
-  /// Frames at most.
   public static var capacity: Int { 64 }
 
-  /// Frames in the batch.
   public var count = 0
-  /// Where the frames are.
   public var frames = [64 of Frame](repeating: Frame(address: 0, length: 0))
-  /// What becomes of them.
   public var verdicts = [64 of Verdict](repeating: .undecided)
-  /// Where their senders are, as far as the way they came tells.
+  /// The ingress `Location` of each frame, as raw bits.
   public var origins = [64 of UInt32](repeating: 0)
-  /// Network identifiers of frames that came over the mesh, and of no others.
+  /// The VNI of each frame. Valid only for frames from mesh peers.
   public var networks = [64 of VirtualNetwork](repeating: VirtualNetwork(bits: 0))
-  /// What is still to be done with the frame in row 0 if it is a GSO packet, which makes a batch by
-  /// itself; nil of other frames, which are finished.
+  /// Set if the batch consists of a single GSO packet.
   var offload: GSOMetadata?
-  /// Whether all frames were found to have come the same way, with the same two addresses.
+  /// Whether all frames have the same origin and the same MAC addresses.
   var isOneConversation: Bool = false
-  /// Frames that are relayed to other peers.
+  /// The number of frames to relay to other peers.
   public var relayCount = 0
-  /// Packets of ESP and datagrams of sleeve, which are opened together.
+  /// The number of ESP packets and sleeve datagrams awaiting the decrypt stage.
   public var encryptedCount = 0
-  /// Who sent the outer packet, of what came over the mesh; the UDP port only of sleeve's datagrams
-  /// and of heartbeats, where it is asked for.
+  /// The outer source of frames from mesh peers. The UDP port is set only for sleeve datagrams and
+  /// heartbeats.
   var senders = OuterSources()
-  /// One bit for each row whose outer header had a mark of ECN that is not passed on yet.
+  /// A bitmap of the rows whose outer ECN mark has not been propagated yet.
   var markedRows: UInt64 = 0
-  /// The outer traffic class of those rows.
+  /// The outer traffic class of the `markedRows`.
   var outerClasses = [64 of UInt8](repeating: 0)
-  /// By which association packets of ESP came.
+  /// The security association of each ESP packet.
   var associations = [64 of SecurityAssociation](
     repeating: SecurityAssociation(address: .any, identifier: 0))
-  /// Over which link sleeve's datagrams and heartbeats came.
+  /// The ingress link of each sleeve datagram or heartbeat.
   var links = [64 of EndpointIndex](repeating: EndpointIndex(0))
-  /// Table keys of their source addresses.
+  /// MAC table keys of the source addresses.
   public var sourceKeys = [64 of UInt64](repeating: 0)
-  /// Table keys of their destination addresses.
+  /// MAC table keys of the destination addresses.
   public var destinationKeys = [64 of UInt64](repeating: 0)
-  /// Where the look-ups of the source keys start.
+  /// The hash table slots at which the source lookups start.
   public var sourceHomes = [64 of UInt64](repeating: 0)
-  /// Where the look-ups of the destination keys start.
+  /// The hash table slots at which the destination lookups start.
   public var destinationHomes = [64 of UInt64](repeating: 0)
 
-  /// An empty batch.
   public init() {}
 
-  /// The rows in use.
-  ///
-  /// Bounded by the capacity for the compiler's sake, which then checks no index in a loop.
+  /// The valid indices. Clamping to the capacity lets the compiler omit bounds checks.
   @inline(__always)
   var rows: Range<Int> { 0..<Int(min(UInt(bitPattern: count), UInt(Batch.capacity))) }
 
@@ -121,14 +112,14 @@ public struct Batch: ~Copyable {
     return offload
   }
 
-  /// Adds a frame; there is room.
+  /// The batch must not be full.
   @inline(__always)
   mutating func append(_ frame: Frame) {
     frames[count] = frame
     count &+= 1
   }
 
-  /// Makes every frame one from `origin` that no stage has looked at.
+  /// Resets all verdicts and sets every frame's origin.
   @inline(__always)
   public mutating func begin(from origin: Location) {
     relayCount = 0
@@ -144,7 +135,7 @@ public struct Batch: ~Copyable {
 ///
 /// The getters are mutating, because the compiler otherwise copies both arrays for each read.
 struct OuterSources: ~Copyable {
-  /// An address of IPv4, which so takes one store; beyond 32 bits, the row has one of IPv6.
+  /// An IPv4 address, which takes a single store. A value above 32 bits means that `ipv6` is used.
   private var words = [64 of UInt64](repeating: 0)
   private var ipv6 = [64 of IPv6Address](repeating: .unspecified)
   var ports = [64 of UInt16](repeating: 0)

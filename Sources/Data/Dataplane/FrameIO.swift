@@ -38,7 +38,7 @@ struct FrameIO: ~Copyable {
     return count
   }
 
-  /// Sends a frame to a port; one that is too long for it is dropped.
+  /// Sends a frame to a port, or drops it if it exceeds the port's MTU.
   @inline(__always)
   mutating func send(_ frame: Frame, to port: PortIndex) {
     let slot = ports.slot(for: port)
@@ -55,8 +55,8 @@ struct FrameIO: ~Copyable {
     counters.add(1, .sent)
   }
 
-  /// Whether datagrams that go this way need their checksum of us: packet sockets leave it to the
-  /// NIC, and UDP sockets to the kernel.
+  /// Returns whether the outer IPv6 UDP checksum must be computed in software. Packet and UDP
+  /// sockets offload it.
   @inline(__always)
   mutating func needsChecksum(_ hop: SleeveHop) -> Bool {
     guard hop.template.isIPv6 else { return false }
@@ -68,7 +68,7 @@ struct FrameIO: ~Copyable {
     }
   }
 
-  /// Sends a datagram of sleeve whose payload is final.
+  /// Sends a finished sleeve datagram, computing its UDP checksum if needed.
   @inline(__always)
   mutating func send(_ datagram: Frame, by hop: SleeveHop) {
     if needsChecksum(hop) { memory.finishOuterChecksum(of: datagram) }
@@ -77,7 +77,7 @@ struct FrameIO: ~Copyable {
 
   // MARK: Other workers
 
-  /// Sends a frame to a port that has no queue here.
+  /// Hands a frame to another worker because this one has no queue for the port.
   @inline(never)
   mutating func sendElsewhere(_ frame: Frame, to port: PortIndex) {
     let carrier = ports.slot(for: port)
@@ -91,7 +91,7 @@ struct FrameIO: ~Copyable {
     memory.give(frame)
   }
 
-  /// Sends what other workers handed over, up to a batch from each; returns how many frames.
+  /// Sends up to one batch of handed-off frames from each other worker. Returns the frame count.
   @inline(never)
   mutating func takeOver() -> Int {
     var count = 0
@@ -114,13 +114,13 @@ struct FrameIO: ~Copyable {
       return counters.add(1, dropped: .noFrameForCopy)
     }
     let slot = ports.slot(for: PortIndex(handed.port))
-    // Nobody hands on: a port that left in between is gone.
+    // Frames are never handed off twice. The port was removed in the meantime.
     guard slot < PortTable.capacity else { return drop(frame, .portGone) }
     send(frame, through: slot)
   }
 }
 
-/// For a worker's own block.
+/// Typed accessors for a worker's counters.
 extension CounterBlock {
   @inline(__always)
   func add(_ count: Int, _ counter: WorkerCounter) {

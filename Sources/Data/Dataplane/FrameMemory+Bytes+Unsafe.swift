@@ -2,14 +2,12 @@
 
 internal import Glibc
 
-/// Bytes of frames on their way to and from other memory.
+/// Copies between frames and other memory.
 ///
-/// Proof of safety: a piece lies in a chunk of this memory; ranges of bytes are checked against the
-/// frame's length, and as many bytes are copied as the other memory is said, or was seen, to have.
+/// Proof of safety: every buffer lies within a chunk. Ranges are checked against the frame's
+/// length, and the other memory's size comes from a span or is guaranteed by the caller.
 extension FrameMemory {
-  /// Copies bytes of a frame, from `offset` on, to the beginning of `target`; as many as both have.
-  ///
-  /// Returns how many.
+  /// Copies as many bytes from `offset` as fit into `target`. Returns the count.
   @discardableResult
   public func read(
     _ frame: Frame, from offset: Int, into target: inout MutableSpan<UInt8>
@@ -23,7 +21,7 @@ extension FrameMemory {
     return count
   }
 
-  /// Copies `source` into a frame, from `offset` on; the frame must have room for it.
+  /// Copies `source` into a frame at `offset`. The range must lie within the frame.
   public mutating func scatter(_ source: Span<UInt8>, into frame: Frame, at offset: Int) {
     unsafe source.withUnsafeBytes { bytes in
       guard let start = bytes.baseAddress else { return }
@@ -31,7 +29,7 @@ extension FrameMemory {
     }
   }
 
-  /// Copies `count` bytes of a frame, from `offset` on, to other memory; the frame must have them.
+  /// Copies `count` bytes at `offset` out of a frame. The range must lie within the frame.
   @unsafe
   func gather(
     _ frame: Frame, from offset: Int, count: Int, into target: UnsafeMutableRawPointer
@@ -48,7 +46,7 @@ extension FrameMemory {
     }
   }
 
-  /// Copies `count` bytes from other memory into a frame, which has room for them at `offset`.
+  /// Copies `count` bytes into a frame at `offset`. The range must lie within the frame.
   @unsafe
   mutating func scatter(
     _ source: UnsafeRawPointer, count: Int, into frame: Frame, at offset: Int
@@ -65,7 +63,7 @@ extension FrameMemory {
     }
   }
 
-  /// Flips bits of the frame's byte at `offset`, which it must have.
+  /// XORs the frame's byte at `offset` with `bits`.
   mutating func flip(_ bits: UInt8, of frame: Frame, at offset: Int) {
     precondition(offset >= 0 && offset < Int(frame.length), "a byte of the frame")
     let byte = unsafe base + Int(piece(of: frame, at: offset).address)

@@ -2,18 +2,17 @@
 
 internal import XDP
 
-/// One piece of a frame, and what comes after it.
+/// Iterates over the buffers of a frame.
 ///
 ///     var piece = memory.firstPiece(of: frame)
 ///     repeat { use(piece.address, piece.length) } while memory.advance(&piece)
 public struct FrameBufferCursor: BitwiseCopyable, Sendable, Equatable {
-  /// Where it starts, in bytes from the start of the worker's memory.
+  /// The buffer's byte offset in the worker's memory.
   public private(set) var address: UInt32
-  /// Its bytes.
   public private(set) var length: UInt32
-  /// The frame's bytes behind it.
+  /// The number of bytes in the following buffers.
   public private(set) var lengthBehind: UInt32
-  /// The number of its chunk, also when all of it was left out.
+  /// The chunk index, which stays valid even if the whole buffer was skipped.
   fileprivate let chunk: UInt32
 
   @inline(__always)
@@ -25,7 +24,6 @@ public struct FrameBufferCursor: BitwiseCopyable, Sendable, Equatable {
     chunk = address / UInt32(UMEM.chunkLength)
   }
 
-  /// Leaves the first `count` bytes of the piece out.
   @inline(__always)
   fileprivate mutating func skip(_ count: UInt32) {
     address &+= count
@@ -33,23 +31,23 @@ public struct FrameBufferCursor: BitwiseCopyable, Sendable, Equatable {
   }
 }
 
-/// Frames in several pieces: they are made, copied, cut and given back.
+/// Allocates, copies, truncates and frees multi-buffer frames.
 ///
-/// A frame describes chunks of this memory that its holder owns, linked in the order of its pieces,
-/// so a piece never leaves its chunk, and every walk ends with the frame's length.
+/// A frame's holder owns its chunks, which are linked in order. No buffer crosses a chunk boundary,
+/// and the frame's length bounds every traversal.
 extension FrameMemory {
   private static var chunkLength: UInt32 { UInt32(UMEM.chunkLength) }
   private static var headroom: UInt32 { UInt32(UMEM.headroom) }
 
-  // MARK: Walking
+  // MARK: Traversal
 
-  /// The first piece of a frame, which is all of it unless it is a chain.
+  /// Returns a cursor at the frame's first buffer.
   @inline(__always)
   public func firstPiece(of frame: Frame) -> FrameBufferCursor {
     FrameBufferCursor(address: frame.address, of: frame.length)
   }
 
-  /// Goes on to the next piece of the frame; false if there is none.
+  /// Moves to the next buffer. Returns false after the last.
   @inline(__always)
   public func advance(_ piece: inout FrameBufferCursor) -> Bool {
     guard piece.lengthBehind > 0 else { return false }
@@ -59,14 +57,14 @@ extension FrameMemory {
     return true
   }
 
-  /// Makes the chunk of one address follow that of another.
+  /// Chains the chunk containing `following` after the chunk containing `address`.
   @inline(__always)
   func link(_ address: UInt32, to following: UInt32) {
     setSuccessor(
       of: address / FrameMemory.chunkLength, to: following / FrameMemory.chunkLength)
   }
 
-  /// The piece that has the byte at `offset`, from there on; the frame must have that byte.
+  /// Returns a cursor positioned at `offset`, which must lie within the frame.
   func piece(of frame: Frame, at offset: Int) -> FrameBufferCursor {
     var piece = firstPiece(of: frame)
     var left = UInt32(truncatingIfNeeded: offset)
@@ -78,12 +76,12 @@ extension FrameMemory {
     return piece
   }
 
-  // MARK: Making and giving back
+  // MARK: Allocation
 
-  /// Free chunks made into a frame of `length` bytes, whatever is in them, or nil if there are too
-  /// few or the frame would have more than `Frame.pieceCountMax` pieces.
+  /// Allocates an uninitialised frame. Returns nil if chunks run out or it needs more than
+  /// `Frame.pieceCountMax`.
   ///
-  /// The frame begins at `headStart` of its first chunk, which is at most `UMEM.headroom`.
+  /// `headStart` is the offset in the first chunk, at most `UMEM.headroom`.
   public mutating func takeChain(length: Int, headStart: Int = 256) -> Frame? {
     precondition(headStart >= 0 && headStart <= UMEM.headroom, "the head begins in the headroom")
     guard length >= 0, length <= UMEM.frameLengthMax &* Frame.pieceCountMax else { return nil }
@@ -96,7 +94,7 @@ extension FrameMemory {
     return frame
   }
 
-  /// Links `count` free chunks, which there are, behind the one at `address`.
+  /// Allocates `count` chunks and chains them after `address`. Enough must be free.
   private mutating func takeBehind(_ address: UInt32, count: Int) {
     var last = address
     for _ in 0..<count {
@@ -106,8 +104,8 @@ extension FrameMemory {
     }
   }
 
-  /// Makes a frame `count` bytes longer, whatever is in them; false, with nothing done, if there
-  /// are too few chunks or it would have too many pieces.
+  /// Appends `count` uninitialised bytes. Returns false, changing nothing, if chunks run out or the
+  /// chain would be too long.
   public mutating func extend(_ frame: inout Frame, by count: Int) -> Bool {
     precondition(count >= 0, "a frame grows")
     let limit = UMEM.frameLengthMax &* Frame.pieceCountMax
@@ -122,7 +120,7 @@ extension FrameMemory {
     return true
   }
 
-  /// Cuts a frame's end off, so that `length` bytes are left, and gives the chunks behind back.
+  /// Shortens a frame to `length` bytes and frees the unused chunks.
   public mutating func truncate(_ frame: inout Frame, to length: Int) {
     precondition(length >= 0 && length <= Int(frame.length), "a frame is cut, not made longer")
     let shorter = Frame(address: frame.address, length: UInt32(length))
@@ -134,15 +132,13 @@ extension FrameMemory {
     frame = shorter
   }
 
-  /// Gives the chunks of all pieces behind this one back.
+  /// Frees the buffers after the cursor.
   private mutating func giveBehind(_ piece: FrameBufferCursor) {
     var piece = piece
     while advance(&piece) { give(piece.address) }
   }
 
-  /// Makes all chunks of a frame free that may be a chain.
-  ///
-  /// Giving a chunk back leaves its successor alone.
+  /// Frees a possibly chained frame. Relies on freeing leaving the chain links intact.
   @inline(never)
   mutating func giveLong(_ frame: Frame) {
     let head = firstPiece(of: frame)
@@ -152,8 +148,7 @@ extension FrameMemory {
 
   // MARK: Copies
 
-  /// Copies `count` bytes of one frame into another, which does not share a chunk with it; both
-  /// must have them.
+  /// Copies bytes between two frames that share no chunk. Both ranges must be in bounds.
   public mutating func copyBytes(
     of source: Frame, from offset: Int, count: Int, into target: Frame, at place: Int
   ) {
@@ -174,7 +169,7 @@ extension FrameMemory {
     }
   }
 
-  /// Copies a frame into free chunks behind the headroom, or returns nil if there are too few.
+  /// Returns a copy with full headroom, or nil if chunks run out.
   public mutating func copy(_ frame: Frame) -> Frame? {
     guard frame.length <= Frame.surelyWholeLengthMax else {
       return copy(frame, from: 0, length: Int(frame.length))
@@ -185,8 +180,7 @@ extension FrameMemory {
     return Frame(address: address, length: frame.length)
   }
 
-  /// Copies `length` bytes of a frame, from `offset` on, into a frame of their own in free chunks
-  /// behind the headroom, or returns nil if there are too few.
+  /// Copies a byte range into a new frame with full headroom. Returns nil if chunks run out.
   @inline(never)
   public mutating func copy(_ frame: Frame, from offset: Int, length: Int) -> Frame? {
     guard let copy = takeChain(length: length) else { return nil }

@@ -6,36 +6,32 @@ public import Tables
 internal import Wire
 internal import XDP
 
-/// A worker's frames: chunks of 4 KiB, those that are free, and who has the others.
+/// A worker's packet buffer pool, made of 4 KiB chunks.
 ///
-/// Free chunks are reused last in, first out, so that a small set of them stays in the cache. The
-/// kernel may have a chunk on a fill, RX, TX or completion ring; `owner` remembers for which queue,
-/// so that closing a socket gives every one of them back.
+/// The free list is LIFO to keep the working set cached. `owner` records which queue's rings hold
+/// each chunk, so that all can be reclaimed when a socket closes.
 ///
-/// Proof of safety: `base` is mapped as long as `memory` is held; addresses come from the free
-/// list, or from descriptors whose ranges are checked by `contains`; chunk numbers derived from
-/// them are below `chunkCount`, and so are successors, which are numbers of chunks that made up one
-/// frame. The free list never outgrows `chunkCount`, which `give` checks.
+/// Proof of safety: `base` stays mapped while `memory` is retained. Addresses come from the free
+/// list or from descriptors validated by `contains`, so their chunk indices are below `chunkCount`.
+/// So are successors, which are indices of chunks in the same frame. `give` checks that the free
+/// list never exceeds `chunkCount`.
 @safe
 public struct FrameMemory: ~Copyable {
-  /// No queue has the chunk: it is free, or a breath is working on it.
+  /// The owner value of a chunk that is free or held by the pipeline.
   static var nobody: UInt16 { .max }
 
   private let memory: MappedMemory
   let base: UnsafeMutableRawPointer
-  /// Chunks in all.
   public let chunkCount: Int
-  /// Free chunks below which no fill ring grows.
+  /// Fill rings do not grow if fewer chunks than this would stay free.
   let fillFloor: Int
-  /// The first `freeCount` entries are the chunks' numbers.
+  /// A stack of `freeCount` chunk indices.
   private let free: UnsafeMutablePointer<UInt32>
   private let owner: UnsafeMutablePointer<UInt16>
-  /// By chunk: the one with the frame's next piece; of no meaning for the last.
+  /// For each chunk, the next chunk of its frame. Undefined for a frame's last chunk.
   private let successors: UnsafeMutablePointer<UInt32>
-  /// Chunks that can be taken.
   public private(set) var freeCount: Int
 
-  /// All chunks of `memory`, free.
   public init(memory: MappedMemory) {
     self.memory = memory
     unsafe base = memory.base
@@ -58,17 +54,17 @@ public struct FrameMemory: ~Copyable {
     unsafe successors.deallocate()
   }
 
-  /// Has the kernel provide the pages of the 1,024 chunks that are taken first; all are still free.
+  /// Faults in the first 1,024 chunks. All chunks must still be free.
   ///
-  /// The first frames would wait for that, in a virtual machine up to 40 ms for each huge page. The
-  /// worker's own thread is to call it, so that the pages are of its NUMA node.
+  /// Otherwise the first frames would stall, in a VM for up to 40 ms per huge page. Call on the
+  /// worker's thread so that the pages come from its NUMA node.
   func prefault() {
     for chunk in 0..<min(chunkCount, 1024) {
       unsafe base.storeBytes(of: 0, toByteOffset: chunk &* UMEM.chunkLength, as: UInt8.self)
     }
   }
 
-  /// The address of a free chunk's first byte, or nil if there is none.
+  /// Allocates a chunk and returns its address, or nil if none is free.
   @inline(__always)
   public mutating func take() -> UInt32? {
     guard freeCount > 0 else { return nil }
@@ -76,7 +72,7 @@ public struct FrameMemory: ~Copyable {
     return unsafe free[freeCount] &* UInt32(UMEM.chunkLength)
   }
 
-  /// Makes the chunk with this address free.
+  /// Frees the chunk that contains `address`.
   @inline(__always)
   public mutating func give(_ address: UInt32) {
     precondition(freeCount < chunkCount, "a chunk is given back once")
@@ -86,19 +82,18 @@ public struct FrameMemory: ~Copyable {
     freeCount &+= 1
   }
 
-  /// Makes all chunks of a frame free.
+  /// Frees all chunks of a frame.
   @inline(__always)
   public mutating func give(_ frame: Frame) {
     guard frame.length <= Frame.surelyWholeLengthMax else { return giveLong(frame) }
     give(frame.address)
   }
 
-  /// Gives each frame of a batch a free chunk, of which there are enough; the frames have their
-  /// lengths already, at most `Frame.surelyWholeLengthMax`.
+  /// Allocates one chunk per frame. Enough must be free, and the lengths must be set and at most
+  /// `Frame.surelyWholeLengthMax`.
   ///
-  /// Frames that all began at the same place of a page would share one set of the first-level
-  /// cache, which has 8 or 12 lines, and each stage would miss it. So those that have room begin at
-  /// one of 32 places.
+  /// Short frames are staggered over 32 offsets. At equal page offsets they would compete for one
+  /// 8- or 12-way L1 cache set and miss in every stage.
   @inline(__always)
   mutating func takeChunks(for batch: inout Batch) {
     let (numbers, free) = unsafe (self.free, freeCount)
@@ -112,7 +107,7 @@ public struct FrameMemory: ~Copyable {
     freeCount = free &- batch.count
   }
 
-  /// Makes the chunks of these rows free, whose frames are each in one.
+  /// Frees a range of single-buffer frames.
   @inline(__always)
   mutating func giveChunks(of batch: inout Batch, _ rows: Range<Int>) {
     let (numbers, owners, free) = unsafe (self.free, owner, freeCount)
@@ -125,8 +120,7 @@ public struct FrameMemory: ~Copyable {
     freeCount = free &+ rows.count
   }
 
-  /// Puts up to `count` free chunks on a fill ring of the queue in `slot`, as far as there are some
-  /// and the ring has room.
+  /// Moves up to `count` free chunks onto the fill ring of the queue in `slot`.
   @inline(__always)
   mutating func take(upTo count: UInt32, for slot: UInt16, onto ring: inout ProducerRing<UInt64>) {
     let free = freeCount
@@ -142,9 +136,9 @@ public struct FrameMemory: ~Copyable {
     ring.advance(by: taken)
   }
 
-  /// Makes all chunks free that a completion ring names; returns how many.
+  /// Frees the chunks on a completion ring and returns their count.
   ///
-  /// An address that leaves the memory cannot come from a sound kernel and is left out.
+  /// Out-of-bounds addresses, which would be a kernel bug, are skipped.
   @inline(__always)
   mutating func giveAll(from ring: inout ConsumerRing<UInt64>) -> Int {
     let ready = ring.ready(upTo: ring.capacity)
@@ -166,8 +160,8 @@ public struct FrameMemory: ~Copyable {
     return count
   }
 
-  /// The lists of chunks, for a library that takes and gives some during one call on behalf of the
-  /// queue in `slot`; `resume` follows before anything else.
+  /// Exposes the allocator to the DPDK library for one call on behalf of `slot`. Call `resume`
+  /// immediately afterwards.
   @unsafe @inline(__always)
   func chunks(for slot: UInt16) -> weft_dpdk_chunks {
     unsafe weft_dpdk_chunks(
@@ -175,17 +169,17 @@ public struct FrameMemory: ~Copyable {
       successors: successors, free_count: UInt32(truncatingIfNeeded: freeCount), slot: slot)
   }
 
-  /// Goes on with the lists as the library has left them.
+  /// Adopts the allocator state left by the DPDK library.
   @unsafe @inline(__always)
   mutating func resume(after chunks: weft_dpdk_chunks) { freeCount = Int(unsafe chunks.free_count) }
 
-  /// Notes which queue's rings a chunk is on.
+  /// Records which queue holds a chunk.
   @inline(__always)
   mutating func setOwner(of address: UInt32, _ slot: UInt16) {
     unsafe owner[Int(address / UInt32(UMEM.chunkLength))] = slot
   }
 
-  /// Takes every chunk back that a closed queue's rings had; returns how many.
+  /// Frees all chunks held by a closed queue and returns their count.
   mutating func reclaim(from slot: UInt16) -> Int {
     var count = 0
     for chunk in 0..<chunkCount where unsafe owner[chunk] == slot {
@@ -195,7 +189,7 @@ public struct FrameMemory: ~Copyable {
     return count
   }
 
-  /// The chunk that follows one with a piece of a frame which is not the last.
+  /// Returns the next chunk of a chain. `chunk` must not be the last.
   @inline(__always)
   func successor(of chunk: UInt32) -> UInt32 { unsafe successors[Int(chunk)] }
 
@@ -204,7 +198,6 @@ public struct FrameMemory: ~Copyable {
     unsafe successors[Int(chunk)] = following
   }
 
-  /// Copies bytes from one chunk into another.
   @inline(__always)
   func copyBytes(_ count: Int, from source: UInt32, to target: UInt32) {
     unsafe memcpy(base + Int(target), base + Int(source), count)
@@ -218,8 +211,8 @@ public struct FrameMemory: ~Copyable {
       && (address & (chunkLength &- 1)) &+ UInt64(length) <= chunkLength
   }
 
-  /// A frame's bytes, to read; of a chain those of its head, at least
-  /// `UMEM.chunkLength - Frame.headStartMax`.
+  /// Returns the frame's first buffer. For a chain it has at least `UMEM.chunkLength -
+  /// Frame.headStartMax` bytes.
   @inline(__always)
   @_lifetime(borrow self)
   public func bytes(of frame: Frame) -> Span<UInt8> {
@@ -228,8 +221,7 @@ public struct FrameMemory: ~Copyable {
     return unsafe _overrideLifetime(span, borrowing: self)
   }
 
-  /// The eight bytes of a frame from `offset` on, which its head must have, the first of them
-  /// lowest.
+  /// Loads eight bytes as a little-endian word. They must lie in the first buffer.
   @inline(__always)
   func word(of frame: Frame, at offset: Int) -> UInt64 {
     precondition(offset >= 0 && offset &+ 8 <= Int(frame.length), "eight bytes of the frame")
@@ -237,7 +229,7 @@ public struct FrameMemory: ~Copyable {
     return UInt64(littleEndian: unsafe start.loadUnaligned(as: UInt64.self))
   }
 
-  /// The first words of a frame, which has as many.
+  /// Loads the first 40 bytes of a frame, which must be at least that long.
   @inline(__always)
   func leadingWords(of frame: Frame) -> HeaderWords {
     HeaderWords(
@@ -245,14 +237,14 @@ public struct FrameMemory: ~Copyable {
       word(of: frame, at: 24), word(of: frame, at: 32))
   }
 
-  /// All bytes of all chunks, to write: what lies in several chunks is sealed and opened at once.
+  /// The whole pool as one span, for batched encryption and decryption.
   @inline(__always)
   var allBytes: MutableSpan<UInt8> {
     @_lifetime(&self)
     mutating get { mutableBytes(at: 0, length: chunkCount &* UMEM.chunkLength) }
   }
 
-  /// The `length` bytes from `address` on, to write.
+  /// Returns a span that is not bounds-checked against the pool.
   @inline(__always)
   @_lifetime(&self)
   public mutating func mutableBytes(at address: UInt32, length: Int) -> MutableSpan<UInt8> {

@@ -2,12 +2,11 @@
 
 internal import Forwarding
 
-/// Decides after every breath whether to take the next at once, to pause, or to sleep.
+/// Decides after each iteration whether the worker continues, pauses or sleeps.
 ///
-/// Under load there is no decision to pay for. After work ends, a bounded number of empty breaths
-/// is spent pausing longer and longer, because the next frame often follows within microseconds;
-/// then the worker sleeps until the kernel has something. After a long GSO packet it sleeps sooner:
-/// a stream does not feel a wakeup, and its own ends may be waiting for this core.
+/// An idle worker first spins with growing pauses, because the next frame often arrives within
+/// microseconds, and then sleeps. It sleeps sooner after a large GSO packet: bulk transfers
+/// tolerate wakeup latency, and their processes may need this core.
 struct IdlePolicy {
   enum Action: Equatable {
     case again
@@ -19,18 +18,19 @@ struct IdlePolicy {
   private var emptyPolls = 0
   private var wasStream: Bool = false
 
-  /// Empty breaths before sleeping: some tens of microseconds with a handful of ports.
+  /// Empty iterations before sleeping: tens of microseconds with a few ports.
   static var emptyPollsMax: Int { 400 }
-  /// The same after a stream's packet.
+  /// Empty iterations before sleeping after a large GSO packet.
   static var emptyPollsAfterStreamMax: Int { 20 }
-  /// Processor pauses between two empty breaths at most.
+  /// The maximum number of CPU pause instructions between iterations.
   static var pausesMax: Int { 16 }
 
   init(mode: IdleMode) {
     self.mode = mode
   }
 
-  /// What follows a breath that drew so many frames, with `isStream` a long GSO packet among them.
+  /// Returns the action after an iteration that received `drawn` frames. `isStream` indicates a
+  /// large GSO packet.
   mutating func step(after drawn: Int, isStream: Bool = false) -> Action {
     guard drawn == 0 else {
       (emptyPolls, wasStream) = (0, isStream)

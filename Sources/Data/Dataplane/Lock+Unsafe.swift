@@ -2,17 +2,17 @@
 
 internal import Glibc
 
-/// A value under a pthread mutex, for what the engine shares with a driver's thread.
+/// A value protected by a pthread mutex, for state shared with driver threads.
 ///
-/// The thread sanitizer does not see that a thread has waited for a `Synchronization.Mutex`, and
-/// reports a race whenever one is contended. It knows the C library's.
+/// Replaces `Synchronization.Mutex`, for which the thread sanitizer reports false races under
+/// contention.
 ///
-/// Proof of safety: `mutex` and `value` are made with this object, never move and are freed with
-/// it, when nobody can hold it. `value` is reached only while `mutex` is held.
+/// Proof of safety: `mutex` and `value` are allocated with this object, never move, and are freed
+/// only when no reference remains. `value` is accessed only with `mutex` held.
 @safe
 final class Lock<Value: ~Copyable>: @unchecked Sendable {
   private let mutex: UnsafeMutablePointer<pthread_mutex_t>
-  /// Apart from the object: a field of no size would have the address of its header.
+  /// Allocated separately, because a zero-sized field would alias the object header.
   private let value: UnsafeMutablePointer<Value>
 
   init(_ value: consuming Value) {
@@ -28,7 +28,7 @@ final class Lock<Value: ~Copyable>: @unchecked Sendable {
     unsafe value.deinitialize(count: 1).deallocate()
   }
 
-  /// Runs `body` alone with the value; it must not take the same lock.
+  /// The lock is not reentrant.
   func withLock<Result, Failure: Error>(
     _ body: (inout Value) throws(Failure) -> Result
   ) throws(Failure) -> Result {

@@ -3,10 +3,10 @@
 internal import Forwarding
 internal import Telemetry
 
-/// The queues of an open port as the workers serve them, whatever their driver.
+/// Assigns an open port's queues to workers, independently of the driver.
 ///
-/// Queue *q* is with worker *q* mod *W*. Queues may come and go while the port is open, and from
-/// another thread than the engine's: counters and faults outlast them.
+/// Queue *q* belongs to worker *q* mod *W*. Driver threads may add and remove queues while the port
+/// is open; counters and fault settings persist.
 final class OpenPort: Sendable {
   /// A queue in a worker's slot.
   struct Queue: Sendable {
@@ -18,13 +18,13 @@ final class OpenPort: Sendable {
 
   private struct State {
     var queues: [Queue] = []
-    /// Workers that were told where else the port's frames go.
+    /// Workers that hand off or drop this port's frames instead of sending them.
     var redirected: Set<Int> = []
-    /// What queues that are gone have counted, by `PortCounter`.
+    /// The counters of removed queues, indexed by `PortCounter`.
     var counted: [UInt64] = PortCounter.allCases.map { _ in 0 }
     var faults: FaultSettings?
     var modeSource: PortModeSource
-    /// Its index may be another port's by now.
+    /// Once set, the port index may already belong to another port.
     var isStopped: Bool = false
   }
 
@@ -33,7 +33,6 @@ final class OpenPort: Sendable {
   private let hostRole: PortQueue.HostRole
   private let state: Lock<State>
 
-  /// A port without queues.
   init(_ request: PortRequest, pool: WorkerPool, hostRole: PortQueue.HostRole = .none) {
     state = Lock(State(modeSource: request.modeSource))
     var request = request
@@ -43,8 +42,8 @@ final class OpenPort: Sendable {
     self.hostRole = hostRole
   }
 
-  /// The request's, once: a test's sender has sockets in a container's namespace, which must not
-  /// outlive the container.
+  /// Returns the request's mode source and releases it. Its self-test sockets would otherwise keep
+  /// the container's namespace alive.
   func takeModeSource() -> PortModeSource {
     state.withLock { state in
       defer { state.modeSource = .driver }
@@ -56,7 +55,7 @@ final class OpenPort: Sendable {
 
   // MARK: Starting and stopping
 
-  /// Has the next worker serve one more queue.
+  /// Starts a new queue on the next worker in round-robin order.
   func add(_ owner: any QueueOwner) throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
       guard !state.isStopped else { throw EngineFailure("the port is closed") }
@@ -77,7 +76,7 @@ final class OpenPort: Sendable {
     }
   }
 
-  /// Has workers without a queue to send by hand the port's frames to one that has.
+  /// Makes workers without a TX queue hand the port's frames to a worker that has one.
   func connectWorkers() throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
       let senders: [Int] = state.queues.filter(\.owner.capabilities.sends).map(\.worker)
@@ -87,7 +86,7 @@ final class OpenPort: Sendable {
     }
   }
 
-  /// Has all workers drop the port's frames as `linkDown`, until it has queues again.
+  /// Makes all workers drop the port's frames as `linkDown` until it has queues again.
   func takeLinkDown() throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
       for host in pool.hosts { try redirect(host, to: PortTable.noCarrier, &state) }
@@ -102,14 +101,14 @@ final class OpenPort: Sendable {
     try host.command(WorkerCommand(.startHandingOver, slot: carrier, port: request.port))
   }
 
-  /// Has the workers let go of the queues, which keep their chunks until they are removed.
+  /// Stops polling the queues. They keep their chunks until they are removed.
   func suspendQueues() throws(EngineFailure) {
     for queue in queues {
       try pool.hosts[queue.worker].command(WorkerCommand(.stopQueue, slot: queue.slot))
     }
   }
 
-  /// Takes the queues from their workers and closes them; gives what could not be done.
+  /// Stops and closes all queues. Returns any failures.
   func removeQueues() -> [EngineFailure] {
     state.withLock { state in
       defer { state.queues = [] }
@@ -117,7 +116,7 @@ final class OpenPort: Sendable {
     }
   }
 
-  /// Has the workers forget the port; gives what could not be done.
+  /// Removes the port from all workers. Returns any failures.
   func stop() -> [EngineFailure] {
     var errors: [EngineFailure] = []
     let redirected: Set<Int> = state.withLock { state in
@@ -136,7 +135,7 @@ final class OpenPort: Sendable {
 
   // MARK: Counters and faults
 
-  /// Adds what is known of the queues.
+  /// Adds queue counts, counters and fault settings to a status.
   func complete(_ status: inout PortStatus) {
     state.withLock { state in
       status.queueCount = state.queues.count
@@ -153,13 +152,13 @@ final class OpenPort: Sendable {
     status.kernelDrops.transmitDropped += status.counters[PortCounter.droppedFrames.rawValue]
   }
 
-  /// Makes the port bad, or good again with nil.
+  /// Enables fault injection, or disables it with nil.
   func setFaults(_ settings: FaultSettings?) throws(EngineFailure) {
     let asked = settings ?? FaultSettings(seed: 0)
     try state.withLock { state throws(EngineFailure) in
       guard !asked.isNone || state.faults != nil else { return }
-      // Noted first where it adds faults and last where it takes them away, so that a port with any
-      // is never taken for a good one, and a failure can be tried again.
+      // Record before enabling and clear after disabling, so that a partial failure is never
+      // reported as fault-free and can be retried.
       if !asked.isNone { state.faults = asked }
       for queue in state.queues { try apply(asked, to: queue) }
       if asked.isNone { state.faults = nil }
@@ -168,7 +167,7 @@ final class OpenPort: Sendable {
 
   private func apply(_ faults: FaultSettings, to queue: Queue) throws(EngineFailure) {
     let host = pool.hosts[queue.worker]
-    // A worker that has a command before it may be reading what is about to be written.
+    // A worker with a pending command may still be reading the settings.
     guard host.hasAnswered else { throw .workerSilent(queue.worker) }
     host.ends.ports.setFaults(
       faults.derived(for: request.port, queue: queue.number), slot: queue.slot)

@@ -3,38 +3,36 @@
 public import Forwarding
 internal import Telemetry
 
-/// One queue of one port, as the worker that serves it sees it: its driver, and what is the same
-/// for all drivers.
+/// A worker's view of one port queue: its driver and the driver-independent state.
 public struct PortQueue: ~Copyable {
-  /// What a queue has to do with the host's own network stack.
+  /// The queue's role in passing traffic to the host's network stack.
   enum HostRole: BitwiseCopyable, Sendable {
-    /// Nothing: the kernel has its frames before the worker does, or it is a station's.
+    /// An access port, or an underlay whose frames the kernel sees first.
     case none
-    /// An underlay that the kernel does not see: what is not the overlay's goes to its tap.
+    /// A kernel-bypass underlay, whose non-overlay traffic goes to a TAP device.
     case tapped
-    /// That tap.
+    /// The TAP device of a kernel-bypass underlay.
     case tap
   }
 
   // Hot: touched for every batch.
   let driver: QueueDriver
-  /// The worker's loop looks at it; otherwise its descriptor tells when it has something.
+  /// Whether the queue is polled in every iteration rather than watched with epoll.
   var isPolled: Bool = false
-  /// It is on the list of those that are flushed when the breath ends.
+  /// Whether the queue will be flushed at the end of the iteration.
   var isPending: Bool = false
-  /// Something was received since the last `settle`.
+  /// Whether frames were received since the last `settle`.
   var wasBusy: Bool = false
-  /// What is received goes through the slot's `FaultInjector`.
+  /// Whether received frames pass through the slot's `FaultInjector`.
   var hasFaults: Bool = false { didSet { isIntercepted = hasFaults || hostRole != .none } }
   /// Whether a tap or a fault injector sees its frames before the stages do.
   private(set) var isIntercepted: Bool
   let vlanRole: VLANRole
   let kind: PortKind
-  /// The port this is a queue of.
   public let port: PortIndex
-  /// The longest frame the port carries, in bytes with its Ethernet header.
+  /// In bytes, including the Ethernet header.
   let frameLengthMax: UInt32
-  /// Shorter frames are in one piece, and go through the port.
+  /// Frames shorter than this fit both one chunk and the port's MTU.
   private let runLimit: UInt32
   let losses: LossCounter
 
@@ -42,7 +40,6 @@ public struct PortQueue: ~Copyable {
   let capabilities: QueueCapabilities
   let hostRole: HostRole
 
-  /// A queue of a port, for one slot of a worker.
   init(
     _ driver: QueueDriver, _ capabilities: QueueCapabilities, port: PortIndex, kind: PortKind,
     vlanRole: VLANRole = .outside, hostRole: HostRole = .none, slot: UInt16,
@@ -60,11 +57,10 @@ public struct PortQueue: ~Copyable {
     losses = LossCounter(worker: ends.counters, port: ends.portCounters(slot: slot))
   }
 
-  /// Its `PortCounter`s.
   @inline(__always)
   var counters: CounterBlock { losses.port }
 
-  /// Draws up to a batch of frames; false if nothing came and nothing is to be flushed.
+  /// Receives one batch. Returns false if nothing arrived and no flush is needed.
   @inline(__always)
   func receive(into batch: inout Batch, memory: inout FrameMemory) -> Bool {
     guard let bytes = driver.receive(into: &batch, memory: &memory, losses: losses) else {
@@ -81,7 +77,7 @@ public struct PortQueue: ~Copyable {
     counters.add(transfer.bytes, to: PortCounter.receivedBytes.rawValue)
   }
 
-  /// Sends a frame, or says why not.
+  /// Sends a frame. Returns a drop reason on failure.
   @inline(__always)
   func send(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
     if let reason = driver.transmit(frame, memory: &memory) { return reason }
@@ -89,10 +85,9 @@ public struct PortQueue: ~Copyable {
     return nil
   }
 
-  /// Sends the frames from row `first` on, as long as they have its verdict; returns how many.
+  /// Sends consecutive frames with the same verdict, starting at `first`. Returns their count.
   ///
-  /// Stops before a frame that is longer than the port carries or may be a chain, and when the
-  /// driver has no room. What a run has in common is looked at once and counted once.
+  /// Stops at an oversized or possibly chained frame, or when the driver is full.
   @inline(__always)
   func send(_ batch: inout Batch, from first: Int, memory: inout FrameMemory) -> Int {
     let run = TransmitRun(first: first, verdict: batch.verdicts[first], limit: runLimit)
@@ -101,7 +96,7 @@ public struct PortQueue: ~Copyable {
     return transfer.count
   }
 
-  /// Sends a GSO packet in one piece; false if the port cannot take it so.
+  /// Sends an unsegmented GSO packet. Returns false if the port cannot accept it.
   func send(_ packet: Frame, as offload: GSOMetadata, memory: inout FrameMemory) -> Bool {
     guard capabilities.takesGSO, offload.frameLengthMax <= frameLengthMax else { return false }
     driver.transmit(packet, as: offload, memory: &memory)
@@ -115,7 +110,7 @@ public struct PortQueue: ~Copyable {
     counters.add(transfer.bytes, to: PortCounter.sentBytes.rawValue)
   }
 
-  /// Says whether the queue received nothing since the last call.
+  /// Returns whether the queue has been idle since the last call.
   mutating func settle() -> Bool {
     defer { wasBusy = false }
     return !wasBusy

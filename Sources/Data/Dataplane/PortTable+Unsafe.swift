@@ -5,63 +5,58 @@ public import Forwarding
 internal import Glibc
 internal import Telemetry
 
-/// The queues a worker serves, in slots that never move.
+/// A worker's queues, stored in fixed slots.
 ///
-/// The engine fills a slot, then tells the worker by command; the worker empties its hands of it,
-/// then tells the engine by the command's completion. So each slot has one owner at any time, and
-/// the worker's loop allocates nothing when a port comes or goes.
+/// The engine fills a slot and passes it to the worker with a command, and regains it when a stop
+/// command completes. Each slot thus has one owner at a time, and the worker never allocates when
+/// ports change.
 ///
-/// The worker keeps two lists of the slots it serves. It looks at those that are
-/// polled; the kernel tells it, through `poller`, when one of the others has something. What is
-/// pending is flushed when the breath ends. So a breath costs nothing for the
-/// ports that are silent, however many there are.
+/// Active slots are polled, idle slots are watched with epoll, and only pending slots are flushed.
+/// Idle ports therefore add no cost to an iteration.
 ///
-/// Proof of safety: all arrays have `capacity` elements and live as long as this value, which the
-/// worker and the engine both hold on to until the thread has ended; slots are checked against
-/// `capacity`, and a slot is on a list at most once, which its queue's marks say; the hand-over
-/// above keeps the two sides off one slot.
+/// Proof of safety: the per-slot arrays have `capacity` elements and live as long as this object,
+/// which worker and engine retain until the thread exits. Slots are checked against `capacity`. A
+/// queue's flags ensure that it is on each list at most once. The command protocol prevents
+/// concurrent access to a slot.
 @safe
 public final class PortTable: @unchecked Sendable {
-  /// Slots.
   public static let capacity = 2048
 
-  /// No slot.
+  /// The sentinel for "no slot".
   static let none: UInt16 = .max
-  /// Set in what stands for a port whose frames another worker carries; that worker's number is in
-  /// the low bits.
+  /// Marks a `transmit` entry whose low bits are the worker to hand frames off to.
   static let carrierBit: UInt16 = 0x8000
-  /// In the place of that number: the port's link is down.
+  /// The worker index that means that the port's link is down.
   static let noCarrier: UInt16 = 0x7FFE
 
   let queues: UnsafeMutablePointer<PortQueue>
-  // Only the worker touches the lists and what follows from them.
+  // Only the worker accesses these lists and their counts.
   private let polled: UnsafeMutablePointer<UInt16>
-  /// Slots that a breath looks at.
+  /// The number of slots polled in every iteration.
   private(set) var polledCount = 0
   private let pending: UnsafeMutablePointer<UInt16>
   private(set) var pendingCount = 0
   private let served: UnsafeMutablePointer<UInt16>
   private var servedCount = 0
-  /// Slots that the kernel watches for us.
+  /// The number of idle slots watched with epoll.
   private(set) var watchedCount = 0
-  /// Slots that are served and need polling; the worker sleeps only without any.
+  /// The number of slots with `needsPolling`. The worker sleeps only if this is 0.
   private(set) var restlessCount = 0
-  /// When slots were last left to the kernel's watch.
+  /// The time of the last check for idle slots.
   private var settledTicks: UInt64 = 0
-  /// Becomes readable when a watched slot has something; or negative, and everything is polled.
+  /// The epoll descriptor for idle slots. If negative, all slots are polled.
   let poller: CInt
   private let ready: UnsafeMutablePointer<UInt32>
-  /// Written by the engine before the command `startPuntPath`, and read by the worker in it.
+  /// Written by the engine before the `startPuntPath` command and read by the worker during it.
   var puntPath: PuntReader?
   /// The slot of the underlay's tap, or `none`.
   private(set) var tapSlot: UInt16 = PortTable.none
-  /// By port: the slot to send through, or who carries its frames.
+  /// For each port, its TX slot or the worker to hand off to.
   private let transmit: UnsafeMutablePointer<UInt16>
-  // By slot, untouched in those without faults; see Faults/.
+  // Indexed by slot, and touched only if faults are enabled. See Faults/.
   let injectors: UnsafeMutablePointer<FaultInjector>
   let faultSettings: UnsafeMutablePointer<FaultSettings>
 
-  /// A table without ports.
   public init() {
     unsafe queues = .allocate(capacity: PortTable.capacity)
     unsafe polled = .allocate(capacity: PortTable.capacity)
@@ -87,41 +82,33 @@ public final class PortTable: @unchecked Sendable {
     if poller >= 0 { close(poller) }
   }
 
-  /// Puts a queue into a slot nobody serves.
-  ///
-  /// The engine's side.
+  /// Called by the engine to store a queue in an unused slot.
   public func fill(_ slot: UInt16, with queue: consuming PortQueue) {
     precondition(slot < PortTable.capacity, "a slot of the table")
     unsafe (queues + Int(slot)).initialize(to: queue)
   }
 
-  /// Takes the queue out of a slot nobody serves any more.
-  ///
-  /// The engine's side.
+  /// Called by the engine to clear a stopped slot.
   public func empty(_ slot: UInt16) {
     precondition(slot < PortTable.capacity, "a slot of the table")
     unsafe (queues + Int(slot)).deinitialize(count: 1)
   }
 
-  /// A polled slot, to receive from it.
+  /// Returns the slot at an index of the polled list.
   @inline(__always)
   func polledSlot(_ place: Int) -> UInt16 { unsafe polled[place] }
 
-  /// The slot to send through to a port, `none`, or a carrier.
+  /// Returns a port's TX slot, `none`, or a worker index tagged with `carrierBit`.
   @inline(__always)
   func slot(for port: PortIndex) -> UInt16 { unsafe transmit[Int(port.number)] }
 
-  /// Has another worker carry what goes to a port that has no queue here, or nobody (`nil`).
-  ///
-  /// The worker's side.
+  /// Sets or clears the worker to which a port's frames are handed off. Worker thread only.
   func setCarrier(_ worker: Int?, of port: PortIndex) {
     unsafe transmit[Int(port.number)] =
       worker.map { PortTable.carrierBit | UInt16($0) } ?? PortTable.none
   }
 
-  /// Starts serving a filled slot.
-  ///
-  /// The worker's side.
+  /// Activates a filled slot. Worker thread only.
   public func start(_ slot: UInt16, memory: inout FrameMemory) {
     let queue = unsafe queues + Int(slot)
     unsafe served[servedCount] = slot
@@ -138,9 +125,7 @@ public final class PortTable: @unchecked Sendable {
     unsafe transmit[port] = slot
   }
 
-  /// Stops serving a slot.
-  ///
-  /// The worker's side.
+  /// Deactivates a slot. Worker thread only.
   func stop(_ slot: UInt16) {
     guard let place = (0..<servedCount).first(where: { unsafe served[$0] == slot }) else { return }
     servedCount -= 1
@@ -165,7 +150,6 @@ public final class PortTable: @unchecked Sendable {
     unsafe transmit[Int(port.number)] = other.map { unsafe served[$0] } ?? PortTable.none
   }
 
-  /// Has a breath look at the slot.
   private func poll(_ slot: UInt16) {
     unsafe queues[Int(slot)].isPolled = true
     unsafe polled[polledCount] = slot
@@ -184,13 +168,13 @@ public final class PortTable: @unchecked Sendable {
     watchedCount -= 1
   }
 
-  /// Polls the slots again of which the kernel says that something has come.
+  /// Resumes polling the slots that epoll reports as readable.
   func pollReady(memory: inout FrameMemory) {
     guard watchedCount > 0 else { return }
     let count = unsafe clinux_poller_ready(poller, ready, CInt(PortTable.readyCountMax))
     for index in 0..<max(Int(count), 0) {
       let slot = UInt16(truncatingIfNeeded: unsafe ready[index])
-      // The punt path only wakes the worker, which reads it in every breath.
+      // Punt sockets are registered only to wake the worker, which always polls them.
       guard slot != PortTable.none else { continue }
       unwatch(slot)
       poll(slot)
@@ -202,8 +186,7 @@ public final class PortTable: @unchecked Sendable {
     unsafe queues[Int(slot)].driver.notice(event, memory: &memory)
   }
 
-  /// Leaves slots to the kernel's watch that received nothing for `settleTicks`, but for a few;
-  /// `ticks` is the time.
+  /// Moves slots that were idle for `settleTicks` to epoll, keeping `polledCountMin` polled.
   func settle(at ticks: UInt64, memory: inout FrameMemory) {
     guard ticks &- settledTicks >= PortTable.settleTicks else { return }
     settledTicks = ticks
@@ -215,18 +198,19 @@ public final class PortTable: @unchecked Sendable {
     }
   }
 
-  /// Tells all queues that seconds have passed.
+  /// Sends the periodic `aged` event to all queues.
   func age(memory: inout FrameMemory) {
     for place in 0..<servedCount { notify(unsafe served[place], of: .aged, memory: &memory) }
   }
 
-  /// Leaves a polled slot to the kernel's watch, if it can be.
+  /// Moves a polled slot to epoll, if possible.
   private func watch(_ place: Int, memory: inout FrameMemory) {
     let slot = unsafe polled[place]
     guard let descriptor = unsafe queues[Int(slot)].capabilities.descriptor, !hasFaults(slot)
     else { return }
     notify(slot, of: .watched, memory: &memory)
-    // After the call, by when a sender that did not see the request for interrupts has been seen.
+    // Check `isQuiet` after the system call, when frames that raced with enabling interrupts are
+    // visible.
     guard clinux_poller_add(poller, descriptor, UInt32(slot)) == 0,
       unsafe queues[Int(slot)].driver.isQuiet
     else {
@@ -237,30 +221,31 @@ public final class PortTable: @unchecked Sendable {
     watchedCount += 1
   }
 
-  /// Has the polled slots tell of frames by their descriptors, or no longer.
+  /// Enables descriptor notifications on all polled slots before sleeping, or disables them
+  /// afterwards.
   func setSleeping(_ isSleeping: Bool, memory: inout FrameMemory) {
     for place in 0..<polledCount {
       notify(polledSlot(place), of: isSleeping ? .watched : .polled, memory: &memory)
     }
   }
 
-  /// Whether no polled slot has a frame that its descriptor does not tell of.
+  /// Whether no polled slot has buffered frames that its descriptor would not signal.
   var isQuiet: Bool {
     (0..<polledCount).allSatisfy { unsafe queues[Int(polledSlot($0))].driver.isQuiet }
   }
 
-  /// Slots that stay polled even when they are silent: looking at so few costs less than a call.
+  /// The number of slots that stay polled when idle. Polling so few is cheaper than a system call.
   static var polledCountMin: Int { 8 }
-  /// Between two looks at which slots are silent: more than 50 ms on all processors there are.
+  /// The interval between checks for idle slots: over 50 ms on any CPU.
   ///
-  /// Not breaths, which may be so short that a port with some frames each millisecond would be left
-  /// to the kernel, and taken back, for each of them.
+  /// Measured in time because iterations can be so short that a lightly loaded port would move to
+  /// epoll and back for every frame.
   static var settleTicks: UInt64 { 1 << 28 }
-  /// Slots that come back from the kernel's watch at a time.
+  /// The maximum number of events per epoll call.
   private static var readyCountMax: Int { 64 }
 }
 
-/// What a breath does with a slot, by number: the queue behind it never moves and is never copied.
+/// Hot-path accessors that use a slot's queue in place, without copying it.
 extension PortTable {
   @inline(__always)
   func port(of slot: UInt16) -> PortIndex { unsafe queues[Int(slot)].port }
@@ -285,9 +270,7 @@ extension PortTable {
 
   func losses(of slot: UInt16) -> LossCounter { unsafe queues[Int(slot)].losses }
 
-  /// Draws a batch from a slot that is served.
-  ///
-  /// The worker's side.
+  /// Receives a batch from an active slot. Worker thread only.
   @inline(__always)
   public func receive(_ slot: UInt16, into batch: inout Batch, memory: inout FrameMemory) {
     guard unsafe queues[Int(slot)].receive(into: &batch, memory: &memory) else { return }
@@ -295,18 +278,16 @@ extension PortTable {
     markPending(slot)
   }
 
-  /// Counts frames of a slot that is served, which its driver has not counted.
+  /// Counts received frames that the slot's driver did not count.
   func recordReceived(_ transfer: TransmitCounts, at slot: UInt16) {
     unsafe queues[Int(slot)].recordReceived(transfer)
-    // A frame that a fault keeps goes on in a breath that looks at its port.
+    // The fault injector releases held frames only while its slot is polled.
     guard hasFaults(slot), unsafe !queues[Int(slot)].isPolled else { return }
     unwatch(slot)
     poll(slot)
   }
 
-  /// Sends a frame through a slot that is served, or says why not.
-  ///
-  /// The worker's side.
+  /// Sends a frame through an active slot, or returns a drop reason. Worker thread only.
   @inline(__always)
   public func send(_ frame: Frame, _ slot: UInt16, memory: inout FrameMemory) -> DropReason? {
     if let reason = unsafe queues[Int(slot)].send(frame, memory: &memory) { return reason }
@@ -314,10 +295,8 @@ extension PortTable {
     return nil
   }
 
-  /// Sends the frames from row `first` on that go the same way through a slot that is served;
-  /// returns how many it took.
-  ///
-  /// The worker's side.
+  /// Sends consecutive frames with the same verdict through an active slot and returns their count.
+  /// Worker thread only.
   @inline(__always)
   public func send(
     _ batch: inout Batch, from first: Int, _ slot: UInt16, memory: inout FrameMemory
@@ -327,7 +306,8 @@ extension PortTable {
     return count
   }
 
-  /// Sends a GSO packet in one piece through a slot that is served; false if it cannot take it so.
+  /// Sends an unsegmented GSO packet through an active slot. Returns false if the port cannot
+  /// accept it.
   func send(
     _ packet: Frame, as offload: GSOMetadata, _ slot: UInt16, memory: inout FrameMemory
   ) -> Bool {
@@ -349,9 +329,7 @@ extension PortTable {
     unsafe pending[place] = pending[pendingCount]
   }
 
-  /// Flushes every pending slot.
-  ///
-  /// Those that are finished are pending no more. The worker's side.
+  /// Flushes all pending slots. Unfinished slots stay pending. Worker thread only.
   @inline(__always)
   public func flushQueues(memory: inout FrameMemory) -> FlushSummary {
     var result = FlushSummary()
@@ -371,9 +349,8 @@ extension PortTable {
     return result
   }
 
-  /// Writes what a sleeping worker waits for: `first`, the poller and every polled socket.
-  ///
-  /// Returns how many.
+  /// Builds the `poll` set for sleeping: `first`, the epoll descriptor and all polled queues.
+  /// Returns its size.
   func fill(_ waiting: UnsafeMutableBufferPointer<pollfd>, first: CInt) -> Int {
     unsafe waiting[0] = pollfd(fd: first, events: Int16(POLLIN), revents: 0)
     unsafe waiting[1] = pollfd(fd: poller, events: Int16(POLLIN), revents: 0)
@@ -388,10 +365,10 @@ extension PortTable {
   }
 }
 
-/// What came of flushing all queues.
+/// The combined result of flushing a worker's queues.
 public struct FlushSummary {
-  /// System calls that made the kernel send.
+  /// The number of TX system calls.
   public var wakeups = 0
-  /// Some queue has to be flushed again before the worker may sleep.
+  /// Whether a queue needs another flush before the worker may sleep.
   public var isOwing = false
 }

@@ -4,12 +4,11 @@ internal import Glibc
 internal import Sealing
 internal import Wire
 
-/// Memory of a worker in which the longest datagram lies in one piece with its outer headers.
+/// A per-worker contiguous buffer for the largest datagram, used because ciphers cannot process
+/// chained frames.
 ///
-/// A packet is sealed as a whole, and in a worker's frame memory a long one is in many pieces.
-///
-/// Proof of safety: `base` has `length` bytes as long as this value lives, and whoever gets some of
-/// them borrows it.
+/// Proof of safety: `base` has `length` bytes for this value's lifetime, and every span borrows
+/// this value.
 @safe
 struct ScratchMemory: ~Copyable {
   /// Outer headers and the longest UDP payload.
@@ -24,7 +23,6 @@ struct ScratchMemory: ~Copyable {
 
   deinit { unsafe base.deallocate() }
 
-  /// The first `count` bytes, to read.
   @_lifetime(borrow self)
   func bytes(_ count: Int) -> Span<UInt8> {
     precondition(0...ScratchMemory.length ~= count, "bytes of the scratch memory")
@@ -33,7 +31,6 @@ struct ScratchMemory: ~Copyable {
     return unsafe _overrideLifetime(span, borrowing: self)
   }
 
-  /// A range of the bytes, to write.
   @_lifetime(&self)
   mutating func mutableBytes(_ range: Range<Int>) -> MutableSpan<UInt8> {
     precondition(
@@ -44,7 +41,6 @@ struct ScratchMemory: ~Copyable {
     return unsafe _overrideLifetime(span, mutating: &self)
   }
 
-  /// Makes the first `count` bytes zero.
   mutating func clear(_ count: Int) {
     precondition(0...ScratchMemory.length ~= count, "bytes of the scratch memory")
     unsafe _ = memset(base, 0, count)
@@ -58,7 +54,7 @@ struct ScratchMemory: ~Copyable {
     memory.read(frame, from: offset, into: &bytes)
   }
 
-  /// Seals what lies in `range`; false if there is no key for it.
+  /// Encrypts `range` in place. Returns false if the key is unavailable.
   mutating func seal(
     _ range: Range<Int>, _ key: UInt16, of keys: FrameKeys, isFragmentable: Bool = false
   ) -> Bool {
@@ -66,7 +62,8 @@ struct ScratchMemory: ~Copyable {
     return keys.seal(&bytes, key: key, isFragmentable: isFragmentable) == .done
   }
 
-  /// Opens a packet of the frame memory; if that is done it is open here as well.
+  /// Decrypts a packet through this buffer. On success both the frame and the buffer hold the
+  /// plaintext.
   mutating func open(
     _ packet: Frame, in memory: inout FrameMemory, _ link: DecryptionKeys, of keys: FrameKeys
   ) -> CryptoBatch.Outcome {
@@ -85,7 +82,7 @@ extension FrameMemory {
     read(frame, from: 0, into: &bytes)
   }
 
-  /// Writes the first `length` bytes of the scratch memory into a frame that has room at `place`.
+  /// Copies the first `length` bytes of the scratch memory into a frame at offset `place`.
   mutating func write(
     _ scratch: borrowing ScratchMemory, length: Int, into frame: Frame, at place: Int = 0
   ) {

@@ -1,22 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How many answers to frames that were too long a worker may still give, or how many heartbeats
-/// from strangers it may report.
+/// Rate-limits ICMP errors and reports of heartbeats from unknown addresses.
 ///
-/// Somebody who sends such frames in another's name must not turn us on him, nor keep the control
-/// plane busy: 64 at once, and then one for every 2²² ticks, which is 1 to 2 ms. Who is not
-/// told, or not heard, sends again.
+/// This keeps spoofed packets from causing reflection attacks or overloading the control plane. The
+/// burst is 64, and one token is added every 2²² ticks (1 to 2 ms).
 struct TokenBucket {
   static var capacity: UInt64 { 64 }
   static var ticksShift: UInt64 { 22 }
 
   private var tokens = TokenBucket.capacity
-  /// When the last token that was regained was due.
+  /// The time of the last refill.
   private var due: UInt64 = 0
 
-  /// Whether there is a token; `ticks` is the time.
+  /// Refills the bucket up to the time `ticks` and returns whether a token is available.
   mutating func hasSome(at ticks: UInt64) -> Bool {
-    // Time stamps of two cores may differ a little.
+    // Timestamps may differ slightly between cores.
     if ticks > due {
       let gained = (ticks &- due) >> TokenBucket.ticksShift
       tokens = min(TokenBucket.capacity, tokens &+ gained)
@@ -25,6 +23,5 @@ struct TokenBucket {
     return tokens > 0
   }
 
-  /// Takes one.
   mutating func take() { tokens &-= min(tokens, 1) }
 }

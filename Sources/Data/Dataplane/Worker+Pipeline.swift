@@ -3,7 +3,7 @@
 internal import Forwarding
 internal import Telemetry
 
-/// The stages in their order; this is the only list of them.
+/// The pipeline. This is the only place that defines the order of the stages.
 extension Worker {
   /// Counts and consumes the batch just received from a slot: up to 64 frames, or one GSO packet.
   /// Returns the number of frames, counting each segment.
@@ -24,7 +24,8 @@ extension Worker {
     return count
   }
 
-  /// Corrects the port's counters, which have the GSO packet as one frame; returns its segments.
+  /// Corrects the port's counters, which counted a GSO packet as one frame. Returns the segment
+  /// count.
   @inline(never)
   private mutating func countSegments(_ slot: UInt16) -> Int {
     guard let offload = batch.offload else { return batch.count }
@@ -75,7 +76,7 @@ extension Worker {
     deliver(isFromUnderlay: isFromUnderlay, observer, snapshot: snapshot)
   }
 
-  /// Gives every frame, which is what stations see, its receiver or its reason to be dropped.
+  /// Runs the stages that assign a verdict to each decapsulated frame.
   @inline(always)
   private mutating func decide<Observer: PipelineObserver>(
     _ role: VLANRole, isFromUnderlay: Bool, _ observer: Observer.Type, snapshot: ForwardingSnapshot
@@ -117,7 +118,7 @@ extension Worker {
     observer.observe(.lookedUp, in: &self, snapshot)
   }
 
-  /// Makes decided frames fit for where they go, and ends each of them.
+  /// Completes checksums, encapsulates, and executes the verdicts.
   @inline(always)
   private mutating func deliver<Observer: PipelineObserver>(
     isFromUnderlay: Bool, _ observer: Observer.Type, snapshot: ForwardingSnapshot
@@ -134,7 +135,7 @@ extension Worker {
 
   // MARK: Disposal
 
-  /// Carries out all verdicts, with one call for consecutive frames that take the same path.
+  /// Executes all verdicts, with one call for consecutive frames that take the same path.
   @inline(__always)
   mutating func disposeAll(snapshot: ForwardingSnapshot) {
     guard !batch.isGSO else { return disposeGSO(snapshot: snapshot) }
@@ -244,7 +245,7 @@ extension Worker {
 
   // MARK: Taps and injected faults
 
-  /// Applies the slot's tap and fault injector, if any, and carries the remaining frames.
+  /// Applies the slot's tap and fault injector, if any, and forwards the remaining frames.
   @inline(never)
   private mutating func intercept(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     if let offload = batch.takeOffload() { return carrySegments(offload, slot, snapshot: snapshot) }
@@ -269,7 +270,7 @@ extension Worker {
     io.ports.retireFaults(slot)
   }
 
-  /// A queue is about to be left: what its injector keeps is lost.
+  /// Drops the frames held by a slot's fault injector before the queue stops.
   mutating func discardHeld(_ slot: UInt16) {
     io.counters.begin()
     addHeld(-io.ports.discardHeld(slot, memory: &io.memory, counters: io.counters))

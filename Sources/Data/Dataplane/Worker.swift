@@ -6,10 +6,10 @@ internal import Sealing
 internal import Tables
 internal import Telemetry
 
-/// One core's loop over its queues.
+/// The packet processing loop of one core.
 ///
-/// Everything a breath needs is in here or behind a pointer that was made at start: it allocates
-/// nothing, takes no lock, and counts every frame that comes in until it is sent or dropped.
+/// All memory is allocated at startup. An iteration never allocates or locks, and accounts for
+/// every frame until it is sent or dropped.
 public struct Worker: ~Copyable {
   var batch = Batch()
   var io: FrameIO
@@ -25,29 +25,29 @@ public struct Worker: ~Copyable {
   var heartbeats: HeartbeatStage
   var tracer: Tracer
 
-  /// Whether the tracer or the watcher is at work.
+  /// Whether tracing, flow monitoring or a capture is active.
   var isObserved: Bool = false
-  /// Frames that injectors keep (Faults/).
+  /// Frames held back by fault injectors.
   var heldCount = 0
-  /// Breaths so far, for what is not done in each of them.
+  /// A wrapping counter that schedules periodic work.
   private(set) var iterationNumber: UInt32 = 0
-  /// The last breath that drew a long GSO packet.
+  /// The last iteration that received a large GSO packet.
   var streamIteration: UInt32 = 1 << 31
   private(set) var isStopping = false
-  /// Where frames of ports with packet sockets come from; nil if there can be none.
+  /// Receives the frames of AF_PACKET ports. Nil until the punt path is opened.
   private var puntPath: PuntReader?
   private var commands: ConsumerRing<WorkerCommand>
-  /// Commands carried out, for whoever waits for one.
+  /// The number of commands executed, which the engine polls.
   private let commandsDone: CounterBlock
-  /// Counts what comes from a port that is not open.
+  /// Counts punted frames from ports that are not open.
   private let strayLosses: LossCounter
-  /// Signalled after new hints; -1 in tests that poll the ring.
+  /// Signalled after new learning events. -1 in tests that poll the ring.
   private let learnEventFD: CInt
 
-  /// A worker without ports, reading snapshots from its first breath on.
+  /// Creates a worker without ports.
   ///
-  /// - `index`: the worker's number, which is its line in the snapshot memory.
-  /// - `learnEventFD`: signalled after new hints and reports, or -1.
+  /// - `index`: the worker's reader slot in the snapshot memory.
+  /// - `learnEventFD`: signalled after new learning events and control frames, or -1.
   init(
     _ ends: WorkerResources, snapshot: SnapshotMemory, index: Int, learnEventFD: CInt,
     keys: FrameKeys,
@@ -72,20 +72,19 @@ public struct Worker: ~Copyable {
   /// Free chunks, for tests and status.
   public var framesFree: Int { io.memory.freeCount }
 
-  /// Whether one of the last 64 breaths drew a GSO packet of 32 KiB or more; those between have the
-  /// stream's acknowledgements.
+  /// Whether a GSO packet of at least 32 KiB arrived in the last 64 iterations. The window spans
+  /// the ACKs in between.
   var carriesStream: Bool { iterationNumber &- streamIteration < 64 }
 
-  /// One breath: for every queue draw a batch, let the stages decide, dispose of every frame once;
-  /// then flush the queues.
+  /// Receives and processes one batch from every polled queue, then flushes the queues.
   ///
-  /// Returns the number of frames drawn.
+  /// Returns the number of frames handled, or at least 1 if work is still pending.
   public mutating func runIteration() -> Int {
     if commands.refreshedReadyCount() > 0 { takeCommands() }
     let snapshot = reader.refresh()
     var drawn = 0
     iterationNumber &+= 1
-    // They count as drawn, so that the worker does not sleep while there are more of them.
+    // Requests count as work, so that the worker stays awake while more are queued.
     if heartbeats.hasOrders() {
       drawn = heartbeats.takeControlRequests(&output, &io, snapshot: snapshot)
     }
@@ -107,14 +106,14 @@ public struct Worker: ~Copyable {
     } else {
       io.counters.set(UInt64(io.memory.freeCount), at: WorkerCounter.framesFree.rawValue)
     }
-    // A queue that owes a wakeup must not let the worker sleep, nor must a frame that is kept.
+    // Pending TX work and held frames must keep the worker awake.
     return isOwing || heldCount > 0 ? max(drawn, 1) : drawn
   }
 
-  /// Frames of one lane after which a breath goes on, so that other ports have their turn.
+  /// The frame budget per punt socket and iteration, for fairness to other ports.
   private static var laneFramesMax: Int { 4 &* Batch.capacity }
 
-  /// Draws what the punt path has brought, and carries it to its end; returns the number of frames.
+  /// Receives and forwards punted frames. Returns their count.
   @inline(never)
   private mutating func serve(_ path: PuntReader, isBusy: Bool, snapshot: ForwardingSnapshot) -> Int
   {
@@ -137,7 +136,7 @@ public struct Worker: ~Copyable {
     return drawn
   }
 
-  /// Ends the next frames of a lane, whose port is not open; returns how many.
+  /// Drops the next frames of a punt socket because their port is closed. Returns their count.
   private mutating func discard(from path: PuntReader, _ lane: Int) -> Int {
     _ = path.draw(lane, into: &batch, memory: &io.memory, losses: strayLosses)
     let count = batch.takeOffload()?.segmentCount ?? batch.count
@@ -146,34 +145,33 @@ public struct Worker: ~Copyable {
     return count
   }
 
-  /// Looks at the ports again of which the kernel says that something has come.
+  /// Resumes polling idle ports that have become readable.
   @inline(__always)
   mutating func pollReady() { io.ports.pollReady(memory: &io.memory) }
 
-  /// Asks ports and other workers to wake this one; false if it must not sleep, as a frame is
-  /// there.
+  /// Enables wakeups from ports and other workers. Returns false if a frame is already pending.
   mutating func enterSleep() -> Bool {
     io.ports.setSleeping(true, memory: &io.memory)
     let mayFall = io.handoff.enterSleep()
-    // A sender without a memory barrier, as DPDK's memif is, may have missed the request while its
-    // frame is not to be seen yet.
+    // A sender without a memory barrier, such as DPDK's memif, may miss the request before its
+    // frame becomes visible.
     for _ in 0..<IdlePolicy.pausesMax { cintrinsics_pause() }
     return mayFall && io.ports.isQuiet
   }
 
-  /// Ends what `enterSleep` began.
+  /// Undoes `enterSleep`.
   mutating func wakeUp() {
     io.handoff.wakeUp()
     io.ports.setSleeping(false, memory: &io.memory)
   }
 
-  /// Breaths from one look at the ports that the kernel watches to the next, less one.
+  /// Idle ports are checked with epoll every 8 iterations.
   private static var pollReadyMask: UInt32 { 7 }
-  /// Breaths from one look at the time to the next, less one.
+  /// The clock is read every 256 iterations.
   private static var settleMask: UInt32 { 255 }
 
-  /// Breaths after which fill targets are looked at, less one: many, because those of a worker that
-  /// spins pass in nanoseconds, and bursts of one connection are milliseconds apart.
+  /// Fill targets decay every 2¹⁸ iterations. A spinning iteration takes nanoseconds, while a
+  /// connection's bursts are milliseconds apart.
   private static var fillMask: UInt32 { (1 << 18) - 1 }
 
   @inline(never)
@@ -182,7 +180,7 @@ public struct Worker: ~Copyable {
     if iterationNumber & Self.fillMask == 0 { io.ports.age(memory: &io.memory) }
   }
 
-  /// Flushes the queues and publishes what goes to other workers; true if a queue is owing.
+  /// Flushes the queues and handoff rings. Returns true if a queue still has pending work.
   @inline(__always)
   private mutating func flushQueues() -> Bool {
     let exhalation = io.ports.flushQueues(memory: &io.memory)

@@ -8,17 +8,17 @@ internal import Tables
 internal import Telemetry
 internal import XDP
 
-/// The engine's side of one worker: its thread, its memory, the rings that lead to it.
+/// The engine's handle to one worker: its thread, memory and control rings.
 final class WorkerHandle: Sendable {
   let index: Int
   let core: Int
   let ends: WorkerResources
   let thread: WorkerThread
-  /// Wakes the worker; whoever ends the engine closes it.
+  /// The eventfd that wakes the worker. Closed by `Engine.stop`.
   let event: CInt
   private let isMultiPiece: Bool
   private let state: Lock<State>
-  /// Held from a command to its answer, as drivers give some from threads of their own.
+  /// Serialises commands, which driver threads also issue.
   private let commanding: Lock<Void> = Lock(())
 
   struct State: ~Copyable {
@@ -28,23 +28,22 @@ final class WorkerHandle: Sendable {
     var controlRequests: ProducerRing<ControlFrameRequest>
     var issued: UInt64 = 0
     var freeSlots: [UInt16] = (0..<UInt16(PortTable.capacity)).reversed()
-    /// Registered with the first socket, whose registration all later ones share.
+    /// Registered for the first socket and shared by later ones.
     var umem: UMEM?
   }
 
-  /// What an engine's workers have in common.
   struct SharedResources {
     let options: Engine.Options
     let snapshot: SnapshotMemory
     let learnEventFD: CInt
     let keys: FrameKeys
-    /// By worker: signalled after new commands, and when it sleeps and is handed a frame.
+    /// One eventfd per worker, signalled for new commands and handed-off frames.
     let events: [CInt]
-    /// The ways between workers; nil if there is one only.
+    /// Nil if there is only one worker.
     let handOver: HandoffMemory?
   }
 
-  /// Starts worker number `index`; takes its event over.
+  /// Allocates a worker's resources and starts its thread.
   init(index: Int, core: Int, common: SharedResources) throws(EngineFailure) {
     self.index = index
     self.core = core
@@ -71,8 +70,7 @@ final class WorkerHandle: Sendable {
   /// The worker's frame memory, registered with the kernel on first use.
   func umem() throws(EngineFailure) -> UMEM { try umem(isRenewed: false) }
 
-  /// The same memory, registered once more for the sockets to come; those that are open keep the
-  /// registration they have.
+  /// Registers the frame memory again for future sockets. Open sockets keep their registration.
   func renewedUMEM() throws(EngineFailure) -> UMEM { try umem(isRenewed: true) }
 
   private func umem(isRenewed: Bool) throws(EngineFailure) -> UMEM {
@@ -92,12 +90,12 @@ final class WorkerHandle: Sendable {
     }
   }
 
-  /// Reserves a slot, or nil if all are in use.
+  /// Reserves a `PortTable` slot. Returns nil if all are in use.
   func takeSlot() -> UInt16? { state.withLock { $0.freeSlots.popLast() } }
 
   func giveSlot(_ slot: UInt16) { state.withLock { $0.freeSlots.append(slot) } }
 
-  /// Gives the worker a command and waits until it is carried out.
+  /// Sends a command and blocks until the worker has executed it.
   func command(_ command: WorkerCommand) throws(EngineFailure) {
     try commanding.withLock { _ throws(EngineFailure) in try execute(command) }
   }
@@ -111,7 +109,8 @@ final class WorkerHandle: Sendable {
     }
     guard let wanted else { throw .workerSilent(index) }
     clinux_event_signal(event)
-    // Awake workers answer within a breath; a second of 50 µs naps is for a starved core.
+    // A running worker responds within one iteration. The timeout of at least 3 s allows for a
+    // starved core.
     for _ in 0..<60_000 {
       if ends.commandsDone.value(at: 0) >= wanted { return }
       usleep(50)
@@ -119,7 +118,7 @@ final class WorkerHandle: Sendable {
     throw .workerSilent(index)
   }
 
-  /// Whether the worker has carried out every command.
+  /// Whether the worker has executed all commands.
   var hasAnswered: Bool {
     commanding.withLock { _ in state.withLock { ends.commandsDone.value(at: 0) >= $0.issued } }
   }
@@ -138,7 +137,7 @@ final class WorkerHandle: Sendable {
     }
   }
 
-  /// Has the worker send frames, in order; false if it has too many to send already.
+  /// Queues control frame requests in order. Returns false if the ring fills up.
   func order(_ controlRequests: [ControlFrameRequest]) -> Bool {
     let isTaken = state.withLock { state in
       defer { state.controlRequests.publish() }

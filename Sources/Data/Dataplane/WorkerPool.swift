@@ -3,15 +3,15 @@
 internal import Forwarding
 internal import Telemetry
 
-/// An engine's workers, as those see them who give them queues and take them back.
+/// Starts and stops queues on the engine's workers, tolerating unresponsive workers.
 final class WorkerPool: Sendable {
   let hosts: [WorkerHandle]
-  /// Queues whose worker did not answer; it may still use them.
+  /// Queues that an unresponsive worker may still be using.
   let abandoned: Lock<[OpenPort.Queue]> = Lock([])
 
   init(_ hosts: [WorkerHandle]) { self.hosts = hosts }
 
-  /// Has a queue's worker serve its slot, which is filled.
+  /// Makes the worker start polling a queue whose slot is filled.
   func start(_ queue: OpenPort.Queue) throws(EngineFailure) {
     let host = hosts[queue.worker]
     let counters = host.ends.portCounters(slot: queue.slot)
@@ -19,28 +19,27 @@ final class WorkerPool: Sendable {
     do {
       try host.command(WorkerCommand(.startQueue, slot: queue.slot))
     } catch {
-      // The worker may still come to the command.
+      // The worker may still execute the command later.
       abandoned.withLock { $0.append(queue) }
       throw error
     }
   }
 
-  /// Adds a queue's counters to sums by `PortCounter`.
+  /// Adds a queue's counters to `sums`, which is indexed by `PortCounter`.
   func addCounters(of queue: OpenPort.Queue, to sums: inout [UInt64]) {
     let counters = hosts[queue.worker].ends.portCounters(slot: queue.slot)
     for index in sums.indices { sums[index] += counters.value(at: index) }
   }
 
-  /// Takes queues from their workers, closes them, takes their chunks back, and adds their last
-  /// counts to `sums`.
+  /// Stops and closes queues, reclaims their chunks and adds their final counters to `sums`.
   ///
-  /// Those whose worker does not answer are kept for later.
+  /// Queues of unresponsive workers are moved to `abandoned`.
   func close(_ queues: [OpenPort.Queue], adding sums: inout [UInt64]) -> [EngineFailure] {
     var errors: [EngineFailure] = []
     for queue in queues {
       let host = hosts[queue.worker]
       do {
-        // For a slot that is served no more this is no command at all, so it may be repeated.
+        // Stopping is idempotent, so this can be retried.
         try host.command(WorkerCommand(.stopQueue, slot: queue.slot))
       } catch {
         abandoned.withLock { $0.append(queue) }
@@ -51,7 +50,7 @@ final class WorkerPool: Sendable {
       host.ends.ports.empty(queue.slot)
       queue.owner.close()
       if queue.owner.capabilities.keepsChunks {
-        // Commands keep their order: the slot is not served again before its chunks are back.
+        // Commands execute in order, so the chunks are reclaimed before the slot is reused.
         try? host.command(WorkerCommand(.reclaimQueue, slot: queue.slot))
       }
       host.giveSlot(queue.slot)
@@ -59,7 +58,7 @@ final class WorkerPool: Sendable {
     return errors
   }
 
-  /// Closes what could not be closed while a worker did not answer, if it does now.
+  /// Closes the abandoned queues of workers that have recovered.
   func closeAbandoned() {
     let queues: [OpenPort.Queue] = abandoned.withLock { queues in
       defer { queues.removeAll() }
@@ -75,7 +74,7 @@ final class WorkerPool: Sendable {
     }
   }
 
-  /// Throws while a worker has queues that it was to give back.
+  /// Throws if an unresponsive worker still holds abandoned queues.
   func requireAnswers() throws(EngineFailure) {
     closeAbandoned()
     if let silent = abandoned.withLock({ $0.first?.worker }) { throw .workerSilent(silent) }

@@ -6,17 +6,14 @@ public import Tables
 public import Telemetry
 public import Watching
 
-/// Everything one worker needs, and the other ends of it; whoever holds the worker holds this.
+/// The memory, counters and rings shared between a worker and the engine. Must outlive the worker.
 public final class WorkerResources: Sendable {
-  /// The worker's frames.
   public let frames: MappedMemory
-  /// The worker's slots.
   public let ports = PortTable()
   /// `WorkerCounter`s and drops.
   public let counters: CounterBlock
-  /// Where a trace is ordered from the worker.
   public let trace: TraceControl
-  /// Where flows and captures are.
+  /// The control block for flow monitoring and packet capture.
   public let watch = CaptureControl()
   let commandsDone: CounterBlock
   private let counterMemory: MappedMemory
@@ -27,13 +24,13 @@ public final class WorkerResources: Sendable {
   /// Where in `counterMemory` the counters of ports begin.
   private let firstPortWord: Int
 
-  /// Hints a worker can report before the control plane has to look.
+  /// The capacity of the MAC learning event ring.
   static var hintCapacity: UInt32 { 4096 }
   static var commandCapacity: UInt32 { 256 }
-  /// Heartbeats and tests of a thousand neighbours, twice over.
+  /// Twice the heartbeats and probes of a thousand neighbours.
   static var controlCapacity: UInt32 { 4096 }
 
-  /// Maps what a worker with `frameCount` chunks needs; untouched memory costs nothing.
+  /// Maps the memory for a worker with `frameCount` chunks. Pages are committed on first use.
   public init(frameCount: Int) throws(MemoryError) {
     frames = try MappedMemory(length: frameCount * 4096, name: "weft-frames")
     hints = try RingMemory(capacity: WorkerResources.hintCapacity, name: "weft-hints")
@@ -58,7 +55,7 @@ public final class WorkerResources: Sendable {
     return portCounters(at: Int(slot))
   }
 
-  /// Counters for frames of ports that are not open, which nobody reads.
+  /// A write-only sink for counting frames of closed ports.
   var strayCounters: CounterBlock { portCounters(at: PortTable.capacity) }
 
   private func portCounters(at place: Int) -> CounterBlock {
@@ -66,13 +63,13 @@ public final class WorkerResources: Sendable {
       atWord: firstPortWord + place * WorkerResources.portWords, count: PortCounter.allCases.count)
   }
 
-  /// The worker itself; made once.
+  /// Creates the worker. Call only once.
   ///
-  /// - `index`: the worker's number, which is its line in the snapshot memory.
-  /// - `learnEventFD`: signalled after new hints and reports, or -1.
+  /// - `index`: the worker's reader slot in the snapshot memory.
+  /// - `learnEventFD`: signalled after new learning events and control frames, or -1.
   /// - `keys`: shared by all workers.
-  /// - `handOver`: the ways to other workers; nil if this one is alone.
-  /// - `wakeEvents`: by worker, signalled when that one sleeps and was handed a frame.
+  /// - `handOver`: the handoff rings, or nil for a single worker.
+  /// - `wakeEvents`: each worker's wakeup eventfd.
   public func makeWorker(
     snapshot: SnapshotMemory, index: Int, learnEventFD: CInt,
     keys: FrameKeys = FrameKeys(),
@@ -87,17 +84,17 @@ public final class WorkerResources: Sendable {
       handoff: handoff)
   }
 
-  /// The end that hints are taken from; taken once.
+  /// Returns the consumer end of the MAC learning ring. Call only once.
   public func learnConsumer() -> ConsumerRing<MACLearnEvent> { hints.consumerHalf() }
 
-  /// The end that reports are taken from; taken once.
+  /// Returns the consumer end of the ring of received control frames. Call only once.
   public func controlFrameEnd() -> ConsumerRing<ControlFrame> { controlFrames.consumerHalf() }
 
-  /// The end that orders are given at; taken once.
+  /// Returns the producer end of the control frame request ring. Call only once.
   public func controlRequestProducer() -> ProducerRing<ControlFrameRequest> {
     controlRequests.producerHalf()
   }
 
-  /// The end that commands are given at; taken once.
+  /// Returns the producer end of the command ring. Call only once.
   public func commandEnd() -> ProducerRing<WorkerCommand> { commands.producerHalf() }
 }

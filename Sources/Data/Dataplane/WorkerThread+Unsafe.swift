@@ -13,7 +13,7 @@ internal import Telemetry
 @safe
 final class WorkerThread: @unchecked Sendable {
   private let box: Box
-  /// The thread, as POSIX knows it.
+  /// The `pthread_t`.
   private(set) var thread: UInt64 = 0
 
   @safe
@@ -34,7 +34,7 @@ final class WorkerThread: @unchecked Sendable {
     deinit { unsafe waiting.deallocate() }
   }
 
-  /// Starts the thread; throws the errno if the kernel refuses it, or its core.
+  /// Starts the thread. Throws if it cannot be created or pinned.
   init(
     worker: consuming Worker, core: UInt32, mode: IdleMode, commandEvent: CInt
   ) throws(EngineFailure) {
@@ -55,7 +55,7 @@ final class WorkerThread: @unchecked Sendable {
 
   func join() { clinux_join_thread(thread) }
 
-  /// The loop: breathe, and between breaths spin, pause or sleep as the policy says.
+  /// The main loop: runs iterations and applies the `IdlePolicy` between them.
   private static func run(_ box: Box) {
     box.worker.io.memory.prefault()
     var started = cintrinsics_ticks()
@@ -78,9 +78,9 @@ final class WorkerThread: @unchecked Sendable {
     box.worker.reader.goOffline()
   }
 
-  /// Sleeps until a queue or another worker has frames, or a command arrives.
+  /// Sleeps until frames or a command arrive, for at most one second.
   ///
-  /// Offline meanwhile, so that the snapshot's pages are not held back.
+  /// The snapshot reader goes offline so that old pages can be reclaimed.
   private static func sleep(_ box: Box) {
     let count = unsafe box.worker.io.ports.fill(box.waiting, first: box.commandEvent)
     box.worker.io.counters.add(1, to: WorkerCounter.sleeps.rawValue)
@@ -94,5 +94,5 @@ final class WorkerThread: @unchecked Sendable {
   }
 }
 
-/// Wakes whoever waits for an event counter.
+/// Signals an eventfd.
 func signal(_ event: CInt) { clinux_event_signal(event) }

@@ -2,15 +2,14 @@
 
 internal import Glibc
 
-/// Why a socket of the underlay copies.
+/// Why an underlay socket runs in copy mode instead of zero-copy mode.
 public enum CopyModeReason: Sendable, Equatable, CustomStringConvertible {
-  /// The program runs in generic mode, after the driver has put the frame elsewhere.
+  /// Generic XDP cannot support zero-copy.
   case genericMode
-  /// The kernel refused a queue with this `errno`; `needsPieces` if the MTU is too large for frames
-  /// in one piece.
+  /// The zero-copy bind failed with errno `number`. `needsPieces` is set if the MTU requires
+  /// multi-buffer support.
   case refused(queue: Int, number: CInt, needsPieces: Bool)
 
-  /// The reason, and what to do.
   public var description: String {
     guard case .refused(let queue, let number, let needsPieces) = self else {
       return "no zero-copy, which needs native mode"

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Keeps a NIC's interrupts masked for as long as its sockets busy-poll.
+/// Keeps a NIC's interrupts masked while its sockets busy-poll.
 ///
-/// Without it each poll unmasks them again, and the driver runs twice for it.
+/// Otherwise every poll would unmask them and the driver would run twice.
 public struct IRQDeferral: Sendable {
-  /// Polls without a frame after which interrupts are unmasked, and nanoseconds without a poll
-  /// after which the kernel polls by itself.
+  /// The number of empty polls before interrupts are unmasked, and the nanoseconds without a poll
+  /// before the kernel takes over.
   private static let settings: [(name: String, value: UInt64)] = [
     ("napi_defer_hard_irqs", 2), ("gro_flush_timeout", 200_000),
   ]
@@ -13,7 +13,7 @@ public struct IRQDeferral: Sendable {
   private let directory: InterfaceSysfs
   private var changed: [(name: String, value: UInt64)] = []
 
-  /// Sets those of the interface's two settings that are 0; if that fails, all is as it was.
+  /// Applies each setting that is currently 0. Rolls back on failure.
   public init(_ directory: InterfaceSysfs) throws(XDPError) {
     self.directory = directory
     do throws(XDPError) {
@@ -27,14 +27,14 @@ public struct IRQDeferral: Sendable {
     }
   }
 
-  /// Takes back what was set, unless somebody has changed it since, or the interface is gone.
+  /// Resets the settings that this value applied, unless they were changed since.
   public func end() {
     for setting in changed where (try? directory.number(setting.name)) == setting.value {
       try? directory.set(setting.name, to: 0)
     }
   }
 
-  /// Says that sockets do not busy-poll, as the settings could not be made, and how to make them.
+  /// Returns instructions for applying the settings manually after a failure.
   public static func advice(after error: XDPError) -> String {
     let wanted: [String] = settings.map { "\($0.value) to \($0.name)" }
     return "no busy polling, as \(error.call) failed (\(errorText(error.number))): write "

@@ -3,15 +3,15 @@
 internal import CXDP
 internal import Glibc
 
-/// An interface's folder of `/sys/class/net`, which stays its own when it is renamed.
+/// An interface's open `/sys/class/net` directory, which remains valid across renames.
 ///
-/// Proof of safety: the calls keep none of the pointers that they are given.
+/// Proof of safety: the C calls retain no pointers.
 public final class InterfaceSysfs: Sendable {
-  /// The interface's name when the folder was opened.
+  /// The interface's name when the directory was opened.
   public let interface: String
   private let descriptor: CInt
 
-  /// Opens the folder of an interface in this thread's network namespace.
+  /// Opens the directory of an interface in this thread's network namespace.
   public convenience init(interface: String) throws(XDPError) {
     let descriptor: CInt = unsafe cxdp_open_interface_folder(interface)
     guard descriptor >= 0 else {
@@ -20,7 +20,7 @@ public final class InterfaceSysfs: Sendable {
     self.init(interface: interface, descriptor: descriptor)
   }
 
-  /// Takes an open folder over.
+  /// Takes ownership of a directory descriptor.
   public init(interface: String, descriptor: CInt) {
     self.interface = interface
     self.descriptor = descriptor
@@ -28,7 +28,7 @@ public final class InterfaceSysfs: Sendable {
 
   deinit { close(descriptor) }
 
-  /// The number in one of its files.
+  /// Reads a numeric attribute.
   public func number(_ name: String) throws(XDPError) -> UInt64 {
     var value: UInt64 = 0
     let result: CInt = unsafe cxdp_read_number(descriptor, name, &value)
@@ -38,7 +38,7 @@ public final class InterfaceSysfs: Sendable {
     return value
   }
 
-  /// Writes a number into one of its files.
+  /// Writes a numeric attribute.
   public func set(_ name: String, to value: UInt64) throws(XDPError) {
     let result: CInt = unsafe cxdp_write_number(descriptor, name, value)
     guard result == 0 else {

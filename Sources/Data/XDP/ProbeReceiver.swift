@@ -2,13 +2,13 @@
 
 internal import Tables
 
-/// Sockets on all queues of an interface, with a small memory of their own, to see which frames
-/// arrive there before the real sockets are bound.
+/// Temporary AF_XDP sockets on all queues of an interface, which receive self-test frames into a
+/// small UMEM.
 ///
-/// Used by one thread. The kernel frees the queues a moment after `close()`.
+/// Not thread-safe. The kernel releases the queues shortly after `close()`.
 public final class ProbeReceiver {
-  /// Chunks for each queue, and so entries of its rings, if frames are at most so long: 64 frames
-  /// can wait at one, and of those in several pieces, which are at most 18, more than 50.
+  /// Returns the chunk count and ring size per queue: enough for 64 single-buffer frames or over 50
+  /// frames of 18 buffers.
   public static func chunksPerQueue(frameLengthMax: Int) -> Int {
     frameLengthMax <= UMEM.frameLengthMax ? 64 : 1024
   }
@@ -26,12 +26,12 @@ public final class ProbeReceiver {
     }
   }
 
-  /// The length of the memory that so many queues need.
+  /// Returns the required UMEM size in bytes.
   public static func memoryLength(queueCount: Int, frameLengthMax: Int) -> Int {
     queueCount * chunksPerQueue(frameLengthMax: frameLengthMax) * UMEM.chunkLength
   }
 
-  /// Binds every queue of an interface; `umem` has `memoryLength` and no socket.
+  /// Binds every queue. `umem` must be `memoryLength` bytes and have no sockets.
   public init(umem: UMEM, interface: String, queueCount: Int) throws(XDPError) {
     memory = umem.memory
     let chunks = umem.memory.length / UMEM.chunkLength / max(1, queueCount)
@@ -58,14 +58,14 @@ public final class ProbeReceiver {
     self.queues = queues
   }
 
-  /// Has a program send the frames of each queue here.
+  /// Adds the sockets to a program's socket map.
   public func join(_ program: borrowing XDPProgram) throws(ProgramError) {
     for (number, queue) in queues.enumerated() {
       try program.setSocket(queue.socket.descriptor, queue: UInt32(number))
     }
   }
 
-  /// Takes all frames that have arrived; the kernel publishes all pieces of one together.
+  /// Returns all received frames. The kernel publishes a frame's buffers together.
   public func take() -> [[UInt8]] {
     var frames: [[UInt8]] = []
     for queue in queues {
@@ -93,7 +93,7 @@ public final class ProbeReceiver {
     return memory.copy(from: Int(found.address), count: length)
   }
 
-  /// Closes the sockets, the one that holds the memory's registration last.
+  /// Closes the sockets in reverse order, because the first holds the UMEM registration.
   public func close() {
     for queue in queues.reversed() { queue.socket.close() }
   }

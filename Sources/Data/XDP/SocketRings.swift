@@ -4,17 +4,15 @@ public import Tables
 
 /// An entry of an RX or TX ring; the layout is the kernel's `struct xdp_desc`.
 public struct XDPDescriptor: BitwiseCopyable, Sendable, Equatable {
-  /// Where the frame starts, in bytes from the start of the UMEM.
+  /// The byte offset in the UMEM.
   public var address: UInt64
-  /// Bytes of the frame.
   public var length: UInt32
-  /// Flags; 0 for a frame in one piece and for the last of several.
+  /// 0 or `continued`.
   public var options: UInt32
 
-  /// In `options`: the frame goes on with the next descriptor (`XDP_PKT_CONTD`, Linux 6.6).
+  /// The flag for a frame that continues in the next descriptor (`XDP_PKT_CONTD`, Linux 6.6).
   public static var continued: UInt32 { 1 }
 
-  /// Describes a frame in one piece, or a piece of one, which may go on with the next descriptor.
   @inlinable
   public init(address: UInt64, length: UInt32, isContinued: Bool = false) {
     self.address = address
@@ -23,18 +21,15 @@ public struct XDPDescriptor: BitwiseCopyable, Sendable, Equatable {
   }
 }
 
-/// Our halves of the four rings of a socket.
+/// The userspace ends of an AF_XDP socket's four rings.
 public struct SocketRings: ~Copyable {
   /// Free chunks for the kernel to receive into.
   public var fill: ProducerRing<UInt64>
-  /// Received frames.
   public var receive: ConsumerRing<XDPDescriptor>
-  /// Frames to send.
   public var transmit: ProducerRing<XDPDescriptor>
   /// Chunks of frames that have been sent.
   public var completion: ConsumerRing<UInt64>
 
-  /// Puts four halves together.
   public init(
     fill: consuming ProducerRing<UInt64>, receive: consuming ConsumerRing<XDPDescriptor>,
     transmit: consuming ProducerRing<XDPDescriptor>, completion: consuming ConsumerRing<UInt64>
@@ -46,19 +41,15 @@ public struct SocketRings: ~Copyable {
   }
 }
 
-/// The kernel's halves of the four rings, for whoever plays it.
+/// The kernel ends of the four AF_XDP rings, for simulating the kernel.
 public struct KernelRings: ~Copyable {
-  /// Free chunks to receive into.
   public var fill: ConsumerRing<UInt64>
-  /// Frames for the port.
   public var receive: ProducerRing<XDPDescriptor>
-  /// Frames the port sends.
   public var transmit: ConsumerRing<XDPDescriptor>
-  /// Chunks of frames that have been sent.
   public var completion: ProducerRing<UInt64>
 }
 
-/// Four rings in memory of our own: a port without a kernel.
+/// Simulated AF_XDP rings in process memory, for tests and benchmarks.
 public final class MemoryRings: Sendable {
   private let fill: RingMemory<UInt64>
   private let receive: RingMemory<XDPDescriptor>
@@ -73,18 +64,14 @@ public final class MemoryRings: Sendable {
     completion = try RingMemory(capacity: capacity, name: "weft-completion")
   }
 
-  /// The port's side; taken once.
-  ///
-  /// The object must outlive it.
+  /// Returns the userspace ends. Call only once; this object must outlive them.
   public func socketHalf() -> SocketRings {
     SocketRings(
       fill: fill.producerHalf(), receive: receive.consumerHalf(),
       transmit: transmit.producerHalf(), completion: completion.consumerHalf())
   }
 
-  /// The kernel's side; taken once.
-  ///
-  /// The object must outlive it.
+  /// Returns the kernel ends. Call only once; this object must outlive them.
   public func kernelHalf() -> KernelRings {
     KernelRings(
       fill: fill.consumerHalf(), receive: receive.producerHalf(),

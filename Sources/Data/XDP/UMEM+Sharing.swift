@@ -3,9 +3,9 @@
 internal import Tables
 
 extension UMEM {
-  /// Throws unless sockets at these interfaces can share one memory, as a worker's ports do.
+  /// Throws unless sockets on these interfaces can share a UMEM.
   ///
-  /// That came with Linux 5.10, and is the newest thing that Weft cannot do without.
+  /// This needs Linux 5.10 and is the newest kernel feature that Weft requires.
   public static func trySharing(among interfaces: [String]) throws {
     let umem = try UMEM(memory: MappedMemory(length: 16 * chunkLength, name: "weft-trial"))
     var sockets: [XDPSocket] = []

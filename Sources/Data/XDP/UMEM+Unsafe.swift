@@ -4,51 +4,45 @@ internal import CXDP
 internal import Glibc
 public import Tables
 
-/// Frames' memory, registered with the kernel for AF_XDP sockets to share.
+/// Packet memory registered with the kernel and shared by AF_XDP sockets.
 ///
-/// It is divided into chunks of 4 KiB, one frame or one piece of a frame each. The kernel receives
-/// at offset 256 of a chunk, which leaves room for outer headers in front of every frame.
+/// It consists of 4 KiB chunks. The kernel receives at offset 256, which leaves headroom for outer
+/// headers.
 ///
-/// libxdp makes the first socket out of the registration itself: it shares its descriptor, and it
-/// stays bound, whatever is closed, until no socket of the memory is open. Then, and after a first
-/// bind that failed, the memory is registered anew, since libxdp cannot use a registration twice.
+/// libxdp reuses the UMEM's descriptor for the first socket, which therefore stays bound until all
+/// sockets are closed. It cannot reuse a registration after that or after a failed first bind, so
+/// the memory is then registered again.
 ///
-/// Sockets of one UMEM are opened and closed by one thread at a time.
+/// Opening and closing sockets of one UMEM must be serialised.
 ///
-/// Proof of safety: libxdp's handle and the two ring records it keeps pointers to live as long as
-/// this object; sockets hold a reference to it.
+/// Proof of safety: libxdp's handle and the two ring structures it points to live as long as this
+/// object, which every socket retains.
 @safe
 public final class UMEM: @unchecked Sendable {
-  /// Bytes of a chunk.
   public static let chunkLength = 4096
   /// Where in a chunk the kernel puts a received frame (`XDP_PACKET_HEADROOM`).
   public static let headroom = 256
-  /// The longest frame that fits a chunk behind the headroom.
+  /// The longest frame that fits a chunk after the headroom.
   public static let frameLengthMax = chunkLength - headroom
-  /// The longest frame that a driver gives to a program in one piece: behind it in the page are the
-  /// 320 bytes of `struct skb_shared_info`.
+  /// The longest single-buffer frame from a driver, which reserves 320 bytes of the page for
+  /// `struct skb_shared_info`.
   public static let pageFrameLengthMax = frameLengthMax - 320
   /// Entries of the fill and completion rings of every socket.
   public static let ringCapacity: UInt32 = 2048
 
-  /// The frames.
   public let memory: MappedMemory
-  /// Whether sockets of the memory take and give frames in several pieces, longer than a chunk.
-  ///
-  /// As with copying, the first socket of a registration decides for all others.
+  /// Whether sockets support multi-buffer frames. The first socket fixes this for all others.
   public let isMultiPiece: Bool
-  /// libxdp's registration; nil if registering anew was refused, which the next bind tries again.
+  /// libxdp's handle. Nil if re-registration failed, in which case the next bind retries.
   private(set) var handle: OpaquePointer?
   private var openSocketCount = 0
   let fill: UnsafeMutablePointer<xsk_ring_prod>
   let completion: UnsafeMutablePointer<xsk_ring_cons>
 
-  /// Registers all of `memory`, whose length is a multiple of the chunk's.
+  /// Registers `memory`, whose length must be a multiple of the chunk size.
   ///
-  /// The same memory may be registered more than once: sockets of a zero-copy interface need a
-  /// registration apart from those of the others.
-  ///
-  /// - `isMultiPiece`: asks for frames in several pieces, which there are from Linux 6.6 on.
+  /// The same memory may be registered repeatedly, as zero-copy sockets require. `isMultiPiece`
+  /// requests multi-buffer support (Linux 6.6).
   public init(memory: MappedMemory, isMultiPiece: Bool = true) throws(XDPError) {
     self.memory = memory
     self.isMultiPiece = isMultiPiece && UMEM.isMultiPieceKnown
@@ -56,26 +50,24 @@ public final class UMEM: @unchecked Sendable {
     unsafe fill.initialize(to: xsk_ring_prod())
     unsafe completion = .allocate(capacity: 1)
     unsafe completion.initialize(to: xsk_ring_cons())
-    // Nothing is given back here: `deinit` runs also if this throws, as every property has a value.
+    // No cleanup is needed: all properties are initialised, so `deinit` runs if this throws.
     try requireRegistration()
   }
 
-  /// Whether the kernel knows frames in several pieces; false also for who may open no sockets.
+  /// Whether the kernel supports AF_XDP multi-buffer. False without permission to open sockets.
   public static let isMultiPieceKnown = cxdp_knows_pieces()
 
-  /// Whether the next socket is made out of the registration itself.
+  /// Whether no socket is open, so that the next one reuses the UMEM's descriptor.
   var isUnbound: Bool { openSocketCount == 0 }
 
-  /// A socket was bound.
   func socketOpened() { openSocketCount += 1 }
 
-  /// A socket was closed.
   func socketClosed() {
     openSocketCount -= 1
     renewIfUnbound()
   }
 
-  /// Gives up a registration that has no socket, with the queue it may still be bound to.
+  /// Re-registers the memory if it has no sockets, releasing any queue that is still bound.
   func renewIfUnbound() {
     guard isUnbound else { return }
     unsafe xsk_umem__delete(handle)
@@ -83,7 +75,7 @@ public final class UMEM: @unchecked Sendable {
     _ = register()
   }
 
-  /// Registers the memory if it is not.
+  /// Registers the memory if necessary.
   func requireRegistration() throws(XDPError) {
     guard unsafe handle == nil else { return }
     let result = register()

@@ -3,10 +3,10 @@
 internal import CIntrinsics
 internal import CXDP
 
-/// Where a driver says that it rests until a system call wakes it (`XDP_USE_NEED_WAKEUP`).
+/// The flags with which a driver requests a wakeup system call (`XDP_USE_NEED_WAKEUP`).
 ///
-/// Proof of safety: the words lie in a socket's rings, and are read only by who has those rings
-/// (`XDPSocket.socketHalf()`), and as long.
+/// Proof of safety: the words lie in a socket's rings and are read only by the holder of
+/// `XDPSocket.socketHalf()`, while those rings are valid.
 @safe
 public struct WakeupFlags: BitwiseCopyable, @unchecked Sendable {
   let fill: UnsafeMutablePointer<UInt32>
@@ -14,18 +14,18 @@ public struct WakeupFlags: BitwiseCopyable, @unchecked Sendable {
   let fillProducer: UnsafeMutablePointer<UInt32>
   let transmitProducer: UnsafeMutablePointer<UInt32>
 
-  /// Entries that were ever published on the fill ring, modulo 2^32.
+  /// The fill ring's producer index.
   public var fillCursor: UInt32 { unsafe cintrinsics_load_relaxed_32(fillProducer) }
 
-  /// The same of the TX ring.
+  /// The TX ring's producer index.
   public var transmitCursor: UInt32 { unsafe cintrinsics_load_relaxed_32(transmitProducer) }
 
-  /// Whether it found too few chunks on the fill ring, and does not look again by itself.
+  /// Whether the driver ran out of chunks and needs a wakeup to read the fill ring again.
   public var isWantedForFill: Bool {
     unsafe cintrinsics_load_acquire_32(fill) & UInt32(XDP_RING_NEED_WAKEUP) != 0
   }
 
-  /// Whether it does not look at the TX ring by itself.
+  /// Whether the driver needs a wakeup to process the TX ring.
   public var isWantedForTransmit: Bool {
     unsafe cintrinsics_load_acquire_32(transmit) & UInt32(XDP_RING_NEED_WAKEUP) != 0
   }

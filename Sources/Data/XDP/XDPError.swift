@@ -2,23 +2,20 @@
 
 internal import Glibc
 
-/// The kernel refused something about an AF_XDP socket or its memory.
+/// A failed operation on an AF_XDP socket or UMEM.
 public struct XDPError: Error, Equatable, CustomStringConvertible {
-  /// What was tried.
   public let call: String
-  /// Its `errno`.
+  /// The `errno`.
   public let number: CInt
-  /// What it was about, such as `queue 0 of eth0`.
+  /// The affected object, such as `queue 0 of eth0`.
   public let subject: String
 
-  /// Records a refusal.
   public init(call: String, number: CInt, subject: String) {
     self.call = call
     self.number = number
     self.subject = subject
   }
 
-  /// What failed, why, and what to do where that is known.
   public var description: String {
     let reason = "\(call) for \(subject) failed: \(errorText(number))"
     switch number {
@@ -38,7 +35,7 @@ public struct XDPError: Error, Equatable, CustomStringConvertible {
   }
 }
 
-/// What to do if a limit is the reason of a refusal; nil if none is.
+/// Returns advice if the errno indicates an exhausted resource, otherwise nil.
 func limitAdvice(_ number: CInt) -> String? {
   switch number {
   case EMFILE, ENFILE: "raise the limit of open files (LimitNOFILE= in its unit, ulimit -n)"

@@ -7,25 +7,21 @@ internal import Tables
 
 /// An AF_XDP socket bound to one queue of one interface.
 ///
-/// Proof of safety: libxdp's handle and the ring records are ours until `close()`; the rings handed
-/// out by `socketHalf()` point into mappings that live until then, which is why the holder closes
-/// only after the worker has let go of them.
+/// Proof of safety: libxdp's handle and the ring mappings are valid until `close()`. The rings from
+/// `socketHalf()` point into those mappings, so the owner closes the socket only after the worker
+/// has released them.
 @safe
 public final class XDPSocket: @unchecked Sendable {
-  /// How a socket is bound.
   public struct Options: Sendable {
     /// The interface, in this thread's network namespace.
     public var interface: String
-    /// One of its queues.
     public var queue: UInt32
-    /// Entries of RX and of TX, a power of two.
+    /// The size of the RX and TX rings, a power of two.
     public var ringCapacity: UInt32
-    /// Asks for zero-copy and fails if the driver has none; otherwise copies.
-    ///
-    /// With zero-copy the driver is to be woken when `wakeupFlags` say so.
+    /// Requires zero-copy mode, failing if the driver lacks it. The caller must then honour
+    /// `wakeupFlags`.
     public var zeroCopy: Bool
 
-    /// Gathers how to bind.
     public init(interface: String, queue: UInt32, ringCapacity: UInt32, zeroCopy: Bool = false) {
       self.interface = interface
       self.queue = queue
@@ -34,13 +30,12 @@ public final class XDPSocket: @unchecked Sendable {
     }
   }
 
-  /// The socket.
   public let descriptor: CInt
   /// Whether the driver reads and writes the frames in place.
   public let isZeroCopy: Bool
-  /// Whether it takes and gives frames in several pieces, longer than a chunk.
+  /// Whether the socket supports multi-buffer frames.
   public var isMultiPiece: Bool { umem.isMultiPiece }
-  /// The memory its frames are in; held so that it outlives the socket.
+  /// Retained so that it outlives the socket.
   private let umem: UMEM
   private var handle: OpaquePointer?
   private let rings: UnsafeMutablePointer<cxdp_rings>
@@ -75,7 +70,7 @@ public final class XDPSocket: @unchecked Sendable {
         call: "binding an AF_XDP socket", number: -result,
         subject: "queue \(options.queue) of \(options.interface)")
     }
-    // A second socket of the memory on one queue shares the first one's fill ring and gets none.
+    // A second socket of the same UMEM on the same queue gets no fill ring of its own.
     guard unsafe rings.pointee.fill.ring != nil else {
       unsafe xsk_socket__delete(created)
       unsafe rings.deallocate()
@@ -90,7 +85,7 @@ public final class XDPSocket: @unchecked Sendable {
     cxdp_raise_send_limits(descriptor, options.ringCapacity)
   }
 
-  /// Our halves of the rings; taken once.
+  /// Returns the userspace ends of the rings. Call only once.
   public func socketHalf() -> SocketRings {
     let fill = unsafe rings.pointee.fill
     let receive = unsafe rings.pointee.receive
@@ -111,7 +106,7 @@ public final class XDPSocket: @unchecked Sendable {
         producer: completion.producer, consumer: completion.consumer))
   }
 
-  /// The flags of its rings, valid as long as these are; nil if it copies.
+  /// Valid as long as the rings are. Nil in copy mode.
   public var wakeupFlags: WakeupFlags? {
     guard isZeroCopy else { return nil }
     return unsafe WakeupFlags(
@@ -119,7 +114,7 @@ public final class XDPSocket: @unchecked Sendable {
       fillProducer: rings.pointee.fill.producer, transmitProducer: rings.pointee.transmit.producer)
   }
 
-  /// Has its calls run the driver, for up to `budget` frames each; see `IRQDeferral`.
+  /// Enables preferred busy polling with `budget` frames per system call. See `IRQDeferral`.
   public func preferBusyPolling(budget: Int) throws(XDPError) {
     let result: CInt = cxdp_prefer_busy_polling(descriptor, CInt(budget))
     guard result == 0 else {
@@ -127,7 +122,7 @@ public final class XDPSocket: @unchecked Sendable {
     }
   }
 
-  /// What the kernel counted against it (`struct xdp_statistics`); zeros once closed.
+  /// Returns the socket's `struct xdp_statistics`, or zeros once closed.
   public func kernelDrops() -> KernelDrops {
     var counted = xdp_statistics()
     var drops = KernelDrops()
@@ -138,19 +133,17 @@ public final class XDPSocket: @unchecked Sendable {
     drops.receiveInvalid = counted.rx_invalid_descs
     drops.transmitInvalid = counted.tx_invalid_descs
     drops.receiveRingFull = counted.rx_ring_full
-    // A zero-copy driver takes chunks before there are frames for them, and counts each look that
-    // finds none. What it loses, the NIC counts.
+    // A zero-copy driver counts every failed refill, even without traffic. The NIC counts its real
+    // drops.
     drops.fillRingEmpty = isZeroCopy ? 0 : counted.rx_fill_ring_empty_descs
     return drops
   }
 
-  /// Closes the socket.
+  /// Closes the socket, invalidating the rings and returning their chunks to the UMEM's owner.
   ///
-  /// The rings become invalid; frames the kernel had are the UMEM owner's again.
-  ///
-  /// The kernel frees the queue, and the place in a program's map, a moment later. The first socket
-  /// of a UMEM is an exception: it keeps both, and frames for it are lost, until the last socket of
-  /// the UMEM closes. Take it out of the program first.
+  /// The kernel releases the queue and the socket map entry shortly afterwards. A UMEM's first
+  /// socket keeps both, and drops frames, until the last socket closes, so remove it from the map
+  /// first.
   public func close() {
     guard let open = unsafe handle else { return }
     unsafe xsk_socket__delete(open)

@@ -3,9 +3,9 @@
 internal import Forwarding
 internal import Wire
 
-/// Frames that wait for the end of a breath, in their order, to leave by few system calls.
+/// A FIFO of frames awaiting the next flush, used to batch system calls.
 ///
-/// Proof of safety: `frames` has `capacity` elements as long as this value lives; places are
+/// Proof of safety: `frames` has `capacity` elements for this value's lifetime, and indices are
 /// masked.
 @safe
 struct FrameQueue: ~Copyable {
@@ -19,10 +19,10 @@ struct FrameQueue: ~Copyable {
 
   deinit { unsafe frames.deallocate() }
 
-  /// The frame at a place below `count`; the oldest is at 0.
+  /// The frame at an index below `count`, oldest first.
   subscript(place: Int) -> Frame { unsafe frames[(first &+ place) & (Self.capacity &- 1)] }
 
-  /// Adds a frame, or says why not.
+  /// Enqueues a frame. Returns a drop reason if the queue is full.
   @inline(__always)
   mutating func append(_ frame: Frame) -> DropReason? {
     guard count < Self.capacity else { return .transmitRingFull }
@@ -31,7 +31,7 @@ struct FrameQueue: ~Copyable {
     return nil
   }
 
-  /// Adds the frames of a run, as far as there is room.
+  /// Enqueues as many frames of the run as fit.
   @inline(never)
   mutating func append(_ run: TransmitRun, of batch: inout Batch) -> TransmitCounts {
     var transfer = TransmitCounts()
@@ -43,16 +43,16 @@ struct FrameQueue: ~Copyable {
     return transfer
   }
 
-  /// Forgets the oldest frames.
   mutating func removeFirst(_ removed: Int) {
     count &-= removed
-    // From the start again, so that the rest of the memory stays untouched.
+    // Rewind when empty, so that the rest of the memory stays untouched.
     first = count == 0 ? 0 : first &+ removed
   }
 
-  /// The frames from a place on that can go as one GSO packet (GRO); nil if the first goes alone.
+  /// Returns the frames from `start` that can be coalesced into a GSO packet (GRO), or nil if fewer
+  /// than two.
   ///
-  /// With `isChecked` their checksums are verified, as a frame that is damaged has to stay so.
+  /// `isChecked` verifies checksums first, so that coalescing cannot hide corruption.
   func run(
     from start: Int, joinsUDP: Bool, isChecked: Bool, _ memory: borrowing FrameMemory
   ) -> CoalescedSegments? {
@@ -80,8 +80,8 @@ struct FrameQueue: ~Copyable {
     return InternetChecksum.fold(sum) == .max
   }
 
-  /// Adds the segments of a GSO packet to an empty queue, and frees the packet; returns how many
-  /// found no chunk.
+  /// Segments a GSO packet into the empty queue and frees it. Returns the number of segments
+  /// dropped for lack of chunks.
   mutating func append(
     segmentsOf packet: Frame, _ offload: GSOMetadata, memory: inout FrameMemory
   ) -> UInt64 {

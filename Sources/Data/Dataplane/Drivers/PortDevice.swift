@@ -3,26 +3,25 @@
 internal import Forwarding
 internal import Inet
 
-/// The owner's half of a driver: one open port.
+/// The control side of a driver, representing one open port.
 ///
-/// Its initialiser opens the port and adds a `QueueOwner` to the `OpenPort` for each queue, at once
-/// or when there are some. If that throws, the engine stops the queues that were added.
+/// The initialiser opens the port. The device adds one `QueueOwner` per queue to the `OpenPort`,
+/// immediately or when queues appear. If opening throws, the engine stops the queues already added.
 protocol PortDevice: AnyObject, Sendable {
-  /// Its queues, as the workers serve them.
   var port: OpenPort { get }
 
-  /// What it knows of the port; the engine adds the queues' counters.
+  /// Driver-specific status, to which the engine adds the queue counters.
   var status: PortStatus { get }
 
-  /// Replaces the addresses whose packets are for us, if it tells those from the host's.
+  /// Sets the local addresses and UDP ports that distinguish overlay traffic from host traffic.
   func setOverlayAddresses(_ addresses: [UnderlaySocketAddress]) throws(EngineFailure)
 
-  /// The same for ESP; throws if it never sees such packets.
+  /// Sets the ESP associations to receive. Throws if the driver cannot receive ESP.
   func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure)
 
-  /// Closes the port; gives what could not be done, and does all the rest.
+  /// Closes the port, continuing past failures, and returns them.
   ///
-  /// With `keepsProgram` it leaves what keeps a station's frames out of the host.
+  /// `keepsProgram` leaves the program attached that keeps container frames from the host stack.
   func close(keepsProgram: Bool) -> [EngineFailure]
 }
 
@@ -36,14 +35,13 @@ extension PortDevice {
   func close(keepsProgram: Bool) -> [EngineFailure] { port.stop() }
 }
 
-/// Holds what one queue is made of, until its worker has let go of it.
+/// Owns a queue's resources until its worker has released the queue.
 protocol QueueOwner: AnyObject, Sendable {
-  /// The worker's half.
   var driver: QueueDriver { get }
   var capabilities: QueueCapabilities { get }
-  /// What the kernel has lost of its frames.
+  /// Frames of this queue that the kernel dropped.
   var kernelDrops: KernelDrops { get }
-  /// Ends it; no worker serves it any more.
+  /// Releases the resources. The worker must have stopped polling the queue.
   func close()
 }
 
@@ -52,22 +50,21 @@ extension QueueOwner {
   func close() {}
 }
 
-/// What a queue can do; stages and the engine ask this, and never which driver it has.
+/// The features of a queue. Stages and the engine check these instead of the driver type.
 struct QueueCapabilities: BitwiseCopyable, Sendable {
-  /// The longest frame that it carries, in bytes with the Ethernet header.
+  /// In bytes, including the Ethernet header.
   var frameLengthMax: Int = Frame.lengthMax
-  /// What becomes readable when it has received something; nil if a worker cannot sleep on it.
+  /// Becomes readable when frames arrive. Nil if the queue has no descriptor to sleep on.
   var descriptor: CInt?
-  /// Whether frames come by it.
   var receives: Bool = true
-  /// Whether frames can leave by it: an interface may have fewer queues to send by.
+  /// Whether the queue can transmit. An interface may have fewer TX than RX queues.
   var sends: Bool = true
-  /// Whether it takes a GSO packet in one piece.
+  /// Whether the queue accepts unsegmented GSO packets.
   var takesGSO: Bool = false
-  /// Whether nothing tells of its frames, so that its worker must not sleep.
+  /// Whether the queue lacks RX notifications, so that its worker must not sleep.
   var needsPolling: Bool = false
   /// Whether the NIC reads and writes the worker's chunks in place.
   var isZeroCopy: Bool = false
-  /// Whether it keeps chunks from one breath to the next, which are taken back when it is closed.
+  /// Whether the queue holds chunks across iterations, which must be reclaimed when it closes.
   var keepsChunks: Bool = false
 }

@@ -2,11 +2,11 @@
 
 internal import Forwarding
 
-// The one place that knows all drivers. A new one is a folder beside this file with a `PortDevice`
-// and a `WorkerQueue`, and a line in each `switch` here.
+// The list of all drivers. To add one, create a directory with a `PortDevice` and a `WorkerQueue`,
+// and extend each `switch` in this file.
 
 extension Engine {
-  /// Opens a port with the driver that its request names.
+  /// Opens a port with the requested driver.
   func makeDevice(for port: OpenPort) throws(EngineFailure) -> any PortDevice {
     switch port.request.driver {
     case .afXDP: try AFXDPDevice(port, engine: self)
@@ -17,10 +17,10 @@ extension Engine {
   }
 }
 
-/// The worker's half of any driver; its functions are those of `WorkerQueue`.
+/// Statically dispatches `WorkerQueue` calls to a driver.
 ///
-/// A batch pays one jump for it, where a call through the protocol would count references.
-/// AF_XDP, which has the least to do, is asked for first and inlined.
+/// This costs one branch per batch and avoids the reference counting of an existential. AF_XDP, the
+/// cheapest driver, is tested first and inlined.
 enum QueueDriver: BitwiseCopyable, Sendable {
   case afXDP(QueueHandle<AFXDPQueue>)
   case afPacket(QueueHandle<AFPacketQueue>)
@@ -83,7 +83,7 @@ enum QueueDriver: BitwiseCopyable, Sendable {
     }
   }
 
-  /// Takes a GSO packet over; only for a queue that says that it can.
+  /// Sends a GSO packet, taking ownership of it. Requires `QueueCapabilities.takesGSO`.
   func transmit(_ packet: Frame, as offload: GSOMetadata, memory: inout FrameMemory) {
     switch self {
     case .afPacket(let handle): handle.queue.transmit(packet, as: offload, memory: &memory)

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Keeps a worker's half of a driver at one address, for the owner's half to hold.
+/// Stores a `WorkerQueue` at a stable address on behalf of its `QueueOwner`.
 ///
-/// Proof of safety: the queue lives as long as this object, which its owner holds until the slot
-/// with the handle is empty. The worker has the queue to itself while it serves that slot, and the
-/// owner while it does not.
+/// Proof of safety: the queue lives as long as this object, which the owner retains until the
+/// handle's slot is empty. The worker has exclusive access while it polls the slot, and the owner
+/// otherwise.
 @safe
 final class QueueMemory<Queue: WorkerQueue & ~Copyable>: @unchecked Sendable {
   let handle: QueueHandle<Queue>
@@ -18,7 +18,7 @@ final class QueueMemory<Queue: WorkerQueue & ~Copyable>: @unchecked Sendable {
   deinit { unsafe handle.pointer.deinitialize(count: 1).deallocate() }
 }
 
-/// Reaches a queue without counting references.
+/// An unowned pointer to a queue, which avoids reference counting.
 @safe
 struct QueueHandle<Queue: WorkerQueue & ~Copyable>: BitwiseCopyable, @unchecked Sendable {
   fileprivate let pointer: UnsafeMutablePointer<Queue>

@@ -3,34 +3,35 @@
 internal import Forwarding
 internal import Telemetry
 
-/// The worker's half of a driver: one queue of one port.
+/// The worker side of a driver: one queue of one port.
 ///
-/// All of it is on the hot path. Only the worker that serves the queue calls it, by way of
-/// `QueueDriver`, and never through this protocol.
+/// All methods are on the hot path. Only the queue's worker calls them, always through
+/// `QueueDriver`.
 protocol WorkerQueue: ~Copyable {
-  /// Replaces the batch's frames by those that have come, whose chunks are the worker's from here
-  /// on; what came and makes no frame goes to `losses`.
+  /// Replaces the batch's contents with received frames, whose chunks the worker then owns. Receive
+  /// drops are counted in `losses`.
   ///
-  /// Returns their bytes; nil if nothing came and `flush` has nothing new to do.
+  /// Returns the byte count, or nil if nothing arrived and no `flush` is needed.
   mutating func receive(
     into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
   ) -> UInt64?
 
-  /// Takes the frames of a run over, as far as there is room.
+  /// Takes ownership of as many frames of the run as fit.
   mutating func transmit(
     _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
   ) -> TransmitCounts
 
-  /// Takes a frame of any length over; if it cannot, it says why, and the frame stays the caller's.
+  /// Takes ownership of a frame of any length, or returns a drop reason and leaves it to the
+  /// caller.
   mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason?
 
-  /// Ends a breath in which it received or transmitted, or before which it was unfinished.
+  /// Called at the end of an iteration if the queue was used or its last flush was unfinished.
   mutating func flush(memory: inout FrameMemory) -> FlushResult
 
-  /// Hears what happens seldom.
+  /// Handles an infrequent state change.
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory)
 
-  /// Whether its descriptor will tell of the next frame: none waits that it has not told of.
+  /// Whether no frames are buffered, so that the worker can safely sleep on the descriptor.
   var isQuiet: Bool { get }
 }
 
@@ -39,58 +40,59 @@ extension WorkerQueue where Self: ~Copyable {
   var isQuiet: Bool { true }
 }
 
-/// What a queue is told besides frames.
+/// A state change that the worker reports to a queue.
 enum QueueEvent: BitwiseCopyable {
-  /// It is served from now on, in this slot, by which `FrameMemory` knows the chunks that it keeps.
+  /// The worker starts polling the queue. `FrameMemory` tracks the queue's chunks by `slot`.
   case started(slot: UInt16)
-  /// Seconds have passed: it may keep fewer chunks.
+  /// A tick every few seconds, on which the queue may shrink its buffers.
   case aged
-  /// The worker is about to wait for its descriptor.
+  /// The worker is about to stop polling and wait on the queue's descriptor.
   case watched
-  /// The worker looks at it in every breath again.
+  /// The worker resumes polling the queue in every iteration.
   case polled
 }
 
-/// The rows of a batch from `first` on that go through one port and are each in one chunk.
+/// Consecutive single-buffer frames of a batch, starting at `first`, with the same egress port.
 struct TransmitRun: BitwiseCopyable {
   let first: Int
   let verdict: Verdict
-  /// Bytes of the shortest frame that is no part of it.
+  /// The exclusive upper bound on frame length.
   let limit: UInt32
 
-  /// Whether a row of the batch is a part of it, if those before are.
+  /// Returns whether the frame at `row` continues the run.
   ///
-  /// It changes nothing; of a batch that is only borrowed the compiler copies whole rows.
+  /// `batch` is `inout` only because the compiler would copy the arrays of a borrowed batch.
   @inline(__always)
   func has(_ row: Int, of batch: inout Batch) -> Bool {
     batch.verdicts[row] == verdict && batch.frames[row].length < limit
   }
 }
 
-/// Frames that a queue has taken over.
+/// The frames and bytes that a queue accepted.
 struct TransmitCounts: BitwiseCopyable {
   var count: Int = 0
   var bytes: UInt64 = 0
 }
 
-/// What came of a queue's `flush`.
+/// The outcome of `WorkerQueue.flush`.
 struct FlushResult: BitwiseCopyable {
-  /// System calls that made the kernel send.
+  /// The number of TX system calls.
   var calls: Int = 0
-  /// Frames that the interface dropped after it was given them.
+  /// Frames dropped after the queue had accepted them.
   var droppedCount: UInt64 = 0
-  /// Whether the worker must not sleep, as something waits of which no descriptor will tell.
+  /// Whether work is pending that no descriptor will signal, so that the worker must not sleep.
   var isOwing: Bool = false
-  /// Whether the next breath has to flush again; so it is if it is owing.
+  /// Whether the next iteration must flush again. Always set if `isOwing` is.
   var isUnfinished: Bool = false
 }
 
-/// Counts what a port has received and no stage will see.
+/// Counts frames that a driver drops before they enter the pipeline.
 struct LossCounter {
   let worker: CounterBlock
   let port: CounterBlock
 
-  /// Counts frames as received and dropped; not to be called within a change of the worker's block.
+  /// Counts frames as received and dropped. Must not be called between `begin` and `end` of the
+  /// worker's counters.
   @inline(never)
   func add(_ count: Int = 1, _ reason: DropReason) {
     let count = UInt64(truncatingIfNeeded: count)

@@ -3,15 +3,14 @@
 internal import Forwarding
 internal import Telemetry
 
-/// Makes the frames of one queue bad, right after they were received and before any stage.
+/// Drops, truncates, corrupts, duplicates and reorders a queue's frames before the first stage.
 ///
-/// It takes a batch over and gives it out again in one or more batches, since duplicates make more
-/// of it. A reordered frame is kept until one to eight later frames have overtaken it, or until
-/// none came for `quietBreathsMax` breaths. At most eight frames can be on their way so, one for
-/// each of the eight arrivals before; with those that are due and a duplicate there are never more
-/// than 16.
+/// Because of duplicates, one input batch can yield several output batches. A reordered frame is
+/// held until one to eight later frames have passed, or for `quietBreathsMax` idle iterations. At
+/// most eight frames are delayed at once, so at most 16 are held including due frames and a
+/// duplicate.
 struct FaultInjector: BitwiseCopyable {
-  /// A frame that is kept, and the arrivals it still waits for.
+  /// A held frame and the number of arrivals until its release.
   private struct DelayedFrame: BitwiseCopyable {
     var frame: Frame
     var arrivals: UInt32
@@ -21,18 +20,17 @@ struct FaultInjector: BitwiseCopyable {
   private var random: FaultGenerator
   private var arrived = [64 of Frame](repeating: Frame(address: 0, length: 0))
   private var arrivedCount = 0
-  /// The first of `arrived` that was not dealt with.
+  /// The index of the next unprocessed frame in `arrived`.
   private var next = 0
-  /// In the order they came; the first `heldCount` are meaningful.
+  /// The first `heldCount` entries are valid, in arrival order.
   private var waiting = [16 of DelayedFrame](
     repeating: DelayedFrame(frame: Frame(address: 0, length: 0), arrivals: 0))
-  /// Frames kept.
   private(set) var heldCount = 0
   private var quietPolls = 0
 
-  /// Later frames that overtake a reordered one at most.
+  /// The maximum reordering distance in frames.
   static var overtakersMax: UInt32 { 8 }
-  /// Breaths without a frame after which what is kept goes on.
+  /// Idle iterations after which held frames are released.
   static var quietBreathsMax: Int { 256 }
 
   init(_ settings: FaultSettings) {
@@ -40,16 +38,16 @@ struct FaultInjector: BitwiseCopyable {
     random = FaultGenerator(seed: settings.seed)
   }
 
-  /// Whether it has no part in the frames' way any more.
+  /// Whether faults are disabled and no frames are held.
   var isDone: Bool { settings.isNone && heldCount == 0 }
 
-  /// Begins a run with these settings; what is kept stays so.
+  /// Applies new settings and reseeds the generator. Held frames are kept.
   mutating func change(to settings: FaultSettings) {
     self.settings = settings
     random = FaultGenerator(seed: settings.seed)
   }
 
-  /// Takes the frames of a batch over, which may be none, and leaves it empty.
+  /// Takes all frames out of a batch, which may be empty.
   mutating func take(_ batch: inout Batch) {
     arrived = batch.frames
     arrivedCount = batch.count
@@ -60,9 +58,7 @@ struct FaultInjector: BitwiseCopyable {
     for index in 0..<heldCount { waiting[index].arrivals = 0 }
   }
 
-  /// Fills the batch with what goes on now; false if that is nothing.
-  ///
-  /// Called until it is false, everything that was taken has gone on, was lost or is kept.
+  /// Fills the batch with the next output frames. Call repeatedly until it returns false.
   mutating func fill(
     _ batch: inout Batch, memory: inout FrameMemory, counters: CounterBlock
   ) -> Bool {
@@ -81,13 +77,13 @@ struct FaultInjector: BitwiseCopyable {
     return batch.count > 0
   }
 
-  /// Gives up what is kept, as lost.
+  /// Drops and counts all held frames.
   mutating func discardHeld(memory: inout FrameMemory, counters: CounterBlock) {
     for index in 0..<heldCount { lose(waiting[index].frame, &memory, counters) }
     heldCount = 0
   }
 
-  /// One frame's turn; nothing is due when it begins, and the batch has room for it.
+  /// Applies the faults to one frame. No held frame may be due, and the batch must have space.
   private mutating func pass(
     _ arrived: Frame, into batch: inout Batch, memory: inout FrameMemory, counters: CounterBlock
   ) {
@@ -114,7 +110,8 @@ struct FaultInjector: BitwiseCopyable {
     }
   }
 
-  /// The copy is due at once; like a flood's it is counted also if it could not be made.
+  /// Queues a copy for immediate release. As with flooding, a failed copy counts as copied and
+  /// dropped.
   private mutating func duplicate(
     _ frame: Frame, _ memory: inout FrameMemory, _ counters: CounterBlock
   ) {
@@ -135,7 +132,7 @@ struct FaultInjector: BitwiseCopyable {
     heldCount &+= 1
   }
 
-  /// The oldest kept frame that has waited long enough.
+  /// Removes and returns the oldest held frame that is due.
   private mutating func takeDue() -> Frame? {
     var index = 0
     while index < heldCount, waiting[index].arrivals > 0 { index &+= 1 }
@@ -150,15 +147,12 @@ struct FaultInjector: BitwiseCopyable {
   }
 }
 
-/// Random numbers for faults: one word of state, the same numbers for the same seed everywhere.
-///
-/// SplitMix64: a counter with an odd step, whose bits are mixed by two multiplications.
+/// A deterministic SplitMix64 generator for reproducible faults.
 struct FaultGenerator: BitwiseCopyable {
   private var state: UInt64
 
   init(seed: UInt64) { state = seed }
 
-  /// The next 64 bits.
   @inline(__always)
   mutating func next() -> UInt64 {
     state &+= 0x9E37_79B9_7F4A_7C15
@@ -168,16 +162,16 @@ struct FaultGenerator: BitwiseCopyable {
     return word ^ word >> 31
   }
 
-  /// A number below `bound`, which is above 0.
+  /// Returns a number in `0..<bound`. `bound` must be positive.
   ///
-  /// The high half of a product, without a division; some numbers come up more often than others,
-  /// by one in 2³² at most.
+  /// Uses multiply-shift instead of division, with a bias of at most 1 in 2³².
   @inline(__always)
   mutating func number(below bound: UInt32) -> UInt32 {
     UInt32(truncatingIfNeeded: ((next() >> 32) &* UInt64(bound)) >> 32)
   }
 
-  /// Whether something with this rate happens now; a rate of 0 takes no number.
+  /// Returns true with probability `rate / FaultSettings.scale`. A rate of 0 does not advance the
+  /// state.
   @inline(__always)
   mutating func happens(_ rate: UInt32) -> Bool {
     rate > 0 && number(below: FaultSettings.scale) < rate

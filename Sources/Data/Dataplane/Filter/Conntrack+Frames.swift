@@ -4,9 +4,10 @@ internal import Forwarding
 internal import Inet
 internal import Wire
 
-// Finds the connection of a frame of any kind, and gives the frame the ends that the entry says.
+// Connection lookup and address translation for individual frames.
 extension Conntrack {
-  /// Nil if the frame goes on to the MAC address that it has afterwards.
+  /// Applies connection tracking, policy and NAT to a frame. Returns nil to forward it by its
+  /// (possibly rewritten) destination MAC.
   @inline(never)
   func pass(_ frame: Frame, _ memory: inout FrameMemory, isFlooded: Bool = false) -> Verdict? {
     let type = memory.bytes(of: frame).loadUInt16(at: 12)
@@ -19,7 +20,7 @@ extension Conntrack {
     return pass(frame, ends, codepoint: codepoint, &memory, isFlooded: isFlooded)
   }
 
-  /// The same for a packet whose ends and DSCP are read.
+  /// Filters a packet whose flow tuple and DSCP are already parsed.
   @inline(__always)
   func pass(
     _ frame: Frame, _ ends: FlowTuple, codepoint: UInt8, _ memory: inout FrameMemory,
@@ -27,7 +28,7 @@ extension Conntrack {
   ) -> Verdict? {
     let receiver = memory.bytes(of: frame).loadMACAddress(at: 0)
     let key = key(from: ends.source, to: ends.destination, ends.transport)
-    // Keys name no port, and the entry would be another station's.
+    // Keys do not include the port, so a lookup would find another container's entry.
     if isFlooded, !receiver.isMulticast, tables.isBystander(port, of: receiver) {
       return evaluateAlone(ends.isLater ? nil : key)
     }
@@ -53,7 +54,7 @@ extension Conntrack {
     case .untracked: return nil
     case .ended(let verdict): return verdict
     case .admitted(let connection):
-      // Of a hairpin both directions are sent by the station.
+      // In a hairpin connection, the same container sends both directions.
       let isAnswer = connection.has(Flag.hairpin) && !connection.has(Flag.openedHere)
       let marks = Mark.of(tcpFlags: ends.tcpFlags, isAnswer ? .ingress : direction)
       connections.mark(connection.slot, marks)
@@ -62,7 +63,7 @@ extension Conntrack {
     }
   }
 
-  /// For what belongs to no connection.
+  /// Evaluates the policy statelessly, for a packet without a connection.
   func evaluateAlone(_ key: ConnectionKey?) -> Verdict? {
     let rule = tables.refusal(of: key, direction, at: port)
     return rule == 0 ? nil : .refuse(by: rule)
@@ -88,7 +89,7 @@ extension Conntrack {
       return .drop(.noReplica)
     }
     if let unfinished {
-      // It stays so, by which later stages know a segment that they may cut.
+      // Keep the checksum partial: later stages use that to recognise packets they may segment.
       let sum = InternetChecksum.fold(UInt64(unfinished.pseudoSum) &+ change)
       bytes.store(sum, at: unfinished.place)
     }
@@ -97,7 +98,7 @@ extension Conntrack {
     return turn(connection)
   }
 
-  /// Nil if the frame's checksum is right as it stands, even if it looks unfinished.
+  /// Returns nil if the checksum is already valid, even if it looks partial.
   private func partialChecksum(
     of frame: Frame, _ memory: inout FrameMemory
   ) -> PartialChecksum? {
@@ -106,8 +107,8 @@ extension Conntrack {
     return memory.finishChecksum(of: frame) ? found : nil
   }
 
-  /// Translates an error of ICMP with what it quotes (RFC 5508, section 4.2); returns the admitted
-  /// connection that it is about, and else leaves the frame alone.
+  /// Translates an ICMP error and its quoted packet (RFC 5508, section 4.2). Returns the related
+  /// allowed connection, or nil with the frame unchanged.
   func translateError(_ frame: Frame, _ memory: inout FrameMemory) -> ConntrackEntry? {
     guard let ends = ends(in: memory.bytes(of: frame), at: EthernetHeader.length), ends.isError,
       let quoted = self.ends(in: memory.bytes(of: frame), at: ends.payload &+ 8, isQuoted: true),
@@ -140,7 +141,7 @@ extension Conntrack {
       ends.isIPv6 ? IPv6Transport.fragments : ConnectionKey.fragments)
   }
 
-  /// Has the later fragments of a packet, which show no ports, follow the first one.
+  /// Adds an entry so that later fragments, which have no ports, are treated like the first.
   private func expectFragments(_ ends: FlowTuple, as first: ConntrackEntry?) {
     let key = fragmentKey(of: ends)
     if let old = connections.find(key, direction) { connections.remove(old) }
@@ -154,7 +155,7 @@ extension Conntrack {
 
   // MARK: ARP
 
-  /// Turns a request for a frontend's address into its reply (RFC 826).
+  /// Rewrites an ARP request for a service frontend into the reply (RFC 826).
   private func answerARP(_ frame: Frame, _ memory: inout FrameMemory) -> Verdict? {
     guard frame.length >= 42 else { return nil }
     var bytes = memory.mutableBytes(at: frame.address, length: 42)

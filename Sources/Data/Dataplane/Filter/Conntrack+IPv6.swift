@@ -4,10 +4,10 @@ internal import Forwarding
 internal import Inet
 internal import Wire
 
-// What IPv6 needs before it can be tracked as IPv4 is: 32 bits for each address
-// (`ConntrackTable.shorten`), and neighbour discovery in the place of ARP.
+// IPv6 connection tracking. Addresses are mapped to 32 bits (`ConntrackTable.shorten`) to reuse the
+// IPv4 logic, and neighbour discovery replaces ARP.
 extension Conntrack {
-  /// As `pass`.
+  /// The IPv6 variant of `pass`.
   @inline(never)
   func passIPv6(_ frame: Frame, _ memory: inout FrameMemory, isFlooded: Bool) -> Verdict? {
     let start: Int = EthernetHeader.length
@@ -25,7 +25,7 @@ extension Conntrack {
     let isPeerKnown: Bool = key.remote.address != ConntrackTable.unknown
     if !ends.isLater, !isPeerKnown || key.local.address == ConntrackTable.unknown {
       if ends.isError, let about = translateError(frame, &memory) { return turn(about) }
-      // It has no entry, and what is refused is to cost no alias either.
+      // There is no entry. Check the policy first, so that denied packets allocate no alias.
       let receiver: MACAddress = memory.bytes(of: frame).loadMACAddress(at: 0)
       let isAlone: Bool = receiver.isMulticast || ends.isICMP && key.ports >> 32 == 0
       let target: Int = direction == .egress && !isAlone ? tables.target(of: key) : 0
@@ -48,7 +48,7 @@ extension Conntrack {
     return pass(frame, ends, codepoint: codepoint, &memory, isFlooded: isFlooded)
   }
 
-  /// The ends of a packet in a frame, of the version that its EtherType says.
+  /// Parses the IPv4 or IPv6 flow tuple at `start`, according to the frame's EtherType.
   func ends(in bytes: Span<UInt8>, at start: Int, isQuoted: Bool = false) -> FlowTuple? {
     guard bytes.loadUInt16(at: 12) == 0x86DD else {
       return FlowTuple(bytes, at: start, isQuoted: isQuoted)
@@ -68,7 +68,7 @@ extension Conntrack {
     return FlowTuple(packet, in: bytes, at: start, as: (source, destination), isQuoted: isQuoted)
   }
 
-  /// False if the share of who sends it is used up.
+  /// Allocates 32-bit aliases for both addresses. Returns false if the sender's quota is exhausted.
   private func enterAliases(of packet: IPv6HeaderChain, _ prefix: ClusterPrefix) -> Bool {
     let opener: IPv4Address =
       prefix.embedded(in: packet.source) ?? ConntrackTable.opener(at: packet.source)
@@ -80,7 +80,7 @@ extension Conntrack {
       && connections.shorten(packet.destination, prefix, for: holder) != nil
   }
 
-  /// Who the other end of a key counts as in the shares.
+  /// Returns the address under which the key's remote end is charged for quotas.
   @inline(never)
   func opener(of key: ConnectionKey) -> IPv4Address {
     guard key.remote.address.bits >= ConntrackTable.aliasBase, let end = expand(key.remote) else {
@@ -89,7 +89,7 @@ extension Conntrack {
     return ConntrackTable.opener(at: end.address)
   }
 
-  /// What an end of a key stands for; nil if its alias is gone.
+  /// Converts a shortened address back to IPv6. Returns nil if its alias has expired.
   func expand(_ end: SocketAddress) -> (address: IPv6Address, port: UInt16)? {
     guard let prefix: ClusterPrefix = tables.prefix,
       let address: IPv6Address = connections.expand(end.address, prefix)
@@ -97,7 +97,8 @@ extension Conntrack {
     return (address, end.port)
   }
 
-  /// Turns a solicitation of a frontend's address into its answer (RFC 4861, section 7.2.4).
+  /// Rewrites a neighbour solicitation for a service frontend into the advertisement (RFC 4861,
+  /// section 7.2.4).
   private func answer(
     _ message: NDPMessage, in packet: IPv6HeaderChain, _ frame: Frame, _ prefix: ClusterPrefix,
     _ memory: inout FrameMemory

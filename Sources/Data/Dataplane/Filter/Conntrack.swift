@@ -4,28 +4,28 @@ internal import Forwarding
 internal import Inet
 internal import Wire
 
-/// One direction of one port: decides which connections pass, and enters them in the table.
+/// Connection tracking for one direction of one port: evaluates policies and creates table entries.
 ///
-/// `bpf/connections.h` lets the kernel carry only what has its entry, or needs none.
+/// The kernel fast path (`bpf/connections.h`) forwards only packets that have an entry or need
+/// none.
 struct Conntrack: BitwiseCopyable {
   typealias Flag = ConntrackEntry.Flag
   typealias Mark = ConntrackEntry.Mark
 
-  /// What becomes of a frame.
   enum Decision: BitwiseCopyable {
-    /// It passes as it is.
+    /// Forward unchanged, without an entry.
     case untracked
-    /// It passes as an entry says.
+    /// Forward, applying the entry's translation.
     case admitted(ConntrackEntry)
-    /// It does not pass.
+    /// Drop with this verdict.
     case ended(Verdict)
   }
 
-  /// The stations between which a frame passes.
+  /// The source and destination MAC addresses of a frame.
   struct MACPair: BitwiseCopyable {
     let sender: MACAddress
     let receiver: MACAddress
-    /// Whether the sender has passed it on, and wants the answers.
+    /// Whether the sender is a gateway that requests replies to be routed back through it.
     let asksReturn: Bool
   }
 
@@ -33,7 +33,7 @@ struct Conntrack: BitwiseCopyable {
   let port: PortIndex
   let direction: FlowDirection
 
-  /// Ports that are tried for a client whose own one is in use, or is not to be seen.
+  /// The number of source ports that NAT tries before giving up.
   private static var portTryCount: UInt64 { 16 }
 
   var connections: ConntrackTable { tables.connections }
@@ -46,8 +46,7 @@ struct Conntrack: BitwiseCopyable {
       : ConnectionKey(local: destination, remote: source, transport: transport)
   }
 
-  /// Who has the entries of a connection that is opened in this direction; nil if its share of the
-  /// table is used up.
+  /// Returns the quota accounts to charge for a new connection, or nil if they are exhausted.
   func holder(of key: ConnectionKey) -> ConntrackQuotas.ChargedAccounts? {
     let holder: ConntrackQuotas.ChargedAccounts =
       direction == .egress
@@ -58,12 +57,12 @@ struct Conntrack: BitwiseCopyable {
     return connections.shares.hasRoom(for: holder) ? holder : nil
   }
 
-  /// Decides about a packet that goes to one station.
+  /// Looks up or creates the connection of a unicast packet.
   func decide(_ ends: FlowTuple, _ hop: MACPair) -> Decision {
     let key = key(from: ends.source, to: ends.destination, ends.transport)
     let isRunning = ends.isTCP && !ends.isOpening
     guard let known = connections.find(key, direction) else {
-      // It began before its address was a frontend, and somebody else answers it.
+      // A mid-stream packet may predate the frontend at its address, and is then not load-balanced.
       return open(key, hop, isBalanced: !isRunning || hop.receiver == FilterTables.frontendMAC)
     }
     if direction == .ingress, !isRunning, hasMoved(known, to: hop) {
@@ -83,19 +82,20 @@ struct Conntrack: BitwiseCopyable {
     }
     connections.stamp(known, rule == 0 ? stamp : stamp &- 1)
     if rule == 0 { return .admitted(known) }
-    // It stays, or the next frame of its other end would pass for the first of a new one. Where no
-    // SYN tells a new one from it, that is not for ever.
+    // Keep the entry, or the other end's next packet would look like a new connection. Non-TCP
+    // entries are left to expire, since no SYN marks a new connection.
     if isRunning { connections.mark(known.slot, Mark.seen) }
     return refuse(real, opening, by: rule)
   }
 
-  /// Whether the rules of now admit a connection that is in the table.
+  /// Returns whether the current policy still allows an existing connection.
   func admits(_ known: ConntrackEntry) -> Bool {
     let (real, opening) = origin(of: known)
     return known.has(Flag.hairpin) || tables.refusal(of: real, opening, at: port) == 0
   }
 
-  /// What the rules are asked about a connection: who is really at its other end, and who began.
+  /// Returns the inputs for policy evaluation: the key with the real remote address, and the
+  /// opening direction.
   private func origin(of known: ConntrackEntry) -> (ConnectionKey, FlowDirection) {
     (
       direction == .egress ? known.translation : known.key,
@@ -108,7 +108,7 @@ struct Conntrack: BitwiseCopyable {
     return .ended(.refuse(by: rule))
   }
 
-  /// Decides about the first packet that is seen of a connection.
+  /// Applies load balancing and policy to the first packet seen of a connection.
   private func open(
     _ key: ConnectionKey, _ hop: MACPair, insteadOf old: ConntrackEntry? = nil,
     isBalanced: Bool = true
@@ -132,7 +132,7 @@ struct Conntrack: BitwiseCopyable {
       }
       return .admitted(entered)
     }
-    // Who goes to a replica directly is tracked as well, as the answers look like a service's.
+    // Direct connections to a replica are tracked too, because their replies look like a service's.
     let isNeeded = target > 1 || tables.isFiltered(port)
     guard isNeeded || target == 1 || connections.find(key, .ingress) != nil else {
       return .untracked
@@ -143,7 +143,7 @@ struct Conntrack: BitwiseCopyable {
     return isNeeded ? .ended(.drop(.connectionTableFull)) : .untracked
   }
 
-  /// Makes the entries of a connection; nil without room.
+  /// Inserts a connection's entries. Returns nil if the table or quota is full.
   private func enter(
     _ key: ConnectionKey, to remote: SocketAddress, at receiver: MACAddress, isHairpin: Bool
   ) -> ConntrackEntry? {
@@ -152,7 +152,7 @@ struct Conntrack: BitwiseCopyable {
     if direction == .egress { flags |= Flag.openedHere }
     let rival = direction == .egress ? connections.find(key, .ingress) : nil
     if remote == key.remote, rival?.has(Flag.translated) != true {
-      // Another worker has just entered it.
+      // Another worker has just inserted it.
       if let rival { return rival }
       flags |= Flag.passes(.ingress)
       return connections.insert(
@@ -176,7 +176,7 @@ struct Conntrack: BitwiseCopyable {
 
   // MARK: Affinity
 
-  /// Who gets a new connection to a frontend; with affinity, who got the client's last one.
+  /// Selects the replica for a new connection, honouring client affinity.
   private func replica(
     of frontend: Int, for key: ConnectionKey
   ) -> (address: SocketAddress, mac: MACAddress)? {
@@ -205,15 +205,15 @@ struct Conntrack: BitwiseCopyable {
 
   // MARK: Return paths
 
-  /// Whether the client of a connection now comes by another way than answers take.
+  /// Returns whether the client's packets now arrive by a different gateway than replies use.
   private func hasMoved(_ known: ConntrackEntry, to hop: MACPair) -> Bool {
     if known.hasReturnPath { return known.receiver != hop.sender }
     return hop.asksReturn && !known.has(Flag.openedHere)
       && tables.visibleClient(of: known.key, through: hop.sender) != nil
   }
 
-  /// Makes the entries of a connection whose answers go to a gateway, and whose server sees the
-  /// address `client`; returns that of ingress, or nil without room.
+  /// Inserts a connection whose replies return through `gateway` and whose server sees `client` as
+  /// the source. Returns the ingress entry, or nil if there is no space.
   private func enter(
     _ key: ConnectionKey, from client: IPv4Address, returningBy gateway: MACAddress
   ) -> ConntrackEntry? {
@@ -221,7 +221,7 @@ struct Conntrack: BitwiseCopyable {
     let flags = tables.stamp(of: port) | Flag.passes(.egress) | Flag.translated
     let isKept = client == key.remote.address
     for turn in 0..<(isKept ? 1 : Self.portTryCount) {
-      // Below the ports that the gateway takes for connections of its own.
+      // Stay below the gateway's ephemeral port range.
       let other = 1024 &+ UInt16(key.hash(seed: turn) >> 49) % (32_768 - 1024)
       let seen = ConnectionKey(
         local: key.local, remote: isKept ? key.remote : SocketAddress(client, port: other),

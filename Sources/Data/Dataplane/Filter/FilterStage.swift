@@ -5,20 +5,21 @@ internal import Inet
 internal import Tables
 internal import Wire
 
-/// What the filter stage has read of a frame of TCP or UDP while its entry is fetched.
+/// The connection key of a TCP or UDP frame, saved while its table entry is prefetched.
 private struct ConntrackLookup: BitwiseCopyable {
   var key = ConnectionKey(addresses: 0, ports: 0)
   var hash: UInt64 = 0
-  /// The marks that it leaves; 0 if it needs more than a look at its entry.
+  /// The marks to set on the entry, or 0 if the frame needs the slow path.
   var marks: UInt64 = 0
 }
 
-/// The filter stage (docs/internals/filter.md). Most frames are of a connection that has its entry
-/// and is not translated. Those are passed here; a `Conntrack` sees to all others.
+/// Enforces policies and translates services (docs/internals/filter.md).
+///
+/// Frames of known, untranslated connections take a fast path here. `Conntrack` handles the rest.
 struct FilterStage: ~Copyable {
   private var filterRows = [64 of ConntrackLookup](repeating: ConntrackLookup())
 
-  /// Filters a batch that a station has sent; runs before look up.
+  /// Filters a batch sent by a container. Runs before the lookup stage.
   @inline(never)
   mutating func filterEgress(
     _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
@@ -33,19 +34,19 @@ struct FilterStage: ~Copyable {
     }
   }
 
-  /// Filters the frames that go to one station each; runs after look up.
+  /// Filters unicast frames for local ports. Runs after the lookup stage.
   @inline(never)
   mutating func filterIngress(
     _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     let tables = snapshot.filter
-    // Frames in a row mostly go to one port.
+    // Consecutive frames usually go to the same port.
     var (last, stamp, isWatched, isRead): (Verdict, UInt64, Bool, Bool) = (.flood, 0, false, false)
     for row in batch.rows where batch.verdicts[row].isForPort {
       let port = Location(bits: batch.verdicts[row].bits).port
       if batch.verdicts[row] != last {
         (last, stamp) = (batch.verdicts[row], tables.stamp(of: port))
-        // What goes back to its own port has been turned round there.
+        // Frames returning to their ingress port were already handled by the egress filter.
         isWatched =
           last.bits != batch.origins[row] && (tables.hasFrontends || tables.isFiltered(port))
         if isWatched, !isRead { readRows(.ingress, tables.connections, &batch, &io) }
@@ -59,7 +60,7 @@ struct FilterStage: ~Copyable {
     }
   }
 
-  /// Filters a flood's frame for one port; false if it is dropped.
+  /// Filters one port's copy of a flooded frame. Returns false if it was dropped.
   @inline(never)
   static func filterFlooded(
     _ frame: Frame, to port: PortIndex, _ io: inout FrameIO, snapshot: ForwardingSnapshot
@@ -75,7 +76,8 @@ struct FilterStage: ~Copyable {
     return false
   }
 
-  /// Has an error that a worker made in the name of `speaker` quote what `listener` has sent.
+  /// Applies NAT to an ICMP error generated on behalf of `speaker`, so that it quotes the packet as
+  /// `listener` sent it.
   static func translate(
     error: Frame, from speaker: Location, to listener: Location, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
@@ -89,7 +91,7 @@ struct FilterStage: ~Copyable {
       .translateError(error, &io.memory)
   }
 
-  /// Reads the keys of the whole batch; the memory answers for one while the next is being read.
+  /// Extracts the connection keys of the whole batch and prefetches their entries.
   @inline(__always)
   private mutating func readRows(
     _ direction: FlowDirection, _ connections: ConntrackTable, _ batch: inout Batch,
@@ -104,7 +106,7 @@ struct FilterStage: ~Copyable {
       guard head & 0xFF_FFFF == 0x45_0008,
         direction == .egress || head >> 26 != UInt32(FilterTables.returnCodepoint)
       else { continue }
-      // The protocol, and what only fragments have.
+      // The protocol, the MF flag and the fragment offset.
       let kind = io.memory.word(of: frame, at: 20) & 0xFF00_FF3F
       let flags = kind == 6 << 24 ? UInt8(io.memory.word(of: frame, at: 40) >> 56) : 16
       guard kind == 6 << 24 || kind == 17 << 24, flags & 2 == 0 else { continue }
@@ -148,13 +150,14 @@ struct FilterStage: ~Copyable {
       return
     }
     let receiver = SnapshotKey.station(io.memory.bytes(of: frame).loadMACAddress(at: 0))
-    // A service may have given it another one.
+    // Service translation may have changed the destination MAC.
     if receiver != batch.destinationKeys[row] { batch.isOneConversation = false }
     batch.destinationKeys[row] = receiver
     batch.destinationHomes[row] = snapshot.stations.home(of: receiver)
   }
 
-  /// So a client fails at once; one answer for each frame makes no more of them.
+  /// Sends ICMP port unreachable so that the client fails fast. One reply per frame cannot amplify
+  /// the packet rate.
   private mutating func sendUnreachable(_ frame: Frame, at port: PortIndex, _ io: inout FrameIO) {
     var beginning = [128 of UInt8](repeating: 0)
     var bytes = beginning.mutableSpan

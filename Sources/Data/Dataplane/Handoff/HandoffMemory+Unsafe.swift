@@ -3,62 +3,57 @@
 internal import Glibc
 public import Tables
 
-/// A frame on its way from one worker to another; its bytes are in the chunk of the same place.
+/// A handoff ring entry. The frame's bytes are in the ring's chunk with the same index.
 ///
-/// A frame longer than a chunk takes several places in a row, whose entries are the same.
+/// A frame longer than a chunk uses several identical consecutive entries.
 struct HandoffEntry: BitwiseCopyable {
-  /// The port the frame goes to.
   let port: UInt16
-  /// Bytes of the frame.
   let length: UInt32
 
-  /// The places it takes.
+  /// The number of ring entries that the frame uses.
   var chunkCount: UInt32 {
     max(1, (length &+ UInt32(HandoffMemory.chunkLength - 1)) / UInt32(HandoffMemory.chunkLength))
   }
 
-  /// The bytes in one of its places.
   func length(ofChunk index: Int) -> Int {
     min(HandoffMemory.chunkLength, Int(length) &- index &* HandoffMemory.chunkLength)
   }
 }
 
-/// The rings by which workers hand frames to each other, one for each pair and direction.
+/// The rings that pass frames between workers, one path per ordered pair.
 ///
-/// A worker owns its frame memory alone, so that a frame changes hands by being copied into a chunk
-/// of the ring's and out of it again. Memory that is never used is never there.
+/// Frame memory is private to each worker, so frames are copied into and out of the ring's chunks.
+/// Unused pages are never committed.
 ///
-/// Proof of safety: a path is `pathLength` bytes of a mapping that this object holds, and every
-/// desk holds this object; of each path one desk has the sender and one the receiver.
+/// Proof of safety: a path is `pathLength` bytes of a mapping owned by this object, which every
+/// `HandoffRings` retains. Each path has exactly one sender and one receiver.
 @safe
 public final class HandoffMemory: Sendable {
-  /// Frames that a path holds, if they fit a chunk.
+  /// Entries per ring.
   public static let capacity: UInt32 = 256
   static let chunkLength = 4096
-  /// A page for the ring and its words, a chunk for each entry.
+  /// One page for the ring's indices and entries, plus one chunk per entry.
   private static let pathLength = 4096 + Int(capacity) * chunkLength
-  // Words of the first page, a cache line apart, and the entries behind them.
+  // Layout of the first page: control words on separate cache lines, then the entries.
   private static let consumerOffset = 64
   private static let sleepOffset = 128
   private static let entriesOffset = 1024
 
-  /// Workers that have paths to each other.
   public let workerCount: Int
   private let memory: MappedMemory
 
-  /// Maps the paths between `workerCount` workers.
   public init(workerCount: Int) throws(MemoryError) {
     self.workerCount = workerCount
     memory = try MappedMemory(
       length: HandoffMemory.length(workerCount: workerCount), name: "weft-hand-over")
   }
 
-  /// Bytes of the mapping between so many workers.
+  /// Returns the size of the mapping in bytes.
   static func length(workerCount: Int) -> Int { workerCount * workerCount * pathLength }
 
-  /// The end of the path that `from` writes; taken once.
+  /// Returns the producer end of a ring. Call only once per pair.
   ///
-  /// - `wakeEvent`: signalled when `to` sleeps.
+  /// `wakeEvent` is the eventfd that wakes worker `to`.
   func sender(from: Int, to: Int, wakeEvent: CInt) -> HandoffSender {
     let base = unsafe path(from: from, to: to)
     let ring = unsafe ProducerRing<HandoffEntry>(
@@ -71,7 +66,7 @@ public final class HandoffMemory: Sendable {
       wakeEvent: wakeEvent)
   }
 
-  /// The end of the path that `to` reads; taken once.
+  /// Returns the consumer end of a ring. Call only once per pair.
   func receiver(from: Int, to: Int) -> HandoffReceiver {
     let base = unsafe path(from: from, to: to)
     let ring = unsafe ConsumerRing<HandoffEntry>(

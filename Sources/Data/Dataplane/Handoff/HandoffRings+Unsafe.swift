@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A worker's ends of the paths to and from all other workers; none if it is alone.
+/// A worker's ends of the handoff rings to and from all other workers.
 ///
-/// Elements are changed through a pointer of their own: the compiler (Swift 6.3) breaks on changing
-/// them through a subscript when it builds for the thread sanitizer.
+/// Elements are mutated through pointers, because Swift 6.3 fails to compile subscript mutation
+/// with the thread sanitizer.
 ///
-/// Proof of safety: both arrays have `peerCount` initialised elements; `memory` is held for the
-/// ends' pointers.
+/// Proof of safety: both arrays have `peerCount` initialised elements, and `memory`, into which
+/// they point, is retained.
 @safe
 struct HandoffRings: ~Copyable {
-  /// Other workers.
+  /// The number of other workers.
   let peerCount: Int
   private let worker: Int
   private let memory: HandoffMemory?
@@ -17,7 +17,7 @@ struct HandoffRings: ~Copyable {
   private let receivers: UnsafeMutablePointer<HandoffReceiver>
   private var hasUnpublished = false
 
-  /// The desk of a worker that is alone.
+  /// Creates the empty set of rings for a single-worker engine.
   init() {
     peerCount = 0
     worker = 0
@@ -26,9 +26,7 @@ struct HandoffRings: ~Copyable {
     unsafe receivers = .allocate(capacity: 0)
   }
 
-  /// The desk of worker number `worker`; made once for each.
-  ///
-  /// - `wakeEvents`: by worker, signalled when that one sleeps and has got a frame.
+  /// Call once per worker. `wakeEvents` holds each worker's wakeup eventfd.
   init(worker: Int, memory: HandoffMemory, wakeEvents: [CInt]) {
     peerCount = memory.workerCount - 1
     self.worker = worker
@@ -50,7 +48,7 @@ struct HandoffRings: ~Copyable {
     unsafe receivers.deallocate()
   }
 
-  /// Copies a frame onto the path to another worker; false if there is none or it is full.
+  /// Copies a frame to another worker's ring. Returns false if the ring is full or does not exist.
   mutating func send(
     _ frame: Frame, to other: Int, port: UInt16, from frames: borrowing FrameMemory
   ) -> Bool {
@@ -61,7 +59,7 @@ struct HandoffRings: ~Copyable {
     return unsafe sender.pointee.append(frame, to: port, from: frames)
   }
 
-  /// Makes what was sent visible to the others.
+  /// Makes the sent frames visible to their receivers.
   mutating func publish() {
     guard hasUnpublished else { return }
     hasUnpublished = false
@@ -71,19 +69,19 @@ struct HandoffRings: ~Copyable {
     }
   }
 
-  /// The next frame from the worker at `place`.
+  /// Dequeues a frame from the peer with index `place`.
   mutating func next(at place: Int, into frames: inout FrameMemory) -> HandoffFrame? {
     let receiver = unsafe receivers + place
     return unsafe receiver.pointee.next(into: &frames)
   }
 
-  /// Gives the places of all frames taken from the worker at `place` back.
+  /// Returns the consumed ring entries to the peer with index `place`.
   mutating func release(at place: Int) {
     let receiver = unsafe receivers + place
     unsafe receiver.pointee.release()
   }
 
-  /// Says to all others that this worker is about to sleep; false if it must not.
+  /// Announces to all senders that this worker will sleep. Returns false if frames are pending.
   mutating func enterSleep() -> Bool {
     var mayFall = true
     for place in 0..<peerCount {
@@ -93,7 +91,6 @@ struct HandoffRings: ~Copyable {
     return mayFall
   }
 
-  /// Says to all others that this worker is awake.
   func wakeUp() {
     for place in 0..<peerCount { unsafe receivers[place].wakeUp() }
   }

@@ -4,11 +4,11 @@ internal import CIntrinsics
 internal import Glibc
 internal import Tables
 
-/// One worker's end of the path to another.
+/// The producer end of a handoff ring.
 ///
-/// Proof of safety: the pointers are into a `HandoffMemory`, which whoever has an end holds. The
-/// ring is used in order, so that the entry appended as number n lies at n modulo the capacity, and
-/// so does its chunk; a chunk is the sender's as long as its entry's place is free.
+/// Proof of safety: the pointers are into a `HandoffMemory` that this value's owner retains. The
+/// nth entry and its chunk are both at index n modulo the capacity, and the sender owns a chunk
+/// while its entry is free.
 @safe
 struct HandoffSender: ~Copyable {
   private var ring: ProducerRing<HandoffEntry>
@@ -29,7 +29,7 @@ struct HandoffSender: ~Copyable {
     self.wakeEvent = wakeEvent
   }
 
-  /// Copies a frame onto the path; false if that has no room for all of it.
+  /// Copies a frame into the ring. Returns false if it does not fit entirely.
   mutating func append(
     _ frame: Frame, to port: UInt16, from memory: borrowing FrameMemory
   ) -> Bool {
@@ -47,10 +47,10 @@ struct HandoffSender: ~Copyable {
     return true
   }
 
-  /// Makes what was appended visible, and wakes a worker that sleeps.
+  /// Publishes the appended frames and wakes the receiver if it sleeps.
   ///
-  /// The fence is one half of a handshake, `HandoffReceiver.enterSleep` the other: either the
-  /// sleeper sees the frames, or we see that it sleeps.
+  /// The fence pairs with `HandoffReceiver.enterSleep`: either the receiver sees the frames or the
+  /// sender sees the sleep flag.
   mutating func publish() {
     guard appended != published else { return }
     published = appended
@@ -60,10 +60,10 @@ struct HandoffSender: ~Copyable {
   }
 }
 
-/// One worker's end of the path from another.
+/// The consumer end of a handoff ring.
 ///
-/// Proof of safety: as for `HandoffSender`; lengths come from a worker of this process and are
-/// those of frames that fitted as many chunks as they have entries.
+/// Proof of safety: as for `HandoffSender`. Lengths are written by a worker of this process and fit
+/// the frame's entries.
 @safe
 struct HandoffReceiver: ~Copyable {
   private var ring: ConsumerRing<HandoffEntry>
@@ -81,9 +81,9 @@ struct HandoffReceiver: ~Copyable {
     unsafe self.sleepWord = sleepWord
   }
 
-  /// Takes the next frame, copied to chunks of `memory`; nil if there is none.
+  /// Copies the next frame into `memory`. Returns nil if the ring is empty.
   ///
-  /// The frame is nil if too few chunks were free for it. All its entries were published together.
+  /// All entries of a frame are published together.
   mutating func next(into memory: inout FrameMemory) -> HandoffFrame? {
     guard let entry = ring.next() else { return nil }
     let frame = memory.takeChain(length: Int(entry.length))
@@ -99,24 +99,22 @@ struct HandoffReceiver: ~Copyable {
     return HandoffFrame(port: entry.port, frame: frame)
   }
 
-  /// Gives the places of all frames taken back.
+  /// Returns the consumed entries to the sender.
   mutating func release() { ring.release() }
 
-  /// Says that this worker is about to sleep; false if there are frames, and it must not.
+  /// Sets the sleep flag. Returns false if frames are pending and the worker must stay awake.
   mutating func enterSleep() -> Bool {
     unsafe cintrinsics_store_relaxed_64(sleepWord, 1)
     cintrinsics_fence_full()
     return ring.refreshedReadyCount() == 0
   }
 
-  /// Says that this worker is awake.
   func wakeUp() { unsafe cintrinsics_store_relaxed_64(sleepWord, 0) }
 }
 
 /// A frame that came from another worker.
 struct HandoffFrame: BitwiseCopyable {
-  /// The port it goes to.
   let port: UInt16
-  /// The copy; nil if there was no chunk for it.
+  /// Nil if no chunk was free for the copy.
   let frame: Frame?
 }

@@ -7,37 +7,37 @@ internal import Tables
 internal import Watching
 internal import Wire
 
-/// Counts a worker's frames in their flows, and copies those that a capture wants.
+/// Updates flow statistics and captures packets for one worker.
 ///
-/// Works on one batch at a time, from `begin` to `end`, and changes nothing of it.
+/// Observes one batch at a time, from `begin` to `end`, without modifying it.
 struct TrafficMonitor: ~Copyable {
-  /// Bytes that are captured of a packet which was not opened: its outer headers, and nothing that
-  /// a cipher may have worked on.
+  /// The capture length for packets that failed decapsulation. Covers only the outer headers, which
+  /// no cipher has touched.
   private static var unopenedLength: UInt32 { 42 }
 
   private var handles = MonitorHandles()
   private let slot: CaptureControl.Slot
-  /// Whether there is anything to record.
+  /// Whether flow monitoring or a capture is active.
   private(set) var isOn: Bool = false
   private(set) var isCapturing: Bool = false
 
   private var port = PortIndex(0)
-  /// What the batch's one GSO packet stands for; nil of other frames.
+  /// The segment and byte counts if the batch is a GSO packet.
   private var segments: TransmitCounts?
   private var received: [64 of Frame] = .init(repeating: Frame(address: 0, length: 0))
-  /// Bit *i*: row *i* is a frame that stations see.
+  /// A bitmap of the rows that hold valid inner frames.
   private var openRows: UInt64 = 0
-  /// The same for those of a connection.
+  /// A bitmap of the rows with a parsed flow.
   private var sightedRows: UInt64 = 0
   private var sightings: [64 of cwatch_sighting] = .init(repeating: cwatch_sighting())
-  /// The same for those that have a record.
+  /// A bitmap of the rows with a pending capture record.
   private(set) var capturedRows: UInt64 = 0
   private var arrivals: [64 of PendingCaptureRecord] = .init(repeating: PendingCaptureRecord())
   private var departures: [64 of PendingCaptureRecord] = .init(repeating: PendingCaptureRecord())
 
   init(desk: CaptureControl) { slot = desk.slot }
 
-  /// Records what was posted at its desk from now on.
+  /// Applies the settings last posted to the `CaptureControl`.
   mutating func track() {
     handles = slot.handles
     isCapturing = handles.hasCapture
@@ -46,7 +46,7 @@ struct TrafficMonitor: ~Copyable {
 
   // MARK: One batch
 
-  /// Notes the frames as they were received.
+  /// Starts observing a newly received batch.
   mutating func begin(_ batch: borrowing Batch, at port: PortIndex, segments: TransmitCounts? = nil)
   {
     (self.port, self.segments) = (port, segments)
@@ -58,7 +58,7 @@ struct TrafficMonitor: ~Copyable {
     }
   }
 
-  /// The frames are what their senders sent.
+  /// Parses flows and captures ingress frames after decapsulation.
   mutating func recordOpen(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
     let hasFlows: Bool = handles.hasFlows
     for row in batch.rows where batch.verdicts[row].isFrame {
@@ -83,7 +83,7 @@ struct TrafficMonitor: ~Copyable {
     }
   }
 
-  /// A service may have given frames of a station other ends.
+  /// Updates the flows after service translation.
   mutating func recordTranslations(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
     for row in batch.rows where sightedRows & (1 << UInt64(row)) != 0 {
       let asked: UInt64 = sightings[row].destination
@@ -93,7 +93,7 @@ struct TrafficMonitor: ~Copyable {
     }
   }
 
-  /// The frames are what their receivers get.
+  /// Records destinations and captures egress frames after the lookup.
   mutating func recordReceivers(
     _ batch: borrowing Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
   ) {
@@ -102,7 +102,7 @@ struct TrafficMonitor: ~Copyable {
       let origin = Location(bits: batch.origins[row])
       let receiver: Location? = Self.receiver(of: frame, verdict, memory, snapshot)
       sightings[row].to = receiver?.bits ?? .max
-      // What another host floods is not known to be for anybody here.
+      // A frame flooded by another host may have no recipient here.
       if verdict.isFlood, origin.isEndpoint { sightedRows &= ~(1 << UInt64(row)) }
       guard isCapturing else { continue }
       if verdict.isFlood { captureFlood(frame, verdict, from: origin, memory, snapshot) }
@@ -112,7 +112,7 @@ struct TrafficMonitor: ~Copyable {
     }
   }
 
-  /// Where a frame goes, or would have gone if it were not dropped; nil of a flood.
+  /// Returns a frame's destination, even if the frame is dropped. Nil if it is flooded or unknown.
   private static func receiver(
     of frame: Frame, _ verdict: Verdict, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
@@ -124,7 +124,7 @@ struct TrafficMonitor: ~Copyable {
     return value == PagedTableReader.missing ? nil : MACTableEntry(value: value).location
   }
 
-  /// No stage changes a verdict any more.
+  /// Records the final verdicts in flows and captures.
   mutating func recordVerdicts(_ batch: borrowing Batch) {
     for row in batch.rows where (sightedRows | capturedRows) & (1 << UInt64(row)) != 0 {
       let drop: DropCause? = batch.verdicts[row].reasonAndRule
@@ -135,7 +135,8 @@ struct TrafficMonitor: ~Copyable {
     }
   }
 
-  /// Notes the end of a frame that no stage had dropped, by what the worker counted for it.
+  /// Detects a drop during output by comparing the worker's counters, and records it in the
+  /// capture.
   mutating func recordEnd(_ row: Int, from before: TraceCounters, to after: TraceCounters) {
     guard after.sent <= before.sent else { return }
     for number in 0..<before.drops.count where after.drops[number] != before.drops[number] {
@@ -151,12 +152,12 @@ struct TrafficMonitor: ~Copyable {
     capturedRows &= ~(1 << UInt64(row))
   }
 
-  /// The batch is done with: its records can be read.
+  /// Publishes the batch's records to readers.
   func end() { handles.publish() }
 
   // MARK: Copies
 
-  /// Captures a frame that is in no row: a copy of a flood, or an answer that the worker has made.
+  /// Captures a frame outside the batch, such as a flood copy or a generated reply.
   @inline(never)
   func recordDeparture(
     of frame: Frame, to receiver: Location, drop: DropCause? = nil, memory: borrowing FrameMemory
@@ -165,7 +166,8 @@ struct TrafficMonitor: ~Copyable {
     if let drop { record.record(drop) }
   }
 
-  /// Captures a flood where `OutputStage` will send it; under a filter that is `filterFlooded`'s.
+  /// Captures a flooded frame at each destination. With a filter, `filterFlooded` captures at local
+  /// ports instead.
   private func captureFlood(
     _ frame: Frame, _ verdict: Verdict, from origin: Location, _ memory: borrowing FrameMemory,
     _ snapshot: ForwardingSnapshot
@@ -193,7 +195,7 @@ struct TrafficMonitor: ~Copyable {
       recordDeparture(of: frame, to: Location(port), memory: memory)
     }
     for index in 0..<(origin.isEndpoint ? 0 : endpoints.count) {
-      // A capture names at most one of the two.
+      // A capture selects at most one of these two locations.
       let endpoint = EndpointIndex(endpoints[index])
       recordDeparture(of: frame, to: Location(endpoint), memory: memory)
       recordDeparture(of: frame, to: Location(peer: endpoint), memory: memory)
@@ -215,6 +217,6 @@ struct TrafficMonitor: ~Copyable {
 }
 
 extension Verdict {
-  /// Nil unless it is dropped.
+  /// Nil unless the verdict is a drop.
   var reasonAndRule: DropCause? { dropReason.map { DropCause($0, rule: rule) } }
 }

@@ -1,20 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A message in a driver's buffer, which the worker may read and write until it next asks that
-/// driver for frames.
+/// A message in a driver's receive buffer, readable and writable until that driver's next receive.
 ///
-/// So may it `headroom` bytes before the message, at negative offsets.
+/// The `headroom` bytes before the message are accessible at negative offsets.
 ///
-/// Proof of safety: whoever makes one lends these bytes for so long. It is kept nowhere but in the
-/// `GSOMetadata` of the batch and in locals, and the batch is carried to its end before the next
-/// one is drawn. Every access is checked against the bounds.
+/// Proof of safety: the driver keeps the bytes valid for that long. The value is stored only in
+/// locals and the batch's `GSOMetadata`, and a batch is fully processed before the next is
+/// received. Every access is bounds-checked.
 @safe
 struct BorrowedBuffer: BitwiseCopyable {
   /// Bytes before the message.
   static var headroom: Int { 64 }
 
   private let start: UnsafeMutablePointer<UInt8>
-  /// Bytes of the message.
   let count: Int
 
   @unsafe
@@ -23,14 +21,13 @@ struct BorrowedBuffer: BitwiseCopyable {
     self.count = count
   }
 
-  /// Where a range of the bytes begins.
+  /// Returns a pointer to the start of a range after checking its bounds.
   @unsafe @inline(__always)
   func address(of range: Range<Int>) -> UnsafeMutablePointer<UInt8> {
     precondition(range.lowerBound >= -Self.headroom && range.upperBound <= count, "lent bytes")
     return unsafe start + range.lowerBound
   }
 
-  /// A range of the bytes, to read.
   @inline(__always)
   @_lifetime(borrow self)
   func bytes(_ range: Range<Int>) -> Span<UInt8> {
@@ -39,7 +36,6 @@ struct BorrowedBuffer: BitwiseCopyable {
     return unsafe _overrideLifetime(span, borrowing: self)
   }
 
-  /// A range of the bytes, to write.
   @inline(__always)
   @_lifetime(&self)
   mutating func mutableBytes(_ range: Range<Int>) -> MutableSpan<UInt8> {

@@ -6,20 +6,19 @@ internal import Sealing
 internal import Tables
 internal import Wire
 
-/// A cursor over sealed datagrams of sleeve that the kernel has joined (GRO).
+/// A cursor over encrypted sleeve datagrams coalesced by the kernel (GRO).
 ///
-/// They are opened in the buffer that received them. Those in a row that each hold a segment of one
-/// flow, with an unfinished checksum, become one GSO packet whose data stay there: it passes the
-/// stages once, and no checksum is computed unless it has to be cut. The tag stands for that, and
-/// nothing of a record is read before it was verified. All other datagrams are copied into chunks
-/// once they are open, and go on as those do that come one by one.
+/// Datagrams are decrypted in the receive buffer. Consecutive segments of one flow with partial
+/// checksums become one GSO packet, whose payload is not copied. It passes the stages once and is
+/// checksummed only if it must be segmented, since the AEAD tag guarantees integrity. No record is
+/// read before authentication. Other datagrams are copied into chunks and take the normal path.
 struct GROPacket {
   private let offload: GSOMetadata
   private let borrowed: BorrowedPayload
   private let link: EndpointIndex
   private let keys: DecryptionKeys
   private let sender: UnderlaySocketAddress
-  /// The numbers of the datagrams that were decrypted last, and the first unread one.
+  /// The indices of the most recently decrypted datagrams, and of the first unread one.
   private var opened: Range<Int> = 0..<0
   private var next: Int = 0
 
@@ -32,7 +31,7 @@ struct GROPacket {
     fileprivate let source: PeerName
   }
 
-  /// Returns nil unless all datagrams are encrypted sleeve of one link.
+  /// Returns nil unless all datagrams belong to the same encrypted sleeve link.
   init?(_ packet: Frame, _ offload: GSOMetadata, _ io: inout FrameIO, snapshot: ForwardingSnapshot)
   {
     guard let borrowed = offload.borrowed, let outer = io.memory.joinedDatagram(packet),
@@ -46,7 +45,8 @@ struct GROPacket {
     (keys, sender) = (DecryptionKeys(record), outer.source)
   }
 
-  /// The peer that all datagrams name; nil if they differ, or one is too short for a record.
+  /// Returns the common sender of all datagrams, or nil if senders differ or a datagram is too
+  /// short.
   private static func sender(ofAll borrowed: BorrowedPayload, _ offload: GSOMetadata) -> PeerName? {
     let buffer: BorrowedBuffer = borrowed.buffer
     var name: PeerName?
@@ -102,7 +102,7 @@ struct GROPacket {
     guard let packet = io.memory.takeChain(length: header &+ run.dataLength) else {
       return io.counters.add(run.count, dropped: .noFrameForCopy)
     }
-    // The stages read whole words, also behind the headers.
+    // The stages load whole words, possibly past the headers.
     io.memory.scatter(buffer.bytes(start..<(start &+ header &+ 64)), into: packet, at: 0)
     var head = io.memory.mutableBytes(at: packet.address, length: header)
     run.join(&head)
@@ -113,11 +113,11 @@ struct GROPacket {
     batch.offload = segments.offload
   }
 
-  /// Joins datagram `next`, which is authentic, with the datagrams that continue its flow.
+  /// Coalesces the authenticated datagram `next` with the following segments of its flow.
   @inline(__always)
   private func join(_ decrypt: inout DecryptStage) -> Segments? {
     let buffer: BorrowedBuffer = borrowed.buffer
-    // What the sender sends together is not cut where its GSO packets end.
+    // Coalesce across PSH: the sender's bursts are not aligned with its GSO packets.
     guard let (first, source) = segment(in: next),
       var run = CoalescedSegments(buffer.bytes(first), passesPush: true)
     else { return nil }
@@ -144,7 +144,7 @@ struct GROPacket {
     return (datagram.lowerBound &+ FrameKey.Layout.sleeveTextOffset)..<datagram.upperBound
   }
 
-  /// Returns nil unless the datagram holds exactly one frame, with an unfinished checksum.
+  /// Returns nil unless the datagram holds exactly one frame with a partial checksum.
   @inline(__always)
   private func segment(in number: Int) -> (frame: Range<Int>, source: PeerName)? {
     let (records, buffer): (Range<Int>, BorrowedBuffer) = (records(of: number), borrowed.buffer)
@@ -158,7 +158,7 @@ struct GROPacket {
 }
 
 extension FrameMemory {
-  /// The outer headers of datagrams that the kernel has joined.
+  /// Parses the outer headers of a UDP GRO packet.
   fileprivate func joinedDatagram(_ packet: Frame) -> ParsedUDP? {
     let length = Int(packet.length)
     guard isIPv6(packet) else { return ParsedUDP(leadingWords(of: packet), frameLength: length) }

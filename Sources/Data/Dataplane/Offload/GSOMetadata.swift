@@ -3,23 +3,23 @@
 internal import Forwarding
 internal import Wire
 
-/// What a sender has left to the NIC: the state that goes with a GSO packet.
+/// The offload state of a GSO packet.
 ///
-/// Such a packet is one set of headers and up to 64 KiB of TCP's or UDP's data. It stands for the
-/// frames that it is cut into, its segments, and is counted as so many. Its checksum is not done.
+/// A GSO packet has one set of headers, up to 64 KiB of TCP or UDP payload and a partial checksum.
+/// Counters count each of its segments as a frame.
 struct GSOMetadata: BitwiseCopyable {
   let layout: SegmentLayout
-  /// Bytes of data in each segment but the last; for TCP the MSS.
+  /// The payload length of every segment but the last. For TCP, the MSS.
   let segmentSize: Int
-  /// Bytes of data in all of them.
+  /// The total payload length.
   let dataLength: Int
-  /// Where they are, if not in the packet's chunks; those have its headers alone then.
+  /// Set if the payload is still in the receive buffer and the chunks hold only the headers.
   var borrowed: BorrowedPayload?
 
-  /// More than the smallest segments of TCP make; one packet is not to keep a worker for long.
+  /// Bounds the work per packet. Large enough for the smallest TCP MSS.
   private static var segmentCountMax: Int { 2048 }
 
-  /// Nil if a packet of so many bytes cannot be cut so.
+  /// Returns nil if the length is invalid or would yield too many segments.
   init?(_ layout: SegmentLayout, segmentSize: Int, packetLength: Int) {
     guard packetLength <= min(segmentSize &* Self.segmentCountMax, Frame.lengthMax),
       packetLength >= layout.headerLength
@@ -29,13 +29,13 @@ struct GSOMetadata: BitwiseCopyable {
     dataLength = packetLength &- layout.headerLength
   }
 
-  /// The state of a packet that came without any, to fit frames of `limit` bytes; `head` are its
-  /// first bytes.
+  /// Reconstructs the state of a GSO packet that arrived without metadata, for segments of `limit`
+  /// bytes.
   ///
-  /// Between virtual machines and namespaces no NIC cuts what Linux hands it, and only the
-  /// unfinished checksum tells. Nil if that is finished, or this is no data of TCP, or it fits.
+  /// Between VMs and namespaces no NIC segments packets, and only the partial checksum reveals
+  /// them. Returns nil unless `head` starts an oversized TCP data packet with a partial checksum.
   init?(unfinished head: Span<UInt8>, frameLength: Int, limit: Int) {
-    // Flags SYN, RST and URG, in byte 13 of TCP's header (RFC 9293, section 3.1).
+    // 0x26 is SYN, RST and URG in byte 13 of the TCP header (RFC 9293, section 3.1).
     guard let open = PartialChecksum(head, frameLength: frameLength), !open.isUDP,
       let layout = SegmentLayout(head, transport: open.covered.lowerBound, isUDP: false),
       head[layout.transport &+ 13] & 0x26 == 0, open.covered.upperBound > limit
@@ -46,35 +46,34 @@ struct GSOMetadata: BitwiseCopyable {
 
   var segmentCount: Int { max(1, (dataLength &+ segmentSize &- 1) / segmentSize) }
 
-  /// Whether it may pass the stages in one piece; one of more segments is cut batch by batch, in
-  /// its port's turns.
+  /// Whether the packet may pass the pipeline unsegmented. Larger ones are segmented one batch per
+  /// poll, for fairness.
   var mayStayWhole: Bool { 2...128 ~= segmentCount }
 
-  /// Bytes of the longest segment, as a frame.
+  /// The frame length of the longest segment.
   var frameLengthMax: Int { layout.headerLength &+ min(segmentSize, dataLength) }
 
-  /// The frames that it stands for.
+  /// The frame and byte counts after segmentation.
   var segments: TransmitCounts {
     let count = segmentCount
     return TransmitCounts(count: count, bytes: UInt64(count &* layout.headerLength &+ dataLength))
   }
 
-  /// Where a segment's data are among those of the packet.
+  /// Returns a segment's range within the payload.
   func data(of segment: Int) -> Range<Int> {
     (segment &* segmentSize)..<min((segment &+ 1) &* segmentSize, dataLength)
   }
 }
 
-/// The data of a GSO packet that were left in the buffer which received them, so that they are
-/// copied once at most: to where they leave from.
+/// A GSO payload left in its receive buffer, so that it is copied at most once, on transmit.
 struct BorrowedPayload: BitwiseCopyable {
   let buffer: BorrowedBuffer
-  /// Where in the buffer those of the first segment begin.
+  /// The buffer offset of the first segment's payload.
   let start: Int
-  /// Bytes from those of one segment to those of the next.
+  /// The distance between the payloads of consecutive segments.
   let stride: Int
 
-  /// Where in the buffer those of a segment are.
+  /// Returns the range of a segment's payload in the buffer.
   @inline(__always)
   func range(of segment: Int, _ offload: GSOMetadata) -> Range<Int> {
     let first: Int = start &+ segment &* stride
@@ -82,11 +81,11 @@ struct BorrowedPayload: BitwiseCopyable {
   }
 }
 
-/// Cuts GSO packets, wherever they are; nothing else does.
+/// Software segmentation of GSO packets.
 extension FrameMemory {
-  /// Makes a segment of a packet in this memory a frame of its own; nil without a chunk for it.
+  /// Copies one segment into a new frame. Returns nil if chunks run out.
   ///
-  /// Without `isSummed` it is UDP that says it has no checksum.
+  /// If `isSummed` is false, the UDP checksum is set to 0.
   mutating func segment(
     _ number: Int, of packet: Frame, _ offload: GSOMetadata, isSummed: Bool = true
   ) -> Frame? {
@@ -104,7 +103,7 @@ extension FrameMemory {
     return frame
   }
 
-  /// The same for a packet that is elsewhere with its headers.
+  /// Copies one segment of a packet outside frame memory into a new frame.
   mutating func segment(
     _ number: Int, of packet: Span<UInt8>, _ offload: GSOMetadata, isSummed: Bool
   ) -> Frame? {
@@ -116,7 +115,7 @@ extension FrameMemory {
     return frame
   }
 
-  /// Copies a packet's data into its chunks, if they are lent; returns its state after that.
+  /// Copies a borrowed payload into the packet's chunks and returns the updated metadata.
   mutating func fetchData(of packet: Frame, _ offload: GSOMetadata) -> GSOMetadata {
     guard let borrowed = offload.borrowed else { return offload }
     let buffer: BorrowedBuffer = borrowed.buffer
@@ -129,8 +128,8 @@ extension FrameMemory {
     return fetched
   }
 
-  /// Readies a GSO packet for whoever cuts it: that goes on from the pseudo-header's sum, whose
-  /// addresses NAT may have changed.
+  /// Stores the pseudo-header sum for checksum offload. It is recomputed because NAT may have
+  /// changed the addresses.
   mutating func leaveChecksum(of packet: Frame, _ offload: GSOMetadata) {
     let layout = offload.layout
     var head = mutableBytes(at: packet.address, length: layout.headerLength)
@@ -138,7 +137,7 @@ extension FrameMemory {
     head.store(InternetChecksum.fold(pseudo), at: layout.checksumPlace)
   }
 
-  /// Makes the packet's headers, which a frame has, those of one segment.
+  /// Adjusts the copied headers and the checksum for segment `number`.
   private mutating func finish(
     _ frame: Frame, as number: Int, _ offload: GSOMetadata, isSummed: Bool
   ) {
@@ -152,7 +151,7 @@ extension FrameMemory {
   }
 }
 
-/// The checksum of bytes with this sum; never 0, which to UDP means none (RFC 768).
+/// Folds and complements a sum. Never returns 0, which means "no checksum" in UDP (RFC 768).
 func finishedChecksum(of sum: UInt64) -> UInt16 {
   let checksum = ~InternetChecksum.fold(sum)
   return checksum == 0 ? .max : checksum

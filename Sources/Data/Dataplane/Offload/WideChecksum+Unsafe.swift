@@ -2,10 +2,10 @@
 
 internal import Wire
 
-// Proof of safety: whole words of the span are read, while it is borrowed.
+// Proof of safety: only complete words within the borrowed span are read.
 
-/// As `InternetChecksum.sum`, for whole frames: in the machine's byte order, which the compiler
-/// adds by vectors (RFC 1071, section 2).
+/// A faster `InternetChecksum.sum` for long input. Adds in host byte order, which the compiler
+/// vectorises (RFC 1071, section 2).
 func longSum(_ bytes: Span<UInt8>) -> UInt64 {
   let count = bytes.count / 4
   let sum: UInt64 = unsafe bytes.withUnsafeBytes { raw in

@@ -6,25 +6,25 @@ internal import Sealing
 internal import Tables
 internal import Wire
 
-/// Sends a GSO packet by sealed sleeve, a datagram for each segment, with no copy but the cipher's.
+/// Sends a GSO packet over encrypted sleeve, one datagram per segment. Only the cipher copies the
+/// payload.
 ///
-/// The cipher reads a record where the segment's data were received, and writes into the chunk that
-/// is sent. The record's headers are written before the data for that, over the end of the segment
-/// that was sealed last:
+/// The cipher reads each record from the receive buffer and writes to the TX chunk. The record's
+/// headers are built in front of the payload, overwriting the end of the previous segment:
 ///
-///     … data that are sealed │ record's header 14 │ the segment's headers │ its data │ data …
+///     … previous payload │ record header 14 │ segment headers │ payload │ next payload …
 extension EncryptStage {
-  /// Sends a packet to an endpoint; false, with nothing done, unless its data
-  /// are lent and its segments go by sealed sleeve as they are.
+  /// Encrypts and sends a packet's segments. The caller keeps ownership of the packet.
   ///
-  /// The packet stays the caller's.
+  /// Returns false, doing nothing, unless the payload is borrowed, the link is encrypted sleeve and
+  /// the segments fit its MTU.
   @inline(never)
   mutating func sealSegments(
     of packet: Frame, _ offload: GSOMetadata, to receiver: EndpointIndex, from source: PeerName,
     _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) -> Bool {
     let endpoint = Int(receiver.number)
-    // Short segments share their datagrams.
+    // Short segments take the normal path, which packs several into a datagram.
     guard let borrowed = offload.borrowed, offload.segmentSize >= CoalescedSegments.sizeMin,
       endpoint < snapshot.endpoints.count
     else { return false }
@@ -47,7 +47,7 @@ extension EncryptStage {
     return true
   }
 
-  /// Seals a record into a datagram of its own, and sends that.
+  /// Encrypts one record into a new datagram and sends it.
   @inline(__always)
   private mutating func sendRecord(
     _ record: Span<UInt8>, sealedBy sealer: inout DatagramEncryptor, _ hop: SleeveHop,
@@ -75,7 +75,7 @@ extension EncryptStage {
 }
 
 extension ScratchMemory {
-  /// Makes the first bytes a datagram of `sender` with a record; false if it cannot be sealed.
+  /// Builds an encrypted single-record datagram at offset 0. Returns false if encryption fails.
   fileprivate mutating func seal(
     _ record: Span<UInt8>, by sealer: inout DatagramEncryptor, from sender: PeerName
   ) -> Bool {
@@ -85,17 +85,18 @@ extension ScratchMemory {
   }
 }
 
-/// Makes the segments of a GSO packet records of sleeve where its lent data are, in their order.
+/// Converts GSO segments into sleeve records in the borrowed buffer. Must be used in segment order.
 private struct SleeveSegmenter {
-  /// It has the headers, as the stages have left them.
+  /// Holds the headers as modified by the stages.
   let packet: Frame
   let offload: GSOMetadata
   let borrowed: BorrowedPayload
   let source: PeerName
-  /// Nil for the neighbour, if that finishes checksums.
+  /// Nil if the destination is the neighbour itself and it accepts partial checksums.
   let destination: PeerName?
 
-  /// Writes a segment's record, which spoils the one before; returns where it is in the buffer.
+  /// Writes a segment's record, overwriting part of the previous one. Returns its range in the
+  /// buffer.
   @inline(__always)
   func write(_ number: Int, from memory: borrowing FrameMemory) -> Range<Int> {
     let (layout, data): (SegmentLayout, Range<Int>) =

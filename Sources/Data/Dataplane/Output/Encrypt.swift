@@ -23,8 +23,7 @@ struct EncryptStage: ~Copyable {
   @inline(__always)
   var queuedCount: Int { packets.count }
 
-  /// Adds a packet, for which there must be room; what is sealed begins behind the first
-  /// `outerLength` bytes.
+  /// Queues a packet for encryption from offset `outerLength`. The queue must not be full.
   @inline(__always)
   private mutating func append(
     _ packet: Frame, sealedFrom outerLength: Int, key: UInt16, isFragmentable: Bool = false,
@@ -87,7 +86,7 @@ struct EncryptStage: ~Copyable {
       port: hop.port)
   }
 
-  /// Seals a datagram that is in several chunks elsewhere, and sends it after those that wait.
+  /// Flushes the queue, then encrypts a multi-buffer datagram in scratch memory and sends it.
   @inline(never)
   private mutating func sendLong(
     _ payload: Frame, outer frame: Frame, _ hop: SleeveHop, _ io: inout FrameIO
@@ -104,8 +103,8 @@ struct EncryptStage: ~Copyable {
 
   // MARK: VXLAN in ESP
 
-  /// Packs the frames from row `first` on that are our own and go to one endpoint in ESP, with one
-  /// look at its record; returns how many they were.
+  /// Encapsulates consecutive local frames for one endpoint in ESP, with a single record lookup.
+  /// Returns their count.
   @inline(never)
   mutating func packEncryptedRun(
     from first: Int, for endpoint: EndpointIndex, _ batch: inout Batch, _ io: inout FrameIO,
@@ -125,7 +124,7 @@ struct EncryptStage: ~Copyable {
     return row &- first
   }
 
-  /// Makes a frame a packet that is sealed and sent at the latest by `flush`.
+  /// Encapsulates a frame in VXLAN and ESP. It is encrypted and sent no later than `flush`.
   @inline(__always)
   mutating func packEncrypted(
     _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer, _ io: inout FrameIO
@@ -160,8 +159,8 @@ struct EncryptStage: ~Copyable {
       port: record.port)
   }
 
-  /// Seals a frame that is in several chunks, or will be, elsewhere, and sends it after those that
-  /// wait.
+  /// Flushes the queue, then builds and encrypts a multi-buffer ESP packet in scratch memory and
+  /// sends it.
   @inline(never)
   private mutating func sendLongEncrypted(
     _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer, _ io: inout FrameIO
@@ -188,7 +187,7 @@ struct EncryptStage: ~Copyable {
 }
 
 extension EndpointRecord {
-  /// As `VXLANTemplate.writeESP`, in the family of its addresses.
+  /// Writes the outer headers of an ESP packet for the endpoint's address family.
   @inline(__always)
   @_lifetime(header: copy header)
   fileprivate func writeESP(
@@ -205,8 +204,7 @@ extension EndpointRecord {
 }
 
 extension ScratchMemory {
-  /// Writes headers and trailer around a frame of `innerLength` bytes that is where they leave
-  /// room.
+  /// Writes ESP headers and trailer around an inner frame that is already at its final offset.
   mutating func writeESP(
     around innerLength: Int, _ record: EndpointRecord, sourcePort: UInt16, source: ShortID?
   ) {

@@ -7,26 +7,23 @@ internal import Tables
 internal import Wire
 internal import XDP
 
-/// Frames that are too long for their way.
+/// Handling of frames that exceed the MTU of their path.
 ///
-/// - IPv4 that may be fragmented goes by sleeve in a datagram that the underlay may fragment, if
-///   that was proven to work, and otherwise in fragments of its own. IPv4 for a group always may:
-///   nobody may be told what fits, and yet Linux sets don't-fragment there, too.
-/// - The sender of other IPv4 with don't-fragment, and of IPv6, is told what fits; a flood is
-///   dropped.
-/// - Anything else goes by sleeve in such a datagram, or is dropped.
+/// TCP packets that an adjacent host left unsegmented are segmented first. Otherwise:
 ///
-/// Before all that, data of TCP is cut that a host next to us left to a NIC: its sender
-/// never made a packet so long.
+/// - Fragmentable IPv4 is sent in a fragmentable sleeve datagram if probing showed that to work, or
+///   else is fragmented itself. Multicast counts as fragmentable, because Linux sets DF although
+///   ICMP errors are forbidden there.
+/// - Other IPv4 with DF, and IPv6, are dropped with an ICMP "too big" error. Flooded frames get no
+///   error.
+/// - All other frames are sent in a fragmentable sleeve datagram, or dropped.
 ///
-/// IPv6 can rely on 1280 bytes on every link (RFC 8200, section 5): where less fits, and where
-/// nobody can be told, it is treated like anything else.
+/// IPv6 falls under the last rule if no error may be sent or the MTU is below 1280 bytes (RFC 8200,
+/// section 5).
 extension OutputStage {
-  /// Deals with a frame that does not fit what carries it on in one piece: cuts the IPv4 packet in
-  /// it into fragments, or tells its sender what fits, or drops it.
+  /// Segments or fragments an oversized frame, or drops it with an ICMP error.
   ///
-  /// The frame is one of the batch, or a copy, without outer headers; `receiver` is where
-  /// it goes, `limit` what fits, in bytes with the Ethernet header.
+  /// The frame has no outer headers. `limit` is the maximum length including the Ethernet header.
   @inline(never)
   mutating func answerTooLong(
     _ frame: Frame, _ ingress: Ingress, isFlood: Bool, to receiver: Location, limit: Int,
@@ -58,31 +55,30 @@ extension OutputStage {
     io.drop(frame, long.reason)
   }
 
-  /// Where a frame goes, and where it entered the mesh: at a peer, or nil, at us.
+  /// A frame's destination and the peer at which it entered the mesh (nil for this host).
   private struct ForwardingPath {
     let receiver: Location
     let entry: EndpointIndex?
   }
 
-  /// A frame that does not fit its way.
   private struct OversizedFrame {
     let frame: Frame
-    /// What fits, in bytes with the Ethernet header.
+    /// The maximum length, including the Ethernet header.
     let limit: Int
     let way: ForwardingPath
-    /// Whether it goes to others as well, so that its sender is told nothing.
+    /// Whether the frame has several recipients, which suppresses ICMP errors.
     let isFlood: Bool
 
-    /// Why it is dropped if nothing else can be done.
+    /// The drop reason if the frame cannot be sent.
     var reason: DropReason { way.receiver.isEndpoint ? .tooLongForUnderlay : .tooLongForPort }
 
-    /// The longest packet of a piece, which no chunk is too short for.
+    /// The MTU for fragments, capped so that each fits one chunk.
     var pieceMTU: Int { min(limit, UMEM.frameLengthMax) &- InnerPacket.untaggedOffset }
   }
 
   // MARK: Datagrams that the underlay fragments
 
-  /// Whether a frame goes in one datagram that the underlay may fragment.
+  /// Returns whether to send the frame in one sleeve datagram that the underlay may fragment.
   private static func isForFragments(
     _ long: OversizedFrame, _ kind: InnerPacket.Kind, _ record: EndpointRecord
   ) -> Bool {
@@ -97,13 +93,13 @@ extension OutputStage {
     }
   }
 
-  /// What a UDP datagram holds of a frame for sure, sealed or not.
+  /// The longest frame that fits a sleeve datagram even with encryption.
   private static var fragmentableLengthMax: Int { 65_507 - 30 - SleeveRecordHeader.length }
   private static var ipv6LinkMTUMin: Int { 1280 }
 
-  // MARK: Fragments of IPv4
+  // MARK: IPv4 fragmentation
 
-  /// Cuts a frame's packet; one piece counts as the frame itself and the others as copies of it.
+  /// Fragments an IPv4 packet. All fragments but one are counted as copies.
   private mutating func sendFragments(
     of long: OversizedFrame, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
@@ -113,7 +109,7 @@ extension OutputStage {
       io.memory.bytes(of: frame), frameLength: Int(frame.length), mtu: long.pieceMTU,
       identification: identification)
     guard let plan else { return io.drop(frame, long.reason) }
-    // A packet lacking one piece is lost as a whole.
+    // One missing fragment loses the whole packet.
     guard io.memory.freeCount >= plan.count else { return io.drop(frame, .noFrameForCopy) }
     io.counters.add(plan.count &- 1, .copied)
     for piece in 0..<plan.count {
@@ -126,10 +122,10 @@ extension OutputStage {
     io.memory.give(frame)
   }
 
-  // MARK: Segments of TCP
+  // MARK: TCP segmentation
 
-  /// Cuts a frame that was left to a NIC, counted as fragments are; false, with
-  /// nothing done, if it is none.
+  /// Segments a TCP packet that was meant for segmentation offload. Returns false, doing nothing,
+  /// for other frames.
   private mutating func sendSegments(
     of long: OversizedFrame, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) -> Bool {
@@ -154,13 +150,11 @@ extension OutputStage {
     return true
   }
 
-  // MARK: Answers
+  // MARK: ICMP errors
 
-  /// Tells the sender of a frame what fits, as if the receiver did, unless none may be told or too
-  /// many were told lately.
+  /// Sends a rate-limited ICMP "too big" error on behalf of the receiver, if one is permitted.
   ///
-  /// Over the mesh the answer enters where the frame would have left it: at the receiver's peer if
-  /// we only relay, and otherwise at us.
+  /// For a relayed frame the error's mesh source is the receiver's peer, otherwise this host.
   private mutating func notifySender(
     of long: OversizedFrame, at origin: Location, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
@@ -182,7 +176,7 @@ extension OutputStage {
   private mutating func makeAnswer(
     to frame: Frame, _ limit: Int, room: Int, _ io: inout FrameIO
   ) -> Frame? {
-    // More than an answer quotes, so that it may be written where it will be.
+    // A stack copy of the frame's start, longer than any ICMP quote.
     var beginning = [1298 of UInt8](repeating: 0)
     var bytes = beginning.mutableSpan
     let length = io.memory.read(frame, from: 0, into: &bytes)
@@ -201,9 +195,9 @@ extension OutputStage {
     return answer
   }
 
-  // MARK: Onward
+  // MARK: Forwarding
 
-  /// Sends a frame, which fits, where it goes.
+  /// Sends a frame that fits the path's MTU.
   private mutating func sendOn(
     _ frame: Frame, _ way: ForwardingPath, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
@@ -216,7 +210,7 @@ extension OutputStage {
     send(frame, to: way.receiver.endpoint, from: entry, &io, snapshot: snapshot)
   }
 
-  /// The longest frame that goes there in one piece, as far as this worker knows.
+  /// Returns the maximum frame length towards a location, as known to this worker.
   private static func lengthMax(
     to location: Location, _ io: inout FrameIO, _ snapshot: ForwardingSnapshot
   ) -> Int {
@@ -227,7 +221,6 @@ extension OutputStage {
     return slot < PortTable.capacity ? Int(io.ports.frameLengthMax(of: slot)) : UMEM.frameLengthMax
   }
 
-  /// Where a frame entered the mesh.
   private static func entry(of way: ForwardingPath, _ snapshot: ForwardingSnapshot) -> IngressPeer {
     guard let peer = way.entry, let record = snapshot.record(of: Location(peer)) else {
       return .own(snapshot)
@@ -237,7 +230,7 @@ extension OutputStage {
 }
 
 extension FrameMemory {
-  /// Makes a piece of a frame's packet a frame of its own; nil if there is no chunk for it.
+  /// Copies one IPv4 fragment into a new frame. Returns nil if chunks run out.
   mutating func fragment(
     _ plan: borrowing IPv4Fragmentation, _ piece: Int, of frame: Frame
   ) -> Frame? {

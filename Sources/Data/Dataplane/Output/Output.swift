@@ -5,14 +5,15 @@ internal import Inet
 internal import Sealing
 internal import Tables
 
-/// The peer at which a frame entered the mesh, as each overlay names it.
+/// The peer at which a frame entered the mesh.
 struct IngressPeer: BitwiseCopyable {
-  /// For sleeve.
+  /// Identifies the peer in sleeve.
   let name: PeerName
-  /// For VXLAN; nil if it is us, as templates have our own number.
+  /// Identifies the peer in VXLAN. Nil for this host, whose short ID is already in the header
+  /// templates.
   let shortID: ShortID?
 
-  /// A frame of our own.
+  /// Returns the value for a locally originated frame.
   static func own(_ snapshot: ForwardingSnapshot) -> IngressPeer {
     IngressPeer(name: snapshot.name, shortID: nil)
   }
@@ -59,7 +60,7 @@ struct OutputStage: ~Copyable {
     packer = SleevePacker(worker: worker)
   }
 
-  /// Packets that wait for `flush`.
+  /// The number of packets awaiting `flush`.
   @inline(__always)
   var heldCount: Int { packer.openCount &+ encrypt.queuedCount }
 
@@ -125,8 +126,7 @@ struct OutputStage: ~Copyable {
     }
   }
 
-  /// Sends a frame of the batch, or one that was made of it, to a port; one that is too long for a
-  /// station's is not lost without an answer.
+  /// Sends a frame to a port, with MTU handling for access ports.
   @inline(__always)
   private mutating func sendToPort(
     _ frame: Frame, _ port: PortIndex, _ ingress: Ingress, isFlood: Bool, _ io: inout FrameIO,
@@ -135,7 +135,7 @@ struct OutputStage: ~Copyable {
     let slot = io.ports.slot(for: port)
     guard slot < PortTable.capacity else { return io.sendElsewhere(frame, to: port) }
     let limit = io.ports.frameLengthMax(of: slot)
-    // To the underlay it has outer headers already.
+    // Frames for the underlay are already encapsulated.
     guard frame.length <= limit || io.ports.isUnderlay(slot) else {
       return answerTooLong(
         frame, ingress, isFlood: isFlood, to: Location(port), limit: Int(limit), &io,
@@ -183,10 +183,9 @@ struct OutputStage: ~Copyable {
     }
   }
 
-  /// Makes a frame a record of a datagram to `endpoint`, or of an endpoint that is reached by
-  /// sealed VXLAN a packet; it is sealed and sent at the latest by `flush`.
+  /// Adds a frame to a sleeve datagram or wraps it in ESP. It is sent no later than `flush`.
   ///
-  /// `source` is where the frame entered the mesh.
+  /// `source` is the peer at which the frame entered the mesh.
   @inline(never)
   private mutating func pack(
     _ frame: Frame, for endpoint: EndpointIndex, from source: IngressPeer, _ io: inout FrameIO,
@@ -222,12 +221,12 @@ struct OutputStage: ~Copyable {
 
   // MARK: Floods
 
-  /// Sends a frame to every port, and on over the overlay, but not back: what came from a port goes
-  /// to every endpoint of the flood list, what a peer sent along that peer's tree, and what a
-  /// configured endpoint sent to no endpoint.
+  /// Floods a frame to all other local ports and over the overlay. Local frames go to the endpoint
+  /// flood list, a peer's frames follow that peer's broadcast tree, and a static VTEP's frames go
+  /// to no endpoint.
   ///
-  /// The last receiver gets the frame itself, those before it copies. Each copy counts as `copied`
-  /// and then has an end of its own, also one that could not be made.
+  /// The last recipient gets the original. Every copy, even a failed one, counts as `copied` and
+  /// then as sent or dropped.
   private mutating func flood(
     _ frame: Frame, _ ingress: Ingress, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
@@ -260,7 +259,7 @@ struct OutputStage: ~Copyable {
     deliver(frame, to: receiver, ingress, &io, snapshot: snapshot)
   }
 
-  /// Sends a frame to all other ports of a VLAN, which no filter of the overlay is about.
+  /// Floods a frame to the other ports of its VLAN. Overlay filters do not apply.
   @inline(never)
   private mutating func flood(
     _ frame: Frame, _ ingress: Ingress, on uplink: PortIndex, _ io: inout FrameIO,
@@ -281,15 +280,15 @@ struct OutputStage: ~Copyable {
     sendToPort(frame, waiting, ingress, isFlood: true, &io, snapshot: snapshot)
   }
 
-  /// Passes the flood of another peer on along that peer's tree, after the port that is `waiting`
-  /// for it.
+  /// Relays a peer's flooded frame along its broadcast tree. `waiting` is the last local recipient,
+  /// which has no copy yet.
   @inline(never)
   private mutating func passOn(
     _ frame: Frame, _ ingress: Ingress, waiting first: Location?, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
   ) {
     var waiting = first
-    // Without a short number of the sender's nobody could be told whose flood it is.
+    // Without the sender's short ID, the relayed frame could not name its origin.
     if let record = snapshot.record(of: ingress.origin), record.shortID != PeerEntry.nobody,
       let peer = snapshot.peer(ingress.network.source)
     {
@@ -314,7 +313,7 @@ struct OutputStage: ~Copyable {
     deliver(copy, to: receiver, ingress, &io, snapshot: snapshot)
   }
 
-  /// Nil if no chunk is left, which is that copy's end.
+  /// Copies a frame and counts the copy. If no chunk is free, also counts a drop and returns nil.
   @inline(__always)
   private mutating func countedCopy(of frame: Frame, _ io: inout FrameIO) -> Frame? {
     io.counters.add(1, .copied)
@@ -345,7 +344,7 @@ struct OutputStage: ~Copyable {
     snapshot: ForwardingSnapshot
   ) {
     var outer = frame
-    // Our own frames have our own number in the network identifier, those of other peers theirs.
+    // The VNI carries the short ID of the peer that originated the frame.
     let source = ingress.origin.isPeer ? ingress.network.source : nil
     let verdict = EncapsulateStage.encapsulate(
       &outer, for: receiver.endpoint, of: source, memory: &io.memory, snapshot: snapshot)

@@ -7,28 +7,27 @@ internal import Tables
 internal import Wire
 internal import XDP
 
-/// A datagram of sleeve that was begun and may take further records.
+/// A sleeve datagram that is still accepting records.
 struct PartialDatagram: BitwiseCopyable {
-  /// The UDP payload so far; without a byte if it was sent.
+  /// The UDP payload so far. Empty once sent.
   var payload = Frame(address: 0, length: 0)
-  /// Bytes that still fit, in the datagram as in the chunk.
+  /// The free space, limited by both the MTU and the chunk.
   var room: UInt32 = 0
-  /// The way to the next hop.
   var hop = SleeveHop()
 }
 
-/// What sending a datagram of sleeve needs of a record.
+/// The parts of an `EndpointRecord` needed to send a sleeve datagram to the next hop.
 struct SleeveHop: BitwiseCopyable {
   let template: VXLANTemplate
-  /// Its addresses, if it is of IPv6.
+  /// Valid only for an IPv6 underlay.
   let ipv6: IPv6AddressPair
-  /// The place of the key; `EndpointRecord.noKey` if nothing is sealed.
+  /// The index of the encryption key, or `EndpointRecord.noKey` if unencrypted.
   let sealing: UInt16
   let port: PortIndex
-  /// Whether the underlay may fragment what goes this way.
+  /// Whether the underlay may fragment the datagrams.
   let isFragmentable: Bool
 
-  /// The way nowhere.
+  /// An unresolved placeholder.
   init() {
     let record = EndpointRecord.unresolved(port: PortIndex(0))
     template = record.template
@@ -38,7 +37,7 @@ struct SleeveHop: BitwiseCopyable {
     isFragmentable = false
   }
 
-  /// The way to `record`'s next hop, through the fragmenting port if that is needed.
+  /// Fragmentable datagrams use the record's `fragmentPort`.
   init(_ record: EndpointRecord, isFragmentable: Bool) {
     template = record.template
     ipv6 = record.ipv6
@@ -52,13 +51,13 @@ struct SleeveHop: BitwiseCopyable {
     sealing == EndpointRecord.noKey ? SleeveHeader.length : FrameKey.Layout.sleeveTextOffset
   }
 
-  /// Bytes that a frame gets if it travels alone, with all headers.
+  /// The total header length of a single-frame datagram.
   var lengthAround: Int { outerLength &+ overhead &+ SleeveRecordHeader.length }
 
-  /// Bytes before the UDP payload.
+  /// The length of the outer Ethernet, IP and UDP headers.
   var outerLength: Int { SleeveEncapsulation.length &+ Int(template.extraLength) }
 
-  /// Writes those; `identification` is as for `VXLANTemplate.writeSleeve`.
+  /// Writes the outer headers. See `VXLANTemplate.writeSleeve` for `identification`.
   @inline(__always)
   @_lifetime(header: copy header)
   func write(
@@ -76,13 +75,13 @@ struct SleeveHop: BitwiseCopyable {
     }
   }
 
-  /// Bytes of the longest frame that a datagram holds.
+  /// The longest frame that fits a maximum-size datagram.
   var frameLengthMax: UInt32 {
     let limit = SleeveEncapsulation.length &+ SleeveEncapsulation.payloadLengthMax &- lengthAround
     return UInt32(truncatingIfNeeded: limit)
   }
 
-  /// Tells next hops apart, together with `ipv6`: by address, UDP port and key.
+  /// The address, UDP port and key index, which together with `ipv6` identify the next hop.
   var key: UInt64 {
     UInt64(template.destination.bits) << 32 | UInt64(template.destinationPort) << 16
       | UInt64(sealing)
@@ -91,39 +90,34 @@ struct SleeveHop: BitwiseCopyable {
 
 /// Packs frames into sleeve datagrams, with one open datagram for each next hop.
 ///
-/// Frames of a batch that go to one next hop become records of one datagram as long as they fit,
-/// also if those to others lie between them. The frames to one next hop stay in their order.
-/// The first frame of a datagram stays where it is: names and lengths are written before it, where
-/// every chunk has room. Others to the same next hop are copied behind it, and their chunks are
-/// free again; they count as merged. What is before the first frame:
+/// A batch's frames for one next hop share a datagram while they fit, and keep their order. The
+/// first frame stays in place, with the headers in its headroom. Later frames are copied after it,
+/// freed and counted as merged. Layout:
 ///
-///     outer headers | our name 6 | number 8, tag 16 if sealed | record's header 14 | frame
+///     outer headers | sender 6 | sequence 8, tag 16 if encrypted | record header 14 | frame
 struct SleevePacker: ~Copyable {
-  /// Datagrams that can be open.
   static var capacity: Int { 16 }
 
-  /// By place: which next hop; means nothing where nothing is open.
+  /// The `SleeveHop.key` of each open datagram.
   private var keys = [16 of UInt64](repeating: 0)
   private var datagrams = [16 of PartialDatagram](repeating: PartialDatagram())
-  /// Places that are or were in use since the last flush.
+  /// The number of slots used since the last flush.
   private(set) var placeCount = 0
-  /// Datagrams that are open.
   private(set) var openCount = 0
-  /// Which place is used anew when all are in use.
+  /// The round-robin index for evicting a slot when all are in use.
   private var nextPlace = 0
   private var lastIdentification: UInt16
 
-  /// Nothing is open; each of a host's workers begins to count far from the others.
+  /// Spreads the workers' initial IPv4 identifications far apart.
   init(worker: Int) { lastIdentification = UInt16(truncatingIfNeeded: worker &* 0x9E37) }
 
-  /// An identification for the fragments of a packet that has none: never 0, and not the same for a
-  /// long time.
+  /// Returns the next nonzero IPv4 identification.
   mutating func identification() -> UInt16 {
     lastIdentification = lastIdentification == .max ? 1 : lastIdentification &+ 1
     return lastIdentification
   }
 
-  /// The place of the datagram that is open to a next hop.
+  /// Returns the slot of the open datagram for a next hop.
   @inline(__always)
   private mutating func place(of hop: SleeveHop) -> Int? {
     let key: UInt64 = hop.key
@@ -134,7 +128,7 @@ struct SleevePacker: ~Copyable {
     return nil
   }
 
-  /// A place for another datagram; the one that is open there has to be sent first.
+  /// Returns a slot for a new datagram. The caller must first send any datagram in it.
   private mutating func freePlace() -> Int {
     guard placeCount == SleevePacker.capacity else {
       placeCount &+= 1
@@ -182,8 +176,8 @@ struct SleevePacker: ~Copyable {
     openCount &+= 1
   }
 
-  /// Sends a frame, which a datagram can hold, as its only record, after what is open to the same
-  /// next hop.
+  /// Sends a frame in its own datagram, after any open datagram for the same next hop. The frame
+  /// must fit.
   mutating func sendAlone(
     _ frame: Frame, to peer: PeerName, by hop: SleeveHop, from source: IngressPeer,
     _ encrypt: inout EncryptStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
@@ -198,7 +192,7 @@ struct SleevePacker: ~Copyable {
 
   // MARK: Records
 
-  /// Puts our name, room for number and tag, and the record's header before a frame.
+  /// Prepends the sender name, space for sequence number and tag, and the record header.
   private mutating func begin(
     _ frame: Frame, _ fields: SleeveRecordFields, overhead: Int, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
@@ -218,7 +212,7 @@ struct SleevePacker: ~Copyable {
     return payload
   }
 
-  /// Makes a frame the next record of an open datagram; false if it does not fit.
+  /// Appends a frame to an open datagram. Returns false if it does not fit.
   private mutating func append(
     _ frame: Frame, _ fields: SleeveRecordFields, at place: Int, _ io: inout FrameIO
   ) -> Bool {
@@ -241,7 +235,7 @@ struct SleevePacker: ~Copyable {
 
   // MARK: Datagrams
 
-  /// Sends the datagram at a place, if one is open there.
+  /// Sends the slot's datagram, if any.
   private mutating func sendOpen(
     at place: Int, _ encrypt: inout EncryptStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
@@ -252,8 +246,7 @@ struct SleevePacker: ~Copyable {
     sendPayload(datagram.payload, datagram.hop, &encrypt, &io, snapshot: snapshot)
   }
 
-  /// Puts the outer headers before a datagram and sends it, or if it is to be sealed has it wait
-  /// for that.
+  /// Prepends the outer headers, then sends the datagram or queues it for encryption.
   private mutating func sendPayload(
     _ payload: Frame, _ hop: SleeveHop, _ encrypt: inout EncryptStage, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot

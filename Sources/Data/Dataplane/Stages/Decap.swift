@@ -5,20 +5,16 @@ internal import Inet
 internal import Tables
 internal import Wire
 
-/// Takes the outer headers off what came from the underlay.
+/// Decapsulates packets received from the underlay.
 ///
-/// Checks the outer packet once and completely, finds the endpoint it comes from by outer source
-/// address and network identifier, and moves the frame's start to the inner frame. Neither source
-/// port nor UDP checksum is looked at: RFC 7348 leaves the first to the sender's flow hash and lets
-/// a receiver accept the second as it is.
+/// Validates the outer headers, identifies the endpoint by source address and VNI, and advances to
+/// the inner frame. The source port and the UDP checksum are ignored, as RFC 7348 permits.
 ///
-/// What was sent to the mesh's UDP port comes from a peer, and its network identifier names two:
-/// whose frame it is, and who is to have it (`DecapStage+Mesh.swift`). Datagrams of sleeve and
-/// packets of ESP are only found (`DecapStage+Sealed.swift`): those of a batch are opened together.
-/// Then packets of ESP go on like VXLAN from the mesh; the records of datagrams are taken out when
-/// the worker comes to the frames' ends.
+/// On the mesh's UDP port, the VNI holds the short IDs of the source and destination peers. Sleeve
+/// datagrams and ESP packets are only classified here, and then go to `DecryptStage`. Decrypted ESP
+/// continues as mesh VXLAN, and `UnpackStage` extracts sleeve records.
 public enum DecapStage {
-  /// Runs over the whole batch, which came from the underlay.
+  /// Decapsulates a batch received from the underlay.
   @inline(__always)
   public static func process(
     _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
@@ -37,7 +33,7 @@ public enum DecapStage {
     _ batch: inout Batch, _ memory: borrowing FrameMemory, _ snapshot: ForwardingSnapshot
   ) {
     let overlays = OverlayView(snapshot)
-    // Packets in a row mostly have one sender, network and port, and so the origin of the last.
+    // Consecutive packets usually share source, VNI and port, so cache the last origin.
     var (lastKey, lastPort, lastOrigin): (UInt64, UInt16, UInt32) = (0, 0, 0)
     for row in batch.rows {
       guard let opened = plain(batch.frames[row], in: memory) else {
@@ -53,7 +49,8 @@ public enum DecapStage {
         continue
       }
       enter(opened, &batch, row, memory, overlays)
-      // A frame without addresses may be a heartbeat, which alone is taken from a stranger.
+      // Do not cache a possible heartbeat (zero MACs), since only heartbeats may come from unknown
+      // addresses.
       guard batch.verdicts[row] == .undecided,
         memory.word(of: batch.frames[row], at: 4) != 0
       else { continue }
@@ -61,8 +58,8 @@ public enum DecapStage {
     }
   }
 
-  /// Opens a frame of VXLAN over IPv4 that has nothing wrong, no options, no mark of congestion and
-  /// only one piece; nil otherwise.
+  /// Fast path for valid single-buffer VXLAN over IPv4 without options or ECN marks. Returns nil
+  /// for anything else.
   @inline(__always)
   private static func plain(_ frame: Frame, in memory: borrowing FrameMemory) -> ParsedVXLAN? {
     let least = UInt32(VXLANTemplate.length + EthernetHeader.length)
@@ -74,7 +71,7 @@ public enum DecapStage {
       frameLength: Int(frame.length))
   }
 
-  /// Opens a frame field by field, and says what is wrong with it.
+  /// Slow path that parses any packet and assigns precise drop reasons.
   @inline(never)
   private static func openAny(
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
@@ -90,7 +87,7 @@ public enum DecapStage {
     enter(opening, &batch, row, memory, overlays)
   }
 
-  /// The same for a packet of IPv6.
+  /// Parses a packet with an outer IPv6 header.
   @inline(never)
   private static func openIPv6(
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
@@ -124,7 +121,7 @@ public enum DecapStage {
     }
   }
 
-  /// Opens a frame of VXLAN in however many pieces; the headers of a chain have no options.
+  /// Parses a possibly chained VXLAN packet. IP options are unsupported in chained packets.
   private static func parseVXLAN(
     _ frame: Frame, in memory: borrowing FrameMemory
   ) -> VXLANParseResult {
@@ -135,10 +132,9 @@ public enum DecapStage {
     return opened.map { .opened($0) } ?? Wire.parseVXLAN(memory.bytes(of: frame))
   }
 
-  /// Whether what is left of a frame between two headers' ends is in all of its pieces.
+  /// Returns whether trimming a frame to this range keeps all its buffers.
   ///
-  /// Nothing pads a frame that is longer than a chunk, and a piece that is not described any more
-  /// would be lost.
+  /// Trimming off a buffer would leak its chunk, and valid multi-buffer frames have no padding.
   static func hasPieces(_ frame: Frame, from offset: Int, length: Int) -> Bool {
     let rest = Frame(
       address: frame.address &+ UInt32(truncatingIfNeeded: offset),
@@ -146,7 +142,7 @@ public enum DecapStage {
     return rest.pieceCount == frame.pieceCount
   }
 
-  /// Goes on with the inner frame, if the endpoint that sent it is known.
+  /// Advances to the inner frame if the sender is known.
   @inline(__always)
   private static func enter(
     _ opened: ParsedVXLAN, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
@@ -158,7 +154,7 @@ public enum DecapStage {
     enterFromEndpoint(OuterHeaderFields(opened), &batch, row, memory, overlays.snapshot)
   }
 
-  /// Goes on with a frame whose port looks like one of the mesh's.
+  /// Dispatches a packet whose UDP port may be one of the mesh's.
   @inline(never)
   private static func enterByPort(
     _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
@@ -187,7 +183,8 @@ public enum DecapStage {
     batch.origins[row] = Location(EndpointIndex(UInt16(truncatingIfNeeded: value))).bits
   }
 
-  /// From no endpoint: perhaps from a peer that we dialled at a port of its own.
+  /// Handles a packet from no static VTEP. It may come from a peer that was dialled on a
+  /// non-default port.
   @inline(never)
   private static func enterFromUnknownSender(
     _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
@@ -211,9 +208,9 @@ public enum DecapStage {
     }
   }
 
-  /// Goes on with the inner frame of a packet from the mesh: into this host, or past it.
+  /// Advances to the inner frame of a mesh packet, for local delivery or relaying.
   ///
-  /// One that came in ESP was opened with a key of the neighbour's by now.
+  /// An ESP packet must already be decrypted.
   @inline(never)
   static func enterFromMesh(
     _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
@@ -227,15 +224,15 @@ public enum DecapStage {
     batch.verdicts[row] = verdict
     guard verdict.isAlive else { return }
     batch.networks[row] = opened.network
-    // Of a heartbeat it is asked for.
+    // Needed for heartbeats.
     batch.senders[address: row] = opened.source
     batch.frames[row].address &+= opened.innerOffset
     batch.frames[row].length = opened.innerLength
     if verdict != .undecided { batch.relayCount &+= 1 }
   }
 
-  /// Undecided if the frame is for us, a relay if it is for another peer; `origin` becomes the peer
-  /// whose frame it is.
+  /// Returns `undecided` for local delivery, a relay verdict or a drop. Sets `origin` to the source
+  /// peer.
   @inline(__always)
   private static func evaluate(
     _ opened: OuterHeaderFields, isEncrypted: Bool, _ origin: inout UInt32,
@@ -252,14 +249,14 @@ public enum DecapStage {
     }
     origin = Location(peer: EndpointIndex(sender.endpoint)).bits
     guard own != destination.number else { return .undecided }
-    // It went out already to whom it is for, and is on no way that leads anywhere.
+    // A frame addressed to its own source peer is looping.
     guard source != destination else { return .drop(.meshLoop) }
     guard let receiver = snapshot.peer(destination) else { return .drop(.peerUnknown) }
     return relay(to: EndpointIndex(receiver.endpoint), opened, snapshot)
   }
 
-  /// Undecided if a packet from no neighbour's address may be a neighbour's heartbeat all the same,
-  /// from an address that we do not know yet: one to us, over a link that takes what is in clear.
+  /// Accepts a packet from an unknown address only if it may be a heartbeat to this host on an
+  /// unencrypted link. The neighbour's address may have changed.
   @inline(never)
   private static func evaluateUnknownSender(
     _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
@@ -279,8 +276,8 @@ public enum DecapStage {
     return .undecided
   }
 
-  /// A relay, unless the next hop is where the packet came from: while peers do not agree on the
-  /// routes, two of them would toss it back and forth.
+  /// Returns a relay verdict unless the next hop is the previous hop, which would loop while routes
+  /// converge.
   @inline(__always)
   private static func relay(
     to peer: EndpointIndex, _ opened: OuterHeaderFields, _ snapshot: ForwardingSnapshot
@@ -290,14 +287,13 @@ public enum DecapStage {
     let record = endpoints[Int(peer.number)]
     guard record.isResolved else { return .drop(.nextHopUnresolved) }
     guard record.destination == opened.source else { return .relay(peer) }
-    // Two neighbours may share an address, but no port of it.
+    // Two neighbours may share an address, but not a port.
     let isElsewhere =
       record.overlay == .vxlan && record.template.destinationPort != opened.destinationPort
     return isElsewhere ? .relay(peer) : .drop(.meshLoop)
   }
 
-  /// Goes on with a packet of ESP that has nothing wrong and no options, in however many pieces;
-  /// false if it may be anything else.
+  /// Fast path for valid ESP without IP options. Returns false for anything else.
   @inline(__always)
   static func enterPlainSecurity(
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory
@@ -310,7 +306,7 @@ public enum DecapStage {
     return true
   }
 
-  /// Goes on with what is whole, but no UDP: with a packet of ESP, or not at all.
+  /// Accepts a non-UDP packet if it is ESP, and drops it otherwise.
   static func enter(_ opening: ESPParseResult, _ batch: inout Batch, _ row: Int) {
     switch opening {
     case .opened(let opened): enter(opened, &batch, row)
@@ -319,7 +315,7 @@ public enum DecapStage {
     }
   }
 
-  /// The frame is the packet from its SPI on from here on.
+  /// Trims the frame to start at the SPI and marks it for decryption.
   private static func enter(_ opened: ParsedESP, _ batch: inout Batch, _ row: Int) {
     guard hasPieces(batch.frames[row], from: opened.offset, length: opened.length) else {
       batch.verdicts[row] = .drop(.outerMalformed)
@@ -334,8 +330,7 @@ public enum DecapStage {
     batch.encryptedCount &+= 1
   }
 
-  /// Goes on with a datagram of sleeve, if that is what came: the frame is its payload from here
-  /// on.
+  /// If the row is a sleeve datagram, trims it to its UDP payload and returns true.
   static func enterSleeve(
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
   ) -> Bool {
@@ -343,7 +338,7 @@ public enum DecapStage {
       && enterSleeve(datagram(batch.frames[row], in: memory), &batch, row, overlays)
   }
 
-  /// The same with the row's datagram, if it has one.
+  /// Variant for an already parsed UDP header.
   @inline(__always)
   static func enterSleeve(
     _ opened: ParsedUDP?, _ batch: inout Batch, _ row: Int, _ overlays: OverlayView
@@ -363,7 +358,7 @@ public enum DecapStage {
     return true
   }
 
-  /// A whole UDP datagram; of a chain the headers have no options.
+  /// Parses a complete UDP datagram. IP options are unsupported in chained packets.
   @inline(__always)
   private static func datagram(_ frame: Frame, in memory: borrowing FrameMemory) -> ParsedUDP? {
     if frame.length >= UInt32(HeaderWords.length),
@@ -375,16 +370,14 @@ public enum DecapStage {
   }
 }
 
-/// What is needed of a `ParsedVXLAN`, in four registers.
+/// The needed fields of a `ParsedVXLAN`, small enough for four registers.
 ///
-/// A larger argument goes over the stack, and is put there for every frame, call or no call.
+/// A larger argument would be spilled to the stack for every frame, even if the call is not made.
 struct OuterHeaderFields: BitwiseCopyable {
   let source: UnderlayAddress
   let network: VirtualNetwork
   let destinationPort: UInt16
-  /// Bytes from the outer frame's start to the inner one's.
   let innerOffset: UInt32
-  /// Bytes of the inner frame.
   let innerLength: UInt32
 
   @inline(__always)
@@ -395,13 +388,12 @@ struct OuterHeaderFields: BitwiseCopyable {
   }
 }
 
-/// A snapshot with the UDP ports of the mesh at hand, so that one comparison tells whether a packet
-/// may be for one of them.
+/// A snapshot with the mesh's UDP ports cached, so that one comparison rules out both.
 struct OverlayView: BitwiseCopyable {
   let snapshot: ForwardingSnapshot
-  /// The port of VXLAN's packets; 0 without a mesh.
+  /// The mesh's VXLAN port, or 0 without a mesh.
   let meshPort: UInt16
-  /// The port of sleeve's datagrams; 0 without a mesh.
+  /// The sleeve port, or 0 without a mesh.
   let sleevePort: UInt16
   private let likely: UInt16
   /// Bits in which both ports are the same.
@@ -416,7 +408,7 @@ struct OverlayView: BitwiseCopyable {
     mask = ~(likely ^ (sleevePort == 0 ? likely : sleevePort))
   }
 
-  /// False of a port that is neither; of others `meshPort` and `sleevePort` are to be asked.
+  /// Returns whether `port` may equal `meshPort` or `sleevePort`. False positives are possible.
   @inline(__always)
   func mayHave(_ port: UInt16) -> Bool { (port ^ likely) & mask == 0 }
 }

@@ -10,16 +10,16 @@ internal import Wire
 struct DecryptStage: ~Copyable {
   private let keys: FrameKeys
   private var packets = CryptoBatch()
-  /// By place in `packets`: the batch's row.
+  /// The batch row of each entry in `packets`.
   private var rows = [64 of UInt8](repeating: 0)
 
   init(keys: FrameKeys) { self.keys = keys }
 
-  /// Opens the batch's packets of ESP (`Verdict.decrypt`) and datagrams of sleeve
-  /// (`Verdict.unpack`), all of them together, before any stage sees what is in them.
+  /// Decrypts the batch's ESP packets (`Verdict.decrypt`) and sleeve datagrams (`Verdict.unpack`)
+  /// in one pass, dropping failures.
   ///
-  /// What was in a packet of ESP goes on as what came from the mesh by VXLAN. A datagram of sleeve,
-  /// sealed or in clear, is its records from here on. What does not open is dropped.
+  /// ESP payloads continue as mesh VXLAN. Sleeve datagrams, encrypted or not, are trimmed to their
+  /// records.
   @inline(never)
   mutating func process(_ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot) {
     packets.removeAll()
@@ -72,7 +72,7 @@ struct DecryptStage: ~Copyable {
     keys.open(&packets, in: &bytes)
   }
 
-  /// Adds the packet in a row, which is in one chunk.
+  /// Queues a single-buffer packet for decryption.
   @inline(__always)
   private mutating func append(_ frame: Frame, row: Int, keys: DecryptionKeys) {
     var packet = CryptoBatch.Packet(
@@ -84,8 +84,8 @@ struct DecryptStage: ~Copyable {
 
   // MARK: ESP
 
-  /// Has a packet opened with the batch's others; one that is in several chunks is opened at once,
-  /// and one that came over no link is dropped.
+  /// Queues an ESP packet for decryption. Decrypts chained packets immediately and drops packets of
+  /// unknown links.
   @inline(__always)
   private mutating func gatherPacket(
     _ row: Int, _ link: inout ESPLinkCache, _ batch: inout Batch, _ io: inout FrameIO,
@@ -118,13 +118,13 @@ struct DecryptStage: ~Copyable {
       packet: io.scratch.bytes(Int(packet.length)), source: batch.senders[address: row],
       destination: batch.associations[row].address)
     if let opened {
-      // Padding and tag may have chunks of their own.
+      // Padding and tag may occupy extra chunks.
       io.memory.truncate(&batch.frames[row], to: opened.innerOffset &+ opened.innerLength)
     }
     enter(opened, row, &batch, &io, snapshot: snapshot)
   }
 
-  /// Goes on with what is in a packet, or drops it.
+  /// Parses a decrypted ESP packet, or drops it if decryption failed.
   @inline(__always)
   private mutating func endPacket(
     _ row: Int, _ outcome: CryptoBatch.Outcome, _ batch: inout Batch, _ io: inout FrameIO,
@@ -140,7 +140,7 @@ struct DecryptStage: ~Copyable {
     enter(opened, row, &batch, &io, snapshot: snapshot)
   }
 
-  /// Goes on with what was in a packet, if it is what neighbours seal.
+  /// Accepts an ESP payload only if it is VXLAN to a mesh port.
   @inline(__always)
   private mutating func enter(
     _ opened: ParsedVXLAN?, _ row: Int, _ batch: inout Batch, _ io: inout FrameIO,
@@ -169,21 +169,20 @@ struct DecryptStage: ~Copyable {
 
   // MARK: Sleeve
 
-  /// Has a datagram opened with the batch's others, if it is sealed and in one chunk.
+  /// Queues a sleeve datagram for decryption.
   ///
-  /// One in clear or in several chunks is its records at once, and one that came over no link is
-  /// dropped.
+  /// Handles unencrypted and chained datagrams immediately, and drops those of unknown links.
   private mutating func gatherDatagram(
     _ row: Int, _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     let frame = batch.frames[row]
-    // What is shorter than a name and a record's header has nothing in it.
+    // Too short to contain a record.
     guard frame.length >= UInt32(SleeveHeader.length + SleeveRecordHeader.length) else {
       batch.verdicts[row] = .drop(.sleeveMalformed)
       return
     }
     let sender = PeerName(bits: io.memory.word(of: frame, at: 0).byteSwapped >> 16)
-    // There may be no way back yet: who was dialled learns it from a heartbeat.
+    // The link may be unresolved: the accepting side learns the return address from a heartbeat.
     guard let link = snapshot.link(to: sender, by: .sleeve),
       let record = snapshot.record(of: Location(link)), record.isReceiving
     else {
@@ -209,7 +208,7 @@ struct DecryptStage: ~Copyable {
     }
   }
 
-  /// A datagram that opened is its records from here on.
+  /// Trims a decrypted datagram to its records, or drops it if decryption failed.
   @inline(__always)
   private mutating func endDatagram(
     _ row: Int, _ outcome: CryptoBatch.Outcome, _ batch: inout Batch
@@ -220,7 +219,7 @@ struct DecryptStage: ~Copyable {
     batch.verdicts[row] = .drop(reason)
   }
 
-  /// The frame begins behind what surrounded the records.
+  /// Removes `count` bytes from the front of a frame.
   @inline(__always)
   private mutating func skip(_ count: Int, of row: Int, _ batch: inout Batch) {
     batch.frames[row].address &+= UInt32(truncatingIfNeeded: count)
@@ -229,7 +228,7 @@ struct DecryptStage: ~Copyable {
 }
 
 extension DropReason {
-  /// Why a datagram of sleeve ends that was to be opened; nil if it has opened.
+  /// Maps a sleeve decryption outcome to a drop reason. Nil on success.
   @inline(__always)
   init?(datagram outcome: CryptoBatch.Outcome) {
     switch outcome {
@@ -241,18 +240,16 @@ extension DropReason {
   }
 }
 
-/// What opens the packets of a link.
+/// The indices of a link's current and previous receive keys.
 struct DecryptionKeys: BitwiseCopyable {
   let opening: UInt16
   let previousReceiveKey: UInt16
 
-  /// None.
   init() {
     opening = FrameKeys.none
     previousReceiveKey = FrameKeys.none
   }
 
-  /// The keys of a link's record.
   @inline(__always)
   init(_ record: EndpointRecord) {
     opening = record.opening
@@ -260,20 +257,18 @@ struct DecryptionKeys: BitwiseCopyable {
   }
 }
 
-/// The link that packets of ESP with one SPI come over, so that it is looked up once for packets in
-/// a row.
+/// Caches the link of an SPI across consecutive ESP packets.
 private struct ESPLinkCache: BitwiseCopyable {
   private let identifier: UInt64
   private let keys: DecryptionKeys
   private let address: UnderlayAddress
   private let isResolved: Bool
-  /// Why nothing with this SPI is taken, if so.
+  /// Set if all packets with this SPI are dropped.
   private let refusal: DropReason?
 
-  /// The link of no SPI.
+  /// An empty cache that matches no SPI.
   init() { self.init(identifier: .max, refusal: .securityUnknown) }
 
-  /// There is no link, so nothing is taken.
   private init(identifier: UInt64, refusal: DropReason) {
     self.identifier = identifier
     keys = DecryptionKeys()
@@ -290,11 +285,9 @@ private struct ESPLinkCache: BitwiseCopyable {
     refusal = record.isReceiving ? nil : .endpointUnknown
   }
 
-  /// Whether it is the one of an SPI.
   @inline(__always)
   func isLink(of identifier: UInt32) -> Bool { self.identifier == UInt64(identifier) }
 
-  /// Looks up the one of an SPI.
   @inline(never)
   static func find(_ identifier: UInt32, _ snapshot: ForwardingSnapshot) -> ESPLinkCache {
     let endpoints = snapshot.endpoints
@@ -303,9 +296,9 @@ private struct ESPLinkCache: BitwiseCopyable {
     return ESPLinkCache(identifier: UInt64(identifier), endpoints[Int(link.number)])
   }
 
-  /// What opens a packet that came from `source`, or why it is not opened.
+  /// Returns the keys for a packet from `source`, or a reason to drop it.
   ///
-  /// As long as the link is not resolved, its address is not known either.
+  /// The source is not checked while the link is unresolved.
   @inline(__always)
   func keys(from source: UnderlayAddress) -> (keys: DecryptionKeys, refusal: DropReason?) {
     let isOther = isResolved && address != source

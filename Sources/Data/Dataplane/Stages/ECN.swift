@@ -3,19 +3,18 @@
 internal import Forwarding
 internal import Wire
 
-// ECN passes between the outer and the inner header (RFC 6040), and DSCP outwards where that is
-// asked for. `bpf/traffic_class.h` does the same. Datagrams of sleeve hold many frames, and go
-// without either.
+// Propagates ECN between inner and outer headers (RFC 6040), and optionally copies DSCP outwards.
+// `bpf/traffic_class.h` does the same. Sleeve does neither, because a datagram holds many frames.
 
 extension FrameMemory {
-  /// Whether a frame may have something of its class to give to its outer header.
+  /// A quick test for whether a frame may have ECN or DSCP bits to copy to the outer header.
   @inline(__always)
   func mayPassClass(_ frame: Frame, by template: VXLANTemplate) -> Bool {
     frame.length >= 16 && UInt16(word(of: frame, at: 8) >> 48) & template.classProbe != 0
   }
 
-  /// Gives the outer headers of a packet the `copied` bits of the class of the frame that begins
-  /// `headerLength` bytes into it.
+  /// Copies the `copied` bits of the traffic class from the inner frame at `headerLength` to the
+  /// outer header.
   @inline(never)
   mutating func copyClass(_ copied: UInt8, outwardsOf packet: Frame, headerLength: Int) {
     var head = mutableBytes(at: packet.address, length: Int(packet.headLength))
@@ -23,7 +22,8 @@ extension FrameMemory {
   }
 }
 
-/// The same for a packet's first bytes; a frame with a tag gives nothing, as in the kernel's path.
+/// Copies traffic class bits from the inner to the outer header. Skips VLAN-tagged frames, as the
+/// kernel fast path does.
 @_lifetime(packet: copy packet)
 func passClass(_ copied: UInt8, outwardsOf packet: inout MutableSpan<UInt8>, headerLength: Int) {
   guard let inner = TrafficClass(packet.span.extracting(droppingFirst: headerLength)),
@@ -33,19 +33,19 @@ func passClass(_ copied: UInt8, outwardsOf packet: inout MutableSpan<UInt8>, hea
 }
 
 extension DecapStage {
-  /// Whether an outer header of IPv4 says CE or ECT(1), which alone can change the inner one.
+  /// Returns whether an outer IPv4 header has CE or ECT(1), the only values that affect the inner
+  /// header.
   @inline(__always)
   static func isMarked(_ packet: Frame, in memory: borrowing FrameMemory) -> Bool {
     packet.length >= 16 && memory.word(of: packet, at: 8) & 1 << 56 != 0
   }
 
-  /// Keeps what the outer header of a row says, until the inner one can be read.
+  /// Saves the outer ECN mark until the inner header is readable.
   static func recordMark(_ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory) {
     guard isMarked(batch.frames[row], in: memory) else { return }
     recordMark(UInt8(memory.word(of: batch.frames[row], at: 8) >> 56), &batch, row)
   }
 
-  /// The same for a traffic class that was read already.
   @inline(__always)
   static func recordMark(_ outer: UInt8, _ batch: inout Batch, _ row: Int) {
     guard outer & 1 != 0 else { return }
@@ -53,7 +53,7 @@ extension DecapStage {
     batch.outerClasses[row] = outer
   }
 
-  /// Passes these marks on to the frames, once all of them are in clear.
+  /// Applies the saved ECN marks to the inner frames. Runs after decryption.
   @inline(never)
   static func passMarks(_ batch: inout Batch, memory: inout FrameMemory) {
     for row in batch.rows where batch.markedRows &>> UInt64(truncatingIfNeeded: row) & 1 != 0 {

@@ -5,11 +5,11 @@ internal import Inet
 internal import Tables
 internal import Wire
 
-/// Puts outer headers in front of frames that leave for an endpoint by VXLAN, in place.
+/// Prepends VXLAN headers in place to frames for remote endpoints.
 ///
-/// Those that leave by sleeve or sealed, and those that are too long, only get a verdict.
+/// Sleeve, encrypted and oversized frames only get a verdict and are handled by `OutputStage`.
 public enum EncapsulateStage {
-  /// Runs over the whole batch; frames that were decided before are left alone.
+  /// Encapsulates every frame whose verdict is an endpoint.
   @inline(__always)
   public static func process(
     _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
@@ -21,20 +21,19 @@ public enum EncapsulateStage {
     }
   }
 
-  /// Encapsulates one frame; the verdict names the underlay port, or says how else it goes, or why
-  /// it cannot.
+  /// Encapsulates one frame. Returns the underlay port, or a `pack`, `tooLong` or `drop` verdict.
   @inline(__always)
   static func encapsulate(
     _ frame: inout Frame, for endpoint: EndpointIndex, memory: inout FrameMemory,
     snapshot: ForwardingSnapshot
   ) -> Verdict {
-    // Before the record is read, so that all of it goes through registers.
+    // Hash before loading the record, so that the record stays in registers.
     let port = outerSourcePort(hashAndClamp(frame, for: endpoint, &memory, snapshot))
     let endpoints = snapshot.endpoints
     guard Int(endpoint.number) < endpoints.count else { return .drop(.nextHopUnresolved) }
     let record = endpoints[Int(endpoint.number)]
-    // No frame fits an endpoint that is not reached by VXLAN over IPv4 in clear, so one comparison
-    // finds all of them.
+    // No frame fits `innerLengthMax` unless the endpoint uses unencrypted VXLAN over IPv4, so one
+    // comparison catches all special cases.
     guard frame.length <= record.innerLengthMax else {
       return otherwise(&frame, from: port, for: endpoint, &memory, snapshot)
     }
@@ -49,8 +48,8 @@ public enum EncapsulateStage {
     return .forward(Location(record.port))
   }
 
-  /// Ends `encapsulate` for a frame with ECN or DSCP; it reads the record again, so that the usual
-  /// frame keeps nothing of it across a call.
+  /// Finishes `encapsulate` for a frame with ECN or DSCP. Reloads the record so that the fast path
+  /// need not preserve it across a call.
   @inline(never)
   private static func copyClass(
     of packet: Frame, for endpoint: EndpointIndex, _ memory: inout FrameMemory,
@@ -62,8 +61,7 @@ public enum EncapsulateStage {
     return .forward(Location(record.port))
   }
 
-  /// Encapsulates a frame that entered the mesh at the peer with the short number `source`, or here
-  /// if that is nil.
+  /// Encapsulates a frame on behalf of the peer `source`, or of this host if nil.
   @inline(__always)
   static func encapsulate(
     _ frame: inout Frame, for endpoint: EndpointIndex, of source: ShortID?,
@@ -71,7 +69,7 @@ public enum EncapsulateStage {
   ) -> Verdict {
     let verdict = encapsulate(&frame, for: endpoint, memory: &memory, snapshot: snapshot)
     guard let source, verdict.isForPort else { return verdict }
-    // The template has our own number in its place.
+    // Replace this host's short ID, which the template contains.
     guard !memory.isIPv6(frame) else {
       memory.setSource(source, overIPv6: frame)
       return verdict
@@ -85,14 +83,14 @@ public enum EncapsulateStage {
     return verdict
   }
 
-  /// The hash of a frame's flow; clamps a SYN, as both are told by the same words.
+  /// Returns the flow hash and clamps the MSS of a SYN. Both read the same header words.
   @inline(__always)
   private static func hashAndClamp(
     _ frame: Frame, for endpoint: EndpointIndex, _ memory: inout FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) -> UInt32 {
     if frame.length >= HeaderWords.length, let hash = flowHash(memory.leadingWords(of: frame)) {
-      // It is IPv4, whose protocol is byte 23.
+      // The frame is IPv4, so byte 23 is the protocol.
       let isTCP: Bool = UInt8(memory.word(of: frame, at: 16) >> 56) == IPProtocol.tcp
       guard isTCP, memory.mayBeSYN(frame) else { return hash }
       clamp(frame, for: endpoint, memory: &memory, snapshot: snapshot)
@@ -102,7 +100,7 @@ public enum EncapsulateStage {
     return flowHash(memory.bytes(of: frame))
   }
 
-  /// Has TCP ask for no longer segments than fit the way to an endpoint, by whichever overlay.
+  /// Clamps the TCP MSS to the endpoint's path MTU.
   @inline(never)
   private static func clamp(
     _ frame: Frame, for endpoint: EndpointIndex, memory: inout FrameMemory,
@@ -113,14 +111,12 @@ public enum EncapsulateStage {
     memory.clampSegmentSize(of: frame, to: endpoints[Int(endpoint.number)].frameLengthMax)
   }
 
-  /// What becomes of a frame that does not go as VXLAN over IPv4 in clear and in one piece.
+  /// Slow path for oversized frames and for endpoints that do not use unencrypted VXLAN over IPv4.
   ///
-  /// By sleeve a frame that fits one piece travels in a datagram that the underlay may not
-  /// fragment, also if the packet in it might be fragmented, or is no IPv4 at all. Weave Net sends
-  /// those so that the underlay may, where that was proven to work; its receivers take both. Here
-  /// that has no gain: what fits needs no fragments, shares its datagram with others to the same
-  /// neighbour, and leaves through the fast port. A path that carries less than is believed loses
-  /// such a frame until the next length test fails, as it does one with don't-fragment set.
+  /// Sleeve sends every frame that fits the MTU with DF. Weave Net clears DF for fragmentable and
+  /// non-IPv4 frames, but accepts both. Keeping DF lets those frames share datagrams and use the
+  /// fast port. If the path MTU shrinks, they are lost until the next MTU probe fails, like any DF
+  /// packet.
   @inline(never)
   private static func otherwise(
     _ frame: inout Frame, from port: UInt16, for endpoint: EndpointIndex,
@@ -150,13 +146,12 @@ public enum EncapsulateStage {
   }
 }
 
-/// Puts outer headers to the next hop in front of frames that are on their way from one peer of the
-/// mesh to another.
+/// Re-encapsulates frames in transit between two other peers.
 ///
-/// Its addresses decide nothing, and its network identifier stays what it was. Those that go on by
-/// sleeve or sealed only get a verdict, like our own.
+/// MAC addresses are ignored and the VNI is preserved. Frames that continue by sleeve or encrypted
+/// only get a verdict.
 public enum RelayStage {
-  /// Runs over the whole batch; only to be called if there are such frames.
+  /// Call only if the batch has frames to relay.
   @inline(never)
   public static func process(
     _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot

@@ -4,23 +4,21 @@ internal import Forwarding
 internal import Tables
 internal import Wire
 
-/// Finishes checksums that hosts next to us left to a NIC (`PartialChecksum`).
+/// Completes checksums that an adjacent host left to offload (`PartialChecksum`).
 ///
-/// A kernel's VXLAN device does so if its packets go to a veth or to a virtual machine of the same
-/// host: there no NIC comes between, and what says so travels beside the packet, where neither an
-/// XDP program nor a UDP socket sees it. Containers would drop such frames.
+/// A kernel VXLAN device sends such packets over a veth or to a local VM. Neither XDP nor a UDP
+/// socket sees the offload metadata, and containers would drop the frames.
 ///
-/// Most hosts never get one. So there is a look at each frame that opens a TCP connection, at the
-/// first that comes after a breath without frames, which on a quiet host is nearly every one, and
-/// on a busy host at some thousand others a second. Once one was found all are looked at, until
-/// none came for long.
+/// This is rare, so the stage samples: every TCP SYN, the first frame after an idle iteration, and
+/// a few thousand frames per second under load. After a hit it checks all frames until none has
+/// been found for a long time.
 struct FinishStage {
-  /// Batches of which all checksums are looked at, as one was unfinished lately.
+  /// The remaining number of batches in which every frame is checked.
   private var unfinishedTimeout: UInt32 = 0
-  /// Whether a breath found nothing since a checksum was looked at.
+  /// Whether an idle iteration has occurred since the last check.
   var isRested: Bool = true
 
-  /// Finishes checksums and clamps the MSS of frames from the overlay; runs after look-up.
+  /// Completes checksums and clamps the MSS of overlay frames. Runs after the lookup stage.
   @inline(__always)
   mutating func process(_ batch: inout Batch, _ io: inout FrameIO, iterationNumber: UInt32) {
     if isRested || unfinishedTimeout > 0 || iterationNumber & Self.checksumMask == 0 {
@@ -33,7 +31,7 @@ struct FinishStage {
     }
   }
 
-  /// Breaths of a busy worker from one look at a checksum to the next, less one.
+  /// A busy worker samples a checksum every eighth iteration.
   private static var checksumMask: UInt32 { 7 }
 
   @inline(never)
@@ -44,11 +42,11 @@ struct FinishStage {
     }
   }
 
-  /// Batches without an unfinished checksum after which not all frames are looked at any more.
+  /// Batches without a partial checksum after which the stage returns to sampling.
   private static var unfinishedTimeoutMax: UInt32 { 1 << 20 }
 
-  /// Finishes the checksums of all frames of the batch that need it, but for those that do not fit
-  /// their port: they may be cut into segments yet (`Output+MTU.swift`).
+  /// Completes all partial checksums, except in oversized frames, which may still be segmented
+  /// (`Output+MTU.swift`).
   private mutating func finishAll(_ batch: inout Batch, _ io: inout FrameIO) {
     unfinishedTimeout = max(unfinishedTimeout, 1) &- 1
     for row in batch.rows where batch.verdicts[row].isAlive && batch.verdicts[row].isFrame {
@@ -60,7 +58,7 @@ struct FinishStage {
     }
   }
 
-  /// Whether a frame is not too long for the port it goes to, if it goes to one.
+  /// Returns false only if the frame exceeds the MTU of its local egress port.
   private func fits(_ frame: Frame, _ verdict: Verdict, _ io: inout FrameIO) -> Bool {
     guard verdict.isForPort else { return true }
     let slot = io.ports.slot(for: Location(bits: verdict.bits).port)
@@ -71,7 +69,7 @@ struct FinishStage {
   private mutating func clampArrival(
     _ frame: Frame, to port: PortIndex, _ batch: inout Batch, _ io: inout FrameIO
   ) {
-    // A checksum is changed by what changes in the packet, and has to be one before.
+    // Clamping updates the checksum incrementally, so it must be complete first.
     if io.memory.finishChecksum(of: frame) { finishAll(&batch, &io) }
     let slot = io.ports.slot(for: port)
     guard slot < PortTable.capacity else { return }
@@ -80,7 +78,7 @@ struct FinishStage {
 }
 
 extension FrameMemory {
-  /// Whether a frame is worth a look at its checksum.
+  /// A quick test for whether a frame may have a partial checksum.
   @inline(__always)
   func mayBePartial(_ frame: Frame) -> Bool {
     guard frame.length >= FrameMemory.datagramFrameLengthMin else { return false }
@@ -93,7 +91,7 @@ extension FrameMemory {
   /// Ethernet, IPv4 and UDP.
   private static var datagramFrameLengthMin: Int { 42 }
 
-  /// Finishes a frame's checksum; false, with nothing done, if it needs nothing.
+  /// Completes a partial checksum. Returns false if the frame has none.
   @inline(never)
   mutating func finishChecksum(of frame: Frame) -> Bool {
     guard let found = PartialChecksum(bytes(of: frame), frameLength: Int(frame.length)),
@@ -105,7 +103,7 @@ extension FrameMemory {
     return true
   }
 
-  /// The sum of a frame's bytes in `range`, which begins in its head.
+  /// Returns the Internet checksum sum of `range`, which must start in the first buffer.
   func sum(of frame: Frame, _ range: Range<Int>) -> UInt64 {
     var piece = firstPiece(of: frame)
     var skipped = UInt32(truncatingIfNeeded: range.lowerBound)
@@ -116,7 +114,7 @@ extension FrameMemory {
       let count = min(piece.length &- skipped, left)
       let part = InternetChecksum.fold(
         longSum(bytes(of: Frame(address: piece.address &+ skipped, length: count))))
-      // Behind an odd number of bytes each word's two have changed places (RFC 1071, section 2).
+      // A sum that starts at an odd offset must be byte-swapped (RFC 1071, section 2).
       sum &+= UInt64(isOdd ? part.byteSwapped : part)
       isOdd = isOdd != (count & 1 == 1)
       left &-= count
@@ -126,11 +124,10 @@ extension FrameMemory {
   }
 }
 
-/// Has TCP ask for segments that fit, where a connection is opened over the overlay.
-///
-/// Between two ports of this host nothing is done: there both ends know what they carry.
+/// TCP MSS clamping for connections across the overlay. Local connections need none, because both
+/// ends know their MTU.
 extension FrameMemory {
-  /// Whether a frame may open a TCP connection, told by its first 48 bytes.
+  /// A quick test on the first 48 bytes for whether a frame may be a TCP SYN.
   @inline(__always)
   func mayBeSYN(_ frame: Frame) -> Bool {
     guard frame.length >= FrameMemory.segmentSizeFrameLengthMin else { return false }
@@ -140,8 +137,7 @@ extension FrameMemory {
   /// Ethernet, IPv4 and TCP with an option.
   private static var segmentSizeFrameLengthMin: Int { 58 }
 
-  /// Lowers the segment size that a TCP SYN asks for to what fits `limit`, in bytes with the
-  /// Ethernet header; leaves every other frame alone.
+  /// Lowers the MSS of a TCP SYN to fit frames of `limit` bytes, including the Ethernet header.
   @inline(never)
   mutating func clampSegmentSize(of frame: Frame, to limit: UInt32) {
     let length = bytes(of: frame).count

@@ -7,11 +7,10 @@ internal import Tables
 internal import Telemetry
 internal import Wire
 
-/// What the two ends of an overlay say to each other: heartbeats and tests.
+/// Sends and reports control frames: heartbeats and MTU probes between neighbours.
 ///
-/// They are frames whose Ethernet header is all zero. The control plane orders them and is told of
-/// those that come. Each travels by itself, so that its length is the length that is tested, and
-/// without regard to what is believed to fit.
+/// Control frames have an all-zero Ethernet header. Each is sent in its own packet and ignores the
+/// known path MTU, so that it probes exactly its length.
 struct HeartbeatStage: ~Copyable {
   private var controlRequests: ConsumerRing<ControlFrameRequest>
   private var controlFrames: ProducerRing<ControlFrame>
@@ -27,13 +26,13 @@ struct HeartbeatStage: ~Copyable {
 
   // MARK: Sending
 
-  /// Orders that are carried out in one breath at most; the others wait for the next.
+  /// The maximum number of requests handled per iteration.
   private static var ordersMax: Int { 256 }
 
   @inline(__always)
   mutating func hasOrders() -> Bool { controlRequests.refreshedReadyCount() > 0 }
 
-  /// Makes and sends the frames that the control plane ordered; returns how many orders it took.
+  /// Sends the control frames requested by the control plane. Returns the number of requests.
   @inline(never)
   mutating func takeControlRequests(
     _ output: inout OutputStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
@@ -50,7 +49,7 @@ struct HeartbeatStage: ~Copyable {
     return count
   }
 
-  /// Carries out one order; nothing becomes of it if the link is gone or leads nowhere.
+  /// Sends one control frame, unless its link is missing or unresolved.
   private mutating func execute(
     _ order: ControlFrameRequest, _ output: inout OutputStage, _ io: inout FrameIO,
     snapshot: ForwardingSnapshot
@@ -74,7 +73,7 @@ struct HeartbeatStage: ~Copyable {
     )
   }
 
-  /// The frame that was ordered; nil if too few chunks are free.
+  /// Builds the requested frame. Returns nil if chunks run out.
   private mutating func make(_ order: ControlFrameRequest, _ io: inout FrameIO) -> Frame? {
     let length = min(max(Int(order.frameLength), Self.leastLength(of: order)), Int(UInt16.max))
     guard let frame = io.memory.takeChain(length: length) else { return nil }
@@ -90,7 +89,7 @@ struct HeartbeatStage: ~Copyable {
     return frame
   }
 
-  /// The Ethernet header; of a heartbeat the connection, too, and by VXLAN the length behind it.
+  /// The Ethernet header, plus a heartbeat's connection ID and, over VXLAN, its length field.
   private static func leastLength(of order: ControlFrameRequest) -> Int {
     guard order.isHeartbeat else { return EthernetHeader.length }
     return SleeveControlFrame.heartbeatLength &+ (order.overlay == .vxlan ? 2 : 0)
@@ -98,10 +97,10 @@ struct HeartbeatStage: ~Copyable {
 
   // MARK: Reports
 
-  /// Tells the control plane of a heartbeat over VXLAN (`Verdict.punt`).
+  /// Reports a VXLAN heartbeat (`Verdict.punt`) to the control plane.
   ///
-  /// In clear and from an address that is not known to be the neighbour's, anybody may have sent
-  /// it: then it has to be well-formed, and there is a bound to how many are told.
+  /// An unencrypted heartbeat from an unknown address may be forged, so it is validated and
+  /// rate-limited.
   @inline(never)
   mutating func puntHeartbeat(
     _ row: Int, _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
@@ -109,7 +108,7 @@ struct HeartbeatStage: ~Copyable {
     let frame = batch.frames[row]
     let sender = batch.senders[row]
     let record = snapshot.endpoints[Int(batch.links[row].number)]
-    // What a heartbeat is too short for is 0, which is no connection's number and no length.
+    // Missing fields read as 0, which is neither a valid connection ID nor a valid length.
     let isWhole = frame.length >= 24
     let uid = isWhole ? io.memory.word(of: frame, at: 14).byteSwapped : 0
     let announced =
@@ -127,7 +126,7 @@ struct HeartbeatStage: ~Copyable {
     io.memory.give(frame)
   }
 
-  /// Counts a frame as handed to the control plane, if there is room for the report.
+  /// Queues a report for the control plane, or counts a drop if the ring is full.
   mutating func report(_ frame: ControlFrame, _ io: inout FrameIO) {
     guard controlFrames.append(frame) else {
       io.counters.add(1, dropped: .controlRingFull)

@@ -5,11 +5,11 @@ internal import Inet
 internal import Tables
 internal import Wire
 
-/// Keeps isolated containers to their own addresses and subnets (docs/how-to/host.md).
+/// Enforces anti-spoofing and subnet isolation for containers (docs/how-to/host.md).
 ///
-/// `bpf/isolation.h` lets the kernel carry only what this would pass.
+/// The kernel fast path (`bpf/isolation.h`) forwards only frames that this stage would allow.
 public enum IsolateStage {
-  /// Drops what a port may not send; runs over a batch of one station's port, before learn.
+  /// Drops frames that an access port may not send. Runs before the learn stage.
   @inline(never)
   public static func admit(
     _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
@@ -28,12 +28,12 @@ public enum IsolateStage {
     }
   }
 
-  /// Drops what the port that it goes to may not receive; runs after look up.
+  /// Drops frames that their egress port may not receive. Runs after the lookup stage.
   @inline(never)
   public static func confine(
     _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
   ) {
-    // Frames in a row mostly go to one port.
+    // Consecutive frames usually go to the same port.
     var (verdict, address, mask): (Verdict, UInt32, UInt32) = (.undecided, 0, 0)
     for row in batch.rows where batch.verdicts[row].isForPort {
       let (frame, port) = (batch.frames[row], Location(bits: batch.verdicts[row].bits).port)
@@ -73,7 +73,7 @@ public enum IsolateStage {
   private static var arp: UInt16 { 0x0806 }
   private static var ipv6: UInt16 { 0x86DD }
 
-  /// Whether it is untagged IPv4 from a subnet; both numbers have their first byte lowest.
+  /// Returns whether a frame is untagged IPv4 from a subnet. `address` and `mask` are byte-swapped.
   @inline(__always)
   private static func isIPv4(
     _ frame: Frame, _ memory: borrowing FrameMemory, from address: UInt32, mask: UInt32
@@ -84,9 +84,10 @@ public enum IsolateStage {
     return type == ipv4.byteSwapped && (source ^ address) & mask == 0
   }
 
-  /// The EtherType and where what it names begins; nil behind more than two tags of VLAN 0.
+  /// Returns the EtherType and payload offset after up to two VLAN 0 tags, or nil if there are
+  /// more.
   ///
-  /// Such tags only give a priority, and receivers look through them (IEEE 802.1Q, table 9-2).
+  /// Receivers ignore such priority tags (IEEE 802.1Q, table 9-2).
   private static func payload(of bytes: Span<UInt8>) -> (type: UInt16, start: Int)? {
     for tags in 0...2 {
       let start = EthernetHeader.length &+ 4 &* tags
@@ -98,7 +99,7 @@ public enum IsolateStage {
     return nil
   }
 
-  /// Why a container may not send a frame that has its MAC address; nil if it may.
+  /// Checks a frame whose source MAC is valid. Returns nil if the container may send it.
   @inline(never)
   private static func rejectionReason(
     to bytes: Span<UInt8>, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
@@ -116,7 +117,7 @@ public enum IsolateStage {
       guard SnapshotKey.station(packet.loadMACAddress(at: 8)) == own.station else {
         return .macSpoofed
       }
-      // A probe names no sender (RFC 5227, section 2.1.1).
+      // An ARP probe has a zero sender address (RFC 5227, section 2.1.1).
       let sender = packet.loadUInt32(at: 14)
       return sender == 0 || snapshot.has(sender, own.addresses) ? nil : .addressSpoofed
     case ipv6: return rejectionReason(toIPv6: packet, own, snapshot)
@@ -136,7 +137,7 @@ extension ForwardingSnapshot {
     return found.station == 0 ? nil : found
   }
 
-  /// Whether an address is in one of a port's subnets, or in none that is kept apart.
+  /// Returns whether an address is in one of the port's subnets or outside all isolated subnets.
   func isNear(_ address: UInt32, to own: PortIsolation) -> Bool {
     matches(UInt64(address), own.addresses)
       || !matches(UInt64(address), isolationParameters.subnets)
@@ -155,19 +156,20 @@ extension ForwardingSnapshot {
   }
 }
 
-// An address with the cluster's prefix is judged as the IPv4 address in it. A link-local one is in
-// no subnet, so it serves to ask for neighbours and for nothing else.
+// An address in the cluster prefix is checked as its embedded IPv4 address. Link-local addresses
+// belong to no subnet and may be used only for neighbour discovery.
 extension IsolateStage {
-  /// Why a container may not send a packet; nil if it may.
+  /// Returns nil if the container may send this IPv6 packet.
   static func rejectionReason(
     toIPv6 bytes: Span<UInt8>, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
   ) -> DropReason? {
     guard let packet = IPv6HeaderChain(bytes, at: 0) else { return .addressSpoofed }
-    // Who has no address yet asks groups without one (RFC 4862, section 5.4.2).
+    // Duplicate address detection multicasts from the unspecified address (RFC 4862, section
+    // 5.4.2).
     let isAsking: Bool = packet.source == .unspecified && packet.destination.isMulticast
     guard isAsking || isOwn(packet.source, own, snapshot) else { return .addressSpoofed }
     guard packet.transport == 58, !packet.isLater else { return nil }
-    // It is nobody's router: no advertisement of one, and no redirect.
+    // Containers may not send router advertisements or redirects.
     guard let type: UInt8 = packet.messageType(in: bytes), type != 134, type != 137 else {
       return .addressSpoofed
     }
@@ -179,15 +181,17 @@ extension IsolateStage {
     guard message.isSolicitation else {
       return isOwn(message.target, own, snapshot) ? nil : .addressSpoofed
     }
-    // Who gets such a one cannot tell from which subnet it is.
+    // The receiver cannot determine the subnet of a link-local or unspecified source, so check
+    // here.
     guard !packet.source.isUnicast,
       let sought: IPv4Address = snapshot.isolationParameters.prefix?.embedded(in: message.target)
     else { return nil }
-    // A router may be in another subnet; it is asked again by a packet's own source.
+    // A router in another subnet stays reachable: it is solicited again from a packet's own source
+    // address.
     return snapshot.isNear(sought.bits, to: own) ? nil : .otherSubnet
   }
 
-  /// Whether a container may receive a packet that is not its own host's.
+  /// Returns whether a container may receive an IPv6 packet that does not come from its host.
   static func mayReceive(
     ipv6 bytes: Span<UInt8>, _ own: PortIsolation, _ snapshot: ForwardingSnapshot
   )

@@ -4,19 +4,19 @@ public import Forwarding
 internal import Inet
 public import Tables
 
-/// Compares where every sender is with where the snapshot says it is.
+/// MAC learning: checks each source address against the snapshot's MAC table.
 ///
-/// Known and in its place: the entry's seen mark is set. Anything else is a hint for the control
-/// plane, once for an address, place and snapshot. Nothing is learned from frames that are relayed.
+/// A matching entry is marked as seen. A new or moved address raises one learning event per
+/// location and snapshot. Relayed frames are ignored.
 public enum LearnStage {
-  /// Runs over the whole batch; `hints` takes what the control plane has to hear.
+  /// `hints` collects the learning events for the control plane.
   @inline(__always)
   public static func process(
     _ batch: inout Batch, snapshot: ForwardingSnapshot, reader: borrowing SnapshotReader,
     hints: inout LearnEventSender
   ) {
     let stations = snapshot.stations
-    // Over `batch.rows` the compiler would compare each index with the end twice here.
+    // Iterating over `batch.rows` would compile to two bounds checks per index here.
     let count: Int = min(batch.count, Batch.capacity)
     var index: Int = 0
     while index < count {
@@ -36,22 +36,21 @@ public enum LearnStage {
   }
 }
 
-/// A worker's end of the hint ring, with a memory of what it said lately.
+/// Sends deduplicated MAC learning events to the control plane.
 ///
-/// Until the control plane has published a snapshot that knows a station, every frame of it would
-/// bring the same hint. A small direct-mapped table keeps those apart; it forgets with every
-/// snapshot, so a hint that came to nothing is repeated.
+/// Every frame from a new address would raise the same event until the next snapshot. A small
+/// direct-mapped cache suppresses repeats. It is cleared with each snapshot, so ignored events are
+/// retried.
 public struct LearnEventSender: ~Copyable {
   private var ring: ProducerRing<MACLearnEvent>
-  /// What was said under `generation`, by the low bits of the hash.
+  /// The events sent during `generation`, indexed by hash.
   private var said = [128 of UInt64](repeating: 0)
   private var generation: UInt64 = 0
 
-  /// Hints appended since `takeCounts()`.
+  /// Events appended since the last `publish()`.
   private var sentCount: UInt64 = 0
   private var lostCount: UInt64 = 0
 
-  /// Reports through `ring`.
   public init(ring: consuming ProducerRing<MACLearnEvent>) {
     self.ring = ring
   }
@@ -73,7 +72,7 @@ public struct LearnEventSender: ~Copyable {
     }
   }
 
-  /// Hands new hints over; returns how many were sent and how many found no room.
+  /// Publishes new events. Returns how many were sent and how many were lost to a full ring.
   @inline(__always)
   mutating func publish() -> (sent: UInt64, lost: UInt64) {
     guard sentCount | lostCount != 0 else { return (0, 0) }

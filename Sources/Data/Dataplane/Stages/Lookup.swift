@@ -3,14 +3,13 @@
 public import Forwarding
 internal import Tables
 
-/// Finds where every frame goes, from the places in the table that parse asked for.
+/// Looks up each frame's destination in the MAC table, using the slots prefetched by `ParseStage`.
 ///
-/// Unknown destinations are flooded. A frame goes neither back where it came from nor from one
-/// endpoint to another: configured endpoints are fully meshed and reach each other (split horizon).
-/// What a peer of the mesh sent us is for one of our ports, or it is a flood of that peer: wherever
-/// we think the destination is, the peer did not know, and its tree reaches everybody.
+/// Unknown destinations are flooded. Frames never return to their origin or pass between static
+/// VTEPs, which are fully meshed (split horizon). A peer's frame for a non-local address is flooded
+/// along that peer's broadcast tree, since the peer did not know the destination.
 public enum LookupStage {
-  /// Runs over the whole batch; frames that were decided before are left alone.
+  /// Assigns a verdict to every undecided frame.
   @inline(__always)
   public static func process(_ batch: inout Batch, snapshot: ForwardingSnapshot) {
     let stations = snapshot.stations

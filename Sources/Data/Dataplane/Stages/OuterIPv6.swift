@@ -4,17 +4,16 @@ internal import Forwarding
 internal import Inet
 internal import Wire
 
-// What outer packets of IPv6 need beyond those of IPv4: above all UDP's checksum, without which
-// other receivers drop them (RFC 8200, section 8.1).
+// Support for outer IPv6 headers, mainly the mandatory UDP checksum (RFC 8200, section 8.1).
 
 extension FrameMemory {
-  /// Whether a frame says that it has IPv6, without a tag.
+  /// Returns whether a frame has the IPv6 EtherType and no VLAN tag.
   @inline(__always)
   func isIPv6(_ frame: Frame) -> Bool {
     frame.length >= 16 && UInt16(truncatingIfNeeded: word(of: frame, at: 8) >> 32) == 0xDD86
   }
 
-  /// Puts headers of VXLAN over IPv6 in front of a frame.
+  /// Prepends VXLAN-over-IPv6 headers.
   @inline(__always)
   mutating func encapsulate(
     _ frame: inout Frame, overIPv6 record: EndpointRecord, sourcePort: UInt16
@@ -32,7 +31,7 @@ extension FrameMemory {
     copyClass(record.template.copiedClass, outwardsOf: frame, headerLength: length)
   }
 
-  /// Names another peer as the source in such headers.
+  /// Rewrites the source short ID in the VNI and updates the UDP checksum.
   @inline(never)
   mutating func setSource(_ source: ShortID, overIPv6 packet: Frame) {
     var head = mutableBytes(
@@ -45,7 +44,7 @@ extension FrameMemory {
     head.store(new, at: 6)
   }
 
-  /// Puts in the checksum of an outer datagram over IPv6, which is 0 so far.
+  /// Computes the outer UDP checksum of an IPv6 packet. The field must be 0.
   @inline(never)
   mutating func finishOuterChecksum(of packet: Frame) {
     let sum: UInt64 =
@@ -56,8 +55,8 @@ extension FrameMemory {
     field.store(finishedChecksum(of: sum), at: 0)
   }
 
-  /// Readies an outer packet for a NIC that is to put in its checksum; false, with nothing done,
-  /// unless it is a datagram over IPv6 without one.
+  /// Stores the pseudo-header sum for checksum offload. Returns false unless the packet is IPv6 UDP
+  /// with a zero checksum.
   mutating func leaveOuterChecksum(of packet: Frame) -> Bool {
     guard packet.length >= 62, isIPv6(packet) else { return false }
     var head = mutableBytes(at: packet.address, length: 62)
@@ -73,7 +72,7 @@ extension FrameMemory {
     return true
   }
 
-  /// The sum of what the pseudo-header has beside the addresses.
+  /// The sum of the pseudo-header's protocol and length fields.
   private static func pseudoRest(of packet: Frame) -> UInt64 {
     UInt64(IPProtocol.udp) &+ UInt64(packet.length) &- UInt64(IPv6AddressPair.headerLength)
   }

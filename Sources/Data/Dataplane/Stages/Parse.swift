@@ -5,12 +5,10 @@ internal import Inet
 internal import Tables
 internal import Wire
 
-/// Reads both addresses of every frame, turns them into table keys, and asks for the places in the
-/// table where the look-ups of both will start.
-///
-/// The memory answers for one frame while the next is being read; learn and look up come later.
+/// Converts each frame's MAC addresses to table keys and prefetches their MAC table slots for the
+/// learn and lookup stages.
 public enum ParseStage {
-  /// Runs over the whole batch; frames that were decided before are left alone.
+  /// Parses every undecided frame.
   @inline(__always)
   public static func process(
     _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
@@ -38,10 +36,9 @@ public enum ParseStage {
     }
   }
 
-  /// Decides about a frame that no station sent: it is dropped, unless it is a neighbour's
-  /// heartbeat over VXLAN, which is for the control plane.
+  /// Drops a frame with an invalid source MAC, unless it is a neighbour's VXLAN heartbeat.
   ///
-  /// Who sent a heartbeat and over which link are in the batch from here on.
+  /// A heartbeat is punted, with its source port and link stored in the batch.
   @inline(never)
   static func refuse(
     _ batch: inout Batch, _ row: Int, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
@@ -57,7 +54,7 @@ public enum ParseStage {
       batch.verdicts[row] = .drop(.specialMisplaced)
       return
     }
-    // Right before the frame are the headers of UDP and VXLAN.
+    // The UDP and VXLAN headers directly precede the frame.
     let headers = Frame(address: frame.address &- 16, length: 16)
     batch.senders.ports[row] =
       UInt16(truncatingIfNeeded: memory.word(of: headers, at: 0)).byteSwapped
@@ -65,31 +62,31 @@ public enum ParseStage {
     batch.verdicts[row] = .punt
   }
 
-  /// The link to a peer, if that is the neighbour who sends from `source`; nil if the frame only
-  /// came past a neighbour.
+  /// Returns the link to `peer` if a heartbeat from `source` can have come directly from it.
   ///
-  /// In clear an address proves nothing, and a neighbour may send from another than it did: which
-  /// connection a heartbeat is of decides the control plane.
+  /// Unencrypted links accept any address, since addresses can change and prove nothing. The
+  /// control plane checks the connection ID.
   private static func link(
     from peer: EndpointIndex, at source: UnderlayAddress, _ snapshot: ForwardingSnapshot
   ) -> EndpointIndex? {
     guard let link = snapshot.linkByVXLAN(to: peer) else { return nil }
     let record = link.record
     if record.takesClear || record.isFrom(source) { return link.index }
-    // As long as it is not resolved, its address is not known either, only that it has to seal.
+    // An unresolved link has no known address, so only require a source that must encrypt.
     let isEncrypted = snapshot.neighbour(at: source) == 1
     return !record.isResolved && isEncrypted ? link.index : nil
   }
 }
 
 extension ForwardingSnapshot {
-  /// What the source table has for a neighbour who sends from an address.
+  /// Looks up a neighbour by address: 1 if it must encrypt, 0 if not, or
+  /// `PagedTableReader.missing`.
   @inline(__always)
   func neighbour(at address: UnderlayAddress) -> UInt64 {
     sources.value(for: SnapshotKey.neighbour(address, seed: sources.seed))
   }
 
-  /// The link by VXLAN to a peer, if that is a neighbour.
+  /// Returns the VXLAN link to a peer, or nil if it is not a neighbour.
   func linkByVXLAN(
     to peer: EndpointIndex
   ) -> (index: EndpointIndex, record: EndpointRecord)? {
@@ -103,10 +100,10 @@ extension ForwardingSnapshot {
 }
 
 extension EndpointRecord {
-  /// Of a link: whether what comes over it comes in clear.
+  /// Whether this link accepts unencrypted packets.
   var takesClear: Bool { isReceiving && opening == EndpointRecord.noKey }
 
-  /// Of a link: whether `source` is known to be its neighbour's address.
+  /// Returns whether `source` is the known address of this link's neighbour.
   func isFrom(_ source: UnderlayAddress) -> Bool {
     isResolved && destination == source
   }

@@ -3,16 +3,16 @@
 internal import Forwarding
 internal import Wire
 
-// Under load most batches are one conversation: all frames came the same way, from one station to
-// another. Parse, learn and look up would then find the same for each, and are run for the first
-// only. Stages that read more than the Ethernet header still see every frame.
+// Under load most batches are one conversation: all frames have the same origin and MAC addresses.
+// Parse, learn and lookup then run only for the first frame. Stages that read past the Ethernet
+// header still see every frame.
 
 extension ParseStage {
-  /// Frames of a batch that is not worth the look: a worker that draws so few has time to spare.
+  /// Batches up to this size skip the optimisation, because the worker has time to spare.
   static var shortBatchMax: Int { 16 }
 
-  /// Does what `process` does if the batch is one conversation, and says whether it is; a batch of
-  /// any other kind is mostly found out at its second frame.
+  /// Parses only the first frame if all have the same origin and MAC addresses, and returns whether
+  /// it did. Mixed batches usually fail at the second frame.
   @inline(never)
   static func processConversation(
     _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
@@ -42,7 +42,7 @@ extension ParseStage {
 }
 
 extension LearnStage {
-  /// Does what `process` does, for one conversation.
+  /// Learns from the first frame of a batch whose frames share their origin and MAC addresses.
   @inline(never)
   static func processConversation(
     _ batch: inout Batch, snapshot: ForwardingSnapshot, reader: borrowing SnapshotReader,
@@ -56,7 +56,7 @@ extension LearnStage {
 }
 
 extension LookupStage {
-  /// Does what `process` does, for one conversation.
+  /// Looks up the first frame and applies its verdict to all undecided frames.
   @inline(never)
   static func processConversation(_ batch: inout Batch, snapshot: ForwardingSnapshot) {
     guard batch.verdicts[0] == .undecided else { return process(&batch, snapshot: snapshot) }

@@ -4,15 +4,14 @@ internal import Forwarding
 internal import Inet
 internal import Wire
 
-/// Gives the host its own traffic from an underlay that the kernel does not see.
+/// Passes host traffic from a kernel-bypass underlay to its TAP device.
 enum TapStage {
-  /// Takes what is not the overlay's out of the underlay's batch and gives it to the host, as
-  /// `bpf/underlay.bpf.c` does on an interface.
+  /// Moves non-overlay frames from the batch to the host, like `bpf/underlay.bpf.c`.
   static func process(_ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot) {
     guard batch.count > 0, io.ports.tapSlot != PortTable.none,
       case .tap(let tap) = io.ports.driver(of: io.ports.tapSlot)
     else { return }
-    // Packets in a row are mostly for one address, or of one association.
+    // Consecutive packets usually have the same address or SPI.
     var (known, kept): (UInt64, Int) = (.max, 0)
     for row in batch.rows {
       let frame = batch.frames[row]
@@ -37,11 +36,11 @@ enum TapStage {
     }
   }
 
-  /// Set in the `destination` of ESP, whose low half is the SPI.
+  /// Marks a `destination` result whose low 32 bits are an ESP SPI.
   private static var securityBit: UInt64 { 1 << 32 }
 
-  /// For UDP a key of the `OverlayAddressTable`, for ESP its SPI; 0 for all else, and for what has
-  /// options or is a fragment.
+  /// Returns an `OverlayAddressTable` key for UDP or the tagged SPI for ESP. Returns 0 for other
+  /// protocols, fragments and packets with options.
   @inline(__always)
   private static func destination(of frame: Frame, _ io: inout FrameIO) -> UInt64 {
     guard frame.length >= 42, io.memory.word(of: frame, at: 12) & 0xFF_FFFF == 0x45_0008 else {

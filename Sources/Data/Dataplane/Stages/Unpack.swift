@@ -5,20 +5,18 @@ internal import Inet
 internal import Tables
 internal import Wire
 
-/// A datagram of sleeve that is open: `records` is what is in it after the sender's name, in clear.
+/// The plaintext records of a sleeve datagram, with its ingress link and source.
 struct DecryptedDatagram: BitwiseCopyable {
   var records = Frame(address: 0, length: 0)
-  /// The link that it came over.
   var link = EndpointIndex(0)
   var sender = UnderlaySocketAddress(UnderlayAddress.any, port: 0)
 }
 
-/// Queues decrypted sleeve datagrams, and turns their records into batches of frames.
+/// Queues decrypted sleeve datagrams and turns their records into batches of frames.
 ///
-/// A datagram counts as received once. Each record after the first counts as a copy, and so do
-/// bytes behind the last whole one, which end as `sleeveMalformed`. The last record stays in the
-/// datagram's chunk and the others get chunks of their own, so that frames can leave in the order
-/// of their records while there are more to come.
+/// A datagram counts as one received frame, and each further record as a copy. Trailing garbage
+/// counts as a copy dropped with `sleeveMalformed`. Only the last record stays in the datagram's
+/// chunk; the others are copied, so that they can be sent before unpacking ends.
 struct UnpackStage: ~Copyable {
   /// Queued datagrams, at most `Batch.capacity`.
   private(set) var count: Int = 0
@@ -90,25 +88,25 @@ struct UnpackStage: ~Copyable {
     return true
   }
 
-  /// Records of one datagram that are looked at.
+  /// The maximum number of records per datagram. The rest is dropped as `sleeveMalformed`.
   ///
-  /// Weave Net puts in 100 at most, and we no more than fit a chunk. What follows ends as
-  /// `sleeveMalformed`.
+  /// Weave Net sends at most 100, and Weft only as many as fit a chunk.
   private static var recordCountMax: Int { 256 }
-  /// Heartbeats and tests of one datagram that are reported.
+  /// The maximum number of control frames reported per datagram.
   ///
-  /// Each comes alone; more would take the room of others' reports, and end as `specialMisplaced`.
+  /// Peers send one at a time. The excess is dropped as `specialMisplaced` to protect the report
+  /// ring.
   private static var specialCountMax: Int { 4 }
 
   // MARK: One record
 
-  /// What a record begins with.
+  /// A record's header and the classification of its frame.
   private struct RecordPrefix {
     let fields: SleeveRecordFields
-    /// Whether the frame is one between the ends of the sleeve.
+    /// Whether the frame is a heartbeat or a probe.
     let isControlFrame: Bool
 
-    /// Reads a record's header and as much of the frame as an Ethernet header needs, and no more.
+    /// Reads only the record header and the Ethernet header.
     init?(_ bytes: Span<UInt8>) {
       guard let fields = SleeveRecordFields(beginning: bytes) else { return nil }
       self.fields = fields
@@ -119,7 +117,7 @@ struct UnpackStage: ~Copyable {
     }
   }
 
-  /// The beginning of the record at `offset`; nil if it is not whole.
+  /// Parses the record at `offset`. Returns nil if it is truncated.
   @inline(__always)
   private mutating func record(
     of records: Frame, at offset: Int, _ io: inout FrameIO
@@ -140,7 +138,7 @@ struct UnpackStage: ~Copyable {
     return beginning
   }
 
-  /// What a record begins with that may lie in two chunks.
+  /// Parses a record prefix that may span two chunks.
   @inline(never)
   private static func beginning(
     of records: Frame, at offset: Int, left: Int, _ io: inout FrameIO
@@ -150,27 +148,27 @@ struct UnpackStage: ~Copyable {
     return RecordPrefix(io.scratch.bytes(min(length, left)))
   }
 
-  /// The frame that lies in `range` of a datagram's records: the last one in place, others copied.
+  /// Extracts the frame in `range`: in place for the last record, which consumes the datagram, and
+  /// otherwise as a copy.
   ///
-  /// Nil if there is no chunk for a copy. After the last one the datagram is no more.
+  /// Returns nil if chunks run out.
   private mutating func take(_ range: Range<Int>, of records: Frame, _ io: inout FrameIO) -> Frame?
   {
     let isLast = range.upperBound == Int(records.length)
     let address = records.address &+ UInt32(truncatingIfNeeded: range.lowerBound)
     let frame = Frame(address: address, length: UInt32(truncatingIfNeeded: range.count))
     guard records.isChained else { return isLast ? frame : io.memory.copy(frame) }
-    // The head of a chain has to begin near its chunk's start.
+    // A chain's head must start within `Frame.headStartMax` bytes of its chunk.
     if isLast, range.lowerBound <= Self.headLossMax { return frame }
     let copy = io.memory.copy(records, from: range.lowerBound, length: range.count)
     if isLast { io.memory.give(records) }
     return copy
   }
 
-  /// Bytes that a chain's head may lose for it to be left as it is.
+  /// The maximum number of bytes that may be trimmed from a chain's head without copying.
   private static var headLossMax: Int { SleeveRecordHeader.length }
 
-  /// Ends a record whose frame no stage is to see: one between the ends of the sleeve, or one that
-  /// is none.
+  /// Reports a control frame, or drops a record that is invalid or too short.
   @inline(never)
   private mutating func end(
     _ record: RecordPrefix, of datagram: DecryptedDatagram, at start: Int, isReported: Bool,
@@ -198,7 +196,7 @@ struct UnpackStage: ~Copyable {
         frameLength: Int(record.fields.frameLength), connectionUID: uid), &io)
   }
 
-  /// What a frame between the ends of a sleeve says.
+  /// Parses the control frame at `start`.
   private mutating func special(
     of records: Frame, at start: Int, length: Int, _ io: inout FrameIO
   ) -> SleeveControlFrame? {
@@ -212,17 +210,17 @@ struct UnpackStage: ~Copyable {
   }
 }
 
-/// What becomes of the frame in a record of sleeve, by the names of the two peers that it is
-/// between: the same as of a packet of VXLAN with two short numbers, which they need not have.
+/// The forwarding decision for a sleeve record. Mirrors the logic for mesh VXLAN, but uses peer
+/// names because short IDs may be missing.
 struct SleeveRecordVerdict {
-  /// Undecided if the frame is for us, a relay if it is for another peer.
+  /// `undecided` for local delivery, otherwise a relay or a drop.
   var verdict: Verdict
-  /// The peer whose frame it is.
+  /// The peer that originated the frame.
   var origin = Location(bits: 0)
-  /// Both short numbers; of no use if the sender has none.
+  /// The source and destination short IDs. Invalid if the source has none.
   var network = VirtualNetwork(bits: 0)
 
-  /// Judges by a record's header; `link` is what the datagram came over.
+  /// `link` is the link on which the datagram arrived.
   @inline(__always)
   init(
     _ fields: SleeveRecordFields, from link: EndpointRecord, _ snapshot: ForwardingSnapshot
@@ -241,13 +239,13 @@ struct SleeveRecordVerdict {
     let number = endpoints[Int(sender.number)].shortID
     let source = ShortID(truncating: UInt32(number))
     guard fields.destination != snapshot.name else {
-      // Nobody reads our own number in it, so it does not matter if we have none.
+      // The destination ID is never read, so it may be unassigned.
       network = VirtualNetwork(
         from: source, to: ShortID(truncating: UInt32(snapshot.shortID)))
       verdict = .undecided
       return
     }
-    // It went out already to whom it is for, and is on no way that leads anywhere.
+    // A frame addressed to its own source peer is looping.
     guard fields.source != fields.destination else {
       verdict = .drop(.meshLoop)
       return
@@ -259,7 +257,7 @@ struct SleeveRecordVerdict {
       return
     }
     let record = endpoints[Int(receiver.number)]
-    // VXLAN could not say whose frame it is.
+    // VXLAN cannot identify a source peer without a short ID.
     guard number != PeerEntry.nobody || record.overlay == .sleeve else {
       verdict = .drop(.peerUnknown)
       return
@@ -269,9 +267,8 @@ struct SleeveRecordVerdict {
     verdict = SleeveRecordVerdict.relay(to: receiver, record, from: link, snapshot)
   }
 
-  /// A relay, unless the next hop is the neighbour that the datagram came from, by this overlay or
-  /// the other one: while peers do not agree on the routes, two of them would toss it back and
-  /// forth.
+  /// Returns a relay verdict unless the next hop, by either overlay, is the previous hop. That
+  /// would loop while routes converge.
   private static func relay(
     to peer: EndpointIndex, _ record: EndpointRecord, from link: EndpointRecord,
     _ snapshot: ForwardingSnapshot
@@ -288,7 +285,8 @@ struct SleeveRecordVerdict {
     return .relay(peer)
   }
 
-  /// Whether two ways have the same next hop: neighbours may share an address, not a port of it.
+  /// Returns whether two records have the same next hop. Neighbours may share an address, but not a
+  /// port.
   private static func leads(_ record: EndpointRecord, alike other: EndpointRecord) -> Bool {
     record.template.destination == other.template.destination
       && record.template.destinationPort == other.template.destinationPort

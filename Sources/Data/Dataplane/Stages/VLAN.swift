@@ -4,12 +4,11 @@ internal import Forwarding
 internal import Inet
 internal import Wire
 
-/// Finds where frames of a VLAN go, in the place of all stages that know the overlay
-/// (docs/how-to/vlan.md).
+/// Switches frames within a VLAN, replacing all overlay stages (docs/how-to/vlan.md).
 ///
-/// They have no tag here: an uplink's driver takes it off and puts it in.
+/// Frames are untagged here; the uplink's driver strips and inserts the tag.
 enum VLANStage {
-  /// Runs over a batch of a member or an uplink, after parse.
+  /// Assigns verdicts to a batch from a VLAN member or uplink. Runs after the parse stage.
   @inline(never)
   static func process(
     _ batch: inout Batch, _ role: VLANRole, memory: borrowing FrameMemory,
@@ -29,14 +28,14 @@ enum VLANStage {
   ) -> Verdict {
     guard let uplink else { return .drop(.portGone) }
     let (receiver, sender) = (bytes.loadMACAddress(at: 0), bytes.loadMACAddress(at: 6))
-    // A switch that takes ours off, as that of its native VLAN, would go by the next one.
+    // Prevents VLAN hopping: a switch that strips its native VLAN's tag would honour the inner tag.
     let type = bytes.loadUInt16(at: 12)
     if type == 0x8100 || type == 0x88A8 || type == 0x9100 { return .drop(.nestedTag) }
     guard receiver.isMulticast else {
       let next = snapshot.port(under: SnapshotKey.member(receiver, of: uplink)) ?? uplink
       return next == port ? .drop(.samePort) : .forward(Location(next))
     }
-    // Some switches send a flood back; its sender would take itself for a rival.
+    // Some switches reflect floods, which the sender would mistake for an address conflict.
     let isEcho =
       port == uplink && snapshot.port(under: SnapshotKey.member(sender, of: uplink)) != nil
     return isEcho ? .drop(.samePort) : .flood(on: uplink)
@@ -49,7 +48,8 @@ extension ForwardingSnapshot {
     member.isEndpoint ? nil : port(under: SnapshotKey.uplink(of: member.port))
   }
 
-  /// Whether it is a port of a VLAN, whose addresses mean nothing to the overlay's connections.
+  /// Returns whether a location is a VLAN member or uplink, to which connection tracking does not
+  /// apply.
   func isOnVLAN(_ location: Location) -> Bool {
     !location.isEndpoint && PortIndex.uplinks.contains(location.port.number)
       || uplink(of: location) != nil

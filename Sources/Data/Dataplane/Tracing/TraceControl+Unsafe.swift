@@ -5,25 +5,23 @@ internal import Synchronization
 public import Tables
 internal import Telemetry
 
-/// Where a trace is ordered from a worker and where its records are picked up.
+/// Passes trace requests to a worker and trace records back.
 ///
-/// The engine writes the order, then tells the worker by command; the worker reads it when it
-/// carries the command out, and never again. Records come back through a ring; one that finds it
-/// full is lost and counted, and the worker goes on.
+/// The engine writes a request and then sends a command; the worker reads the request only while
+/// executing that command. Records return through a ring, and overflows are counted without
+/// blocking.
 ///
-/// Proof of safety: both pieces of memory have the sizes that are used, live as long as this value,
-/// which the worker and the engine both hold, and are never reached by both sides at once: the
-/// order by the hand-over above, the counters because they are words that one side writes.
+/// Proof of safety: both allocations are correctly sized and live as long as this object, which
+/// worker and engine retain. The command protocol serialises access to the request, and the counter
+/// words have a single writer.
 @safe
 public final class TraceControl: @unchecked Sendable {
-  /// What the engine asks for.
   struct Request: BitwiseCopyable {
     var filter = TraceFilter()
     var count: UInt32 = 0
   }
 
-  /// Records the ring holds: as many as one trace can ask for, so that none is lost unless the
-  /// engine leaves an earlier trace's records there.
+  /// Holds a maximum-size trace, so records are lost only if an earlier trace was not drained.
   static var capacity: UInt32 { 1024 }
 
   private let order: UnsafeMutablePointer<Request>
@@ -31,7 +29,7 @@ public final class TraceControl: @unchecked Sendable {
   private let records: RingMemory<TraceRecord>
   private let end: Mutex<ConsumerRing<TraceRecord>>
 
-  /// A desk with nothing on it; the ring's memory costs nothing until it is used.
+  /// The ring's memory is committed on first use.
   public init() throws(MemoryError) {
     let ring = try RingMemory<TraceRecord>(capacity: TraceControl.capacity, name: "weft-trace")
     records = ring
@@ -50,28 +48,23 @@ public final class TraceControl: @unchecked Sendable {
 
   // MARK: The worker's side
 
-  /// Records that found the ring full.
+  /// Counts records lost to a full ring.
   var lost: CounterBlock { unsafe CounterBlock(words: counterWords, count: 1) }
 
-  /// The end that records are put in at; taken once.
+  /// Returns the producer end of the record ring. Call only once.
   func recordEnd() -> ProducerRing<TraceRecord> { records.producerHalf() }
 
-  /// What was ordered last.
   @inline(__always)
   var ordered: Request { unsafe order.pointee }
 
   // MARK: The engine's side
 
-  /// Says what the next `startTrace` is about, while no trace is under way.
-  ///
-  /// - Parameters:
-  ///   - filter: which frames.
-  ///   - count: how many of them.
+  /// Sets the filter and frame count for the next `startTrace`. No trace may be running.
   public func order(_ filter: TraceFilter, count: UInt32) {
     unsafe order.pointee = Request(filter: filter, count: count)
   }
 
-  /// Takes every record there is, oldest first.
+  /// Drains the records, oldest first.
   public func take(_ body: (TraceRecord) -> Void) {
     end.withLock { ring in
       while let record = ring.next() { body(record) }
@@ -79,6 +72,6 @@ public final class TraceControl: @unchecked Sendable {
     }
   }
 
-  /// Records that found the ring full, since the worker was made.
+  /// The total number of records lost to a full ring.
   public var lostCount: UInt64 { lost.value(at: 0) }
 }

@@ -7,25 +7,24 @@ internal import Tables
 internal import Telemetry
 internal import Wire
 
-/// A worker's recorder: looks at a batch between the stages and says what became of its frames.
+/// Records the path of frames through a worker's pipeline for `weft trace`.
 ///
-/// Works on one batch at a time, from `begin` to `end`. It reads what the stages wrote and changes
-/// none of it, and is not reached at all while no trace is under way.
+/// Observes one batch at a time, from `begin` to `end`, without modifying it. Never called unless a
+/// trace is running.
 struct Tracer: ~Copyable {
-  /// Frames still wanted; 0 while no trace is under way.
+  /// The number of frames left to trace.
   private var wanted: UInt32 = 0
   private var filter = TraceFilter()
-  /// Bit *i*: row *i* of the batch is being recorded.
+  /// A bitmap of the rows being traced.
   private var rows: UInt64 = 0
   private var records = [64 of TraceRecord](repeating: TraceRecord())
-  /// Where the frames began when they were received.
+  /// Each frame's address before decapsulation.
   private var starts = [64 of UInt32](repeating: 0)
   private var ring: ProducerRing<TraceRecord>
   private let desk: TraceControl
   private let lost: CounterBlock
   private let worker: UInt16
 
-  /// The recorder of worker number `worker`, which takes orders from `desk`.
   init(desk: TraceControl, worker: Int) {
     ring = desk.recordEnd()
     lost = desk.lost
@@ -33,27 +32,25 @@ struct Tracer: ~Copyable {
     self.worker = UInt16(truncatingIfNeeded: worker)
   }
 
-  /// Whether frames are wanted.
+  /// Whether a trace is running.
   @inline(__always)
   var isArmed: Bool { wanted > 0 }
 
-  /// Carries out what was ordered.
+  /// Starts the trace requested through the `TraceControl`.
   mutating func arm() {
     let order = desk.ordered
     filter = order.filter
     wanted = order.count
   }
 
-  /// Wants no more frames.
   mutating func disarm() { wanted = 0 }
 
-  /// Whether a row of the batch is being recorded.
   @inline(__always)
   func isRecording(_ row: Int) -> Bool { rows & (1 << UInt64(row)) != 0 }
 
   // MARK: One batch
 
-  /// Notes the frames of a batch as they were received at `port`.
+  /// Starts a record for each frame received at `port`.
   mutating func begin(
     _ batch: borrowing Batch, port: PortIndex, isUnderlay: Bool, memory: borrowing FrameMemory
   ) {
@@ -80,7 +77,7 @@ struct Tracer: ~Copyable {
     records[row].byteCount = UInt8(truncatingIfNeeded: count)
   }
 
-  /// The frames are what stations see from here on: leaves out those that are not asked for.
+  /// Applies the trace filter after decapsulation and records the inner frames.
   mutating func recordOpen(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
     var left = wanted
     for row in 0..<batch.count where isRecording(row) {
@@ -92,7 +89,7 @@ struct Tracer: ~Copyable {
       left &-= 1
       let start = starts[row]
       records[row].innerOffset = frame.address &- start
-      // What came in ESP is in clear by now, where it was.
+      // Copy again, because ESP has now been decrypted in place.
       if batch.verdicts[row].isAlive, start != frame.address {
         copy(memory.bytes(of: Frame(address: start, length: records[row].receivedLength)), to: row)
       }
@@ -102,7 +99,7 @@ struct Tracer: ~Copyable {
     recordDrops(batch, in: .open)
   }
 
-  /// A frame that could not be opened shows no station; it is asked for if none is.
+  /// Applies the MAC filter. Packets that were not decapsulated match only if there is none.
   private func isAskedFor(_ bytes: Span<UInt8>, _ verdict: Verdict) -> Bool {
     guard let mac = filter.mac else { return true }
     guard verdict.isAlive, verdict.isFrame, let header = EthernetHeader(bytes) else {
@@ -111,7 +108,7 @@ struct Tracer: ~Copyable {
     return header.source == mac || header.destination == mac
   }
 
-  /// Notes which frames ended in a stage.
+  /// Attributes new drops to `stage`.
   mutating func recordDrops(_ batch: borrowing Batch, in stage: TraceStage) {
     for row in 0..<batch.count where isRecording(row) && records[row].drop == nil {
       guard let reason = batch.verdicts[row].dropReason else { continue }
@@ -121,7 +118,7 @@ struct Tracer: ~Copyable {
     }
   }
 
-  /// Notes which frames of a station go to another address of IPv4 than they came with.
+  /// Records IPv4 destinations rewritten by service translation.
   mutating func recordReplicas(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isAlive {
       let bytes = memory.bytes(of: batch.frames[row])
@@ -132,7 +129,7 @@ struct Tracer: ~Copyable {
     }
   }
 
-  /// Notes what the snapshot knows of senders and receivers that got this far.
+  /// Records the MAC table entries of each frame's source and destination.
   mutating func recordStations(_ batch: borrowing Batch, snapshot: ForwardingSnapshot) {
     let stations = snapshot.stations
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isByAddress {
@@ -158,7 +155,7 @@ struct Tracer: ~Copyable {
     }
   }
 
-  /// Notes where frames of a VLAN go.
+  /// Records the verdicts of the VLAN stage.
   mutating func recordVLAN(_ batch: borrowing Batch) {
     recordDrops(batch, in: .lookUp)
     for row in 0..<batch.count where isRecording(row) && batch.verdicts[row].isAlive {
@@ -170,7 +167,7 @@ struct Tracer: ~Copyable {
     }
   }
 
-  /// Notes which frames leave for an endpoint, before they get outer headers.
+  /// Records the lookup results before encapsulation.
   mutating func recordLookUp(_ batch: borrowing Batch) {
     recordDrops(batch, in: .lookUp)
     for row in 0..<batch.count where isRecording(row) {
@@ -184,9 +181,10 @@ struct Tracer: ~Copyable {
     }
   }
 
-  /// Notes how frames leave, after they got outer headers.
+  /// Records each frame's egress port and length.
   ///
-  /// One that leaves by sleeve or sealed has none yet; its length is that in a packet of its own.
+  /// Sleeve and ESP frames have no outer headers yet, so their length is that of a single-frame
+  /// packet.
   mutating func recordEncapsulate(_ batch: borrowing Batch, snapshot: ForwardingSnapshot) {
     recordDrops(batch, in: .encapsulate)
     for row in 0..<batch.count where isRecording(row) {
@@ -201,7 +199,7 @@ struct Tracer: ~Copyable {
     }
   }
 
-  /// Bytes of the packet in which a frame leaves by sleeve or sealed if it travels alone.
+  /// Returns the length of a sleeve or ESP packet that carries only this frame.
   private static func packedLength(_ length: UInt32, for record: EndpointRecord) -> UInt32 {
     let length = Int(length)
     let packed =
@@ -211,11 +209,11 @@ struct Tracer: ~Copyable {
     return UInt32(truncatingIfNeeded: packed)
   }
 
-  /// Notes a frame's end by what the worker counted for it, and hands its record over.
+  /// Derives a frame's outcome from the change in the worker's counters and emits its record.
   mutating func recordEnd(
     _ row: Int, in stage: TraceStage = .end, from before: TraceCounters, to after: TraceCounters
   ) {
-    // An answer that did not leave is not its row's either.
+    // A generated reply that was dropped makes the difference negative.
     let sent = UInt64(max(0, after.sent &- before.sent))
     var dropped: UInt64 = 0
     var first: DropReason?
@@ -234,8 +232,7 @@ struct Tracer: ~Copyable {
     if !ring.append(records[row]) { lost.add(1, to: 0) }
   }
 
-  /// Notes the end of a frame that was not for a station, if it was dropped; otherwise there is
-  /// nothing to say of it.
+  /// Emits a record for a sleeve datagram or heartbeat only if it was dropped.
   mutating func recordEnd(
     ofUnopened row: Int, from before: TraceCounters, to after: TraceCounters
   ) {
@@ -244,24 +241,21 @@ struct Tracer: ~Copyable {
     }
   }
 
-  /// The batch is done with: its records can be read.
+  /// Publishes the batch's records.
   mutating func end() {
     if rows != 0 { ring.publish() }
     rows = 0
   }
 }
 
-/// What a worker had counted at one moment of the frames it was done with.
+/// A snapshot of a worker's sent and drop counters, compared before and after disposing of a frame.
 struct TraceCounters {
   let sent: Int
-  /// By reason, with room for more; a test holds the number of reasons against it.
+  /// Indexed by `DropReason`. A test checks that all reasons fit.
   let drops: [48 of UInt64]
 
-  /// Reads a worker's own counters.
-  ///
-  /// What was generated, such as an answer to a frame that is too long, is not the frame's sending.
-  /// A frame that is in one of the `heldCount` packets that the packer holds, or became a part of
-  /// one that left, counts as sent; what becomes of the packet is not its row's any more.
+  /// Excludes generated frames such as ICMP errors. Merged frames and the `heldCount` packets
+  /// awaiting a flush count as sent, whatever happens to them later.
   init(_ counters: CounterBlock, heldCount: Int) {
     let left =
       counters.value(at: WorkerCounter.sent.rawValue)

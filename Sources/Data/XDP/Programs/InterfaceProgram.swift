@@ -3,21 +3,20 @@
 internal import CXDP
 internal import Glibc
 
-/// The program that an interface has.
+/// The XDP program currently attached to an interface.
 struct InterfaceProgram {
-  /// The kernel's id of the program.
   let identifier: UInt32
 
-  /// Nil if it runs in the card or in several modes at once, which ours never do.
+  /// Nil if the program is offloaded or attached in several modes, which Weft never does.
   let mode: AttachMode?
 
   /// At most 15 characters; empty if it cannot be read.
   let name: String
 
-  /// Whether the name is one of ours, whichever process attached it.
+  /// Whether this is a Weft program, possibly attached by another process.
   var isOwn: Bool { name.hasPrefix(ProgramKind.namePrefix) && mode != nil }
 
-  /// Asks the kernel; nil if the interface has no program.
+  /// Returns nil if no program is attached.
   static func query(_ interfaceIndex: UInt32) throws(AttachError) -> InterfaceProgram? {
     let call = AttachCall("looking for an XDP program", interfaceIndex, .native)
     let (result, attached) = queryProgram(of: interfaceIndex)
@@ -33,16 +32,16 @@ struct InterfaceProgram {
     return InterfaceProgram(identifier: attached.id, mode: mode, name: name)
   }
 
-  /// The error for an interface that has this program.
+  /// Returns the error that reports this program as foreign.
   func foreign(_ interfaceIndex: UInt32) -> AttachError {
     .foreignProgram(interface: interfaceText(interfaceIndex), id: identifier, name: name)
   }
 
-  /// Takes this very program off, unless another one has come in its place.
+  /// Detaches this program unless it has been replaced.
   func detach(_ interfaceIndex: UInt32) throws(AttachError) {
     guard let mode else { throw foreign(interfaceIndex) }
     let program = cxdp_open_program(identifier)
-    // Nobody holds it any more, so it is not attached either.
+    // The program no longer exists, so it is not attached.
     guard program != -ENOENT else { return }
     let call = AttachCall("detaching", interfaceIndex, mode)
     guard program >= 0 else { throw call.failed(program) }
@@ -62,8 +61,8 @@ struct InterfaceProgram {
     return try unknownName(result, call)
   }
 
-  /// No name, unless it is only for now that it cannot be read: without its name a program of ours
-  /// would be taken for another's.
+  /// Returns an empty name, but throws on resource exhaustion, so that a Weft program is not
+  /// mistaken for a foreign one.
   private static func unknownName(
     _ result: CInt, _ call: AttachCall
   ) throws(AttachError) -> String {
@@ -72,7 +71,7 @@ struct InterfaceProgram {
   }
 }
 
-/// A call about one interface, for the error if it fails.
+/// The context of an attach or detach operation, for building errors.
 struct AttachCall {
   let call: String
   let interfaceIndex: UInt32
@@ -84,7 +83,7 @@ struct AttachCall {
     self.mode = mode
   }
 
-  /// Tells errors apart by what the user can do; `result` is the negative errno of the last call.
+  /// Converts a negative errno into an actionable error.
   func failed(_ result: CInt) -> AttachError {
     let detail = lastWarnings()
     guard let interface = knownName(of: interfaceIndex) else {
@@ -94,7 +93,7 @@ struct AttachCall {
     case EPERM, EACCES:
       return .permission(call: call, interface: interface)
     case EBUSY, EEXIST:
-      // Also what the kernel says if a device above the interface has a program.
+      // These errors also occur if an upper device has a program.
       if let there = try? InterfaceProgram.query(interfaceIndex) {
         return there.foreign(interfaceIndex)
       }
@@ -109,7 +108,7 @@ func interfaceText(_ interfaceIndex: UInt32) -> String {
   knownName(of: interfaceIndex) ?? "#\(interfaceIndex)"
 }
 
-/// Nil if there is none; one whose name cannot be asked for now is there nevertheless.
+/// Returns nil if the interface does not exist, or `#index` if a resource limit prevents the query.
 private func knownName(of interfaceIndex: UInt32) -> String? {
   let (name, result) = interfaceName(interfaceIndex)
   return name ?? (limitAdvice(-result) == nil ? nil : "#\(interfaceIndex)")

@@ -4,14 +4,13 @@ internal import CPrograms
 public import Forwarding
 public import Inet
 
-/// Which packets the underlay's program takes for us: UDP by address and port, ESP by association.
+/// The maps that select overlay traffic on the underlay: UDP by address and port, ESP by
+/// association.
 ///
-/// Its maps know an address of IPv6 by `UnderlayAddress.digest`, as if that were one of IPv4.
+/// IPv6 addresses are keyed by their 32-bit `UnderlayAddress.digest`.
 extension XDPProgram {
-  /// Overlay addresses that a program has room for.
   public static var overlayAddressCapacity: Int { Int(CPROGRAMS_OVERLAY_ADDRESS_COUNT) }
 
-  /// Security associations that a program has room for.
   public static var securityAssociationCapacity: Int {
     Int(CPROGRAMS_SECURITY_ASSOCIATION_COUNT)
   }
@@ -24,10 +23,10 @@ extension XDPProgram {
     BPFMap(descriptor: securityDescriptor, name: XDPProgram.securityMapName)
   }
 
-  /// Makes exactly these the addresses at which this program of kind `.underlay` takes traffic.
+  /// Replaces the addresses whose UDP traffic this underlay program redirects.
   ///
-  /// An address that stays is in force without interruption. Addresses that are no longer wanted
-  /// go first, so that a full map can be exchanged; traffic for them goes to the host from then on.
+  /// Unchanged addresses are not interrupted. Stale ones are removed first so that a full map can
+  /// be replaced.
   public borrowing func setOverlayAddresses(
     _ addresses: [SocketAddress]
   ) throws(ProgramError) {
@@ -49,7 +48,7 @@ extension XDPProgram {
     }
   }
 
-  /// The addresses at which this program of kind `.underlay` takes traffic, read from the kernel.
+  /// Reads this underlay program's address map from the kernel.
   public borrowing func overlayAddresses() throws(ProgramError) -> Set<SocketAddress> {
     precondition(kind == .underlay, "only the underlay has overlay addresses")
     let keys = try addresses.keys(
@@ -57,11 +56,10 @@ extension XDPProgram {
     return Set(keys.map { SocketAddress($0) })
   }
 
-  /// Makes exactly these the associations whose ESP packets this program of kind `.underlay` takes.
+  /// Replaces the associations whose ESP packets this underlay program redirects.
   ///
-  /// An association that stays is in force without interruption. New ones come before others go, so
-  /// that a key is replaced without a gap; only if there is no room for both do as many go first as
-  /// have to. Packets of an association that is gone are the host's from then on.
+  /// Unchanged associations are not interrupted. As far as capacity allows, new ones are added
+  /// before stale ones are removed, so that rekeying loses no packets.
   public borrowing func setSecurityAssociations(
     _ all: Set<SecurityAssociation>
   ) throws(ProgramError) {
@@ -89,8 +87,7 @@ extension XDPProgram {
     }
   }
 
-  /// The associations whose ESP packets this program of kind `.underlay` takes, read from the
-  /// kernel.
+  /// Reads this underlay program's association map from the kernel.
   public borrowing func securityAssociations() throws(ProgramError) -> Set<SecurityAssociation> {
     precondition(kind == .underlay, "only the underlay has security associations")
     let keys = try associations.keys(

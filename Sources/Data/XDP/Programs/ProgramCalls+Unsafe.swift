@@ -4,19 +4,18 @@ internal import CPrograms
 internal import CXDP
 internal import Glibc
 
-// What libbpf and the kernel are asked about programs, without a pointer for whoever asks.
+// Pointer-free wrappers for libbpf calls.
 //
-// Unsafe here: pointers to local values that C reads or fills in during the call and does not keep;
-// texts that C hands out, which are copied at once; the embedded objects' bytes, which are
-// constants of the executable.
+// Unsafe here: pointers to local values, which C uses only during the call; C strings, which are
+// copied immediately; and the embedded BPF objects, which are constants of the executable.
 
-/// A BPF map whose values have 32 bits; `Key` is laid out as the map's definition says.
+/// A BPF map with 32-bit values. `Key` must match the layout in the map's definition.
 struct BPFMap<Key: BitwiseCopyable> {
   let descriptor: CInt
-  /// For errors.
+  /// Used in error messages.
   let name: String
 
-  /// Adds an entry, or replaces it; `call` says what is done, for the error.
+  /// Inserts or replaces an entry. `call` describes the operation for errors.
   func set(
     _ value: UInt32, for key: Key, _ call: @autoclosure () -> String
   ) throws(ProgramError) {
@@ -28,7 +27,7 @@ struct BPFMap<Key: BitwiseCopyable> {
     guard result >= 0 else { throw failure(call(), result) }
   }
 
-  /// Takes an entry out; that there is none is no error.
+  /// Removes an entry if it exists.
   func remove(_ key: Key, _ call: @autoclosure () -> String) throws(ProgramError) {
     let result = unsafe withUnsafeBytes(of: key) { key in
       unsafe cxdp_remove_entry(descriptor, key.baseAddress)
@@ -36,16 +35,16 @@ struct BPFMap<Key: BitwiseCopyable> {
     guard result >= 0 || result == -ENOENT else { throw failure(call(), result) }
   }
 
-  /// The keys of a map with room for `capacity`; `blank` is any key.
+  /// Lists the keys. `blank` is an arbitrary placeholder.
   ///
-  /// Some come twice if somebody else changes the map meanwhile.
+  /// Concurrent changes can cause duplicates.
   func keys(capacity: Int, blank: Key) throws(ProgramError) -> [Key] {
     var found: [Key] = []
     var key = blank
     var result = unsafe withUnsafeMutableBytes(of: &key) { key in
       unsafe cxdp_next_key(descriptor, nil, key.baseAddress)
     }
-    // Bounded, as the walk begins anew if somebody else takes the last key away meanwhile.
+    // Bounded, because iteration restarts if the current key is deleted concurrently.
     while result >= 0, found.count < 2 * capacity {
       found.append(key)
       var next = blank
@@ -60,7 +59,7 @@ struct BPFMap<Key: BitwiseCopyable> {
     return found
   }
 
-  /// The sum over all CPUs of the first entry of a map of counters.
+  /// Returns the first entry of a per-CPU counter map, summed over all CPUs.
   func sum() throws(ProgramError) -> UInt64 {
     var sum: UInt64 = 0
     let result = unsafe cxdp_sum_counter(descriptor, &sum)
@@ -68,7 +67,6 @@ struct BPFMap<Key: BitwiseCopyable> {
     return sum
   }
 
-  /// The error of a call; `result` is its negative errno.
   private func failure(_ call: String, _ result: CInt) -> ProgramError {
     guard result != -EPERM, result != -EACCES else {
       return .permission(call: "\(call) in the BPF map '\(name)'")
@@ -78,8 +76,7 @@ struct BPFMap<Key: BitwiseCopyable> {
 }
 
 extension ProgramKind {
-  /// Loads the embedded object of this kind; gives what the call returned, and descriptors, which
-  /// are the caller's.
+  /// Loads the embedded BPF object. Returns the result code and descriptors that the caller owns.
   func load(
     isMultiPiece: Bool, map: String, securityMap: String
   ) -> (result: CInt, loaded: cxdp_program) {
@@ -105,26 +102,26 @@ extension ProgramKind {
   }
 }
 
-/// Asks which program an interface has; its id is 0 if there is none.
+/// Queries an interface's XDP program. The ID is 0 if there is none.
 func queryProgram(of interfaceIndex: UInt32) -> (result: CInt, attached: cxdp_attached) {
   var attached = cxdp_attached()
   let result = unsafe cxdp_query_program(interfaceIndex, &attached)
   return (result, attached)
 }
 
-// MARK: Texts
+// MARK: Strings
 
-/// The name of a program, or nil and what the call returned.
+/// Returns a program's name, or nil and a negative errno.
 func programName(_ descriptor: CInt) -> (name: String?, result: CInt) {
   unsafe copyName { unsafe cxdp_copy_program_name(descriptor, $0) }
 }
 
-/// The name of an interface, or nil and what the call returned.
+/// Returns an interface's name, or nil and a negative errno.
 func interfaceName(_ index: UInt32) -> (name: String?, result: CInt) {
   unsafe copyName { unsafe cxdp_copy_interface_name(index, $0) }
 }
 
-/// Has C write a name of at most 15 characters.
+/// Provides a buffer in which a C function writes a name of up to 15 characters.
 private func copyName(
   _ write: (UnsafeMutablePointer<CChar>) -> CInt
 ) -> (name: String?, result: CInt) {
@@ -135,7 +132,7 @@ private func copyName(
   }
 }
 
-/// What libbpf and the kernel said about the call that just failed, on one line; may be empty.
+/// Returns the libbpf and kernel messages of the last failed call as one line, possibly empty.
 func lastWarnings() -> String {
   let lines = unsafe String(cString: cxdp_warnings()).split(separator: "\n")
   return lines.map { line in
@@ -145,7 +142,7 @@ func lastWarnings() -> String {
   }.joined(separator: "; ")
 }
 
-/// An errno as people read it: `EBUSY: Device or resource busy`, with what else is known.
+/// Formats an errno like `EBUSY: Device or resource busy`, with optional detail.
 struct ErrorText: CustomStringConvertible {
   let description: String
 
@@ -156,5 +153,4 @@ struct ErrorText: CustomStringConvertible {
   }
 }
 
-/// The text of an errno.
 public func errorText(_ number: CInt) -> String { unsafe String(cString: strerror(number)) }

@@ -1,28 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why a program could not be loaded or one of its maps not be changed.
+/// A failure to load an XDP program or update its maps.
 public enum ProgramError: Error, Equatable, Sendable {
-  /// The process may not do this; `call` says what was tried.
+  /// The process lacks the capabilities for `call`.
   case permission(call: String)
 
-  /// The kernel did not take the program; `detail` is what it or libbpf said, and may be empty.
+  /// The kernel rejected the program. `detail` is the kernel or libbpf message, if any.
   case loading(ProgramKind, errno: CInt, detail: String)
 
   /// A call on the map named `map` failed.
   case map(call: String, map: String, errno: CInt)
 
-  /// A program has entries for the queues below `count` only.
+  /// The socket map supports only queues below `count`.
   case queueOutOfRange(queue: UInt32, count: UInt32)
 
-  /// More overlay addresses than the program has room for; none was changed.
+  /// The addresses exceed the map's capacity. The map is unchanged.
   case tooManyOverlayAddresses(count: Int, capacity: Int)
 
-  /// More security associations than the program has room for; none was changed.
+  /// The associations exceed the map's capacity. The map is unchanged.
   case tooManySecurityAssociations(count: Int, capacity: Int)
 }
 
 extension ProgramError: CustomStringConvertible {
-  /// A sentence that says what failed and what to do.
   public var description: String {
     switch self {
     case .permission(let call):
@@ -45,34 +44,33 @@ extension ProgramError: CustomStringConvertible {
   }
 }
 
-/// Why a program could not be attached to an interface, or not be detached from it.
+/// A failure to attach or detach an XDP program.
 ///
-/// `interface` is the interface's name, or `#` and its index where it has none.
+/// `interface` is the interface's name, or `#` and its index if the name is unavailable.
 public enum AttachError: Error, Equatable, Sendable {
-  /// The process may not do this; `call` says what was tried.
+  /// The process lacks the capabilities for `call`.
   case permission(call: String, interface: String)
 
   /// No interface has this index in the network namespace of the calling thread.
   case noInterface(index: UInt32)
 
-  /// Another program is there, and was left alone; `name` is empty if it cannot be read.
+  /// Another program is attached and was left in place. `name` is empty if unreadable.
   ///
-  /// A program of ours that another living process holds by a link counts as another program.
+  /// This includes a Weft program that another process holds by a BPF link.
   case foreignProgram(interface: String, id: UInt32, name: String)
 
-  /// The kernel or the driver refused; `detail` is what they said, and may be empty.
+  /// The kernel or driver rejected the call. `detail` is its message, if any.
   case refused(call: String, interface: String, mode: AttachMode, errno: CInt, detail: String)
 }
 
 extension AttachError {
-  /// What a refusal says, for a sentence about it.
+  /// Formats the errno and detail of a `refused` error.
   public static func reason(_ errno: CInt, _ detail: String) -> String {
     ErrorText(errno, detail).description
   }
 }
 
 extension AttachError: CustomStringConvertible {
-  /// A sentence that says what failed and what to do.
   public var description: String {
     switch self {
     case .permission(let call, let interface):

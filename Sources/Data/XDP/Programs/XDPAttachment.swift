@@ -5,46 +5,43 @@ internal import Glibc
 
 /// How an interface runs an XDP program.
 public enum AttachMode: String, Sendable, BitwiseCopyable {
-  /// In the driver, before the kernel makes a packet of its own of the frame.
+  /// In the driver, before an skb is allocated.
   case native
 
-  /// In the kernel's common receive path, with any driver, at the price of a copy.
+  /// In the generic receive path. Works with any driver but costs a copy.
   case generic
 }
 
-/// How long an attached program stays.
+/// How long a program stays attached.
 public enum AttachmentLifetime: String, Sendable, BitwiseCopyable {
-  /// Until the attachment is detached or dropped, or the process dies: for the underlay.
+  /// Until detached, or until the attachment is destroyed or the process exits. Used for the
+  /// underlay.
   case withProcess
 
-  /// Until it is detached or the interface goes, also when the process dies: for ports.
+  /// Until detached or the interface is deleted, surviving the process. Used for access ports.
   case withDevice
 }
 
-/// A program on an interface.
+/// An XDP program attached to an interface.
 ///
-/// Dropping an attachment that lives with the process detaches the program; dropping one that lives
-/// with the device leaves it there, to be replaced by the next process. All calls are about the
-/// network namespace of the calling thread.
+/// Destroying a `withProcess` attachment detaches the program. A `withDevice` program stays for the
+/// next daemon to replace. All calls use the calling thread's network namespace.
 public struct XDPAttachment: ~Copyable, Sendable {
-  /// The interface's index.
   public let interfaceIndex: UInt32
 
-  /// The mode in which the program runs.
   public let mode: AttachMode
 
-  /// One sentence for the status page: which mode it is, and why.
+  /// Explains the choice of mode for status output.
   public let reason: String
 
-  /// How long the program stays.
   public let lifetime: AttachmentLifetime
 
   /// The kernel's id of the attached program, as `ip link` shows it.
   public let programIdentifier: UInt32
 
-  /// The link that holds the program, owned by this value; nil if it lives with the device.
+  /// The BPF link, owned by this value. Nil for a `withDevice` attachment.
   ///
-  /// A successor that receives a copy of it keeps the program attached without a gap.
+  /// A new daemon that receives a duplicate keeps the program attached without a gap.
   public let linkDescriptor: CInt?
 
   init(_ taken: AttachResult, lifetime: AttachmentLifetime, reason: String) {
@@ -60,9 +57,9 @@ public struct XDPAttachment: ~Copyable, Sendable {
     if let linkDescriptor { _ = close(linkDescriptor) }
   }
 
-  /// Detaches the program; that the program or the interface is gone already is no error.
+  /// Detaches the program. A missing program or interface is not an error.
   ///
-  /// A link is detached for everyone who holds a descriptor of it.
+  /// A BPF link is detached for all processes that hold it.
   public consuming func detach() throws(AttachError) {
     if let linkDescriptor {
       // A link whose interface is gone (ENOLINK) has nothing left to detach.
@@ -74,7 +71,7 @@ public struct XDPAttachment: ~Copyable, Sendable {
     try attached.detach(interfaceIndex)
   }
 
-  /// The mode in which an interface has a program of ours; nil if it has none, or another's.
+  /// Returns the mode of the Weft program on an interface, or nil if it has none.
   public static func ownMode(interfaceIndex: UInt32) throws(AttachError) -> AttachMode? {
     guard let attached = try InterfaceProgram.query(interfaceIndex), attached.isOwn else {
       return nil
@@ -82,10 +79,9 @@ public struct XDPAttachment: ~Copyable, Sendable {
     return attached.mode
   }
 
-  /// Removes a program of ours that an earlier process left on an interface.
+  /// Detaches a Weft program left by an earlier process and returns whether there was one.
   ///
-  /// Returns whether one was there. Programs of others stay; so does one of ours that a living
-  /// process holds by a link, which is an error.
+  /// Ignores foreign programs. Throws if a running process holds the program by a BPF link.
   public static func detachOwn(interfaceIndex: UInt32) throws(AttachError) -> Bool {
     guard let attached = try InterfaceProgram.query(interfaceIndex), attached.isOwn else {
       return false

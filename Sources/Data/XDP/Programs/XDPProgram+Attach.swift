@@ -4,7 +4,6 @@ internal import CXDP
 public import Forwarding
 internal import Glibc
 
-/// What the kernel answered when it took a program.
 struct AttachResult {
   let interfaceIndex: UInt32
   let mode: AttachMode
@@ -13,15 +12,14 @@ struct AttachResult {
 }
 
 extension XDPProgram {
-  /// Attaches the program to an interface of the calling thread's network namespace.
+  /// Attaches the program to an interface in the calling thread's network namespace.
   ///
-  /// With `.withProcess` any program that is there is foreign. With `.withDevice` a program of the
-  /// same kind that an earlier process left is replaced: in the same mode without a gap, in another
-  /// one after it was detached, as no interface runs both modes at once. A foreign program is never
-  /// touched.
+  /// `.withProcess` fails if any program is attached. `.withDevice` replaces a leftover Weft
+  /// program of the same kind: atomically in the same mode, and otherwise after detaching it, since
+  /// the modes cannot coexist. Foreign programs are never touched.
   ///
-  /// Some drivers reset the card when a program is attached in native mode. Whether a socket can be
-  /// zero-copy is decided when it is bound.
+  /// Some drivers reset the NIC on a native attach. Zero-copy is negotiated later, when a socket is
+  /// bound.
   public borrowing func attach(
     interfaceIndex: UInt32, requested: XDPMode, lifetime: AttachmentLifetime
   ) throws(AttachError) -> XDPAttachment {
@@ -70,7 +68,8 @@ extension XDPProgram {
       programIdentifier: cxdp_program_id(programDescriptor), linkDescriptor: link)
   }
 
-  /// The program of our kind to replace in this mode, or nil where the interface is free.
+  /// Returns the program to replace atomically, if any. Detaches one in the other mode, and throws
+  /// for a foreign one.
   private borrowing func predecessor(
     on interfaceIndex: UInt32, _ mode: AttachMode
   ) throws(AttachError) -> InterfaceProgram? {

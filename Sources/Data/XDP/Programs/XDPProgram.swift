@@ -4,13 +4,12 @@ internal import CPrograms
 internal import CXDP
 internal import Glibc
 
-/// An XDP program in the kernel, with its maps, and not yet on any interface.
+/// A loaded XDP program and its maps.
 ///
-/// Every interface needs one of its own, since the map of sockets is keyed by queue alone. The
-/// value owns their descriptors; an attachment keeps the program and its maps alive beyond it, and
-/// the value is what they can be changed with.
+/// Each interface needs its own instance, because the socket map is keyed only by queue. This value
+/// owns the descriptors. An attachment keeps the program alive after this value is destroyed, but
+/// the maps can then no longer be updated.
 public struct XDPProgram: ~Copyable, Sendable {
-  /// Which program it is.
   public let kind: ProgramKind
 
   /// The program's descriptor, owned by this value.
@@ -25,13 +24,13 @@ public struct XDPProgram: ~Copyable, Sendable {
   /// `security_associations` of the underlay; -1 for a port.
   let securityDescriptor: CInt
 
-  /// Queues of one interface that can have a socket.
+  /// The capacity of the socket map.
   public static var queueCount: UInt32 { UInt32(CPROGRAMS_QUEUE_COUNT) }
 
-  /// Loads the embedded object of this kind into the kernel.
+  /// Loads the embedded BPF object into the kernel.
   ///
-  /// - `isMultiPiece`: whether its sockets take frames in several pieces. Where they do not, the
-  ///   underlay's program leaves to the host what they would lose.
+  /// If `isMultiPiece` is false, the underlay program passes multi-buffer frames to the host stack,
+  /// because its sockets would drop them.
   public init(
     _ kind: ProgramKind, isMultiPiece: Bool = UMEM.isMultiPieceKnown
   ) throws(ProgramError) {
@@ -65,18 +64,16 @@ public struct XDPProgram: ~Copyable, Sendable {
     }
   }
 
-  /// The name of the map of security associations, which the underlay has besides.
   static let securityMapName = "security_associations"
 
   private var sockets: BPFMap<UInt32> {
     BPFMap(descriptor: socketsDescriptor, name: "sockets")
   }
 
-  /// Sends the frames of a receive queue to an AF_XDP socket, in place of an earlier one.
+  /// Redirects an RX queue to an AF_XDP socket, replacing any previous one.
   ///
-  /// The socket must have its RX ring and be bound to this queue of the interface that the program
-  /// is on: frames for a socket that is bound to something else are lost without a counter. A
-  /// socket that is closed leaves the map by itself.
+  /// The socket must have an RX ring and be bound to this queue and interface, or frames are
+  /// dropped silently. Closing a socket removes it from the map.
   public borrowing func setSocket(
     _ socketDescriptor: CInt, queue: UInt32
   ) throws(ProgramError) {
@@ -84,15 +81,15 @@ public struct XDPProgram: ~Copyable, Sendable {
     try sockets.set(UInt32(bitPattern: socketDescriptor), for: queue, "setting queue \(queue)")
   }
 
-  /// Takes the socket of a queue out; that there is none is no error.
+  /// Removes a queue's socket, if any.
   public borrowing func removeSocket(queue: UInt32) throws(ProgramError) {
     try requireQueue(queue)
     try sockets.remove(queue, "clearing queue \(queue)")
   }
 
-  /// Frames that this program of kind `.port` dropped since no socket was there, of all CPUs.
+  /// Returns the frames that this port program dropped for lack of a socket.
   ///
-  /// It begins at 0 with the program: read it before a program is replaced.
+  /// The counter belongs to the program, so read it before replacing the program.
   public borrowing func missedCount() throws(ProgramError) -> UInt64 {
     precondition(kind == .port, "only a port drops frames that have no socket to go to")
     return try BPFMap<UInt32>(descriptor: mapDescriptor, name: XDPProgram.mapName(.port)).sum()

@@ -3,10 +3,10 @@
 internal import Forwarding
 internal import Synchronization
 
-/// A port whose frames leave by packet sockets, GSO packets too, with a queue for each worker.
+/// A port that transmits frames and GSO packets through AF_PACKET sockets, one queue per worker.
 ///
-/// They come by the punt path, where a program of tc has sent them, or, if it is the uplink of a
-/// VLAN, by sockets of its own.
+/// Frames are received through the punt path, to which a tc program redirects them. Only a VLAN
+/// uplink receives on sockets of its own.
 final class AFPacketDevice: PortDevice {
   let port: OpenPort
 
@@ -30,7 +30,7 @@ final class AFPacketDevice: PortDevice {
   }
 }
 
-/// One worker's part of such a port.
+/// Owns one worker's queue of an AF_PACKET port.
 final class AFPacketQueueOwner: QueueOwner {
   let capabilities: QueueCapabilities
   private let sockets: PacketSockets
@@ -38,8 +38,8 @@ final class AFPacketQueueOwner: QueueOwner {
 
   init(_ request: PortRequest, _ sockets: PacketSockets, joinsUDP: Bool) {
     let (isUplink, isUnderlay) = (request.vlanRole == .uplink, request.kind == .underlay)
-    // By the other lane's socket: none sees a frame of its own again, as a container that bridges
-    // would bring it back.
+    // Use the other lane's socket: a socket never receives its own frames, but a bridging container
+    // may send them back.
     let exit = PacketTransmitter.Egress(
       descriptor: sockets.descriptors[isUnderlay ? 1 : 0],
       interface: Int32(clamping: request.interfaceIndex), isUnderlay: isUnderlay,
@@ -52,7 +52,7 @@ final class AFPacketQueueOwner: QueueOwner {
 
   var driver: QueueDriver { .afPacket(memory.handle) }
 
-  /// What an uplink's socket had no room for; the punt path's losses are no single port's.
+  /// Receive buffer overflows of an uplink. Punt path drops cannot be attributed to a port.
   var kernelDrops: KernelDrops {
     var drops = KernelDrops()
     if capabilities.receives { drops.receiveDropped = sockets.droppedCount(of: 0) }

@@ -4,13 +4,13 @@ internal import CLinux
 public import Forwarding
 internal import Synchronization
 
-/// The engine's record of the punt path.
+/// The sockets and state of the path by which tc programs pass frames to the workers.
 struct OpenPuntPath: Sendable {
-  /// By worker.
+  /// Indexed by worker.
   var sockets: [PacketSockets] = []
-  /// Whether the kernel takes GSO packets of UDP.
+  /// Whether the kernel supports UDP GSO on packet sockets.
   var takesUDP: Bool = false
-  /// By lane: what sockets dropped that were replaced.
+  /// Drops accumulated by replaced sockets, indexed by lane.
   var droppedBefore: [UInt64] = [0, 0]
 
   func droppedCount(of lane: Int) -> UInt64 {
@@ -18,12 +18,12 @@ struct OpenPuntPath: Sendable {
   }
 }
 
-/// The punt path: one interface by which the frames of all ports with packet sockets come.
+/// The punt path is a single interface that delivers the frames of all AF_PACKET ports.
 extension Engine {
-  /// Has the workers read what is sent out of an interface with the mark of a port, instead of what
-  /// they read before; returns whether that may be GSO packets of UDP.
+  /// Switches the workers to reading punted frames from `interface`. Returns whether UDP GSO is
+  /// supported.
   ///
-  /// `backlogs` is the memory of the `PuntBacklogs`, and the same in each call.
+  /// `backlogs` backs the `PuntBacklogs` and must be the same in every call.
   public func openPuntPath(
     at interface: Int32, underlay: PortIndex, backlogs: WordMemory
   ) throws(EngineFailure) -> Bool {
@@ -54,14 +54,13 @@ extension Engine {
     return open.takesUDP
   }
 
-  /// Frames and GSO packets of the underlay, or of all stations, for which the punt path had no
-  /// room.
+  /// Returns the punt socket overflows of the underlay, or of all access ports together.
   public func puntPathDrops(of kind: PortKind) -> UInt64 {
     puntPath.withLock { $0.droppedCount(of: kind == .underlay ? 0 : 1) }
   }
 
-  /// Each ends one socket at the punt path, from any thread; its worker finds nothing there any
-  /// more.
+  /// One thread-safe closure per punt socket that closes it. The worker's reads then return
+  /// nothing.
   public var puntPathClosers: [@Sendable () -> Void] {
     puntPath.withLock { $0.sockets }.flatMap { sockets in
       sockets.descriptors.indices.map { lane in

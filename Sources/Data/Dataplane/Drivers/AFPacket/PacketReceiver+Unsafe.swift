@@ -4,37 +4,37 @@ internal import CLinux
 internal import Forwarding
 internal import Wire
 
-/// What one packet socket received, and how it becomes frames that the stages know.
+/// Reads an AF_PACKET socket and converts its messages into frames.
 ///
-/// A message is a frame of any port, with the port's mark beside it. It may lack its checksum,
-/// which is finished while it is copied into chunks, or be a GSO packet. That stays whole if all of
-/// its segments would be judged alike, and its data stay in the buffer; otherwise it is cut here.
+/// A message's skb mark identifies its port. Partial checksums are completed during the copy into
+/// chunks. A GSO packet is kept whole, with its payload in the receive buffer, if all its segments
+/// would get the same verdict; otherwise it is segmented here.
 ///
-/// Proof of safety: `buffers` has `messageCountMax` times `stride` bytes, and the headroom of
-/// `BorrowedBuffer` before them, and `messages` as many entries, as long as this value lives; the
-/// kernel tells at most what a buffer holds. All else goes through spans.
+/// Proof of safety: for the lifetime of this value, `buffers` holds `messageCountMax * stride`
+/// bytes preceded by `BorrowedBuffer.headroom`, and `messages` holds `messageCountMax` entries.
+/// Reported lengths are capped at the buffer size. All other access uses spans.
 @safe
 struct PacketReceiver: ~Copyable {
   private static var messageCountMax: Int { 32 }
-  /// Messages of one call after large ones, so that they are still in the cache when they are cut.
+  /// Messages per read after a GSO packet; small, so that they are still cached when segmented.
   private static var largeCountMax: Int { 4 }
-  /// Room for the longest frame; no multiple of a page, so that buffers share no sets of the cache.
+  /// Fits the largest packet. Not a multiple of the page size, to avoid cache set conflicts.
   private static var stride: Int { (1 << 16) &+ 192 }
-  /// Looks that found nothing, after which only every fourth breath looks.
+  /// Consecutive empty reads after which the socket is polled only every fourth iteration.
   private static var emptyReadsMax: UInt32 { 16 }
 
   let descriptor: CInt
-  /// Whether its frames are the underlay's, whose checksums of UDP no stage reads.
+  /// Whether this is the underlay's socket, whose UDP checksums no stage verifies.
   private let isUnderlay: Bool
-  /// Where it tells how far it is, if it is at the punt path.
+  /// Publishes read progress to the tc programs. Nil unless this is a punt socket.
   private let backlogs: PuntBacklogs?
   private let buffers: UnsafeMutablePointer<UInt8>
   private let messages: UnsafeMutablePointer<clinux_received_segment>
   private var messageCount: Int = 0
-  /// The message that is next, and its segment.
+  /// Indices of the next message and of its next segment.
   private var message: Int = 0
   private var segment: Int = 0
-  /// Messages that `recordSent` has seen, and the last one's mark until that is told; else 0.
+  /// The number of messages passed to `recordSent`, and the last unpublished mark (0 if none).
   private var sentCount: Int = 0
   private var sentMark: UInt32 = 0
   private var wasLarge: Bool = false
@@ -55,10 +55,10 @@ struct PacketReceiver: ~Copyable {
     unsafe messages.deallocate()
   }
 
-  /// Asks the socket for more, if all was drawn.
+  /// Reads the socket once all buffered messages are consumed.
   ///
-  /// While other ports keep the worker busy a silent socket is asked more seldom yet: a call costs
-  /// as much as ten of their frames. Due once in a breath, so that all that was drawn has left.
+  /// An idle socket is polled even less often while the worker is busy, because a system call costs
+  /// as much as ten frames. Call once per iteration, so that consumed frames have been sent.
   mutating func refill(isWorkerBusy: Bool = false) {
     while sentCount < message {
       recordSent(before: unsafe messages[sentCount].mark)
@@ -77,27 +77,26 @@ struct PacketReceiver: ~Copyable {
     sentCount = 0
   }
 
-  /// Tells a mark once another one or none follows: segments of a packet that the kernel has cut
-  /// all have the same.
+  /// Publishes a mark only once it changes, because all segments of a kernel-segmented packet share
+  /// one mark.
   private mutating func recordSent(before mark: UInt32) {
     guard mark != sentMark else { return }
-    // The underlay's encrypted packets have no position, and nothing waits for them.
+    // Encrypted underlay packets carry no backlog position, and nothing waits for them.
     if sentMark >> 12 != 0 { backlogs?.recordSent(sentMark) }
     sentMark = mark
   }
 
-  /// Has the next `refill` look.
+  /// Forces the next `refill` to read the socket.
   mutating func wake() { emptyReads = 0 }
 
-  /// Whether all was drawn that the socket gave.
   var isEmpty: Bool { message == messageCount }
 
-  /// The port of the next frame; nil if there is none.
+  /// The ingress port of the next buffered frame, if any.
   var nextPort: PortIndex? {
     message < messageCount ? PortIndex(mark: unsafe messages[message].mark) : nil
   }
 
-  /// Fills the batch with the next frames, as long as they are of one port; returns their bytes.
+  /// Fills the batch with consecutive frames of one port. Returns their byte count.
   mutating func draw(
     into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
   ) -> UInt64 {
@@ -116,7 +115,8 @@ struct PacketReceiver: ~Copyable {
     return bytes
   }
 
-  /// Draws a message with its `virtio_net_hdr`; false if some of it is left for the next batch.
+  /// Adds a message to the batch according to its `virtio_net_hdr`. Returns false if part of it is
+  /// left for the next batch.
   mutating func draw(
     _ buffer: BorrowedBuffer, _ header: clinux_offloads, _ batch: inout Batch,
     _ memory: inout FrameMemory, _ losses: LossCounter
@@ -128,7 +128,7 @@ struct PacketReceiver: ~Copyable {
     }
     wasLarge = true
     let plain = SegmentLayout(plain: bytes)
-    // What a NIC has joined comes with its checksums verified, and without their place.
+    // Packets coalesced by a NIC have verified checksums and no checksum offset.
     let layout =
       header.flags & 1 == 0
       ? plain
@@ -140,7 +140,7 @@ struct PacketReceiver: ~Copyable {
       losses.add(1, .piecesMissing)
       return true
     }
-    // Behind other headers than the stages read, each segment could be something else to them.
+    // With headers that the stages do not parse, the segments could get different verdicts.
     guard layout.isUDP || !isUnderlay, layout == plain, offload.mayStayWhole else {
       return cut(bytes, offload, &batch, &memory, losses)
     }
@@ -149,7 +149,7 @@ struct PacketReceiver: ~Copyable {
       losses.add(offload.segmentCount, .noFrameForCopy)
       return true
     }
-    // The stages read whole words, also behind the headers.
+    // The stages load whole words, possibly past the headers.
     memory.scatter(bytes.extracting(first: layout.headerLength &+ 64), into: packet, at: 0)
     offload.borrowed = BorrowedPayload(
       buffer: buffer, start: layout.headerLength, stride: offload.segmentSize)
@@ -158,7 +158,7 @@ struct PacketReceiver: ~Copyable {
     return true
   }
 
-  /// Draws a frame that stands for itself.
+  /// Copies a non-GSO frame into the batch and completes its checksum.
   private static func receiveFrame(
     _ bytes: Span<UInt8>, _ header: clinux_offloads, _ batch: inout Batch,
     _ memory: inout FrameMemory, _ losses: LossCounter
@@ -178,7 +178,7 @@ struct PacketReceiver: ~Copyable {
     head.store(finishedChecksum(of: longSum(bytes.extracting(droppingFirst: start))), at: place)
   }
 
-  /// Draws the segments of a GSO packet; false if the batch is full before its end.
+  /// Segments a GSO packet into the batch. Returns false if the batch fills up first.
   private mutating func cut(
     _ bytes: Span<UInt8>, _ offload: GSOMetadata, _ batch: inout Batch, _ memory: inout FrameMemory,
     _ losses: LossCounter

@@ -5,24 +5,23 @@ internal import Forwarding
 internal import Glibc
 internal import Wire
 
-/// One worker's two sockets at the punt path, as their owner sees them.
+/// Owns one worker's two punt sockets, or its single socket on a VLAN's parent interface.
 ///
-/// The underlay has one of its own, so that no flood of a container keeps heartbeats out. The
-/// uplink of a VLAN has such an object, too, with one socket at its parent.
+/// The underlay has a separate socket so that container traffic cannot starve heartbeats.
 ///
 /// Proof of safety: `inboxes` and `outbox` live as long as this object, which the engine and each
-/// `AFPacketQueueOwner` hold until the worker has ended. Only the worker touches what they point
-/// to. The descriptors keep their numbers for as long.
+/// `AFPacketQueueOwner` retain until the worker exits. Only the worker dereferences them. The
+/// descriptor numbers stay valid equally long.
 @safe
 final class PacketSockets: @unchecked Sendable {
-  /// Of the underlay, and of all stations.
+  /// On the punt path: the underlay's socket, then the socket shared by all access ports.
   let descriptors: [CInt]
   fileprivate let inboxes: UnsafeMutablePointer<PacketReceiver>
   fileprivate let outbox: UnsafeMutablePointer<PacketTransmitter>
-  /// Kept for the inboxes.
+  /// Retained because the receivers point into it.
   private let backlogs: WordMemory?
 
-  /// Takes sockets over; those at the punt path have the memory of its `PuntBacklogs`.
+  /// Takes ownership of the sockets. Punt sockets also need the memory of the `PuntBacklogs`.
   init(_ descriptors: [CInt], backlogs: WordMemory? = nil) {
     self.descriptors = descriptors
     self.backlogs = backlogs
@@ -44,7 +43,7 @@ final class PacketSockets: @unchecked Sendable {
     for descriptor in descriptors { close(descriptor) }
   }
 
-  /// Opens the sockets of so many workers; all of them or none.
+  /// Opens the punt sockets of every worker. On failure none stays open.
   static func open(
     at interface: Int32, underlay: PortIndex, workerCount: Int
   ) throws(EngineFailure) -> [[CInt]] {
@@ -66,7 +65,7 @@ final class PacketSockets: @unchecked Sendable {
     return opened
   }
 
-  /// Opens the sockets of an uplink, by worker; all of them or none.
+  /// Opens one VLAN uplink socket per worker. On failure none stays open.
   static func open(uplink: PortRequest, workerCount: Int) throws(EngineFailure) -> [PacketSockets] {
     let interface = Int32(clamping: uplink.interfaceIndex)
     var (opened, group): ([PacketSockets], CInt) = ([], -1)
@@ -81,24 +80,22 @@ final class PacketSockets: @unchecked Sendable {
     return opened
   }
 
-  /// What is said if the kernel refuses something with this errno.
   static func failure(_ number: CInt) -> EngineFailure {
     EngineFailure(
       "cannot open a packet socket: \(unsafe String(cString: strerror(number))); it needs "
         + "CAP_NET_RAW, CAP_NET_ADMIN and AF_PACKET")
   }
 
-  /// The worker's side.
   var reader: PuntReader { unsafe PuntReader(inboxes: inboxes) }
 
-  /// Messages for which a socket had no room.
+  /// Returns the number of messages dropped because the socket's receive buffer was full.
   func droppedCount(of lane: Int) -> UInt64 {
     var count: UInt32 = 0
     return unsafe clinux_dropped_datagrams(descriptors[lane], &count) == 0 ? UInt64(count) : 0
   }
 }
 
-/// The sockets at the punt path as their worker reads them; each is a lane.
+/// A worker's unowned handle to its punt sockets. A lane is the index of a socket.
 @safe
 struct PuntReader: BitwiseCopyable {
   fileprivate let inboxes: UnsafeMutablePointer<PacketReceiver>
@@ -117,20 +114,20 @@ struct PuntReader: BitwiseCopyable {
   }
 }
 
-/// A worker's queue of a port with packet sockets.
+/// A worker's queue of an AF_PACKET port.
 ///
-/// Only an uplink receives here; frames of all others come by the punt path.
+/// Only VLAN uplinks receive here; other ports receive through the punt path.
 @safe
 struct AFPacketQueue: ~Copyable, WorkerQueue {
   private var waiting = FrameQueue()
-  /// What was done since the last flush.
+  /// System calls and drops since the last flush.
   private var done = FlushResult()
   private let exit: PacketTransmitter.Egress
   private let outbox: UnsafeMutablePointer<PacketTransmitter>
-  /// An uplink's own.
+  /// Nil unless the port is a VLAN uplink.
   private let inbox: UnsafeMutablePointer<PacketReceiver>?
 
-  /// A queue that `sockets` outlives.
+  /// `sockets` must outlive the queue.
   init(_ sockets: PacketSockets, exit: PacketTransmitter.Egress, receives: Bool) {
     self.exit = exit
     unsafe outbox = sockets.outbox
@@ -158,15 +155,16 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
     waiting.append(frame)
   }
 
-  /// Sends a GSO packet at once, after the frames that wait.
+  /// Sends the queued frames and then a GSO packet, without waiting for a flush.
   mutating func transmit(_ packet: Frame, as offload: GSOMetadata, memory: inout FrameMemory) {
-    // Read first: with the thread sanitizer, the compiler takes it for an access to all of `self`.
+    // Copy first: under the thread sanitizer the compiler treats this as an access to all of
+    // `self`.
     let (outbox, exit) = unsafe (self.outbox, self.exit)
     unsafe outbox.pointee.send(&waiting, by: exit, memory: &memory, &done)
     guard offload.layout.isUDP, !exit.joinsUDP else {
       return unsafe outbox.pointee.send(packet, as: offload, by: exit, memory: &memory, &done)
     }
-    // Before Linux 6.2; the queue is empty, and has room for all segments.
+    // No UDP GSO before Linux 6.2. The queue is empty, so all segments fit.
     let lost = waiting.append(segmentsOf: packet, offload, memory: &memory)
     done.droppedCount &+= lost
   }

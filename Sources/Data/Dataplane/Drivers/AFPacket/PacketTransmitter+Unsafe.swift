@@ -5,24 +5,23 @@ internal import Glibc
 internal import Wire
 internal import XDP
 
-/// Sends frames out of an interface, with those in a row joined to GSO packets (GRO).
+/// Transmits on an AF_PACKET socket, coalescing consecutive frames into GSO packets (GRO).
 ///
-/// Nothing is copied here: a message's vectors point into the chunks, or to lent data.
+/// Nothing is copied: the iovecs point into chunks or borrowed buffers.
 ///
-/// Proof of safety: frames are this worker's and lie in its memory. `gather` begins
-/// a message only while there is room for it and for the most vectors that one can have. A tag
-/// takes four bytes of the headroom that every frame has for outer headers.
+/// Proof of safety: the frames belong to this worker and lie in its memory. `gather` starts a
+/// message only if there is space for it and for its maximum number of iovecs. A VLAN tag uses four
+/// bytes of the headroom that every frame reserves for outer headers.
 @safe
 struct PacketTransmitter: ~Copyable {
-  /// Where frames go.
   struct Egress: BitwiseCopyable {
-    /// A socket of `clinux_open_segments`.
+    /// A socket opened by `clinux_open_segments`.
     let descriptor: CInt
     let interface: Int32
     let isUnderlay: Bool
-    /// Whether the kernel takes GSO packets of UDP.
+    /// Whether the kernel supports UDP GSO on packet sockets.
     let joinsUDP: Bool
-    /// The VLAN whose tag frames get; 0 for none.
+    /// The VLAN ID to insert, or 0 for untagged frames.
     let tag: UInt16
   }
 
@@ -43,7 +42,7 @@ struct PacketTransmitter: ~Copyable {
     unsafe messages.deallocate()
   }
 
-  /// Empties the queue and frees its chunks; adds to `flush` what that took.
+  /// Sends all queued frames and frees their chunks. Adds system calls and drops to `flush`.
   mutating func send(
     _ queue: inout FrameQueue, by exit: Egress, memory: inout FrameMemory,
     _ flush: inout FlushResult
@@ -97,7 +96,7 @@ struct PacketTransmitter: ~Copyable {
     (vectorCount, messageCount) = (0, 0)
   }
 
-  /// Makes the messages of one call; returns how many frames are in them.
+  /// Builds the messages for one system call. Returns the number of frames they contain.
   private mutating func gather(
     _ queue: borrowing FrameQueue, _ exit: Egress, _ memory: inout FrameMemory
   ) -> Int {
@@ -127,7 +126,7 @@ struct PacketTransmitter: ~Copyable {
     return place
   }
 
-  /// Begins a message with all pieces of a frame.
+  /// Starts a message with one iovec for each buffer of the frame.
   private mutating func begin(
     _ frame: Frame, _ memory: borrowing FrameMemory
   ) -> clinux_sent_segment {
@@ -150,7 +149,7 @@ struct PacketTransmitter: ~Copyable {
     messageCount &+= 1
   }
 
-  /// Puts a tag behind the addresses of a message's first piece (IEEE 802.1Q, clause 9).
+  /// Inserts a VLAN tag after the MAC addresses (IEEE 802.1Q, clause 9).
   private mutating func push(
     _ tag: UInt16, into first: Frame, _ message: inout clinux_sent_segment,
     _ memory: inout FrameMemory
@@ -174,16 +173,16 @@ struct PacketTransmitter: ~Copyable {
     vectorCount &+= 1
   }
 
-  /// The frames from a place on that go as one; nil if the first goes alone.
+  /// Returns the frames from `start` that can be coalesced, or nil if the first must be sent alone.
   private static func run(
     _ queue: borrowing FrameQueue, from start: Int, _ exit: Egress, _ memory: borrowing FrameMemory
   ) -> CoalescedSegments? {
-    // Outer headers are our own.
+    // Outer headers were generated locally and need no verification.
     guard
       let run = queue.run(from: start, joinsUDP: exit.joinsUDP, isChecked: !exit.isUnderlay, memory)
     else { return nil }
-    // An XDP program in generic mode at the other end of a veth would take a short GSO packet for
-    // one datagram; long ones it leaves to sockets, which cut them.
+    // A generic XDP program on the veth peer would mistake a short GSO packet for one datagram. It
+    // passes long ones to the sockets, which segment them.
     return exit.isUnderlay && (run.count &- 1) &* run.size <= UMEM.frameLengthMax ? nil : run
   }
 

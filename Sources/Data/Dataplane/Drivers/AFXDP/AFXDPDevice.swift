@@ -14,15 +14,15 @@ final class AFXDPDevice: PortDevice {
   private let queues: QueueCounts
   private let zeroCopy: Mutex<ZeroCopy> = Mutex(ZeroCopy())
 
-  /// What came of asking an underlay's queues for zero-copy; some may have it and others not.
+  /// The outcome of requesting zero-copy mode, which may differ between the underlay's queues.
   private struct ZeroCopy {
     var interface: ZeroCopyInterface?
-    /// Of the first queue that copies.
+    /// Why the first copy-mode queue fell back.
     var refusal: CopyModeReason?
   }
 
-  /// If any step fails nothing is left behind, but for a station's program: it drops all frames, so
-  /// that the host does not take them, until the port is opened again or its interface deleted.
+  /// On failure everything is undone except an access port's XDP program. That program drops all
+  /// frames, keeping them from the host stack until the port is reopened or its interface deleted.
   init(_ port: OpenPort, engine: Engine) throws(EngineFailure) {
     var request = port.request
     try engine.requireChunks(for: request)
@@ -46,7 +46,8 @@ final class AFXDPDevice: PortDevice {
     }
   }
 
-  /// Loads a port's program; an underlay's knows before it is attached which packets are for us.
+  /// Loads the port's XDP program. For the underlay, also fills the maps that select overlay
+  /// traffic.
   private static func loadProgram(
     for request: PortRequest, _ engine: Engine
   ) throws(ProgramError) -> XDPProgram {
@@ -124,7 +125,7 @@ final class AFXDPDevice: PortDevice {
     }
   }
 
-  /// The interface, which is set up when its first zero-copy socket is there.
+  /// Returns the interface's zero-copy state, configuring the interface on first use.
   private func recordZeroCopy(of request: PortRequest, _ engine: Engine) -> ZeroCopyInterface {
     zeroCopy.withLock { found in
       let interface: ZeroCopyInterface =
@@ -134,11 +135,11 @@ final class AFXDPDevice: PortDevice {
     }
   }
 
-  /// Opens the socket of one queue: without copying where the underlay's driver can, otherwise as
-  /// one of the worker's copying sockets.
+  /// Opens a queue's socket: in zero-copy mode if the underlay's driver supports it, otherwise in
+  /// copy mode on the worker's shared UMEM.
   ///
-  /// A zero-copy socket needs a registration of the frames of its own, because the first socket of
-  /// a registration fixes the mode of all others.
+  /// A zero-copy socket needs its own UMEM registration, because the first socket of a UMEM fixes
+  /// the mode of all others.
   private func bind(
     _ queue: UInt32, of request: PortRequest, on host: WorkerHandle, _ engine: Engine
   ) throws -> XDPSocket {
@@ -163,20 +164,19 @@ final class AFXDPDevice: PortDevice {
     do {
       return try Self.bind(options, umem: try host.umem(), timeout)
     } catch let error as XDPError where error.number == EBADF {
-      // The registration's first socket lost its interface, and nobody can share it any more.
+      // The UMEM's first socket lost its interface, so the UMEM can no longer be shared.
       return try Self.bind(options, umem: try host.renewedUMEM(), timeout)
     }
   }
 
-  /// Whether a zero-copy socket asks for frames in several pieces, in the order to try: some
-  /// drivers have only those in one, which will do if none of the port's frames is longer.
+  /// Returns the multi-buffer settings to try, in order. Some drivers support zero-copy only
+  /// without multi-buffer, which suffices if the port's frames fit one chunk.
   private static func zeroCopyChoices(_ request: PortRequest, _ engine: Engine) -> [Bool] {
     guard engine.frameLengthMax > UMEM.frameLengthMax else { return [false] }
     return request.frameLengthMax > UMEM.frameLengthMax ? [true] : [true, false]
   }
 
-  /// Binds, and waits for a queue whose last socket was closed only just now: the kernel frees it a
-  /// moment later.
+  /// Binds a socket, retrying on EBUSY: the kernel releases a closed socket's queue asynchronously.
   private static func bind(
     _ options: XDPSocket.Options, umem: UMEM, _ timeoutMilliseconds: Int
   ) throws(XDPError) -> XDPSocket {
@@ -192,7 +192,6 @@ final class AFXDPDevice: PortDevice {
   }
 }
 
-/// One AF_XDP socket of a port.
 final class AFXDPQueueOwner: QueueOwner {
   let socket: XDPSocket
   let capabilities: QueueCapabilities
@@ -219,15 +218,16 @@ final class AFXDPQueueOwner: QueueOwner {
 }
 
 extension PortRequest {
-  /// Its queues that both receive and send; at least one, as every interface can send by the first.
+  /// The number of queues that both receive and transmit. At least 1, since queue 0 can always
+  /// send.
   var sendingQueueCount: Int { max(1, min(queues.transmit, queues.receive)) }
 
-  /// How long a queue is waited for that another socket has, which the kernel may be freeing.
+  /// How long to retry binding to a queue that another socket still holds.
   var busyTimeoutMilliseconds: Int { isRetry ? 200 : 2000 }
 }
 
 extension UnderlaySocketAddress {
-  /// As the underlay's program knows it.
+  /// The key of this address in the underlay program's BPF map.
   fileprivate var key: SocketAddress {
     SocketAddress(IPv4Address(bits: address.digest), port: port)
   }

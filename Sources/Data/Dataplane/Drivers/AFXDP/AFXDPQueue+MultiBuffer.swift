@@ -4,15 +4,15 @@ internal import Forwarding
 internal import Tables
 internal import XDP
 
-/// Frames in several pieces on the rings: as many descriptors in a row, of which all but the last
-/// say that the frame goes on.
+/// AF_XDP multi-buffer support: a frame spans consecutive descriptors, all but the last marked as
+/// continued.
 extension AFXDPQueue {
   // MARK: Receiving
 
-  /// Draws a batch of which some frames are in several pieces; returns how many bytes.
+  /// Receives a batch that contains multi-buffer frames. Returns its byte count.
   ///
-  /// A frame whose last piece is not among the `ready` descriptors stays on the ring: what was
-  /// looked at is bounded, and the rest comes first with the next breath.
+  /// A frame that does not end within the `ready` descriptors stays on the ring until the next
+  /// iteration.
   @inline(never)
   mutating func receiveChains(
     _ ready: UInt32, into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
@@ -44,7 +44,8 @@ extension AFXDPQueue {
     return bytes
   }
 
-  /// The place behind the last piece of the frame that begins at `place`; nil if it is not there.
+  /// Returns the index after the last descriptor of the frame at `place`, or nil if it is
+  /// incomplete.
   private static func frameEnd(
     _ descriptors: RingEntries<XDPDescriptor>, from place: Int, to end: Int
   ) -> Int? {
@@ -57,12 +58,12 @@ extension AFXDPQueue {
     return nil
   }
 
-  /// Whether so many pieces without a last one are no beginning of a frame any more.
+  /// Returns whether `count` continued descriptors are too many for a valid frame.
   private func isEndless(_ count: Int) -> Bool {
     count > Frame.pieceCountMax || count == Int(rings.receive.capacity)
   }
 
-  /// Gives what is left of an endless frame back; returns the place behind it.
+  /// Frees the remaining buffers of an oversized frame. Returns the index after them.
   private mutating func skipRest(
     _ descriptors: RingEntries<XDPDescriptor>, to end: Int, memory: inout FrameMemory
   ) -> Int {
@@ -73,7 +74,7 @@ extension AFXDPQueue {
     return next ?? end
   }
 
-  /// Makes the chunks of these descriptors free, but for those that leave the memory.
+  /// Frees the descriptors' chunks, skipping out-of-bounds descriptors.
   private func giveBack(
     _ descriptors: RingEntries<XDPDescriptor>, _ places: Range<Int>, memory: inout FrameMemory
   ) {
@@ -84,7 +85,7 @@ extension AFXDPQueue {
     }
   }
 
-  /// The frame that is made up of these pieces; nil, and its chunks are free, if there is none.
+  /// Assembles a frame from descriptors. On failure frees their chunks and returns nil.
   private mutating func join(
     _ descriptors: RingEntries<XDPDescriptor>, _ places: Range<Int>, memory: inout FrameMemory
   ) -> Frame? {
@@ -110,8 +111,8 @@ extension AFXDPQueue {
     return frame
   }
 
-  /// Whether the pieces are those of a chain: all but the last end with their chunks, and all but
-  /// the first begin behind the headroom.
+  /// Returns whether the buffers can be chained in place: all but the last end at a chunk boundary,
+  /// and all but the first start right after the headroom.
   private static func fillTheirChunks(
     _ descriptors: RingEntries<XDPDescriptor>, _ places: Range<Int>, memory: borrowing FrameMemory
   ) -> Bool {
@@ -129,8 +130,8 @@ extension AFXDPQueue {
     return true
   }
 
-  /// A copy of a frame whose pieces are cut in another way; nil if a piece leaves the memory, no
-  /// frame is as long, or chunks are short.
+  /// Copies buffers that cannot be chained in place into a new frame. Returns nil if one is out of
+  /// bounds, the frame is too long, or chunks run out.
   private func gather(
     _ descriptors: RingEntries<XDPDescriptor>, _ places: Range<Int>, memory: inout FrameMemory
   ) -> Frame? {
@@ -154,8 +155,7 @@ extension AFXDPQueue {
 
   // MARK: Sending
 
-  /// Puts all pieces of a frame, which may be one only, on the TX ring; false if there is no room
-  /// for them.
+  /// Puts all buffers of a frame on the TX ring. Returns false if they do not fit.
   @inline(never)
   mutating func sendLong(_ frame: Frame, memory: inout FrameMemory) -> Bool {
     guard isMultiPiece || !frame.isChained else {
@@ -178,7 +178,7 @@ extension AFXDPQueue {
     return true
   }
 
-  /// Sends a chain that fits one chunk, once it is moved, through a port that knows no others.
+  /// Copies a chained frame into one chunk and sends it, for sockets without multi-buffer support.
   private mutating func sendInOnePiece(
     _ frame: Frame, memory: inout FrameMemory
   ) -> Bool {

@@ -8,49 +8,47 @@ internal import XDP
 
 /// The four rings of one AF_XDP socket.
 ///
-/// Frames stay in the worker's chunks: the kernel receives into those on the fill ring, and gives
-/// those that it has sent back by the completion ring.
+/// Frames stay in the worker's chunks. The kernel receives into chunks from the fill ring and
+/// returns transmitted chunks on the completion ring.
 struct AFXDPQueue: ~Copyable, WorkerQueue {
   // Hot: touched for every batch.
   var rings: SocketRings
-  /// Frames on the TX ring that were not published yet.
+  /// TX descriptors written but not yet published.
   var unpublished: Int = 0
-  /// Frames the kernel has for sending and has not completed; one more if it has a `waker`.
+  /// TX descriptors awaiting completion, plus one if there is a `waker`.
   var inFlight: Int = 0
-  /// Chunks wanted on the fill ring; follows what bursts take from it.
+  /// The desired number of chunks on the fill ring. Adapts to the burst size.
   private(set) var fillTarget: UInt32
-  /// The most that was missing on the fill ring since the last `lowerFillTarget`.
+  /// The largest fill ring deficit since the last `lowerFillTarget`.
   private var drainedMost: UInt32 = 0
-  /// Full batches since the RX ring was last found without one.
+  /// Consecutive full batches read from the RX ring.
   private var fullBatches: UInt32 = 0
-  /// Not 0 while the rest of a frame that has too many pieces is still to come.
+  /// Nonzero while the remaining descriptors of an oversized frame are being discarded.
   var skippedOptions: UInt32 = 0
-  /// The kernel stopped before the TX ring was empty; always if it has a `waker`.
+  /// Whether the TX ring needs another wakeup call. Always true if there is a `waker`.
   private var owesWakeup: Bool = false
-  /// Whether the kernel takes frames in several pieces.
+  /// Whether the socket supports multi-buffer frames.
   let isMultiPiece: Bool
   private(set) var slot: UInt16 = 0
-  /// The socket; negative if the rings' other halves are in this process (`MemoryPort`).
+  /// The socket, or a negative value if the kernel side is simulated (`MemoryPort`).
   private let descriptor: CInt
 
   // Cold.
-  /// The fill target before an overload lowered it; 0 if none did.
+  /// The fill target to restore after an overload, or 0 if it was not lowered.
   private var defaultFillTarget: UInt32 = 0
   private var fillTargetMin: UInt32
   private let fillTargetMax: UInt32
-  /// Chunks on the fill ring for long frames, if it is a station's and so begins modestly.
+  /// Extra fill ring chunks for multi-buffer frames. Nil unless this is an access port.
   private let longFrameFill: Int?
-  /// Nil unless the socket is zero-copy.
   private var waker: DriverWaker?
 
-  /// A queue that begins with `fillTarget` chunks on its fill ring, and has as many while nothing
-  /// happens.
+  /// `fillTarget` is the initial and idle number of chunks on the fill ring.
   init(
     rings: consuming SocketRings, descriptor: CInt, kind: PortKind, frameLengthMax: Int,
     fillTarget: UInt32, isMultiPiece: Bool = true, waker: DriverWaker? = nil
   ) {
     self.waker = waker
-    // So it is never finished, and its waker looks in every breath, at no cost to other queues.
+    // Keeps the queue unfinished, so the waker runs every iteration at no cost to other queues.
     if waker != nil {
       owesWakeup = true
       inFlight = 1
@@ -67,11 +65,11 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
 
   // MARK: Receiving
 
-  /// Frames in one piece, the rule, pay for looking at the options of all descriptors together; if
-  /// they say that there is a chain, all are looked at once more (`receiveChains`).
+  /// Assumes single-buffer frames, and rereads the batch with `receiveChains` if any descriptor is
+  /// marked as continued.
   ///
-  /// A descriptor that leaves the memory cannot come from a sound kernel; it is left out, and its
-  /// chunk comes back when the queue is closed.
+  /// An out-of-bounds descriptor would be a kernel bug. It is skipped, and its chunk is reclaimed
+  /// when the queue closes.
   @inline(__always)
   mutating func receive(
     into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
@@ -95,8 +93,8 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     return bytes
   }
 
-  /// Reads the `ready` next descriptors as frames in one piece and adds their options up; returns
-  /// how many bytes they describe.
+  /// Reads `ready` descriptors as single-buffer frames and ORs their flags into `options`. Returns
+  /// the byte count.
   @inline(__always)
   private static func draw(
     _ ready: UInt32, from ring: borrowing ConsumerRing<XDPDescriptor>, into batch: inout Batch,
@@ -163,7 +161,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     return TransmitCounts(count: count, bytes: bytes)
   }
 
-  /// Has the kernel send, takes the chunks of what it has sent back, and tops the fill ring up.
+  /// Starts transmission, reclaims completed chunks and replenishes the fill ring.
   @inline(__always)
   mutating func flush(memory: inout FrameMemory) -> FlushResult {
     var flush = FlushResult()
@@ -187,8 +185,8 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     rings.completion.release()
   }
 
-  /// A copying socket sends inside the call and may stop early; the call is repeated while it does,
-  /// a bounded number of times, and the rest is owed.
+  /// A copy-mode socket transmits inside the system call and may stop early. Retries up to
+  /// `wakeupsMax` times and leaves the rest for the next flush.
   @inline(never)
   private mutating func wakeKernel(memory: inout FrameMemory) -> FlushResult {
     if let calls = waker?.wake(for: &rings) { return FlushResult(calls: calls) }
@@ -196,7 +194,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     while flush.calls < Self.wakeupsMax {
       flush.calls &+= 1
       let error = cxdp_wakeup(descriptor)
-      // The kernel stops at a frame that the interface drops, and this is how it says so.
+      // EBUSY means that the interface dropped a frame and the kernel stopped there.
       if error == EBUSY { flush.droppedCount &+= 1 }
       complete(memory: &memory)
       let isUnsent = rings.transmit.outstandingCount() > 0
@@ -219,11 +217,11 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     }
   }
 
-  /// A station's begins with fewer chunks the fewer are left: there may be a thousand of them, and
-  /// most will be silent.
+  /// Populates the fill ring. An access port gets fewer chunks when memory is low, since there may
+  /// be a thousand mostly idle ones.
   ///
-  /// They are on the fill ring when this returns: whoever gave the command may be told before the
-  /// breath ends, and frames that come from then on need them.
+  /// The chunks are published immediately, because the start command may be acknowledged before the
+  /// iteration ends.
   private mutating func start(in slot: UInt16, memory: inout FrameMemory) {
     self.slot = slot
     let (free, all) = (memory.freeCount, memory.chunkCount)
@@ -236,10 +234,10 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     rings.fill.publish()
   }
 
-  /// Whether a fill ring that lacks so many chunks is to have twice as many.
+  /// Returns whether to double the fill target.
   ///
-  /// Not while more comes in than can be dealt with: a longer queue makes no frame more of that,
-  /// and its chunks leave the cache (in `pktbench encap` that costs some per cent).
+  /// Never under overload: a deeper queue adds no throughput and causes cache misses (a few per
+  /// cent in `pktbench encap`).
   @inline(__always)
   private func mayGrow(_ missing: UInt32, _ memory: borrowing FrameMemory) -> Bool {
     guard missing &* 2 >= fillTarget, fillTarget < fillTargetMax, !isOverloaded else {
@@ -248,22 +246,21 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     return Self.hasRoom(for: 2 &* fillTarget, memory)
   }
 
-  /// Whether enough chunks stay free if a fill ring has that many.
+  /// Returns whether enough chunks would stay free with this fill target.
   @inline(__always)
   private static func hasRoom(for target: UInt32, _ memory: borrowing FrameMemory) -> Bool {
     memory.freeCount >= Int(target) &* FrameBudget.reserve
       && memory.freeCount &- Int(target) >= memory.fillFloor
   }
 
-  /// Whether whole rings came in without a pause, more of them than a worker that was kept from
-  /// its work has to catch up on.
+  /// Whether the RX ring has stayed busy for longer than catching up after a stall would take.
   @inline(__always)
   private var isOverloaded: Bool { fullBatches >= Self.overloadBatches }
 
-  /// Tops the fill ring up to its target.
+  /// Refills the fill ring to its target.
   ///
-  /// The target doubles if half of it was missing, as long as `FrameBudget.reserve` times as much
-  /// stays free, and more than `FrameBudget.floor`.
+  /// The target doubles if half of it was consumed, within the limits of `FrameBudget.reserve` and
+  /// `FrameBudget.floor`.
   @inline(__always)
   private mutating func replenish(memory: inout FrameMemory) {
     if isOverloaded {
@@ -292,22 +289,21 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     fillTarget = lowered
   }
 
-  /// Gives the fill ring at once what it had before an overload, as far as chunks are left: the
-  /// next burst is as long as the last.
+  /// Restores the previous fill target at once if chunks permit, expecting another similar burst.
   @inline(never)
   private mutating func endOverload(memory: inout FrameMemory) {
     let usual = defaultFillTarget
     defaultFillTarget = 0
     guard usual > fillTarget, Self.hasRoom(for: usual, memory) else { return }
     fillTarget = usual
-    // Here, so that what is missing does not look as if a burst had used it up.
+    // Refill here so that the deficit is not mistaken for a burst.
     let there = rings.fill.outstandingCount()
     guard there < usual else { return }
     memory.take(upTo: usual &- there, for: slot, onto: &rings.fill)
     rings.fill.publish()
   }
 
-  /// Halves a fill target of which, since the last call, no burst took more than an eighth.
+  /// Halves the fill target if no burst since the last call used an eighth of it.
   private mutating func lowerFillTarget() {
     if drainedMost &* 8 < fillTarget { fillTarget = max(fillTarget / 2, fillTargetMin) }
     drainedMost = 0

@@ -4,24 +4,23 @@ internal import CXDP
 internal import Tables
 internal import XDP
 
-/// Keeps the NIC's driver of a zero-copy socket going: wakes it where it asks for that, or runs it
-/// on the worker's core (busy polling).
+/// Drives the NIC of a zero-copy socket, by `need_wakeup` system calls or by busy polling.
 ///
-/// It looks in every breath, as a driver may raise a flag just after a ring was given entries.
+/// Runs in every iteration, because a driver may set a flag just after a ring was refilled.
 struct DriverWaker: BitwiseCopyable, Sendable {
   private let descriptor: CInt
   private let flags: WakeupFlags
   private let isBusyPolling: Bool
-  /// The fill ring's cursor when the driver was last woken for it.
+  /// The fill ring's producer index at the last RX wakeup.
   private var filledSeen: UInt32 = 0
-  /// Frames that it had not taken from the TX ring when it was last woken for that.
+  /// Outstanding TX descriptors at the last TX wakeup.
   private var unsentSeen: UInt32 = 0
-  /// The ring's cursor at that time.
+  /// The TX ring's producer index at the last TX wakeup.
   private var publishedSeen: UInt32 = 0
-  /// Breaths since then.
+  /// Iterations since the last TX wakeup.
   private var waited: UInt32 = 0
 
-  /// Nil for a socket that copies.
+  /// Returns nil for a copy-mode socket.
   init?(_ socket: XDPSocket, isBusyPolling: Bool) {
     guard let flags = socket.wakeupFlags else { return nil }
     descriptor = socket.descriptor
@@ -29,13 +28,14 @@ struct DriverWaker: BitwiseCopyable, Sendable {
     self.isBusyPolling = isBusyPolling
   }
 
-  /// Ends a breath, after the TX ring was published; returns how many calls made the driver send.
+  /// Wakes the driver if needed and returns the number of TX wakeups. Call after publishing the TX
+  /// ring.
   ///
-  /// It never keeps the worker awake: `poll`, in which that sleeps, wakes the driver as well.
+  /// The worker may still sleep, because `poll` also wakes the driver.
   @inline(__always)
   mutating func wake(for rings: inout SocketRings) -> Int {
-    // Only for new chunks. That some are on the ring says nothing: the kernel tells how many it has
-    // taken only with the next frame, and a silent queue would be woken without end.
+    // Wake only for new chunks. The kernel updates its consumer index only with the next frame, so
+    // testing for a non-empty ring would wake an idle queue forever.
     if isBusyPolling || (flags.isWantedForFill && flags.fillCursor != filledSeen) {
       filledSeen = flags.fillCursor
       cxdp_wakeup_receiving(descriptor)
@@ -50,13 +50,13 @@ struct DriverWaker: BitwiseCopyable, Sendable {
     publishedSeen = published
     unsentSeen = unsent
     waited = 0
-    // For a socket that busy-polls, `sendto` only runs the half of the driver that receives, and
-    // virtio_net, or igb with few queues, sends in another.
+    // With busy polling, `sendto` runs only the driver's RX context. virtio_net, and igb with few
+    // queues, transmit in a different one.
     if isBusyPolling { cxdp_wakeup_by_poll(descriptor) } else { _ = cxdp_wakeup(descriptor) }
     return 1
   }
 
-  /// Breaths after which a driver that was woken and has taken nothing is woken again: each time
-  /// costs an interrupt, and without a carrier it takes nothing for long.
+  /// Iterations before a stalled driver is woken again. Each wakeup costs an interrupt, and a link
+  /// without carrier stalls for a long time.
   private static var timeout: UInt32 { 256 }
 }

@@ -3,9 +3,9 @@
 internal import Forwarding
 internal import Synchronization
 
-/// How the workers' chunks are shared among fill rings.
+/// Distribution of the workers' chunks among fill rings.
 extension Engine {
-  /// Chunks that a queue's fill ring begins with while there are plenty.
+  /// Returns a queue's initial fill target, assuming that all chunks are free.
   func firstFill(of request: PortRequest, on host: WorkerHandle) -> Int {
     let all = options.frameCount
     let more = longFrameFill(of: request)
@@ -16,12 +16,12 @@ extension Engine {
     return FrameBudget.underlayFill(queueCount: own, of: all) + more
   }
 
-  /// Chunks on the fill ring of a port's queue besides, as its frames have several pieces.
+  /// Returns the extra fill ring chunks that a queue needs for multi-buffer frames.
   private func longFrameFill(of request: PortRequest) -> Int {
     FrameBudget.longFrameFill(frameLengthMax: min(request.frameLengthMax, frameLengthMax))
   }
 
-  /// What the open ports with fill rings hold, and one more if there is a request for it.
+  /// Returns the memory budget of the open AF_XDP ports plus an optional new port.
   func fillRingBudget(
     adding wanted: PortRequest? = nil, snapshotBytes: Int = 0
   ) -> EngineMemoryBudget {

@@ -4,12 +4,11 @@ internal import Forwarding
 internal import Synchronization
 internal import XDP
 
-/// The XDP program of a port, on its interface until it is detached once.
+/// A port's XDP program and its attachment to the interface.
 final class PortProgram: Sendable {
   let program: XDPProgram
   let mode: AttachMode
   let reason: String
-  /// The kernel's number of the program.
   let identifier: UInt32
   private let attachment: Mutex<Slot>
 
@@ -17,8 +16,8 @@ final class PortProgram: Sendable {
     var attachment: XDPAttachment?
   }
 
-  /// Attaches a program to a port's interface: to the underlay for as long as this process lives,
-  /// to a station's for as long as the interface does.
+  /// Attaches the program. It stays on the underlay until this process exits, and on an access port
+  /// until the interface is deleted.
   init(
     _ program: consuming XDPProgram, for request: PortRequest, _ settled: SelectedXDPMode
   ) throws(EngineFailure) {
@@ -37,10 +36,9 @@ final class PortProgram: Sendable {
     self.program = program
   }
 
-  /// Detaches; gives why it could not.
+  /// Detaches the program and returns any failure.
   ///
-  /// That the program or the interface is gone already, or that somebody put another program there,
-  /// is no error.
+  /// A missing interface, or a missing or replaced program, is not an error.
   func detach() -> EngineFailure? {
     attachment.withLock { slot in
       guard let attachment = slot.attachment.take() else { return nil }

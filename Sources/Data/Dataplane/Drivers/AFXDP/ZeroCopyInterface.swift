@@ -3,9 +3,9 @@
 internal import Forwarding
 internal import XDP
 
-/// What is kept of a NIC that has zero-copy sockets: its interrupts, and its count of lost frames.
+/// Per-NIC state for zero-copy sockets: interrupt deferral and the RX miss counter.
 struct ZeroCopyInterface: Sendable {
-  /// Whether it is polled busily, or why not; nil if the workers sleep, and need interrupts.
+  /// Status text on whether busy polling is active. Nil if the workers sleep and need interrupts.
   private(set) var remark: String?
   private var directory: InterfaceSysfs?
   private var deferral: IRQDeferral?
@@ -13,7 +13,7 @@ struct ZeroCopyInterface: Sendable {
 
   private static let missedName: String = "statistics/rx_missed_errors"
 
-  /// Defers its interrupts if the workers spin.
+  /// Defers the interface's interrupts if the workers spin.
   init(_ interface: String, idle: IdleMode) {
     do throws(XDPError) {
       let directory = try InterfaceSysfs(interface: interface)
@@ -27,16 +27,15 @@ struct ZeroCopyInterface: Sendable {
     }
   }
 
-  /// Whether its sockets are to busy-poll.
   var isBusyPolled: Bool { deferral != nil }
 
-  /// Frames for which the NIC had no chunk since then; no socket counts those.
+  /// Frames that the NIC dropped for lack of buffers since the port opened. No socket counts them.
   var missedCount: UInt64 {
     let now: UInt64 = (try? directory?.number(Self.missedName)) ?? 0
-    // Some drivers begin anew when the NIC is reset.
+    // Some drivers reset the counter along with the NIC.
     return now < missedBefore ? now : now - missedBefore
   }
 
-  /// Leaves its interrupts as they were.
+  /// Restores the original interrupt settings.
   func close() { deferral?.end() }
 }

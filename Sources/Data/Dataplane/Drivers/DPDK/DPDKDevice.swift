@@ -4,34 +4,33 @@ internal import CDPDK
 internal import Forwarding
 internal import Inet
 
-// DPDK: NICs without the kernel, guests by vhost-user, and whatever else it has a driver for
-// (docs/how-to/dpdk.md).
+// DPDK ports: kernel-bypass NICs, vhost-user guests and other DPDK devices (docs/how-to/dpdk.md).
 //
-// DPDK itself is behind libweft-dpdk.so (dpdk/), which is loaded with the first such port. A
-// `DPDKHandle` is one of its devices, and a `DPDKQueue` a pair of that one's rings in a worker.
+// DPDK is wrapped by libweft-dpdk.so (dpdk/), which is loaded with the first such port.
+// `DPDKHandle` is an open device, and `DPDKQueue` a worker's RX/TX queue pair.
 
-/// A port that is a device of DPDK, with a thread that follows its link.
+/// A port backed by a DPDK device, with a thread that monitors its link.
 ///
-/// A NIC whose rings hold the workers' chunks is served from opening to closing. All other devices
-/// have queues only while their link is up, so that workers can sleep, and get new ones for each
-/// guest, as it chooses how many it receives at and which offloads it takes.
+/// A NIC whose rings hold the workers' chunks is polled until it is closed. Other devices have
+/// queues only while the link is up, so that workers can sleep. Queues are recreated for each
+/// guest, because the guest chooses the queue count and offloads.
 final class DPDKDevice: PortDevice {
   private struct State {
-    /// The link that the queues are fit for; nil before the first look.
+    /// The link state that the queues were configured for. Nil before the first check.
     var link: weft_dpdk_link?
-    /// Why they are not.
+    /// Why configuring the queues failed.
     var problem: String?
   }
 
   let port: OpenPort
   private let handle: DPDKHandle
   private let isVhost: Bool
-  /// What the status says while the link is down.
+  /// The status text while the link is down.
   private let absence: String
   private let state: Lock<State> = Lock(State())
   private let follower: Lock<EventThread?> = Lock(nil)
 
-  /// Between two looks at a link that tells of no change.
+  /// The link polling interval, for devices that signal no link events.
   private static var lookMilliseconds: CInt { 100 }
 
   init(_ port: OpenPort, _ device: DPDKPort, engine: Engine) throws(EngineFailure) {
@@ -68,13 +67,13 @@ final class DPDKDevice: PortDevice {
     return status
   }
 
-  /// All that arrives comes to the workers.
+  /// Does nothing, because the workers receive all traffic.
   func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {}
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
     follower.withLock { $0.take() }?.stop()
-    // A NIC writes into its chunks until it is closed, so they are taken back only after that. If a
-    // worker does not answer, it keeps device and chunks.
+    // A NIC can write to its chunks until it is closed, so reclaim them only afterwards. An
+    // unresponsive worker keeps the device and the chunks.
     do { try port.suspendQueues() } catch { return [error] }
     handle.close()
     return port.stop()
@@ -89,7 +88,7 @@ final class DPDKDevice: PortDevice {
     try handle.start()
   }
 
-  /// Sets a device up anew that has lost its rings.
+  /// Reinitialises a device that lost its rings in a reset.
   private func restart() throws(EngineFailure) {
     try port.suspendQueues()
     try port.takeLinkDown()
@@ -111,7 +110,7 @@ final class DPDKDevice: PortDevice {
     try port.connectWorkers()
   }
 
-  /// Makes the queues fit for the link as it is now.
+  /// Reconfigures the queues to match the current link state.
   private func syncLink() {
     let (link, known) = (handle.link, state.withLock { $0 })
     guard !link.needs_reset else {
@@ -143,7 +142,6 @@ extension weft_dpdk_link {
   }
 }
 
-/// One queue of such a port.
 private final class DPDKQueueOwner: QueueOwner {
   let capabilities: QueueCapabilities
   private let memory: QueueMemory<DPDKQueue>

@@ -7,7 +7,7 @@ internal import Inet
 internal import Tables
 
 extension Engine {
-  /// Where libweft-dpdk.so is loaded from; it need not be there.
+  /// The path from which libweft-dpdk.so is loaded. The file may not exist.
   public static var dpdkLibraryPath: String {
     var path: [CChar] = Array(repeating: 0, count: Int(PATH_MAX))
     unsafe cdpdk_find(&path)
@@ -15,21 +15,21 @@ extension Engine {
   }
 }
 
-/// A device that libweft-dpdk.so has open; its functions are those of `struct weft_dpdk`.
+/// A device opened through libweft-dpdk.so. The methods wrap those of `struct weft_dpdk`.
 ///
-/// Proof of safety: the library is never unloaded, and keeps no pointer that it is given but the
-/// workers' memories, which outlive all ports. `port` is used under a lock, and is nil once closed.
+/// Proof of safety: the library is never unloaded and retains no pointers except to the workers'
+/// frame memory, which outlives all ports. `port` is used under a lock and is nil once closed.
 @safe
 final class DPDKHandle: @unchecked Sendable {
-  /// What the device turned out to be.
+  /// The device's properties, as reported when it was opened.
   let facts: weft_dpdk_device
-  /// What it is, and why it copies if it does.
+  /// Describes the device and, if applicable, why zero-copy is off.
   let summary: String
   private let library: weft_dpdk
   private let lock: Lock<Void> = Lock(())
   private var port: OpaquePointer?
 
-  /// Loads the library and starts DPDK unless that is done, and takes the device.
+  /// Opens the device, loading the library and initialising DPDK on first use.
   init(_ device: DPDKPort, for request: PortRequest, engine: Engine) throws(EngineFailure) {
     let library = try Self.start(with: device, engine)
     let texts = unsafe [device.name, device.devargs, device.listeningPath].map { text in
@@ -87,14 +87,14 @@ final class DPDKHandle: @unchecked Sendable {
     String(decoding: sentence.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }
 
-  /// Calls the library, unless the device is closed.
+  /// Calls `body` under the lock, unless the device is closed.
   private func withPort(_ body: (OpaquePointer) -> Void) {
     lock.withLock { _ in
       if let port = unsafe port { unsafe body(port) }
     }
   }
 
-  /// The worker's half of a queue, to be served until `close` at the latest; nil after that.
+  /// Creates a worker queue that is valid until `close`. Returns nil if the device is closed.
   func makeQueue(_ number: Int, isUnderlay: Bool, takesGSO: Bool) -> QueueMemory<DPDKQueue>? {
     var made: QueueMemory<DPDKQueue>?
     unsafe withPort { port in
@@ -110,7 +110,7 @@ final class DPDKHandle: @unchecked Sendable {
 
   func start() throws(EngineFailure) { try unsafe change(by: library.start) }
 
-  /// No worker serves a queue of it.
+  /// No worker may be polling the device.
   func reset() throws(EngineFailure) { try unsafe change(by: library.reset) }
 
   private func change(
@@ -139,7 +139,7 @@ final class DPDKHandle: @unchecked Sendable {
     return drops
   }
 
-  /// Gives the device up; no worker serves a queue of it any more.
+  /// Releases the device. No worker may be polling it.
   func close() {
     unsafe withPort { port in
       unsafe library.close(port)

@@ -4,15 +4,15 @@ internal import CDPDK
 internal import Forwarding
 internal import Wire
 
-/// A worker's pair of rings of a device of DPDK.
+/// A worker's RX/TX queue pair on a DPDK device.
 ///
-/// The library turns mbufs into frames and back; here are the offloads. A run of frames goes to the
-/// device at once. Single frames wait for the end of the breath, so that they share a doorbell, and
-/// so do all for a guest that takes GSO packets, which they are joined to (GRO).
+/// The library converts between mbufs and frames; this type handles offloads. A `TransmitRun` is
+/// sent immediately. Single frames wait for the flush so that they share a doorbell. Frames for a
+/// GSO-capable guest always wait, to be coalesced (GRO).
 ///
-/// Proof of safety: `queue` lives until its port is closed, when no worker serves it. The library
-/// keeps the promises of `FrameMemory` for the chunks that it takes and gives. Both arrays have
-/// `Batch.capacity` elements: no frame has more pieces, and no run more frames.
+/// Proof of safety: `queue` lives until its port is closed, when no worker polls it. The library
+/// upholds the invariants of `FrameMemory` for the chunks it allocates and frees. Both arrays have
+/// `Batch.capacity` elements, which bounds the buffers of a frame and the frames of a run.
 @safe
 struct DPDKQueue: ~Copyable, WorkerQueue {
   private let queue: OpaquePointer
@@ -20,14 +20,14 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   private let takesGSO: Bool
   private var slot: UInt16 = 0
   private let offloads: UnsafeMutablePointer<weft_dpdk_offload>
-  /// The frames, or the pieces of one, of the next call that sends.
+  /// The frames, or the buffers of one frame, for the next send call.
   private let parts: UnsafeMutablePointer<Frame>
   private var partCount: Int = 0
   private var waiting = FrameQueue()
-  /// Why the device has refused a frame; it is asked again after its next turn to receive.
+  /// Why the device last rejected a frame. Blocks transmission until the next `receive`.
   private var refusal: DropReason?
   private var droppedCount: UInt64 = 0
-  /// A GSO packet that is cut batch by batch, and the number of its next segment.
+  /// A GSO packet being segmented over several batches, and the index of its next segment.
   private var cutting: (packet: Frame, offload: GSOMetadata, next: Int)?
 
   init(_ queue: OpaquePointer, isUnderlay: Bool, takesGSO: Bool) {
@@ -57,7 +57,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   mutating func receive(
     into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
   ) -> UInt64? {
-    // Here, as a queue that has sent nothing is not flushed.
+    // Reset here, because a queue that sent nothing is not flushed.
     (batch.count, refusal) = (0, nil)
     guard case nil = cutting else { return cut(into: &batch, &memory, losses) }
     var (chunks, receipt) = unsafe (memory.chunks(for: slot), weft_dpdk_receipt())
@@ -76,7 +76,8 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     return count > 0 ? receipt.bytes : nil
   }
 
-  /// Does what the senders of a batch have left to their NIC; returns the batch's bytes.
+  /// Performs the checksum and GSO offloads requested by the sender. Returns the batch's byte
+  /// count.
   @inline(never)
   private mutating func finish(
     _ receipt: weft_dpdk_receipt, _ batch: inout Batch, _ memory: inout FrameMemory,
@@ -89,7 +90,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
       if told.segment_size > 0 {
         return takeGSO(frame, layout, segmentSize: Int(told.segment_size), &batch, &memory, losses)
       }
-      // Its receiver finds it as wrong as it is.
+      // Leave the checksum invalid for the receiver to reject.
       guard let layout else { continue }
       let sum: UInt64 = memory.sum(of: frame, layout.transport..<Int(frame.length))
       var head = memory.mutableBytes(at: frame.address, length: layout.headerLength)
@@ -98,8 +99,8 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     return receipt.bytes
   }
 
-  /// Leaves a GSO packet, the batch's only frame, whole if all of its segments would be judged
-  /// alike, and begins to cut it otherwise; returns the batch's bytes.
+  /// Keeps a GSO packet whole if all its segments would get the same verdict, and otherwise starts
+  /// segmenting it. The packet must be alone in the batch. Returns the batch's byte count.
   private mutating func takeGSO(
     _ packet: Frame, _ layout: SegmentLayout?, segmentSize: Int, _ batch: inout Batch,
     _ memory: inout FrameMemory, _ losses: LossCounter
@@ -125,7 +126,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     return cut(into: &batch, &memory, losses)
   }
 
-  /// Fills an empty batch with the next segments; returns their bytes.
+  /// Fills an empty batch with the next GSO segments. Returns their byte count.
   @inline(never)
   private mutating func cut(
     into batch: inout Batch, _ memory: inout FrameMemory, _ losses: LossCounter
@@ -174,7 +175,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     refusal ?? waiting.append(frame)
   }
 
-  /// Takes a GSO packet over; only if it `takesGSO`.
+  /// Sends a GSO packet, taking ownership of it. Requires `takesGSO`.
   @inline(never)
   mutating func transmit(_ packet: Frame, as offload: GSOMetadata, memory: inout FrameMemory) {
     sendWaiting(&memory)
@@ -185,7 +186,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
       }
       return
     }
-    // vhost-user has GSO only for TCP. The queue is empty, and has room for all segments.
+    // vhost-user supports GSO only for TCP. The queue is empty, so all segments fit.
     droppedCount &+= waiting.append(segmentsOf: packet, offload, memory: &memory)
   }
 
@@ -196,7 +197,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     return FlushResult(droppedCount: droppedCount)
   }
 
-  /// How many of `count` a call has sent.
+  /// Returns the number of frames that a send call accepted, and records why if not all.
   @inline(__always)
   private mutating func record(_ result: CInt, of count: Int) -> Int {
     if result < count { refusal = result < 0 ? .linkDown : .transmitRingFull }
@@ -216,7 +217,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     partCount &+= 1
   }
 
-  /// Empties the queue, in its order.
+  /// Sends all queued frames in order.
   @inline(never)
   private mutating func sendWaiting(_ memory: inout FrameMemory) {
     var place: Int = 0
@@ -241,7 +242,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     waiting.removeFirst(place)
   }
 
-  /// Sends the parts, each as a frame, and drops those for which there is no room.
+  /// Sends each entry of `parts` as a frame, dropping those that do not fit the ring.
   private mutating func sendFrames(_ memory: inout FrameMemory) {
     guard partCount > 0 else { return }
     var chunks = unsafe memory.chunks(for: slot)
@@ -254,7 +255,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     partCount = 0
   }
 
-  /// Sends frames that wait as one GSO packet.
+  /// Sends queued frames as one GSO packet.
   private mutating func send(_ run: CoalescedSegments, from start: Int, _ memory: inout FrameMemory)
   {
     let skipped = UInt32(truncatingIfNeeded: run.layout.headerLength)
@@ -270,7 +271,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     }
   }
 
-  /// Sends a frame of any length; false if it is dropped.
+  /// Sends a frame of any length. Returns false if it was dropped.
   private mutating func send(
     _ frame: Frame, _ offload: weft_dpdk_offload?, _ memory: inout FrameMemory
   ) -> Bool {
@@ -282,7 +283,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     return sendPieces(offload, &memory)
   }
 
-  /// Sends the parts as one frame; false if it is dropped.
+  /// Sends `parts` as one multi-buffer frame. Returns false if it was dropped.
   private mutating func sendPieces(
     _ offload: weft_dpdk_offload?, _ memory: inout FrameMemory
   ) -> Bool {

@@ -4,9 +4,9 @@ internal import CLinux
 internal import Forwarding
 internal import Glibc
 
-/// A thread that does something whenever an event counter is signalled, and now and then besides.
+/// A thread that runs a closure whenever an eventfd is signalled or a timeout expires.
 ///
-/// Proof of safety: the loop is retained for the thread and released by it.
+/// Proof of safety: the loop object is retained for the thread, which releases it.
 @safe
 final class EventThread: Sendable {
   private final class Loop: Sendable {
@@ -34,7 +34,7 @@ final class EventThread: Sendable {
   private let stopEvent: CInt
   private let thread: UInt64
 
-  /// Starts the thread of a port; `event` does not block, and stays open until `stop`.
+  /// Starts the thread. `event` must be non-blocking and stay open until `stop`.
   init(
     _ name: String, for port: String, upon event: CInt, orAfter milliseconds: CInt,
     _ body: @escaping @Sendable () -> Void
@@ -58,7 +58,7 @@ final class EventThread: Sendable {
     self.thread = thread
   }
 
-  /// Ends the thread, once, and waits for that.
+  /// Stops and joins the thread. Call only once.
   func stop() {
     signal(stopEvent)
     clinux_join_thread(thread)

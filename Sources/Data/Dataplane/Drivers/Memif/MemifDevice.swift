@@ -4,13 +4,12 @@ internal import Forwarding
 internal import Glibc
 internal import XDP
 
-// memif: frames in memory that a client shares with us, without the kernel (docs/how-to/memif.md).
+// memif ports exchange frames with a client through shared memory (docs/how-to/memif.md).
 //
-// `MemifServer` is the port's thread, and `MemifSession` the handshake of one client, in
-// `MemifMessage`s. What that hands over is its `MemifMemory`. A `MemifQueue` is a pair of its
-// `MemifRing`s in a worker.
+// `MemifServer` is the port's control thread. `MemifSession` runs a client's handshake of
+// `MemifMessage`s and builds its `MemifMemory`. `MemifQueue` is a worker's pair of `MemifRing`s.
 
-/// A port of memif, of which we are the server; its link is down while it has no client.
+/// A memif port in server mode. The link is down while no client is connected.
 final class MemifDevice: PortDevice {
   let port: OpenPort
   private let server: MemifServer
@@ -33,7 +32,7 @@ final class MemifDevice: PortDevice {
     return status
   }
 
-  /// All that the client sends comes to the workers.
+  /// Does nothing, because the workers receive all traffic.
   func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {}
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
@@ -43,7 +42,7 @@ final class MemifDevice: PortDevice {
 }
 
 extension EngineFailure {
-  /// The thread of a port could not be started.
+  /// A port's control thread could not be started.
   static func thread(for port: String, number: CInt) -> EngineFailure {
     let advice = number == EAGAIN ? "; raise the limit of threads (TasksMax=, ulimit -u)" : ""
     return EngineFailure("starting the thread of \(port) failed: \(errorText(number))\(advice)")

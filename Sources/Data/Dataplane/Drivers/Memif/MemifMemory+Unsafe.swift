@@ -4,15 +4,15 @@ internal import CLinux
 internal import Glibc
 internal import XDP
 
-/// Where a client's regions are, as a worker looks them up.
+/// A worker's lookup table of a client's shared memory regions.
 ///
-/// Proof of safety: `regions` has `MemifLimits.regionCount` elements, of which those that are not
-/// in use have no bytes, for as long as the `MemifMemory` lives.
+/// Proof of safety: `regions` has `MemifLimits.regionCount` elements for the lifetime of the
+/// `MemifMemory`. Unused elements are empty.
 @safe
 struct MemifRegions: BitwiseCopyable {
   fileprivate let regions: UnsafeMutablePointer<UnsafeMutableRawBufferPointer>
 
-  /// The buffer that a descriptor names; nil unless all of it is in one of the client's regions.
+  /// Returns a descriptor's buffer, or nil unless it lies entirely within a region.
   @inline(__always)
   func buffer(of descriptor: MemifRing.Descriptor) -> UnsafeMutableRawPointer? {
     guard descriptor.region < MemifLimits.regionCount else { return nil }
@@ -24,17 +24,17 @@ struct MemifRegions: BitwiseCopyable {
   }
 }
 
-/// All that one client has handed over: regions of its memory, rings in them, event counters.
+/// The regions, rings and eventfds shared by one memif client.
 ///
-/// The port's thread adds to it until the client is connected; from then on nothing of it changes,
-/// and it lives until the last worker has let go of the rings.
+/// The control thread populates it during the handshake. It is then immutable and lives until the
+/// last worker has released the rings.
 ///
-/// Proof of safety: regions stay mapped and descriptors open as long as this object lives; a ring
-/// is checked to lie in its region.
+/// Proof of safety: regions stay mapped and descriptors open for this object's lifetime. Each ring
+/// is checked to lie within its region.
 @safe
 final class MemifMemory: @unchecked Sendable {
   let regions: MemifRegions
-  /// Signalled when the client has to be cut off: by a worker, or as a page of it was gone.
+  /// An eventfd signalled to disconnect the client, after a ring error or a fault in its memory.
   let alarm: CInt
   private(set) var fromClient: [MemifRing] = []
   private(set) var toClient: [MemifRing] = []
@@ -57,10 +57,10 @@ final class MemifMemory: @unchecked Sendable {
     close(alarm)
   }
 
-  /// Whether a page was gone when it was touched.
+  /// Whether an access to the client's memory hit a missing page.
   var isLost: Bool { unsafe mapped.indices.contains { unsafe cmemif_is_lost(&mapped[$0]) } }
 
-  /// Maps the next region; the descriptor stays the caller's.
+  /// Maps the next region. The caller keeps ownership of `file`.
   func addRegion(_ index: Int, length wanted: UInt64, file: CInt) throws(MemifProtocolError) {
     guard unsafe index == mapped.count, index < MemifLimits.regionCount else {
       throw MemifProtocolError(
@@ -85,7 +85,7 @@ final class MemifMemory: @unchecked Sendable {
     unsafe regions.regions[index] = UnsafeMutableRawBufferPointer(start: region.base, count: length)
   }
 
-  /// Finds the next ring of one direction; the descriptor stays the caller's.
+  /// Validates and adds the next ring of one direction. The caller keeps ownership of `event`.
   func addRing(_ ring: MemifMessage.Ring, event: CInt) throws(MemifProtocolError) {
     let name = "ring \(ring.index) \(ring.isFromClient ? "from" : "to") the client"
     guard ring.index == (ring.isFromClient ? fromClient : toClient).count,

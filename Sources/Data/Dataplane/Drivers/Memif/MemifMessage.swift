@@ -1,39 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a client of memif says over the control socket, in version 2.0 of the protocol.
+/// A control message from a memif client (protocol version 2.0).
 ///
-/// Every message has 128 bytes: a type of two, and fields without padding, all in the machine's
-/// byte order. We greet with HELLO; the client answers INIT, an ADD_REGION for each file of its
-/// memory, an ADD_RING for each ring, and CONNECT. We answer the last with CONNECTED and the others
-/// with ACK.
+/// Messages are 128 bytes: a two-byte type and packed fields in host byte order. The server sends
+/// HELLO. The client sends INIT, one ADD_REGION per memory file, one ADD_RING per ring, and
+/// CONNECT. The server answers CONNECT with CONNECTED and the others with ACK.
 enum MemifMessage: Equatable {
-  /// Which interface it wants, and the name of its program.
+  /// INIT, with the requested interface ID and the client's application name.
   case initialise(version: UInt16, interface: UInt32, mode: UInt8, name: String)
-  /// Comes with the file's descriptor.
+  /// Accompanied by the region's file descriptor.
   case addRegion(index: Int, length: UInt64)
-  /// Comes with the event counter for the ring's interrupts.
+  /// Accompanied by the ring's interrupt eventfd.
   case addRing(Ring)
   case connect
   case disconnect(reason: String)
 
-  /// Where a ring is.
+  /// The fields of ADD_RING.
   struct Ring: Equatable {
-    /// Whether the client sends by it.
     var isFromClient: Bool
     var index: Int
     var region: Int
-    /// Bytes from the region's start.
+    /// The byte offset within the region.
     var offset: Int
-    /// It has 2 to the power of this many descriptors.
+    /// Log2 of the number of descriptors.
     var order: Int
-    /// Bytes of a header before each frame, which nobody knows the meaning of.
+    /// The size of the private header before each frame. Only 0 is supported.
     var privateLength: Int
   }
 
   static var length: Int { 128 }
   static var version: UInt16 { 0x0200 }
 
-  /// Reads a message.
   init(_ bytes: [UInt8]) throws(MemifProtocolError) {
     guard bytes.count == Self.length else {
       throw MemifProtocolError("a message of \(bytes.count) bytes; memif's have \(Self.length)")
@@ -60,14 +57,14 @@ enum MemifMessage: Equatable {
     }
   }
 
-  /// A client's text, fit for a terminal.
+  /// Decodes a NUL-terminated string, replacing unprintable characters.
   private static func text(_ bytes: ArraySlice<UInt8>) -> String {
     let shown: [UInt8] = bytes.prefix { $0 != 0 }.map { 32..<127 ~= $0 ? $0 : UInt8(ascii: "?") }
     return String(decoding: shown, as: UTF8.self)
   }
 }
 
-/// What we say to a client.
+/// A control message from the server to a memif client.
 enum MemifReply: Equatable {
   case hello
   case acknowledge
@@ -79,7 +76,7 @@ enum MemifReply: Equatable {
     switch self {
     case .acknowledge: fields = [1, 0]
     case .hello:
-      // The versions from and to, and the highest index of a region, and of a ring each way.
+      // Minimum and maximum version, then the highest region index and ring index per direction.
       let version = Int(MemifMessage.version)
       let highest: [Int] = [
         version, version, MemifLimits.regionCount - 1, MemifLimits.queueCount - 1,
@@ -93,32 +90,31 @@ enum MemifReply: Equatable {
     return fields + repeatElement(0, count: MemifMessage.length - fields.count)
   }
 
-  /// Text in so many bytes, the last of which is 0.
+  /// Encodes a NUL-terminated string in a fixed-size field.
   private static func field(_ text: String, of length: Int) -> [UInt8] {
     let bytes: [UInt8] = Array(text.utf8.prefix(length - 1))
     return bytes + repeatElement(0, count: length - bytes.count)
   }
 }
 
-/// The most that one client may have.
+/// Per-client resource limits.
 enum MemifLimits {
   static var regionCount: Int { 16 }
   /// Rings in each direction.
   static var queueCount: Int { 16 }
-  /// A ring has 2 to the power of this many descriptors.
+  /// Log2 of the maximum number of descriptors in a ring.
   static var ringOrder: Int { 14 }
-  /// Bytes of a region that an offset of 32 bits reaches; no more are mapped.
+  /// The maximum mapped size of a region, which is the range of a 32-bit offset.
   static var regionLength: Int { 1 << 32 }
-  /// Bytes of all regions that are not of huge pages.
+  /// The maximum total size of regions not backed by huge pages.
   ///
-  /// A page of those that the client has not
-  /// touched counts against this process's memory once a worker does.
+  /// Pages that a worker touches before the client does are charged to this process.
   static var smallPagesLength: Int { 1 << 30 }
-  /// Buffers of one frame.
+  /// The maximum number of buffers per frame.
   static var pieceCount: Int { 1024 }
 }
 
-/// Why a client is cut off, as it is told and as the port's status says.
+/// Why a client is disconnected. Sent to the client and shown in the port's status.
 struct MemifProtocolError: Error, Equatable {
   let sentence: String
 

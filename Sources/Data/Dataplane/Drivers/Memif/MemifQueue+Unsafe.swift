@@ -4,30 +4,30 @@ internal import CIntrinsics
 internal import CLinux
 internal import Forwarding
 
-/// A worker's queue of a port of memif: one ring from the client, one to it, or both.
+/// A worker's queue of a memif port: an RX ring, a TX ring or both.
 ///
-/// The client is a tenant. Each descriptor is read once and checked, and a frame is copied into the
-/// worker's chunks before any stage sees it. Nothing waits for the client.
+/// The client is untrusted. Each descriptor is read once and validated, and frames are copied into
+/// the worker's chunks before any stage sees them. Nothing blocks on the client.
 ///
-/// Each batch is passed over twice: first the descriptors are read and their buffers asked for,
-/// which are in another core's cache, so that all of them travel at once; then they are copied.
+/// A batch takes two passes. The first reads descriptors and prefetches their buffers from the
+/// other core's cache in parallel, and the second copies.
 ///
-/// Proof of safety: bytes of the client are touched only where `MemifRegions.buffer` has found as
-/// many; chunks only through frames of that length.
+/// Proof of safety: client memory is accessed only in ranges validated by `MemifRegions.buffer`,
+/// and chunks only through frames of the same length.
 @safe
 struct MemifQueue: ~Copyable, WorkerQueue {
   private var inward: MemifRing?
   private var outward: MemifRing?
   private let regions: MemifRegions
   private let alarm: CInt
-  /// By row: the client's buffer.
+  /// The client's buffer for each batch index.
   private var buffers: [64 of UnsafeMutableRawPointer?] = unsafe .init(repeating: nil)
   /// Whether frames were put on the outward ring since the last flush.
   private var hasSent: Bool = false
-  /// Whether the client may have gone to sleep without seeing the last of them.
+  /// Whether the client may have gone to sleep without seeing the last published frames.
   private var needsCheck: Bool = false
 
-  /// Queue number `number` of a client, whose memory outlives it.
+  /// `memory` must outlive the queue.
   init(_ number: Int, of memory: MemifMemory) {
     inward = memory.fromClient.dropFirst(number).first
     outward = memory.toClient.dropFirst(number).first
@@ -35,17 +35,17 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     alarm = memory.alarm
   }
 
-  /// Has the port's thread cut the client off, and touches its rings no more.
+  /// Stops using the rings and signals the control thread to disconnect the client.
   @inline(never)
   private mutating func giveUp() {
     (inward, outward) = (nil, nil)
     signal(alarm)
   }
 
-  /// Bytes of a frame that are asked for with its descriptor, about.
+  /// Roughly the number of bytes prefetched when a descriptor is read.
   private static var shortLengthMax: UInt32 { 192 }
 
-  /// Asks for the rest of a buffer, while the frame before it is copied.
+  /// Prefetches the rest of a buffer while the previous frame is copied.
   @inline(__always)
   private static func prefetchRest(
     _ buffer: UnsafeMutableRawPointer?, _ length: UInt32, isForWriting: Bool
@@ -74,7 +74,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
       giveUp()
       return nil
     }
-    // What finds no chunk waits on the ring.
+    // Frames stay on the ring if no chunk is free.
     let ready = min(ring.readyCount, Batch.capacity, memory.freeCount)
     guard ready > 0 else { return nil }
     var (count, bytes): (Int, UInt64) = (0, 0)
@@ -116,8 +116,8 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     return bytes
   }
 
-  /// Takes frames of any kind from about so many descriptors; returns their bytes, or nil if one
-  /// has no end.
+  /// Slow path for long, chained or invalid frames, reading about `count` descriptors. Returns the
+  /// byte count, or nil if a chain is unterminated.
   @inline(never)
   private func receiveAny(
     _ count: Int, _ ring: inout MemifRing, _ batch: inout Batch, _ memory: inout FrameMemory,
@@ -128,7 +128,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
       var frame = memory.takeChain(length: 0)
       var (reason, pieceCount, isContinued): (DropReason, Int, Bool) = (.noFrameForCopy, 0, true)
       while isContinued {
-        // Clients hand a frame over as a whole.
+        // Clients must publish all descriptors of a frame together.
         guard ring.refresh(wanting: 1), ring.readyCount > 0, pieceCount < MemifLimits.pieceCount
         else {
           if let frame { memory.give(frame) }
@@ -136,7 +136,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
           return nil
         }
         let descriptor = ring.read(0)
-        // DPDK 22.11 leaves the flag as it is when it uses the descriptor again.
+        // DPDK 22.11 does not clear the flag when it reuses a descriptor.
         if descriptor.isContinued {
           ring.write(0, descriptor, length: descriptor.length, isContinued: false)
         }
@@ -161,7 +161,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     return bytes
   }
 
-  /// Copies a buffer to the end of a frame, or says why not.
+  /// Appends a client buffer to a frame. Returns a drop reason on failure.
   private func append(
     _ descriptor: MemifRing.Descriptor, to frame: inout Frame, _ memory: inout FrameMemory
   ) -> DropReason? {
@@ -214,11 +214,11 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     return TransmitCounts(count: row &- run.first, bytes: bytes)
   }
 
-  /// A frame that is longer than a buffer goes on in the next.
+  /// Sends one frame, chaining several client buffers if needed.
   @inline(never)
   mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
     guard var ring = outward else { return .linkDown }
-    // Buffers are looked at before one is changed: they would stay short if the frame did not fit.
+    // Check the total size before writing lengths, or a failed send would leave buffers shortened.
     var (pieceCount, room) = (0, 0)
     repeat {
       guard ring.refresh(wanting: pieceCount &+ 1), pieceCount < MemifLimits.pieceCount else {
@@ -249,10 +249,10 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     return nil
   }
 
-  /// Hands what was sent to the client, and interrupts it if it asks for that.
+  /// Publishes sent frames and interrupts the client if it has enabled interrupts.
   ///
-  /// A client that asks only just now may not have seen the frames, nor we its request. A barrier
-  /// between both would cost every batch; so there is one more look, after the last batch of a row.
+  /// Publishing races with the client enabling interrupts. To avoid a fence per batch, the flag is
+  /// rechecked once after the last batch of a burst.
   @inline(never)
   mutating func flush(memory: inout FrameMemory) -> FlushResult {
     guard let ring = outward, hasSent || needsCheck else { return FlushResult() }
@@ -265,7 +265,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
 
   // MARK: Interrupts
 
-  /// The client interrupts only while the worker does not poll.
+  /// Enables the client's interrupts only while the worker is not polling.
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {
     guard let ring = inward else { return }
     switch event {

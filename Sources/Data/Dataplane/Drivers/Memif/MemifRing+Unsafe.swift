@@ -3,26 +3,26 @@
 internal import CIntrinsics
 internal import CLinux
 
-/// One ring in a client's memory, which the client may change in any way at any time.
+/// A descriptor ring in shared memory, which the client can modify arbitrarily at any time.
 ///
 ///     0  cookie 4 | flags 2 | head 2      64  tail 2      128  descriptors, 16 bytes each:
 ///                                                  flags 2 | region 2 | length 4 | offset 4 | 4
 ///
-/// In both directions the client moves the head and we move the tail: descriptors between them are
-/// frames that it has sent, or buffers for us to fill. Cursors wrap at 2¹⁶. Our own is kept here,
-/// and never read back.
+/// In both directions the client advances the head and the server the tail. Descriptors between
+/// them are received frames or empty buffers. Indices wrap at 2¹⁶. The tail is stored locally and
+/// never read back.
 ///
-/// Proof of safety: `base` has `length(order:)` bytes, aligned to 16, for as long as the client's
-/// `MemifMemory` lives, which every queue's owner holds; places are masked.
+/// Proof of safety: `base` has `length(order:)` bytes, 16-byte aligned, for the lifetime of the
+/// `MemifMemory`, which every queue owner retains. Indices are masked.
 @safe
 struct MemifRing: BitwiseCopyable {
-  /// A descriptor as it was at one moment; nothing else of it is ever used.
+  /// A private copy of a descriptor, so that the client cannot change it after validation.
   struct Descriptor: BitwiseCopyable {
     /// Flags, region and length.
     let word: UInt64
     let offset: UInt32
 
-    /// In the flags: the frame goes on in the next buffer.
+    /// The flag for a frame that continues in the next buffer.
     static var next: UInt64 { 1 }
 
     @inline(__always) var isContinued: Bool { word & Self.next != 0 }
@@ -32,14 +32,14 @@ struct MemifRing: BitwiseCopyable {
 
   private let base: UnsafeMutableRawPointer
   private let mask: UInt16
-  /// Descriptors that we are done with.
+  /// The index of the next descriptor to process.
   var tail: UInt16 = 0
-  /// The client's head as last seen; never more than a ring after `tail`.
+  /// The cached head index, at most one ring size ahead of `tail`.
   private var head: UInt16 = 0
-  /// The event counter for its interrupts.
+  /// The interrupt eventfd.
   let event: CInt
 
-  /// Bytes of a ring with 2 to the power of `order` descriptors.
+  /// Returns the size in bytes of a ring with 2^`order` descriptors.
   static func length(order: Int) -> Int { 128 + 16 << order }
 
   @unsafe
@@ -49,25 +49,26 @@ struct MemifRing: BitwiseCopyable {
     self.event = event
   }
 
-  /// Whether it begins as a ring does.
+  /// Whether the ring starts with the memif magic number.
   var hasCookie: Bool {
     unsafe cintrinsics_load_relaxed_32(base.assumingMemoryBound(to: UInt32.self)) == 0x3E3_1F20
   }
 
-  /// Whether the side that receives by it asks for interrupts.
+  /// Whether the ring's receiver has enabled interrupts.
   var wantsInterrupts: Bool {
     get { unsafe cmemif_load_16(base + 4) & 1 == 0 }
     nonmutating set { unsafe cmemif_store_16(base + 4, newValue ? 0 : 1) }
   }
 
-  /// Descriptors that are ours, as last seen.
+  /// Available descriptors according to the cached head.
   @inline(__always)
   var readyCount: Int { Int(head &- tail) }
 
-  /// Whether none is ours now.
+  /// Whether no descriptor is available, according to the shared head.
   var isEmpty: Bool { unsafe cmemif_load_16(base + 6) == tail }
 
-  /// Looks at the head if fewer descriptors were seen than are wanted; false if it cannot be right.
+  /// Reloads the head if fewer than `wanted` descriptors are available. Returns false if it is
+  /// invalid.
   @inline(__always)
   mutating func refresh(wanting wanted: Int) -> Bool {
     guard readyCount < wanted else { return true }
@@ -77,11 +78,11 @@ struct MemifRing: BitwiseCopyable {
     return true
   }
 
-  /// Gives the descriptors before `tail` to the client.
+  /// Returns the descriptors before `tail` to the client.
   @inline(__always)
   func publish() { unsafe cmemif_store_16(base + 64, tail) }
 
-  /// Reads the descriptor so many places after the tail.
+  /// Reads the descriptor at an offset from the tail.
   @inline(__always)
   func read(_ place: Int) -> Descriptor {
     let start = unsafe address(of: place)
@@ -90,7 +91,7 @@ struct MemifRing: BitwiseCopyable {
       offset: cintrinsics_load_relaxed_32((start + 8).assumingMemoryBound(to: UInt32.self)))
   }
 
-  /// Says how many bytes the buffer at a place has got.
+  /// Sets the length and flags of the descriptor at an offset from the tail.
   @inline(__always)
   func write(_ place: Int, _ descriptor: Descriptor, length: UInt32, isContinued: Bool = false) {
     let word = descriptor.word & 0xFFFF_0000 | UInt64(length) << 32 | (isContinued ? 1 : 0)
@@ -98,7 +99,7 @@ struct MemifRing: BitwiseCopyable {
       address(of: place).assumingMemoryBound(to: UInt64.self), word)
   }
 
-  /// Asks for the descriptors of so many places, to be read or written soon.
+  /// Prefetches the descriptors at these offsets from the tail.
   @inline(__always)
   func prefetch(_ places: Range<Int>, isForWriting: Bool) {
     for place in stride(from: places.lowerBound, to: places.upperBound, by: 4) {

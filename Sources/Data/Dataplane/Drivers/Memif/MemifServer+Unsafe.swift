@@ -4,28 +4,26 @@ internal import CLinux
 internal import Forwarding
 internal import Glibc
 
-/// The thread of one port of memif: takes clients, one at a time, and has the workers serve each
-/// for as long as it stays and makes sense.
+/// The control thread of a memif port. Accepts one client at a time and hands its rings to the
+/// workers.
 ///
-/// A port has a thread to itself, asleep but for a handshake, so that no client can keep another
-/// port's from connecting. A client can hold its own up for ever, by a descriptor that takes as
-/// long to be closed; so nobody waits for that thread without a limit.
+/// Each port has its own thread so that no client can block another port's handshake. A client can
+/// stall its own thread forever by passing a descriptor whose `close` blocks, so all waits for the
+/// thread have a timeout.
 ///
-/// Proof of safety: the object is retained for the thread and released by it; pointers do not leave
-/// the calls that they are made for.
+/// Proof of safety: the object is retained for the thread, which releases it. No pointer escapes
+/// its call.
 @safe
 final class MemifServer: Sendable {
-  /// A connection, and what was said over it.
   private struct Client {
     let connection: CInt
     var session: MemifSession
   }
 
-  /// What the port's status tells.
   struct LinkStatus {
     var isLinkUp: Bool = false
     var sentence: String = "waiting for a client"
-    /// Clients that came while this one was connected.
+    /// Connections rejected while the current client was connected.
     var refusedCount: Int = 0
   }
 
@@ -35,10 +33,10 @@ final class MemifServer: Sendable {
   private let stopEvent: CInt
   private let endEvent: CInt
 
-  /// Between one client and the next, so that one which comes and goes cannot keep workers busy.
+  /// The delay between clients, so that a reconnect loop cannot keep the workers busy.
   private static var pauseMilliseconds: CInt { 10 }
 
-  /// Serves a listening socket, which stays the caller's.
+  /// Starts accepting on a listening socket. The caller keeps ownership of the descriptor.
   init(_ port: OpenPort, listener given: CInt) throws(EngineFailure) {
     self.port = port
     (stopEvent, endEvent) = (clinux_event(), clinux_event())
@@ -67,7 +65,7 @@ final class MemifServer: Sendable {
     for descriptor in [stopEvent, endEvent] where descriptor >= 0 { close(descriptor) }
   }
 
-  /// Tells the client that the port is closed, and ends the thread.
+  /// Disconnects the client and waits up to two seconds for the thread to exit.
   func stop() {
     signal(stopEvent)
     _ = Self.wait(for: [endEvent], milliseconds: 2000)
@@ -93,7 +91,8 @@ final class MemifServer: Sendable {
     }
   }
 
-  /// Which descriptors are readable or ended; waits for one, for ever without a limit.
+  /// Polls the descriptors and returns which are readable or closed. By default there is no
+  /// timeout.
   private static func wait(for descriptors: [CInt], milliseconds: CInt = -1) -> [Bool] {
     var waiting = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
     while unsafe poll(&waiting, nfds_t(descriptors.count), milliseconds) < 0, errno == EINTR {}
@@ -102,7 +101,8 @@ final class MemifServer: Sendable {
 
   private func pause() { _ = Self.wait(for: [stopEvent], milliseconds: Self.pauseMilliseconds) }
 
-  /// A newcomer takes the place of a client that has not finished its handshake, and of no other.
+  /// Accepts a connection. It replaces the current client only if that has not finished its
+  /// handshake.
   private func accept(_ client: inout Client?) {
     let connection = cmemif_accept(listener)
     guard connection >= 0 else { return pause() }
@@ -123,7 +123,6 @@ final class MemifServer: Sendable {
     }
   }
 
-  /// Hears and answers one message.
   private func handleNextMessage(_ client: inout Client?) {
     guard let connection = client?.connection else { return }
     var bytes = [UInt8](repeating: 0, count: MemifMessage.length)
@@ -158,17 +157,16 @@ final class MemifServer: Sendable {
     condition.withLock { $0 = LinkStatus(isLinkUp: true, sentence: "connected to \(name)") }
   }
 
-  /// Takes a client's rings from the workers and ends its connection; without a refusal it has
-  /// left.
+  /// Removes the client's queues and closes its connection. `refusal` is nil if the client hung up.
   private func end(_ client: inout Client?, _ refusal: MemifProtocolError?) {
     guard let ended = client.take() else { return }
     if ended.session.isConnected {
-      // A worker that does not answer keeps its queue, and with that the memory.
+      // An unresponsive worker keeps its queue, and therefore the memory.
       try? port.takeLinkDown()
       _ = port.removeQueues()
     }
     let fate: String = refusal.map { "was cut off: \($0.sentence)" } ?? "left"
-    // Who only looks whether anybody listens is no client.
+    // Ignore connections that only probe the socket.
     if refusal != nil || ended.session.name != nil {
       condition.withLock { $0 = LinkStatus(sentence: "waiting for a client; the last one \(fate)") }
     }
@@ -181,7 +179,8 @@ final class MemifServer: Sendable {
     close(connection)
   }
 
-  /// A client that does not read gets no further with its handshake; one that is gone is noticed.
+  /// Ignores errors: a client that does not read stalls its own handshake, and `poll` detects a
+  /// hangup.
   private static func send(_ reply: MemifReply, to connection: CInt) {
     _ = unsafe cmemif_send(connection, reply.bytes, MemifMessage.length, -1)
   }

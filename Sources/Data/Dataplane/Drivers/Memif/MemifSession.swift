@@ -2,25 +2,24 @@
 
 internal import Forwarding
 
-/// One client from its greeting on: checks what it says, and makes queues of what it hands over.
+/// The handshake state machine for one memif client.
 ///
-/// It has no socket, so that tests and the fuzzer can speak for a client.
+/// It does no socket I/O, so tests and the fuzzer can drive it directly.
 struct MemifSession {
   let memory: MemifMemory
-  /// What the client calls its program; nil before it has said so.
+  /// The client's application name. Nil before INIT.
   private(set) var name: String?
   private(set) var isConnected: Bool = false
   private let interface: String
 
-  /// A client of the port with this name.
   init(interface: String) throws(MemifProtocolError) {
     self.interface = interface
     memory = try MemifMemory()
   }
 
-  /// The answer to a message; nil if the client leaves.
+  /// Returns the reply to a message, or nil if the client disconnects.
   ///
-  /// The descriptor stays the caller's.
+  /// The caller keeps ownership of the descriptor.
   mutating func handle(
     _ message: MemifMessage, descriptor: CInt?
   ) throws(MemifProtocolError) -> MemifReply? {
@@ -62,14 +61,14 @@ struct MemifSession {
     guard mode == 0 else { throw MemifProtocolError("mode \(mode); use the mode for Ethernet") }
   }
 
-  /// Queue *q* has the rings with index *q*.
+  /// Pairs the RX and TX rings with the same index into queues.
   func makeQueues() -> [MemifQueueOwner] {
     (0..<max(memory.fromClient.count, memory.toClient.count)).map {
       MemifQueueOwner($0, of: memory)
     }
   }
 
-  /// Why the client is cut off when its memory's alarm was signalled.
+  /// The error to report after `MemifMemory.alarm` was signalled.
   var problem: MemifProtocolError {
     MemifProtocolError(
       memory.isLost
@@ -78,7 +77,6 @@ struct MemifSession {
   }
 }
 
-/// One queue of a client.
 final class MemifQueueOwner: QueueOwner {
   let capabilities: QueueCapabilities
   private let client: MemifMemory

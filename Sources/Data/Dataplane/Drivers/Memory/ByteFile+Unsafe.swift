@@ -2,20 +2,19 @@
 
 internal import Glibc
 
-/// A file that is read, or written, once from its beginning to its end.
+/// A file that is read or written sequentially.
 ///
-/// Proof of safety: pointers are those of arrays, for one call each and with the array's own
-/// length; the descriptor is this value's alone and closed once.
+/// Proof of safety: array pointers are used for a single call and within the array's length. This
+/// value owns the descriptor and closes it once.
 struct ByteFile: ~Copyable {
   let path: String
   private let descriptor: CInt
 
-  /// Opens a file to be read.
   init(reading path: String) throws(PcapError) {
     try self.init(path, O_RDONLY | O_CLOEXEC, call: "opening it")
   }
 
-  /// Makes a file to be written, in place of one that may be there.
+  /// Creates or truncates a file.
   init(writing path: String) throws(PcapError) {
     try self.init(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, call: "creating it")
   }
@@ -28,7 +27,7 @@ struct ByteFile: ~Copyable {
 
   deinit { if descriptor >= 0 { close(descriptor) } }
 
-  /// Reads up to so many bytes, which are fewer only at the file's end.
+  /// Reads `count` bytes, or fewer at the end of the file. `offset` is used only in errors.
   func read(_ count: Int, at offset: UInt64) throws(PcapError) -> [UInt8] {
     var bytes = [UInt8](repeating: 0, count: count)
     var done = 0
@@ -45,7 +44,6 @@ struct ByteFile: ~Copyable {
     return bytes
   }
 
-  /// Writes all of these bytes.
   func write(_ bytes: [UInt8], at offset: UInt64) throws(PcapError) {
     var done = 0
     while done < bytes.count {

@@ -4,15 +4,14 @@ internal import Glibc
 internal import Tables
 internal import XDP
 
-/// What a kernel does with the four rings, for ports that have none: frames arrive, and leave.
+/// Simulates the kernel side of the AF_XDP rings for in-memory ports.
 ///
-/// Proof of safety: `frames` is the worker's memory, which whoever calls holds; what comes off a
-/// ring is checked to lie inside of it before a byte is touched.
+/// Proof of safety: the caller retains `frames`, the worker's memory. Ring entries are
+/// bounds-checked against it before any access.
 extension KernelRings {
-  /// A frame arrives, in as many chunks from the fill ring as it needs, which go to the RX ring.
+  /// Copies a frame into chunks from the fill ring and puts them on the RX ring.
   ///
-  /// False, as with a kernel, if there are too few chunks or the RX ring is too full; the frame is
-  /// lost.
+  /// Returns false and drops the frame if chunks or RX ring entries run out.
   mutating func receive(_ bytes: Span<UInt8>, in frames: borrowing MappedMemory) -> Bool {
     let count = max(1, (bytes.count + UMEM.frameLengthMax - 1) / UMEM.frameLengthMax)
     guard Int(receive.room(for: UInt32(count))) >= count,
@@ -38,10 +37,10 @@ extension KernelRings {
     return true
   }
 
-  /// Everything on the TX ring leaves, and its chunks move to the completion ring.
+  /// Drains the TX ring into the completion ring, calling `body` for each frame in order. Returns
+  /// the frame count.
   ///
-  /// Shows each frame, oldest first, and returns how many left; `scratch` is for those in several
-  /// pieces. All pieces of a frame have to be there.
+  /// Multi-buffer frames must be complete and are assembled in `scratch`.
   mutating func transmit(
     in frames: borrowing MappedMemory, scratch: inout [UInt8], _ body: (Span<UInt8>) -> Void
   ) -> Int {

@@ -4,18 +4,15 @@ public import Forwarding
 public import Tables
 internal import XDP
 
-/// A port without a kernel: whoever holds this plays its part, one step at a time.
+/// An in-memory port for tests and benchmarks, in which the caller acts as the kernel.
 ///
-/// For tests and benchmarks. The worker has the driver for AF_XDP, so that they try and count that
-/// one; the kernel's halves of its four rings are here. The object must outlive the worker.
+/// The worker uses the real AF_XDP driver on simulated rings. This object must outlive the worker.
 public final class MemoryPort {
-  /// The port's number.
   public let port: PortIndex
-  /// What it is to the switch.
   public let kind: PortKind
-  /// The slot of the port table that its queue is for.
+  /// The queue's slot in the worker's `PortTable`.
   public let slot: UInt16
-  /// What a sleeping worker waits for in its place; nil if it is always polled.
+  /// The descriptor that a sleeping worker waits on. Nil if the port is always polled.
   var descriptor: CInt?
   private var kernel: KernelRings
   private let rings: MemoryRings
@@ -23,9 +20,8 @@ public final class MemoryPort {
   private var memory: QueueMemory<AFXDPQueue>?
   private var scratch: [UInt8] = []
 
-  /// Maps the rings of a port, of `ringCapacity` entries each, a power of two.
-  ///
-  /// `frames` is the memory of the worker that will serve the port.
+  /// `ringCapacity` must be a power of two. `frames` is the memory of the worker that polls the
+  /// port.
   public init(
     port: PortIndex, kind: PortKind, slot: UInt16, ringCapacity: UInt32, frames: MappedMemory
   ) throws(MemoryError) {
@@ -37,7 +33,7 @@ public final class MemoryPort {
     kernel = rings.kernelHalf()
   }
 
-  /// The port as the worker shall see it; taken once.
+  /// Creates the worker's queue for this port. Call only once.
   public func queue(
     frameLengthMax: Int, fillTarget: UInt32, counters ends: WorkerResources,
     role: VLANRole = .outside
@@ -54,27 +50,24 @@ public final class MemoryPort {
       of: ends)
   }
 
-  /// Chunks that the worker wants on the fill ring.
+  /// The worker's target number of chunks on the fill ring.
   var fillTarget: UInt32 { memory?.handle.queue.fillTarget ?? 0 }
 
-  /// A frame arrives: it is copied into chunks from the fill ring, which go to the RX ring.
+  /// Injects a received frame.
   ///
-  /// False, as with a kernel, if there are too few chunks or the RX ring is full; the frame is
-  /// lost.
+  /// Returns false and drops it if the fill ring has too few chunks or the RX ring is full.
   public func arrive(_ bytes: Span<UInt8>) -> Bool {
     precondition(bytes.count <= Frame.lengthMax, "as long as a frame can be")
     return kernel.receive(bytes, in: frames)
   }
 
-  /// Everything on the TX ring leaves, and its chunks move to the completion ring.
-  ///
-  /// Shows each frame, oldest first, and returns how many left.
+  /// Drains the TX ring, calling `body` for each frame in order. Returns the frame count.
   @discardableResult
   public func transmit(_ body: (Span<UInt8>) -> Void = { _ in }) -> Int {
     kernel.transmit(in: frames, scratch: &scratch, body)
   }
 
-  /// Whether no frame is on its way: RX and TX rings are empty.
+  /// Whether the RX and TX rings are empty.
   public var isQuiet: Bool {
     kernel.receive.outstandingCount() == 0 && kernel.transmit.refreshedReadyCount() == 0
   }

@@ -1,23 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Reads a capture file record by record, with never more than a few records in memory.
+/// A streaming reader for classic pcap files of Ethernet frames.
 ///
-/// The classic format, in both byte orders and with both resolutions, of Ethernet frames. What the
-/// file claims is checked before it is believed.
+/// Supports both byte orders and timestamp resolutions, and validates all lengths.
 public struct PcapReader: ~Copyable {
-  /// How the file is written.
   public let format: PcapFormat
   private let file: ByteFile
-  /// What was read from the file and not yet given out: `buffer[start...]`.
+  /// `buffer[start...]` holds the bytes read but not yet consumed.
   private var buffer: [UInt8]
   private var start = 0
-  /// Where in the file `start` is.
+  /// The file offset of `buffer[start]`.
   private var offset: UInt64 = 0
 
-  /// Bytes that are asked of the file at once.
+  /// The read size in bytes.
   private static var pieceLength: Int { 65_536 }
 
-  /// Opens a file and checks how it begins.
+  /// Opens a file and validates its header.
   public init(path: String) throws(PcapError) {
     let file = try ByteFile(reading: path)
     let header = try file.read(PcapFormat.headerLength, at: 0)
@@ -32,7 +30,7 @@ public struct PcapReader: ~Copyable {
       let missing = PcapFormat.headerLength - header.count
       throw PcapError(path, at: UInt64(header.count), .truncated(missing: missing))
     }
-    // Two numbers of 16 bits; the one that comes first in the file is the major version.
+    // Two 16-bit fields; the major version comes first.
     let versions = format.order.word(header[4..<8])
     let major = format.order == .little ? versions & 0xFFFF : versions >> 16
     guard major == PcapFormat.version else {
@@ -74,7 +72,7 @@ public struct PcapReader: ~Copyable {
     offset += UInt64(count)
   }
 
-  /// Makes sure that so many bytes are there; throws where the file ends if they are not.
+  /// Buffers at least `count` bytes, or throws if the file is truncated.
   private mutating func require(_ count: Int) throws(PcapError) {
     guard try !has(count) else { return }
     let there = buffer.count - start
@@ -82,7 +80,7 @@ public struct PcapReader: ~Copyable {
       file.path, at: offset + UInt64(there), .truncated(missing: count - there))
   }
 
-  /// Whether so many bytes are there, after reading what is missing.
+  /// Tries to buffer at least `count` bytes and returns whether it succeeded.
   private mutating func has(_ count: Int) throws(PcapError) -> Bool {
     let there = buffer.count - start
     guard there < count else { return true }
@@ -95,31 +93,29 @@ public struct PcapReader: ~Copyable {
   }
 }
 
-/// Writes a capture file record by record.
+/// A buffered writer for pcap files.
 public struct PcapWriter: ~Copyable {
-  /// How the file is written.
   public let format: PcapFormat
   private let file: ByteFile
-  /// What the file has not got yet.
   private var buffer: [UInt8]
   private var written: UInt64 = 0
 
-  /// Bytes that are given to the file at once.
+  /// The buffer size in bytes that triggers a flush.
   private static var pieceLength: Int { 65_536 }
 
-  /// Makes a file, in place of one that may be there, and writes its beginning.
+  /// Creates or truncates the file and buffers the pcap header.
   public init(path: String, format: PcapFormat = PcapFormat()) throws(PcapError) {
     self.format = format
     file = try ByteFile(writing: path)
     let order = format.order
     buffer = order.bytes(format.resolution.magic)
     buffer += order.bytes(UInt32(PcapFormat.version), count: 2) + order.bytes(4, count: 2)
-    // Time zone and accuracy: nobody fills them in.
+    // Time zone and accuracy, both unused.
     buffer += order.bytes(0) + order.bytes(0)
     buffer += order.bytes(PcapFormat.recordLengthMax) + order.bytes(PcapFormat.ethernet)
   }
 
-  /// Adds a record; its bytes are at most 262,144.
+  /// Appends a record of at most 262,144 bytes.
   public mutating func append(_ record: PcapRecord) throws(PcapError) {
     precondition(
       record.bytes.count <= Int(PcapFormat.recordLengthMax), "a frame that a file may hold")
@@ -132,9 +128,7 @@ public struct PcapWriter: ~Copyable {
     if buffer.count >= PcapWriter.pieceLength { try flush() }
   }
 
-  /// Gives the file everything that was added.
-  ///
-  /// Called once more at the end; what is not flushed is not in the file.
+  /// Writes the buffered records. Must be called after the last `append`.
   public mutating func flush() throws(PcapError) {
     try file.write(buffer, at: written)
     written += UInt64(buffer.count)

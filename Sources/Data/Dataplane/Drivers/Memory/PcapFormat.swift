@@ -1,40 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How a capture file is written: which byte comes first, and what its times count.
+/// The byte order and timestamp resolution of a pcap file.
 public struct PcapFormat: Sendable, Equatable {
-  /// Which byte of a number comes first.
   public enum ByteOrder: Sendable, CaseIterable {
-    /// The least significant.
     case little
-    /// The most significant.
     case big
   }
 
-  /// What the second word of a time counts.
+  /// The unit of a timestamp's fractional part.
   public enum Resolution: Sendable, CaseIterable {
-    /// Microseconds.
     case micro
-    /// Nanoseconds.
     case nano
 
-    /// Nanoseconds in one of them.
+    /// Nanoseconds per unit.
     var nanoseconds: UInt64 { self == .micro ? 1000 : 1 }
-    /// The file's first word.
+    /// The magic number at the start of the file.
     var magic: UInt32 { self == .micro ? 0xA1B2_C3D4 : 0xA1B2_3C4D }
   }
 
-  /// Which byte comes first.
   public var order: ByteOrder
-  /// What times count.
   public var resolution: Resolution
 
-  /// Says how; nanoseconds with the least significant byte first unless told otherwise.
   public init(order: ByteOrder = .little, resolution: Resolution = .nano) {
     self.order = order
     self.resolution = resolution
   }
 
-  /// The format that a file beginning with these four bytes has; nil if it is no capture file.
+  /// Detects the format from the four magic bytes. Returns nil if they are unknown.
   init?(magic bytes: ArraySlice<UInt8>) {
     for order in ByteOrder.allCases {
       for resolution in Resolution.allCases where order.word(bytes) == resolution.magic {
@@ -45,20 +37,18 @@ public struct PcapFormat: Sendable, Equatable {
     return nil
   }
 
-  /// Bytes before the first record.
   static var headerLength: Int { 24 }
-  /// Bytes before each frame.
   static var recordHeaderLength: Int { 16 }
-  /// The only major version there is of this format.
+  /// The major version of the pcap format.
   static var version: UInt16 { 2 }
   /// `LINKTYPE_ETHERNET`.
   static var ethernet: UInt32 { 1 }
-  /// The most a record may claim to hold; other programs do not write more.
+  /// The maximum record size, which matches other capture tools.
   static var recordLengthMax: UInt32 { 262_144 }
 }
 
 extension PcapFormat.ByteOrder {
-  /// The number in the first four of these bytes.
+  /// Decodes the first four bytes.
   func word(_ bytes: ArraySlice<UInt8>) -> UInt32 {
     let digits = bytes.prefix(4)
     return self == .big
@@ -66,7 +56,7 @@ extension PcapFormat.ByteOrder {
       : digits.reversed().reduce(0) { $0 << 8 | UInt32($1) }
   }
 
-  /// The bytes of a number of `count` bytes.
+  /// Encodes a number in `count` bytes.
   func bytes(_ number: UInt32, count: Int = 4) -> [UInt8] {
     let little = (0..<count).map { UInt8(truncatingIfNeeded: number >> UInt32(8 * $0)) }
     return self == .little ? little : little.reversed()
@@ -75,49 +65,43 @@ extension PcapFormat.ByteOrder {
 
 /// One frame of a capture file.
 public struct PcapRecord: Sendable, Equatable {
-  /// When it was captured, in nanoseconds since 1970.
+  /// The capture time since the Unix epoch.
   public var nanoseconds: UInt64
-  /// Its length on the wire; more than there are bytes if the capture cut it off.
+  /// The length on the wire, which exceeds `bytes.count` if the frame was truncated.
   public var originalLength: UInt32
-  /// Its bytes from the Ethernet header on.
+  /// The captured bytes, starting at the Ethernet header.
   public var bytes: [UInt8]
 
-  /// A whole frame, or the beginning of one of `originalLength` bytes.
   public init(nanoseconds: UInt64, bytes: [UInt8], originalLength: UInt32? = nil) {
     self.nanoseconds = nanoseconds
     self.originalLength = originalLength ?? UInt32(bytes.count)
     self.bytes = bytes
   }
 
-  /// Whether the capture left its end out.
+  /// Whether the capture truncated the frame.
   public var isCut: Bool { originalLength > UInt32(bytes.count) }
 }
 
-/// What is wrong with a capture file, and where.
+/// A failure to read or write a pcap file.
 public struct PcapError: Error, Equatable, CustomStringConvertible {
-  /// What is wrong.
   public enum Problem: Equatable, Sendable {
-    /// The system refused a call with this number and text.
+    /// A system call failed with errno `number`.
     case refused(call: String, number: Int32, text: String)
-    /// It does not begin like a capture file.
     case notPcap(magic: UInt32)
-    /// It is of the newer format with blocks.
+    /// The file is in the unsupported pcapng format.
     case pcapng
-    /// A version of the format that nobody wrote.
+    /// The major version is unsupported.
     case version(UInt16)
-    /// Its frames are not Ethernet's.
+    /// The link type is not Ethernet.
     case linkType(UInt32)
-    /// The file ends in the middle of something.
+    /// The file ends inside a header or record.
     case truncated(missing: Int)
-    /// A record claims more bytes than any program writes.
     case recordTooLong(UInt32)
   }
 
-  /// The file.
   public let path: String
-  /// Bytes from its beginning to what is wrong.
+  /// The byte offset of the problem in the file.
   public let offset: UInt64
-  /// What is wrong.
   public let problem: Problem
 
   init(_ path: String, at offset: UInt64, _ problem: Problem) {
@@ -126,7 +110,6 @@ public struct PcapError: Error, Equatable, CustomStringConvertible {
     self.problem = problem
   }
 
-  /// One sentence: where, what, and what is accepted.
   public var description: String { "\(path): at byte \(offset): \(sentence)" }
 
   private var sentence: String {

@@ -3,24 +3,19 @@
 public import Forwarding
 public import Tables
 
-/// A port whose frames come from a capture file and go into another.
+/// A port that replays one pcap file and records its output in another.
 ///
-/// It works between two breaths and on the same thread: `deliver()`
-/// receives the next frame of the file, `collect(at:)` sends what the worker wants sent. Either
-/// file may be absent: such a port is silent, or forgets what it is given.
+/// Call `deliver()` and `collect(at:)` on the worker's thread between iterations. Without an input
+/// file the port receives nothing; without an output file it discards frames.
 public final class PcapPort {
-  /// A port and its files.
   public struct Options: Sendable {
-    /// The index everybody knows it by.
     public var port: PortIndex
-    /// What it is to the switch.
     public var kind: PortKind
-    /// The file its frames come from.
+    /// The path of the pcap file to replay.
     public var input: String?
-    /// The file that gets what it sends.
+    /// The path of the pcap file for transmitted frames.
     public var output: String?
 
-    /// Gathers what a port is.
     public init(port: PortIndex, kind: PortKind, input: String?, output: String?) {
       self.port = port
       self.kind = kind
@@ -29,23 +24,19 @@ public final class PcapPort {
     }
   }
 
-  /// What became of the frames of the files.
   public struct Counts: Sendable, Equatable {
-    /// Frames given to the worker.
+    /// Input frames delivered to the worker.
     public var delivered: UInt64 = 0
-    /// Of these, those whose end the capture had left out.
+    /// Delivered frames that were truncated in the capture.
     public var cut: UInt64 = 0
-    /// Frames that are longer than any packet, and were left out.
+    /// Input frames skipped for exceeding `Frame.lengthMax`.
     public var tooLong: UInt64 = 0
-    /// Frames that left.
     public var sent: UInt64 = 0
   }
 
-  /// What the port is.
   public let options: Options
-  /// What became of frames so far.
   public private(set) var counts = Counts()
-  /// The next frame of the file; nil at its end.
+  /// The next input frame, or nil at the end of the file.
   public private(set) var upcoming: PcapRecord?
   private var reader: PcapReader?
   private var writer: PcapWriter?
@@ -64,15 +55,15 @@ public final class PcapPort {
     try readAhead()
   }
 
-  /// The port as the worker shall see it, in the slot of its number; taken once.
+  /// Creates the worker's queue, in the slot equal to the port number.
   ///
-  /// The object must outlive it.
+  /// Call only once. This object must outlive the queue.
   public func queue(counters ends: WorkerResources) -> PortQueue {
     port.queue(frameLengthMax: Frame.lengthMax, fillTarget: 64, counters: ends)
   }
 
-  /// Receives the upcoming frame; false, with nothing done, if the worker has no chunk or no room
-  /// for it, which a breath or two cures.
+  /// Injects the next input frame. Returns false if the rings cannot take it; retry after running
+  /// the worker.
   public func deliver() throws(PcapError) -> Bool {
     guard let record = upcoming else { return true }
     if record.bytes.count > Frame.lengthMax {
@@ -86,7 +77,7 @@ public final class PcapPort {
     return true
   }
 
-  /// Sends everything the worker put on the TX ring, as of a time in nanoseconds since 1970.
+  /// Drains the TX ring into the output file with the given Unix timestamp.
   public func collect(at nanoseconds: UInt64) throws(PcapError) {
     var records: [PcapRecord] = []
     let isWanted = writer != nil
@@ -99,10 +90,9 @@ public final class PcapPort {
     for record in records { try writer?.append(record) }
   }
 
-  /// Chunks on its rings.
   var chunkCount: Int { port.chunkCount }
 
-  /// Completes the output file.
+  /// Flushes the output file.
   public func finish() throws(PcapError) { try writer?.flush() }
 
   private func readAhead() throws(PcapError) { upcoming = try reader?.next() }

@@ -5,14 +5,14 @@ internal import Forwarding
 internal import Glibc
 internal import Inet
 
-/// The addresses and UDP ports of the overlay, which one thread changes while workers read them.
+/// The overlay's local addresses and UDP ports, written by one thread and read by the workers.
 ///
-/// Proof of safety: `words` has `countMax` elements as long as this object lives, which outlives
-/// all queues; each access is one aligned word.
+/// Proof of safety: `words` has `countMax` elements for the lifetime of this object, which outlives
+/// all queues. Each access is one aligned word.
 @safe
 final class OverlayAddressTable: @unchecked Sendable {
   static var countMax: Int { 1024 }
-  /// Each is a `key`, or 0.
+  /// Each entry is a `key`, or 0 if unused.
   fileprivate let words: UnsafeMutablePointer<UInt64>
 
   init() {
@@ -22,13 +22,13 @@ final class OverlayAddressTable: @unchecked Sendable {
 
   deinit { unsafe words.deallocate() }
 
-  /// An address's digest and a port, as those of IPv4 follow each other in a packet but for the
-  /// source port between.
+  /// Packs an address digest and port like the eight bytes at an IPv4/UDP packet's destination
+  /// address, with a zero source port.
   static func key(of address: UnderlaySocketAddress) -> UInt64 {
     UInt64(address.address.digest.byteSwapped) | UInt64(address.port.byteSwapped) << 48
   }
 
-  /// Replaces all; those that stay are in force all the time.
+  /// Replaces the contents. Unchanged entries stay visible throughout.
   func set(_ addresses: [UnderlaySocketAddress]) throws(EngineFailure) {
     var missing: Set<UInt64> = Set(addresses.map(Self.key))
     guard missing.count <= Self.countMax else {
@@ -43,19 +43,19 @@ final class OverlayAddressTable: @unchecked Sendable {
   }
 }
 
-/// A worker's queue of the tap that stands for an underlay; a system call for each frame.
+/// A worker's queue on the TAP device of a userspace underlay. Uses one system call per frame.
 ///
-/// Proof of safety: `buffer` has `Frame.lengthMax` bytes, and no more are read or gathered.
+/// Proof of safety: `buffer` has `Frame.lengthMax` bytes, which bounds every read and copy.
 @safe
 struct TapQueue: ~Copyable, WorkerQueue {
   private let descriptor: CInt
   private let addresses: UnsafePointer<UInt64>
   private let buffer: UnsafeMutableRawPointer
-  /// Looks since a frame came; few of them ask the kernel, which costs as much as ten frames.
+  /// Polls since the last frame. Only every 64th calls `read`, which costs as much as ten frames.
   private var emptyReads: UInt32 = 0
   private var done = FlushResult()
 
-  /// A queue that `addresses` outlives.
+  /// `addresses` must outlive the queue.
   init(descriptor: CInt, addresses: OverlayAddressTable) {
     self.descriptor = descriptor
     unsafe self.addresses = UnsafePointer(addresses.words)
@@ -64,7 +64,7 @@ struct TapQueue: ~Copyable, WorkerQueue {
 
   deinit { unsafe buffer.deallocate() }
 
-  /// Whether it is a key of the `OverlayAddressTable`.
+  /// Returns whether the `OverlayAddressTable` contains `key`.
   func isOverlayAddress(_ key: UInt64) -> Bool {
     for place in 0..<OverlayAddressTable.countMax
     where unsafe cintrinsics_load_relaxed_64(addresses + place) == key {
@@ -96,7 +96,7 @@ struct TapQueue: ~Copyable, WorkerQueue {
     return emptyReads == 0 ? bytes : nil
   }
 
-  /// Frames come one by one.
+  /// Accepts nothing, so that the caller falls back to single frames.
   mutating func transmit(
     _ run: TransmitRun, of batch: inout Batch, memory: inout FrameMemory
   ) -> TransmitCounts {
@@ -110,7 +110,7 @@ struct TapQueue: ~Copyable, WorkerQueue {
     unsafe memory.gather(frame, from: 0, count: length, into: buffer)
     done.calls &+= 1
     guard unsafe write(descriptor, buffer, length) == length else { return .linkDown }
-    // The host may have answered by now.
+    // The host may already have replied.
     emptyReads = 0
     memory.give(frame)
     return nil

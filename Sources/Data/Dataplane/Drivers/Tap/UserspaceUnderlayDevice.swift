@@ -4,16 +4,16 @@ internal import Forwarding
 internal import Glibc
 internal import Inet
 
-/// An underlay that the kernel does not see, with the tap that stands for it.
+/// A kernel-bypass underlay, paired with a TAP device that represents it to the host.
 ///
-/// The tap gets all that is not the overlay's, and what the host sends into it leaves by the
-/// underlay. So routes, ARP, the mesh's TCP and the firewall work as on any interface.
+/// Non-overlay traffic goes to the TAP device, and the host's output leaves through the underlay.
+/// Routing, ARP, mesh TCP and the firewall therefore work as on any interface.
 final class UserspaceUnderlayDevice: PortDevice {
   private let underlay: any PortDevice
   private let tap: OpenPort
   private let addresses: OverlayAddressTable
 
-  /// Opens the tap's queues, and then the port itself by `make`.
+  /// Opens the TAP queues and then calls `make` to open the underlay.
   init(
     _ port: OpenPort, tap descriptor: CInt,
     by make: (OpenPort) throws(EngineFailure) -> any PortDevice
@@ -43,7 +43,7 @@ final class UserspaceUnderlayDevice: PortDevice {
     try self.addresses.set(addresses)
   }
 
-  /// Workers know those by the snapshot.
+  /// Does nothing, because workers find the associations in the snapshot.
   func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {}
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
@@ -51,7 +51,7 @@ final class UserspaceUnderlayDevice: PortDevice {
   }
 }
 
-/// One worker's descriptor of a tap; all write to it, and one reads.
+/// Owns one worker's TAP descriptor. All workers write, but only one reads.
 private final class TapQueueOwner: QueueOwner {
   let capabilities: QueueCapabilities
   private let descriptor: CInt
@@ -63,7 +63,7 @@ private final class TapQueueOwner: QueueOwner {
     guard descriptor >= 0 else { throw .descriptor(of: "the underlay's tap", number: errno) }
     self.descriptor = descriptor
     self.addresses = addresses
-    // It is not by this queue that frames leave for its port.
+    // The port's own traffic never leaves through this queue.
     capabilities = QueueCapabilities(
       descriptor: receives ? descriptor : nil, receives: receives, sends: false)
     memory = QueueMemory(TapQueue(descriptor: descriptor, addresses: addresses))

@@ -4,13 +4,13 @@ public import Forwarding
 internal import Inet
 internal import Tables
 
-/// An underlay whose frames travel through the kernel's UDP sockets.
+/// An underlay port that uses kernel UDP sockets.
 ///
-/// Every worker has sockets of its own, among which the kernel spreads flows.
+/// Each worker has its own sockets, and the kernel distributes flows among them.
 final class UDPDevice: PortDevice {
   let port: OpenPort
 
-  /// A UDP port that somebody else has is refused (`UDPQueueOwner.requireFree`).
+  /// Throws if a UDP port is already in use (`UDPQueueOwner.requireFree`).
   init(_ port: OpenPort, _ request: SocketPortRequest) throws(EngineFailure) {
     self.port = port
     for udpPort in request.udpPorts { try UDPQueueOwner.requireFree(udpPort, request.address) }
@@ -58,20 +58,20 @@ final class UDPDevice: PortDevice {
   }
 
   fileprivate func reclaim(_ udpPort: UInt16) throws(EngineFailure) {
-    // After a change that failed half way some workers have the port, and it would not seem free.
+    // After a partial failure some workers may still hold the port, which would look in use.
     guard let first, try cede(udpPort) else { return }
     try UDPQueueOwner.requireFree(udpPort, first.options.address)
     try changeSockets { owner throws(EngineFailure) in try owner.reopen(udpPort, isBound: true) }
   }
 
-  /// Changes the sockets of each queue while its worker does not serve it.
+  /// Stops each queue in turn, applies `change` to its sockets and restarts it.
   private func changeSockets(
     _ change: (UDPQueueOwner) throws(EngineFailure) -> Void
   ) throws(EngineFailure) {
     for queue in port.queues {
       guard let owner = queue.owner as? UDPQueueOwner else { continue }
       let host = port.pool.hosts[queue.worker]
-      // A worker that has a command before it may be using what is about to change.
+      // A worker with a pending command may still be using the sockets.
       guard host.hasAnswered else { throw .workerSilent(queue.worker) }
       try host.command(WorkerCommand(.stopQueue, slot: queue.slot))
       let result = Result { () throws(EngineFailure) in try change(owner) }
@@ -82,10 +82,10 @@ final class UDPDevice: PortDevice {
 }
 
 extension Engine {
-  /// The longest frame that a port of UDP sockets carries.
+  /// The maximum frame length of a UDP socket port.
   public static var socketFrameLengthMax: Int { Frame.lengthMax }
 
-  /// Opens a port of UDP sockets in this process's network namespace, as `openPort` does others.
+  /// Opens an underlay port backed by UDP sockets in this process's network namespace.
   public func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {
     let common = PortRequest(
       port: request.port, kind: .underlay, interface: "", interfaceIndex: 0,
@@ -94,30 +94,27 @@ extension Engine {
     try open(common) { port throws(EngineFailure) in try UDPDevice(port, request) }
   }
 
-  /// Has an open port of sockets receive from one more UDP port, and send from it what has that
-  /// source port.
+  /// Binds an additional UDP port, used to receive and to send frames with that source port.
   ///
-  /// Each worker stops serving the port for as long as it takes to bind a socket, and drops what it
-  /// would send through it meanwhile. If it fails, nothing has changed.
+  /// Each worker pauses the queue during the bind and drops its output meanwhile. A failure changes
+  /// nothing.
   public func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
     try (device(of: port) as? UDPDevice)?.add(udpPort)
   }
 
-  /// Has a port of sockets receive from a UDP port no more; its first one stays.
-  ///
-  /// Each worker stops serving the port meanwhile, as for `addUDPPort`.
+  /// Closes a UDP port other than the first. Pauses the queues like `addUDPPort`.
   public func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
     try (device(of: port) as? UDPDevice)?.remove(udpPort)
   }
 
-  /// Frees a UDP port for a tunnel socket of the kernel; false if the sockets do not have it.
+  /// Releases a UDP port for use by a kernel tunnel socket. Returns false if the port is not open.
   ///
-  /// They still send what has that source port, from another one.
+  /// Frames with that source port are then sent from an ephemeral port.
   public func cedeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) -> Bool {
     try (device(of: port) as? UDPDevice)?.cede(udpPort) ?? false
   }
 
-  /// Binds the sockets to a UDP port again that they have ceded.
+  /// Rebinds a UDP port released by `cedeUDPPort`.
   public func reclaimUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {
     try (device(of: port) as? UDPDevice)?.reclaim(udpPort)
   }

@@ -2,17 +2,17 @@
 
 internal import Forwarding
 
-/// A worker's queue of an underlay that is the kernel's UDP sockets.
+/// A worker's queue of a UDP socket underlay.
 ///
-/// Its frames are whole outer packets, as those of any underlay: it puts headers in front of what
-/// it receives, and takes them off what it sends.
+/// The pipeline expects complete outer packets, so this queue synthesises headers on receive and
+/// strips them on transmit.
 struct UDPQueue: ~Copyable, WorkerQueue {
   var sockets = UDPSockets()
   private var inbox: UDPReceiveBuffer
   private var outbox: UDPTransmitter
   private var waiting = FrameQueue()
   private var slot: UInt16 = 0
-  /// Frames at the end of `waiting` that came in this breath.
+  /// Frames appended to `waiting` in this iteration.
   private var newCount: Int = 0
 
   init(inbox: consuming UDPReceiveBuffer, outbox: consuming UDPTransmitter) {
@@ -43,7 +43,7 @@ struct UDPQueue: ~Copyable, WorkerQueue {
 
   @inline(never)
   mutating func flush(memory: inout FrameMemory) -> FlushResult {
-    // What the kernel does not take at once may still be here when the queue is closed.
+    // Record ownership, because unsent frames may still be queued when the queue is closed.
     for place in (waiting.count &- newCount)..<waiting.count {
       var piece = memory.firstPiece(of: waiting[place])
       repeat { memory.setOwner(of: piece.address, slot) } while memory.advance(&piece)

@@ -7,52 +7,47 @@ public import Inet
 public import Tables
 internal import Telemetry
 
-/// One worker's part of a port whose frames travel through the kernel's UDP sockets.
+/// Owns one worker's sockets and buffers for a UDP socket port.
 ///
-/// Sockets are opened and closed while no worker serves the queue.
+/// Sockets are opened and closed only while the queue is stopped.
 ///
-/// Proof of safety: the queue and what it points to live as long as this object, which whoever
-/// fills a slot with it holds on to until the slot was emptied. The worker has all of it to itself
-/// while it serves the slot, and the owner while it does not, but for what both only read.
+/// Proof of safety: the queue and its buffers live as long as this object, which must be retained
+/// until its slot is emptied. Apart from read-only state, the worker has exclusive access while it
+/// polls the slot, and the owner otherwise.
 @safe
 public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
-  /// What a part of a port is.
   public struct Options: Sendable {
-    /// The index everybody knows the port by.
     public var port: PortIndex
-    /// Where its sockets are bound; 0.0.0.0 is any address of either family.
+    /// The bind address. 0.0.0.0 means any IPv4 or IPv6 address.
     public var address: UnderlayAddress
-    /// Whether the kernel is to join what it receives and to cut what it sends, if it can.
+    /// Whether to use UDP GRO and GSO if the kernel supports them.
     public var hasSegmentation = true
 
-    /// Gathers what a part of a port is.
     public init(port: PortIndex, address: UnderlayAddress) {
       self.port = port
       self.address = address
     }
   }
 
-  /// UDP ports at most.
   public static let udpPortCountMax = 32
-  /// Bytes that may wait in a socket in either direction.
+  /// The size of each socket's send and receive buffers, in bytes.
   private static let waitingLength: UInt32 = 4 << 20
 
-  /// What the port is.
   public let options: Options
-  /// By place: the socket, as its owner may look at it at any time; negative if there is none.
+  /// The owner's copy of the socket descriptors, readable at any time. Negative if unused.
   private var descriptors: [CInt]
-  /// By place: the UDP port it is bound to.
+  /// The UDP port for each entry of `descriptors`.
   private var boundPorts: [UInt16]
   private let memory: QueueMemory<UDPQueue>
   private let poller: CInt
   private let counters: CounterBlock
   private let buffers: MappedMemory
   private let words: UnsafeMutablePointer<UInt64>
-  /// What the kernel dropped of sockets that were closed.
+  /// Kernel drops accumulated by closed sockets.
   private var droppedBefore: UInt64 = 0
   private var isClosed = false
 
-  /// Maps what a part of a port without sockets needs.
+  /// Allocates the buffers but opens no sockets.
   public init(_ options: Options) throws(MemoryError) {
     self.options = options
     buffers = try MappedMemory(length: UDPReceiveBuffer.length, name: "weft-datagrams")
@@ -78,19 +73,17 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   var driver: QueueDriver { .udp(memory.handle) }
   var capabilities: QueueCapabilities { QueueCapabilities(descriptor: poller, keepsChunks: true) }
 
-  /// The queue for a slot of a worker that is not an engine's; the object must outlive it.
+  /// Returns the queue for a standalone worker without an `Engine`. This object must outlive it.
   public func queue(for slot: UInt16, of ends: WorkerResources) -> PortQueue {
     PortQueue(driver, capabilities, port: options.port, kind: .underlay, slot: slot, of: ends)
   }
 
-  /// The UDP ports with a socket; the first is the one for sending what has another source port.
+  /// The open UDP ports. The first also sends frames whose source port has no socket.
   public var udpPorts: [UInt16] {
     descriptors.indices.compactMap { descriptors[$0] >= 0 ? boundPorts[$0] : nil }
   }
 
-  /// Binds a socket to a UDP port; nothing is done if there is one already.
-  ///
-  /// To be called while no worker serves the queue.
+  /// Binds a socket to a UDP port unless one exists. The queue must be stopped.
   public func open(_ udpPort: UInt16) throws(EngineFailure) {
     guard !udpPorts.contains(udpPort) else { return }
     guard let place = memory.handle.queue.sockets.freePlace else {
@@ -99,17 +92,17 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     try use(UDPQueueOwner.bind(udpPort, options, isShared: true), for: udpPort, at: place)
   }
 
-  /// Gives a UDP port a new socket: one that is bound to it, or one that leaves it to somebody else
-  /// and only sends, from a port that the kernel chooses.
+  /// Replaces a UDP port's socket. Unless `isBound`, the new one is send-only and uses an ephemeral
+  /// port.
   ///
-  /// To be called while no worker serves the queue.
+  /// The queue must be stopped.
   func reopen(_ udpPort: UInt16, isBound: Bool) throws(EngineFailure) {
     guard let place = memory.handle.queue.sockets.place(of: udpPort) else { return }
     let descriptor = try UDPQueueOwner.bind(isBound ? udpPort : 0, options, isShared: isBound)
     try use(descriptor, for: udpPort, at: place)
   }
 
-  /// Takes a socket over, in the place of the one that was there.
+  /// Takes ownership of a socket and closes the one it replaces.
   private func use(_ descriptor: CInt, for udpPort: UInt16, at place: Int) throws(EngineFailure) {
     let watched = clinux_poller_add(poller, descriptor, 0)
     guard watched == 0 else {
@@ -124,17 +117,13 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     boundPorts[place] = udpPort
   }
 
-  /// Closes the socket of a UDP port, if there is one and it is not the first.
-  ///
-  /// To be called while no worker serves the queue.
+  /// Closes the socket of a UDP port other than the first. The queue must be stopped.
   public func close(_ udpPort: UInt16) {
     guard udpPort != udpPorts.first else { return }
     for place in descriptors.indices where boundPorts[place] == udpPort { closeSocket(at: place) }
   }
 
-  /// Closes all sockets.
-  ///
-  /// To be called while no worker serves the queue, and never will.
+  /// Closes all sockets. The queue must be stopped permanently.
   public func close() {
     guard !isClosed else { return }
     isClosed = true
@@ -142,14 +131,13 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     if poller >= 0 { Glibc.close(poller) }
   }
 
-  /// Whether a worker that sleeps until one of the sockets has something would wake up.
+  /// Whether a socket has an event that would wake a sleeping worker.
   package var wouldWake: Bool {
     var number: UInt32 = 0
     return unsafe clinux_poller_ready(poller, &number, 1) > 0
   }
 
-  /// Datagrams that were lost: those that the kernel dropped, or for which there were no chunks;
-  /// those that the kernel would not send; those that found a queue of the interface full.
+  /// Datagrams dropped on receive, rejected on send, or dropped by a full interface queue.
   public var kernelDrops: KernelDrops {
     var drops = KernelDrops()
     drops.receiveDropped =
@@ -160,10 +148,10 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     return drops
   }
 
-  /// Throws if somebody else has the UDP port.
+  /// Throws if the UDP port is in use.
   ///
-  /// Sockets of one user may share a port without any of them knowing. So one is bound that shares
-  /// with none, and closed again; who binds the port in between is not noticed.
+  /// SO_REUSEPORT lets a user's sockets share a port silently, so this probes with an exclusive
+  /// bind. A bind that happens after the probe is not detected.
   public static func requireFree(
     _ udpPort: UInt16, _ address: UnderlayAddress
   ) throws(EngineFailure) {
@@ -193,7 +181,7 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     memory.handle.queue.sockets.set(UDPSocket.none, at: place)
   }
 
-  /// What the kernel dropped on its way to a socket.
+  /// Returns the socket's receive drop count.
   private static func dropped(by descriptor: CInt) -> UInt64 {
     var count: UInt32 = 0
     guard descriptor >= 0, unsafe clinux_dropped_datagrams(descriptor, &count) == 0 else {
@@ -203,12 +191,12 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
   }
 }
 
-/// What a worker's part of a port of sockets counts besides what every port does.
+/// Per-queue counters specific to the UDP socket driver.
 enum UDPCounter: Int, CaseIterable {
-  /// Datagrams for which there were no chunks for long, or that were longer than any is.
+  /// Datagrams that were oversized or timed out waiting for chunks.
   case receiveDropped
-  /// Datagrams that the kernel would not send.
+  /// Datagrams that were malformed or rejected by the kernel.
   case transmitRefused
-  /// Datagrams that the interface's queue had no room for.
+  /// Datagrams dropped because the interface's queue was full.
   case transmitDropped
 }

@@ -5,48 +5,44 @@ internal import Inet
 internal import Telemetry
 internal import Wire
 
-/// What a queue's sockets received, and how it becomes frames.
+/// Receives from a queue's UDP sockets and converts the datagrams into frames.
 ///
-/// The kernel writes messages into large buffers, because one of them can be many datagrams that it
-/// joined. From there they are copied into chunks, a batch at a time, each datagram behind headers
-/// that say where it came from and where it was sent to. What finds no chunk stays for a later
-/// breath; only what has waited for thousands of them is given up, so that nothing that needs more
-/// chunks than there are can stop the port.
+/// The buffers are large because a UDP GRO message can hold many datagrams. Each datagram is copied
+/// into chunks behind synthesised Ethernet, IP and UDP headers. If chunks run out it waits, but is
+/// dropped after `timeout` iterations so that it cannot block the port.
 ///
-/// Proof of safety: `buffers` has `length` bytes as long as the queue's owner keeps them, and the
-/// kernel tells at most what a buffer holds.
+/// Proof of safety: `buffers` has `length` bytes for the lifetime of the queue's owner, and
+/// reported lengths never exceed a buffer.
 @safe
 struct UDPReceiveBuffer: ~Copyable {
-  /// Bytes of the buffers.
   static var length: Int { messageCountMax * bufferLength }
-  /// Bytes of the headers in front of a datagram: Ethernet, IPv4 and UDP.
+  /// The combined length of the Ethernet, IPv4 and UDP headers.
   static var headerLength: Int { 42 }
-  /// The longest datagram, without its header.
+  /// The maximum UDP payload length.
   static var datagramLengthMax: UInt32 { 65_507 }
   private static var messageCountMax: Int { Int(CLINUX_RECEIVED_MAX) }
   private static var bufferLength: Int { 1 << 16 }
-  /// Looks at the sockets that found nothing, after which only every eighth breath looks.
+  /// Consecutive empty reads after which the sockets are polled only every eighth iteration.
   private static var emptyReadsMax: UInt32 { 64 }
   private static var sparsenessMask: UInt32 { 7 }
-  /// Breaths that a datagram waits for chunks.
+  /// Iterations that a datagram may wait for free chunks.
   private static var timeout: UInt32 { 4096 }
 
   private let buffers: UnsafeMutableRawPointer
   private let messages: UnsafeMutablePointer<clinux_received_datagrams>
   private let counters: CounterBlock
-  /// Messages in the buffers.
   private var messageCount = 0
-  /// The message that is next.
+  /// The index of the next message.
   private var message = 0
-  /// Where in it the next datagram begins.
+  /// The offset of the next datagram within that message.
   private var offset: UInt32 = 0
   /// The UDP port whose socket received the messages.
   private var udpPort: UInt16 = 0
-  /// The place of the socket that is asked next.
+  /// The round-robin index of the last socket read.
   private var place = 0
   private var emptyReads: UInt32 = 0
   private var waited: UInt32 = 0
-  /// Whether a datagram waits for chunks.
+  /// Whether a datagram is waiting for free chunks.
   var isStarved: Bool { waited > 0 }
 
   @unsafe
@@ -60,13 +56,12 @@ struct UDPReceiveBuffer: ~Copyable {
 
   deinit { unsafe messages.deallocate() }
 
-  /// Whether all was drawn that the sockets gave.
   var isEmpty: Bool { message == messageCount }
 
-  /// Has the next `receive` ask the sockets.
+  /// Forces the next `receive` to read the sockets.
   mutating func wake() { emptyReads = 0 }
 
-  /// As `WorkerQueue.receive`; asks the sockets for more if there is nothing.
+  /// Implements `WorkerQueue.receive`, reading the sockets when the buffers are empty.
   mutating func receive(
     from sockets: borrowing UDPSockets, into batch: inout Batch, memory: inout FrameMemory
   ) -> UInt64? {
@@ -79,15 +74,15 @@ struct UDPReceiveBuffer: ~Copyable {
     return unpack(into: &batch, memory: &memory)
   }
 
-  /// Sockets that were silent for long are not asked in every breath: a call costs as much as a
-  /// few frames, which others may be waiting to be carried.
+  /// Throttles reads of idle sockets, because a system call costs as much as forwarding a few
+  /// frames.
   private mutating func isPollDue() -> Bool {
     guard emptyReads >= UDPReceiveBuffer.emptyReadsMax else { return true }
     emptyReads &+= 1
     return emptyReads & UDPReceiveBuffer.sparsenessMask == 0
   }
 
-  /// Receives from the first socket, in turn, that has something.
+  /// Reads from the next non-empty socket in round-robin order.
   private mutating func receiveMessages(_ sockets: borrowing UDPSockets) {
     message = 0
     offset = 0
@@ -108,11 +103,10 @@ struct UDPReceiveBuffer: ~Copyable {
     if emptyReads < UDPReceiveBuffer.emptyReadsMax { emptyReads &+= 1 }
   }
 
-  /// Copies datagrams out of the buffers until the batch is full or chunks are missing; returns the
-  /// frames' bytes.
+  /// Copies datagrams into the batch until it is full or chunks run out. Returns the byte count.
   private mutating func unpack(into batch: inout Batch, memory: inout FrameMemory) -> UInt64 {
     var bytes: UInt64 = 0
-    // By chunks, so that long datagrams do not take them all.
+    // Counted in chunks, so that long datagrams cannot exhaust them.
     var room = Batch.capacity
     while message < messageCount, room > 0 {
       guard isSound else {
@@ -139,7 +133,7 @@ struct UDPReceiveBuffer: ~Copyable {
     return bytes
   }
 
-  /// Counts a breath in which not one datagram found its chunks; gives it up after many.
+  /// Counts an iteration without free chunks and drops the datagram on timeout.
   private mutating func waitForChunks() {
     waited &+= 1
     guard waited >= UDPReceiveBuffer.timeout else { return }
@@ -147,19 +141,19 @@ struct UDPReceiveBuffer: ~Copyable {
     stepOver()
   }
 
-  /// Whether the message has come as a whole, in datagrams that have a length that can be told.
+  /// Whether the current message is untruncated and its datagram length is valid.
   private var isSound: Bool {
     let current = unsafe messages[message]
     return !current.is_cut && current.length <= UDPReceiveBuffer.bufferLength
       && datagramLength <= UDPReceiveBuffer.datagramLengthMax &- UInt32(extraLength)
   }
 
-  /// Bytes by which the message's headers are longer than those of IPv4.
+  /// The additional header length if the current message is IPv6, otherwise 0.
   private var extraLength: Int {
     UnderlayAddress(unsafe messages[message].source).isIPv6 ? IPv6AddressPair.extraLength : 0
   }
 
-  /// Bytes of the next datagram.
+  /// The payload length of the next datagram.
   private var datagramLength: UInt32 {
     let current = unsafe messages[message]
     let rest = current.length &- offset

@@ -3,19 +3,18 @@
 internal import CLinux
 internal import Inet
 
-/// A UDP socket, and what is known of it.
+/// A UDP socket with its DF and GSO state.
 struct UDPSocket: BitwiseCopyable {
-  /// The socket; negative if there is none.
+  /// Negative for an unused entry.
   let descriptor: CInt
-  /// The port it is bound to.
   let udpPort: UInt16
-  /// Whether what it sends leaves without DF.
+  /// Whether datagrams are sent without the DF bit.
   private(set) var mayFragment = false
-  /// Datagrams of at most so many bytes are left to the kernel to be cut; 0 if it cannot.
+  /// The largest segment size for which UDP GSO is used, or 0 if GSO is off.
   private var segmentLengthMax: UInt32
-  /// Messages that `segmentLengthMax` kept from being joined since it was lowered.
+  /// Messages sent without GSO since `segmentLengthMax` was lowered.
   private var singleCount: UInt32 = 0
-  /// Messages since one was cut that the kernel did not cut because of the way they take.
+  /// Consecutive GSO sends that failed because of the route.
   private var uncutCount: UInt32 = 0
   private let hasSegmentation: Bool
 
@@ -26,17 +25,16 @@ struct UDPSocket: BitwiseCopyable {
     segmentLengthMax = hasSegmentation ? .max : 0
   }
 
-  /// No socket.
   static var none: UDPSocket { UDPSocket(descriptor: -1, udpPort: 0, hasSegmentation: false) }
 
-  /// Has what is sent from here on leave with DF or without.
+  /// Clears or sets the DF bit for subsequent datagrams.
   mutating func setFragmentation(_ mayFragment: Bool) {
     guard mayFragment != self.mayFragment else { return }
     self.mayFragment = mayFragment
     _ = clinux_set_fragmentation(descriptor, mayFragment)
   }
 
-  /// Whether datagrams of this length are left to the kernel to be cut.
+  /// Returns whether to use UDP GSO for this segment size.
   mutating func cuts(_ length: UInt32) -> Bool {
     guard length > segmentLengthMax else { return length > 0 && hasSegmentation }
     singleCount &+= 1
@@ -47,20 +45,19 @@ struct UDPSocket: BitwiseCopyable {
     return false
   }
 
-  /// The kernel did not cut a message into datagrams of this length, but takes them one by one.
+  /// Lowers the GSO segment size limit after the kernel rejected `length`.
   ///
-  /// How long they may be depends on the interface; so others are tried again after a while.
+  /// The limit depends on the egress interface, so larger sizes are retried later.
   mutating func refusedToCut(_ length: UInt32) {
     segmentLengthMax = min(segmentLengthMax, length &- 1)
     singleCount = 0
   }
 
-  /// The kernel cut a message.
   mutating func didCut() { uncutCount = 0 }
 
-  /// The kernel did not cut a message, because of the way it takes and not of its length.
+  /// Records a GSO failure caused by the route rather than the segment size.
   ///
-  /// Other ways may be better; so only after many in a row nothing is left to it for a while.
+  /// Other routes may work, so GSO is suspended only after many consecutive failures.
   mutating func failedToCut() {
     uncutCount = min(uncutCount &+ 1, UDPSocket.uncutCountMax)
     guard uncutCount == UDPSocket.uncutCountMax else { return }
@@ -72,11 +69,11 @@ struct UDPSocket: BitwiseCopyable {
   private static var singleCountMax: UInt32 { 4096 }
 }
 
-/// The sockets of a queue, in places that do not change.
+/// A queue's sockets, at stable indices.
 struct UDPSockets: ~Copyable {
-  /// `UDPQueueOwner.udpPortCountMax` places.
+  /// The size equals `UDPQueueOwner.udpPortCountMax`.
   private var sockets = [32 of UDPSocket](repeating: .none)
-  /// The places up to the last that has a socket.
+  /// One past the highest index in use.
   private(set) var placeCount = 0
 
   subscript(place: Int) -> UDPSocket {
@@ -84,21 +81,18 @@ struct UDPSockets: ~Copyable {
     set { sockets[place] = newValue }
   }
 
-  /// Puts a socket, or `UDPSocket.none`, in a place.
   mutating func set(_ socket: UDPSocket, at place: Int) {
     self[place] = socket
     placeCount = UDPQueueOwner.udpPortCountMax
     while placeCount > 0, self[placeCount &- 1].descriptor < 0 { placeCount &-= 1 }
   }
 
-  /// The first place without a socket.
   var freePlace: Int? {
     var place = 0
     while place < UDPQueueOwner.udpPortCountMax, self[place].descriptor >= 0 { place &+= 1 }
     return place < UDPQueueOwner.udpPortCountMax ? place : nil
   }
 
-  /// The place of the socket that is bound to a UDP port.
   func place(of udpPort: UInt16) -> Int? {
     for place in 0..<placeCount where self[place].udpPort == udpPort {
       if self[place].descriptor >= 0 { return place }
@@ -107,47 +101,42 @@ struct UDPSockets: ~Copyable {
   }
 }
 
-/// A datagram that is about to be sent.
 struct OutgoingDatagram: BitwiseCopyable {
-  /// It, with its headers.
+  /// The frame, including its outer headers.
   var frame: Frame
-  /// The destination's digest and port, and our own port.
+  /// The destination address digest, destination port and source port, packed.
   var flow: UInt64
-  /// Our own address; 0.0.0.0 lets the kernel choose.
+  /// The local address. 0.0.0.0 lets the kernel choose.
   var source: UnderlayAddress
   var destination: UnderlayAddress
-  /// Bytes behind the headers.
+  /// The payload length.
   var length: UInt32
   var mayFragment: Bool
-  /// DSCP and ECN.
   var trafficClass: UInt8
-  /// Whether it is part of a message.
+  /// Whether the datagram has been assigned to an `OutgoingMessage`.
   var isPlanned = false
-  /// The place of the socket it leaves through.
+  /// An index into `UDPSockets`.
   var socket: UInt8
 
-  /// Bytes of its headers.
   var headerLength: Int { Int(frame.length &- length) }
   var destinationPort: UInt16 { UInt16(truncatingIfNeeded: flow >> 16) }
 }
 
-/// Datagrams that one message carries: one of any length, or several of one flow and length, of
-/// which the last may be shorter.
+/// One message to send: a single datagram, or UDP GSO segments of one flow and equal length. The
+/// last segment may be shorter.
 struct OutgoingMessage: BitwiseCopyable {
-  /// What the kernel is told.
+  /// The argument for `clinux_send_datagrams`.
   var sent: clinux_sent_datagrams
   var flow: UInt64
-  /// Bytes of all datagrams.
+  /// The total payload length.
   var length: UInt32
-  /// Datagrams.
   var count: UInt32
   var socket: UInt8
   var mayFragment: Bool
-  /// Whether the kernel would not cut it, so that its datagrams go one by one.
+  /// Whether GSO failed, so that the datagrams are sent individually.
   var isSplit = false
-  /// Whether that may be because they are too long for it.
+  /// Whether the segment size may have caused the GSO failure.
   var mayBeTooLong = false
-  /// Whether nothing of it is left to be done.
   var isDone = false
 }
 

@@ -6,22 +6,21 @@ internal import Inet
 internal import Telemetry
 internal import Wire
 
-/// What a queue sends through its sockets: how frames become messages.
+/// Sends a queue's frames through its UDP sockets.
 ///
-/// Up to 64 datagrams at a time are taken from the queue: the window. Those of one flow that are
-/// equally long become one message, which the kernel cuts again (UDP_SEGMENT): one walk through the
-/// network stack for all of them. Nothing is copied on the way; the kernel reads the chunks.
-/// Datagrams of one flow are sent in their order; those of different flows may overtake each other
-/// within a window. What the kernel does not take yet stays in the window.
+/// Frames are processed in windows of up to 64. Equal-length datagrams of a flow become one
+/// UDP_SEGMENT message, which traverses the network stack once. The kernel reads the chunks
+/// directly. Order is preserved within a flow but not between flows. Datagrams that the kernel
+/// cannot take yet stay in the window.
 ///
-/// Proof of safety: the arrays have the capacities below as long as this value lives, and places in
-/// them are counted up to those; frames are the worker's and lie in its memory. A message is sent
-/// with the pieces that it was planned with.
+/// Proof of safety: the arrays keep the capacities below for this value's lifetime, and indices
+/// stay within them. The frames belong to the worker and lie in its memory. A message is sent only
+/// with the iovecs assigned to it by `plan`.
 @safe
 struct UDPTransmitter: ~Copyable {
   static var datagramCountMax: Int { Int(CLINUX_SENT_MAX) }
   static var pieceCountMax: Int { datagramCountMax * Frame.pieceCountMax }
-  /// Datagrams, and bytes, that the kernel is given to be cut at most.
+  /// The maximum number of segments in a GSO message.
   private static var segmentCountMax: UInt32 { 64 }
   private static var cutLengthMax: UInt32 { 65_000 }
 
@@ -29,20 +28,20 @@ struct UDPTransmitter: ~Copyable {
   // The window.
   private let datagrams: UnsafeMutablePointer<OutgoingDatagram>
   private var datagramCount = 0
-  // The plan: messages, and their pieces in the messages' order, with the chunks they are in.
+  // The planned messages, their iovecs in order, and the chunk of each iovec.
   let messages: UnsafeMutablePointer<OutgoingMessage>
   private(set) var messageCount = 0
-  /// Messages before this one are done.
+  /// The index of the first unfinished message.
   var firstOpen = 0
   let pieces: UnsafeMutablePointer<iovec>
   private let chunks: UnsafeMutablePointer<UInt32>
   private var pieceCount = 0
-  // The messages of one call, and which they are.
+  // The messages of one system call and their indices in `messages`.
   let run: UnsafeMutablePointer<clinux_sent_datagrams>
   let runPlaces: UnsafeMutablePointer<Int>
-  /// Whether something waits for the kernel.
+  /// Whether sending stopped early and must be retried.
   var isOwing = false
-  /// Errors of earlier datagrams that the kernel told in this call of `transmit`.
+  /// Asynchronous errors reported during the current `transmit`.
   var reportCount = 0
 
   init(counters: CounterBlock) {
@@ -64,9 +63,7 @@ struct UDPTransmitter: ~Copyable {
     unsafe runPlaces.deallocate()
   }
 
-  /// Sends what is in the queue, until that is empty or the kernel wants no more.
-  ///
-  /// Returns the number of system calls.
+  /// Sends until the queue is empty or the socket would block. Returns the number of system calls.
   mutating func transmit(
     from queue: inout FrameQueue, through sockets: inout UDPSockets, memory: inout FrameMemory
   ) -> Int {
@@ -81,7 +78,7 @@ struct UDPTransmitter: ~Copyable {
     }
   }
 
-  /// Takes the next window from the queue; what is no datagram is counted, and its chunks are free.
+  /// Dequeues the next window, dropping and counting frames that are not valid UDP.
   private mutating func take(
     from queue: inout FrameQueue, _ sockets: borrowing UDPSockets, memory: inout FrameMemory
   ) {
@@ -99,7 +96,7 @@ struct UDPTransmitter: ~Copyable {
     queue.removeFirst(count)
   }
 
-  /// What the headers of a frame say; nil if it is not UDP, or longer than UDP allows.
+  /// Parses a frame's outer headers. Returns nil if it is not UDP or is too long.
   private func read(
     _ frame: Frame, _ sockets: borrowing UDPSockets, _ memory: borrowing FrameMemory
   ) -> OutgoingDatagram? {
@@ -133,7 +130,7 @@ struct UDPTransmitter: ~Copyable {
       socket: UInt8(truncatingIfNeeded: socket))
   }
 
-  /// Makes messages of the window's datagrams.
+  /// Groups the window's datagrams into messages.
   private mutating func plan(_ sockets: inout UDPSockets, _ memory: borrowing FrameMemory) {
     (messageCount, firstOpen, pieceCount) = (0, 0, 0)
     for place in 0..<datagramCount where unsafe !datagrams[place].isPlanned {
@@ -153,8 +150,8 @@ struct UDPTransmitter: ~Copyable {
     }
   }
 
-  /// Adds those of the datagrams from `start` on to the current message that go the same way as
-  /// `first`, as far as its flow stays in order.
+  /// Adds datagrams from `start` that match `first` to the current message, without reordering the
+  /// flow.
   private mutating func join(
     _ first: OutgoingDatagram, from start: Int, _ memory: borrowing FrameMemory
   ) {
@@ -193,7 +190,7 @@ struct UDPTransmitter: ~Copyable {
     unsafe messages[messageCount].count &+= 1
   }
 
-  /// Gives the chunks of a message's next `count` pieces back.
+  /// Frees the chunks of a message's next `count` iovecs.
   func complete(_ message: OutgoingMessage, pieces count: Int, memory: inout FrameMemory) {
     let first = Int(message.sent.first_piece)
     for index in first..<(first &+ count) {
@@ -201,9 +198,7 @@ struct UDPTransmitter: ~Copyable {
     }
   }
 
-  /// Sends the messages that are not done, or stops where the kernel wants no more for now.
-  ///
-  /// Returns the number of system calls.
+  /// Sends unfinished messages until the socket would block. Returns the number of system calls.
   mutating func send(through sockets: inout UDPSockets, memory: inout FrameMemory) -> Int {
     var calls = 0
     while !isOwing {
@@ -222,8 +217,8 @@ struct UDPTransmitter: ~Copyable {
     return calls
   }
 
-  /// Sends, with one call, the first message and all that leave through the same socket with the
-  /// same DF and do not overtake another of their flow.
+  /// Sends, in one system call, the messages with the same socket and DF setting as the first,
+  /// without reordering any flow.
   private mutating func sendRun(through sockets: inout UDPSockets, memory: inout FrameMemory) {
     let count = gatherRun()
     let place = unsafe Int(messages[firstOpen].socket)
@@ -238,15 +233,14 @@ struct UDPTransmitter: ~Copyable {
       complete(message, pieces: Int(message.sent.piece_count), memory: &memory)
       unsafe messages[runPlaces[index]].isDone = true
     }
-    // The kernel keeps to itself why it stopped, and what is left on the socket's queue of errors
-    // would keep the worker awake.
+    // A partial send reports no error. Drain the error queue, which would keep the worker awake.
     if result < count { _ = clinux_take_errors(sockets[place].descriptor) }
   }
 
-  /// Gathers the messages of one call; returns how many.
+  /// Collects the messages for one system call and returns their count.
   ///
-  /// What is left out keeps those behind it in its flow from overtaking: a bit for the flow says
-  /// so, which others may share to no harm.
+  /// A skipped message blocks later ones of its flow through a hashed bitmap. Collisions are
+  /// harmless.
   private func gatherRun() -> Int {
     let first = unsafe messages[firstOpen]
     var passed: UInt64 = 0
@@ -268,12 +262,11 @@ struct UDPTransmitter: ~Copyable {
     return count
   }
 
-  /// Errors of earlier datagrams that one call of `transmit` is told of before it lets others have
-  /// their turn.
+  /// Asynchronous errors that one `transmit` handles before yielding to other queues.
   private static var reportCountMax: Int { 64 }
 
-  /// Whether an error says nothing of the message that was to be sent, which goes again: hosts and
-  /// routers report what became of datagrams before, and whoever sends next is told.
+  /// Returns whether the error stems from an ICMP report about an earlier datagram, so that the
+  /// send should be retried.
   private mutating func isAboutEarlier(_ error: CInt, _ socket: UDPSocket) -> Bool {
     guard error != ENOBUFS, clinux_take_errors(socket.descriptor) > 0 else { return false }
     reportCount &+= 1
@@ -281,13 +274,13 @@ struct UDPTransmitter: ~Copyable {
     return true
   }
 
-  /// Counts datagrams that were not sent, and never will be.
   private func recordLoss(of count: UInt32, _ error: CInt) {
     let counter: UDPCounter = error == ENOBUFS ? .transmitDropped : .transmitRefused
     counters.add(UInt64(count), to: counter.rawValue)
   }
 
-  /// The kernel would not take a message: it waits, goes again in single datagrams, or is lost.
+  /// Handles a send error by retrying later, falling back to single datagrams or dropping the
+  /// message.
   private mutating func refuse(
     _ place: Int, error: CInt, through sockets: inout UDPSockets, memory: inout FrameMemory
   ) {
@@ -300,7 +293,7 @@ struct UDPTransmitter: ~Copyable {
     let mayBeForCutting = error == EINVAL || error == EIO || error == EMSGSIZE
     if message.sent.segment_length > 0, mayBeForCutting {
       unsafe messages[place].isSplit = true
-      // Where a packet is changed once more on its way out, as by IPsec, nothing is cut.
+      // GSO fails on routes that transform packets, such as IPsec.
       if error == EIO { sockets[Int(message.socket)].failedToCut() }
       unsafe messages[place].mayBeTooLong = error != EIO
       return
@@ -310,10 +303,10 @@ struct UDPTransmitter: ~Copyable {
     unsafe messages[place].isDone = true
   }
 
-  /// Whether the same call will be answered otherwise a moment later.
+  /// Returns whether an error is transient.
   ///
-  /// Not so where a queue of the interface is full (ENOBUFS): the datagram is gone, as on any way
-  /// that is too narrow, and whoever waited for that queue would hold up all others.
+  /// ENOBUFS is not: it is a congestion drop, and waiting for that interface would block other
+  /// traffic.
   private static func isPassing(_ error: CInt) -> Bool {
     error == EAGAIN || error == ENOMEM || error == EINTR
   }
@@ -351,7 +344,7 @@ struct UDPTransmitter: ~Copyable {
     return calls
   }
 
-  /// Pieces of a message's first datagram, of `length` bytes.
+  /// Returns the number of iovecs in a message's first datagram.
   private func firstPieceCount(of message: OutgoingMessage, length: UInt32) -> Int {
     var count = 0
     var found = 0

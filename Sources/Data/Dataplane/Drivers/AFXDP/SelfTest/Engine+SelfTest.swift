@@ -3,16 +3,15 @@
 internal import Forwarding
 internal import XDP
 
-/// In which mode a port's program is to be attached, and what there is to say about it.
+/// The XDP attach mode chosen for a port, with an explanation for status output.
 struct SelectedXDPMode: Equatable, Sendable {
-  /// What to ask the kernel for.
   var mode: XDPMode
-  /// Why, in a sentence; nil if only the attachment will tell.
+  /// Why the mode was chosen. Nil to use the attachment's own reason.
   var reason: String?
-  /// What to add to what the attachment tells.
+  /// Text appended to the reason.
   var remark: String?
 
-  /// The sentence for the status page.
+  /// Returns the explanation shown in the port's status.
   func reason(of attachment: borrowing XDPAttachment) -> String {
     let text = reason ?? attachment.reason
     return remark.map { "\(text); \($0)" } ?? text
@@ -20,10 +19,9 @@ struct SelectedXDPMode: Equatable, Sendable {
 }
 
 extension Engine {
-  /// Finds the mode for a port that is about to be opened, by test frames where that is possible.
+  /// Selects the XDP mode for a new port, using a self-test where possible.
   ///
-  /// Nothing of a test is left behind but, if it succeeds, a program that drops all frames until
-  /// the port's own takes its place.
+  /// A successful test leaves a drop-all program attached until the port's program replaces it.
   func settledMode(
     of request: PortRequest, _ source: PortModeSource
   ) throws(EngineFailure) -> SelectedXDPMode {

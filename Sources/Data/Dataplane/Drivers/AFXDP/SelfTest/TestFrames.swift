@@ -2,26 +2,25 @@
 
 internal import Inet
 
-/// Test frames of one length: made, and known again when they arrive.
+/// Generates fixed-length self-test frames and verifies them on arrival.
 ///
-/// After the Ethernet header come the test's cookie, the frame's number, and bytes that follow from
-/// both.
+/// The payload is the test's cookie, a sequence number and a pattern derived from the cookie.
 struct TestFrames {
   let length: Int
   private let header: [UInt8]
   private let filling: [UInt8]
   private var number: UInt64 = 0
-  /// The numbers that were sent and have not arrived.
+  /// Sequence numbers sent but not yet received.
   private var awaited: Set<UInt64> = []
   private var burst: [UInt8] = []
   private var firstNumber: UInt64 = 0
 
-  /// The shortest frame that holds header, cookie and number; Ethernet pads no shorter ones here.
+  /// Large enough for header, cookie and sequence number, and to avoid Ethernet padding.
   static let lengthMin = 64
-  /// "Local experimental" (IEEE 802-2014, table 8): nobody acts on it.
+  /// The "local experimental" EtherType (IEEE 802-2014, table 8), which hosts ignore.
   static let etherType: [UInt8] = [0x88, 0xB5]
 
-  /// Frames of `length` bytes between two hardware addresses; `cookie` tells them from all others.
+  /// `cookie` distinguishes this test's frames from other traffic.
   init(from source: MACAddress, to destination: MACAddress, cookie: UInt64, length: Int) {
     precondition(length >= TestFrames.lengthMin, "header, cookie and number have room")
     self.length = length
@@ -33,7 +32,7 @@ struct TestFrames {
     }
   }
 
-  /// The next `count` frames, one after the other; only these are expected from now on.
+  /// Returns the next `count` frames, concatenated. Earlier frames are no longer expected.
   mutating func next(_ count: Int) -> [UInt8] {
     firstNumber = number
     burst.removeAll(keepingCapacity: true)
@@ -48,10 +47,9 @@ struct TestFrames {
     return burst
   }
 
-  /// The expected frames that have arrived.
   var arrivedCount: Int { Int(number - firstNumber) - awaited.count }
 
-  /// Notes an arrived frame, if it is one of ours and whole.
+  /// Counts a received frame if it exactly matches an expected one.
   mutating func record(_ frame: [UInt8]) {
     guard frame.count == length, frame.starts(with: header) else { return }
     let number = frame[header.count..<header.count + 8].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }

@@ -5,16 +5,16 @@ internal import Glibc
 internal import Tables
 internal import XDP
 
-/// Tries the modes in which a port's program can run, with test frames from the pair's other end.
+/// Finds a working XDP mode by sending test frames from the veth peer.
 ///
-/// It has a program and sockets of its own, so that nothing of it reaches a worker or the port's
-/// counters. Its frames are bounded in number, and so is the time it waits for them.
+/// Uses its own program and sockets, so test frames never reach a worker or the port's counters.
+/// The number of frames and the duration are bounded.
 struct XDPModeProbe: ~Copyable {
   /// Frames handed to the kernel in one call.
   static let burstCount = 32
-  /// How long frames are waited for that do not arrive at once, as they do on an idle machine.
+  /// The timeout for one burst. On an idle machine frames arrive immediately.
   static let timeoutMilliseconds = 250
-  /// How long that may be in all.
+  /// The timeout for all bursts together.
   static let wholeTimeoutMilliseconds = 1000
 
   private let request: PortRequest
@@ -23,14 +23,13 @@ struct XDPModeProbe: ~Copyable {
   private let program: XDPProgram
   private let receiver: ProbeReceiver
   private var frames: [TestFrames]
-  /// The mode in which the program is on the interface now.
+  /// The mode in which the test program is currently attached.
   private var attached: AttachMode?
-  /// Whether both ends are up, by us.
+  /// Whether the probe has brought both ends of the veth pair up.
   private var isBegun = false
   private var timeoutLeft = XDPModeProbe.wholeTimeoutMilliseconds
   private var comparison: XDPModeComparison
 
-  /// Prepares a trial of the modes that `wanted` leaves open.
   init(
     _ request: PortRequest, _ wanted: XDPMode, by sender: any TestFrameSending, cookie: UInt64,
     frameLengthMax: Int
@@ -72,7 +71,7 @@ struct XDPModeProbe: ~Copyable {
     }
   }
 
-  /// Waits for queues whose last sockets were closed only just now, as the real bind does.
+  /// Binds the test sockets, retrying while recently closed sockets still hold the queues.
   private static func bind(
     _ umem: UMEM, _ request: PortRequest
   ) throws(XDPError) -> ProbeReceiver {
@@ -89,11 +88,10 @@ struct XDPModeProbe: ~Copyable {
     }
   }
 
-  /// Tries what the options leave open and gives the mode to use.
+  /// Tests the permitted modes and returns the one to use.
   ///
-  /// Whatever it gives or throws, its sockets are closed. Unless it throws, a program of ours is on
-  /// the interface, which drops all frames until the port's own replaces it, or both ends are as
-  /// they were before.
+  /// Always closes its sockets. On success a drop-all program stays attached until the port's
+  /// program replaces it; on failure it is detached.
   mutating func run() throws(EngineFailure) -> SelectedXDPMode {
     defer { receiver.close() }
     do throws(EngineFailure) {
@@ -112,7 +110,6 @@ struct XDPModeProbe: ~Copyable {
     }
   }
 
-  /// The modes to try, in this order.
   private var modes: [AttachMode] {
     switch wanted {
     case .automatic: [.native, .generic]
@@ -121,9 +118,9 @@ struct XDPModeProbe: ~Copyable {
     }
   }
 
-  /// One mode after the other, until one carries frames.
+  /// Tries each mode until one delivers frames.
   private mutating func tryModes() throws(EngineFailure) {
-    // The program is there before the first frame of the other end can be.
+    // Attach before the peer can send its first frame.
     for mode in modes where attached == nil { try attach(mode) }
     guard attached != nil else { return }
     defer { end() }
@@ -144,10 +141,10 @@ struct XDPModeProbe: ~Copyable {
     sender.end()
   }
 
-  /// Puts the program on the interface in this mode; a refusal is noted.
+  /// Attaches the test program in `mode`, recording a rejection.
   ///
-  /// From one mode to the other the interface has no program for a moment: its ends are down then,
-  /// so that the host takes nothing meanwhile.
+  /// Switching modes briefly leaves no program attached, so the link is taken down to keep frames
+  /// from the host stack.
   private mutating func attach(_ mode: AttachMode) throws(EngineFailure) {
     guard attached != mode, comparison[mode]?.refusal == nil else { return }
     end()
@@ -157,7 +154,7 @@ struct XDPModeProbe: ~Copyable {
         requested: mode == .native ? .native : .generic, lifetime: .withDevice)
       attached = mode
     } catch .refused(_, _, _, let errno, let detail) {
-      // The one in the other mode went first.
+      // The program in the other mode has already been detached.
       attached = nil
       var findings = comparison[mode] ?? XDPProbeResult()
       findings.refusal = AttachError.reason(errno, detail)
@@ -167,7 +164,7 @@ struct XDPModeProbe: ~Copyable {
     }
   }
 
-  /// One burst of each length, until one fails; notes what arrived.
+  /// Sends one burst of each frame length, stopping at the first failure, and records the results.
   private mutating func sendBursts(in mode: AttachMode) throws(EngineFailure) {
     try attach(mode)
     guard attached == mode else { return }
@@ -186,7 +183,7 @@ struct XDPModeProbe: ~Copyable {
     }
   }
 
-  /// Takes what arrives until all of a burst is there, or none of the rest comes any more.
+  /// Polls until the whole burst has arrived or the timeout expires. Returns the number received.
   private mutating func awaitArrival(of count: Int, _ index: Int) -> Int {
     var waits = min(XDPModeProbe.timeoutMilliseconds, timeoutLeft)
     while true {

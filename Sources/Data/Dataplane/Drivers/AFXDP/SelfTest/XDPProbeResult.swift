@@ -2,34 +2,30 @@
 
 internal import XDP
 
-/// What test frames have shown of one mode.
+/// The self-test result for one XDP mode.
 struct XDPProbeResult: Equatable, Sendable {
   /// Why the program could not be attached; nil if it was.
   var refusal: String?
-  /// Test frames sent.
   var sentCount = 0
-  /// Those of them that arrived, byte for byte.
+  /// Test frames received intact.
   var arrivedCount = 0
 
-  /// Whether frames come through; a few may be lost on a busy machine.
+  /// Whether the mode works. Tolerates a few lost frames on a busy machine.
   var carries: Bool { refusal == nil && sentCount > 0 && arrivedCount * 16 >= sentCount * 15 }
 }
 
-/// The findings of both modes, and what follows from them.
+/// The self-test results for native and generic XDP. A mode that was not tested is nil.
 struct XDPModeComparison: Equatable, Sendable {
-  /// Nil if it was not tried.
   var native: XDPProbeResult?
-  /// Nil if it was not tried.
   var generic: XDPProbeResult?
 
-  /// The mode to use; nil if none carries frames.
+  /// The mode to use, or nil if neither works.
   ///
-  /// Native comes first: it keeps each queue's frames on that queue.
+  /// Native mode is preferred because it keeps frames on their queue.
   var choice: AttachMode? {
     native?.carries == true ? .native : generic?.carries == true ? .generic : nil
   }
 
-  /// What was found of a mode.
   subscript(mode: AttachMode) -> XDPProbeResult? {
     get { mode == .native ? native : generic }
     set {
@@ -37,7 +33,7 @@ struct XDPModeComparison: Equatable, Sendable {
     }
   }
 
-  /// Why the mode was chosen, in a sentence for the status page.
+  /// Explains the choice of mode for status output.
   func reason(for mode: AttachMode, isAskedFor: Bool) -> String {
     guard let chosen = self[mode] else { return "\(mode)" }
     let other: AttachMode = mode == .native ? .generic : .native
@@ -46,7 +42,7 @@ struct XDPModeComparison: Equatable, Sendable {
       + (self[other].map { "; \(other) \(XDPModeComparison.failure($0))" } ?? "")
   }
 
-  /// What each mode that was tried did, for the error if none carries frames.
+  /// Describes how each tested mode failed, for the error message.
   var failures: String {
     [AttachMode.native, .generic].compactMap { mode in
       self[mode].map { "\(mode) \(XDPModeComparison.failure($0))" }
